@@ -163,7 +163,7 @@ func (l *lease) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddress) (
 	if err != nil {
 		return nil, err
 	}
-	return &pipeline{AppendPipeline: p}, nil
+	return newPipeline(p), nil
 }
 
 var errSlow = errors.New("no answer yet")

@@ -1,7 +1,10 @@
 package raftstore
 
 import (
+	"io"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -46,5 +49,53 @@ func TestAPipelineLeavesOutWhatAFollowerKnows(t *testing.T) {
 	p.at = p.at.Add(-repeatEvery)
 	if _, err := p.AppendEntries(&raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 5, LeaderCommitIndex: 5}, nil); err != nil || out.n != 5 {
 		t.Errorf("after a while, %d were sent: %v", out.n, err)
+	}
+}
+
+func TestSendsFailInsteadOfBlockingAfterAFollowerRefusedEntries(t *testing.T) {
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	listen := func() *raft.NetworkTransport {
+		transport, err := raft.NewTCPTransport("127.0.0.1:0", nil, 1, time.Minute, io.Discard)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = transport.Close() })
+		return transport
+	}
+	leader, follower := listen(), listen()
+	running.Go(func() {
+		for {
+			select {
+			case rpc := <-follower.Consumer():
+				rpc.Respond(&raft.AppendEntriesResponse{Term: 1, Success: false}, nil)
+			case <-t.Context().Done():
+				return
+			}
+		}
+	})
+	p, err := newLease(leader, time.Second).AppendEntriesPipeline("follower", follower.LocalAddr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Close()
+
+	failed := make(chan struct{})
+	running.Go(func() {
+		defer close(failed)
+		for index := uint64(1); ; index++ {
+			if _, err := p.AppendEntries(&raft.AppendEntriesRequest{Term: 1, PrevLogEntry: index}, &raft.AppendEntriesResponse{}); err != nil {
+				return
+			}
+		}
+	})
+	// Like the library, read nothing after the first refusal.
+	if (<-p.Consumer()).Response().Success {
+		t.Error("the refusal arrived as a success")
+	}
+	select {
+	case <-failed:
+	case <-time.After(30 * time.Second):
+		t.Error("a send is blocked")
 	}
 }

@@ -1,0 +1,84 @@
+package raftstore
+
+import (
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// pipeline brings entries to a follower, and leaves out what tells it nothing. The
+// library repeats the newest commit every Timing.Commit, so that followers hear of one at
+// once; mostly there was none. That is no heartbeat: those have a way of their own.
+type pipeline struct {
+	raft.AppendPipeline
+	// told is what the follower knows once it has read all that was sent, at is when
+	// that was last sent.
+	told news
+	at   time.Time
+
+	responses  chan raft.AppendFuture
+	closed     chan struct{}
+	closing    sync.Once
+	forwarding sync.WaitGroup
+}
+
+// newPipeline wraps a pipeline of the library. The caller must Close it.
+func newPipeline(inner raft.AppendPipeline) *pipeline {
+	p := &pipeline{AppendPipeline: inner, responses: make(chan raft.AppendFuture), closed: make(chan struct{})}
+	p.forwarding.Go(p.forward)
+	return p
+}
+
+// forward passes responses on, and closes the connection after the first failure. The
+// library stops reading responses then, but may still send. Such a send would block for
+// ever: the follower would get heartbeats and no entries, and the leader could not shut
+// down (hashicorp/raft#612).
+func (p *pipeline) forward() {
+	for {
+		var f raft.AppendFuture
+		select {
+		case f = <-p.AppendPipeline.Consumer():
+		case <-p.closed:
+			return
+		}
+		failed := !f.Response().Success || f.Response().Term > f.Request().Term
+		select {
+		case p.responses <- f:
+		case <-p.closed:
+			return
+		}
+		if failed {
+			_ = p.AppendPipeline.Close() // Close repeats this and returns the error.
+			return
+		}
+	}
+}
+
+// Consumer implements raft.AppendPipeline.
+func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.responses }
+
+// Close implements raft.AppendPipeline.
+func (p *pipeline) Close() error {
+	p.closing.Do(func() { close(p.closed) })
+	p.forwarding.Wait()
+	return p.AppendPipeline.Close()
+}
+
+// news are what a request without entries can tell.
+type news struct{ term, last, commit uint64 }
+
+// repeatEvery is how often a follower is told again what it knows: one that has begun
+// anew may have forgotten it.
+const repeatEvery = 500 * time.Millisecond
+
+// AppendEntries implements raft.AppendPipeline. Where nothing is sent there is no future:
+// the library reads answers from the Consumer alone.
+func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	now := news{args.Term, args.PrevLogEntry + uint64(len(args.Entries)), args.LeaderCommitIndex}
+	if len(args.Entries) == 0 && now == p.told && time.Since(p.at) < repeatEvery {
+		return nil, nil
+	}
+	p.told, p.at = now, time.Now()
+	return p.AppendPipeline.AppendEntries(args, response)
+}
