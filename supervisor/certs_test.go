@@ -388,6 +388,26 @@ func renewUnderLoad(t *testing.T, all []*edge, trust *x509.CertPool) {
 	}
 }
 
+// demandUntilAsked demands a certificate until the CA validates its name, and returns the
+// certificate and the number of orders from before that order. Even when it is told to
+// reuse no authorization, Pebble reuses one in a hundred, and then validates nothing.
+func demandUntilAsked(t *testing.T, h *testHost, p *certstest.Pebble, name string, asked <-chan struct{}) (before state.Certificate, orders int) {
+	t.Helper()
+	eventually(t, "the CA validates "+name, func() string {
+		if len(asked) > 0 {
+			return ""
+		}
+		c := h.state()
+		order, _ := c.CertOrders.Get(name)
+		if cert, _ := c.Certificates.Get(name); cert.Fingerprint != before.Fingerprint && !order.Ended.IsZero() {
+			before, orders = cert, p.Orders()
+			propose(t, h, state.DemandCertificate{Name: name})
+		}
+		return fmt.Sprintf("not asked, the last order is %+v", order)
+	})
+	return before, orders
+}
+
 // killMidOrder kills the leader while the CA asks, and looks that the next one
 // orders again, not before the dead one's lock has expired.
 func killMidOrder(t *testing.T, all []*edge, hosts []*testHost, p *certstest.Pebble) {
@@ -410,11 +430,7 @@ func killMidOrder(t *testing.T, all []*edge, hosts []*testHost, p *certstest.Peb
 	// unfinished order says to the next leader that there is something to do.
 	const name = "www.example.com"
 	p.Point(name, slow)
-	orders := p.Orders()
-	c, _ := leader.node.cluster.Current()
-	before, _ := c.Certificates.Get(name)
-	propose(t, leader, state.DemandCertificate{Name: name})
-	<-asked
+	before, orders := demandUntilAsked(t, leader, p, name, asked)
 	leader.stop()
 	killed := time.Now()
 	// A host without its daemon has nobody to answer, though its nginx runs.

@@ -35,7 +35,8 @@ type Options struct {
 	Life time.Duration
 	// NonceReject is the share of good nonces that it refuses, in percent.
 	NonceReject int
-	// AuthzReuse is the share of authorizations that it uses again, in percent.
+	// AuthzReuse is the share of authorizations that it uses again, in percent. Pebble
+	// adds one percent to it, so no test can rely on a second validation of a name.
 	AuthzReuse int
 	// DNS is the "IP:port" of a name server; empty for one of its own.
 	DNS string
