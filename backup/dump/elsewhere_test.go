@@ -30,6 +30,9 @@ func TestRealDatabasesOnANewServer(t *testing.T) {
 			if name == "mariadb" {
 				there = withoutZstd(t, there)
 			}
+			if name == "postgres" {
+				there = withOldZstd(t, there)
+			}
 			source, err := dump.New(dump.Options{Engine: name, Cores: 8, Large: 1}, dump.Host{Env: there})
 			if err != nil {
 				t.Fatal(err)
@@ -86,7 +89,7 @@ func onANewServer(t *testing.T, at dump.Engine, text io.Reader, c backup.Content
 	}
 }
 
-// withoutZstd is an environment whose PATH has all programs but zstd.
+// withoutZstd is an environment whose PATH has all programs but zstd and stdbuf.
 func withoutZstd(t *testing.T, env []string) []string {
 	t.Helper()
 	path := os.Getenv("PATH")
@@ -106,13 +109,24 @@ func withoutZstd(t *testing.T, env []string) []string {
 	for _, from := range filepath.SplitList(path) {
 		programs, _ := os.ReadDir(from)
 		for _, p := range programs {
-			if p.Name() != "zstd" {
+			if p.Name() != "zstd" && p.Name() != "stdbuf" {
 				// The first one of a name counts.
 				_ = os.Symlink(filepath.Join(from, p.Name()), filepath.Join(dir, p.Name()))
 			}
 		}
 	}
 	return append(slices.Clone(env), "PATH="+dir)
+}
+
+// withOldZstd is an environment without stdbuf, whose zstd refuses what 1.4 does.
+func withOldZstd(t *testing.T, env []string) []string {
+	t.Helper()
+	env = withoutZstd(t, env)
+	script := "#!/bin/sh\ncase \"$*\" in *--no-asyncio*) echo 'Incorrect parameters' >&2; exit 1;; esac\nexec " + dbtest.Program(t, "/usr/bin/zstd") + ` "$@"`
+	if err := os.WriteFile(filepath.Join(strings.TrimPrefix(env[len(env)-1], "PATH="), "zstd"), []byte(script), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	return env
 }
 
 // TestExtensionsWithRowsOfTheirOwn: units of measurement come with the extension, the

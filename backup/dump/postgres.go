@@ -45,7 +45,7 @@ const pgAsk = pgEnv + `exec psql -X -q -A -t -v ON_ERROR_STOP=1 ${1:+-d "$1"}`
 // with the mark $3. Further arguments say which part of it.
 const pgDump = pgEnv + guard + squeezed + `
 db=$1 snapshot=$2 mark=$3; shift 3
-dump() { guard pg_dump --format=custom --compress=0 --no-password --quote-all-identifiers --snapshot="$snapshot" -d "$db" "$@"; }
+dump() { guard ${stdbuf:+stdbuf -o64K} pg_dump --format=custom --compress=0 --no-password --quote-all-identifiers --snapshot="$snapshot" -d "$db" "$@"; }
 squeezed "$@" || exit
 printf %s "$mark"
 `
@@ -169,13 +169,11 @@ func (p *postgres) dumpOne(ctx context.Context, s *session, out *bundler, name s
 	if err != nil {
 		return err
 	}
-	got, err := pgCount(ctx, s, c.Version, false)
-	if err != nil {
-		return err
-	}
-	if name == "postgres" && !main && got.empty() {
+	if name == "postgres" && !main {
 		// It is there on every server, for those who name no database.
-		return nil
+		if got, err := pgCount(ctx, s, c.Version, false); err != nil || got.empty() {
+			return err
+		}
 	}
 	facts, err := s.one(ctx, pgFacts)
 	if err != nil {
@@ -191,7 +189,8 @@ func (p *postgres) dumpOne(ctx context.Context, s *session, out *bundler, name s
 	if err := out.put(member(name, factsEnding), []byte(facts)); err != nil {
 		return err
 	}
-	if got, err = p.dumpAndCount(ctx, s, out, name, snapshot, c.Version); err != nil {
+	got, err := p.dumpAndCount(ctx, s, out, name, snapshot, c.Version)
+	if err != nil {
 		return err
 	}
 	if !strings.HasPrefix(c.Version, "9.") {

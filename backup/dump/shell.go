@@ -56,8 +56,19 @@ zstd=; command -v zstd >/dev/null 2>&1 && zstd=yes
 // squeezed prints what the function dump does, compressed where there is zstd, as
 // in the databases' own images: the engine's stream out of a container is slower
 // than a dump.
+//
+// Waking threads costs more here than compressing. So zstd uses one thread, if its release
+// has the options, and stdbuf makes few large writes of many small ones: each write of
+// zstd wakes the shim, the engine and the daemon.
 const squeezed = piped + `
-squeeze() { $nice zstd -q -1 -c; }
+stdbuf=; stdbuf -o1M sh -c : 2>/dev/null && stdbuf=yes
+squeeze() {
+	options=
+	for option in --single-thread --no-asyncio; do
+		zstd "$option" -V </dev/null >/dev/null 2>&1 && options="$options $option"
+	done
+	$nice ${stdbuf:+stdbuf -o1M} zstd -q -1 -c $options
+}
 squeezed() { if [ -n "$zstd" ]; then piped dump squeeze "$@"; else dump "$@"; fi; }
 `
 

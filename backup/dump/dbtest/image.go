@@ -29,6 +29,7 @@ func programs() []string {
 	return []string{
 		"/bin/dash", "/bin/cat", "/bin/mkdir", "/bin/chown", "/bin/chmod", "/bin/cp", "/bin/rm", "/bin/sleep", "/bin/grep", "/usr/bin/head", "/usr/bin/tail",
 		"/usr/bin/seq", "/usr/bin/tr", "/usr/bin/id", "/usr/bin/zstd", "/usr/bin/stat", "/bin/sync", "/bin/touch", "/usr/bin/sort", "/usr/bin/nice", "/usr/bin/ionice", "/usr/bin/setpriv", "/usr/bin/env", "/bin/ls",
+		"/usr/bin/stdbuf", "/usr/libexec/coreutils/libstdbuf.so",
 		"/usr/sbin/mariadbd", "/usr/bin/mariadb", "/usr/bin/mariadb-dump", "/usr/bin/redis-server", "/usr/bin/redis-cli", "/usr/bin/redis-benchmark",
 	}
 }
