@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/backup/dump/dbtest"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
@@ -21,6 +22,7 @@ var soakBackups = flag.Int("soak.backups", 5, "how many backups are killed in so
 // What each backup costs besides its data weighs less in a large one.
 var (
 	benchRows  = flag.Int("backup.rows", 3_600_000, "rows of the database whose backup is measured; each makes 155 bytes of SQL")
+	benchS3    = flag.Bool("backup.s3", false, "the measured backup also goes to a bucket, whose server shares the machine")
 	benchTurns = flag.Int("backup.turns", 5, "how often each way is measured")
 )
 
@@ -121,10 +123,18 @@ func (v *vault) ended(id string) api.TaskAnswer {
 
 // BenchmarkBackup compares a backup by the daemon, of 558 MB of SQL or as much as flags say,
 // in a container, with the bare pipe pg_dump | zstd in turn: with zstd in that
-// container, and with the dump coming out of it, as "docker exec" brings it.
+// container, and with the dump coming out of it, as "docker exec" brings it. All three
+// write one file, and are timed until that is on the disk; the backup also reads it back.
 func BenchmarkBackup(b *testing.B) {
 	binary, _ := build(b)
-	v := startVaultBehind(b, binary, ", verify: never", &cutter{})
+	const keys = ", verify: never"
+	v := startVaultBehind(b, binary, keys, &cutter{})
+	if !*benchS3 {
+		// The edit is in force long before the table is filled.
+		if err := v.WriteCompose(strings.ReplaceAll(v.file(dbtest.Image(b), keys), `, "s3://bucket/p"`, "")); err != nil {
+			b.Fatal(err)
+		}
+	}
 	v.sh("pg", fmt.Sprintf(`PGPASSWORD=$POSTGRES_PASSWORD psql -qU boss shop -c "CREATE TABLE t AS SELECT n AS id, 'customer number ' || n AS name, md5(n::text) AS token,
 		now() + n * interval '1 second' AS at, (ARRAY['new','paid','sent','returned'])[1 + n %% 4] AS status, n * 17 %% 100000 AS cents, repeat('lorem ipsum ', n %% 9) AS note
 		FROM generate_series(1, %d) n" -c "VACUUM ANALYZE t"`, *benchRows))
@@ -161,7 +171,7 @@ func BenchmarkBackup(b *testing.B) {
 				b.Fatal(end.Result.Error)
 			}
 			last = *end.Record
-			ours = append(ours, last.Ended.Sub(last.Began).Seconds())
+			ours = append(ours, end.Result.Ended.Sub(end.Result.Began).Seconds())
 		}
 		b.ReportMetric(peak(b, v.PID()), "backup-peak-MiB")
 		a, err := v.Client.VerifyBackup(v.ctx, last.ID, api.BackupUse{})
@@ -176,6 +186,7 @@ func BenchmarkBackup(b *testing.B) {
 	}
 	mb := size / 1e6
 	b.ReportMetric(mb, "MB")
+	b.ReportMetric(float64(len(last.Copies)), "copies")
 	b.ReportMetric(mb/median(in), "inside-MB/s")
 	b.ReportMetric(mb/median(out), "outside-MB/s")
 	b.ReportMetric(mb/median(ours), "backup-MB/s")
