@@ -267,6 +267,7 @@ func (g guarded) ask(f func() raft.IndexFuture) raft.IndexFuture {
 	future := f()
 	go func() {
 		defer g.store.answers.Done()
+		defer g.store.activity.end()
 		if a.err = future.Error(); a.err == nil {
 			a.index = future.Index()
 		}

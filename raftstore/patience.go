@@ -134,6 +134,8 @@ type lease struct {
 	usual  time.Duration
 	factor atomic.Int64
 	asking sync.WaitGroup
+	// activity wakes its pipelines.
+	activity *activity
 
 	mu      sync.Mutex
 	answers map[raft.ServerID]*answer
@@ -151,8 +153,8 @@ type answer struct {
 	err   error
 }
 
-func newLease(t transport, usual time.Duration) *lease {
-	l := &lease{transport: t, usual: usual, answers: map[raft.ServerID]*answer{}}
+func newLease(t transport, usual time.Duration, a *activity) *lease {
+	l := &lease{transport: t, usual: usual, activity: a, answers: map[raft.ServerID]*answer{}}
 	l.factor.Store(1)
 	return l
 }
@@ -163,7 +165,7 @@ func (l *lease) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddress) (
 	if err != nil {
 		return nil, err
 	}
-	return newPipeline(p), nil
+	return newPipeline(p, l.activity), nil
 }
 
 var errSlow = errors.New("no answer yet")

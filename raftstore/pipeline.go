@@ -16,6 +16,9 @@ type pipeline struct {
 	// that was last sent.
 	told news
 	at   time.Time
+	// woken is closed by any request to the log since the previous AppendEntries.
+	activity *activity
+	woken    <-chan struct{}
 
 	responses  chan raft.AppendFuture
 	closed     chan struct{}
@@ -24,8 +27,8 @@ type pipeline struct {
 }
 
 // newPipeline wraps a pipeline of the library. The caller must Close it.
-func newPipeline(inner raft.AppendPipeline) *pipeline {
-	p := &pipeline{AppendPipeline: inner, responses: make(chan raft.AppendFuture), closed: make(chan struct{})}
+func newPipeline(inner raft.AppendPipeline, a *activity) *pipeline {
+	p := &pipeline{AppendPipeline: inner, activity: a, responses: make(chan raft.AppendFuture), closed: make(chan struct{})}
 	p.forwarding.Go(p.forward)
 	return p
 }
@@ -76,9 +79,62 @@ const repeatEvery = 500 * time.Millisecond
 // the library reads answers from the Consumer alone.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	now := news{args.Term, args.PrevLogEntry + uint64(len(args.Entries)), args.LeaderCommitIndex}
-	if len(args.Entries) == 0 && now == p.told && time.Since(p.at) < repeatEvery {
+	// The library makes its next request after this returns, so no entry goes unnoticed.
+	defer func() { p.woken = p.activity.next() }()
+	if left := repeatEvery - time.Since(p.at); len(args.Entries) == 0 && now == p.told && left > 0 {
+		if now.commit == now.last {
+			p.rest(left)
+		}
 		return nil, nil
 	}
 	p.told, p.at = now, time.Now()
 	return p.AppendPipeline.AppendEntries(args, response)
+}
+
+// rest holds the library back until the log is used again, at most for the given time. It
+// would wake the process 27 times a second for each follower, to send nothing.
+func (p *pipeline) rest(most time.Duration) {
+	if p.woken == nil {
+		return
+	}
+	t := time.NewTimer(most)
+	defer t.Stop()
+	select {
+	case <-p.woken:
+	case <-t.C:
+	}
+}
+
+// activity counts the requests to the log that are in progress. Once a leader's log is
+// committed, only they add to it. The zero value has none.
+type activity struct {
+	mu       sync.Mutex
+	requests int
+	begun    chan struct{}
+}
+
+func (a *activity) begin() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.requests++
+	if a.begun != nil {
+		close(a.begun)
+		a.begun = nil
+	}
+}
+
+func (a *activity) end() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.requests--
+}
+
+// next returns a channel that the next request closes; nil while one is in progress.
+func (a *activity) next() <-chan struct{} {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.requests == 0 && a.begun == nil {
+		a.begun = make(chan struct{})
+	}
+	return a.begun
 }

@@ -4,6 +4,7 @@ import (
 	"io"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -22,7 +23,7 @@ func (s *sent) AppendEntries(*raft.AppendEntriesRequest, *raft.AppendEntriesResp
 
 func TestAPipelineLeavesOutWhatAFollowerKnows(t *testing.T) {
 	out := &sent{}
-	p := &pipeline{AppendPipeline: out}
+	p := &pipeline{AppendPipeline: out, activity: &activity{requests: 1}}
 	for _, step := range []struct {
 		what               string
 		term, last, commit uint64
@@ -74,7 +75,7 @@ func TestSendsFailInsteadOfBlockingAfterAFollowerRefusedEntries(t *testing.T) {
 			}
 		}
 	})
-	p, err := newLease(leader, time.Second).AppendEntriesPipeline("follower", follower.LocalAddr())
+	p, err := newLease(leader, time.Second, &activity{}).AppendEntriesPipeline("follower", follower.LocalAddr())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,5 +98,38 @@ func TestSendsFailInsteadOfBlockingAfterAFollowerRefusedEntries(t *testing.T) {
 	case <-failed:
 	case <-time.After(30 * time.Second):
 		t.Error("a send is blocked")
+	}
+}
+
+func TestAPipelineRestsOnlyWhileTheLogIsUnused(t *testing.T) {
+	const soon = 100 * time.Millisecond
+	for name, tc := range map[string]struct {
+		commit        uint64
+		before, after func(*activity)
+		rests         time.Duration
+	}{
+		"nothing happens":                          {commit: 4, rests: repeatEvery},
+		"an entry is not committed":                {commit: 3},
+		"a request is in progress":                 {commit: 4, before: (*activity).begin},
+		"a request completed in the meantime":      {commit: 4, after: func(a *activity) { a.begin(); a.end() }},
+		"a request completed before the last send": {commit: 4, before: func(a *activity) { a.begin(); a.end() }, rests: repeatEvery},
+		"a request begins during the rest":         {commit: 4, after: func(a *activity) { time.AfterFunc(soon, a.begin) }, rests: soon},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p, began := &pipeline{AppendPipeline: &sent{}, activity: &activity{}}, time.Now()
+				for _, use := range []func(*activity){tc.before, tc.after} {
+					if use != nil {
+						use(p.activity)
+					}
+					if _, err := p.AppendEntries(&raft.AppendEntriesRequest{Term: 1, PrevLogEntry: 4, LeaderCommitIndex: tc.commit}, nil); err != nil {
+						t.Fatal(err)
+					}
+				}
+				if got := time.Since(began); got != tc.rests {
+					t.Errorf("it rested for %s, want %s", got, tc.rests)
+				}
+			})
+		})
 	}
 }

@@ -31,9 +31,10 @@ type Store struct {
 
 	// answers are the goroutines that wait for the library's answers; there
 	// are no new ones once closing is set.
-	answers sync.WaitGroup
-	mu      sync.Mutex
-	closing bool
+	answers  sync.WaitGroup
+	activity activity
+	mu       sync.Mutex
+	closing  bool
 }
 
 // Open reads what the server knew when it ended and starts it: the Machine is
@@ -84,7 +85,7 @@ func (s *Store) start(c Config, m Machine) error {
 	over := s.transport
 	t, patient := over.(transport)
 	patient = patient && c.Transport != nil // else there is nobody to wait for
-	lease := newLease(t, rc.LeaderLeaseTimeout)
+	lease := newLease(t, rc.LeaderLeaseTimeout, &s.activity)
 	if patient {
 		over = lease
 	}
@@ -167,6 +168,7 @@ func (s *Store) await(ctx context.Context, ask func() raft.Future) error {
 	answer := make(chan error, 1)
 	go func() {
 		defer s.answers.Done()
+		defer s.activity.end()
 		answer <- f.Error()
 	}()
 	select {
@@ -185,6 +187,7 @@ func (s *Store) begin() bool {
 		return false
 	}
 	s.answers.Add(1)
+	s.activity.begin()
 	return true
 }
 
@@ -242,6 +245,7 @@ func (s *Store) Close(context.Context) error {
 	s.mu.Lock()
 	s.closing = true
 	s.mu.Unlock()
+	s.activity.begin() // The shutdown waits for pipelines that rest.
 	s.answers.Wait()
 	err := s.raft.Shutdown().Error()
 	s.waits.Wait()
