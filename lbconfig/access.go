@@ -4,7 +4,6 @@ import (
 	"maps"
 	"net/netip"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -37,7 +36,7 @@ func (i Ingress) IsNew() bool {
 }
 
 // headerValueForm leaves out "$", which nginx cannot write, and all that ends a line.
-var headerValueForm = regexp.MustCompile(`^[ -#%-~]{0,1000}$`)
+var headerValueForm = formUpTo(1000, `^[ -#%-~]*$`)
 
 // ownHeaders are set by nginx for every site, or mean something to the connection.
 var ownHeaders = map[string]string{

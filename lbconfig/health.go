@@ -54,10 +54,10 @@ func (i Ingress) HealthType() string {
 }
 
 var (
-	healthPathForm    = regexp.MustCompile(`^/[!-~]{0,999}$`)
+	healthPathForm    = formUpTo(1000, `^/[!-~]*$`)
 	healthHostForm    = regexp.MustCompile(`^[a-z0-9.-]{1,253}(:[0-9]{1,5})?$`)
-	healthValueForm   = regexp.MustCompile(`^[ -~]{0,1000}$`)
-	healthServiceForm = regexp.MustCompile(`^[A-Za-z0-9_./-]{0,200}$`)
+	healthValueForm   = formUpTo(1000, `^[ -~]*$`)
+	healthServiceForm = formUpTo(200, `^[A-Za-z0-9_./-]*$`)
 )
 
 func (i Ingress) validateHealth(p *problems) {

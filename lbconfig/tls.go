@@ -41,7 +41,7 @@ type Certificate struct {
 	Staple bool
 }
 
-var fileForm = regexp.MustCompile(`^/[A-Za-z0-9._/+@=, -]{1,999}$`)
+var fileForm = formUpTo(1000, `^/[A-Za-z0-9._/+@=, -]+$`)
 
 const notPath = "%q is not an absolute path of letters, digits and any of ._+@=,- and space"
 

@@ -257,3 +257,15 @@ func index(field string, i int) string { return field + "[" + strconv.Itoa(i) + 
 func sortedSites(sites []Site) []Site {
 	return slices.SortedStableFunc(slices.Values(sites), func(a, b Site) int { return cmp.Compare(a.Service, b.Service) })
 }
+
+// longForm is a pattern with a limit on the length, in bytes. A repeat count in the pattern
+// would be compiled into as many copies, and take most of a megabyte in every process.
+type longForm struct {
+	most    int
+	pattern *regexp.Regexp
+}
+
+func formUpTo(most int, pattern string) longForm { return longForm{most, regexp.MustCompile(pattern)} }
+
+// MatchString reports whether s has the form.
+func (f longForm) MatchString(s string) bool { return len(s) <= f.most && f.pattern.MatchString(s) }

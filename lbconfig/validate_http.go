@@ -136,7 +136,7 @@ func (i Ingress) validateProtocol(p *problems) {
 	}
 }
 
-var staticForm = regexp.MustCompile(`^/[A-Za-z0-9._~/@:+,-]{0,511}$`)
+var staticForm = formUpTo(512, `^/[A-Za-z0-9._~/@:+,-]*$`)
 
 func (i Ingress) validateStatic(p *problems) {
 	seen := map[string]bool{}
