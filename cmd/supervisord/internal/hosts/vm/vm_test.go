@@ -19,6 +19,7 @@ import (
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/hosts"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/hosts/vm"
 	"github.com/supervisord/supervisord/supervisor/api"
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 var suite = flag.String("vm.suite", hosts.Bookworm, "Debian's `suite` in the virtual machine: bookworm, trixie or sid")
@@ -306,8 +307,8 @@ func limit(l *life) {
 	}
 }
 
-// reboot wants the site back by itself, and the release as it was: the containers that
-// ended with the host are no failures of it.
+// reboot wants the site back by itself, and the release healthy, even if it was still in
+// progress: the containers that ended with the host are no failures of it.
 func reboot(l *life) {
 	before, err := l.BootID(l.Context())
 	l.must(err)
@@ -316,9 +317,16 @@ func reboot(l *life) {
 	_, _ = l.Exec(l.Context(), "systemctl", "reboot") // The connection may end first.
 	l.must(l.Booted(l.Context(), before))
 	l.serves(1, 1)
-	now, err := l.Status(l.Context())
-	l.must(err)
-	if now.Spec.Revision != st.Spec.Revision || now.Spec.State != st.Spec.State {
+	var now api.Status
+	l.eventually("the release is complete", func() string {
+		now, err = l.Status(l.Context())
+		l.must(err)
+		if now.Spec.State == state.ReleaseRolling {
+			return "it is in progress"
+		}
+		return ""
+	})
+	if now.Spec.Revision != st.Spec.Revision || now.Spec.State != state.ReleaseHealthy {
 		l.Errorf("before the reboot revision %d was %s, now %d is %s", st.Spec.Revision, st.Spec.State, now.Spec.Revision, now.Spec.State)
 	}
 }
