@@ -2,10 +2,12 @@ package rig_test
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"net/http"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"text/tabwriter"
 	"time"
@@ -21,6 +23,11 @@ const (
 	// atPeak is how many instances the busiest moments need, fullUse how many requests one
 	// answers in a second with all of its CPU.
 	atPeak, fullUse = 5, 22
+)
+
+var (
+	benchAtOnce = flag.Int("autoscalers.at-once", 1, "how many of the compared services run at the same time")
+	benchOnly   = flag.String("autoscalers.only", "", "the `names` of the services to compare, separated by commas; all by default")
 )
 
 // quick has the times of services that start fast, divided by pace.
@@ -49,21 +56,21 @@ func contestants() []*contestant {
 	}
 }
 
-// BenchmarkAutoscalers plays loads to five services at once, on the real engine and nginx:
+// BenchmarkAutoscalers plays loads to five services, on the real engine and nginx:
 // scaled by CPU and by requests, with parked instances and without, and by the rule of
 // Kubernetes' Horizontal Pod Autoscaler, which sets its count as `supervisord scale` does.
-// It prints what clients saw and the instance-hours. Each load takes less than five minutes:
+// It prints what clients saw and the instance-hours. Each load takes up to five minutes a service:
 //
-//	SUPERVISORD_TRACES=… go test ./cmd/supervisord/internal/rig -run '^$' -bench Autoscalers/step -timeout 9m
+//	SUPERVISORD_TRACES=… go test ./cmd/supervisord/internal/rig -run '^$' -bench Autoscalers/step -timeout 30m
 //
 // An hour is played in four minutes. What the rules wait for is divided by 15, too: the 15 s
 // and 5 min of Kubernetes, and the times of supervisord's scale_in. What the machine takes is
-// not, and it is the same for all: an instance that serves within half a second is one of 8 s
+// not, and it is the same for all: an instance that serves within two seconds is one of 30 s
 // at the recorded pace. supervisord's samples are not faster than 250 ms, which are 4 s
 // then instead of 1 s; Kubernetes' rule loses nothing by that. It gets the same samples, and
-// none of the delays that kubelet and its probes add. All share one machine, so that what
-// disturbs one disturbs the others; it needs cores that nobody else uses. Two are too few for a
-// step: all five start containers at once then, and hardly any request is answered in time.
+// none of the delays that kubelet and its probes add. The services take turns: at its peak
+// each needs a third of a core, and far more while it starts containers. -autoscalers.at-once
+// saves time where there are idle cores.
 func BenchmarkAutoscalers(b *testing.B) {
 	loads := autoscaletest.Loads(1)[:1]
 	if dir := os.Getenv("SUPERVISORD_TRACES"); dir != "" {
@@ -76,14 +83,18 @@ func BenchmarkAutoscalers(b *testing.B) {
 	for _, load := range loads {
 		b.Run(load.Name, func(b *testing.B) {
 			for b.Loop() {
-				all := contestants()
-				s := contest(b, all)
-				worth, begun := load.For(atPeak), time.Now()
-				// All find their count before it begins.
-				s.play(all, begun, slices.Repeat(worth[:1], pace*20))
-				s.play(all, begun, worth)
+				all := slices.DeleteFunc(contestants(), func(c *contestant) bool {
+					return *benchOnly != "" && !slices.Contains(strings.Split(*benchOnly, ","), c.name)
+				})
+				for group := range slices.Chunk(all, *benchAtOnce) {
+					s := contest(b, group)
+					worth, begun := load.For(atPeak), time.Now()
+					// All find their count before it begins.
+					s.play(group, begun, slices.Repeat(worth[:1], pace*20))
+					s.play(group, begun, worth)
+					s.close()
+				}
 				standings(b, all)
-				s.close()
 			}
 		})
 	}
@@ -183,6 +194,9 @@ func (s *site) count(c *contestant, status api.Status, at, since time.Duration) 
 		c.hours += pace * since.Hours() * float64(v.Phases.Assigned+v.Phases.Starting+v.Phases.Ready)
 		if v.Desired != c.count {
 			c.changes++
+			if testing.Verbose() {
+				fmt.Printf("%s %s: %d to %d, %d ready\n", at.Round(time.Second/10), c.name, c.count, v.Desired, v.Phases.Ready)
+			}
 		}
 		c.count = v.Desired
 		if c.rule == nil || v.CPU == nil {
