@@ -54,7 +54,7 @@ test-hosts: deb
 	SUPERVISORD_DEB=$(CURDIR)/$(DEB) $(GO) test -tags hosts -v -count=1 -timeout 60m $(HOSTS) -hosts.suite=$(SUITE)
 
 # A virtual machine with a kernel of its own and control groups of version 2, from the
-# installation of the package to its removal. Without KVM it takes an hour or more.
+# installation of the package to its removal. Without KVM it takes ten minutes or more.
 test-vm: deb
 	./.ci/install vm
 	SUPERVISORD_DEB=$(CURDIR)/$(DEB) $(GO) test -tags hosts -v -count=1 -timeout 6h $(HOSTS)/vm -vm.suite=$(SUITE)
