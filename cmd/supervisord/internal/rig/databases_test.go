@@ -26,6 +26,13 @@ done; wait`
 	if _, err := rig.Docker(v.ctx, "exec", "-d", v.container("cache"), "sh", "-c", hold); err != nil {
 		v.t.Fatal(err)
 	}
+	// Another test on this engine may have taken the name cache-1.
+	var client string
+	for _, i := range v.instances() {
+		if i.Service == "cache" {
+			client = i.Name
+		}
+	}
 	v.eventually("the databases are watched", func() string {
 		a, err := api.Data{Client: v.Client}.Databases(v.ctx)
 		if err != nil {
@@ -38,13 +45,13 @@ done; wait`
 			if d.Error != "" || d.Version == "" || d.Limit() < 90 || d.Size == 0 {
 				return fmt.Sprintf("%+v", d)
 			}
-			if d.Name == "pg" && (len(d.Clients) == 0 || d.Clients[0].Instance != "cache-1" || d.Clients[0].States["idle"] != 3) {
+			if d.Name == "pg" && (len(d.Clients) == 0 || d.Clients[0].Instance != client || d.Clients[0].States["idle"] != 3) {
 				return fmt.Sprintf("%+v", d.Clients)
 			}
 		}
 		return ""
 	})
-	if out := v.runs(0, "cache-1", "databases"); strings.Contains(out, dbPassword) {
+	if out := v.runs(0, client, "databases"); strings.Contains(out, dbPassword) {
 		v.t.Errorf("the password is shown:\n%s", out)
 	}
 	v.runs(0, "CONNECTIONS", "status")
