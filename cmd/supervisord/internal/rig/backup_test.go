@@ -133,7 +133,7 @@ const sqlClient = `MYSQL_PWD=$MYSQL_ROOT_PASSWORD $(command -v mariadb || comman
 func (v *vault) fill(n int) {
 	v.t.Helper()
 	v.sh("pg", fmt.Sprintf(`PGPASSWORD=$POSTGRES_PASSWORD psql -qU boss shop -c "CREATE TABLE IF NOT EXISTS t (id int, v text); INSERT INTO t SELECT n, md5(n::text) FROM generate_series(1, %d) n"`, n))
-	v.sh("sql", fmt.Sprintf(`echo "CREATE TABLE IF NOT EXISTS t (id int, v text) ENGINE=InnoDB; INSERT INTO t (id) VALUES ($(seq -s '),(' 1 %d)); UPDATE t SET v = MD5(id)" | `+sqlClient, n))
+	v.sh("sql", fmt.Sprintf(`echo "CREATE TABLE IF NOT EXISTS t (id int, v text) ENGINE=InnoDB; INSERT INTO t (id) VALUES ($(seq -s '),(' 1 %d)); UPDATE t SET v = SHA2(id, 256)" | `+sqlClient, n))
 	v.sh("cache", fmt.Sprintf(`REDISCLI_AUTH=%s redis-cli EVAL "for i=1,%d do redis.call('SET', 'k'..i, string.rep('v', 30)..i) end" 0`, dbPassword, n))
 }
 
