@@ -96,6 +96,12 @@ func TestShortLivedCertificatesUnderLoad(t *testing.T) {
 		load.Go(func() {
 			for ctx.Err() == nil {
 				_, leaf, err := s.get("www.example.com", trust)
+				if err != nil && strings.Contains(err.Error(), "http2: client conn could not be established") {
+					// It was closed after the handshake, before the request was sent: a reload
+					// closes idle connections. net/http does not export this error.
+					t.Logf("retrying once: %v", err)
+					_, leaf, err = s.get("www.example.com", trust)
+				}
 				made.Add(1)
 				if err != nil {
 					failed.Add(1)
