@@ -400,11 +400,12 @@ func report(b *testing.B, took []time.Duration) {
 }
 
 func benchmarkChange(b *testing.B, end func(c *wired, leader int)) {
-	c := newWired(b, 3, func(int) raftstore.Machine { return &registers{} })
-	c.voting(3)
 	var took []time.Duration
 	for b.Loop() {
 		b.StopTimer()
+		// A new cluster each time: after many elections, servers lengthen their timeouts.
+		c := newWired(b, 3, func(int) raftstore.Machine { return &registers{} })
+		c.voting(3)
 		old := c.leader(-1)
 		b.StartTimer()
 		begin := time.Now()
@@ -415,9 +416,9 @@ func benchmarkChange(b *testing.B, end func(c *wired, leader int)) {
 		}
 		took = append(took, time.Since(begin))
 		b.StopTimer()
-		c.heal()
-		time.Sleep(500 * time.Millisecond)
-		c.voting(3)
+		for i := range c.servers {
+			c.crash(i)
+		}
 		b.StartTimer()
 	}
 	report(b, took)
