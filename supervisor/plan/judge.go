@@ -3,6 +3,7 @@ package plan
 import (
 	"fmt"
 	"math"
+	"time"
 
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -32,11 +33,15 @@ const (
 	// judgeErrors is how many errors it takes at the least.
 	judgeErrors = 3
 	// judgeMoreErrors and judgeMoreSlow are by how much the shares of errors,
-	// and of requests slower than 95 % of the others', must differ to matter.
+	// and of slow requests, must differ to matter.
 	judgeMoreErrors = 0.01
 	judgeMoreSlow   = 0.10
-	// judgeQuantile is the one that latencies are compared at.
+	// A request is slow if it takes judgeFactor times as long as judgeQuantile of the
+	// others', and judgeMargin longer. Where all requests take about the same time, a
+	// difference that no client notices moves most of them past the quantile itself.
 	judgeQuantile = 0.95
+	judgeFactor   = 1.25
+	judgeMargin   = 5 * time.Millisecond
 	// judgeZ is how many standard deviations a difference must be away from
 	// none. A canary is looked at every second, so that chance has many tries;
 	// one look gets there in 30,000.
@@ -63,7 +68,7 @@ func Judge(t Trial) Verdict {
 	if timedC < judgeLeast || timedS < judgeLeast {
 		return Verdict{Why: fmt.Sprintf("%s; too few to compare their times: %d at the canary, %d at the others, %d are needed at both", errors, timedC, timedS, judgeLeast)}
 	}
-	within, n := s.Quantile(judgeQuantile)
+	within, n := slowFrom(s)
 	slowC, slowS := c.Slower(n), s.Slower(n)
 	shareC, shareS := float64(slowC)/float64(timedC), float64(slowS)/float64(timedS)
 	slow := fmt.Sprintf("%s of its requests take longer than %s, %s of the others'", percent(shareC), state.Brief(within), percent(shareS))
@@ -71,6 +76,16 @@ func Judge(t Trial) Verdict {
 		return Verdict{Known: true, Worse: true, Why: "the canary is slower: " + slow}
 	}
 	return Verdict{Known: true, Why: errors + "; " + slow}
+}
+
+// slowFrom is the time beyond which a request is slow, and the bucket that ends there.
+func slowFrom(stable accesslog.Counts) (within time.Duration, bucket int) {
+	usual := stable.Percentile(judgeQuantile)
+	least := max(time.Duration(judgeFactor*float64(usual)), usual+judgeMargin)
+	for accesslog.Bound(bucket) < least {
+		bucket++
+	}
+	return accesslog.Bound(bucket), bucket
 }
 
 // zOf is by how many standard deviations the share a of n exceeds b of m, if

@@ -41,21 +41,21 @@ func TestJudge(t *testing.T) {
 		{"no errors while it is cold", accesslog.Counts{Requests: 450}, accesslog.Counts{Requests: 50}, false, false,
 			"0 % of 50 requests to the canary failed, 0 % of 450 to the others; too few to compare their times: 0 at the canary, 0 at the others, 50 are needed at both"},
 		{"as good", counted(900, 2, 20), counted(100, 0, 2), true, false,
-			"0 % of 100 requests to the canary failed, 0.222 % of 900 to the others; 2 % of its requests take longer than 23ms, 2.22 % of the others'"},
+			"0 % of 100 requests to the canary failed, 0.222 % of 900 to the others; 2 % of its requests take longer than 32ms, 2.22 % of the others'"},
 		{"two errors may be chance", counted(450, 0, 0), counted(50, 2, 0), true, false,
-			"4 % of 50 requests to the canary failed, 0 % of 450 to the others; 0 % of its requests take longer than 23ms, 0 % of the others'"},
+			"4 % of 50 requests to the canary failed, 0 % of 450 to the others; 0 % of its requests take longer than 32ms, 0 % of the others'"},
 		{"more errors", counted(450, 0, 0), counted(50, 5, 0), true, true,
 			"10 % of 50 requests to the canary failed, 0 % of 450 to the others"},
 		{"errors that all have", counted(450, 90, 0), counted(50, 10, 0), true, false,
-			"20 % of 50 requests to the canary failed, 20 % of 450 to the others; 0 % of its requests take longer than 23ms, 0 % of the others'"},
+			"20 % of 50 requests to the canary failed, 20 % of 450 to the others; 0 % of its requests take longer than 32ms, 0 % of the others'"},
 		{"many requests show a small difference, which is too small to matter", counted(90_000, 90, 0), counted(10_000, 60, 0), true, false,
-			"0.6 % of 10000 requests to the canary failed, 0.1 % of 90000 to the others; 0 % of its requests take longer than 23ms, 0 % of the others'"},
+			"0.6 % of 10000 requests to the canary failed, 0.1 % of 90000 to the others; 0 % of its requests take longer than 32ms, 0 % of the others'"},
 		{"slower", counted(900, 0, 9), counted(100, 0, 40), true, true,
-			"the canary is slower: 40 % of its requests take longer than 23ms, 1 % of the others'"},
+			"the canary is slower: 40 % of its requests take longer than 32ms, 1 % of the others'"},
 		{"a little slower", counted(900, 0, 9), counted(100, 0, 8), true, false,
-			"0 % of 100 requests to the canary failed, 0 % of 900 to the others; 8 % of its requests take longer than 23ms, 1 % of the others'"},
+			"0 % of 100 requests to the canary failed, 0 % of 900 to the others; 8 % of its requests take longer than 32ms, 1 % of the others'"},
 		{"better", counted(900, 90, 300), counted(100, 0, 0), true, false,
-			"0 % of 100 requests to the canary failed, 10 % of 900 to the others; 0 % of its requests take longer than 1s, 0 % of the others'"},
+			"0 % of 100 requests to the canary failed, 10 % of 900 to the others; 0 % of its requests take longer than 1.4s, 0 % of the others'"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			got := plan.Judge(plan.Trial{Stable: tc.stable, Canary: tc.canary})
@@ -63,5 +63,25 @@ func TestJudge(t *testing.T) {
 				t.Errorf("got %+v", got)
 			}
 		})
+	}
+}
+
+func TestJudgeToleratesWhatNoClientNotices(t *testing.T) {
+	taking := func(ms time.Duration) (c accesslog.Counts) {
+		for range 1000 {
+			c.Add(accesslog.Attempt{Status: 200, Took: ms * time.Millisecond})
+		}
+		return c
+	}
+	for _, tc := range []struct {
+		stable, canary time.Duration // ms
+		worse          bool
+	}{
+		{1, 4, false}, {8, 9, false}, {127, 130, false},
+		{1, 10, true}, {8, 20, true}, {127, 190, true},
+	} {
+		if got := plan.Judge(plan.Trial{Stable: taking(tc.stable), Canary: taking(tc.canary)}); !got.Known || got.Worse != tc.worse {
+			t.Errorf("%d ms beside %d ms: %+v", tc.canary, tc.stable, got)
+		}
 	}
 }

@@ -52,7 +52,7 @@ func TestCanaries(t *testing.T) {
 	_, image := build(t)
 	_, end := s.load(demo.LoadOptions{Open: true, Rate: 60, Fresh: 0.5})
 
-	s.deploys(s.file(image, `WORK_MS: "6"`, four), 0, "the canary receives 20 % of the requests", "--canary", "20%")
+	s.deploys(s.file(image, `WORK_MS: "3"`, four), 0, "the canary receives 20 % of the requests", "--canary", "20%")
 	all := s.ready(5)
 	theirs := 0
 	const asked = 500
@@ -67,26 +67,26 @@ func TestCanaries(t *testing.T) {
 		t.Errorf("the canary answers %.3f of the requests, want 0.2: %v", share, got)
 	}
 	s.promotes()
-	s.serves(4, "WORK_MS=6")
+	s.serves(4, "WORK_MS=3")
 
 	// One that is taken out by hand.
 	s.deploys(s.file(image, `WORK_MS: "7"`, four), 0, "the canary receives", "--canary", "10%")
 	if out, code := s.command("", "abort"); code != 0 || !strings.Contains(out, "revision 2 stays active") {
 		t.Errorf("abort ended with %d: %s", code, out)
 	}
-	s.serves(4, "WORK_MS=6")
+	s.serves(4, "WORK_MS=3")
 	// And one that never gets to serve.
 	s.deploys(s.file(image, `WORK_MS: "many"`, four), 1, "the canary has failed: backend-", "--canary", "10%")
-	s.serves(4, "WORK_MS=6")
+	s.serves(4, "WORK_MS=3")
 	lossless(t, end())
 
 	// Its health is good, and half of what clients get from it is not.
 	_, end = s.load(demo.LoadOptions{Open: true, Rate: 60, Fresh: 0.5})
 	begin := time.Now()
-	s.deploys(s.file(image, `WORK_MS: "6", FAIL: "0.5"`, four), 0, "the canary receives", "--canary", "20%")
+	s.deploys(s.file(image, `WORK_MS: "3", FAIL: "0.5"`, four), 0, "the canary receives", "--canary", "20%")
 	s.event(state.EventCanaryFailed, "requests to the canary failed")
 	t.Logf("a canary with errors is taken out %s after it was deployed", time.Since(begin).Round(100*time.Millisecond))
-	s.serves(4, "WORK_MS=6")
+	s.serves(4, "WORK_MS=3")
 	r := end()
 	t.Logf("%d of %d requests went wrong", r.NonOK[500], r.Requests)
 	if bad := r.NonOK[500]; bad == 0 || float64(bad) > .2*float64(r.Requests) {
@@ -107,6 +107,9 @@ func (s *site) promotes() {
 			k, err := s.Client.Canary(s.ctx)
 			if err != nil || k.Judged {
 				return errString(err)
+			}
+			if k.State != state.CanaryServing {
+				s.t.Fatalf("the canary has ended: %s", k.Why)
 			}
 			return fmt.Sprint(k.Verdicts)
 		})
