@@ -70,3 +70,37 @@ func TestTimeToServeIsTheMedianOfTheLatestStarts(t *testing.T) {
 		t.Errorf("of another service: %s", got)
 	}
 }
+
+func TestOverloadIsNotWarmingUp(t *testing.T) {
+	began := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	at := func(s int) time.Time { return began.Add(time.Duration(s) * time.Second) }
+	for _, tc := range []struct {
+		name string
+		// The new instance is ready after 1 s and busy until 20 s, the warm one until warm.
+		// An earlier start took known seconds.
+		warm, known, want int
+	}{
+		{"both calm down together", 20, 0, 1},
+		{"what is known stays", 20, 8, 8},
+		{"the new one alone stays busy", 5, 8, 20},
+	} {
+		s := history.NewStarts(began)
+		observe := func(id string, placed, now int, busy bool) {
+			sample := autoscale.Sample{Instance: id, At: at(now)}
+			if busy {
+				sample.Use[autoscale.CPU] = 1
+			}
+			s.Observe("web", at(placed), at(placed+1), sample)
+		}
+		for n := 1; n < 30 && tc.known > 0; n++ {
+			observe("earlier", 0, n, n < tc.known)
+		}
+		for n := 1; n < 30; n++ {
+			observe("warm", -100, 100+n, n < tc.warm)
+			observe("new", 100, 100+n, n < 20)
+		}
+		if got := s.TimeToServe("web"); got != time.Duration(tc.want)*time.Second {
+			t.Errorf("%s: got %s, want %d s", tc.name, got, tc.want)
+		}
+	}
+}
