@@ -1,6 +1,8 @@
 package telemetry
 
 import (
+	"maps"
+	"math"
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
@@ -10,9 +12,15 @@ import (
 )
 
 // clientsWindow is the time that requests per second and latencies are taken
-// over. nginx writes its log about once a second, so a shorter one would see
-// now two portions and now none.
+// over. A shorter one has too few requests of a small service.
 const clientsWindow = 4 * time.Second
+
+// recentWindow is the shortest time that requests per second are taken over, when they
+// rise sharply. nginx writes its log ten times a second, so it may see a quarter too many.
+const (
+	recentWindow = 400 * time.Millisecond
+	recentError  = 0.25
+)
 
 // clientsStale is how old a host's last report may be.
 const clientsStale = 5 * time.Second
@@ -22,6 +30,8 @@ const clientsStale = 5 * time.Second
 type clients struct {
 	// heard are by host the reports of the window, after the one before it.
 	heard map[string][]heard
+	// served is the service of each instance that was ready within the window.
+	served map[string]string
 }
 
 // heard is a report and when it came.
@@ -51,6 +61,9 @@ func (k *clients) add(now time.Time, r exchange.Report) {
 // figures are what the clients of an instance, or of several, do.
 type figures struct {
 	requests, errors, inFlight float64
+	// recent are the requests per second of the newest reports, and variance that of this
+	// figure for clients that act independently.
+	recent, variance float64
 	// own is the figure that the application reports about itself; nil while not known.
 	own    *float64
 	counts accesslog.Counts
@@ -58,14 +71,26 @@ type figures struct {
 
 func (f *figures) add(o figures) {
 	f.requests += o.requests
+	f.recent += o.recent
+	f.variance += o.variance
 	f.errors += o.errors
 	f.inFlight += o.inFlight
 	f.counts.Merge(o.counts)
 }
 
+// rate is the mean of the window, unless the newest reports have more than chance explains.
+// The mean would show a step in full only seconds later.
+func (f *figures) rate() float64 {
+	const proof = 3
+	if f.recent > (1+recentError)*f.requests+proof*math.Sqrt(f.variance) {
+		return f.recent
+	}
+	return f.requests
+}
+
 // into writes the figures where the decider looks for them.
 func (f *figures) into(use *autoscale.Use) {
-	use[autoscale.Requests], use[autoscale.InFlight] = f.requests, f.inFlight
+	use[autoscale.Requests], use[autoscale.InFlight] = f.rate(), f.inFlight
 	if f.own != nil {
 		use[autoscale.Own] = *f.own
 	}
@@ -83,31 +108,91 @@ func (k *clients) look(now time.Time) map[string]figures {
 		if now.Sub(newest.at) > clientsStale || span <= 0 {
 			continue
 		}
+		add := func(id string, more figures) {
+			f := by[id]
+			f.add(more)
+			by[id] = f
+		}
 		// The first report is of the time before.
 		for _, r := range all[1:] {
 			for id, counts := range r.Traffic {
 				counts.Clients = nil
-				f := by[id]
-				f.add(figures{requests: float64(counts.Requests) / span, errors: float64(counts.Errors) / span, counts: counts})
-				by[id] = f
+				add(id, figures{errors: float64(counts.Errors) / span, counts: counts})
 			}
+		}
+		for id, n := range arrivals(all) {
+			add(id, figures{requests: n / span})
+		}
+		last := recent(all)
+		// A report that was delayed on its way is followed sooner by the next.
+		took := max(newest.at.Sub(last[0].at), newest.At.Sub(last[0].At)).Seconds()
+		for id, n := range arrivals(last) {
+			add(id, figures{recent: n / took, variance: n / (took * took)})
+		}
+		for id, n := range newest.InFlight {
+			add(id, figures{inFlight: float64(n)})
 		}
 		for id, x := range newest.Own {
 			f := by[id]
 			f.own = &x
 			by[id] = f
 		}
-		for id, n := range newest.InFlight {
-			f := by[id]
-			f.inFlight += float64(n)
-			if newest.Traffic != nil && all[0].InFlight != nil {
-				// The log has what was answered. What has piled up meanwhile arrived, too.
-				f.requests = max(0, f.requests+float64(n-all[0].InFlight[id])/span)
-			}
-			by[id] = f
-		}
 	}
 	return by
+}
+
+// recent are the fewest of the newest reports that span recentWindow, or all.
+func recent(all []heard) []heard {
+	first := len(all) - 1
+	for first > 0 && all[len(all)-1].at.Sub(all[first].at) < recentWindow {
+		first--
+	}
+	return all[first:]
+}
+
+// arrivals counts by instance the requests that arrived between the first and the last of a
+// host's reports. The log has those that were answered: some of them had arrived before, and
+// others still wait.
+func arrivals(reports []heard) map[string]float64 {
+	arrived := map[string]float64{}
+	for _, r := range reports[1:] {
+		for id, counts := range r.Traffic {
+			arrived[id] += float64(counts.Requests)
+		}
+	}
+	first, last := reports[0], reports[len(reports)-1]
+	if last.Traffic == nil || first.InFlight == nil || last.InFlight == nil {
+		return arrived
+	}
+	for id, n := range last.InFlight {
+		arrived[id] += float64(n)
+	}
+	for id, n := range first.InFlight {
+		arrived[id] = max(0, arrived[id]-float64(n))
+	}
+	return arrived
+}
+
+// ofService sums up the figures of a service's instances. The requests that went to one
+// which has just left still count: their clients have not left.
+func (k *clients) ofService(by map[string]figures, c state.Cluster, service string) (sum figures) {
+	if k.served == nil {
+		k.served = map[string]string{}
+	}
+	maps.DeleteFunc(k.served, func(id, _ string) bool { _, seen := by[id]; return !seen })
+	ready := map[string]bool{}
+	for i := range c.Replicas(service) {
+		if i.Phase == state.Ready {
+			sum.add(by[i.ID])
+			k.served[i.ID], ready[i.ID] = service, true
+		}
+	}
+	for id, of := range k.served {
+		if f := by[id]; of == service && !ready[id] {
+			sum.add(figures{requests: f.requests, recent: f.recent, variance: f.variance})
+		}
+	}
+	return sum
 }
 
 // blind says whether one of the hosts does not tell what a policy looks at.
@@ -133,12 +218,7 @@ func (k *clients) blind(now time.Time, p autoscale.Policy, hosts []string) bool 
 // application tells: all of it, or a host's part where one is named.
 func (k *clients) complete(f *autoscale.Frame, by map[string]figures, c state.Cluster, s state.Service, host string) {
 	if s.Ingress != nil {
-		var sum figures
-		for i := range c.Replicas(s.Name) {
-			if i.Phase == state.Ready {
-				sum.add(by[i.ID])
-			}
-		}
+		sum := k.ofService(by, c, s.Name)
 		sum.into(&f.Use)
 		hosts := []string{host}
 		if host == "" {

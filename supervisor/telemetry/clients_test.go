@@ -72,6 +72,46 @@ func TestWhatClientsDoIsMergedOverHosts(t *testing.T) {
 	if f := frame(); !f.Blind || math.Abs(f.Use[autoscale.Requests]-10) > 1e-9 || f.Use[autoscale.InFlight] != 1 {
 		t.Errorf("b is silent: %+v", f)
 	}
+	c.Instances = c.Instances.Delete("web-1.2")
+	if f := frame(); math.Abs(f.Use[autoscale.Requests]-10) > 1e-9 || f.Use[autoscale.InFlight] != 0 {
+		t.Errorf("the instance has left, its clients have not: %+v", f)
+	}
+}
+
+func TestRequestsPerSecond(t *testing.T) {
+	for _, tc := range []struct {
+		name string
+		// answered and waiting are those of a report each second.
+		answered, waiting [5]int
+		// delay is that of the last report but one.
+		delay time.Duration
+		want  float64
+	}{
+		{name: "chance is averaged", answered: [5]int{4, 4, 4, 4, 12}, want: 6},
+		{name: "a step shows at once", answered: [5]int{20, 20, 20, 20, 200}, want: 200},
+		{name: "also where it piles up", answered: [5]int{20, 20, 20, 20, 30}, waiting: [5]int{4: 170}, want: 200},
+		{name: "a stall is no step", answered: [5]int{200, 200, 200, 200, 0}, waiting: [5]int{4: 200}, want: 200},
+		{name: "nor is its end", answered: [5]int{0, 0, 0, 0, 1000}, waiting: [5]int{200, 400, 600, 800}, want: 200},
+		{name: "nor a delayed report", answered: [5]int{200, 200, 200, 200, 200}, delay: 550 * time.Millisecond, want: 200},
+	} {
+		now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+		var k clients
+		for n, answered := range tc.answered {
+			now = now.Add(time.Second)
+			r := exchange.Report{At: now, Traffic: map[string]accesslog.Counts{"web": counted(answered, 0)}, InFlight: map[string]int{}}
+			if tc.waiting[n] > 0 {
+				r.InFlight["web"] = tc.waiting[n]
+			}
+			if n == 3 {
+				k.add(now.Add(tc.delay), r)
+				continue
+			}
+			k.add(now, r)
+		}
+		if f := k.look(now)["web"]; math.Abs(f.rate()-tc.want) > 1e-9 {
+			t.Errorf("%s: %v, want %v", tc.name, f.rate(), tc.want)
+		}
+	}
 }
 
 // A service that is full answers no more than before, however many ask.

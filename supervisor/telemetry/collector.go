@@ -35,9 +35,10 @@ type Collector struct {
 	traffic  traffic
 	demand   clients
 	// frames are of whole services, made here; parts are what the hosts
-	// remember of the time before, by host and service.
+	// remember of the time before, by host and service, and past is that merged.
 	frames   *history.Store
 	parts    map[string]map[string][]autoscale.Frame
+	past     map[string][]autoscale.Frame
 	framedAt map[string]time.Time
 	began    time.Time
 	starts   *history.Starts
@@ -118,7 +119,7 @@ func (k *Collector) Recalled(host string, m exchange.Memory) {
 			frames[n].At = frames[n].At.Add(-skew)
 		}
 	}
-	k.parts[host] = m.Frames
+	k.parts[host], k.past = m.Frames, map[string][]autoscale.Frame{}
 }
 
 // View is what the hosts have measured, for a round of planning: the frames of
@@ -279,12 +280,19 @@ func (k *Collector) framesOf(c state.Cluster) func(service string) []autoscale.F
 		if len(own) > 0 {
 			begins = own[0].At
 		}
-		var parts [][]autoscale.Frame
-		for _, host := range slices.Sorted(maps.Keys(k.parts)) {
-			parts = append(parts, k.parts[host][service])
+		past, merged := k.past[service]
+		if !merged {
+			var parts [][]autoscale.Frame
+			for _, host := range slices.Sorted(maps.Keys(k.parts)) {
+				parts = append(parts, k.parts[host][service])
+			}
+			past = autoscale.Merge(policy.SampleEvery, parts...)
+			k.past[service] = past
 		}
-		past := autoscale.Merge(policy.SampleEvery, parts...)
 		end, _ := slices.BinarySearchFunc(past, begins, func(f autoscale.Frame, at time.Time) int { return f.At.Compare(at) })
+		if end == 0 {
+			return own
+		}
 		return append(past[:end:end], own...)
 	}
 }

@@ -176,10 +176,10 @@ func (o *Observer) inFlight(ctx context.Context, now time.Time, c state.Cluster,
 	return o.waiting
 }
 
-// scaledByInFlight says whether a service is.
+// scaledByInFlight says whether a service is, or by the requests that arrive, which include them.
 func scaledByInFlight(spec state.Spec) bool {
 	for _, s := range spec.Services {
-		if s.Autoscale != nil && s.Autoscale.Bands[autoscale.InFlight] != (autoscale.Band{}) {
+		if p := s.Autoscale; p != nil && (p.Bands[autoscale.InFlight].Above > 0 || p.Bands[autoscale.Requests].Above > 0) {
 			return true
 		}
 	}
