@@ -31,6 +31,36 @@ func TestWhatClientsDoDecides(t *testing.T) {
 	}
 }
 
+// asked has so many requests arrive and wait in the newest frames.
+func asked(frames int, rate, waiting float64) func(*Input) {
+	return func(in *Input) {
+		newest(frames, Frame{Counted: in.Ready, Use: Use{Requests: rate, InFlight: waiting}})(in)
+	}
+}
+
+func TestRequestsAreAnsweredInOneStep(t *testing.T) {
+	usual := steady(2, 0.1).with(clients(Requests, 30), bounds(1, 60))
+	coming := usual.with(counts(6, 2, 4), lastOut(time.Second))
+	for _, tc := range []struct {
+		name string
+		in   Input
+		to   int
+	}{
+		{"the newest frame counts, beyond the default step", usual.with(asked(1, 600, 0)), 16},
+		{"what has piled up counts too", usual.with(asked(1, 600, 400)), 20},
+		{"a slow database orders no more", usual.with(asked(2, 110, 5000)), 3},
+		{"those that come are too few", coming.with(asked(2, 600, 400)), 16},
+		{"those that come will do", coming.with(asked(2, 290, 0)), 6},
+		{"an operator's step holds", usual.with(asked(1, 600, 0), outStep(Step{Count: 1})), 3},
+		{"an operator's cooldown holds", coming.with(asked(2, 600, 0), func(in *Input) { in.Policy.Out.Cooldown = time.Minute }), 6},
+		{"an operator's window holds", usual.with(asked(1, 600, 0), func(in *Input) { in.Policy.Out.Window = 10 * time.Second }), 4},
+	} {
+		if d := Decide(tc.in); d.To != tc.to {
+			t.Errorf("%s: want %d: %s", tc.name, tc.to, d.Sentence("it"))
+		}
+	}
+}
+
 func blind(in *Input) {
 	for i := range in.Frames {
 		in.Frames[i].Blind = true

@@ -29,11 +29,20 @@ type decider struct {
 	usable       float64
 	// parks: what leaves is parked.
 	parks bool
+	// waiting are the requests that waited at the last look.
+	waiting float64
 }
 
 // withDefaults is `x-autoscale: {min: 1, max: 60}`.
 func withDefaults(t autoscaletest.Trial) *decider {
 	return &decider{policy: autoscale.Policy{Min: 1, Max: autoscaletest.Most}, serves: t.TimeToServe, ofHost: t.Cores > 0, parks: t.Park > 0, noise: rand.New(rand.NewPCG(t.Seed, 11))}
+}
+
+// byRequests adds `requests: {per_instance: 40/s}`, which takes 80 % of the CPU.
+func byRequests(t autoscaletest.Trial) *decider {
+	d := withDefaults(t)
+	d.policy.Bands[autoscale.Requests] = autoscale.UpTo(.8 * autoscaletest.PerInstance)
+	return d
 }
 
 func (d *decider) Every() time.Duration { return d.policy.WithDefaults().SampleEvery }
@@ -54,7 +63,8 @@ func (d *decider) Count(l autoscaletest.Look) int {
 	const latency = .02
 	busy := l.Served * latency
 	if !d.deaf {
-		f.Use[autoscale.Requests] = l.Served
+		f.Use[autoscale.Requests] = max(0, l.Served+(l.Waiting-d.waiting)/d.Every().Seconds())
+		d.waiting = l.Waiting
 		f.Use[autoscale.InFlight] = max(0, math.Round(busy+l.Waiting+math.Sqrt(busy)*d.noise.NormFloat64()))
 	}
 	d.frames = append(d.frames, f)
@@ -154,7 +164,7 @@ func BenchmarkAutoscalers(b *testing.B) {
 	}
 }
 
-func rules() []string { return []string{"optimum", "HPA", "KPA", "defaults", "parking"} }
+func rules() []string { return []string{"optimum", "HPA", "KPA", "defaults", "parking", "requests"} }
 
 // tried are the outcomes of all rules.
 func tried(t autoscaletest.Trial) []autoscaletest.Outcome {
@@ -162,7 +172,7 @@ func tried(t autoscaletest.Trial) []autoscaletest.Outcome {
 	parks.Park, parks.Spares = 30*time.Minute, 2
 	return []autoscaletest.Outcome{
 		t.Run(autoscaletest.Optimum{Trial: t}), t.Run(&autoscaletest.HPA{Target: .6}), t.Run(&autoscaletest.KPA{}),
-		t.Run(withDefaults(t)), parks.Run(withDefaults(parks)),
+		t.Run(withDefaults(t)), parks.Run(withDefaults(parks)), t.Run(byRequests(t)),
 	}
 }
 

@@ -48,8 +48,8 @@ type consideration struct {
 	// usable is how many cores an instance can use, where that is less than it may; most how
 	// many it has used.
 	usable, most float64
-	// span is how far back the frames are looked at.
-	span time.Duration
+	// span is how far back the windows reach, memory how long bursts are remembered.
+	span, memory time.Duration
 	// trimming: the count is inside the band, and only a surplus goes.
 	trimming bool
 	// patient: the cooldown of shrinking is the default, and follows the change.
@@ -59,7 +59,8 @@ type consideration struct {
 func consider(input Input) consideration {
 	c := consideration{Input: input}
 	c.Policy = c.Policy.resolved()
-	c.span = input.Policy.Span()
+	c.span = input.Policy.windows()
+	c.memory = input.Policy.burstMemory()
 	c.patient = c.Policy.In.Cooldown == defaultInCooldown
 	c.Policy.In = c.Policy.In.atPaceOf(tightness(c.timeToReturn()))
 	c.min, c.max = c.Scheduled.within(c.Policy)

@@ -40,6 +40,10 @@
 // A metric of the application's own, such as the length of a queue, goes by the
 // same rules.
 //
+// Requests are counted as they arrive, so growing by them is no guess. The default
+// Out.MaxStep does not bound it, and the default Out.Cooldown does not hold while there
+// are more than all instances in force should get.
+//
 // # Head room
 //
 // Where a new instance serves within seconds, a rising load is answered in time
@@ -160,6 +164,18 @@
 // is the longer the smaller the part is that leaves, 20 s for a half and 200 s for
 // a twentieth: a small surplus costs less than changing often.
 //
+// # Bursts
+//
+// A burst is a rise of the requests that uses up the head room before a new instance could
+// serve. One may be an exception. After two within 15 minutes the service keeps what the
+// smaller one needed at its beginning, with requests waiting for a quarter of a second:
+//
+//	reaction = sampling interval + time until an instance serves
+//	needed   = load / (1 + 0.25 s / reaction)
+//	a burst  : needed > load one reaction earlier / target
+//
+// This only limits shrinking, and only where In.Stabilization is the default.
+//
 // # What is not known
 //
 // A ready instance without a fresh sample is missing. When growing is
@@ -174,7 +190,7 @@
 //
 // The wish passes through its bounds in this order, and each that changes it
 // leaves a [Limit]: growing full hosts, stabilization, max, cooldown, max step; shrinking
-// min, stabilization, overload, cooldown, max step. A Desired outside of
+// min, stabilization, overload, bursts, cooldown, max step. A Desired outside of
 // [Min, Max], which an edit of the policy can cause, goes to the bound at
 // once. Where new instances take a minute and more to serve, the result is raised to
 // Input.Foreseen, which never lowers it. An operator's count stands above all of it.

@@ -56,7 +56,7 @@ func (c *consideration) grow() bool {
 	}
 	// The default step bounds a guess. Where the load is known there is none, and the second
 	// guess in a row has its own bound.
-	if step := c.Policy.Out.MaxStep; g.arriving == 0 && g.formula.times <= 2 || step != defaultOutStep() {
+	if step := c.Policy.Out.MaxStep; g.arriving == 0 && g.metric != Requests && g.formula.times <= 2 || step != defaultOutStep() {
 		d.limit(ReasonMaxStep, min(d.To, d.From+step.from(d.From)))
 	}
 	d.Reason = ReasonAboveThreshold
@@ -85,7 +85,7 @@ func (c *consideration) growth() (growth, bool) {
 		if !above || helps && !helped || helps == helped && g.wanted > best.wanted {
 			best = g
 		}
-		above, urgent = true, urgent || g.saturated
+		above, urgent = true, urgent || g.saturated || g.urgent
 	}
 	best.urgent = urgent
 	return best, above
@@ -129,6 +129,10 @@ func (c *consideration) above(m Metric) (over bool, p pressure) {
 		return over, p
 	}
 	newest := c.h.newest()
+	if c.steady.frames > c.out.frames {
+		// The longer window still has the time before the last growth.
+		over = over && c.steady.meanLoad(m) > line*float64(newest.Counted)
+	}
 	if newest.Use[CPU] >= saturation-epsilon {
 		if d, known := c.h.demand(c.Policy.SampleEvery, c.span); known && d.surges(newest.ready()) {
 			return true, pressure{saturated: true, demand: d, known: true}
@@ -172,6 +176,8 @@ func (c *consideration) wish(m Metric, p pressure) growth {
 		formula:   formula{members: load.meanMembers(m), use: load.utilisation(m), target: target, silent: silent},
 	}
 	switch {
+	case m == Requests:
+		g.byRequests(c)
 	case p.known:
 		g.byDemand(c, p.demand)
 	case p.saturated:
@@ -213,6 +219,29 @@ func (g *growth) byDemand(c *consideration, d demand) {
 	g.formula = formula{arriving: true, members: g.arriving, use: 1, target: line, atLeastOne: g.arriving <= 0}
 }
 
+// byRequests corrects the wish for requests, which are counted as they arrive and need no
+// guess. Where the newest frame has more than all instances in force should get, the mean of
+// the default window is out of date, and what has piled up since must be answered too.
+func (g *growth) byRequests(c *consideration) {
+	newest, line := c.h.newest(), c.Policy.Bands[Requests].Above
+	rate := newest.Use[Requests]
+	if rate <= line*float64(c.Desired)+epsilon || c.Policy.Out.Window != defaultOutWindow(c.Policy.SampleEvery) {
+		return
+	}
+	g.urgent = true
+	f := formula{arriving: true, members: rate, use: 1, target: c.target(Requests)}
+	if piled := newest.Use[InFlight] - c.h.last(c.Policy.Out.Window + c.h.every)[0].Use[InFlight]; piled > 0 && !c.coming() {
+		// Requests also pile up behind a slow database, so they count for no more than is too many.
+		excess := rate - line*float64(newest.ready())
+		if all := rate + min(excess, piled/soonest.Seconds()); all/line > rate/f.target {
+			f.members, f.target = all, line
+		}
+	}
+	if wanted := instances(f.members, f.target); wanted > g.wanted {
+		g.wanted, g.formula = wanted, f
+	}
+}
+
 // rising is what arrives if the load goes on rising as in the last seconds.
 func rising(c *consideration, d demand) float64 {
 	if c.coming() {
@@ -232,11 +261,12 @@ func (m Metric) silent(missing int) int {
 }
 
 // guessed is by how many times as many instances a service grows whose limit hides what it
-// needs. If twice as many were not enough a moment ago, it needs far more. Where new ones
-// serve at once, those that are too many leave soon.
+// needs. If twice as many were not enough a moment ago and nothing is to spare, it needs far
+// more. Where new ones serve at once, those that are too many leave soon.
 func guessed(c *consideration) int {
 	again := !c.LastOut.IsZero() && c.Now.Sub(c.LastOut) <= defaultOutCooldown
-	if again && c.TimeToServe > 0 && c.TimeToServe <= tightUntil {
+	full := c.out.utilisation(CPU) >= nearlyAll || c.throttled() >= heldBack
+	if again && full && c.TimeToServe > 0 && c.TimeToServe <= tightUntil {
 		return 4
 	}
 	return 2

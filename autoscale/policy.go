@@ -148,7 +148,10 @@ func (p Policy) WithDefaults() Policy {
 
 // Span is how far back Decide looks, and so the history that Input.Frames
 // should carry.
-func (p Policy) Span() time.Duration {
+func (p Policy) Span() time.Duration { return max(p.windows(), p.burstMemory()) }
+
+// windows is how far back the windows of both directions reach.
+func (p Policy) windows() time.Duration {
 	p = p.resolved()
 	return max(p.Out.span(), p.In.span(), p.steadyWindow(1))
 }

@@ -56,8 +56,12 @@ func TestWhatIsSetStaysAndNoneIsZero(t *testing.T) {
 
 func TestSpanIsTheLongestLookBack(t *testing.T) {
 	p := policy()
-	if got := p.Span(); got != 210*time.Second {
-		t.Errorf("%s, expected a window of 30s before 3m", got)
+	if got := p.Span(); got != 15*time.Minute {
+		t.Errorf("%s, expected the 15m for which bursts are remembered", got)
+	}
+	p.In.Stabilization = 2 * time.Minute
+	if got := p.Span(); got != 150*time.Second {
+		t.Errorf("%s, expected a window of 30s before 2m", got)
 	}
 	p.Out.Stabilization = 10 * time.Minute
 	if got := p.Span(); got != 10*time.Minute+2*time.Second {

@@ -128,8 +128,20 @@ func genInput(t *rapid.T) Input {
 	return in
 }
 
+// genBursts makes a service with the default policy that was quiet apart from some bursts.
+func genBursts(t *rapid.T) Input {
+	in := quiet(rapid.IntRange(2, 12).Draw(t, "count"))
+	for range rapid.IntRange(1, 5).Draw(t, "bursts") {
+		burst(rapid.IntRange(100, 1200).Draw(t, "ago"), rapid.Float64Range(2, 12).Draw(t, "load"))(&in)
+	}
+	return in
+}
+
 func genHeld(t *rapid.T) Input {
 	in := genInput(t)
+	if rapid.IntRange(0, 19).Draw(t, "bursty") == 19 {
+		in = genBursts(t)
+	}
 	if rapid.IntRange(0, 9).Draw(t, "held") == 0 {
 		n := rapid.IntRange(0, 20).Draw(t, "hold")
 		in.Hold = &n
@@ -180,9 +192,13 @@ func TestEveryReasonSaysWhatItDid(t *testing.T) {
 		var ok bool
 		switch d.Reason {
 		case ReasonAboveThreshold, ReasonSaturated:
-			ok = step > 0 && (step <= in.Policy.Out.MaxStep.withDefault(4, 1).from(d.From) || d.Arriving > 0 && in.Policy.Out.MaxStep == Step{})
+			most := in.Policy.WithDefaults().Out.MaxStep
+			counted := d.Arriving > 0 || d.Metric == Requests.String()
+			second := d.Reason == ReasonSaturated && in.Now.Sub(in.LastOut) <= defaultOutCooldown
+			ok = step > 0 && (step <= most.from(d.From) || (counted || second) && most == defaultOutStep())
 		case ReasonBelowThreshold, ReasonSurplus:
-			ok = step < 0 && -step <= in.Policy.In.MaxStep.withDefault(1, tightInStep).from(d.From)
+			most := in.Policy.WithDefaults().In.atPaceOf(1).MaxStep
+			ok = step < 0 && -step <= most.from(d.From)
 		case ReasonForeseen:
 			ok = d.To == min(in.Foreseen, in.Policy.Max)
 		case ReasonAtMin:
@@ -209,13 +225,6 @@ func TestWhatIsForeseenOnlyAdds(t *testing.T) {
 			t.Fatalf("foreseen %d: %s\nwithout: %s", in.Foreseen, with.Sentence("it"), without.Sentence("it"))
 		}
 	})
-}
-
-func (s Step) withDefault(count int, fraction float64) Step {
-	if s == (Step{}) {
-		return Step{Count: count, Fraction: fraction}
-	}
-	return s
 }
 
 func TestLimitsLeadFromWantedToTheCount(t *testing.T) {
@@ -258,7 +267,13 @@ func TestMissingSamplesNeverShrink(t *testing.T) {
 func TestMoreLoadNeverGivesFewer(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		in := genInput(t)
+		for i := range in.Frames {
+			// More use can prove that instances are not full, unless their limit says what they can use.
+			in.Frames[i].CPUs = 1
+		}
 		factor := rapid.SliceOfN(rapid.Float64Range(1, 2), len(in.Frames), len(in.Frames)).Draw(t, "factors")
+		// More requests that waited earlier would mean that fewer have arrived since.
+		slices.Sort(factor)
 		more := in.with(func(in *Input) {
 			for i := range in.Frames {
 				for m := range in.Frames[i].Use {

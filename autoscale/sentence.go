@@ -58,6 +58,8 @@ func (d Decision) because() string {
 		return d.unknown()
 	case ReasonWouldOverload:
 		return fmt.Sprintf("%s, but with one fewer the peaks would come too near to the upper line of %s for %s (%s)", d.belowLine(), d.upperLine(), d.Metric, d.Formula)
+	case ReasonBursts:
+		return fmt.Sprintf("%s, which asks for %d, but requests came in bursts within the last %.0f minutes, faster than new instances serve", d.belowLine(), d.Wanted, burstMemory.Minutes())
 	case ReasonOperator:
 		if d.Changes() {
 			return fmt.Sprintf("an operator has set it by hand (the load asks for %d)", d.Wanted)
@@ -207,6 +209,8 @@ func (d Decision) cuts() string {
 			fmt.Fprintf(&b, ", %d over the stabilization window", l.To)
 		case ReasonWouldOverload:
 			fmt.Fprintf(&b, ", %d to carry the peaks", l.To)
+		case ReasonBursts:
+			fmt.Fprintf(&b, ", %d for the next burst", l.To)
 		}
 	}
 	return b.String()

@@ -41,6 +41,8 @@ func TestSentences(t *testing.T) {
 		{"below, down to the minimum", steady(4, 0.05).with(bounds(3, 10))},
 		{"below, after a busier time", steady(8, 0.05).with(inStep(Step{Count: 9}), between(150, 110, Frame{Counted: 8, Use: Use{CPU: 0.28}}))},
 		{"below, with peaks", steady(8, 0.1).with(inStep(Step{Count: 9}), between(100, 98, Frame{Counted: 8, Use: Use{CPU: 0.4}}))},
+		{"bursts recur", quiet(6).with(burst(400, 7), burst(200, 7))},
+		{"below, down to what bursts need", quiet(10).with(burst(400, 7), burst(200, 7))},
 		{"cooldown after growing", steady(3, 0.8).with(counts(4, 4, 0), newest(9, Frame{Counted: 3, Warming: 1, Use: Use{CPU: 0.8}}), lastOut(4*time.Second))},
 		{"cooldown before shrinking", idle.with(lastIn(17500 * time.Millisecond))},
 		{"stabilizing", idle.with(between(100, 50, Frame{Counted: 4, Use: Use{CPU: 0.5}}))},
@@ -68,6 +70,7 @@ func TestSentences(t *testing.T) {
 		{"would overload", steady(2, 0.34).with(cpuBand(Band{Above: 0.7, Below: 0.4}))},
 		{"would overload the only ready one", steady(1, 0.2).with(counts(2, 1, 1))},
 		{"requests above", steady(4, 0.1).with(clients(Requests, 62))},
+		{"requests rise sharply", steady(1, 0.1).with(clients(Requests, 30), asked(1, 300, 0))},
 		{"requests and cpu below", steady(4, 0.1).with(clients(Requests, 5), cpuBand(band()))},
 		{"requests inside", steady(4, 0.1).with(clients(Requests, 30))},
 		{"in flight above", steady(4, 0.1).with(clients(InFlight, 23.5))},
@@ -104,7 +107,7 @@ func reasons() []Reason {
 	return []Reason{
 		ReasonAboveThreshold, ReasonSaturated, ReasonBelowThreshold, ReasonSurplus, ReasonWithinBand,
 		ReasonCooldown, ReasonStabilizing, ReasonAtMin, ReasonAtMax, ReasonForeseen, ReasonHostFull, ReasonMemoryNotShared, ReasonWarmingUp,
-		ReasonMetricsMissing, ReasonWouldOverload, ReasonOperator,
+		ReasonMetricsMissing, ReasonWouldOverload, ReasonBursts, ReasonOperator,
 	}
 }
 

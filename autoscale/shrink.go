@@ -57,6 +57,10 @@ func (c *consideration) reduce(below bool) {
 		c.explainOverload(peaks)
 		return
 	}
+	if d.limit(ReasonBursts, max(d.To, min(forBursts(c), d.From))) {
+		d.Reason = ReasonBursts
+		return
+	}
 	// A growth has its effect when the instances serve, not when it is decided.
 	last := c.h.joined(c.span)
 	for _, change := range [...]time.Time{c.LastOut, c.LastIn} {

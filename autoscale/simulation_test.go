@@ -109,8 +109,8 @@ func TestSimulateForgetsWhatIsTooOld(t *testing.T) {
 	for i := range 10000 {
 		m.step(Frame{At: now().Add(time.Duration(i) * time.Second), Counted: 2, Use: Use{CPU: 0.5}})
 	}
-	if len(m.frames) > 500 {
-		t.Errorf("it holds %d frames of a policy that looks back 210", len(m.frames))
+	if len(m.frames) > 2000 {
+		t.Errorf("it holds %d frames of a policy that looks back 900", len(m.frames))
 	}
 }
 

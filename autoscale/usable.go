@@ -31,7 +31,7 @@ func UsableCores(before float64, p Policy, frames []Frame) float64 {
 	if len(frames) == 0 {
 		return before
 	}
-	usable, _ := historyUntil(frames[len(frames)-1].At, frames, p.resolved()).usable(before, p.Span())
+	usable, _ := historyUntil(frames[len(frames)-1].At, frames, p.resolved()).usable(before, p.windows())
 	return usable
 }
 

@@ -1,0 +1,74 @@
+package autoscale
+
+import "time"
+
+const (
+	// burstMemory is how long a burst is remembered: long enough to see a job twice that
+	// runs every five minutes.
+	burstMemory = 15 * time.Minute
+	// burstGap is the pause that tells two bursts from one.
+	burstGap = 30 * time.Second
+	// burstWait is how long requests may wait at the beginning of a burst.
+	burstWait = 250 * time.Millisecond
+	// requestsLag is how late the mean of requests per second shows a gradual rise.
+	requestsLag = 2 * time.Second
+)
+
+// burstMemory is 0 where an operator has said how long the past counts.
+func (p Policy) burstMemory() time.Duration {
+	if or(p.In.Stabilization, defaultInStabilization) != defaultInStabilization {
+		return 0
+	}
+	return burstMemory
+}
+
+// forBursts is the count that carries the next burst until more instances serve; 0 where
+// bursts do not recur.
+func forBursts(c *consideration) int {
+	if c.memory == 0 {
+		return 0
+	}
+	h := historyUntil(c.Now, c.Frames, c.Policy)
+	h.frames = h.last(c.memory)
+	reaction := h.every + or(c.TimeToServe, slackFrom)
+	most := 0.0
+	if c.has(Requests) {
+		line := c.Policy.Bands[Requests].Above
+		most = recurring(h, reaction, c.target(Requests)/line, func(n int) float64 { return h.frames[n].Use[Requests] / line })
+	}
+	if c.usable > 0 {
+		h = h.against(c.usable, c.memory)
+	}
+	if cost, known := h.costOfRequest(c.memory); known && c.has(CPU) {
+		most = max(most, recurring(h, reaction, c.target(CPU), func(n int) float64 {
+			f, later := &h.frames[n], &h.frames[min(n+int(requestsLag/h.every), len(h.frames)-1)]
+			// Neither cheap requests need more instances, nor a job that runs in each of them.
+			return min(arrived(&h.frames[n-1], f, cost), cost*max(f.Use[Requests], later.Use[Requests]))
+		}))
+	}
+	return instances(most, 1)
+}
+
+// recurring is how many instances the second largest burst needed. Load is what arrived
+// in the frame with an index, in instances' worth.
+func recurring(h history, reaction time.Duration, target float64, load func(n int) float64) float64 {
+	var largest, second, current float64
+	var last time.Time
+	frames, from := h.frames, 1
+	tolerated := 1 + float64(burstWait)/float64(reaction)
+	for n := 2; n < len(frames); n++ {
+		f := &frames[n]
+		for cut := h.cut(f.At, reaction); from+1 < n && !frames[from+1].At.After(cut); {
+			from++
+		}
+		earlier, needed := &frames[from], load(n)/tolerated
+		if earlier.Blind || earlier.Counted == 0 || needed <= max(1, load(from)/target) {
+			continue
+		}
+		if f.At.Sub(last) > burstGap {
+			largest, second, current = max(largest, current), max(second, min(largest, current)), 0
+		}
+		current, last = max(current, needed), f.At
+	}
+	return max(second, min(largest, current))
+}
