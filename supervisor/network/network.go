@@ -169,6 +169,7 @@ func (n *Network) each(ctx context.Context, every time.Duration, do func(context
 		case <-changed:
 			t.Stop()
 		case <-t.C:
+			continue
 		}
 		if err := pause(ctx, settle); err != nil {
 			return err
