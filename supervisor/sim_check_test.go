@@ -40,6 +40,9 @@ type checker struct {
 	scaled    int
 	// backAt is when a host was last found again.
 	backAt map[string]time.Time
+	// phaseAt is when an instance's phase was committed. The state has that in the
+	// cluster's time, which may be ahead.
+	phaseAt map[string]time.Time
 	// lately are a service's placements of the last second.
 	lately map[string][]time.Time
 }
@@ -57,7 +60,7 @@ func newChecker(s *sim) *checker {
 		policies: map[string][]autoscale.Policy{}, good: map[string]bool{"": true},
 		starts: map[string]int{}, running: map[string]agent.Container{}, troubled: map[string]time.Time{},
 		frames: map[string][][]autoscale.Frame{}, sickSince: map[string]time.Time{}, backAt: map[string]time.Time{},
-		lately: map[string][]time.Time{},
+		lately: map[string][]time.Time{}, phaseAt: map[string]time.Time{},
 	}
 }
 
@@ -102,6 +105,11 @@ func (k *checker) applied(h *simHost, e raftstore.Entry, before, after state.Clu
 			k.command(c, next, cmd)
 		}
 		c = next
+	}
+	for id, i := range after.Instances.All() {
+		if was, _ := before.Instances.Get(id); was.Phase != i.Phase {
+			k.phaseAt[id] = time.Now()
+		}
 	}
 	k.latest = after
 }

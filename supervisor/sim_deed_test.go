@@ -111,7 +111,7 @@ func (k *checker) stopping(h *simHost, d agenttest.Deed, sends, working bool) {
 		return
 	}
 	_, fell := k.troubled[d.Container.ID]
-	switch timeUp := !time.Now().Before(laterOf(i.PhaseAt, time.Unix(0, h.since.Load())).Add(agent.DrainTime(k.latest, i.Service))); {
+	switch timeUp := !time.Now().Before(laterOf(k.phaseAt[i.ID], time.Unix(0, h.since.Load())).Add(agent.DrainTime(k.latest, i.Service))); {
 	case timeUp:
 	case fell && d.By == agenttest.ByRemove:
 		// It had ended, and somebody has started it again under our hands.
