@@ -149,6 +149,9 @@ func (d Decision) belowLine() string {
 func (d Decision) inBand() string {
 	m, is := d.decisive()
 	band := fmt.Sprintf("%s–%s", strings.TrimSuffix(m.Amount(is.Band.Below), m.unit()), m.Amount(is.Band.Above))
+	if is.Out > is.Band.Above+epsilon {
+		return fmt.Sprintf("%s, but its longer mean is not above its band of %s", is.is(m, m.Beside(is.Out, is.Band.Above)), band)
+	}
 	if is.Out >= is.Band.Below {
 		return fmt.Sprintf("%s, inside its band of %s", is.is(m, m.Beside(is.Out, is.Band.Above)), band)
 	}
