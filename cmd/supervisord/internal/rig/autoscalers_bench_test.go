@@ -195,7 +195,7 @@ func (s *site) count(c *contestant, status api.Status, at, since time.Duration) 
 		if v.Desired != c.count {
 			c.changes++
 			if testing.Verbose() {
-				fmt.Printf("%s %s: %d to %d, %d ready\n", at.Round(time.Second/10), c.name, c.count, v.Desired, v.Phases.Ready)
+				fmt.Printf("%s %s: %d to %d, %d ready; %s\n", at.Round(time.Second/10), c.name, c.count, v.Desired, v.Phases.Ready, v.Sentence)
 			}
 		}
 		c.count = v.Desired
