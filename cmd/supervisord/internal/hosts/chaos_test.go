@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,6 +25,9 @@ var (
 	chaosSeed = flag.Uint64("chaos.seed", uint64(time.Now().Unix()), "decides which faults happen, and when")
 )
 
+// clocksJump says whether clocktest works on this machine.
+const clocksJump = runtime.GOARCH == "amd64"
+
 // TestChaos has faults happen at random to three hosts that run a shop, on several of them at
 // the same time, while customers buy and an operator works. Afterwards all must be right
 // again, and nothing may be lost that was confirmed: no sale, no backup, no deploy.
@@ -32,7 +36,11 @@ func TestChaos(t *testing.T) {
 		t.Skip("-chaos.duration says for how long")
 	}
 	t.Logf("-chaos.seed=%d", *chaosSeed)
-	s := start(t)
+	begin := start
+	if clocksJump {
+		begin = startWithClocks
+	}
+	s := begin(t)
 	form(s)
 	text := strings.ReplaceAll(s.open(), `to: ["s3://shop"]`, `to: ["s3://shop"], keep: {last: 1000}`)
 	s.deploy(s.Hosts[0], text)
@@ -87,6 +95,11 @@ func mishaps() []mishap {
 		{"its daemon is stopped", lasting(script("systemctl stop supervisord"), script("systemctl start supervisord"))},
 		{"a container is killed", lasting(script("docker kill $(docker ps -q --filter label=io.supervisord.instance | shuf -n 1) || true"), script(""))},
 		{"its relays are killed", lasting(script("docker kill $(docker ps -q --filter label=io.supervisord.relay) || true"), script(""))},
+	}
+	if clocksJump {
+		all = append(all,
+			mishap{"its clock is an hour ahead", lasting(script(setClock(time.Hour)), script(setClock(0)))},
+			mishap{"its clock is an hour behind", lasting(script(setClock(-time.Hour)), script(setClock(0)))})
 	}
 	for _, f := range faults {
 		all = append(all, mishap{f.name, lasting(script(f.begin), script(f.end))})

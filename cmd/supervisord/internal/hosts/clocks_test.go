@@ -19,11 +19,9 @@ import (
 // clock is the file on each host that its clock is changed with.
 const clock clocktest.Clock = "/run/clock"
 
-// TestClocks has the clocks of the leader and of another host jump under requests.
-func TestClocks(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes long")
-	}
+// startWithClocks is start with daemons whose clocks setClock changes.
+func startWithClocks(t *testing.T) *scene {
+	t.Helper()
 	s := boot(t, 3)
 	const link = "-s -w -X main.version=v0.0.1"
 	flags, err := clocktest.Flags(s.dir, link)
@@ -35,6 +33,20 @@ func TestClocks(t *testing.T) {
 		return h.Write(ctx, "/etc/systemd/system/supervisord.service.d/clock.conf", "[Service]\nEnvironment="+clock.Env()+"\n")
 	})
 	s.install(flags...)
+	return s
+}
+
+// setClock is the command that puts the clock of a host's daemon ahead.
+func setClock(ahead time.Duration) string {
+	return fmt.Sprintf("echo %s > %s", clocktest.Text(ahead), clock)
+}
+
+// TestClocks has the clocks of the leader and of another host jump under requests.
+func TestClocks(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes long")
+	}
+	s := startWithClocks(t)
 	form(s)
 	leader := s.leader()
 	st, err := leader.Status(t.Context())
@@ -42,8 +54,7 @@ func TestClocks(t *testing.T) {
 	for _, ahead := range []time.Duration{time.Hour, -time.Hour, 365 * 24 * time.Hour} {
 		for _, h := range []*hosts.Host{leader, s.without(leader)[0]} {
 			ok := t.Run(fmt.Sprintf("by %s on %s", ahead, h.Name), func(t *testing.T) {
-				set := func(to time.Duration) string { return fmt.Sprintf("echo %s > %s", clocktest.Text(to), clock) }
-				jump := fault{begin: set(ahead), lasts: 12 * time.Second, end: set(0), keeps: true, during: misled}
+				jump := fault{begin: setClock(ahead), lasts: 12 * time.Second, end: setClock(0), keeps: true, during: misled}
 				jump.happen(&scene{T: t, Fleet: s.Fleet, dir: s.dir}, h)
 			})
 			if !ok {
@@ -73,7 +84,7 @@ func (s *scene) times(kind state.EventKind) int {
 // follow has two of the three clocks be an hour ahead until the cluster follows them.
 func follow(s *scene) {
 	for _, h := range s.Hosts[1:] {
-		s.exec(h, "sh", "-c", "echo "+clocktest.Text(time.Hour)+" > "+string(clock))
+		s.exec(h, "sh", "-c", setClock(time.Hour))
 	}
 	time.Sleep(4 * time.Minute)
 	end := s.load()
