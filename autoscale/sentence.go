@@ -122,6 +122,10 @@ func (d Decision) beyondLine() string {
 
 func (d Decision) aboveLine() string {
 	m, is := d.decisive()
+	if is.Out <= is.Band.Above {
+		// The newest frame, or a longer window, has decided.
+		return fmt.Sprintf("%s, with peaks at or above its line of %s", is.is(m, m.Amount(is.Out)), m.Amount(is.Band.Above))
+	}
 	return fmt.Sprintf("%s, above its line of %s", is.is(m, m.Beside(is.Out, is.Band.Above)), m.Amount(is.Band.Above))
 }
 

@@ -25,6 +25,7 @@ func TestSentences(t *testing.T) {
 		{"within the band, memory is nearer to its line", steady(2, 0.41).with(both, newest(9, Frame{Counted: 2, Use: Use{CPU: 0.41, Memory: 0.75}}))},
 		{"low now, not over the longer window", steady(2, 0.8).with(newest(5, Frame{Counted: 2, Use: Use{CPU: 0.1}}))},
 		{"high now, not over the longer window", quiet(2).with(newest(3, serving(2, 1.7)))},
+		{"high over the longer window, not now", quiet(2).with(newest(30, serving(2, 1.7)), newest(2, serving(2, 1.5)))},
 		{"a surplus", steady(15, 0.36).with(bounds(1, 20), func(in *Input) { in.TimeToServe = time.Second })},
 		{"just not above", steady(2, 0.6996)},
 		{"above", steady(2, 0.74)},
