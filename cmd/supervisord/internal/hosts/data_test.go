@@ -46,7 +46,8 @@ func relocate(s *scene) {
 	for _, h := range s.Hosts {
 		s.must(h.Load(s.Context(), archive))
 	}
-	s.must(first.Write(s.Context(), "/etc/supervisord/docker-compose.prod.yml", strings.ReplaceAll(books, "IMAGE", databases)))
+	// Data moves only once the release is complete, which deploy waits for.
+	s.deploy(first, strings.ReplaceAll(books, "IMAGE", databases))
 	query := func(text string) (string, error) {
 		out, err := third.Exec(s.Context(), "docker", "exec", "clerk-1", "psql", "-qtAc", text)
 		return strings.TrimSpace(out), err
