@@ -1,6 +1,7 @@
 package autoscale_test
 
 import (
+	"flag"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -20,6 +21,7 @@ type decider struct {
 	policy  autoscale.Policy
 	serves  time.Duration
 	noise   *rand.Rand
+	samples map[string]autoscale.Sample
 	frames  []autoscale.Frame
 	out, in time.Time
 	last    autoscale.Decision
@@ -33,9 +35,17 @@ type decider struct {
 	waiting float64
 }
 
-// withDefaults is `x-autoscale: {min: 1, max: 60}`.
+// withDefaults is `x-autoscale: {min: 1, max: 60}`, with thresholds for memory where the trial has any.
 func withDefaults(t autoscaletest.Trial) *decider {
-	return &decider{policy: autoscale.Policy{Min: 1, Max: autoscaletest.Most}, serves: t.TimeToServe, ofHost: t.Cores > 0, parks: t.Park > 0, noise: rand.New(rand.NewPCG(t.Seed, 11))}
+	d := &decider{
+		policy: autoscale.Policy{Min: 1, Max: autoscaletest.Most}, serves: t.TimeToServe + t.ColdFor, ofHost: t.Cores > 0, parks: t.Park > 0,
+		noise: rand.New(rand.NewPCG(t.Seed, 11)), samples: map[string]autoscale.Sample{},
+	}
+	if t.Memory != nil {
+		d.policy.Bands = d.policy.WithDefaults().Bands
+		d.policy.Bands[autoscale.Memory] = autoscale.Band{Above: .8, Below: .5}
+	}
+	return d
 }
 
 // byRequests adds `requests: {per_instance: 40/s}`, which takes 80 % of the CPU.
@@ -51,14 +61,15 @@ func (d *decider) Count(l autoscaletest.Look) int {
 	at := time.Unix(0, 0).UTC()
 	now := at.Add(l.At)
 	var members []autoscale.Member
-	samples := map[string]autoscale.Sample{}
 	for _, i := range l.Instances {
 		if i.ServesFrom <= l.At {
 			members = append(members, autoscale.Member{ID: i.ID, ReadySince: at.Add(i.ServesFrom)})
-			samples[i.ID] = autoscale.Sample{Instance: i.ID, At: now, Use: autoscale.Use{autoscale.CPU: i.CPU}, Throttled: i.Throttled, CPUCores: i.CPUCores}
+		}
+		if !i.Silent {
+			d.samples[i.ID] = autoscale.Sample{Instance: i.ID, At: now, Use: autoscale.Use{autoscale.CPU: i.CPU, autoscale.Memory: i.Memory}, Throttled: i.Throttled, CPUCores: i.CPUCores}
 		}
 	}
-	f := autoscale.Gather(now, d.policy, members, samples)
+	f := autoscale.Gather(now, d.policy, members, d.samples)
 	// An answer takes 20 ms where nothing waits.
 	const latency = .02
 	busy := l.Served * latency
@@ -76,6 +87,7 @@ func (d *decider) Count(l autoscaletest.Look) int {
 		Now: now, Policy: d.policy, Desired: l.Desired, Ready: l.Ready, Starting: l.Desired - l.Ready,
 		Frames: d.frames, LastOut: d.out, LastIn: d.in, TimeToServe: d.timeToServe(l),
 		OfHost: autoscale.PerMetric[bool]{autoscale.CPU: d.ofHost}, UsableCores: d.usable, TimeToReturn: d.timeToReturn(),
+		HostsFull: l.HostsFull, Rolling: l.Rolling,
 	})
 	d.last = decision
 	switch {
@@ -137,7 +149,6 @@ func (d *decider) timeToServe(l autoscaletest.Look) time.Duration {
 //
 //	SUPERVISORD_TRACES=… go test ./autoscale -run '^$' -bench Autoscalers
 func BenchmarkAutoscalers(b *testing.B) {
-	const seeds = 3
 	var recorded []autoscaletest.Load
 	if dir := os.Getenv("SUPERVISORD_TRACES"); dir != "" {
 		var err error
@@ -164,16 +175,50 @@ func BenchmarkAutoscalers(b *testing.B) {
 	}
 }
 
-func rules() []string { return []string{"optimum", "HPA", "KPA", "defaults", "parking", "requests"} }
+// BenchmarkHardCases prints the same for conditions that mislead simple rules. The rules of
+// others look at no memory and lose no sample. Instances that leak are not recycled here: the
+// planner does that.
+func BenchmarkHardCases(b *testing.B) {
+	for b.Loop() {
+		var names []string
+		all := map[string][]autoscaletest.Outcome{}
+		for seed := range uint64(seeds) {
+			for _, c := range autoscaletest.HardCases(seed) {
+				if seed == 0 {
+					names = append(names, c.Name)
+				}
+				all[c.Name] = append(all[c.Name], tried(c.Trial)...)
+			}
+		}
+		table(b, names, all)
+	}
+}
+
+const seeds = 3
+
+func rules() []string {
+	return []string{"optimum", "thresholds", "HPA", "KPA", "defaults", "parking", "requests"}
+}
 
 // tried are the outcomes of all rules.
 func tried(t autoscaletest.Trial) []autoscaletest.Outcome {
 	parks := t
 	parks.Park, parks.Spares = 30*time.Minute, 2
 	return []autoscaletest.Outcome{
-		t.Run(autoscaletest.Optimum{Trial: t}), t.Run(&autoscaletest.HPA{Target: .6}), t.Run(&autoscaletest.KPA{}),
+		t.Run(autoscaletest.Optimum{Trial: t}), t.Run(&autoscaletest.Thresholds{}),
+		delayed(t, 3*time.Second).Run(&autoscaletest.HPA{Target: .6}), delayed(t, time.Second).Run(&autoscaletest.KPA{}),
 		t.Run(withDefaults(t)), parks.Run(withDefaults(parks)), t.Run(byRequests(t)),
 	}
+}
+
+var platforms = flag.Bool("autoscalers.platforms", false, "add the time that a platform takes to start an instance: 3 s for Kubernetes, 1 s for Knative")
+
+// delayed is a trial on a platform that adds to each start.
+func delayed(t autoscaletest.Trial, by time.Duration) autoscaletest.Trial {
+	if *platforms {
+		t.TimeToServe += by
+	}
+	return t
 }
 
 // table prints the means of the outcomes, which repeat in the order of the rules.

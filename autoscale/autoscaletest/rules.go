@@ -120,6 +120,32 @@ func (k *KPA) Count(l Look) int {
 	return stable
 }
 
+// Thresholds is the rule of most scripts: one instance more after two looks above 70 % of
+// CPU, one fewer after ten below 30 %.
+type Thresholds struct{ above, below int }
+
+// Every implements Rule.
+func (*Thresholds) Every() time.Duration { return 5 * time.Second }
+
+// Count implements Rule.
+func (t *Thresholds) Count(l Look) int {
+	switch use := l.Busy / float64(max(1, l.Ready)); {
+	case use > .7:
+		*t = Thresholds{above: t.above + 1}
+		if t.above%2 == 0 {
+			return l.Desired + 1
+		}
+	case use < .3:
+		*t = Thresholds{below: t.below + 1}
+		if t.below%10 == 0 {
+			return l.Desired - 1
+		}
+	default:
+		*t = Thresholds{}
+	}
+	return l.Desired
+}
+
 // Optimum has at each moment the fewest instances that carry the load until others could
 // serve.
 type Optimum struct{ Trial Trial }
@@ -131,7 +157,11 @@ func (Optimum) Every() time.Duration { return step }
 func (o Optimum) Count(l Look) int {
 	most, until := 0., l.At+o.Trial.TimeToServe+step
 	for n := int(l.At / time.Second); n <= int(math.Ceil(until.Seconds())); n++ {
-		most = max(most, o.Trial.Load[min(n, len(o.Trial.Load)-1)])
+		load := o.Trial.Load[min(n, len(o.Trial.Load)-1)]
+		if o.Trial.Cost != nil {
+			load *= o.Trial.Cost(time.Duration(n) * time.Second)
+		}
+		most = max(most, load)
 	}
 	return needed(most)
 }

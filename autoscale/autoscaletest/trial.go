@@ -25,6 +25,7 @@ type Trial struct {
 	Threads, Cores float64
 	// Seed is that of the noise of the measurements.
 	Seed uint64
+	Conditions
 }
 
 const (
@@ -53,8 +54,17 @@ type Instance struct {
 	CPU, Throttled float64
 	// CPUCores is the same use in cores.
 	CPUCores float64
+	// Memory is the share of its limit.
+	Memory float64
+	// Silent: its latest sample was lost.
+	Silent bool
 
 	bias float64
+	dead bool
+	// can is its capacity for requests in this step. Used is its CPU time since the last look,
+	// and answered its requests; carried is CPU time that was accounted early.
+	can, used, answered, carried float64
+	life                         Life
 }
 
 // Look is what a rule knows: means since its last look.
@@ -62,12 +72,13 @@ type Look struct {
 	At time.Duration
 	// Busy is the CPU in use, in instances at full use; Served are requests in a second.
 	Busy, Served float64
-	// Waiting requests are in the queue now, for Wait.
+	// Waiting requests are in the queue now.
 	Waiting float64
-	Wait    time.Duration
 	// Desired is the count in force, of which Ready serve; Parked are paused beside it.
 	Desired, Ready, Parked int
 	Instances              []Instance
+	// HostsFull: the hosts have no CPU left. Rolling: a deploy is in progress.
+	HostsFull, Rolling bool
 }
 
 // Outcome is what a rule made of a load.
@@ -85,12 +96,15 @@ type Outcome struct {
 func (t Trial) Run(r Rule) Outcome {
 	s := service{Trial: t, noise: rand.New(rand.NewPCG(t.Seed+1, 7)), parked: make([]parked, t.Spares)}
 	for range needed(t.Load[0]) {
-		s.start(0, 0)
+		// They differ in age, and are warm.
+		s.instances = append(s.instances, s.instance(-time.Minute-time.Duration(s.noise.Int64N(int64(time.Minute)))))
 	}
 	every := int(r.Every() / step)
 	for n := range len(t.Load) * int(time.Second/step) {
 		at := time.Duration(n) * step
+		s.disturb(at)
 		s.answer(at, t.Load[int(at/time.Second)])
+		s.keepSpares(at)
 		if (n+1)%every == 0 {
 			look := s.look(at+step, every)
 			s.follow(look, min(max(r.Count(look), 1), Most))
@@ -106,10 +120,12 @@ type service struct {
 	instances []Instance
 	started   int
 	parked    []parked
-	// queue, in seconds of an instance.
-	queue, wait float64
-	// busy sums up since the last look, the others over all.
-	busy                                float64
+	// shared waits for any instance, bound for the oldest one.
+	shared, bound queue
+	// hostsFull is of the latest step; replaced is when a deploy last replaced an instance.
+	hostsFull bool
+	replaced  time.Duration
+	// These sum up over the whole trial.
 	arrived, late, need, had, hadParked float64
 	changes                             int
 }
@@ -117,77 +133,126 @@ type service struct {
 // parked is an instance that is paused from one time until another, unless it is a spare.
 type parked struct{ from, until time.Duration }
 
-func (s *service) start(at, takes time.Duration) {
+func (s *service) instance(servesFrom time.Duration) Instance {
 	s.started++
-	s.instances = append(s.instances, Instance{ID: strconv.Itoa(s.started), ServesFrom: at + takes, bias: .05 * s.noise.NormFloat64()})
+	return Instance{ID: strconv.Itoa(s.started), ServesFrom: servesFrom, bias: .05 * s.noise.NormFloat64()}
+}
+
+// queue is the number of requests that wait.
+type queue float64
+
+// serve is one step with rates of requests that arrive and that can be answered. It returns
+// how many were answered, and how many were late or lost.
+func (q *queue) serve(arriving, can float64) (done, late float64) {
+	arrived := arriving * step.Seconds()
+	waiting := float64(*q) + arrived
+	done = min(waiting, can*step.Seconds())
+	waiting -= done
+	if waiting > LateAfter.Seconds()*can {
+		late = min(arrived, done)
+	}
+	*q = queue(min(waiting, patience*can))
+	return done, late + waiting - float64(*q)
+}
+
+// capacity is the CPU that the instances have for requests in a step, in instances at full use.
+func (s *service) capacity(at time.Duration) (all float64) {
+	for n := range s.instances {
+		i := &s.instances[n]
+		i.can = either(i.dead, 0, min(1, max(0, float64(at+step-i.ServesFrom)/float64(step))))
+		if s.ColdFor > 0 && at < i.ServesFrom+s.ColdFor {
+			i.used += coldShare * i.can * step.Seconds()
+			i.can *= 1 - coldShare
+		}
+		all += i.can
+	}
+	return all
 }
 
 // answer is one step of the load.
 func (s *service) answer(at time.Duration, load float64) {
-	can := 1e-9
-	for _, i := range s.instances {
-		can += min(1, max(0, float64(at+step-i.ServesFrom)/float64(step)))
+	took, rate, cost, host := step.Seconds(), load*PerInstance, 1/PerInstance, math.Inf(1)
+	if s.Cost != nil {
+		cost *= s.Cost(at)
 	}
-	took := step.Seconds()
-	arrives := load * took
-	s.queue += arrives
-	done := min(s.queue, can*took)
-	s.queue -= done
-	s.wait = s.queue / can
-	if s.wait > patience {
-		s.late += s.queue - patience*can
-		s.queue = patience * can
+	if s.HostCPU != nil {
+		host = s.HostCPU(at)
 	}
-	if s.wait > LateAfter.Seconds() {
-		s.late += min(arrives, done)
+	can, oldest := s.capacity(at), &s.instances[0]
+	bound, lateBound := s.bound.serve(s.Sticky*rate, oldest.can/cost)
+	taken := bound * cost / took
+	oldest.work(bound, cost)
+	oldest.can -= taken
+	shared, late := s.shared.serve((1-s.Sticky)*rate, max(0, min(can, host)-taken)/cost)
+	for n := range s.instances {
+		i := &s.instances[n]
+		i.work(shared*i.can/max(1e-9, can-taken), cost)
 	}
-	s.arrived += arrives
-	s.busy += done
+	s.hostsFull = (bound+shared)*cost/took >= .95*host
+	s.arrived += rate * took
+	s.late += late + lateBound
+	s.need += took * float64(needed(rate*cost))
+	s.had += took * float64(len(s.instances))
+	s.hadParked += took * float64(len(s.instances)+len(s.parked))
+}
+
+func (i *Instance) work(requests, cost float64) {
+	i.answered += requests
+	i.used += requests * cost
+}
+
+// keepSpares removes what has been parked for long enough, and starts missing spares.
+func (s *service) keepSpares(at time.Duration) {
 	for len(s.parked) > s.Spares && s.parked[0].until <= at {
 		s.parked = s.parked[1:]
 	}
 	for len(s.parked) < s.Spares {
 		s.parked = append(s.parked, parked{from: at + s.TimeToServe})
 	}
-	s.need += took * float64(needed(load))
-	s.had += took * float64(len(s.instances))
-	s.hadParked += took * float64(len(s.instances)+len(s.parked))
 }
 
-// look measures, with the noise that samples of few requests have.
+// look measures the latest steps.
 func (s *service) look(at time.Duration, steps int) Look {
 	span := float64(steps) * step.Seconds()
-	l := Look{
-		At: at, Busy: s.busy / span, Served: s.busy / span * PerInstance, Waiting: s.queue * PerInstance,
-		Wait: time.Duration(s.wait * float64(time.Second)), Desired: len(s.instances), Instances: s.instances,
-	}
+	l := Look{At: at, Waiting: float64(s.shared + s.bound), Desired: len(s.instances), Instances: s.instances, HostsFull: s.hostsFull}
 	for _, p := range s.parked {
 		if p.from <= at {
 			l.Parked++
 		}
 	}
-	for _, i := range s.instances {
-		if i.ServesFrom <= at {
-			l.Ready++
-		}
-	}
-	use := l.Busy / float64(max(1, l.Ready))
-	spread := .5 / math.Sqrt(max(1, use*PerInstance*span))
 	for n := range s.instances {
 		i := &s.instances[n]
-		i.CPU, i.CPUCores, i.Throttled = 0, 0, 0
+		l.Rolling = l.Rolling || s.outdated(i, at)
 		if i.ServesFrom <= at {
-			i.CPU = min(1, max(0, use*(1+i.bias)*(1+spread*s.noise.NormFloat64())))
-			i.Throttled = min(1, max(0, 10*use-9))
-			i.CPUCores = i.CPU
-			if s.Cores > 0 {
-				i.CPUCores, i.Throttled = i.CPU*s.Threads, 0
-				i.CPU = i.CPUCores / s.Cores
-			}
+			l.Ready++
+			l.Busy += i.used / span
+			l.Served += i.answered / span
+			s.sample(i, at, span)
 		}
 	}
-	s.busy = 0
 	return l
+}
+
+// sample measures an instance, with the noise that samples of few requests have.
+func (s *service) sample(i *Instance, at time.Duration, span float64) {
+	use, spread := i.used/span, .5/math.Sqrt(max(1, i.used*PerInstance))
+	i.CPU = min(1, max(0, use*(1+i.bias)*(1+spread*s.noise.NormFloat64())))
+	i.Throttled = min(1, max(0, either(s.SmallQuota, 2*use-1, 10*use-9)))
+	if s.SmallQuota {
+		early := .1 * i.Throttled * s.noise.Float64()
+		i.CPU, i.carried = max(0, i.CPU+(early-i.carried)/span), early
+	}
+	i.CPUCores = i.CPU
+	if s.Cores > 0 {
+		i.CPUCores, i.Throttled = i.CPU*s.Threads, 0
+		i.CPU = i.CPUCores / s.Cores
+	}
+	i.life = Life{Age: at - i.ServesFrom, Requests: i.life.Requests + i.answered, Rate: i.answered / span}
+	if s.Memory != nil {
+		i.Memory = s.Memory(i.life)
+	}
+	i.Silent = i.dead || s.LostSamples > 0 && s.noise.Float64() < s.LostSamples
+	i.used, i.answered = 0, 0
 }
 
 // follow changes the count: what is paused comes back first, and what has not served
@@ -197,7 +262,7 @@ func (s *service) follow(l Look, want int) {
 		s.changes++
 	}
 	for range want - l.Desired {
-		s.start(l.At, s.next(l.At))
+		s.instances = append(s.instances, s.instance(l.At+s.next(l.At)))
 	}
 	for range l.Desired - want {
 		last := len(s.instances) - 1
