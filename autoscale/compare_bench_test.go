@@ -29,6 +29,8 @@ type decider struct {
 	// requests are not measured.
 	ofHost, deaf bool
 	usable       float64
+	// footprint is what was learned of their memory.
+	footprint float64
 	// parks: what leaves is parked.
 	parks bool
 	// waiting are the requests that waited at the last look.
@@ -83,11 +85,12 @@ func (d *decider) Count(l autoscaletest.Look) int {
 		d.frames = append(d.frames[:0], d.frames[len(d.frames)-span:]...)
 	}
 	d.usable = autoscale.UsableCores(d.usable, d.policy, d.frames)
+	d.footprint = autoscale.Footprint(d.footprint, d.policy, d.frames)
 	decision := autoscale.Decide(autoscale.Input{
 		Now: now, Policy: d.policy, Desired: l.Desired, Ready: l.Ready, Starting: l.Desired - l.Ready,
 		Frames: d.frames, LastOut: d.out, LastIn: d.in, TimeToServe: d.timeToServe(l),
 		OfHost: autoscale.PerMetric[bool]{autoscale.CPU: d.ofHost}, UsableCores: d.usable, TimeToReturn: d.timeToReturn(),
-		HostsFull: l.HostsFull, Rolling: l.Rolling,
+		HostsFull: l.HostsFull, Rolling: l.Rolling, MemoryNotShared: d.footprint > 0,
 	})
 	d.last = decision
 	switch {
@@ -117,6 +120,21 @@ func TestInstancesWithoutALimitThatCannotFillTheirHost(t *testing.T) {
 			ours, theirs := trial.Run(d), trial.Run(&autoscaletest.HPA{Target: .6})
 			if ours.Late > theirs.Late/2 || ours.Hours > theirs.Hours {
 				t.Errorf("%+v, HPA with a limit: %+v; at last %s", ours, theirs, d.last.Sentence("it"))
+			}
+		})
+	}
+}
+
+// TestHardCases wants no more late requests than HPA has, and at most a quarter more hours: HPA
+// neither looks at memory nor keeps head room for slow starts.
+func TestHardCases(t *testing.T) {
+	for _, c := range autoscaletest.HardCases(0) {
+		t.Run(c.Name, func(t *testing.T) {
+			c.Load = c.Load[:40*60]
+			d := withDefaults(c.Trial)
+			ours, theirs := c.Run(d), c.Run(&autoscaletest.HPA{Target: .6})
+			if ours.Late > 1.01*theirs.Late || ours.Hours > 1.25*theirs.Hours {
+				t.Errorf("%+v, HPA: %+v; at last %s", ours, theirs, d.last.Sentence("it"))
 			}
 		})
 	}

@@ -126,7 +126,7 @@
 // Where no host has CPU left, more instances would only share it. Such a growth is
 // left undone, host_full, unless it is memory that asks for it. Nor does a service grow
 // for memory that each instance takes however many there are, memory_not_shared; beside
-// other metrics such memory is not looked at.
+// other metrics such memory is not looked at. [Footprint] recognises it after a growth.
 //
 // Out.Cooldown runs from the last growth only: shrinking never delays growing.
 // It holds back corrections while the instances of the last growth are still

@@ -133,3 +133,45 @@ func (h history) against(cores float64, span time.Duration) history {
 	}
 	return h
 }
+
+const (
+	// sameMemory is how far the use of memory may be from a footprint, as a part of it.
+	sameMemory = 0.05
+	// footprintGrowth is how many times as many instances must have left it unchanged, and
+	// footprintFor for how long: clients take a while to reach the new ones.
+	footprintGrowth = 1.5
+	footprintFor    = 30 * time.Second
+)
+
+// Footprint is the share of its memory limit that each instance takes however many there are,
+// learned from the newest recorded frames of a service; 0 where they prove none above the
+// threshold. Before is what was learned from earlier frames.
+//
+// Memory that follows the load falls with each growth, if only for a moment. A footprint does
+// not. It is forgotten as soon as the use of memory changes.
+func Footprint(before float64, p Policy, frames []Frame) float64 {
+	line := p.Bands[Memory].Above
+	if line == 0 {
+		return 0
+	}
+	if len(frames) == 0 || frames[len(frames)-1].Counted == 0 {
+		return before
+	}
+	newest := &frames[len(frames)-1]
+	use, fewest := newest.Use[Memory], newest.Counted
+	if math.Abs(use-before) <= sameMemory*before {
+		return before
+	}
+	since := newest.At.Add(-min(footprintFor, p.Span()/2))
+	for n := len(frames) - 1; n >= 0; n-- {
+		switch f := &frames[n]; {
+		case f.Use[Memory] <= line || math.Abs(f.Use[Memory]-use) > sameMemory*use:
+			return 0
+		case f.At.After(since):
+			fewest = min(fewest, f.Counted)
+		case float64(fewest) >= footprintGrowth*float64(f.ready()):
+			return use
+		}
+	}
+	return 0
+}

@@ -78,3 +78,35 @@ func TestInstancesThatUseOneOfEightCores(t *testing.T) {
 		e.check(t)
 	}
 }
+
+func TestFootprint(t *testing.T) {
+	at := func(n int, memory float64) Frame { return Frame{Counted: n, Use: Use{Memory: memory}} }
+	four := steady(4, 0).with(memoryBand(Band{Above: .8, Below: .5}), newest(600, at(4, .85)))
+	grown := four.with(newest(40, at(6, .85)))
+	for _, tc := range []struct {
+		name         string
+		in           Input
+		before, want float64
+	}{
+		{"more instances take as much each", grown, 0, .85},
+		{"the count has not changed", four, 0, 0},
+		{"it has hardly changed", four.with(newest(40, at(5, .85))), 0, 0},
+		{"it has only just changed", four.with(newest(20, at(8, .85))), 0, 0},
+		{"the new ones are not measured", four.with(newest(40, Frame{Counted: 4, Warming: 4, Use: Use{Memory: .85}})), 0, 0},
+		{"silent ones report again", grown.with(between(600, 40, Frame{Counted: 3, Missing: 3, Use: Use{Memory: .85}})), 0, 0},
+		{"memory fell, and the load caught up", grown.with(between(40, 39, at(6, .7))), 0, 0},
+		{"memory rose with the load", four.with(newest(40, at(6, .95))), 0, 0},
+		{"below the threshold", grown.with(memoryBand(Band{Above: .9, Below: .5})), 0, 0},
+		{"it outlasts its proof", four, .84, .84},
+		{"it outlasts silence", four.with(newest(1, Frame{Missing: 4})), .85, .85},
+		{"a rise ends it", grown.with(newest(1, at(6, .9))), .85, 0},
+		{"a fall ends it", grown.with(newest(1, at(6, .7))), .85, 0},
+		{"the threshold was removed", grown.with(memoryBand(Band{})), .85, 0},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			if got := Footprint(tc.before, tc.in.Policy, tc.in.Frames); got != tc.want {
+				t.Errorf("got %g, want %g", got, tc.want)
+			}
+		})
+	}
+}

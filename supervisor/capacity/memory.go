@@ -2,6 +2,7 @@ package capacity
 
 import (
 	"cmp"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -16,6 +17,18 @@ type Memory struct {
 	Use float64 `json:"use,omitempty"`
 	// Leaks are the instances whose memory grows with their age.
 	Leaks []Leak `json:"leaks,omitempty"`
+}
+
+// WithFootprints adds the footprints of the latest minutes to what the record shows, both by
+// service. It changes neither.
+func WithFootprints(recorded, latest map[string]Memory) map[string]Memory {
+	all := map[string]Memory{}
+	maps.Copy(all, recorded)
+	for name, m := range latest {
+		m.Leaks = recorded[name].Leaks
+		all[name] = m
+	}
+	return all
 }
 
 // Leak is an instance whose memory grows with its age, at any load.

@@ -262,7 +262,7 @@ func (l *Leader) plan(ctx context.Context, c state.Cluster) (r plan.Result, late
 	v, late := l.look(c)
 	v.Grace = l.Grace
 	if l.Memory != nil {
-		v.Memory = l.Memory()
+		v.Memory = capacity.WithFootprints(l.Memory(), v.Memory)
 	}
 	if l.Outlook != nil {
 		v.Foreseen, _ = l.Outlook()
@@ -389,7 +389,7 @@ func (l *Leader) Round() exchange.Round {
 	r := l.Telemetry.Measured()
 	r.At, r.Decisions, r.Pending, r.Verdicts = l.at, l.round.Decisions, l.round.Pending, l.round.Verdicts
 	if l.Memory != nil {
-		r.Memory = l.Memory()
+		r.Memory = capacity.WithFootprints(l.Memory(), r.Memory)
 	}
 	if l.Outlook != nil {
 		_, r.FullAt = l.Outlook()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
+	"github.com/supervisord/supervisord/supervisor/capacity"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/history"
 	"github.com/supervisord/supervisord/supervisor/plan"
@@ -42,14 +43,26 @@ type Collector struct {
 	framedAt map[string]time.Time
 	began    time.Time
 	starts   *history.Starts
-	// usable is by service what one of its instances can use.
-	usable map[string]usable
+	// learned is by service.
+	learned map[string]learned
 }
 
-// usable is how many cores an instance of a definition can use.
-type usable struct {
-	hash  string
-	cores float64
+// learned is what the frames have shown of the instances of one definition: how many cores
+// each can use, and which share of its memory limit it always takes. 0 is unknown.
+type learned struct {
+	hash             string
+	cores, footprint float64
+}
+
+// footprints are the services whose memory did not fall when they grew.
+func footprints(all map[string]learned) map[string]capacity.Memory {
+	found := map[string]capacity.Memory{}
+	for name, known := range all {
+		if known.footprint > 0 {
+			found[name] = capacity.Memory{NotShared: true, Use: known.footprint}
+		}
+	}
+	return found
 }
 
 // NewCollector makes an empty one; now is the cluster's time.
@@ -69,7 +82,7 @@ func (k *Collector) Reset() {
 	k.frames, k.parts = history.New(), map[string]map[string][]autoscale.Frame{}
 	k.began = k.now()
 	k.starts = history.NewStarts(k.began)
-	k.traffic, k.demand, k.usable = traffic{}, clients{}, map[string]usable{}
+	k.traffic, k.demand, k.learned = traffic{}, clients{}, map[string]learned{}
 }
 
 // Report takes in what a host measured.
@@ -128,7 +141,8 @@ func (k *Collector) Recalled(host string, m exchange.Memory) {
 // since; zero where none is waited for.
 func (k *Collector) View(c state.Cluster) (v plan.View, late time.Time) {
 	late = k.gather(c)
-	v = plan.View{Now: k.now(), Cluster: c, Frames: k.framesOf(c), Contact: k.contacts(c), TimeToServe: k.timesToServe(c), UsableCores: k.usableCores()}
+	v = plan.View{Now: k.now(), Cluster: c, Frames: k.framesOf(c), Contact: k.contacts(c), TimeToServe: k.timesToServe(c)}
+	v.UsableCores, v.Memory = k.resources()
 	v.Traffic, v.Trials = k.clients(c)
 	v.NoEngine, v.Hosts, v.Clocks = k.withoutEngine(), k.hostUse(c), k.clocksOf()
 	return v, late
@@ -181,14 +195,15 @@ func (k *Collector) gather(c state.Cluster) (late time.Time) {
 		k.demand.complete(&f, seen, c, s, "")
 		k.frames.RecordFrame(name, f)
 		k.watchStarts(c, name)
-		known := k.usable[name]
+		known := k.learned[name]
 		if known.hash != s.Hash {
-			known = usable{hash: s.Hash}
+			known = learned{hash: s.Hash}
 		}
 		known.cores = autoscale.UsableCores(known.cores, *s.Autoscale, k.frames.Frames(name))
-		k.usable[name] = known
+		known.footprint = autoscale.Footprint(known.footprint, *s.Autoscale, k.frames.Frames(name))
+		k.learned[name] = known
 	}
-	maps.DeleteFunc(k.usable, func(name string, _ usable) bool { return c.Spec.Services[name].Autoscale == nil })
+	maps.DeleteFunc(k.learned, func(name string, _ learned) bool { return c.Spec.Services[name].Autoscale == nil })
 	k.starts.Keep(func(id string) bool { _, ok := c.Instances.Get(id); return ok })
 	maps.DeleteFunc(k.framedAt, func(name string, _ time.Time) bool { return c.Spec.Services[name].Autoscale == nil })
 	maps.DeleteFunc(k.latest, func(id string, _ autoscale.Sample) bool { _, ok := c.Instances.Get(id); return !ok })
@@ -222,17 +237,18 @@ func (k *Collector) timesToServe(c state.Cluster) map[string]time.Duration {
 	return times
 }
 
-// usableCores are by service how many cores an instance can use, where that is less than it may.
-func (k *Collector) usableCores() map[string]float64 {
+// resources are by service how many cores an instance can use, where that is less than it may,
+// and its footprint, where it has one.
+func (k *Collector) resources() (map[string]float64, map[string]capacity.Memory) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	cores := map[string]float64{}
-	for name, known := range k.usable {
+	for name, known := range k.learned {
 		if known.cores > 0 {
 			cores[name] = known.cores
 		}
 	}
-	return cores
+	return cores, footprints(k.learned)
 }
 
 // slowStart is how long the instances of a service took to become ready, where that alone
@@ -364,7 +380,7 @@ func (k *Collector) Measured() exchange.Round {
 	r := exchange.Round{Samples: k.Samples()}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	r.Skew, r.Facts = map[string]time.Duration{}, maps.Clone(k.facts)
+	r.Skew, r.Facts, r.Memory = map[string]time.Duration{}, maps.Clone(k.facts), footprints(k.learned)
 	for host, c := range k.clocks {
 		r.Skew[host] = c.Ahead
 	}
