@@ -36,7 +36,8 @@ type Collector struct {
 	traffic  traffic
 	demand   clients
 	// frames are of whole services, made here; parts are what the hosts
-	// remember of the time before, by host and service, and past is that merged.
+	// remember of the time before, by host and service, and past is that merged
+	// and continued with the frames made here.
 	frames   *history.Store
 	parts    map[string]map[string][]autoscale.Frame
 	past     map[string][]autoscale.Frame
@@ -290,27 +291,38 @@ func (k *Collector) framesOf(c state.Cluster) func(service string) []autoscale.F
 		own := k.frames.Frames(service)
 		policy := c.Spec.Services[service].Autoscale
 		if policy == nil || len(k.parts) == 0 || k.now().Sub(k.began) > policy.Span() {
+			delete(k.past, service)
+			for _, part := range k.parts {
+				delete(part, service)
+			}
 			return own
 		}
-		begins := k.began
-		if len(own) > 0 {
-			begins = own[0].At
-		}
-		past, merged := k.past[service]
+		all, merged := k.past[service]
 		if !merged {
 			var parts [][]autoscale.Frame
 			for _, host := range slices.Sorted(maps.Keys(k.parts)) {
 				parts = append(parts, k.parts[host][service])
 			}
-			past = autoscale.Merge(policy.SampleEvery, parts...)
-			k.past[service] = past
+			begins := k.began
+			if len(own) > 0 {
+				begins = own[0].At
+			}
+			all = autoscale.Merge(policy.SampleEvery, parts...)
+			all = slices.Clip(all[:firstFrom(all, begins)])
 		}
-		end, _ := slices.BinarySearchFunc(past, begins, func(f autoscale.Frame, at time.Time) int { return f.At.Compare(at) })
-		if end == 0 {
-			return own
+		if len(all) > 0 {
+			own = own[firstFrom(own, all[len(all)-1].At.Add(1)):]
 		}
-		return append(past[:end:end], own...)
+		// Appending changes nothing that earlier callers hold.
+		k.past[service] = append(all, own...)
+		return slices.Clip(k.past[service])
 	}
+}
+
+// firstFrom is the index of the first frame that is not before a moment.
+func firstFrom(frames []autoscale.Frame, at time.Time) int {
+	n, _ := slices.BinarySearchFunc(frames, at, func(f autoscale.Frame, at time.Time) int { return f.At.Compare(at) })
+	return n
 }
 
 // clients returns what the instances' clients got in the last moments, and how

@@ -86,3 +86,26 @@ func TestANewLeaderKnowsWhichServicesStartSlowly(t *testing.T) {
 		}
 	}
 }
+
+func TestRecalledFramesPrecedeTheLeadersOwnUntilTheyAreTooOld(t *testing.T) {
+	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	k := NewCollector(func() time.Time { return now })
+	c, policy := state.New(), autoscale.Policy{Min: 1, Max: 2}.WithDefaults()
+	c.Spec.Services = map[string]state.Service{"web": {Name: "web", Autoscale: &policy}}
+	k.Recalled("b", exchange.Memory{At: now, Frames: map[string][]autoscale.Frame{"web": {{At: now.Add(-time.Second), Counted: 1}}}})
+	for own := 1; own <= 3; own++ {
+		v, _ := k.View(c)
+		first, again := v.Frames("web"), v.Frames("web")
+		if len(first) != 1+own || first[0].Counted != 1 || !first[own].At.Equal(now) {
+			t.Fatalf("with %d frames of its own: %+v", own, first)
+		}
+		if &first[0] != &again[0] || len(again) != len(first) {
+			t.Error("asking again copies the frames")
+		}
+		now = now.Add(time.Second)
+	}
+	now = now.Add(policy.Span())
+	if frames := k.framesOf(c)("web"); len(frames) != 3 || len(k.past)+len(k.parts["b"]) > 0 {
+		t.Errorf("recalled frames are kept: %+v, %+v, %+v", frames, k.past, k.parts)
+	}
+}
