@@ -181,7 +181,7 @@ func (h history) costOfRequest(span time.Duration) (float64, bool) {
 	frames := h.last(span)
 	for i := range frames {
 		f := &frames[i]
-		if f.Blind || f.Counted == 0 || f.Use[Requests] <= 0 || f.Use[CPU] < teaches || f.Use[CPU] >= saturation || f.Throttled >= heldBack {
+		if f.Blind || f.Counted == 0 || f.Use[Requests] <= 0 || f.Use[CPU] < teaches || f.AtLimit() {
 			continue
 		}
 		learned++

@@ -48,6 +48,9 @@ type Frame struct {
 	Blind bool `json:"blind,omitzero"`
 }
 
+// AtLimit reports whether the instances get all the CPU that their limit allows.
+func (f *Frame) AtLimit() bool { return f.Use[CPU] >= saturation || f.Throttled >= heldBack }
+
 // Input is everything Decide looks at.
 type Input struct {
 	Now time.Time `json:"now"`

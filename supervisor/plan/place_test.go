@@ -116,3 +116,40 @@ func TestGrowthGoesWhereThereIsCPU(t *testing.T) {
 		})
 	}
 }
+
+// TestGrowthOnAFullHost has one instance above its line on a full host.
+func TestGrowthOnAFullHost(t *testing.T) {
+	for _, tc := range []struct {
+		name string
+		// limit is a share of the host, use of the limit.
+		limit, use, throttled float64
+		grows                 bool
+	}{
+		{"others fill the host, and it is at its limit", 0.1, 1, 1, true},
+		{"its limit throttles it", 0.1, 0.85, 0.7, true},
+		{"it does not get its limit", 0.1, 0.85, 0, false},
+		{"it fills the host itself", 0.9, 1, 1, false},
+		{"it has no limit", 0, 1, 0, false},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			s := web("v1", 1)
+			host, _ := newWorld(t, s).Hosts.Get("a")
+			s.Autoscale, s.Container.Resources.CPULimit = &autoscale.Policy{Min: 1, Max: 2}, tc.limit*host.CPUs
+			w := newWorld(t, s)
+			w.round()
+			w.ready()
+			var frames []autoscale.Frame
+			for range 60 {
+				w.now = w.now.Add(time.Second)
+				frames = append(frames, autoscale.Frame{At: w.now, Counted: 1, Use: autoscale.Use{autoscale.CPU: tc.use}, Throttled: tc.throttled})
+			}
+			d := plan.Round(plan.View{
+				Now: w.now, Cluster: w.Cluster, Frames: func(string) []autoscale.Frame { return frames },
+				Hosts: map[string]plan.HostUse{"a": {CPU: 1, Instances: 0.95}},
+			}).Decisions["web"]
+			if d.Changes() != tc.grows || !tc.grows && d.Reason != autoscale.ReasonHostFull {
+				t.Error(d.Sentence("web"))
+			}
+		})
+	}
+}

@@ -153,13 +153,13 @@ func (r *round) scale(s state.Service) {
 		},
 		TimeToServe: timeToServe(r.TimeToServe[s.Name], r.Cluster, s, scale.Desired),
 		UsableCores: r.UsableCores[s.Name],
-		HostsFull:   crowded(r, s),
 		Foreseen:    r.Foreseen[s.Name],
 		Rolling:     r.Cluster.Rollout.Active() && r.Cluster.Rollout.Of(s.Name) && !r.replaced(s) || r.Cluster.Canary.Of(s.Name) || scale.Restarting(),
 	}
 	if s.Parking != nil && s.Parking.For > 0 {
 		in.TimeToReturn = unparkTakes
 	}
+	in.HostsFull = crowded(r, s) && !heldByLimit(r, s, in.Frames)
 	in.MemoryNotShared = r.Memory[s.Name].NotShared
 	for i := range r.Cluster.Replicas(s.Name) {
 		switch i.Phase {
@@ -197,6 +197,24 @@ func crowded(r *round, s state.Service) bool {
 		}
 	}
 	return full
+}
+
+// heldByLimit reports whether a service's own CPU limit holds it back, on hosts that others
+// fill. More instances then get CPU from those others, as the kernel shares it out by container.
+// That ends when they no longer reach their limit.
+func heldByLimit(r *round, s state.Service, frames []autoscale.Frame) bool {
+	limit := s.Container.Resources.CPULimit
+	if limit == 0 || len(frames) == 0 || !frames[len(frames)-1].AtLimit() {
+		return false
+	}
+	home := r.Cluster.HomeOf(s)
+	for _, room := range r.free {
+		own := room.Instances[s.Name]
+		if (own > 0 || room.lacks(s, home) == "") && float64(own)*limit < ofInstances*room.Host.CPUs {
+			return true
+		}
+	}
+	return false
 }
 
 // retire drains what the spec no longer names.
