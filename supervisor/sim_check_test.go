@@ -40,6 +40,8 @@ type checker struct {
 	scaled    int
 	// backAt is when a host was last found again.
 	backAt map[string]time.Time
+	// lostDown is what down said when a host was lost.
+	lostDown map[string]int64
 	// phaseAt is when an instance's phase was committed. The state has that in the
 	// cluster's time, which may be ahead.
 	phaseAt map[string]time.Time
@@ -60,7 +62,7 @@ func newChecker(s *sim) *checker {
 		policies: map[string][]autoscale.Policy{}, good: map[string]bool{"": true},
 		starts: map[string]int{}, running: map[string]agent.Container{}, troubled: map[string]time.Time{},
 		frames: map[string][][]autoscale.Frame{}, sickSince: map[string]time.Time{}, backAt: map[string]time.Time{},
-		lately: map[string][]time.Time{}, phaseAt: map[string]time.Time{},
+		lately: map[string][]time.Time{}, phaseAt: map[string]time.Time{}, lostDown: map[string]int64{},
 	}
 }
 
@@ -231,9 +233,24 @@ func (k *checker) command(c, next state.Cluster, cmd state.Command) {
 		}
 	case state.Fail:
 		k.failed(c, next.Time, cmd)
+	case state.LoseHost:
+		k.lostDown[cmd.Name] = k.down(cmd.Name)
 	case state.HostReturned:
 		k.backAt[cmd.Name] = next.Time
+		if life := k.down(cmd.Name); life != 0 && life == k.lostDown[cmd.Name] {
+			k.sim.violated("7 explained: %s returns, and its daemon has not run since it was lost", cmd.Name)
+		}
 	}
+}
+
+// down identifies the last life of a host's daemon; 0 while it runs.
+func (k *checker) down(name string) int64 {
+	for _, h := range k.sim.hosts {
+		if h.name == name && h.process.Load() == nil {
+			return h.since.Load()
+		}
+	}
+	return 0
 }
 
 func (k *checker) scaleTo(c, next state.Cluster, cmd state.ScaleTo) {

@@ -81,6 +81,10 @@ func (x *chaos) powerCut() {
 	h.end(agenttest.ErrKilled)
 	h.engine.Restart(outage, false)
 	time.Sleep(outage)
+	if x.dice.Chance("an election during the outage", 0.3) {
+		x.endLeader(agenttest.ErrKilled)
+		time.Sleep(3 * time.Second)
+	}
 	x.net.isolate(h, false)
 	h.start()
 }

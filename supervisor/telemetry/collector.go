@@ -150,7 +150,8 @@ func (k *Collector) View(c state.Cluster) (v plan.View, late time.Time) {
 }
 
 // contacts is when each host of the cluster was last heard of; one that was
-// not, since it joined or this leadership began, counts from then.
+// not, since it joined or this leadership began, counts from then. A lost one has no
+// entry until it reports: an election is no sign of its life.
 func (k *Collector) contacts(c state.Cluster) map[string]time.Time {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -158,7 +159,7 @@ func (k *Collector) contacts(c state.Cluster) map[string]time.Time {
 	// One that left and joins anew begins anew.
 	maps.DeleteFunc(k.contact, func(name string, _ time.Time) bool { _, ok := c.Hosts.Get(name); return !ok })
 	for h := range c.Hosts.Values() {
-		if _, known := k.contact[h.Name]; !known {
+		if _, known := k.contact[h.Name]; !known && !h.IsLost() {
 			k.contact[h.Name] = now
 		}
 	}

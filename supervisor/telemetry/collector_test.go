@@ -2,11 +2,13 @@ package telemetry
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -107,5 +109,28 @@ func TestRecalledFramesPrecedeTheLeadersOwnUntilTheyAreTooOld(t *testing.T) {
 	now = now.Add(policy.Span())
 	if frames := k.framesOf(c)("web"); len(frames) != 3 || len(k.past)+len(k.parts["b"]) > 0 {
 		t.Errorf("recalled frames are kept: %+v, %+v, %+v", frames, k.past, k.parts)
+	}
+}
+
+func TestALostHostStaysLostAfterAnElectionUntilItReports(t *testing.T) {
+	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	c, errs := state.Apply(state.New(), 1, state.Proposal{At: now, Commands: []state.Command{
+		state.RegisterHost{Name: "b", Address: "b", Format: state.Format}, state.LoseHost{Name: "b", Why: "no contact"},
+	}})
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+	k := NewCollector(func() time.Time { return now })
+	returns := func() bool {
+		v, _ := k.View(c)
+		v.Grace = plan.DefaultGrace
+		return slices.ContainsFunc(plan.Round(v).Steps, func(s plan.Step) bool { return s.Command == state.HostReturned{Name: "b"} })
+	}
+	if returns() {
+		t.Error("it returned without a sign of life")
+	}
+	k.Report(exchange.Report{Host: "b", At: now})
+	if !returns() {
+		t.Error("it reported and is still lost")
 	}
 }
