@@ -168,11 +168,13 @@ func quietVoter(s *scene, h *hosts.Host) {
 		}
 		return ""
 	})
-	st, err := h.Status(s.Context())
-	s.must(err)
-	if st.Raft.IsLeader || !st.Connected {
-		s.Errorf("without its engine, %s is connected %v and leads %v", h.Name, st.Connected, st.Raft.IsLeader)
-	}
+	// Its daemon was killed, and the others may have replaced its instances before it is back.
+	s.eventually("it follows without its engine", 3*time.Minute, func() string {
+		if st, err := h.Status(s.Context()); err != nil || st.Raft.IsLeader || !st.Connected {
+			return fmt.Sprintf("%s is connected %v and leads %v: %v", h.Name, st.Connected, st.Raft.IsLeader, err)
+		}
+		return ""
+	})
 }
 
 // TestFaults has everything happen that hosts must live with, to one host after the
