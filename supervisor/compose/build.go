@@ -156,7 +156,19 @@ func ownMetric(b *builder, p place, s state.Service) {
 	m.Port = s.Ingress.Port
 }
 
-var imagePattern = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9._:/@-]{0,500}[a-zA-Z0-9])?$`)
+var imagePattern = boundedPattern{502, regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9._:/@-]*[a-zA-Z0-9])?$`)}
+
+// boundedPattern checks the length itself: regexp keeps a copy of what is repeated for each
+// repetition that it counts.
+type boundedPattern struct {
+	most    int
+	pattern *regexp.Regexp
+}
+
+// MatchString reports whether s is short enough and matches.
+func (b boundedPattern) MatchString(s string) bool {
+	return len(s) <= b.most && b.pattern.MatchString(s)
+}
 
 // checkImage returns what the image is called: where only build is given, as
 // docker compose calls what it builds.

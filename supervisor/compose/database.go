@@ -220,7 +220,7 @@ func readOutside(r *report, p place, v *value, db *state.Database) {
 }
 
 // like reads a text of a pattern.
-func like(pattern *regexp.Regexp, want string) func(*report, place, *value) string {
+func like(pattern interface{ MatchString(string) bool }, want string) func(*report, place, *value) string {
 	return func(r *report, p place, v *value) string {
 		str(r, p, v)
 		if !r.isBad(p) && !pattern.MatchString(v.text) {
