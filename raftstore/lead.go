@@ -13,6 +13,9 @@ import (
 // which may be dropped.
 const look = time.Second
 
+// nextLook fires on the next whole second, so that all who look wake the process once.
+func nextLook() <-chan time.Time { return time.After(look - time.Duration(time.Now().Nanosecond())) }
+
 // WaitLeading returns when this server leads and its Machine has applied
 // everything that was ever committed.
 func (s *Store) WaitLeading(ctx context.Context) error {
@@ -50,8 +53,6 @@ func (s *Store) WhileLeader(ctx context.Context, f func(context.Context) error) 
 
 // lead waits until this server leads and has caught up; it returns the term.
 func (s *Store) lead(ctx context.Context, changes <-chan raft.Observation) (term uint64, err error) {
-	tick := time.NewTicker(look)
-	defer tick.Stop()
 	for {
 		// The term is read first: if leadership changes in between, the term
 		// is an old one, and duty ends at once.
@@ -72,7 +73,7 @@ func (s *Store) lead(ctx context.Context, changes <-chan raft.Observation) (term
 		case <-ctx.Done():
 			return 0, fmt.Errorf("wait for leadership: %w", ctx.Err())
 		case <-changes:
-		case <-tick.C:
+		case <-nextLook():
 		}
 	}
 }
@@ -83,8 +84,6 @@ func (s *Store) duty(ctx context.Context, term uint64, changes <-chan raft.Obser
 	defer cancel(nil)
 	done := make(chan error, 1)
 	s.waits.Go(func() { done <- f(ctx) })
-	tick := time.NewTicker(look)
-	defer tick.Stop()
 	for {
 		if s.raft.State() != raft.Leader || s.raft.CurrentTerm() != term {
 			cancel(ErrLeadershipLost)
@@ -94,7 +93,7 @@ func (s *Store) duty(ctx context.Context, term uint64, changes <-chan raft.Obser
 		case err := <-done:
 			return false, err
 		case <-changes:
-		case <-tick.C:
+		case <-nextLook():
 		}
 	}
 }

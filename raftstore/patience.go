@@ -77,8 +77,7 @@ func (p *patience) look(now time.Time, term uint64, led bool) (changed bool) {
 func adapt(s *Store, lease *lease) {
 	changes, stop := s.observe()
 	defer stop()
-	tick := time.NewTicker(look)
-	defer tick.Stop()
+	next := nextLook()
 	usual := s.raft.ReloadableConfig()
 	p := newPatience(time.Now(), s.raft.CurrentTerm(), usual.HeartbeatTimeout)
 	for {
@@ -86,7 +85,8 @@ func adapt(s *Store, lease *lease) {
 		case <-s.closed:
 			return
 		case <-changes:
-		case <-tick.C:
+		case <-next:
+			next = nextLook()
 			_, leader := s.raft.LeaderWithID()
 			// One that is in no cluster yet misses nobody.
 			if p.look(time.Now(), s.raft.CurrentTerm(), leader != "" || len(s.Members()) == 0) {
@@ -175,7 +175,7 @@ func (l *lease) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raf
 	heartbeat := len(args.Entries) == 0 && args.PrevLogEntry == 0 && args.LeaderCommitIndex == 0
 	factor := time.Duration(l.factor.Load())
 	if !heartbeat || factor == 1 {
-		return l.transport.AppendEntries(id, to, args, response)
+		return l.send(id, to, args, response)
 	}
 	a, asked := l.ask(id, to, args)
 	patient := time.NewTimer(l.usual / 2)
@@ -201,6 +201,16 @@ func (l *lease) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raf
 	return nil
 }
 
+// send wakes the pipelines when a request fails: the follower may have restarted, and a
+// pipeline notices that only when it sends.
+func (l *lease) send(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) error {
+	err := l.transport.AppendEntries(id, to, args, response)
+	if err != nil {
+		l.activity.wake()
+	}
+	return err
+}
+
 // ask sends a heartbeat where none is on its way to that server.
 func (l *lease) ask(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest) (*answer, <-chan struct{}) {
 	l.mu.Lock()
@@ -217,7 +227,7 @@ func (l *lease) ask(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEn
 	a.asked = asked
 	l.asking.Go(func() {
 		var response raft.AppendEntriesResponse
-		err := l.transport.AppendEntries(id, to, args, &response)
+		err := l.send(id, to, args, &response)
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if a.asked, a.err = nil, err; err == nil {

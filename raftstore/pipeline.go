@@ -53,6 +53,7 @@ func (p *pipeline) forward() {
 		}
 		if failed {
 			_ = p.AppendPipeline.Close() // Close repeats this and returns the error.
+			p.activity.wake()
 			return
 		}
 	}
@@ -72,8 +73,8 @@ func (p *pipeline) Close() error {
 type news struct{ term, last, commit uint64 }
 
 // repeatEvery is how often a follower is told again what it knows: one that has begun
-// anew may have forgotten it.
-const repeatEvery = 500 * time.Millisecond
+// anew may have forgotten it. A failed heartbeat usually reveals that sooner.
+const repeatEvery = 3 * time.Second
 
 // AppendEntries implements raft.AppendPipeline. Where nothing is sent there is no future:
 // the library reads answers from the Consumer alone.
@@ -101,6 +102,7 @@ func (p *pipeline) rest(most time.Duration) {
 	defer t.Stop()
 	select {
 	case <-p.woken:
+		p.at = time.Time{} // The next request is sent, whatever it says.
 	case <-t.C:
 	}
 }
@@ -127,6 +129,12 @@ func (a *activity) end() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.requests--
+}
+
+// wake ends the rest of all pipelines.
+func (a *activity) wake() {
+	a.begin()
+	a.end()
 }
 
 // next returns a channel that the next request closes; nil while one is in progress.

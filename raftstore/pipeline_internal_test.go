@@ -133,3 +133,25 @@ func TestAPipelineRestsOnlyWhileTheLogIsUnused(t *testing.T) {
 		})
 	}
 }
+
+func TestAFailedHeartbeatHasAnIdlePipelineSendAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, unconnected := raft.NewInmemTransport("leader")
+		l, out, began := newLease(unconnected, time.Second, &activity{}), &sent{}, time.Now()
+		p := &pipeline{AppendPipeline: out, activity: l.activity}
+		const soon = 100 * time.Millisecond
+		time.AfterFunc(soon, func() {
+			if l.AppendEntries("follower", "follower", &raft.AppendEntriesRequest{Term: 1}, &raft.AppendEntriesResponse{}) == nil {
+				t.Error("the heartbeat arrived")
+			}
+		})
+		for out.n < 2 {
+			if _, err := p.AppendEntries(&raft.AppendEntriesRequest{Term: 1, PrevLogEntry: 4, LeaderCommitIndex: 4}, nil); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := time.Since(began); got != soon {
+			t.Errorf("it sent again after %s, want %s", got, soon)
+		}
+	})
+}
