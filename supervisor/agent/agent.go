@@ -12,6 +12,7 @@ import (
 
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/supervisor/tick"
 )
 
 // Replica is the replicated state as this host has it.
@@ -270,10 +271,6 @@ func (a *Agent) loop(ctx context.Context) error {
 	defer mons.stop()
 	phases := phases{}
 	var cutAt time.Time
-	// The daemon measures at whole seconds too: to wake up once for both costs half.
-	whole := func() time.Duration { return time.Until(time.Now().Truncate(listRetryDelay).Add(listRetryDelay)) }
-	tick := time.NewTimer(whole())
-	defer tick.Stop()
 	for {
 		c, changed := a.Replica.Current()
 		now := time.Now()
@@ -301,8 +298,7 @@ func (a *Agent) loop(ctx context.Context) error {
 			return ctx.Err()
 		case <-changed:
 		case <-a.wake:
-		case <-tick.C:
-			tick.Reset(whole())
+		case <-tick.Next(listRetryDelay):
 		case o := <-w.done:
 			w.ended(ctx, a.Log, o)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/supervisor/tick"
 )
 
 // How instances are checked. While one starts it is asked again and again,
@@ -184,7 +185,7 @@ func (a *Agent) keepWatch(ctx context.Context, s state.Service, i state.Instance
 	defer forget()
 	verdict := tally{fall: fall, rise: rise, unhealthy: i.Unhealthy != ""}
 	for {
-		wait := every
+		wait := tick.Until(time.Now(), every)
 		if verdict.open() {
 			wait = min(suspectEvery, every)
 		}

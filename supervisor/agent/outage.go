@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/supervisor/tick"
 )
 
 // outage is whether the engine can be asked. A stream of events that breaks and can
@@ -65,11 +66,10 @@ type withoutEngine struct {
 }
 
 func (w withoutEngine) run(ctx context.Context) error {
-	tick := time.NewTicker(reachEvery)
-	defer tick.Stop()
+	due := tick.Next(reachEvery)
 	for {
 		c, changed := w.Replica.Current()
-		next := tick.C
+		next := due
 		if c.Hosts.Len() < 2 {
 			next = nil // no other host could take over
 		}
@@ -79,6 +79,7 @@ func (w withoutEngine) run(ctx context.Context) error {
 		case <-changed:
 			continue
 		case now := <-next:
+			due = tick.Next(reachEvery)
 			if !w.outage.on(now) {
 				clear(w.refused)
 				continue

@@ -12,6 +12,7 @@ import (
 
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/supervisor/tick"
 )
 
 // reacher looks which instances of other hosts this host can reach, so that
@@ -53,13 +54,13 @@ func dial(ctx context.Context, address string) error {
 
 // run looks until the context ends.
 func (r *reacher) run(ctx context.Context, a *Agent) error {
-	t := time.NewTicker(reachEvery)
-	defer t.Stop()
+	next := tick.Next(reachEvery)
 	for {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-t.C:
+		case <-next:
+			next = tick.Next(reachEvery)
 		}
 		c, _ := a.Replica.Current()
 		r.look(ctx, a, routedElsewhere(c, a.Host))

@@ -10,6 +10,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/probe"
 	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/supervisor/tick"
 )
 
 const (
@@ -89,7 +90,7 @@ func (p *Reporter) Run(ctx context.Context) error {
 		p.mu.Lock()
 		p.reports = keep(p.reports, r)
 		p.mu.Unlock()
-		if t.Reset(interval); r.Overall != exchange.Healthy {
+		if t.Reset(tick.Until(time.Now(), interval)); r.Overall != exchange.Healthy {
 			t.Reset(retryInterval)
 		}
 	}

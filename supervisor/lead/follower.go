@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/tick"
 )
 
 // Place is this host's place in the cluster.
@@ -70,15 +71,13 @@ func (v *View) Run(ctx context.Context) error {
 		<-ctx.Done()
 		return ctx.Err()
 	}
-	tick := time.NewTicker(fetchInterval)
-	defer tick.Stop()
 	var last time.Time
 	failing := false
 	for {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-tick.C:
+		case <-tick.Next(fetchInterval):
 		}
 		address := v.place.LeaderAddress()
 		if v.place.Leading() || address == "" {

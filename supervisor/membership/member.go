@@ -14,6 +14,7 @@ import (
 	"github.com/supervisord/supervisord/raftstore/pki"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/supervisor/tick"
 )
 
 // ErrLeft: this host was removed from its cluster, and its daemon has nothing
@@ -115,7 +116,7 @@ func (m *Member) enter(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(retryDelay):
+		case <-tick.Next(retryDelay):
 		}
 	}
 }

@@ -49,7 +49,7 @@ func (n *Network) gateway(c state.Cluster) Relay {
 // configure writes what relays have to know: where instances are, their ports, and
 // which hosts were removed.
 func (n *Network) configure(_ context.Context, c state.Cluster) error {
-	links := plan.Links(c)
+	links := n.links.of(c)
 	var errs []error
 	for _, l := range links[n.Host] {
 		config := relay.Config{Endpoints: endpoints(c, l), Instances: reachable(n, ready(c, l.Service, n.Host))}
@@ -129,7 +129,7 @@ func reachable(n *Network, instances []state.Instance) (all []relay.Instance) {
 
 // reconcile makes exactly the relays run that are needed.
 func (n *Network) reconcile(ctx context.Context, c state.Cluster) error {
-	links := plan.Links(c)
+	links := n.links.of(c)
 	var wanted []Relay
 	for _, l := range links[n.Host] {
 		wanted = append(wanted, n.standIn(c, l))

@@ -15,6 +15,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/relay"
 	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/supervisor/tick"
 )
 
 // Cluster is the replicated state as this host has it.
@@ -102,6 +103,7 @@ type Options struct {
 // Network keeps the relays of one host. It is safe for concurrent use.
 type Network struct {
 	Options
+	links linkCache
 
 	mu sync.Mutex
 	// awaited are the stand-ins that instances need not wait for any more, by
@@ -119,6 +121,23 @@ type Network struct {
 	// Only that goroutine uses these three.
 	done   string
 	doneAt time.Time
+}
+
+// linkCache keeps plan.Links of one state, which is asked for several times a second.
+type linkCache struct {
+	mu    sync.Mutex
+	index uint64
+	links map[string][]plan.Link
+}
+
+// of returns the links by host. They must not be changed.
+func (l *linkCache) of(c state.Cluster) map[string][]plan.Link {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.links == nil || l.index != c.Index {
+		l.index, l.links = c.Index, plan.Links(c)
+	}
+	return l.links
 }
 
 // New makes a Network; Run works.
@@ -151,24 +170,22 @@ const (
 func (n *Network) each(ctx context.Context, every time.Duration, do func(context.Context, state.Cluster) error) error {
 	for {
 		c, changed := n.Cluster.Current()
-		next := every
+		var err error
 		if c.ID != "" && n.Cluster.Connected() {
-			err := do(ctx, c)
-			if err != nil {
-				next = retryAfter
-			}
+			err = do(ctx, c)
 			if err != nil && !errors.Is(err, errBusy) && ctx.Err() == nil {
 				n.Log.WarnContext(ctx, "services of other hosts: will try again", "err", err)
 			}
 		}
-		t := time.NewTimer(next)
+		wait := tick.Until(time.Now(), every)
+		if err != nil {
+			wait = retryAfter
+		}
 		select {
 		case <-ctx.Done():
-			t.Stop()
 			return ctx.Err()
 		case <-changed:
-			t.Stop()
-		case <-t.C:
+		case <-time.After(wait):
 			continue
 		}
 		if err := pause(ctx, settle); err != nil {
@@ -221,7 +238,7 @@ func (n *Network) Await(ctx context.Context, service string) error {
 func (n *Network) missing(ctx context.Context, service string) []Relay {
 	c, _ := n.Cluster.Current()
 	var missing []Relay
-	for _, l := range plan.Links(c)[n.Host] {
+	for _, l := range n.links.of(c)[n.Host] {
 		if !plan.Needs(c.Spec, service, l.Service) {
 			continue
 		}
@@ -284,7 +301,7 @@ func (n *Network) Settle(ctx context.Context) {
 // unsettled says which relay does not do its work yet.
 func unsettled(ctx context.Context, n *Network) string {
 	c, _ := n.Cluster.Current()
-	links := plan.Links(c)
+	links := n.links.of(c)
 	for _, l := range links[n.Host] {
 		s, err := n.Control.Ask(ctx, n.standIn(c, l).Definition)
 		reached := slices.ContainsFunc(s.Endpoints, func(e relay.EndpointStatus) bool { return e.Problem == "" })

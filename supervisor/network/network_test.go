@@ -38,6 +38,7 @@ func (c *cluster) change(f func(*state.Cluster)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f(&c.state)
+	c.state.Index++
 	close(c.changed)
 	c.changed = make(chan struct{})
 }

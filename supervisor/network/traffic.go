@@ -34,7 +34,7 @@ const measureEvery = 2 * time.Second
 
 func (n *Network) measure(ctx context.Context, c state.Cluster) error {
 	var all []Traffic
-	links := plan.Links(c)
+	links := n.links.of(c)
 	for _, l := range links[n.Host] {
 		t := Traffic{Service: l.Service}
 		var err error

@@ -8,6 +8,7 @@ import (
 
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/supervisor/tick"
 )
 
 // Log commits on this host or not at all: what another leader has seen is not for
@@ -31,18 +32,13 @@ const watchEvery = time.Second
 
 // Lead watches until the context, which ends with the leadership, does.
 func (w Watcher) Lead(ctx context.Context) error {
-	// The daemon measures at whole seconds too: to wake up once for both costs half.
-	whole := func() time.Duration { return time.Until(time.Now().Truncate(watchEvery).Add(watchEvery)) }
-	next := time.NewTimer(whole())
-	defer next.Stop()
 	var watch problems.Watch
 	failing := false
 	for {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-next.C:
-			next.Reset(whole())
+		case <-tick.Next(watchEvery):
 		}
 		v := w.Look()
 		if v.Cluster.ID == "" {

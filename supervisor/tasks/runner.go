@@ -17,6 +17,7 @@ import (
 	"github.com/supervisord/supervisord/backup/dump"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/supervisor/tick"
 )
 
 // Cluster is the cluster as this host sees it.
@@ -112,8 +113,6 @@ const (
 func (k *Runner) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	again := time.NewTicker(lookInterval)
-	defer again.Stop()
 	swept := false
 	for {
 		c, changed := k.Cluster.Current()
@@ -131,7 +130,7 @@ func (k *Runner) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-changed:
-		case <-again.C:
+		case <-tick.Next(lookInterval):
 		}
 	}
 }
