@@ -1,13 +1,16 @@
-// Program app is the application of TestWhatClientsMeet and TestASiteOfManyParts. It does on request what real
+// Program app is the application of several tests. It does on request what real
 // ones do by themselves, and accepts its own host name only, as Django and Rails do.
 package main
 
 import (
+	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"log"
 	"net/http"
 	"os"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +21,14 @@ func main() {
 	name, err := os.Hostname()
 	if err != nil {
 		log.Fatal(err)
+	}
+	held := bytes.Repeat([]byte{1}, number("HOLD_MIB")<<20)
+	defer runtime.KeepAlive(held)
+	for range number("BUSY_THREADS") {
+		go func() {
+			for {
+			}
+		}()
 	}
 	own := os.Getenv("OWN_HOST")
 	mux := http.NewServeMux()
@@ -45,6 +56,15 @@ func main() {
 	// gRPC speaks HTTP/2 from the start.
 	server.Protocols.SetUnencryptedHTTP2(true)
 	log.Fatal(server.ListenAndServe())
+}
+
+// number is an environment variable; 0 where it is not set.
+func number(name string) int {
+	n, err := strconv.Atoi(cmp.Or(os.Getenv(name), "0"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	return n
 }
 
 // echo tells what an application can know of its client.
