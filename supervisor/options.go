@@ -57,6 +57,8 @@ type Options struct {
 	// Docker is the engine's address; "" for DOCKER_HOST or its socket.
 	Docker string
 	Nginx  NginxOptions
+	// Idle is told when the daemon becomes idle and when it no longer is; nil for nobody.
+	Idle func(idle bool)
 	// Version is what the daemon says of itself.
 	Version string
 	Log     *slog.Logger

@@ -26,6 +26,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/forecast"
 	"github.com/supervisord/supervisord/supervisor/health"
 	"github.com/supervisord/supervisord/supervisor/history"
+	"github.com/supervisord/supervisord/supervisor/idle"
 	"github.com/supervisord/supervisord/supervisor/images"
 	"github.com/supervisord/supervisord/supervisor/listen"
 	"github.com/supervisord/supervisord/supervisor/membership"
@@ -288,6 +289,9 @@ func (s *Supervisor) Run(ctx context.Context) error {
 	}
 	if s.member != nil {
 		parts = append(parts, s.member.Run, s.serveHosts, s.handOver)
+	}
+	if s.options.Idle != nil {
+		parts = append(parts, idle.Watcher{Cluster: s.replica, Machine: s.health.MachineUse, Set: s.options.Idle}.Run)
 	}
 	for _, run := range parts {
 		g.Go(func() error { return run(ctx) })

@@ -54,6 +54,7 @@ func mayImport() map[string][]string {
 		"supervisor/adoption":      {"supervisor/exchange", "supervisor/state"},
 		"supervisor/balance":       {"lbconfig", "lbconfig/accesslog", "lbconfig/logfile", "lbconfig/nginx", "supervisor/exchange", "supervisor/state"},
 		"supervisor/instances":     {"supervisor/exchange", "supervisor/session", "supervisor/state"},
+		"supervisor/idle":          {"supervisor/exchange", "supervisor/state", "supervisor/tick"},
 		"supervisor/images":        {"supervisor/exchange", "supervisor/state"},
 		"supervisor/release":       {"supervisor/exchange", "supervisor/plan", "supervisor/state"},
 		"supervisor/health":        {"lbconfig", "supervisor/exchange", "supervisor/probe", "supervisor/state", "supervisor/tick"},
@@ -76,7 +77,7 @@ func mayImport() map[string][]string {
 		"supervisor": {
 			"autoscale", "backup", "backup/dump", "lbconfig/accesslog", "lbconfig/nginx", "raftstore", "raftstore/pki", "raftstore/wire", "systemd",
 			"supervisor/adoption", "supervisor/agent", "supervisor/api", "supervisor/appmetric", "supervisor/balance", "supervisor/certs", "supervisor/compose", "supervisor/compose/watch", "supervisor/databases", "supervisor/engine", "supervisor/engine/relays",
-			"supervisor/exchange", "supervisor/forecast", "supervisor/health", "supervisor/history", "supervisor/images", "supervisor/instances", "supervisor/lead", "supervisor/listen", "supervisor/membership", "supervisor/network", "supervisor/notify", "supervisor/peer",
+			"supervisor/exchange", "supervisor/forecast", "supervisor/health", "supervisor/history", "supervisor/idle", "supervisor/images", "supervisor/instances", "supervisor/lead", "supervisor/listen", "supervisor/membership", "supervisor/network", "supervisor/notify", "supervisor/peer",
 			"supervisor/plan", "supervisor/probe", "supervisor/problems", "supervisor/relay", "supervisor/release", "supervisor/replica", "supervisor/sample", "supervisor/seal",
 			"supervisor/specsync", "supervisor/state", "supervisor/statuspage", "supervisor/tasks", "supervisor/telemetry",
 		},
@@ -120,7 +121,7 @@ func mayImport() map[string][]string {
 		"cmd/supervisord/internal/certs":  {"cmd/supervisord/internal/cli", "cmd/supervisord/internal/console", "supervisor/api"},
 		// install writes the unit and nginx's main file.
 		"cmd/supervisord/internal/firewall": nil,
-		"cmd/supervisord/internal/daemon":   {"cmd/supervisord/internal/cli", "cmd/supervisord/internal/firewall", "lbconfig", "supervisor", "supervisor/api", "supervisor/mirror", "supervisor/relay", "systemd"},
+		"cmd/supervisord/internal/daemon":   {"cmd/supervisord/internal/cli", "cmd/supervisord/internal/firewall", "lbconfig", "supervisor", "supervisor/api", "supervisor/idle", "supervisor/mirror", "supervisor/relay", "systemd"},
 		// A host that joins restarts its daemon.
 		"cmd/supervisord/internal/membership": {
 			"cmd/supervisord/internal/cli", "cmd/supervisord/internal/console", "cmd/supervisord/internal/daemon", "cmd/supervisord/internal/firewall",

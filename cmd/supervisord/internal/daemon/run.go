@@ -13,6 +13,7 @@ import (
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/supervisor"
+	"github.com/supervisord/supervisord/supervisor/idle"
 )
 
 // runFlags are the flags of the daemon.
@@ -70,6 +71,9 @@ func (f *runFlags) complete(e cli.Env) error {
 	o.Getenv = func(name string) string {
 		value, _ := e.Lookup(name)
 		return value
+	}
+	if o.Getenv("GOMAXPROCS") == "" {
+		o.Idle = idle.SetProcessors
 	}
 	if f.tokenFile != "" {
 		info, err := os.Stat(f.tokenFile)

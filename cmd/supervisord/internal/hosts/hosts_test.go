@@ -254,7 +254,20 @@ func scale(s *scene) {
 func forty(s *scene) {
 	s.exec(s.Hosts[1], "supervisord", "scale", "backend", "39")
 	s.eventually("39 are ready, 13 on each host", 3*time.Minute, s.spread(13))
-	time.Sleep(5 * time.Second)
+	leader := s.leader()
+	// For a minute after somebody has asked for its status, a follower fetches the leader's rounds.
+	s.costs("while watched", 5*time.Second, leader)
+	s.costs("at rest", 40*time.Second, leader)
+	s.exec(s.Hosts[1], "supervisord", "scale", "backend", fmt.Sprint(replicas))
+	s.eventually("all is well", 3*time.Minute, s.whole(s.Hosts...))
+	s.exec(s.Hosts[1], "supervisord", "scale", "backend", "auto")
+	s.eventually("spread again", 3*time.Minute, s.spread(replicas/3))
+}
+
+// costs waits, and then logs what the daemons use. It asks them nothing.
+func (s *scene) costs(when string, after time.Duration, leader *hosts.Host) {
+	s.Helper()
+	time.Sleep(after)
 	const over = 20 * time.Second
 	before := map[string]time.Duration{}
 	for _, h := range s.Hosts {
@@ -263,12 +276,8 @@ func forty(s *scene) {
 	time.Sleep(over)
 	for _, h := range s.Hosts {
 		cpu, rss := s.cost(h)
-		s.Logf("%s: %.2f %% of a core, %.1f MiB, leads: %v", h.Name, 100*(cpu-before[h.Name]).Seconds()/over.Seconds(), float64(rss)/1024, h == s.leader())
+		s.Logf("%s %s: %.2f %% of a core, %.1f MiB, leads: %v", h.Name, when, 100*(cpu-before[h.Name]).Seconds()/over.Seconds(), float64(rss)/1024, h == leader)
 	}
-	s.exec(s.Hosts[1], "supervisord", "scale", "backend", fmt.Sprint(replicas))
-	s.eventually("all is well", 3*time.Minute, s.whole(s.Hosts...))
-	s.exec(s.Hosts[1], "supervisord", "scale", "backend", "auto")
-	s.eventually("spread again", 3*time.Minute, s.spread(replicas/3))
 }
 
 // cost is the processor time that a host's daemon has used, and its resident

@@ -1,0 +1,80 @@
+// Package idle runs an idle daemon on one processor. With more, Go's runtime wakes a second
+// thread for every heartbeat and timer, which is a fifth of what the daemon uses at rest.
+//
+// It never does so while the cluster changes, the daemon has work or the host is busy: a single
+// thread that waits for a core would delay heartbeats.
+package idle
+
+import (
+	"context"
+	"runtime"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/supervisor/tick"
+)
+
+const (
+	// idleAfter is how long nothing must have happened.
+	idleAfter = 15 * time.Second
+	// busyDaemon is in cores, busyHost a share of all cores.
+	busyDaemon, busyHost = 0.1, 0.5
+)
+
+// Cluster is the replicated state as this host has it.
+type Cluster interface {
+	Current() (state.Cluster, <-chan struct{})
+}
+
+// Watcher reports when a daemon becomes idle, and when it no longer is.
+type Watcher struct {
+	Cluster Cluster
+	// Machine is the latest measurement of this host.
+	Machine func() exchange.Machine
+	// Set is called with each change. [SetProcessors] is the real one.
+	Set func(idle bool)
+}
+
+// Run watches until the context ends. The daemon is not idle after that.
+func (w Watcher) Run(ctx context.Context) error {
+	idle, active, before := false, time.Now(), w.Machine()
+	set := func(now bool) {
+		if now != idle {
+			idle = now
+			w.Set(idle)
+		}
+	}
+	defer set(false)
+	_, changed := w.Cluster.Current()
+	for {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-changed:
+			_, changed = w.Cluster.Current()
+			active = time.Now()
+		case <-tick.Next(time.Second):
+			m := w.Machine()
+			if busy(before, m, time.Now()) {
+				active = time.Now()
+			}
+			before = m
+		}
+		set(time.Since(active) >= idleAfter)
+	}
+}
+
+// busy judges the time between two measurements. Without a recent one, a host counts as busy.
+func busy(before, m exchange.Machine, now time.Time) bool {
+	return now.Sub(m.At) > idleAfter || m.CPU >= busyHost || m.ProcessCPU-before.ProcessCPU > busyDaemon*m.At.Sub(before.At).Seconds()
+}
+
+// SetProcessors gives the whole process one processor, or the runtime's default.
+func SetProcessors(idle bool) {
+	if idle {
+		runtime.GOMAXPROCS(1)
+	} else {
+		runtime.SetDefaultGOMAXPROCS()
+	}
+}
