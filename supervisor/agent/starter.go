@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"sync"
 	"time"
 )
 
@@ -20,16 +21,37 @@ type starter struct {
 	slots chan struct{}
 	// line holds the time of the last turn; who has taken it out is next.
 	line chan time.Time
+
+	mu sync.Mutex
+	// gates let one launch of each service wait for its turn, so that services alternate: one
+	// that needs a single instance does not wait behind dozens of another.
+	gates map[string]chan struct{}
 }
 
 func newStarter() *starter {
-	s := &starter{slots: make(chan struct{}, maxLaunches), line: make(chan time.Time, 1)}
+	s := &starter{slots: make(chan struct{}, maxLaunches), line: make(chan time.Time, 1), gates: map[string]chan struct{}{}}
 	s.line <- time.Time{}
 	return s
 }
 
+func (s *starter) gate(service string) chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.gates[service] == nil {
+		s.gates[service] = make(chan struct{}, 1)
+	}
+	return s.gates[service]
+}
+
 // turn waits until a launch may begin; done must be called at its end.
-func (s *starter) turn(ctx context.Context) (done func(), err error) {
+func (s *starter) turn(ctx context.Context, service string) (done func(), err error) {
+	gate := s.gate(service)
+	select {
+	case gate <- struct{}{}:
+		defer func() { <-gate }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 	select {
 	case s.slots <- struct{}{}:
 	case <-ctx.Done():

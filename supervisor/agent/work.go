@@ -119,7 +119,7 @@ func (a *Agent) launch(ctx context.Context, c state.Cluster, i state.Instance) e
 	if run, _ := c.Jobs.Get(i.Service); len(run.Args) > 0 && i.Role == state.RoleJob {
 		s.Container.Command = run.Args
 	}
-	done, err := a.launches.turn(ctx)
+	done, err := a.launches.turn(ctx, i.Service)
 	if err != nil {
 		return err
 	}
