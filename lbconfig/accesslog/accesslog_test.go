@@ -30,7 +30,7 @@ func TestParse(t *testing.T) {
 			[]accesslog.Attempt{{"10.0.0.1:4000", 502, 0, 0}, {"10.0.0.2:4001", 200, 500 * time.Millisecond, 0}}},
 		{"another location in between", line("/", "10.0.0.1:4000 : [::1]:4001", "503 : 200", "0.1 : 0.2"),
 			[]accesslog.Attempt{{"10.0.0.1:4000", 503, 100 * time.Millisecond, 0}, {"[::1]:4001", 200, 200 * time.Millisecond, 0}}},
-		{"a client that went away", line("/", "10.0.0.1:4000", "-", "0.3"), nil},
+		{"a client that went away", line("/", "10.0.0.1:4000", "-", "0.3"), []accesslog.Attempt{{"10.0.0.1:4000", 0, 300 * time.Millisecond, 0}}},
 		{"answered by nginx itself", line("/", "", "", ""), nil},
 		{"a time that is none", line("/", "10.0.0.1:4000", "500", "-"), []accesslog.Attempt{{"10.0.0.1:4000", 500, 0, 0}}},
 		{"a time that is too long", line("/", "10.0.0.1:4000", "500", "10000000000"), []accesslog.Attempt{{"10.0.0.1:4000", 500, 0, 0}}},
@@ -153,5 +153,20 @@ func TestClients(t *testing.T) {
 	}
 	if failed, all := c.ClientsUnanswered(); failed > 1 || all != 16 {
 		t.Errorf("%d of %d clients were left without an answer", failed, all)
+	}
+}
+
+func TestAbandonedAttemptsAreLoadAndNoErrors(t *testing.T) {
+	for _, tc := range []struct{ patience, least time.Duration }{{5 * time.Second, 4 * time.Second}, {time.Millisecond, 90 * time.Millisecond}} {
+		var one, all accesslog.Counts
+		one.Add(accesslog.Attempt{Status: 200, Took: 100 * time.Millisecond})
+		for range 9 {
+			one.Add(accesslog.Attempt{Took: tc.patience})
+		}
+		all.Merge(one)
+		all.Merge(one)
+		if all.Sent() != 20 || all.Requests != 2 || all.Timed() != 2 || all.Errors != 0 || all.Waited(.5) < tc.least {
+			t.Errorf("clients that wait for %s: %d sent, the median is %s: %+v", tc.patience, all.Sent(), all.Waited(.5), all)
+		}
 	}
 }

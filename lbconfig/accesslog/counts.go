@@ -23,6 +23,9 @@ type Counts struct {
 	// Buckets count the attempts by the time they took: bucket n those up to
 	// Bound(n), and more than Bound(n-1).
 	Buckets []uint64 `json:"buckets,omitempty"`
+	// Abandoned are the same buckets for attempts whose client gave up before the answer. No
+	// other field counts them: they are load, but no fault of an instance.
+	Abandoned []uint64 `json:"abandoned,omitempty"`
 }
 
 const (
@@ -83,6 +86,10 @@ func bucket(d time.Duration) int {
 
 // Add counts one attempt.
 func (c *Counts) Add(a Attempt) {
+	if a.Status == 0 {
+		c.Abandoned = counted(c.Abandoned, a.Took)
+		return
+	}
 	c.Requests++
 	if class := a.Status/100 - 2; class >= 0 && class < len(c.Classes) {
 		c.Classes[class]++
@@ -95,10 +102,16 @@ func (c *Counts) Add(a Attempt) {
 		a.Client |= flagged
 	}
 	c.meet(a.Client)
-	if c.Buckets == nil {
-		c.Buckets = make([]uint64, buckets)
+	c.Buckets = counted(c.Buckets, a.Took)
+}
+
+// counted adds a time to buckets.
+func counted(all []uint64, took time.Duration) []uint64 {
+	if all == nil {
+		all = make([]uint64, buckets)
 	}
-	c.Buckets[bucket(a.Took)]++
+	all[bucket(took)]++
+	return all
 }
 
 // Merge adds what others have counted.
@@ -112,15 +125,29 @@ func (c *Counts) Merge(o Counts) {
 	for _, client := range o.Clients {
 		c.meet(client)
 	}
-	if len(o.Buckets) == 0 {
-		return
+	c.Buckets, c.Abandoned = merged(c.Buckets, o.Buckets), merged(c.Abandoned, o.Abandoned)
+}
+
+// merged is the sum of two lists of buckets. It changes neither.
+func merged(a, b []uint64) []uint64 {
+	if len(b) == 0 {
+		return a
 	}
 	sum := make([]uint64, buckets)
-	copy(sum, c.Buckets)
-	for n, k := range o.Buckets[:min(len(o.Buckets), buckets)] {
+	copy(sum, a)
+	for n, k := range b[:min(len(b), buckets)] {
 		sum[n] += k
 	}
-	c.Buckets = sum
+	return sum
+}
+
+// Sent is how many attempts there were, with the abandoned ones.
+func (c Counts) Sent() uint64 { return c.Requests + Counts{Buckets: c.Abandoned}.Timed() }
+
+// Waited is Percentile with the abandoned attempts. Their answers would have taken longer
+// than their clients waited, so they never lower it.
+func (c Counts) Waited(share float64) time.Duration {
+	return max(c.Percentile(share), Counts{Buckets: merged(c.Buckets, c.Abandoned)}.Percentile(share))
 }
 
 // ErrorRate is the share of the attempts that went wrong; 0 of none.

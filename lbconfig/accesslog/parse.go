@@ -15,7 +15,8 @@ import (
 type Attempt struct {
 	// Address is the instance's "IP:port".
 	Address string
-	// Status is what it answered; 502 or 504 where it did not.
+	// Status is what it answered; 502 or 504 where it did not, and 0 where the client
+	// gave up first.
 	Status int
 	// Took is the time from the connection to the last byte of the answer.
 	Took time.Duration
@@ -127,7 +128,7 @@ const longest = float64(math.MaxInt64 / int64(time.Second))
 // instance.
 func attempt(at, code, seconds []byte) (Attempt, bool) {
 	status, err := strconv.Atoi(string(code))
-	if err != nil {
+	if err != nil && string(code) != "-" {
 		return Attempt{}, false
 	}
 	a := Attempt{Address: string(at), Status: status}

@@ -94,9 +94,9 @@ func (f *figures) into(use *autoscale.Use) {
 	if f.own != nil {
 		use[autoscale.Own] = *f.own
 	}
-	use[autoscale.LatencyP50] = f.counts.Percentile(.5).Seconds()
-	use[autoscale.LatencyP95] = f.counts.Percentile(.95).Seconds()
-	use[autoscale.LatencyP99] = f.counts.Percentile(.99).Seconds()
+	use[autoscale.LatencyP50] = f.counts.Waited(.5).Seconds()
+	use[autoscale.LatencyP95] = f.counts.Waited(.95).Seconds()
+	use[autoscale.LatencyP99] = f.counts.Waited(.99).Seconds()
 }
 
 // look returns the figures of all instances, by id.
@@ -151,13 +151,13 @@ func recent(all []heard) []heard {
 }
 
 // arrivals counts by instance the requests that arrived between the first and the last of a
-// host's reports. The log has those that were answered: some of them had arrived before, and
-// others still wait.
+// host's reports. The log has those that were answered or abandoned: some of them had arrived
+// before, and others still wait.
 func arrivals(reports []heard) map[string]float64 {
 	arrived := map[string]float64{}
 	for _, r := range reports[1:] {
 		for id, counts := range r.Traffic {
-			arrived[id] += float64(counts.Requests)
+			arrived[id] += float64(counts.Sent())
 		}
 	}
 	first, last := reports[0], reports[len(reports)-1]

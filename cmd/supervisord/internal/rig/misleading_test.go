@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"runtime"
 	"testing"
+	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/demo"
 )
 
 // runs starts a daemon on a compose file.
@@ -70,4 +72,24 @@ func TestAServiceGrowsBesideOneThatFillsTheHost(t *testing.T) {
     x-autoscale: {min: 1, max: 2, warm_up: 10s}
 `, buildApp(t), runtime.NumCPU()))
 	s.ready(1 + 2)
+}
+
+// TestClientsThatGiveUpAreLoad has a service that answers nothing before its clients time out.
+func TestClientsThatGiveUpAreLoad(t *testing.T) {
+	binary, _ := build(t)
+	image := buildApp(t)
+	for name, threshold := range map[string]string{"requests": "{per_instance: 2/s}", "latency": "{p95: 50ms}"} {
+		t.Run(name, func(t *testing.T) {
+			s := runs(t, binary, `services:
+  backend:
+    image: `+image+`
+    x-ingress: {hosts: [_], port: 4000, health: {path: /up}}
+    x-autoscale: {min: 1, max: 2, warm_up: 1s, `+name+`: `+threshold+`}
+`)
+			s.ready(1)
+			_, end := s.load(demo.LoadOptions{URL: "http://" + s.Public + "/hang", Open: true, Rate: 10, Timeout: 300 * time.Millisecond})
+			defer end()
+			s.decides("backend", 2, autoscale.ReasonAtMax)
+		})
+	}
 }

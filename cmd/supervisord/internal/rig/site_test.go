@@ -263,7 +263,9 @@ func (s *site) answers() {
 func (s *site) load(o demo.LoadOptions) (l *demo.Load, end func() demo.Report) {
 	s.t.Helper()
 	s.answers()
-	o.URL = "http://" + s.Public + "/"
+	if o.URL == "" {
+		o.URL = "http://" + s.Public + "/"
+	}
 	if o.Timeout == 0 {
 		// A request that is slow on a busy machine is not lost.
 		o.Timeout = time.Minute
