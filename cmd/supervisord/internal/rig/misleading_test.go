@@ -3,6 +3,7 @@ package rig_test
 import (
 	"fmt"
 	"runtime"
+	"sync"
 	"testing"
 	"time"
 
@@ -87,8 +88,13 @@ func TestClientsThatGiveUpAreLoad(t *testing.T) {
     x-autoscale: {min: 1, max: 2, warm_up: 1s, `+name+`: `+threshold+`}
 `)
 			s.ready(1)
-			_, end := s.load(demo.LoadOptions{URL: "http://" + s.Public + "/hang", Open: true, Rate: 10, Timeout: 300 * time.Millisecond})
-			defer end()
+			load, err := demo.NewLoad(demo.LoadOptions{URL: "http://" + s.Public + "/hang", Open: true, Rate: 10, Timeout: 300 * time.Millisecond})
+			if err != nil {
+				t.Fatal(err)
+			}
+			var clients sync.WaitGroup
+			clients.Go(func() { load.Run(t.Context()) })
+			t.Cleanup(clients.Wait)
 			s.decides("backend", 2, autoscale.ReasonAtMax)
 		})
 	}

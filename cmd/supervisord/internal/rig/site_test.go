@@ -263,9 +263,7 @@ func (s *site) answers() {
 func (s *site) load(o demo.LoadOptions) (l *demo.Load, end func() demo.Report) {
 	s.t.Helper()
 	s.answers()
-	if o.URL == "" {
-		o.URL = "http://" + s.Public + "/"
-	}
+	o.URL = "http://" + s.Public + "/"
 	if o.Timeout == 0 {
 		// A request that is slow on a busy machine is not lost.
 		o.Timeout = time.Minute
