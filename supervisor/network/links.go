@@ -142,9 +142,9 @@ func (n *Network) reconcile(ctx context.Context, c state.Cluster) error {
 		wanted = append(wanted, gateway)
 	}
 	// The engine is asked when something else is needed, and now and then while
-	// there are relays.
+	// there are relays. An aligned wait may end up to a second early.
 	all := fmt.Sprint(wanted)
-	if all == n.done && (len(wanted) == 0 || time.Since(n.doneAt) < reconcileEvery) {
+	if all == n.done && (len(wanted) == 0 || time.Since(n.doneAt) < reconcileEvery-time.Second) {
 		return nil
 	}
 	if err := n.run(ctx, c, wanted); err != nil {
