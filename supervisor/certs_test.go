@@ -51,7 +51,9 @@ func edges(t *testing.T) (all []*edge, port int) {
 	for n, name := range []string{"a", "b", "c"} {
 		// Each run has addresses of its own, so that runs do not meet.
 		ip := fmt.Sprintf("127.%d.%d.%d", 10+os.Getpid()%200, os.Getpid()/200%250, n+1)
-		e := &edge{testHost: newTestHost(t, name), ip: ip, plain: ip + ":" + plain, secure: ip + ":" + secure, status: certstest.FreeAddress(t)}
+		e := &edge{testHost: newTestHost(t, name), ip: ip, plain: ip + ":" + plain, secure: ip + ":" + secure}
+		// nginx binds it seconds later, when a free port of 127.0.0.1 may have been taken.
+		e.status = ip + ":10081"
 		e.equip = e.parts
 		e.startNginx()
 		all = append(all, e)
@@ -89,6 +91,10 @@ func (e *edge) startNginx() {
 	e.t.Cleanup(func() {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
 		_ = cmd.Wait()
+		if e.t.Failed() {
+			text, err := os.ReadFile(e.path("error.log"))
+			e.t.Logf("the end of nginx's log on %s (%v):\n%s", e.name, err, text[max(0, len(text)-2000):])
+		}
 	})
 	eventually(e.t, "nginx of "+e.name, func() string {
 		if _, err := os.Stat(e.path("nginx.pid")); err != nil {
@@ -212,7 +218,9 @@ func TestCertificatesOnThreeHosts(t *testing.T) {
 		eventually(t, "before there is a certificate, one of our own on "+e.name, func() string {
 			s, err := handshake(t.Context(), e.secure, "www.example.com", nil)
 			if err != nil {
-				return err.Error()
+				c, _ := e.node.cluster.Current()
+				h, _ := c.Hosts.Get(e.name)
+				return fmt.Sprintf("%v; revision %d, %+v, %+v", err, c.Spec.Revision, h, e.store.Stats())
 			}
 			if cert := s.PeerCertificates[0]; cert.Subject.CommonName != "no certificate yet" || cert.VerifyHostname("www.example.com") != nil {
 				return cert.Subject.String()
