@@ -26,12 +26,14 @@ func Talk(do func(*http.Request) (*http.Response, error), r *http.Request, o Ord
 	defer sending.Wait()
 	defer cancel()
 	defer body.Close()
-	sending.Go(func() { forward(ctx, o, in, send) })
+	accepted := make(chan struct{})
+	sending.Go(func() { forward(ctx, o, accepted, in, send) })
 	response, err := do(r)
 	if err != nil {
 		return End{}, err
 	}
 	defer response.Body.Close()
+	close(accepted)
 	for {
 		f, err := ReadFrame(response.Body)
 		switch {
@@ -54,10 +56,18 @@ func Talk(do func(*http.Request) (*http.Response, error), r *http.Request, o Ord
 
 // forward sends the order and what follows. The request's body stays open: its end
 // would say that the caller is gone.
-func forward(ctx context.Context, o Order, in <-chan Frame, body *io.PipeWriter) {
+func forward(ctx context.Context, o Order, accepted <-chan struct{}, in <-chan Frame, body *io.PipeWriter) {
 	w := NewWriter(body, nil)
 	// Where sending fails, the answer says why.
 	err := w.Value(FrameOrder, o)
+	if err == nil {
+		// A daemon that refuses closes the connection, and a failed write would hide its reason.
+		select {
+		case <-ctx.Done():
+			err = ctx.Err()
+		case <-accepted:
+		}
+	}
 	for err == nil {
 		select {
 		case <-ctx.Done():
