@@ -3,6 +3,7 @@ package lbconfig
 import (
 	"cmp"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -54,7 +55,7 @@ func (i Ingress) HealthType() string {
 
 var (
 	healthPathForm    = formUpTo(1000, `^/[!-~]*$`)
-	healthHostForm    = formUpTo(253+len(":65535"), `^[a-z0-9.-]+(:[0-9]{1,5})?$`)
+	healthHostForm    = regexp.MustCompile(`^[a-z0-9.-]{1,253}(:[0-9]{1,5})?$`)
 	healthValueForm   = formUpTo(1000, `^[ -~]*$`)
 	healthServiceForm = formUpTo(200, `^[A-Za-z0-9_./-]*$`)
 )
