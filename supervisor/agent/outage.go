@@ -2,6 +2,8 @@ package agent
 
 import (
 	"context"
+	"net"
+	"strconv"
 	"sync"
 	"time"
 
@@ -96,7 +98,8 @@ func (w withoutEngine) run(ctx context.Context) error {
 // look connects to an instance that other hosts could replace, and gives it up when it
 // refuses again and again. That is no failure of its service.
 func (w withoutEngine) look(ctx context.Context, c state.Cluster, i state.Instance) error {
-	if s, _ := c.ServiceOf(i); s.HasHome() || i.Phase != state.Ready || i.Address == "" || i.IsAdopted() || !c.Supports(3) || w.cutOff() != nil {
+	s, _ := c.ServiceOf(i)
+	if s.HasHome() || i.Phase != state.Ready || i.Address == "" || i.IsAdopted() || !c.Supports(3) || w.cutOff() != nil {
 		return nil
 	}
 	short, cancel := context.WithTimeout(ctx, reachTimeout)
@@ -105,8 +108,25 @@ func (w withoutEngine) look(ctx context.Context, c state.Cluster, i state.Instan
 		delete(w.refused, i.ID)
 		return nil
 	}
-	if w.refused[i.ID]++; w.refused[i.ID] < reachTries {
+	w.refused[i.ID]++
+	if n := w.refused[i.ID]; n < reachTries || n < restoreTries && w.listensInside(short, s, i) {
 		return nil
 	}
 	return w.report(ctx, state.Fail{ID: i.ID, Reason: "the container engine of " + w.Host + " is away, and nobody answers at " + i.Address, Stopped: true})
+}
+
+// restoreTries is for how many attempts a container that still runs may have its published
+// port closed. An engine with live-restore removes the forwarding while it starts, for seconds
+// on a busy host; nginx retries those requests at other instances.
+const restoreTries = int(30 * time.Second / reachEvery)
+
+// listensInside reports whether an instance accepts connections at its container's own
+// address, which does not depend on the engine.
+func (w withoutEngine) listensInside(ctx context.Context, s state.Service, i state.Instance) bool {
+	for _, k := range w.Containers() {
+		if k.ID == i.Container && k.IP != "" && s.Ingress != nil {
+			return w.Dial(ctx, net.JoinHostPort(k.IP, strconv.Itoa(s.Ingress.Port))) == nil
+		}
+	}
+	return false
 }

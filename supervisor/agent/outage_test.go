@@ -44,6 +44,25 @@ func TestPortsThatAreClosedWhileTheEngineRestartsAreNoFailure(t *testing.T) {
 	})
 }
 
+func TestAClusterWaitsForTheEngineToRestoreAPort(t *testing.T) {
+	for outage, want := range map[time.Duration]int{20 * time.Second: 0, time.Minute: 1} {
+		t.Run(outage.String(), func(t *testing.T) {
+			onHost(t, agenttest.Options{}, agenttest.BalancerOptions{}, func(r *rig) {
+				r.state.must(t, state.RegisterHost{Name: "b", Address: "10.0.0.2", CPUs: 4, Memory: 8 << 30, Format: state.Format})
+				i := r.ready("web", 1)
+				r.engine.Restart(outage, true)
+				r.closed.Store(i.Address, true)
+				time.Sleep(outage)
+				r.closed.Clear()
+				time.Sleep(time.Minute)
+				if failed := said[state.Fail](r.state); len(failed) != want {
+					t.Errorf("reported as failed: %+v, want %d", failed, want)
+				}
+			})
+		})
+	}
+}
+
 func TestAnEngineRestartThatEndsContainersIsSeen(t *testing.T) {
 	onHost(t, agenttest.Options{}, agenttest.BalancerOptions{}, func(r *rig) {
 		i := r.ready("web", 1)

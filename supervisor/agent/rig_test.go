@@ -128,6 +128,8 @@ type rig struct {
 
 	agent *agent.Agent
 	stop  func(cause error)
+	// closed are the published addresses that the engine does not forward.
+	closed sync.Map
 }
 
 // newRig makes a host whose agent does not run yet.
@@ -158,7 +160,7 @@ func (r *rig) start() {
 			return r.connections[address], nil
 		},
 		Dial: func(_ context.Context, address string) error {
-			if !r.engine.Listens(address) {
+			if _, closed := r.closed.Load(address); closed || !r.engine.Listens(address) {
 				return syscall.ECONNREFUSED
 			}
 			return nil

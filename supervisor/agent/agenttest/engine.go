@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -331,13 +332,13 @@ func (e *Engine) Serves(address string) bool {
 	return false
 }
 
-// Listens says whether a connection to a published address is taken: by the kernel
-// also for a process that is paused or answers nothing.
+// Listens says whether a connection to a published address, or a container's own, is taken: by
+// the kernel also for a process that is paused or answers nothing.
 func (e *Engine) Listens(address string) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, k := range e.containers {
-		if k.Address == address && k.Running && !time.Now().Before(k.answersAt) {
+		if (k.Address == address || strings.HasPrefix(address, k.IP+":")) && k.Running && !time.Now().Before(k.answersAt) {
 			return true
 		}
 	}
