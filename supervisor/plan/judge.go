@@ -55,8 +55,8 @@ const (
 // NIST/SEMATECH e-Handbook of Statistical Methods, 7.3.3).
 func Judge(t Trial) Verdict {
 	c, s := t.Canary, t.Stable
-	if c.Requests < judgeLeast || s.Requests < judgeLeast {
-		return Verdict{Why: fmt.Sprintf("too few requests to judge: %d at the canary, %d at the others, %d are needed at both", c.Requests, s.Requests, judgeLeast)}
+	if c.Sent() < judgeLeast || s.Sent() < judgeLeast {
+		return Verdict{Why: fmt.Sprintf("too few requests to judge: %d at the canary, %d at the others, %d are needed at both", c.Sent(), s.Sent(), judgeLeast)}
 	}
 	errors := fmt.Sprintf("%s of %d requests to the canary failed, %s of %d to the others",
 		percent(c.ErrorRate()), c.Requests, percent(s.ErrorRate()), s.Requests)
@@ -64,12 +64,12 @@ func Judge(t Trial) Verdict {
 		zOf(c.Errors, c.Requests, s.Errors, s.Requests) > judgeZ {
 		return Verdict{Known: true, Worse: true, Why: errors}
 	}
-	timedC, timedS := c.Timed(), s.Timed()
+	within, n := slowFrom(s)
+	slowC, timedC := slowOf(c, n)
+	slowS, timedS := slowOf(s, n)
 	if timedC < judgeLeast || timedS < judgeLeast {
 		return Verdict{Why: fmt.Sprintf("%s; too few to compare their times: %d at the canary, %d at the others, %d are needed at both", errors, timedC, timedS, judgeLeast)}
 	}
-	within, n := slowFrom(s)
-	slowC, slowS := c.Slower(n), s.Slower(n)
 	shareC, shareS := float64(slowC)/float64(timedC), float64(slowS)/float64(timedS)
 	slow := fmt.Sprintf("%s of its requests take longer than %s, %s of the others'", percent(shareC), state.Brief(within), percent(shareS))
 	if shareC-shareS > judgeMoreSlow && zOf(slowC, timedC, slowS, timedS) > judgeZ {
@@ -88,12 +88,20 @@ func slowFrom(stable accesslog.Counts) (within time.Duration, bucket int) {
 	return accesslog.Bound(bucket), bucket
 }
 
+// slowOf counts the requests that took longer than a bucket, and all of which that is known.
+// A request whose client gave up after that time was slow. One that was abandoned sooner
+// proves nothing.
+func slowOf(c accesslog.Counts, bucket int) (slow, of uint64) {
+	abandoned := accesslog.Counts{Buckets: c.Abandoned}.Slower(bucket)
+	return c.Slower(bucket) + abandoned, c.Timed() + abandoned
+}
+
 // zOf is by how many standard deviations the share a of n exceeds b of m, if
 // both were the same.
 func zOf(a, n, b, m uint64) float64 {
 	p := float64(a+b) / float64(n+m)
 	deviation := math.Sqrt(p * (1 - p) * (1/float64(n) + 1/float64(m)))
-	if deviation == 0 {
+	if n == 0 || m == 0 || deviation == 0 {
 		return 0
 	}
 	return (float64(a)/float64(n) - float64(b)/float64(m)) / deviation

@@ -85,3 +85,29 @@ func TestJudgeToleratesWhatNoClientNotices(t *testing.T) {
 		}
 	}
 }
+
+func TestJudgeCountsClientsThatGiveUp(t *testing.T) {
+	mixed := func(answered, abandoned int, after time.Duration) accesslog.Counts {
+		c := counted(answered, 0, 0)
+		for range abandoned {
+			c.Add(accesslog.Attempt{Took: after})
+		}
+		return c
+	}
+	for _, tc := range []struct {
+		name           string
+		stable, canary accesslog.Counts
+		known, worse   bool
+	}{
+		{"the canary answers nothing", counted(900, 0, 0), mixed(0, 100, time.Second), true, true},
+		{"a third of its requests hang", counted(900, 0, 0), mixed(66, 34, time.Second), true, true},
+		{"long polls at both", mixed(600, 300, time.Minute), mixed(66, 34, time.Minute), true, false},
+		{"some clients leave at once", counted(900, 0, 0), mixed(66, 34, time.Millisecond), true, false},
+		{"all clients leave at once", counted(900, 0, 0), mixed(0, 100, time.Millisecond), false, false},
+		{"the canary fixes the hang", mixed(0, 900, time.Second), counted(100, 0, 0), true, false},
+	} {
+		if got := plan.Judge(plan.Trial{Stable: tc.stable, Canary: tc.canary}); got.Known != tc.known || got.Worse != tc.worse {
+			t.Errorf("%s: %+v", tc.name, got)
+		}
+	}
+}

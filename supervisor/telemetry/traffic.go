@@ -52,7 +52,7 @@ func (t *traffic) look(c state.Cluster, now time.Time) (map[string]accesslog.Cou
 	for _, r := range t.recent {
 		for id, counts := range r.by {
 			sum := sums[id]
-			counts.Buckets = nil
+			counts.Buckets, counts.Abandoned = nil, nil
 			sum.Merge(counts)
 			sums[id] = sum
 		}
@@ -85,7 +85,7 @@ func (t *traffic) try(c state.Cluster) {
 			for i := range c.Of(name) {
 				counts := r.by[i.ID]
 				if r.at.Before(warm) {
-					counts.Buckets = nil
+					counts.Buckets, counts.Abandoned = nil, nil
 				}
 				if i.Role == state.RoleCanary {
 					trial.Canary.Merge(counts)
