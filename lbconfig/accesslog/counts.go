@@ -147,6 +147,9 @@ func (c Counts) Sent() uint64 { return c.Requests + Counts{Buckets: c.Abandoned}
 // Waited is Percentile with the abandoned attempts. Their answers would have taken longer
 // than their clients waited, so they never lower it.
 func (c Counts) Waited(share float64) time.Duration {
+	if len(c.Abandoned) == 0 {
+		return c.Percentile(share)
+	}
 	return max(c.Percentile(share), Counts{Buckets: merged(c.Buckets, c.Abandoned)}.Percentile(share))
 }
 

@@ -225,10 +225,10 @@ func (t *tally) instance(i state.Instance) *row {
 	return one
 }
 
-// answered adds what an instance has answered since the report before.
+// answered adds the requests to an instance that have ended since the report before.
 func (t *tally) answered(one *row, counts accesslog.Counts) {
 	add := func(column int, n uint64) { one.set(column, one.sum[column]+float64(n)/t.span) }
-	add(requests, counts.Requests)
+	add(requests, counts.Sent())
 	add(errored, counts.Errors)
 	for class, n := range counts.Classes {
 		add(answers2xx+class, n)

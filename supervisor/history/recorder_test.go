@@ -81,6 +81,7 @@ func TestWhatHostsRecordAddsUp(t *testing.T) {
 			for range 10 * (n + 1) {
 				counts.Add(accesslog.Attempt{Status: 200 + 300*n, Took: 100 * time.Millisecond})
 			}
+			counts.Add(accesslog.Attempt{Took: time.Second}) // its client gave up
 			k.Take(exchange.Report{
 				Host: []string{"alpha", "beta"}[n], At: at,
 				Samples: []autoscale.Sample{{Instance: ids[n], At: at, Use: autoscale.Use{autoscale.CPU: .2 + .4*float64(n), autoscale.Memory: .5}}},
@@ -98,10 +99,10 @@ func TestWhatHostsRecordAddsUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	for n, want := range []map[exchange.Column]float64{
-		{exchange.ColumnMeasured: 2, exchange.ColumnCPU: .8, exchange.ColumnMemory: 1, exchange.ColumnRequests: 30, exchange.Column2xx: 10,
+		{exchange.ColumnMeasured: 2, exchange.ColumnCPU: .8, exchange.ColumnMemory: 1, exchange.ColumnRequests: 32, exchange.Column2xx: 10,
 			exchange.Column5xx: 20, exchange.ColumnErrors: 20, exchange.ColumnInFlight: 6, exchange.ColumnReady: 3, exchange.ColumnWanted: 4},
 		{exchange.ColumnCPU: .25, exchange.ColumnMemory: .4, exchange.ColumnDisk: .5, exchange.ColumnReceived: 1000, exchange.ColumnSent: 2000, exchange.ColumnNetworkErrors: 0, exchange.ColumnIOPressure: .125},
-		{exchange.ColumnMeasured: 1, exchange.ColumnCPU: .2, exchange.ColumnRequests: 20, exchange.ColumnInFlight: 3},
+		{exchange.ColumnMeasured: 1, exchange.ColumnCPU: .2, exchange.ColumnRequests: 21, exchange.ColumnInFlight: 3},
 	} {
 		for column, figure := range want {
 			figures := got.Subjects[n].Columns[column]
