@@ -260,7 +260,8 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 func (s *Supervisor) reporter(p *probe.Prober) *health.Reporter {
 	return health.NewReporter(health.Options{
 		Host: s.options.Host, HasImage: engine.HasPinned(s.engine),
-		Cluster: s.replica, Nginx: s.options.Nginx.Status, Routing: s.balance.Routing, Uncounted: s.balance.Uncounted, Raft: s.raft,
+		Cluster: s.replica, Nginx: s.options.Nginx.Status, Routing: s.balance.Routing, Uncounted: s.balance.Uncounted,
+		LimitReached: s.balance.LimitReached, Raft: s.raft,
 		Engine: s.engine.Ping, Machine: sample.NewMachine(s.options.StateDir).Measure,
 		Address: agent.AddressesOf(s.node.agent), Probe: p.Check,
 		Certificates: func() (status, detail string, ok bool) {

@@ -90,15 +90,23 @@ func level(status int) string {
 // errorTime is the form of the times in nginx's error log, which are local.
 const errorTime = "2006/01/02 15:04:05"
 
+// errorAt is the time of a line of the error log; zero where it has none.
+func errorAt(text string) time.Time {
+	if len(text) > len(errorTime) {
+		if at, err := time.ParseInLocation(errorTime, text[:len(errorTime)], time.Local); err == nil {
+			return at
+		}
+	}
+	return time.Time{}
+}
+
 // errorRequest finds the request that an error is about.
 var errorRequest = regexp.MustCompile(`, request: "[A-Z]+ ([^ "]*).*, host: "([^":]*)`)
 
 func (f form) readError(text string) line {
-	l := line{text: printable(text)}
-	if len(text) > len(errorTime) {
-		if at, err := time.ParseInLocation(errorTime, text[:len(errorTime)], time.Local); err == nil {
-			l.at, l.text = at, printable(text[len(errorTime)+1:])
-		}
+	l := line{at: errorAt(text), text: printable(text)}
+	if !l.at.IsZero() {
+		l.text = printable(text[len(errorTime)+1:])
 	}
 	if m := errorRequest.FindStringSubmatch(text); m != nil {
 		l.service = f.router.Service(m[2], m[1])

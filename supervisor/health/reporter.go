@@ -55,6 +55,8 @@ type Options struct {
 	Routing func() string
 	// Uncounted says why the requests of clients are not counted; "" where they are.
 	Uncounted func() string
+	// LimitReached names the limit at which nginx has recently refused requests; "" for none.
+	LimitReached func(now time.Time) (string, error)
 }
 
 // Reporter looks at everything that this host needs, from time to time.
@@ -139,6 +141,7 @@ func (p *Reporter) look(ctx context.Context) exchange.HealthReport {
 		{"nginx", p.nginx},
 		{"raft", p.quorum},
 	}, p.databases()...)
+	checks = append(checks, p.nginxLimits()...)
 	if status, detail, ok := p.Certificates(); ok {
 		checks = append(checks, check{"certificates", func(context.Context) (string, string) { return status, detail }})
 	}
@@ -207,6 +210,20 @@ func (p *Reporter) nginx(ctx context.Context) (status, detail string) {
 		return exchange.Degraded, why
 	}
 	return exchange.Healthy, "answers; " + p.Routing()
+}
+
+// nginxLimits is a check of its own, as an nginx at its limit may or may not answer a probe.
+// It never makes the host unhealthy: a balancer in front would then overload the other hosts.
+func (p *Reporter) nginxLimits() []check {
+	switch limit, err := p.LimitReached(time.Now()); {
+	case err != nil:
+		return []check{{"nginx_log", func(context.Context) (string, string) {
+			return exchange.Healthy, "limits are not checked: " + err.Error()
+		}}}
+	case limit != "":
+		return []check{{"nginx_full", func(context.Context) (string, string) { return exchange.Degraded, limit }}}
+	}
+	return nil
 }
 
 func (p *Reporter) quorum(context.Context) (status, detail string) {

@@ -19,6 +19,8 @@ const (
 	HostCPU    Key = "host_cpu"
 	HostMemory Key = "host_memory"
 	HostDisk   Key = "host_disk"
+	// NginxFull: nginx refuses requests for lack of connections or open files.
+	NginxFull Key = "nginx_full"
 	// HostNeeded: the use of the hosts' CPU grows, and will soon be all of it.
 	HostNeeded Key = "host_needed"
 	// LoopStalled: the daemon of a host runs and does not do its work.
@@ -45,6 +47,11 @@ type Facts struct {
 	Stalled string `json:"stalled,omitempty"`
 }
 
+// NginxFull reports whether the host's nginx refuses requests at one of its limits.
+func (f Facts) NginxFull() bool {
+	return slices.ContainsFunc(f.Checks, func(c Check) bool { return Key(c.Name) == NginxFull })
+}
+
 // Use is what a host uses of itself, as ratios from 0 to 1.
 type Use struct {
 	CPU    float64 `json:"cpu"`
@@ -57,8 +64,8 @@ type Use struct {
 
 // Check is a part of a host that is not healthy.
 type Check struct {
-	// Name is "system", "engine", "nginx", "raft", "certificates", "image:NAME" or
-	// "database:NAME".
+	// Name is "system", "engine", "nginx", "nginx_full", "raft", "certificates",
+	// "image:NAME" or "database:NAME".
 	Name     string         `json:"name"`
 	Severity state.Severity `json:"severity"`
 	Detail   string         `json:"detail"`
@@ -204,6 +211,9 @@ func failed(host string, c Check) Problem {
 		p.Hint = "supervisord deploy brings the images of the compose file to all hosts"
 	case kind == "nginx" && c.Severity == state.SeverityError:
 		p.Key, p.Summary, p.Hint = NginxDown, fmt.Sprintf("nginx on %s does not answer: %s", host, c.Detail), "look at it on "+host+": systemctl status nginx"
+	case p.Key == NginxFull:
+		p.Summary = fmt.Sprintf("nginx on %s refuses requests: %s", host, c.Detail)
+		p.Hint = "look for a service whose requests pile up, or raise worker_connections and worker_rlimit_nofile in nginx.conf"
 	case kind == "engine":
 		p.Key, p.Summary, p.Hint = EngineDown, fmt.Sprintf("the container engine on %s does not answer: %s", host, c.Detail), "look at it on "+host+": systemctl status docker"
 	}

@@ -249,6 +249,9 @@ func TestWhatIsWrong(t *testing.T) {
 		{"nginx is down", func(v *problems.View) {
 			check(v, problems.Check{Name: "nginx", Severity: state.SeverityError, Detail: "connection refused"})
 		}, []string{"error host a: nginx on a does not answer: connection refused"}},
+		{"nginx is full", func(v *problems.View) {
+			check(v, problems.Check{Name: "nginx_full", Severity: state.SeverityWarning, Detail: "a worker has used all 768 worker_connections"})
+		}, []string{"warning host a: nginx on a refuses requests: a worker has used all 768 worker_connections"}},
 		{"the engine is down", func(v *problems.View) {
 			check(v, problems.Check{Name: "engine", Severity: state.SeverityError, Detail: "connection refused"})
 		}, []string{"error host a: the container engine on a does not answer: connection refused"}},

@@ -45,6 +45,7 @@ func rules() map[Key]Rule {
 		LoopStalled:     {},
 		EngineDown:      {For: 5 * time.Second},
 		NginxDown:       {For: 5 * time.Second},
+		NginxFull:       {},
 		NginxOutdated:   {For: 10 * time.Second},
 		LinkDown:        {For: 30 * time.Second},
 		DatagramsLost:   {For: time.Minute},

@@ -195,7 +195,8 @@ func (k *clients) ofService(by map[string]figures, c state.Cluster, service stri
 	return sum
 }
 
-// blind says whether one of the hosts does not tell what a policy looks at.
+// blind says whether one of the hosts does not tell what a policy looks at. An nginx
+// that is full cannot: the requests that it refuses are sent to no instance.
 func (k *clients) blind(now time.Time, p autoscale.Policy, hosts []string) bool {
 	log := false
 	for _, m := range autoscale.Metrics() {
@@ -207,7 +208,7 @@ func (k *clients) blind(now time.Time, p autoscale.Policy, hosts []string) bool 
 			return true
 		}
 		newest := all[len(all)-1]
-		if now.Sub(newest.at) > clientsStale || newest.InFlight == nil || log && newest.Traffic == nil {
+		if now.Sub(newest.at) > clientsStale || newest.InFlight == nil || log && newest.Traffic == nil || newest.Facts.NginxFull() {
 			return true
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -141,6 +142,7 @@ func TestAHostThatCannotTellIsBlind(t *testing.T) {
 		{"all is known", latency, exchange.Report{Traffic: none, InFlight: some}, false},
 		{"no log, and none is needed", inFlight, exchange.Report{InFlight: some}, false},
 		{"no log", latency, exchange.Report{InFlight: some}, true},
+		{"nginx refuses requests", inFlight, exchange.Report{Traffic: none, InFlight: some, Facts: problems.Facts{Checks: []problems.Check{{Name: "nginx_full"}}}}, true},
 		{"no connections", inFlight, exchange.Report{Traffic: none}, true},
 	} {
 		var k clients

@@ -20,6 +20,7 @@ func kinds() map[problems.Key]string {
 		problems.LoopStalled:         "a daemon runs and does not do its work",
 		problems.EngineDown:          "the container engine does not answer",
 		problems.NginxDown:           "nginx does not answer",
+		problems.NginxFull:           "nginx refuses requests for lack of connections or open files",
 		problems.NginxOutdated:       "nginx cannot be reloaded",
 		problems.LinkDown:            "a service cannot be reached from another host",
 		problems.SpecRejected:        "an edit of the compose file is invalid",

@@ -1,0 +1,60 @@
+package balance
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"regexp"
+	"time"
+
+	"github.com/supervisord/supervisord/lbconfig/logfile"
+)
+
+const (
+	// limitWindow is how long a limit counts as reached after nginx last reported it.
+	limitWindow = 20 * time.Second
+	// limitLines bounds the search in a log that other errors flood.
+	limitLines = 2000
+)
+
+// limitMessage matches from the start of a message, because its end quotes the client. The
+// warning "…, reusing connections" is no match: nginx then closes only idle connections.
+var limitMessage = regexp.MustCompile(`^\S+ \S+ \[(?:alert|crit)\] \d+#\d+: (?:\*\d+ )?` +
+	`(?:(\d{1,9}) worker_connections are not enough|(?:accept4?|socket)\(\) failed \(24: )`)
+
+// LimitReached names the limit at which nginx has recently refused requests; "" for none.
+// The source is the error log, as stub_status does not count requests that failed for lack
+// of a connection to the instance. An nginx in a container is not checked.
+func (b *Nginx) LimitReached(now time.Time) (limit string, err error) {
+	if c, _ := b.Cluster.Current(); c.Spec.Nginx.Container != "" {
+		return "", nil
+	}
+	info, err := os.Stat(b.ErrorLog)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return "", nil
+	case err != nil:
+		return "", fmt.Errorf("check nginx's error log: %w", err)
+	case !info.Mode().IsRegular() || now.Sub(info.ModTime()).Abs() > limitWindow:
+		return "", nil
+	}
+	log, left := logfile.File{Path: b.ErrorLog}, limitLines
+	found, err := log.Last(1, func(line []byte) (accept, more bool) {
+		if at := errorAt(string(line)); !at.IsZero() && now.Sub(at).Abs() > limitWindow {
+			return false, false
+		}
+		left--
+		return limitMessage.Match(line), left > 0
+	})
+	if err := errors.Join(err, log.Close()); err != nil {
+		return "", fmt.Errorf("check nginx's error log: %w", err)
+	}
+	if len(found) == 0 {
+		return "", nil
+	}
+	if connections := limitMessage.FindStringSubmatch(found[0])[1]; connections != "" {
+		return "a worker has used all " + connections + " worker_connections", nil
+	}
+	return "a worker has reached its limit of open files", nil
+}
