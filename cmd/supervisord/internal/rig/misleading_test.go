@@ -1,7 +1,11 @@
 package rig_test
 
 import (
+	"bytes"
+	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"runtime"
 	"sync"
 	"testing"
@@ -9,6 +13,7 @@ import (
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/demo"
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // runs starts a daemon on a compose file.
@@ -88,14 +93,70 @@ func TestClientsThatGiveUpAreLoad(t *testing.T) {
     x-autoscale: {min: 1, max: 2, warm_up: 1s, `+name+`: `+threshold+`}
 `)
 			s.ready(1)
-			load, err := demo.NewLoad(demo.LoadOptions{URL: "http://" + s.Public + "/hang", Open: true, Rate: 10, Timeout: 300 * time.Millisecond})
-			if err != nil {
-				t.Fatal(err)
-			}
-			var clients sync.WaitGroup
-			clients.Go(func() { load.Run(t.Context()) })
-			t.Cleanup(clients.Wait)
+			defer s.impatient("/hang", 10, 300*time.Millisecond)()
 			s.decides("backend", 2, autoscale.ReasonAtMax)
 		})
 	}
+}
+
+// impatient sends requests a second whose clients give up after a time, until stop is called.
+func (s *site) impatient(path string, rate float64, timeout time.Duration) (stop func()) {
+	s.t.Helper()
+	load, err := demo.NewLoad(demo.LoadOptions{URL: "http://" + s.Public + path, Open: true, Rate: rate, Timeout: timeout})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(s.ctx)
+	var clients sync.WaitGroup
+	clients.Go(func() { load.Run(ctx) })
+	return func() { cancel(); clients.Wait() }
+}
+
+// TestACanaryThatHangsIsRemoved has a release that passes its health check and answers no client.
+func TestACanaryThatHangsIsRemoved(t *testing.T) {
+	binary, _ := build(t)
+	file := `services:
+  backend:
+    image: ` + buildApp(t) + `
+    x-ingress: {hosts: [_], port: 4000, balance: round_robin, health: {path: /up}}
+`
+	s := runs(t, binary, file)
+	s.event(state.EventReleaseHealthy, "revision 1")
+	defer s.impatient("/cart", 40, 3*time.Second)()
+	s.deploys(file+"    environment: {HANGS_AT: /cart}\n", 0, "the canary receives", "--canary", "40%")
+	s.event(state.EventCanaryFailed, "the canary is slower")
+}
+
+// TestAFullNginxIsReported has requests pile up until nginx has no connection left.
+func TestAFullNginxIsReported(t *testing.T) {
+	binary, _ := build(t)
+	s := runs(t, binary, `services:
+  backend:
+    image: `+buildApp(t)+`
+    x-ingress: {hosts: [_], port: 4000, health: {path: /up}}
+    x-autoscale: {min: 1, max: 2, warm_up: 1s, requests: {per_instance: 1000/s}}
+`)
+	s.ready(1)
+	s.answers()
+	conf := filepath.Join(s.Dir, "nginx", "nginx.conf")
+	text, err := os.ReadFile(conf)
+	if err != nil {
+		t.Fatal(err)
+	}
+	text = bytes.Replace(text, []byte("worker_connections 4096"), []byte("worker_connections 40"), 1)
+	if err := os.WriteFile(conf, text, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	s.foreignReload()
+	stop := s.impatient("/hang", 20, 5*time.Second)
+	defer stop()
+	s.event(state.EventProblemRaised, "refuses requests: a worker has used all 40 worker_connections")
+	s.eventually("wait for the decider to distrust the count of requests", func() string {
+		if d, err := s.Client.Decision(s.ctx, "backend"); err != nil || d.Latest == nil || !d.Latest.Blind {
+			return fmt.Sprintf("%+v, %v", d.Latest, err)
+		}
+		return ""
+	})
+	stop()
+	s.event(state.EventProblemCleared, "refuses requests")
 }

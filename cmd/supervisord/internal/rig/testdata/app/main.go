@@ -48,6 +48,10 @@ func main() {
 				return
 			}
 			w.Header().Set("X-Instance", name)
+			if r.URL.Path == os.Getenv("HANGS_AT") {
+				hang(w, r)
+				return
+			}
 			h(w, r)
 		})
 	}
