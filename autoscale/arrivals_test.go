@@ -86,8 +86,8 @@ func TestWithoutLinesOfItsOwnAServiceThatStartsFastFollowsItsClients(t *testing.
 		{name: "an operator's line holds at once", in: steady(10, 0.6).with(wide, automatic, cpuBand(band()), peak(4, 0.75)), to: 13, reason: ReasonAboveThreshold, wanted: 13},
 		// 7 arrive and 3 wait; 3 more pile up until the new ones serve.
 		{name: "a step is no trend", in: steady(4, 0.5).with(wide, automatic, arrivals(150)), to: 13, reason: ReasonSaturated, wanted: 13},
-		// 2, 5.5 and 8.5 arrive in three seconds.
-		{name: "a rise of two seconds may go on", in: steady(4, 0.5).with(wide, automatic, arrivals(75, 225)), to: 20, reason: ReasonSaturated, wanted: 20},
+		// 2, 5 and 8 arrive in three seconds. Without the trend, 17 would be enough.
+		{name: "a rise of two seconds may go on", in: steady(4, 0.5).with(wide, automatic, arrivals(50, 200)), to: 18, reason: ReasonSaturated, wanted: 18},
 		{name: "a step, of which the first sample has seen a part", in: steady(4, 0.5).with(wide, arrivals(75, 150, 150), slow), to: 14, reason: ReasonSaturated, wanted: 14},
 		{name: "a trend", in: steady(4, 0.5).with(wide, arrivals(50, 100, 150, 200, 250), slow), to: 38, reason: ReasonSaturated, wanted: 38},
 	} {
@@ -107,7 +107,7 @@ func TestASmallSurplusStaysForLonger(t *testing.T) {
 		to   int
 	}{
 		{"one of twenty after a minute", steady(20, 0.68).with(automatic, bounds(1, 100), since(time.Minute)), 20},
-		{"one of twenty after 200 seconds", steady(20, 0.68).with(automatic, bounds(1, 100), since(200*time.Second)), 19},
+		{"one of twenty after 160 seconds", steady(20, 0.68).with(automatic, bounds(1, 100), since(160*time.Second)), 19},
 		{"half of them after twenty seconds", steady(20, 0.34).with(automatic, bounds(1, 100), since(20*time.Second)), 10},
 	} {
 		if d := Decide(c.in); d.To != c.to {

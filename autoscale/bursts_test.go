@@ -34,17 +34,17 @@ func TestBurstsThatRecurKeepInstances(t *testing.T) {
 		in   Input
 		to   int
 	}{
-		{"one may be an exception", quiet(12).with(burst(300, 9)), 3},
+		{"one may be an exception", quiet(12).with(burst(300, 9)), 2},
 		{"two", bursts, 8},
 		{"the second largest counts", quiet(12).with(burst(700, 6), burst(500, 11), burst(300, 5)), 6},
-		{"two within half a minute are one", quiet(12).with(burst(320, 9), burst(300, 9)), 3},
-		{"the first is forgotten", quiet(12).with(burst(920, 9), burst(300, 9)), 3},
-		{"new instances keep up with a gradual rise", gradual, 3},
-		{"a job in each instance", twice(Frame{Counted: 12, Use: Use{CPU: 1, Requests: 75}}), 3},
-		{"cheap requests", twice(Frame{Counted: 12, Use: Use{CPU: .13, Requests: 900}}), 3},
-		{"measurements that resume", twice(Frame{Missing: 12, Blind: true}), 3},
+		{"two within half a minute are one", quiet(12).with(burst(320, 9), burst(300, 9)), 2},
+		{"the first is forgotten", quiet(12).with(burst(920, 9), burst(300, 9)), 2},
+		{"new instances keep up with a gradual rise", gradual, 2},
+		{"a job in each instance", twice(Frame{Counted: 12, Use: Use{CPU: 1, Requests: 75}}), 2},
+		{"cheap requests", twice(Frame{Counted: 12, Use: Use{CPU: .13, Requests: 900}}), 2},
+		{"measurements that resume", twice(Frame{Missing: 12, Blind: true}), 2},
 		{"scaled by requests", bursts.with(func(in *Input) { in.Policy.Bands[Requests] = UpTo(40) }), 10},
-		{"an operator's stabilization window", bursts.with(func(in *Input) { in.Policy.In.Stabilization = time.Minute }), 3},
+		{"an operator's stabilization window", bursts.with(func(in *Input) { in.Policy.In.Stabilization = time.Minute }), 2},
 		{"they never add instances", bursts.with(newest(200, serving(5, 1.5)), counts(5, 5, 0)), 5},
 	} {
 		if d := Decide(tc.in); d.To != tc.to {

@@ -105,11 +105,11 @@ func measure(c *consideration, cores float64) {
 
 // target is the utilisation that the count is computed for.
 func (c *consideration) target(m Metric) float64 {
-	b, tight := c.Policy.Bands[m], tightness(c.TimeToServe)
+	tight := tightness(c.TimeToServe)
 	if c.trimming {
-		return b.surplus(tight)
+		return c.Policy.surplus(m, tight)
 	}
-	return b.target(tight)
+	return c.Policy.target(m, tight)
 }
 
 // has says whether the policy looks at a metric. Memory that instances do not share is

@@ -18,7 +18,7 @@
 //
 //	load   = measured instances × mean utilisation
 //	middle = (scale_in_below + scale_out_above) / 2
-//	target = middle … halfway from there to scale_out_above
+//	target = middle … two thirds of the way from there to scale_out_above
 //	wanted = ceil(load / target)
 //
 // This is the ratio rule of the Kubernetes Horizontal Pod Autoscaler
@@ -50,9 +50,9 @@
 // and head room is wasted; where it takes half a minute, head room is all there
 // is. So the target follows Input.TimeToServe, the time from placing an instance
 // until it is ready and no longer uses all of its CPU, as measured on the
-// service: up to 2 s it is halfway between the middle and the upper line, from
-// 30 s on, and while nothing is known, it is the middle; in between it moves in
-// proportion.
+// service: up to 2 s it is halfway between the middle and the upper line (two
+// thirds with the default lines: 75 %), from 30 s on, and while nothing is known,
+// it is the middle; in between it moves in proportion.
 //
 // # Windows
 //
@@ -161,7 +161,7 @@
 // instances serve within 2 s, or what leaves is parked and so back at once
 // (Input.TimeToReturn), they come down to a stabilization of 30 s, a cooldown
 // of 10 s and no largest step: what has left is back in time. The default cooldown
-// is the longer the smaller the part is that leaves, 20 s for a half and 200 s for
+// is the longer the smaller the part is that leaves, 16 s for a half and 160 s for
 // a twentieth: a small surplus costs less than changing often.
 //
 // # Bursts

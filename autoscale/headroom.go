@@ -20,18 +20,25 @@ func tightness(timeToServe time.Duration) float64 {
 }
 
 // target is the utilisation that a change of the count aims at: the middle of
-// the band, and for a tight service halfway from there to the upper line.
-func (b Band) target(tight float64) float64 {
+// the band, and for a tight service halfway from there to the upper line. With
+// the default lines it is two thirds of the way: noise around them does not make
+// a service grow, see steadyWindow.
+func (p Policy) target(m Metric, tight float64) float64 {
+	b, way := p.Bands[m], 2.0/3
+	if p.ownLines() {
+		way = 0.5
+	}
 	middle := (b.Above + b.Below) / 2
-	return middle + tight*(b.Above-middle)/2
+	return middle + tight*(b.Above-middle)*way
 }
 
 // surplus is the utilisation inside the band up to which there are too many
 // instances. For a tight service that is the target. One that starts slowly
 // keeps what it has down to its lower line: it would be missed for longer than
 // a peak lasts.
-func (b Band) surplus(tight float64) float64 {
-	return b.Below + tight*(b.target(tight)-b.Below)
+func (p Policy) surplus(m Metric, tight float64) float64 {
+	below := p.Bands[m].Below
+	return below + tight*(p.target(m, tight)-below)
 }
 
 // tightOutWindow is the time after which a load between its line and saturation

@@ -97,10 +97,10 @@ func byCPUAlone(all Bands) bool {
 
 // worthwhile is how long a count must have stood before it shrinks, where an
 // operator has not set it: the longer, the smaller the part is that goes. One in
-// two goes after 20 s, one in twenty after 200 s. Every change costs starts
+// two goes after 16 s, one in twenty after 160 s. Every change costs starts
 // and reloads, and a small surplus costs little.
 func worthwhile(from, to int) time.Duration {
-	const ofWhole = 10 * time.Second
+	const ofWhole = 8 * time.Second
 	return ofWhole * time.Duration(from) / time.Duration(from-to)
 }
 
