@@ -121,6 +121,34 @@ func TestTheLeadershipGoesToTheServersThatAreNamed(t *testing.T) {
 	})
 }
 
+func TestHandingOverToADeadVoterAgainDoesNotBlockTheLog(t *testing.T) {
+	for name, alternative := range map[string]bool{"another is named": true, "no other is named": false} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, 3, func(t *testing.T, c *rafttest.Cluster, _ journals) {
+				old := c.Leader(time.Minute)
+				dead, live := min((old+1)%3, (old+2)%3), max((old+1)%3, (old+2)%3)
+				among := []string{c.Store(dead).ID()}
+				if alternative {
+					among = append(among, c.Store(live).ID())
+				}
+				c.Crash(dead)
+				commit(t, c, "it lags")
+				time.Sleep(time.Minute) // Its replication backs off.
+				if err := c.Store(old).HandOver(t.Context(), among...); err == nil {
+					t.Fatal("handed over to a dead voter")
+				}
+				synctest.Wait()
+				if err := c.Store(old).HandOver(t.Context(), among...); err != nil {
+					t.Errorf("second attempt: %v", err)
+				}
+				if _, _, err := c.Store(c.Leader(time.Minute)).Propose(t.Context(), []byte("next")); err != nil {
+					t.Error(err)
+				}
+			})
+		})
+	}
+}
+
 func TestAMinorityCommitsNothingAndSaysSo(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, c *rafttest.Cluster, j journals) {
 		commit(t, c, "all")

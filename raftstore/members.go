@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -85,9 +86,9 @@ func (s *Store) Remove(ctx context.Context, id string) error {
 	return nil
 }
 
-// HandOver gives the leadership to the voter that has most of the log, or to the
-// first voter among the servers that are named. It is no error where this server
-// does not lead; ErrAlone where no other can.
+// HandOver gives the leadership to the first of the named voters that it has not tried
+// in this term, or else to the voter that has most of the log. It is no error where this
+// server does not lead; ErrAlone where no other, or none of the named, can.
 func (s *Store) HandOver(ctx context.Context, among ...string) error {
 	if s.raft.State() != raft.Leader {
 		return nil
@@ -99,15 +100,28 @@ func (s *Store) HandOver(ctx context.Context, among ...string) error {
 		return ErrAlone
 	}
 	err := s.await(ctx, func() raft.Future {
-		if len(among) == 0 {
-			return s.raft.LeadershipTransfer()
+		for _, m := range voters {
+			if len(among) > 0 && s.transfers.first(m.ID, s.raft.CurrentTerm()) {
+				return s.raft.LeadershipTransferToServer(raft.ServerID(m.ID), raft.ServerAddress(m.Address))
+			}
 		}
-		return s.raft.LeadershipTransferToServer(raft.ServerID(voters[0].ID), raft.ServerAddress(voters[0].Address))
+		return s.raft.LeadershipTransfer()
 	})
 	if err != nil && s.raft.State() == raft.Leader {
 		return fmt.Errorf("hand over: %w", err)
 	}
 	return nil
+}
+
+// transfers remembers the term in which each server was last offered the leadership. A
+// second transfer to a voter whose replication is stalled makes the library refuse all
+// entries, and for good if the leadership ends meanwhile (hashicorp/raft#696).
+type transfers struct{ terms sync.Map }
+
+// first notes a transfer, and reports whether it is the term's first to that server.
+func (t *transfers) first(id string, term uint64) bool {
+	last, _ := t.terms.Swap(id, term)
+	return last != term
 }
 
 // readdress gives this server the address in the configuration that it has

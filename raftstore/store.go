@@ -23,6 +23,7 @@ type Store struct {
 	transport raft.Transport
 	directory *directory // nil with stores of the caller's
 	fresh     bool
+	transfers transfers
 	// waits are the goroutines that lead.
 	waits sync.WaitGroup
 	// closed ends adapting, which adapting waits for.
