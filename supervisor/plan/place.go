@@ -24,6 +24,8 @@ type Room struct {
 	NoEngine string
 	// Full says that its CPU is the limit of what instances can do there.
 	Full bool
+	// DiskFull says that a launch would probably fail for lack of space.
+	DiskFull bool
 }
 
 // HostUse is how busy a host is, each from 0 to 1.
@@ -33,6 +35,8 @@ type HostUse struct {
 	// Waiting is the share of the time in which some process waits for a core; 0 where
 	// the kernel does not report it.
 	Waiting float64
+	// Disk is the use of the fuller of the daemon's and the engine's file systems.
+	Disk float64
 }
 
 const (
@@ -42,6 +46,9 @@ const (
 	// ofInstances is the part of the CPU from which on it is the instances that fill the
 	// host. More of them would take nothing from others but from each other.
 	ofInstances = 0.6
+	// fullDisk is the use of a host's disk from which other hosts are preferred. It is not
+	// refused: the rest of a large disk may be enough.
+	fullDisk = 0.99
 )
 
 func (u HostUse) full() bool {
@@ -93,7 +100,7 @@ func (rooms Rooms) without(engines map[string]string) Rooms {
 func (rooms Rooms) under(use map[string]HostUse) Rooms {
 	for name, u := range use {
 		if room, ok := rooms[name]; ok {
-			room.Full = u.full()
+			room.Full, room.DiskFull = u.full(), u.Disk >= fullDisk
 		}
 	}
 	return rooms
@@ -157,12 +164,13 @@ func (r *Room) lacks(s state.Service, home string) string {
 	return ""
 }
 
-// Choose picks the host for one more instance of a service: of those that may
-// have it and have the memory, the one whose values of the spread labels have
-// the fewest instances, then one whose CPU is not full, then the one with the
-// fewest itself, then the most free CPU, then the most free memory, then by name. Avoid is a host that is
-// taken only where no other fits; home the one that holds the service's data,
-// if any does. Where none fits the host is "" and why says what each lacks.
+// Choose picks the host for one more instance of a service: of those that may have it
+// and have the memory, one whose disk is not full, then the one whose values of the
+// spread labels have the fewest instances, then one whose CPU is not full, then the one
+// with the fewest itself, then the most free CPU, then the most free memory, then by
+// name. Avoid is a host that is taken only where no other fits; home the one that holds
+// the service's data, if any does. Where none fits the host is "" and why says what
+// each lacks.
 func (rooms Rooms) Choose(s state.Service, home, avoid string) (host, why string) {
 	if len(rooms) == 0 {
 		return "", "no host has joined"
@@ -181,6 +189,9 @@ func (rooms Rooms) Choose(s state.Service, home, avoid string) (host, why string
 	}
 	crowds := rooms.crowds(s)
 	best := slices.MinFunc(fits, func(a, b *Room) int {
+		if c := cmpBool(!a.DiskFull, !b.DiskFull); c != 0 {
+			return c
+		}
 		for n, label := range s.Placement.Spread {
 			if c := cmp.Compare(crowds[n][a.Host.Labels[label]], crowds[n][b.Host.Labels[label]]); c != 0 {
 				return c

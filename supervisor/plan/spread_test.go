@@ -172,6 +172,20 @@ func TestAHostWithoutAnEngineGetsNothingAndThenItsShare(t *testing.T) {
 	}
 }
 
+func TestAHostWithAFullDiskIsTheLastChoice(t *testing.T) {
+	full := plan.View{Hosts: map[string]plan.HostUse{"a": {Disk: .995}}}
+	alone := newWorld(t, web("v1", 1))
+	alone.wants(alone.steps(full), "place web-1 v1 on a")
+
+	w := newWorld(t, web("v1", 2))
+	w.host("b")
+	w.wants(w.steps(full), "place web-1 v1 on b", "place web-2 v1 on b")
+	w.ready()
+	w.now = w.now.Add(time.Minute)
+	w.wants(w.steps(full))
+	w.wants(w.steps(plan.View{Hosts: map[string]plan.HostUse{"a": {Disk: .95}}}), "place web-3 v1 on a")
+}
+
 func TestWhatIsOnItsWayToAHostWithoutAnEngineGoesElsewhere(t *testing.T) {
 	w := newWorld(t, web("v1", 1))
 	w.wants(w.round(), "place web-1 v1 on a")
