@@ -258,11 +258,15 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 
 // reporter looks at everything that this host needs.
 func (s *Supervisor) reporter(p *probe.Prober) *health.Reporter {
+	dataRoot := func(ctx context.Context) (string, error) {
+		info, err := s.engine.Info(ctx)
+		return info.DataRoot, err
+	}
 	return health.NewReporter(health.Options{
 		Host: s.options.Host, HasImage: engine.HasPinned(s.engine),
 		Cluster: s.replica, Nginx: s.options.Nginx.Status, Routing: s.balance.Routing, Uncounted: s.balance.Uncounted,
 		LimitReached: s.balance.LimitReached, Raft: s.raft,
-		Engine: s.engine.Ping, Machine: sample.NewMachine(s.options.StateDir).Measure,
+		Engine: s.engine.Ping, Machine: sample.NewMachine(s.options.StateDir, dataRoot).Measure,
 		Address: agent.AddressesOf(s.node.agent), Probe: p.Check,
 		Certificates: func() (status, detail string, ok bool) {
 			c, _ := s.replica.Current()

@@ -451,8 +451,8 @@ func histogram(c accesslog.Counts) (upTo map[float64]uint64, sum float64, all ui
 func (m metrics) machine(x Machine) {
 	m.gauge("host_cpu_utilization_ratio", "CPU use of this host.", x.CPU, "host", m.local.Host)
 	m.gauge("host_memory_used_bytes", "Memory in use on this host.", float64(x.MemoryUsed), "host", m.local.Host)
-	m.gauge("host_disk_bytes", "Size of the file system with the daemon's state.", float64(x.DiskBytes), "host", m.local.Host)
-	m.gauge("host_disk_used_bytes", "Use of the file system with the daemon's state.", float64(x.DiskUsed), "host", m.local.Host)
+	m.gauge("host_disk_bytes", "Size of the file system with the daemon's state, or with the engine's data if that is fuller.", float64(x.DiskBytes), "host", m.local.Host)
+	m.gauge("host_disk_used_bytes", "Use of the file system with the daemon's state, or with the engine's data if that is fuller.", float64(x.DiskUsed), "host", m.local.Host)
 	m.gauge("host_load1", "Load average of this host over a minute.", x.Load1, "host", m.local.Host)
 	m.counter("host_network_receive_bytes_total", "Bytes that this host got from others.", float64(x.Network.ReceivedBytes), "host", m.local.Host)
 	m.counter("host_network_transmit_bytes_total", "Bytes that this host sent to others.", float64(x.Network.SentBytes), "host", m.local.Host)

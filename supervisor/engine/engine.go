@@ -181,6 +181,8 @@ type Info struct {
 	LiveRestore bool
 	CPUs        int
 	Memory      int64
+	// DataRoot is the directory with its images, containers and volumes.
+	DataRoot string
 }
 
 // Info asks the engine about itself.
@@ -196,6 +198,6 @@ func (e *Engine) Info(ctx context.Context) (Info, error) {
 		Version: i.ServerVersion, APIVersion: c.ClientVersion(),
 		Containers: i.Containers, Running: i.ContainersRunning,
 		CgroupVersion: i.CgroupVersion, CgroupDriver: i.CgroupDriver,
-		LiveRestore: i.LiveRestoreEnabled, CPUs: i.NCPU, Memory: i.MemTotal,
+		LiveRestore: i.LiveRestoreEnabled, CPUs: i.NCPU, Memory: i.MemTotal, DataRoot: i.DockerRootDir,
 	}, nil
 }
