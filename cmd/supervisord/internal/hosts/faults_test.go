@@ -3,7 +3,9 @@
 package hosts_test
 
 import (
+	"crypto/rand"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -28,6 +30,8 @@ type fault struct {
 	lossy float64
 	// during is what must be true while it lasts.
 	during func(*scene, *hosts.Host)
+	// edits is how many revisions during makes.
+	edits uint64
 }
 
 const (
@@ -57,6 +61,18 @@ var faults = []fault{
 	}, {
 		name: "the firewall is loaded anew", lasts: 3 * time.Second, lossy: 0.03,
 		begin: `nft flush ruleset`, end: `systemctl restart docker`,
+	}, {
+		name: "ufw is enabled and reloaded", keeps: true, lasts: 10 * time.Second,
+		begin: `for port in 80 7946 7947; do ufw allow $port/tcp; done; ufw --force enable; ufw reload`, end: `ufw disable`,
+	}, {
+		// As docs/hosts.md says, the engine must be restarted after firewalld.
+		name: "firewalld is started and reloaded", lasts: 20 * time.Second, lossy: 0.08,
+		begin: `firewall-offline-cmd --add-port=80/tcp --add-port=7946-7947/tcp
+systemctl start firewalld; systemctl restart docker; sleep 5; firewall-cmd --reload`,
+		during: hasItsShare, end: `systemctl stop firewalld; systemctl restart docker`,
+	}, {
+		name: "the MTU is lowered", keeps: true, during: replicatesALargeFile, edits: 2,
+		begin: `cat /sys/class/net/eth0/mtu > /run/mtu; ip link set eth0 mtu 1280`, end: `ip link set eth0 mtu $(cat /run/mtu)`,
 	}, {
 		name: "nginx is killed", keeps: true, mute: true, begin: `pkill -9 -o -x nginx`,
 	}, {
@@ -100,7 +116,7 @@ systemctl restart containerd docker`,
 // happen has a fault happen to a host under load, and wants all as it was soon after.
 func (f fault) happen(s *scene, h *hosts.Host) {
 	before := s.exec(h, "docker", "ps", "-q", "--no-trunc")
-	release := s.inForce(h)
+	release := s.inForce(h, f.edits)
 	load := s.load()
 	s.exec(h, "sh", "-ec", f.begin)
 	if f.during != nil {
@@ -129,17 +145,72 @@ func (f fault) happen(s *scene, h *hosts.Host) {
 	if after := s.exec(h, "docker", "ps", "-q", "--no-trunc"); f.keeps && after != before {
 		s.Errorf("on %s ran\n%s\nand now\n%s", h.Name, before, after)
 	}
-	if after := s.inForce(h); after != release {
-		s.Errorf("before it was %s, and now %s", release, after)
+	if after := s.inForce(h, 0); after != release {
+		s.Errorf("want %s, got %s", release, after)
 	}
 }
 
-// inForce says which revision is, which no fault of a host changes.
-func (s *scene) inForce(on *hosts.Host) string {
+// inForce says which revision is, or will be after some edits. No fault of a host changes it.
+func (s *scene) inForce(on *hosts.Host, edits uint64) string {
 	s.Helper()
 	st, err := on.Status(s.Context())
 	s.must(err)
-	return fmt.Sprintf("revision %d, %s", st.Spec.Revision, st.Spec.State)
+	return fmt.Sprintf("revision %d, %s", st.Spec.Revision+edits, st.Spec.State)
+}
+
+// hasItsShare wants a host to run its part of the instances, and all hosts to serve.
+func hasItsShare(s *scene, _ *hosts.Host) {
+	s.eventually("all is well", 3*time.Minute, s.whole(s.Hosts...))
+	s.eventually("each host has its share", 3*time.Minute, s.spread(replicas/3))
+	s.lossless(s.load()(), s.Hosts...)
+}
+
+// replicatesALargeFile wants entries of many packets to reach a host, and to leave it.
+func replicatesALargeFile(s *scene, h *hosts.Host) {
+	const path = "/etc/supervisord/docker-compose.prod.yml"
+	for _, from := range []*hosts.Host{s.without(h)[0], h} {
+		edited := file
+		for range 1000 {
+			edited += "# " + rand.Text() + "\n"
+		}
+		s.must(from.Write(s.Context(), path, edited))
+		for _, to := range s.Hosts {
+			s.eventually("the file follows", 3*time.Minute, func() string {
+				if s.exec(to, "cat", path) != edited {
+					return to.Name + " has another one"
+				}
+				return ""
+			})
+		}
+	}
+}
+
+// TestFullImageDisk fills the file system of one host's engine, which is not that of the
+// daemon. It must be reported, and must not keep the cluster from deploying.
+func TestFullImageDisk(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes long")
+	}
+	s := start(t)
+	h := s.Hosts[2]
+	s.exec(h, "sh", "-ec", engineStops+`
+mkdir /srv/engine; mount -t tmpfs -o size=128m engine /srv/engine; cp -a /var/lib/docker/. /srv/engine
+mkdir -p /etc/docker; echo '{"data-root": "/srv/engine"}' > /etc/docker/daemon.json
+`+engineStarts+`; systemctl try-restart supervisord`)
+	form(s)
+	load := s.load()
+	// Removed containers free some space, which a growing log takes at once.
+	s.exec(h, "systemd-run", "--unit=filler", "sh", "-c", "while sleep 0.1; do cat /dev/zero >> /srv/engine/full 2> /dev/null; done")
+	s.eventually("the full disk is reported", 3*time.Minute, func() string {
+		if out := s.exec(s.Hosts[0], "sh", "-c", "supervisord status || true"); !strings.Contains(out, h.Name+" uses 100 % of its disk") {
+			return out
+		}
+		return ""
+	})
+	s.deploy(s.Hosts[0], file+"    environment: {RELEASE: next}\n")
+	s.exec(h, "sh", "-ec", "systemctl stop filler; rm /srv/engine/full")
+	hasItsShare(s, h)
+	s.lossless(load(), s.Hosts...)
 }
 
 // quietVoter wants a host whose engine is away to leave the work, and the lead, to the
