@@ -17,6 +17,9 @@ type Sample struct {
 	MemoryBytes uint64  `json:"memory_bytes"`
 	// Errors are the answers with a status of 500 and more, in a second.
 	Errors float64 `json:"errors,omitzero"`
+	// Queued is how many connections wait for the instance to accept them; nil where that is
+	// not known. Their requests are among those in flight.
+	Queued *int `json:"queued,omitempty"`
 }
 
 // Member is one instance of the service that is ready to serve.

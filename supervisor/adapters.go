@@ -29,6 +29,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/probe"
 	"github.com/supervisord/supervisord/supervisor/relay"
 	"github.com/supervisord/supervisord/supervisor/release"
+	"github.com/supervisord/supervisord/supervisor/replica"
 	"github.com/supervisord/supervisord/supervisor/sample"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/tasks"
@@ -38,13 +39,19 @@ import (
 // own terms, and the types here translate.
 
 // measure samples the running containers of this host.
-func measure(containers func() []agent.Container, s Sampler) func(context.Context, time.Time) ([]autoscale.Sample, error) {
+func measure(r *replica.Replica, containers func() []agent.Container, s Sampler) func(context.Context, time.Time) ([]autoscale.Sample, error) {
 	return func(ctx context.Context, now time.Time) ([]autoscale.Sample, error) {
+		c, _ := r.Current()
 		var targets []sample.Target
 		for _, k := range containers() {
-			if k.Running && k.PID != 0 {
-				targets = append(targets, sample.Target{Instance: k.Instance, Container: k.ID, PID: k.PID, CPULimit: k.CPULimit, MemoryLimit: k.MemoryLimit})
+			if !k.Running || k.PID == 0 {
+				continue
 			}
+			t := sample.Target{Instance: k.Instance, Container: k.ID, PID: k.PID, CPULimit: k.CPULimit, MemoryLimit: k.MemoryLimit}
+			if ingress := c.Spec.Services[k.Service].Ingress; ingress != nil {
+				t.Port = ingress.Port
+			}
+			targets = append(targets, t)
 		}
 		return s.Sample(ctx, now, targets)
 	}

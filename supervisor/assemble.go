@@ -239,7 +239,7 @@ func (n *Node) agentOptions(p Parts, log *slog.Logger) agent.Options {
 
 func (n *Node) observerOptions(p Parts, looked func() []exchange.Database, log *slog.Logger) telemetry.Options {
 	o := telemetry.Options{
-		Host: p.Self.Name, Cluster: n.cluster, Measure: measure(n.agent.Containers, p.Sampler), Access: p.Access, InFlight: p.InFlight,
+		Host: p.Self.Name, Cluster: n.cluster, Measure: measure(p.Replica, n.agent.Containers, p.Sampler), Access: p.Access, InFlight: p.InFlight,
 		Databases: looked, NoEngine: agent.OutageOf(n.agent), Suspect: n.agent.Suspect, Send: recorded(n.sender.Send, p.Record), Log: log,
 	}
 	if n.metrics != nil {

@@ -369,6 +369,9 @@ func (m metrics) instance(i Instance) {
 	m.gauge("instance_requests_per_second", "Requests that nginx on all hosts sends to an instance.", i.Sample.Use[autoscale.Requests], l...)
 	m.gauge("instance_errors_per_second", "Answers of an instance with a status of 500 or more.", i.Sample.Errors, l...)
 	m.gauge("instance_requests_in_flight", "Requests that wait for the answer of an instance.", i.Sample.Use[autoscale.InFlight], l...)
+	if queued := i.Sample.Queued; queued != nil {
+		m.gauge("instance_connections_queued", "Connections that wait for an instance to accept them.", float64(*queued), l...)
+	}
 	m.gauge("instance_latency_p50_seconds", "Time within which half of an instance's answers end.", i.Sample.Use[autoscale.LatencyP50], l...)
 	m.gauge("instance_latency_p95_seconds", "Time within which 95 % of an instance's answers end.", i.Sample.Use[autoscale.LatencyP95], l...)
 	m.gauge("instance_latency_p99_seconds", "Time within which 99 % of an instance's answers end.", i.Sample.Use[autoscale.LatencyP99], l...)

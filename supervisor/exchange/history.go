@@ -77,6 +77,7 @@ const (
 	Column4xx      Column = "requests_4xx"
 	Column5xx      Column = "requests_5xx"
 	ColumnInFlight Column = "in_flight"
+	ColumnQueued   Column = "queued"
 	ColumnReady    Column = "ready"
 	ColumnWanted   Column = "wanted"
 	// Those of a host's network are per second, those of its pressure shares of time.

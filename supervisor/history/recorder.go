@@ -177,9 +177,14 @@ func (t *tally) count() {
 		one.set(measured, 1)
 		one.set(cpu, min(1, sample.Use[autoscale.CPU]))
 		one.set(memory, min(1, sample.Use[autoscale.Memory]))
+		if sample.Queued != nil {
+			one.set(queued, float64(*sample.Queued))
+		}
 		if service := t.services[i.Service]; service != nil {
-			for _, column := range []int{measured, cpu, memory} {
-				service.set(column, service.sum[column]+one.sum[column])
+			for _, column := range []int{measured, cpu, memory, queued} {
+				if one.weight[column] > 0 {
+					service.set(column, service.sum[column]+one.sum[column])
+				}
 			}
 		}
 	}

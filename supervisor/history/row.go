@@ -18,6 +18,7 @@ var columns = [...]exchange.Column{
 	exchange.ColumnInFlight, exchange.ColumnReady, exchange.ColumnWanted,
 	exchange.ColumnReceived, exchange.ColumnSent, exchange.ColumnNetworkErrors,
 	exchange.ColumnCPUPressure, exchange.ColumnMemoryPressure, exchange.ColumnIOPressure,
+	exchange.ColumnQueued,
 }
 
 // Their numbers.
@@ -41,6 +42,7 @@ const (
 	cpuPressure
 	memoryPressure
 	ioPressure
+	queued
 )
 
 // row is what was measured of one subject in an interval: means, and the requests

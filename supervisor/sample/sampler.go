@@ -26,6 +26,8 @@ type Target struct {
 	// limits can be changed while it runs.
 	CPULimit    float64
 	MemoryLimit int64
+	// Port is the container's own port for requests, whose listen queue is measured; 0 for none.
+	Port int
 }
 
 // Options are all optional.
@@ -146,6 +148,9 @@ func (s *Sampler) Sample(ctx context.Context, now time.Time, targets []Target) (
 			errs = append(errs, &TargetError{targets[i].Instance, err})
 			continue
 		}
+		if err := s.readQueue(e, now); err != nil {
+			errs = append(errs, &TargetError{targets[i].Instance, err})
+		}
 		if sample, ok := s.advance(e, f); ok {
 			samples = append(samples, sample)
 		}
@@ -160,6 +165,7 @@ type entry struct {
 	// One of the two is the source of its figures.
 	group  *group
 	stream *stream
+	queue  queue
 	// last is the reading that the next one is compared with.
 	last figures
 	read bool
@@ -202,6 +208,7 @@ func (s *Sampler) forget(targets []Target) {
 func (s *Sampler) drop(id string) {
 	e := s.entries[id]
 	delete(s.entries, id)
+	e.queue.close()
 	if e.group != nil {
 		e.group.close()
 	}
@@ -281,7 +288,7 @@ func (s *Sampler) advance(e *entry, f figures) (autoscale.Sample, bool) {
 			autoscale.CPU:    cores / s.cpuLimit(f.cpuLimit),
 			autoscale.Memory: float64(f.Memory) / float64(s.memoryLimit(f.MemoryLimit)),
 		},
-		CPUCores: cores, MemoryBytes: f.Memory,
+		CPUCores: cores, MemoryBytes: f.Memory, Queued: e.queue.length,
 	}
 	if periods := f.Periods - e.last.Periods; periods > 0 {
 		e.sample.Throttled = float64(f.Throttled-e.last.Throttled) / float64(periods)

@@ -24,7 +24,16 @@ const (
 
 // tables are the connections in the text tables below a proc.
 func tables(proc string) sockets {
-	return func(f func(local, remote netip.AddrPort)) error { return scanTables(proc, established, f) }
+	return func(f func(local, remote netip.AddrPort)) error {
+		return scanTables(proc, established, func(s tableSocket) { f(s.local, s.remote) })
+	}
+}
+
+// tableSocket is a line of a table.
+type tableSocket struct {
+	local, remote netip.AddrPort
+	// received is what waits for the program: bytes, or the connections of a socket that listens.
+	received int
 }
 
 // Listening returns the TCP ports on which others can reach the container of a
@@ -38,9 +47,9 @@ func Listening(pid int) ([]int, error) {
 
 func listening(proc string) ([]int, error) {
 	ports := map[int]bool{}
-	err := scanTables(proc, listens, func(local, _ netip.AddrPort) {
-		if !local.Addr().Unmap().IsLoopback() {
-			ports[int(local.Port())] = true
+	err := scanTables(proc, listens, func(s tableSocket) {
+		if !s.local.Addr().Unmap().IsLoopback() {
+			ports[int(s.local.Port())] = true
 		}
 	})
 	if err != nil {
@@ -49,7 +58,7 @@ func listening(proc string) ([]int, error) {
 	return slices.Sorted(maps.Keys(ports)), nil
 }
 
-func scanTables(proc, state string, f func(local, remote netip.AddrPort)) error {
+func scanTables(proc, state string, f func(tableSocket)) error {
 	if err := scanTable(filepath.Join(proc, "net", "tcp"), state, f); err != nil {
 		return err
 	}
@@ -61,16 +70,21 @@ func scanTables(proc, state string, f func(local, remote netip.AddrPort)) error 
 	return err
 }
 
-func scanTable(path, state string, f func(local, remote netip.AddrPort)) (err error) {
+func scanTable(path, state string, f func(tableSocket)) (err error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
 	lines := bufio.NewScanner(file)
+	if state == listens {
+		// The kernel fills the buffer, and has to search for each connection that it adds.
+		lines.Buffer(make([]byte, 256), bufio.MaxScanTokenSize)
+	}
 	lines.Scan() // the headline
 	for lines.Scan() {
-		// "   0: 0100007F:0FA0 0100007F:BE6E 01 …", where 01 is the state.
+		// "   0: 0100007F:0FA0 0100007F:BE6E 01 00000000:00000003 …": the ends, the state,
+		// and the queues for sending and receiving.
 		fields := bytes.Fields(lines.Bytes())
 		if len(fields) < 4 || string(fields[3]) != state {
 			if state == listens {
@@ -87,9 +101,26 @@ func scanTable(path, state string, f func(local, remote netip.AddrPort)) (err er
 		if err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
-		f(local, remote)
+		received, err := tableQueue(fields[4:])
+		if err != nil {
+			return fmt.Errorf("%s: %w", path, err)
+		}
+		f(tableSocket{local, remote, received})
 	}
 	return lines.Err()
+}
+
+// tableQueue reads the second number of "00000000:00000003" in the first of some fields.
+func tableQueue(fields [][]byte) (int, error) {
+	if len(fields) == 0 {
+		return 0, errors.New("a line has no queues")
+	}
+	_, text, _ := bytes.Cut(fields[0], []byte(":"))
+	n, err := strconv.ParseInt(string(text), 16, 32)
+	if err != nil {
+		return 0, fmt.Errorf("read the length of a queue: %w", err)
+	}
+	return int(n), nil
 }
 
 // tableEnd reads "0100007F:0FA0": the 32-bit words of an address in the

@@ -42,6 +42,7 @@ func metrics() []metric {
 		{"latency_p95", "seconds", served, quantile(.95)},
 		{"latency_p99", "seconds", served, quantile(.99)},
 		{"in_flight", "requests", served, column(exchange.ColumnInFlight)},
+		{"queued", "connections", served, column(exchange.ColumnQueued)},
 		{"instances", "instances", services, column(exchange.ColumnReady)},
 		{"wanted", "instances", services, column(exchange.ColumnWanted)},
 	}

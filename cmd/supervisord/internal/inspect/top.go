@@ -22,6 +22,7 @@ func Top(e cli.Env) *cobra.Command {
 		Long: `Show the load of all services, what is wrong and the latest events, and refresh
 it until Ctrl-C. In a pipe it is printed once.
 
+Requests IN FLIGHT wait for their answer; queued ones have not even been accepted.
 P95 is the time within which 95 % of the answers of the slowest instance end.`,
 		Args: cli.Want(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -69,7 +70,7 @@ func drawTop(ctx context.Context, s console.Screen, client *api.Client, lines in
 }
 
 // load is what clients ask of a service.
-type load struct{ requests, errors, inFlight, p95 float64 }
+type load struct{ requests, errors, inFlight, queued, p95 float64 }
 
 func loadRows(status api.Status, instances []api.Instance) [][]console.Cell {
 	by := map[string]load{}
@@ -81,6 +82,9 @@ func loadRows(status api.Status, instances []api.Instance) [][]console.Cell {
 		l.requests += i.Sample.Use[autoscale.Requests]
 		l.errors += i.Sample.Errors
 		l.inFlight += i.Sample.Use[autoscale.InFlight]
+		if i.Sample.Queued != nil {
+			l.queued += float64(*i.Sample.Queued)
+		}
 		l.p95 = max(l.p95, i.Sample.Use[autoscale.LatencyP95])
 		by[i.Service] = l
 	}
@@ -94,6 +98,9 @@ func loadRows(status api.Status, instances []api.Instance) [][]console.Cell {
 		}
 		if l.inFlight > 0 {
 			inFlight = fmt.Sprintf("%.0f", l.inFlight)
+		}
+		if l.queued > 0 {
+			inFlight += fmt.Sprintf(" (%.0f queued)", l.queued)
 		}
 		name, ready, cpu, memory, note := row[0], row[1], row[3], row[4], row[5]
 		rows = append(rows, append([]console.Cell{name, ready, cpu, memory}, append(console.Cells(requests, errors, inFlight, p95), note)...))

@@ -2,10 +2,16 @@ package rig_test
 
 import (
 	"fmt"
+	"io"
+	"net"
+	"net/url"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/demo"
+	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -100,6 +106,51 @@ services:
 		out, _ := s.command("", "status")
 		if !strings.Contains(out, "WRONGTYPE") {
 			return out
+		}
+		return ""
+	})
+}
+
+// TestRequestsThatWaitForAWorkerAreShown sends seven long requests to two workers.
+func TestRequestsThatWaitForAWorkerAreShown(t *testing.T) {
+	binary, _ := build(t)
+	s := lay(t, binary, "1s")
+	if err := s.WriteCompose(`services:
+  workers:
+    image: ` + buildApp(t) + `
+    environment: {WORKERS: "2"}
+    x-ingress: {hosts: [_], port: 4000, health: {path: /up, every: 10m}}
+`); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Start(s.ctx); err != nil {
+		t.Fatal(err)
+	}
+	s.answers()
+	shows := func(want string) {
+		t.Helper()
+		s.eventually("wait for "+want, func() string {
+			if out, _ := s.command("", "top"); !strings.Contains(out, want) {
+				return out
+			}
+			return ""
+		})
+	}
+	for range 7 {
+		c, err := net.Dial("tcp", s.Public)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		if _, err := io.WriteString(c, "GET /long?seconds=600 HTTP/1.1\r\nHost: a\r\n\r\n"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	shows("(5 queued)")
+	s.eventually("wait for the record", func() string {
+		a, err := api.Series(s.ctx, s.Client, url.Values{"service": {"workers"}, "metric": {"queued"}, "step": {"1s"}, "from": {time.Now().Add(-time.Minute).UTC().Format(time.RFC3339)}})
+		if err != nil || !slices.Contains(a.Series[0].Points, 5) {
+			return fmt.Sprint(a.Series, err)
 		}
 		return ""
 	})

@@ -17,6 +17,7 @@ const ofService = [
   { title: "Instances", format: whole, step: true, metrics: { instances: "ready", wanted: "wanted" } },
   { title: "Requests", format: perSecond, metrics: { requests: "all", requests_4xx: "4xx", requests_5xx: "5xx" } },
   { title: "Response time", format: seconds, metrics: { latency_p50: "half within", latency_p95: "95 % within", latency_p99: "99 % within" } },
+  { title: "Waiting requests", format: whole, metrics: { in_flight: "in flight", queued: "not yet accepted" }, quiet: true },
   { title: "Use of the limits", format: percent, metrics: { cpu: "CPU", memory: "memory" } },
 ];
 const ofHost = [

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"net"
 	"net/http"
 	"os"
 	"runtime"
@@ -15,6 +16,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"golang.org/x/net/netutil"
 )
 
 func main() {
@@ -55,11 +58,20 @@ func main() {
 			h(w, r)
 		})
 	}
-	server := &http.Server{Addr: ":4000", Handler: mux, Protocols: &http.Protocols{}}
+	server := &http.Server{Handler: mux, Protocols: &http.Protocols{}}
 	server.Protocols.SetHTTP1(true)
 	// gRPC speaks HTTP/2 from the start.
 	server.Protocols.SetUnencryptedHTTP2(true)
-	log.Fatal(server.ListenAndServe())
+	l, err := net.Listen("tcp", ":4000")
+	if err != nil {
+		log.Fatal(err)
+	}
+	if workers := number("WORKERS"); workers > 0 {
+		// As gunicorn does, it accepts a connection only when a worker is free.
+		l = netutil.LimitListener(l, workers)
+		server.SetKeepAlivesEnabled(false)
+	}
+	log.Fatal(server.Serve(l))
 }
 
 // number is an environment variable; 0 where it is not set.
