@@ -22,7 +22,7 @@ func TestListenQueue(t *testing.T) {
 			want := func(length int) {
 				t.Helper()
 				for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
-					if err := q.read("/proc/self", port, make([]byte, 64)); err != nil {
+					if err := q.read("/proc/self/net", port, make([]byte, 64)); err != nil {
 						t.Fatal(err)
 					}
 					if *q.length == length {
