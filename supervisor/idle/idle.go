@@ -1,5 +1,6 @@
 // Package idle runs an idle daemon on one processor. With more, Go's runtime wakes a second
-// thread for every heartbeat and timer, which is a fifth of what the daemon uses at rest.
+// thread for every heartbeat and timer, which is a fifth of what the daemon uses at rest. It
+// also releases the pages of the program that were needed only before.
 //
 // It never does so while the cluster changes, the daemon has work or the host is busy: a single
 // thread that waits for a core would delay heartbeats.
@@ -7,6 +8,7 @@ package idle
 
 import (
 	"context"
+	"log/slog"
 	"runtime"
 	"time"
 
@@ -32,7 +34,7 @@ type Watcher struct {
 	Cluster Cluster
 	// Machine is the latest measurement of this host.
 	Machine func() exchange.Machine
-	// Set is called with each change. [SetProcessors] is the real one.
+	// Set is called with each change. [Process.Set] is the real one.
 	Set func(idle bool)
 }
 
@@ -70,11 +72,27 @@ func busy(before, m exchange.Machine, now time.Time) bool {
 	return now.Sub(m.At) > idleAfter || m.CPU >= busyHost || m.ProcessCPU-before.ProcessCPU > busyDaemon*m.At.Sub(before.At).Seconds()
 }
 
-// SetProcessors gives the whole process one processor, or the runtime's default.
-func SetProcessors(idle bool) {
-	if idle {
+// Process is this one.
+type Process struct {
+	// FixedProcessors says that an operator has chosen their number.
+	FixedProcessors bool
+	Log             *slog.Logger
+}
+
+// Set gives the whole process one processor and releases the program's pages, or gives it the
+// runtime's default of processors.
+func (p Process) Set(idle bool) {
+	switch {
+	case p.FixedProcessors:
+	case idle:
 		runtime.GOMAXPROCS(1)
-	} else {
+	default:
 		runtime.SetDefaultGOMAXPROCS()
+	}
+	if !idle {
+		return
+	}
+	if err := releaseProgram(); err != nil {
+		p.Log.Debug("the idle daemon keeps its program in memory", "err", err)
 	}
 }

@@ -72,9 +72,6 @@ func (f *runFlags) complete(e cli.Env) error {
 		value, _ := e.Lookup(name)
 		return value
 	}
-	if o.Getenv("GOMAXPROCS") == "" {
-		o.Idle = idle.SetProcessors
-	}
 	if f.tokenFile != "" {
 		info, err := os.Stat(f.tokenFile)
 		if err != nil {
@@ -104,6 +101,7 @@ func (f *runFlags) complete(e cli.Env) error {
 	default:
 		return fmt.Errorf("--log-format: %q: want text or json", f.logFormat)
 	}
+	o.Idle = idle.Process{FixedProcessors: o.Getenv("GOMAXPROCS") != "", Log: o.Log}.Set
 	return nil
 }
 
