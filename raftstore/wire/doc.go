@@ -8,6 +8,9 @@
 // A server that was removed is refused at its next handshake, and a connection
 // that it has ends with the next message.
 //
+// Its packets are small enough for any tunnel, so a wrong MTU does not split a cluster.
+// [Wire.DropsLargePackets] finds such a path for the sake of all other traffic.
+//
 // The package never decides who is a member, and knows nothing of what is
 // said.
 package wire

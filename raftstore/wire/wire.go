@@ -207,7 +207,7 @@ func (w *Wire) dialRaft(address string, within time.Duration) (net.Conn, error) 
 	return w.dialed(c, nil)
 }
 
-func dialer() *net.Dialer { return &net.Dialer{KeepAlive: keepAlive} }
+func dialer() *net.Dialer { return &net.Dialer{KeepAlive: keepAlive, Control: smallSegments} }
 
 // dialed keeps a connection that this server has begun.
 func (w *Wire) dialed(c net.Conn, err error) (net.Conn, error) {

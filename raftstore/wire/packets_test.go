@@ -1,0 +1,87 @@
+package wire_test
+
+import (
+	"io"
+	"net"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// tunnel forwards the connections whose segments are at most of a size, and leaves the
+// others without an answer. It returns its address.
+func tunnel(t *testing.T, to string, largest int) string {
+	t.Helper()
+	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var all sync.WaitGroup
+	t.Cleanup(func() { _ = l.Close(); all.Wait() })
+	all.Go(func() {
+		for {
+			c, err := l.AcceptTCP()
+			if err != nil {
+				return
+			}
+			all.Go(func() {
+				defer c.Close()
+				if segmentOf(t, c) > largest {
+					_, _ = io.Copy(io.Discard, c)
+					return
+				}
+				other, err := net.Dial("tcp", to)
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				defer other.Close()
+				all.Go(func() { _, _ = io.Copy(c, other); _ = c.Close() })
+				_, _ = io.Copy(other, c)
+			})
+		}
+	})
+	return l.Addr().String()
+}
+
+func segmentOf(t *testing.T, c *net.TCPConn) (size int) {
+	raw, err := c.SyscallConn()
+	if err == nil {
+		_ = raw.Control(func(fd uintptr) { size, err = syscall.GetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_MAXSEG) })
+	}
+	if err != nil {
+		t.Error(err)
+	}
+	return size
+}
+
+func TestANetworkThatDropsLargePackets(t *testing.T) {
+	// An MTU of 1280 leaves this much beside the headers of IPv6 and TCP.
+	const inTunnel = 1220
+	for _, tc := range []struct {
+		name           string
+		largest        int
+		calls, dropped bool
+	}{
+		{"all arrive", 1 << 16, true, false},
+		{"small ones arrive", inTunnel, true, true},
+		{"none arrive", 0, false, false},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			t.Parallel()
+			ca := authority(t)
+			a, b := serve(t, identity(t, ca, "a", time.Now())), serve(t, identity(t, ca, "b", time.Now()))
+			address := tunnel(t, b.address, tc.largest)
+			client := a.Client()
+			defer client.CloseIdleConnections()
+			if _, err := call(t, client, address, strings.Repeat("x", 1<<16)); (err == nil) != tc.calls {
+				t.Errorf("a large call: %v", err)
+			}
+			if got := a.DropsLargePackets(t.Context(), address); got != tc.dropped {
+				t.Errorf("it drops large packets: %v, want %v", got, tc.dropped)
+			}
+		})
+	}
+}
