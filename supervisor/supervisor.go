@@ -262,7 +262,7 @@ func (s *Supervisor) reporter(p *probe.Prober) *health.Reporter {
 		info, err := s.engine.Info(ctx)
 		return info.DataRoot, err
 	}
-	return health.NewReporter(health.Options{
+	o := health.Options{
 		Host: s.options.Host, HasImage: engine.HasPinned(s.engine),
 		Cluster: s.replica, Nginx: s.options.Nginx.Status, Routing: s.balance.Routing, Uncounted: s.balance.Uncounted,
 		LimitReached: s.balance.LimitReached, Raft: s.raft,
@@ -272,7 +272,11 @@ func (s *Supervisor) reporter(p *probe.Prober) *health.Reporter {
 			c, _ := s.replica.Current()
 			return api.CertsHealth(c, s.replica.Now(), s.node.certs.Problems())
 		},
-	})
+	}
+	if s.wire != nil {
+		o.DropsLargePackets = s.wire.DropsLargePackets
+	}
+	return health.NewReporter(o)
 }
 
 // Run works until the context ends, or until a part cannot go on; it returns

@@ -57,6 +57,8 @@ type Options struct {
 	Uncounted func() string
 	// LimitReached names the limit at which nginx has recently refused requests; "" for none.
 	LimitReached func(now time.Time) (string, error)
+	// DropsLargePackets tests the network to another daemon; nil where there are no others.
+	DropsLargePackets func(ctx context.Context, address string) bool
 }
 
 // Reporter looks at everything that this host needs, from time to time.
@@ -64,6 +66,7 @@ type Reporter struct {
 	Options
 	images    images
 	elections elections
+	paths     paths
 
 	mu      sync.Mutex
 	reports []exchange.HealthReport
@@ -75,6 +78,11 @@ func NewReporter(o Options) *Reporter { return &Reporter{Options: o} }
 
 // Run makes reports until the context ends.
 func (p *Reporter) Run(ctx context.Context) error {
+	var testing sync.WaitGroup
+	defer testing.Wait()
+	if p.DropsLargePackets != nil {
+		testing.Go(func() { p.paths.run(ctx, p.Options) })
+	}
 	// What is unhealthy is checked more often, so that the report follows
 	// when it is; so is a start, when little is up yet.
 	t := time.NewTimer(retryInterval)
@@ -148,6 +156,7 @@ func (p *Reporter) look(ctx context.Context) exchange.HealthReport {
 	c, _ := p.Cluster.Current()
 	p.images.look(ctx, c, p.Host, p.HasImage)
 	checks = append(checks, p.images.checks()...)
+	checks = append(checks, p.paths.checks(c)...)
 	r := exchange.HealthReport{At: p.Cluster.Now(), Overall: exchange.Healthy, Components: make([]exchange.Component, len(checks))}
 	var wg sync.WaitGroup
 	for n, c := range checks {

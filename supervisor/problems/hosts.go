@@ -21,6 +21,8 @@ const (
 	HostDisk   Key = "host_disk"
 	// NginxFull: nginx refuses requests for lack of connections or open files.
 	NginxFull Key = "nginx_full"
+	// PathMTU: the network to other hosts drops packets of full size.
+	PathMTU Key = "path_mtu"
 	// HostNeeded: the use of the hosts' CPU grows, and will soon be all of it.
 	HostNeeded Key = "host_needed"
 	// LoopStalled: the daemon of a host runs and does not do its work.
@@ -64,7 +66,7 @@ type Use struct {
 
 // Check is a part of a host that is not healthy.
 type Check struct {
-	// Name is "system", "engine", "nginx", "nginx_full", "raft", "certificates",
+	// Name is "system", "engine", "nginx", "nginx_full", "path_mtu", "raft", "certificates",
 	// "image:NAME" or "database:NAME".
 	Name     string         `json:"name"`
 	Severity state.Severity `json:"severity"`
@@ -214,6 +216,9 @@ func failed(host string, c Check) Problem {
 	case p.Key == NginxFull:
 		p.Summary = fmt.Sprintf("nginx on %s refuses requests: %s", host, c.Detail)
 		p.Hint = "look for a service whose requests pile up, or raise worker_connections and worker_rlimit_nofile in nginx.conf"
+	case p.Key == PathMTU:
+		p.Summary = fmt.Sprintf("the network of %s drops large packets: %s", host, c.Detail)
+		p.Hint = "large requests and answers between these hosts hang; lower the MTU of their interfaces to that of the network"
 	case kind == "engine":
 		p.Key, p.Summary, p.Hint = EngineDown, fmt.Sprintf("the container engine on %s does not answer: %s", host, c.Detail), "look at it on "+host+": systemctl status docker"
 	}

@@ -252,6 +252,9 @@ func TestWhatIsWrong(t *testing.T) {
 		{"nginx is full", func(v *problems.View) {
 			check(v, problems.Check{Name: "nginx_full", Severity: state.SeverityWarning, Detail: "a worker has used all 768 worker_connections"})
 		}, []string{"warning host a: nginx on a refuses requests: a worker has used all 768 worker_connections"}},
+		{"large packets are lost", func(v *problems.View) {
+			check(v, problems.Check{Name: "path_mtu", Severity: state.SeverityWarning, Detail: "only small ones get through to b"})
+		}, []string{"warning host a: the network of a drops large packets: only small ones get through to b"}},
 		{"the engine is down", func(v *problems.View) {
 			check(v, problems.Check{Name: "engine", Severity: state.SeverityError, Detail: "connection refused"})
 		}, []string{"error host a: the container engine on a does not answer: connection refused"}},

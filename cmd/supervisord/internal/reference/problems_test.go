@@ -22,6 +22,7 @@ func kinds() map[problems.Key]string {
 		problems.NginxDown:           "nginx does not answer",
 		problems.NginxFull:           "nginx refuses requests for lack of connections or open files",
 		problems.NginxOutdated:       "nginx cannot be reloaded",
+		problems.PathMTU:             "the network between two hosts drops large packets",
 		problems.LinkDown:            "a service cannot be reached from another host",
 		problems.SpecRejected:        "an edit of the compose file is invalid",
 		problems.RolloutPaused:       "a release has failed and was not rolled back",

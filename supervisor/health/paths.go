@@ -1,0 +1,73 @@
+package health
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/supervisor/tick"
+)
+
+// pathEvery is the time between two tests. The other hosts take turns, so that the cost does
+// not grow with the cluster.
+const pathEvery = 20 * time.Second
+
+// paths knows to which hosts the network drops large packets.
+type paths struct {
+	mu sync.Mutex
+	// dropping is by the address of a host's daemon.
+	dropping map[string]bool
+}
+
+// run tests until the context ends. A test takes seconds where it fails, so it is no part of a
+// report.
+func (p *paths) run(ctx context.Context, o Options) {
+	for turn := 0; ; turn++ {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.Next(pathEvery):
+		}
+		c, _ := o.Cluster.Current()
+		var others []string
+		for h := range c.Hosts.Values() {
+			if h.Name != o.Host && h.Peer != "" && !h.IsLost() {
+				others = append(others, h.Peer)
+			}
+		}
+		if len(others) > 0 {
+			address := others[turn%len(others)]
+			p.note(address, o.DropsLargePackets(ctx, address))
+		}
+	}
+}
+
+func (p *paths) note(address string, drops bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.dropping == nil {
+		p.dropping = map[string]bool{}
+	}
+	p.dropping[address] = drops
+}
+
+// checks has one that fails where such a host is part of the cluster.
+func (p *paths) checks(c state.Cluster) []check {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var names []string
+	for h := range c.Hosts.Values() {
+		if p.dropping[h.Peer] && !h.IsLost() {
+			names = append(names, h.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return []check{{"path_mtu", func(context.Context) (string, string) {
+		return exchange.Degraded, "only small ones get through to " + strings.Join(names, ", ")
+	}}}
+}
