@@ -30,6 +30,8 @@ type fault struct {
 	lossy float64
 	// during is what must be true while it lasts.
 	during func(*scene, *hosts.Host)
+	// after is what must be true once it is over, beside what is after all faults.
+	after func(*scene, *hosts.Host)
 	// edits is how many revisions during makes.
 	edits uint64
 }
@@ -74,6 +76,15 @@ systemctl start firewalld; systemctl restart docker; sleep 5; firewall-cmd --rel
 		name: "the MTU is lowered", keeps: true, during: replicatesALargeFile, edits: 2,
 		begin: `cat /sys/class/net/eth0/mtu > /run/mtu; ip link set eth0 mtu 1280`, end: `ip link set eth0 mtu $(cat /run/mtu)`,
 	}, {
+		// A tunnel that nobody has told the host of. Between hosts of one machine, the kernel
+		// would pass several packets as one.
+		name: "large packets are lost", keeps: true, during: outlivesASmallMTU, edits: 2, lossy: 0.01,
+		begin: `ip link set eth0 gso_max_segs 1; ip route flush cache; nft -f - <<END
+table inet tunnel { chain out { type filter hook postrouting priority 300; oifname "eth0" meta length > 1400 drop; }; }
+END`,
+		end:   `nft delete table inet tunnel; ip link set eth0 gso_max_segs 65535`,
+		after: func(s *scene, h *hosts.Host) { s.reported(h, dropsLargePackets, false) },
+	}, {
 		name: "nginx is killed", keeps: true, mute: true, begin: `pkill -9 -o -x nginx`,
 	}, {
 		name: "nginx is restarted", keeps: true, mute: true, begin: `systemctl restart nginx`,
@@ -88,6 +99,12 @@ systemctl start firewalld; systemctl restart docker; sleep 5; firewall-cmd --rel
 		name: "the disk is full of logs", keeps: true, lasts: 5 * time.Second,
 		begin: `mount -t tmpfs -o size=512k logs /var/log/nginx; nginx -s reopen; cat /dev/zero > /var/log/nginx/full || true`,
 		end:   `rm /var/log/nginx/full; umount -l /var/log/nginx; nginx -s reopen`,
+	}, {
+		// Removed containers free some space, which the next pull takes at once.
+		name: "the disk is full of images", during: deploysBesideAFullDisk, edits: 1,
+		begin: `mkdir /var/lib/docker/full; systemd-run --unit=filler sh -c 'cd /var/lib/docker/full
+while sleep 0.1; do fallocate -l $$(df -B1 --output=avail . | tail -n 1) $$(date +%s%N); cat /dev/zero >> rest; done 2> /dev/null'`,
+		end: `systemctl stop filler; rm -r /var/lib/docker/full`,
 	}, {
 		name: "the disk of the state is full", keeps: true, lasts: 10 * time.Second,
 		begin: `systemctl stop supervisord
@@ -129,6 +146,9 @@ func (f fault) happen(s *scene, h *hosts.Host) {
 	well := s.eventually("all is well", 3*time.Minute, s.whole(s.Hosts...))
 	even := well + s.eventually("each host has its share", 3*time.Minute, s.spread(replicas/3))
 	s.Logf("on %s: all was well after %s, and each host had its share after %s", h.Name, well.Round(100*time.Millisecond), even.Round(100*time.Millisecond))
+	if f.after != nil {
+		f.after(s, h)
+	}
 	through := s.Hosts
 	if f.mute {
 		through = s.without(h)
@@ -185,32 +205,30 @@ func replicatesALargeFile(s *scene, h *hosts.Host) {
 	}
 }
 
-// TestFullImageDisk fills the file system of one host's engine, which is not that of the
-// daemon. It must be reported, and must not keep the cluster from deploying.
-func TestFullImageDisk(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes long")
-	}
-	s := start(t)
-	h := s.Hosts[2]
-	s.exec(h, "sh", "-ec", engineStops+`
-mkdir /srv/engine; mount -t tmpfs -o size=128m engine /srv/engine; cp -a /var/lib/docker/. /srv/engine
-mkdir -p /etc/docker; echo '{"data-root": "/srv/engine"}' > /etc/docker/daemon.json
-`+engineStarts+`; systemctl try-restart supervisord`)
-	form(s)
-	load := s.load()
-	// Removed containers free some space, which a growing log takes at once.
-	s.exec(h, "systemd-run", "--unit=filler", "sh", "-c", "while sleep 0.1; do cat /dev/zero >> /srv/engine/full 2> /dev/null; done")
-	s.eventually("the full disk is reported", 3*time.Minute, func() string {
-		if out := s.exec(s.Hosts[0], "sh", "-c", "supervisord status || true"); !strings.Contains(out, h.Name+" uses 100 % of its disk") {
+// reported waits until a host's status has a text, or no longer has it.
+func (s *scene) reported(on *hosts.Host, text string, want bool) {
+	s.Helper()
+	s.eventually(fmt.Sprintf("the status has %q: %v", text, want), 3*time.Minute, func() string {
+		if out := s.exec(on, "sh", "-c", "supervisord status || true"); strings.Contains(out, text) != want {
 			return out
 		}
 		return ""
 	})
-	s.deploy(s.Hosts[0], file+"    environment: {RELEASE: next}\n")
-	s.exec(h, "sh", "-ec", "systemctl stop filler; rm /srv/engine/full")
-	hasItsShare(s, h)
-	s.lossless(load(), s.Hosts...)
+}
+
+// deploysBesideAFullDisk wants the disk reported, and a release to succeed on the other hosts.
+func deploysBesideAFullDisk(s *scene, h *hosts.Host) {
+	other := s.without(h)[0]
+	s.reported(other, h.Name+" uses 100 % of its disk", true)
+	s.deploy(other, file+"    environment: {RELEASE: next}\n")
+}
+
+const dropsLargePackets = "drops large packets"
+
+// outlivesASmallMTU wants the cluster to work, and to name the cause of what does not.
+func outlivesASmallMTU(s *scene, h *hosts.Host) {
+	replicatesALargeFile(s, h)
+	s.reported(s.without(h)[0], "the network of "+h.Name+" "+dropsLargePackets, true)
 }
 
 // quietVoter wants a host whose engine is away to leave the work, and the lead, to the

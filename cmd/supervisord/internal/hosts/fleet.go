@@ -26,12 +26,15 @@ type Fleet struct {
 	// fleet is up, and ends with the process.
 	number int
 	lock   *os.File
+	// disks are the devices of the engines' own disks.
+	disks []*os.File
 }
 
 // Start boots n hosts of a suite, named h1, h2 and so on. Leftovers of an earlier run are
-// removed first, the hosts of one that goes on are not touched. With upgrades, the hosts
-// have the packages of a newer engine. The caller must Close the fleet.
-func Start(ctx context.Context, n int, suite string, upgrades bool) (f *Fleet, err error) {
+// removed first, the hosts of one that goes on are not touched. Hosts for faults have the
+// packages of a newer engine, and a disk for the engine's data that a test can fill. The
+// caller must Close the fleet.
+func Start(ctx context.Context, n int, suite string, forFaults bool) (f *Fleet, err error) {
 	f = &Fleet{}
 	if err := f.claim(); err != nil {
 		return nil, err
@@ -45,7 +48,7 @@ func Start(ctx context.Context, n int, suite string, upgrades bool) (f *Fleet, e
 	if err := f.clean(ctx); err != nil {
 		return f, err
 	}
-	image, err := image(ctx, suite, upgrades)
+	image, err := image(ctx, suite, forFaults)
 	if err != nil {
 		return f, fmt.Errorf("image of the hosts: %w", err)
 	}
@@ -62,7 +65,11 @@ func Start(ctx context.Context, n int, suite string, upgrades bool) (f *Fleet, e
 		h := &Host{Name: fmt.Sprintf("h%d", k+1), IP: fmt.Sprintf("%s%d", prefix, 11+k)}
 		h.container = fmt.Sprintf("%s-%d-%s", label, f.number, h.Name)
 		h.Shell = inContainer(h.container)
-		args := append([]string{"run", "-d", "--label", f.label(), "--name", h.container, "--hostname", h.Name, "--network", network, "--ip", h.IP}, flags...)
+		volume, err := f.engineVolume(ctx, forFaults)
+		if err != nil {
+			return f, err
+		}
+		args := append([]string{"run", "-d", volume, "--label", f.label(), "--name", h.container, "--hostname", h.Name, "--network", network, "--ip", h.IP}, flags...)
 		if _, err := run(ctx, nil, "docker", append(append(args, image), systemd...)...); err != nil {
 			return f, err
 		}
@@ -92,7 +99,11 @@ func (f *Fleet) label() string { return fmt.Sprintf("%s=%d", label, f.number) }
 
 // Close removes the hosts and all that was on them.
 func (f *Fleet) Close(ctx context.Context) error {
-	return errors.Join(f.clean(ctx), f.lock.Close())
+	err := f.clean(ctx)
+	for _, disk := range f.disks {
+		err = errors.Join(err, disk.Close())
+	}
+	return errors.Join(err, f.lock.Close())
 }
 
 // clean removes everything that carries this fleet's label.
@@ -140,7 +151,7 @@ var capabilities = strings.Fields(`chown dac_override dac_read_search fowner fse
 // command.
 func setup() (flags, command []string, err error) {
 	flags = []string{
-		"--tmpfs", "/run", "--tmpfs", "/tmp", "-v", "/var/lib/docker", "-e", "container=docker",
+		"--tmpfs", "/run", "--tmpfs", "/tmp", "-e", "container=docker",
 		"--security-opt", "seccomp=unconfined", "--security-opt", "apparmor=unconfined", "--cgroupns=host",
 	}
 	own, err := boundingSet()

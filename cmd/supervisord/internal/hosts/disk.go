@@ -1,0 +1,52 @@
+package hosts
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+)
+
+// diskSize is that of an engine's own disk. Only what is written takes space.
+const diskSize = 8 << 30
+
+// newDisk makes an empty file system on a loop device, and returns the device. It is gone
+// once it is closed and no longer mounted, so a test that is killed leaves none behind.
+func newDisk(ctx context.Context) (device *os.File, err error) {
+	file, err := os.CreateTemp("", label+"-disk-")
+	if err != nil {
+		return nil, fmt.Errorf("make a disk: %w", err)
+	}
+	defer func() { err = errors.Join(err, file.Close(), os.Remove(file.Name())) }()
+	if err := file.Truncate(diskSize); err != nil {
+		return nil, fmt.Errorf("make a disk: %w", err)
+	}
+	// Without blocks that are reserved for root, full means the same for all.
+	if _, err := run(ctx, nil, "mkfs.ext4", "-q", "-m", "0", "-E", "lazy_itable_init=1,lazy_journal_init=1", file.Name()); err != nil {
+		return nil, err
+	}
+	name, err := run(ctx, nil, "losetup", "--find", "--show", file.Name())
+	if err != nil {
+		return nil, err
+	}
+	name = strings.TrimSpace(name)
+	device, err = os.Open(name)
+	// The kernel defers this for as long as the device is in use.
+	_, detached := run(context.WithoutCancel(ctx), nil, "losetup", "--detach", name)
+	return device, errors.Join(err, detached)
+}
+
+// engineVolume is the flag for the volume with the data of a host's engine.
+func (f *Fleet) engineVolume(ctx context.Context, ownDisk bool) (string, error) {
+	const volume = "--mount=type=volume,dst=/var/lib/docker"
+	if !ownDisk {
+		return volume, nil
+	}
+	device, err := newDisk(ctx)
+	if err != nil {
+		return "", err
+	}
+	f.disks = append(f.disks, device)
+	return volume + ",volume-opt=type=ext4,volume-opt=device=" + device.Name(), nil
+}
