@@ -110,6 +110,9 @@ const (
 	// maxPause is how long the leader waits when nothing happens: time itself can
 	// change a decision.
 	maxPause = time.Second
+	// reportsWithin is how long a round waits for the reports of the other hosts after that of
+	// the first. All measure at the same moment, and a round for each would be wasted.
+	reportsWithin = 10 * time.Millisecond
 )
 
 // Lead plans until the context, which ends with the leadership, does.
@@ -201,16 +204,36 @@ func (l *Leader) rounds(ctx context.Context) error {
 				next = l.earlier(next, r.Next, late)
 			}
 		}
-		t := time.NewTimer(time.Until(next))
+		if err := l.wait(ctx, next, changed, reported); err != nil {
+			return err
+		}
+	}
+}
+
+// wait ends at a time, with a change of the state, or when the hosts have reported.
+func (l *Leader) wait(ctx context.Context, until time.Time, changed, reported <-chan struct{}) error {
+	t := time.NewTimer(time.Until(until))
+	defer t.Stop()
+	for {
 		select {
 		case <-ctx.Done():
-			t.Stop()
 			return ctx.Err()
 		case <-changed:
+			return nil
 		case <-reported:
+			if c, _ := l.Cluster.Current(); c.Hosts.Len() <= 1 {
+				return nil
+			}
+			reported = nil
+			t.Reset(reportsWithin)
 		case <-t.C:
+			// The next round sees the reports that have come meanwhile.
+			select {
+			case <-l.reported:
+			default:
+			}
+			return nil
 		}
-		t.Stop()
 	}
 }
 

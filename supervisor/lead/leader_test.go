@@ -35,6 +35,35 @@ func TestAPlannerThatDoesNotConvergeIsSlowedDown(t *testing.T) {
 	})
 }
 
+// hosts is a cluster that has nothing else.
+type hosts []string
+
+func (all hosts) Now() time.Time { return time.Now() }
+
+func (all hosts) Current() (state.Cluster, <-chan struct{}) {
+	c := state.New()
+	for _, name := range all {
+		c.Hosts = c.Hosts.Put(name, state.Host{Name: name})
+	}
+	return c, nil
+}
+
+func TestReportsOfOneMomentShareARound(t *testing.T) {
+	for want, all := range map[time.Duration]hosts{0: {"a"}, reportsWithin: {"a", "b", "c"}} {
+		synctest.Test(t, func(t *testing.T) {
+			l, begin := New(Options{Cluster: all}), time.Now()
+			for n := range all {
+				time.AfterFunc(time.Duration(n)*time.Millisecond, l.Wake)
+			}
+			for _, want := range []time.Duration{want, time.Second} {
+				if err := l.wait(t.Context(), begin.Add(time.Second), nil, l.reported); err != nil || time.Since(begin) != want {
+					t.Errorf("%d hosts: a round after %s, want %s; %v", len(all), time.Since(begin), want, err)
+				}
+			}
+		})
+	}
+}
+
 // corrected is a cluster whose time is corrected, and what is measured of its hosts.
 type corrected struct {
 	state.Cluster
