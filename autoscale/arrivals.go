@@ -15,6 +15,8 @@ const (
 	teaches = 0.1
 	// soonest is the least time in which a pile of requests is to be answered.
 	soonest = time.Second
+	// longWait is a wait in a queue that is too long.
+	longWait = 500 * time.Millisecond
 	// riseHolds is how far ahead a rise of two seconds is believed, where new instances
 	// serve at once. A longer trend is believed for trendHolds times as long as it
 	// has been there.
@@ -46,6 +48,15 @@ func (d demand) backlog(ready int, timeToServe time.Duration) float64 {
 	return pile / max(soonest.Seconds(), until)
 }
 
+// stands reports whether requests will still wait for long in a second from now. Where clients
+// give up, or send their next request only after an answer, a pile stops growing however much
+// they want: what arrives then seems to fit.
+func (d demand) stands(ready int) bool {
+	const proof = 3
+	left := d.piled - max(0, float64(ready)-d.arriving)*soonest.Seconds()
+	return left-proof*d.chance > longWait.Seconds()*float64(ready)
+}
+
 // demand is what the clients ask for in the newest window; false where that is
 // not known. At saturation the use of CPU only says what is served. What
 // arrives besides piles up in flight, or is missing from there where a pile is
@@ -73,7 +84,7 @@ func (h history) demand(window, span time.Duration) (demand, bool) {
 	growth := (last.Use[InFlight] - first.Use[InFlight]) / took.Seconds()
 	return demand{
 		arriving: max(0, busy+cost*growth),
-		piled:    cost * last.Use[InFlight],
+		piled:    max(0, cost*last.Use[InFlight]-h.usualLatency(span)*busy),
 		cost:     cost,
 		chance:   max(cost*math.Sqrt(last.Use[Requests]), h.variation(cost)),
 	}, true
@@ -181,7 +192,7 @@ func (h history) costOfRequest(span time.Duration) (float64, bool) {
 	frames := h.last(span)
 	for i := range frames {
 		f := &frames[i]
-		if f.Blind || f.Counted == 0 || f.Use[Requests] <= 0 || f.Use[CPU] < teaches || f.AtLimit() {
+		if !f.typical() {
 			continue
 		}
 		learned++
@@ -192,6 +203,25 @@ func (h history) costOfRequest(span time.Duration) (float64, bool) {
 		return 0, false
 	}
 	return busy / requests, true
+}
+
+// usualLatency is for how many seconds a request is in flight where it does not wait for the
+// CPU, by Little's law. What waits for a database or for news needs no more instances.
+func (h history) usualLatency(span time.Duration) float64 {
+	inFlight, requests := 0.0, 0.0
+	frames := h.last(span)
+	for i := range frames {
+		if f := &frames[i]; f.typical() {
+			inFlight += f.Use[InFlight]
+			requests += f.Use[Requests]
+		}
+	}
+	return inFlight / max(requests, epsilon)
+}
+
+// typical reports whether a frame shows what requests take where no limit holds them up.
+func (f *Frame) typical() bool {
+	return !f.Blind && f.Counted > 0 && f.Use[Requests] > 0 && f.Use[CPU] >= teaches && !f.AtLimit()
 }
 
 // busy is the CPU in use, in instances' worth. Those that were not measured are

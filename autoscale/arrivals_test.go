@@ -89,10 +89,42 @@ func TestWithoutLinesOfItsOwnAServiceThatStartsFastFollowsItsClients(t *testing.
 		// 2, 5 and 8 arrive in three seconds. Without the trend, 17 would be enough.
 		{name: "a rise of two seconds may go on", in: steady(4, 0.5).with(wide, automatic, arrivals(50, 200)), to: 18, reason: ReasonSaturated, wanted: 18},
 		{name: "a step, of which the first sample has seen a part", in: steady(4, 0.5).with(wide, arrivals(75, 150, 150), slow), to: 14, reason: ReasonSaturated, wanted: 14},
+		{name: "a sample that the step has filled only in part", in: steady(4, 0.5).with(wide, automatic, arrivals(150), func(in *Input) { in.Frames[599].Use[CPU] = 0.85 }), to: 12, reason: ReasonSaturated, wanted: 12},
+		// 300 clients wait for each answer: 6 seconds of work, and it does not grow.
+		{name: "a backlog that stands", in: steady(1, 0.5).with(wide, automatic, standing(1, 300)), to: 7, reason: ReasonSaturated, wanted: 7},
+		{name: "a short queue that stands", in: steady(1, 0.5).with(wide, automatic, standing(1, 20)), to: 1, reason: ReasonWithinBand, wanted: 1},
+		{name: "requests that wait for others are no backlog", in: steady(4, 0.5).with(wide, automatic, waitFor(5*time.Second)), to: 6, reason: ReasonSaturated, wanted: 6},
+		// 10 arrive and 6 wait.
+		{name: "enough are parked", in: steady(4, 0.5).with(wide, automatic, arrivals(300), parked(20)), to: 17, reason: ReasonSaturated, wanted: 17},
+		{name: "too few are parked", in: steady(4, 0.5).with(wide, automatic, arrivals(300), parked(2)), to: 20, reason: ReasonSaturated, wanted: 20},
 		{name: "a trend", in: steady(4, 0.5).with(wide, arrivals(50, 100, 150, 200, 250), slow), to: 38, reason: ReasonSaturated, wanted: 38},
 	} {
 		e.check(t)
 	}
+}
+
+// standing has instances be full for the last three seconds, with as many requests in flight in each.
+func standing(instances int, inFlight float64) func(*Input) {
+	return func(in *Input) {
+		arrivals()(in)
+		newest(3, Frame{Counted: instances, Throttled: 1, Use: Use{CPU: 1, Requests: 50 * float64(instances), InFlight: inFlight}})(in)
+	}
+}
+
+// waitFor has every request wait for something else than the CPU, which has been full for three
+// seconds.
+func waitFor(d time.Duration) func(*Input) {
+	return func(in *Input) {
+		standing(in.Ready, 0)(in)
+		for i := range in.Frames {
+			in.Frames[i].Use[InFlight] = in.Frames[i].Use[Requests] * d.Seconds()
+		}
+	}
+}
+
+// parked has so many instances serve at once, and others after a second.
+func parked(n int) func(*Input) {
+	return func(in *Input) { in.Parked, in.TimeToServe, in.TimeToStart = n, 50*time.Millisecond, time.Second }
 }
 
 func slow(in *Input) { in.TimeToServe = time.Minute }

@@ -65,7 +65,11 @@ func (d *decider) Count(l autoscaletest.Look) int {
 	var members []autoscale.Member
 	for _, i := range l.Instances {
 		if i.ServesFrom <= l.At {
-			members = append(members, autoscale.Member{ID: i.ID, ReadySince: at.Add(i.ServesFrom)})
+			since := at.Add(i.ServesFrom)
+			if i.Unparked {
+				since = since.Add(d.Every() - d.policy.WithDefaults().WarmUp)
+			}
+			members = append(members, autoscale.Member{ID: i.ID, ReadySince: since})
 		}
 		if !i.Silent {
 			d.samples[i.ID] = autoscale.Sample{Instance: i.ID, At: now, Use: autoscale.Use{autoscale.CPU: i.CPU, autoscale.Memory: i.Memory}, Throttled: i.Throttled, CPUCores: i.CPUCores}
@@ -86,12 +90,16 @@ func (d *decider) Count(l autoscaletest.Look) int {
 	}
 	d.usable = autoscale.UsableCores(d.usable, d.policy, d.frames)
 	d.footprint = autoscale.Footprint(d.footprint, d.policy, d.frames)
-	decision := autoscale.Decide(autoscale.Input{
+	in := autoscale.Input{
 		Now: now, Policy: d.policy, Desired: l.Desired, Ready: l.Ready, Starting: l.Desired - l.Ready,
 		Frames: d.frames, LastOut: d.out, LastIn: d.in, TimeToServe: d.timeToServe(l),
 		OfHost: autoscale.PerMetric[bool]{autoscale.CPU: d.ofHost}, UsableCores: d.usable, TimeToReturn: d.timeToReturn(),
 		HostsFull: l.HostsFull, Rolling: l.Rolling, MemoryNotShared: d.footprint > 0,
-	})
+	}
+	if l.Parked > 0 {
+		in.Parked, in.TimeToStart = l.Parked, d.serves
+	}
+	decision := autoscale.Decide(in)
 	d.last = decision
 	switch {
 	case decision.To > decision.From:
@@ -162,7 +170,7 @@ func (d *decider) timeToServe(l autoscaletest.Look) time.Duration {
 // BenchmarkAutoscalers prints what the rules of Kubernetes, Knative and this package make of
 // the same loads: the share of requests that wait for more than half a second, instance-hours
 // as a multiple of those needed, and changes an hour; means of three seeds. Parking is with
-// `park: 30m` and `spares: 2`. The recorded loads are not part of the project:
+// `park: 30m` and, by default, `spares: 2`. The recorded loads are not part of the project:
 // SUPERVISORD_TRACES names their directory.
 //
 //	SUPERVISORD_TRACES=… go test ./autoscale -run '^$' -bench Autoscalers
@@ -221,13 +229,15 @@ func rules() []string {
 // tried are the outcomes of all rules.
 func tried(t autoscaletest.Trial) []autoscaletest.Outcome {
 	parks := t
-	parks.Park, parks.Spares = 30*time.Minute, 2
+	parks.Park, parks.Spares = 30*time.Minute, *spares
 	return []autoscaletest.Outcome{
 		t.Run(autoscaletest.Optimum{Trial: t}), t.Run(&autoscaletest.Thresholds{}),
 		delayed(t, 3*time.Second).Run(&autoscaletest.HPA{Target: .6}), delayed(t, time.Second).Run(&autoscaletest.KPA{}),
 		t.Run(withDefaults(t)), parks.Run(withDefaults(parks)), t.Run(byRequests(t)),
 	}
 }
+
+var spares = flag.Int("autoscalers.spares", 2, "how many instances are always paused where a service parks")
 
 var platforms = flag.Bool("autoscalers.platforms", false, "add the time that a platform takes to start an instance: 3 s for Kubernetes, 1 s for Knative")
 

@@ -94,6 +94,7 @@
 //	cost     = busy instances / requests per second
 //	arriving = busy instances + cost × growth of in flight per second
 //	ahead    = arriving + its trend until new instances serve
+//	waiting  = in flight − what is in flight at the usual latency
 //	backlog  = what waits by then, to be answered within the same time, or 1 s
 //	rising   = arriving + its rise in 2 s
 //	wanted   = the largest of ceil(ahead / target), ceil(ahead + backlog), ceil(rising / target)
@@ -109,6 +110,10 @@
 // look like that. It must also be three times as much as the load differs from one second to
 // the next by chance, or half as much again as they can do. A few heavy requests come in
 // lumps, and would start instances that nothing is left for.
+//
+// Where the parked instances are too few for what arrives, the backlog is that of a start.
+// A backlog of more than half a second also counts where it has stopped growing, as it does when
+// clients give up or wait for each answer.
 //
 // What has served throughout Out.Window counts for that, also while it warms up:
 // if the others are still saturated beside it, it was not enough.

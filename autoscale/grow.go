@@ -133,7 +133,7 @@ func (c *consideration) above(m Metric) (over bool, p pressure) {
 		// The longer window still has the time before the last growth.
 		over = over && c.steady.meanLoad(m) > line*float64(newest.Counted)
 	}
-	if newest.Use[CPU] >= saturation-epsilon {
+	if newest.Use[CPU] >= saturation-epsilon || newest.Throttled >= heldBack-epsilon {
 		if d, known := c.h.demand(c.Policy.SampleEvery, c.span); known && d.surges(newest.ready()) {
 			return true, pressure{saturated: true, demand: d, known: true}
 		}
@@ -145,7 +145,8 @@ func (c *consideration) above(m Metric) (over bool, p pressure) {
 	}
 	p.saturated = true
 	p.demand, p.known = c.h.demand(c.Policy.Out.Window, c.span)
-	if p.known && !c.Policy.ownLines() && p.demand.arriving-p.demand.chance/2 < c.Policy.fits(tightness(c.TimeToServe))*float64(newest.ready()) {
+	fits := p.demand.arriving-p.demand.chance/2 < c.Policy.fits(tightness(c.TimeToServe))*float64(newest.ready())
+	if p.known && !c.Policy.ownLines() && fits && !p.demand.stands(newest.ready()) {
 		return over, pressure{}
 	}
 	return true, p
@@ -203,7 +204,7 @@ func (g *growth) byDemand(c *consideration, d demand) {
 		line = c.Policy.peakLine(CPU, tightness(c.TimeToServe))
 	}
 	g.arriving = c.h.ahead(d, c.TimeToServe)
-	if all := g.arriving + d.backlog(c.h.newest().ready(), c.TimeToServe); !c.coming() && all > g.arriving/line {
+	if all := g.arriving + backlog(c, d); !c.coming() && all > g.arriving/line {
 		g.arriving, line = all, 1
 	}
 	if load := rising(c, d); load/c.target(CPU) > g.arriving/line {
@@ -217,6 +218,17 @@ func (g *growth) byDemand(c *consideration, d demand) {
 	}
 	g.wanted = wanted
 	g.formula = formula{arriving: true, members: g.arriving, use: 1, target: line, atLeastOne: g.arriving <= 0}
+}
+
+// backlog is that of a demand when the last instance that it needs will serve. Where the parked
+// ones are too few, requests pile up for as long as a start takes.
+func backlog(c *consideration, d demand) float64 {
+	ready := c.h.newest().ready()
+	most := d.backlog(ready, c.TimeToServe)
+	if c.Parked > 0 && d.arriving > float64(ready+c.Parked) {
+		most = max(most, d.backlog(ready+c.Parked, c.TimeToStart))
+	}
+	return most
 }
 
 // byRequests corrects the wish for requests, which are counted as they arrive and need no

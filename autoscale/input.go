@@ -80,6 +80,10 @@ type Input struct {
 	// TimeToReturn is how long it takes until an instance that leaves could serve again: a
 	// parked one is back at once. 0 where it has to start anew.
 	TimeToReturn time.Duration `json:"time_to_return,omitzero"`
+	// Parked instances can serve at once, and TimeToServe allows for them. TimeToStart is the
+	// time of those beyond them; both are 0 where none is parked.
+	Parked      int           `json:"parked,omitzero"`
+	TimeToStart time.Duration `json:"time_to_start,omitzero"`
 	// UsableCores is what the function of that name has learned from earlier frames.
 	UsableCores float64 `json:"usable_cores,omitzero"`
 	// HostsFull says that no host has CPU left for another instance: more of them

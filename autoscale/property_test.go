@@ -104,6 +104,9 @@ func genInput(t *rapid.T) Input {
 	in.Desired = rapid.IntRange(in.Policy.Min, in.Policy.Max).Draw(t, "desired")
 	in.Ready = in.Desired
 	in.TimeToServe = genSeconds(t, 0, 80, "time to serve")
+	if rapid.IntRange(0, 3).Draw(t, "parks") == 0 {
+		in.Parked, in.TimeToStart = rapid.IntRange(1, 10).Draw(t, "parked"), in.TimeToServe+genSeconds(t, 0, 30, "longer to start")
+	}
 	if rapid.IntRange(0, 3).Draw(t, "is foreseen") == 0 {
 		in.Foreseen = rapid.IntRange(0, 20).Draw(t, "foreseen")
 	}

@@ -56,6 +56,8 @@ type Instance struct {
 	CPUCores float64
 	// Memory is the share of its limit.
 	Memory float64
+	// Unparked: it was paused before, and so is warm.
+	Unparked bool
 	// Silent: its latest sample was lost.
 	Silent bool
 
@@ -262,7 +264,7 @@ func (s *service) follow(l Look, want int) {
 		s.changes++
 	}
 	for range want - l.Desired {
-		s.instances = append(s.instances, s.instance(l.At+s.next(l.At)))
+		s.instances = append(s.instances, s.next(l.At))
 	}
 	for range l.Desired - want {
 		last := len(s.instances) - 1
@@ -275,13 +277,15 @@ func (s *service) follow(l Look, want int) {
 	}
 }
 
-// next is how long the next instance takes to serve.
-func (s *service) next(at time.Duration) time.Duration {
+// next is one more instance.
+func (s *service) next(at time.Duration) Instance {
 	for n, p := range slices.Backward(s.parked) {
 		if p.from <= at {
 			s.parked = slices.Delete(s.parked, n, n+1)
-			return min(unparking, s.TimeToServe)
+			i := s.instance(at + min(unparking, s.TimeToServe))
+			i.Unparked = true
+			return i
 		}
 	}
-	return s.TimeToServe
+	return s.instance(at + s.TimeToServe)
 }

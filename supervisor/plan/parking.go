@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -246,20 +247,23 @@ func withoutParked(c state.Cluster) state.Cluster {
 	return c
 }
 
-// timeToServe is how long it takes until more instances of a service serve. The
-// parked ones do at once, and so shorten it by their part of the next doubling.
-func timeToServe(measured time.Duration, c state.Cluster, s state.Service, desired int) time.Duration {
-	parked := 0
+// allowForParked corrects the measured time to serve of an input for what is parked. The larger
+// the part of a doubling is that comes from there, the shorter it is.
+func allowForParked(in *autoscale.Input, c state.Cluster, s state.Service) {
+	if s.Parking != nil && s.Parking.For > 0 {
+		in.TimeToReturn = unparkTakes
+	}
 	for i := range c.InRole(s.Name, state.RoleSpare) {
 		if i.Phase == state.Parked && i.Revision == s.Hash {
-			parked++
+			in.Parked++
 		}
 	}
-	if parked == 0 {
-		return measured
+	if in.Parked == 0 {
+		return
 	}
-	left := max(0, 1-float64(parked)/float64(max(1, desired)))
-	return max(unparkTakes, time.Duration(left*float64(cmp.Or(measured, unknownStart))))
+	in.TimeToStart = cmp.Or(in.TimeToServe, unknownStart)
+	left := max(0, 1-float64(in.Parked)/float64(max(1, in.Desired)))
+	in.TimeToServe = max(unparkTakes, time.Duration(left*float64(in.TimeToStart)))
 }
 
 const (

@@ -151,14 +151,12 @@ func (r *round) scale(s state.Service) {
 			autoscale.CPU:    s.Container.Resources.CPULimit == 0,
 			autoscale.Memory: s.Container.Resources.MemoryLimit == 0,
 		},
-		TimeToServe: timeToServe(r.TimeToServe[s.Name], r.Cluster, s, scale.Desired),
+		TimeToServe: r.TimeToServe[s.Name],
 		UsableCores: r.UsableCores[s.Name],
 		Foreseen:    r.Foreseen[s.Name],
 		Rolling:     r.Cluster.Rollout.Active() && r.Cluster.Rollout.Of(s.Name) && !r.replaced(s) || r.Cluster.Canary.Of(s.Name) || scale.Restarting(),
 	}
-	if s.Parking != nil && s.Parking.For > 0 {
-		in.TimeToReturn = unparkTakes
-	}
+	allowForParked(&in, r.Cluster, s)
 	in.HostsFull = crowded(r, s) && !heldByLimit(r, s, in.Frames)
 	in.MemoryNotShared = r.Memory[s.Name].NotShared
 	for i := range r.Cluster.Replicas(s.Name) {
