@@ -83,6 +83,7 @@ func (a *Applier) degrade(ctx context.Context, cfg lbconfig.Config) (lbconfig.Ou
 // newest applies a Config with what this version of nginx offers. It is only known
 // once nginx serves what this package has written.
 func (a *Applier) newest(ctx context.Context, cfg lbconfig.Config) (lbconfig.Outcome, error) {
+	a.learn(ctx)
 	unknown := a.version == version{}
 	outcome, err := a.apply(ctx, cfg)
 	if refused, is := errors.AsType[*ConfigError](err); is && !a.testsOlder && newer.MatchString(refused.Reason) {
@@ -95,7 +96,11 @@ func (a *Applier) newest(ctx context.Context, cfg lbconfig.Config) (lbconfig.Out
 	if a.learn(ctx); !a.knows(1, 25, 1) {
 		return outcome, nil
 	}
-	return a.newest(ctx, cfg)
+	second, err := a.newest(ctx, cfg)
+	if err != nil || second.Changed {
+		return second, err
+	}
+	return outcome, nil
 }
 
 // mayDegrade says whether nginx may serve with less.

@@ -143,7 +143,7 @@ func TestNginxRestarts(t *testing.T) {
 func TestReloadThatFailsSilently(t *testing.T) {
 	p := startNginx(t)
 	one, two := backend(t, "one"), backend(t, "two")
-	p.serve(site("a", one))
+	good := p.serve(site("a", one)).Generation
 	// nginx -t does not mind an address that is taken; a reload does.
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -159,10 +159,10 @@ func TestReloadThatFailsSilently(t *testing.T) {
 	if !errors.Is(err, nginx.ErrNotServed) || !strings.Contains(err.Error(), "Address already in use") {
 		t.Errorf("error %v, want ErrNotServed with nginx's own words", err)
 	}
-	if out.Changed || out.Generation != 1 {
+	if out.Changed || out.Generation != good {
 		t.Errorf("outcome %+v", out)
 	}
-	if target, err := os.Readlink(p.path("supervisord.d/current")); err != nil || target != "gen-1" {
+	if target, err := os.Readlink(p.path("supervisord.d/current")); err != nil || target != fmt.Sprint("gen-", good) {
 		t.Errorf("current is %q, %v; want it rolled back", target, err)
 	}
 	if a := p.do("GET /", "Host: a.test"); a.body != "one" {
@@ -290,7 +290,8 @@ func TestContained(t *testing.T) {
 	a := nginx.NewApplier(nginx.Options{Root: p.path("supervisord.d"), Conf: p.path("nginx.conf")},
 		nginx.Contained{Container: local{p.cmd.Process.Pid}, Status: p.status}, discard())
 	out, err := a.Apply(t.Context(), p.config(site("a", backend(t, "ok"))))
-	if err != nil || out.Generation != 1 || p.do("GET /", "Host: a.test").body != "ok" {
+	serves := p.do("GET http://" + p.status + "/generation").body
+	if err != nil || fmt.Sprintln(out.Generation) != serves || p.do("GET /", "Host: a.test").body != "ok" {
 		t.Fatalf("outcome %+v, error %v", out, err)
 	}
 	p.writeConf("spoilt;\n include " + p.path("supervisord.d") + "/current/*.conf;")

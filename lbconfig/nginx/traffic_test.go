@@ -29,7 +29,7 @@ func testRequestsReachTheirSite(t *testing.T, p *private) {
 	any.Ingress.Hosts = []string{"_"}
 	wild := site("wild", backend(t, "wild"))
 	wild.Ingress.Hosts = []string{"*.wild.test"}
-	p.serve(site("echo", echo), wild, site("empty"))
+	first := p.serve(site("echo", echo), wild, site("empty"))
 
 	a := p.do("GET /a/b", "Host: echo.test", "Upgrade: h2c", "Connection: Upgrade")
 	if want := `echo.test /a/b from=127.0.0.1 proto=http id=32 connection=""`; a.body != want {
@@ -56,7 +56,7 @@ func testRequestsReachTheirSite(t *testing.T, p *private) {
 	if a := p.do("GET /", "Host: empty.test"); a.Header.Get("Retry-After") != "1" || a.Header.Get("Content-Type") != "application/json" {
 		t.Errorf("headers of an empty site: %v", a.Header)
 	}
-	for path, want := range map[string]string{"/generation": "1\n", "/health": "ok\n", "/status": "Active connections"} {
+	for path, want := range map[string]string{"/generation": fmt.Sprintln(first.Generation), "/health": "ok\n", "/status": "Active connections"} {
 		if a := p.do("GET http://" + p.status + path); a.StatusCode != 200 || !strings.HasPrefix(a.body, want) {
 			t.Errorf("%s: %d %q, want %q", path, a.StatusCode, a.body, want)
 		}

@@ -51,6 +51,23 @@ func TestWhatNewerNginxOffersIsUsedWhereItRuns(t *testing.T) {
 	}
 }
 
+// A newer nginx may need a second configuration, once it has told its version. The first
+// change must not get lost behind it, nor that of a daemon that has just started.
+func TestAChangeIsReportedWhateverTheVersion(t *testing.T) {
+	for _, version := range []string{"1.22.1", "1.26.3", "1.30.4"} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFake(t)
+			f.version = version
+			for n, backend := range []string{"127.0.0.1:4000", "127.0.0.1:4001"} {
+				cfg := lbconfig.Config{Generation: uint64(n + 1), Listen: []string{"80"}, Status: "127.0.0.1:9371", Sites: []lbconfig.Site{site("a", backend)}}
+				if out, err := f.applier().Apply(t.Context(), cfg); err != nil || !out.Changed || !out.Reloaded {
+					t.Errorf("nginx %s, change %d: %+v, %v", version, n+1, out, err)
+				}
+			}
+		})
+	}
+}
+
 // A second nginx may be in the PATH that is older than the one that runs.
 func TestWhatTheTestingNginxDoesNotKnowIsLeftOut(t *testing.T) {
 	f := newFake(t)
