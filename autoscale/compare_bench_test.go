@@ -31,8 +31,7 @@ type decider struct {
 	usable       float64
 	// footprint is what was learned of their memory.
 	footprint float64
-	// parks: what leaves is parked.
-	parks bool
+	parking   autoscale.Parking
 	// waiting are the requests that waited at the last look.
 	waiting float64
 }
@@ -40,7 +39,7 @@ type decider struct {
 // withDefaults is `x-autoscale: {min: 1, max: 60}`, with thresholds for memory where the trial has any.
 func withDefaults(t autoscaletest.Trial) *decider {
 	d := &decider{
-		policy: autoscale.Policy{Min: 1, Max: autoscaletest.Most}, serves: t.TimeToServe + t.ColdFor, ofHost: t.Cores > 0, parks: t.Park > 0,
+		policy: autoscale.Policy{Min: 1, Max: autoscaletest.Most}, serves: t.TimeToServe + t.ColdFor, ofHost: t.Cores > 0, parking: autoscale.Parking{For: t.Park, Spares: t.Spares},
 		noise: rand.New(rand.NewPCG(t.Seed, 11)), samples: map[string]autoscale.Sample{},
 	}
 	if t.Memory != nil {
@@ -92,14 +91,11 @@ func (d *decider) Count(l autoscaletest.Look) int {
 	d.footprint = autoscale.Footprint(d.footprint, d.policy, d.frames)
 	in := autoscale.Input{
 		Now: now, Policy: d.policy, Desired: l.Desired, Ready: l.Ready, Starting: l.Desired - l.Ready,
-		Frames: d.frames, LastOut: d.out, LastIn: d.in, TimeToServe: d.timeToServe(l),
-		OfHost: autoscale.PerMetric[bool]{autoscale.CPU: d.ofHost}, UsableCores: d.usable, TimeToReturn: d.timeToReturn(),
+		Frames: d.frames, LastOut: d.out, LastIn: d.in, TimeToServe: d.serves,
+		OfHost: autoscale.PerMetric[bool]{autoscale.CPU: d.ofHost}, UsableCores: d.usable,
 		HostsFull: l.HostsFull, Rolling: l.Rolling, MemoryNotShared: d.footprint > 0,
 	}
-	if l.Parked > 0 {
-		in.Parked, in.TimeToStart = l.Parked, d.serves
-	}
-	decision := autoscale.Decide(in)
+	decision := autoscale.Decide(d.parking.Allow(in, l.Parked))
 	d.last = decision
 	switch {
 	case decision.To > decision.From:
@@ -146,25 +142,6 @@ func TestHardCases(t *testing.T) {
 			}
 		})
 	}
-}
-
-// timeToReturn is that of what is parked.
-func (d *decider) timeToReturn() time.Duration {
-	if d.parks {
-		return unparkTakes
-	}
-	return 0
-}
-
-const unparkTakes = 50 * time.Millisecond
-
-// timeToServe is that of a start for what is not parked.
-func (d *decider) timeToServe(l autoscaletest.Look) time.Duration {
-	if l.Parked == 0 {
-		return d.serves
-	}
-	started := max(0, 1-float64(l.Parked)/float64(l.Desired))
-	return max(unparkTakes, time.Duration(started*float64(d.serves)))
 }
 
 // BenchmarkAutoscalers prints what the rules of Kubernetes, Knative and this package make of

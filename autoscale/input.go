@@ -105,3 +105,28 @@ type Input struct {
 
 // timeToReturn is how long it takes to undo that an instance leaves.
 func (in *Input) timeToReturn() time.Duration { return or(in.TimeToReturn, in.TimeToServe) }
+
+// Parking is which instances of a service are kept paused, to serve again at once.
+type Parking struct {
+	// For is how long an instance that leaves stays parked; 0 for not at all.
+	For time.Duration `json:"for,omitzero"`
+	// Spares is how many are parked at least.
+	Spares int `json:"spares,omitzero"`
+}
+
+// unparkTakes is about how long a parked instance needs to serve.
+const unparkTakes = 50 * time.Millisecond
+
+// Allow returns an input, whose TimeToServe is that of a start, for a service that has so many
+// instances parked now. They shorten that time by their part of the next doubling.
+func (p Parking) Allow(in Input, parked int) Input {
+	if p.For > 0 {
+		in.TimeToReturn = unparkTakes
+	}
+	if parked > 0 {
+		in.Parked, in.TimeToStart = parked, or(in.TimeToServe, slackFrom)
+		started := max(0, 1-float64(parked)/float64(max(1, in.Desired)))
+		in.TimeToServe = max(unparkTakes, time.Duration(started*float64(in.TimeToStart)))
+	}
+	return in
+}

@@ -5,9 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
-	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -247,28 +245,12 @@ func withoutParked(c state.Cluster) state.Cluster {
 	return c
 }
 
-// allowForParked corrects the measured time to serve of an input for what is parked. The larger
-// the part of a doubling is that comes from there, the shorter it is.
-func allowForParked(in *autoscale.Input, c state.Cluster, s state.Service) {
-	if s.Parking != nil && s.Parking.For > 0 {
-		in.TimeToReturn = unparkTakes
-	}
+// parkedOf counts the instances of a service that could serve at once.
+func parkedOf(c state.Cluster, s state.Service) (n int) {
 	for i := range c.InRole(s.Name, state.RoleSpare) {
 		if i.Phase == state.Parked && i.Revision == s.Hash {
-			in.Parked++
+			n++
 		}
 	}
-	if in.Parked == 0 {
-		return
-	}
-	in.TimeToStart = cmp.Or(in.TimeToServe, unknownStart)
-	left := max(0, 1-float64(in.Parked)/float64(max(1, in.Desired)))
-	in.TimeToServe = max(unparkTakes, time.Duration(left*float64(in.TimeToStart)))
+	return n
 }
-
-const (
-	// unparkTakes is about how long a parked instance needs to serve.
-	unparkTakes = 50 * time.Millisecond
-	// unknownStart stands for a time that was not measured yet.
-	unknownStart = 30 * time.Second
-)

@@ -156,7 +156,7 @@ func (r *round) scale(s state.Service) {
 		Foreseen:    r.Foreseen[s.Name],
 		Rolling:     r.Cluster.Rollout.Active() && r.Cluster.Rollout.Of(s.Name) && !r.replaced(s) || r.Cluster.Canary.Of(s.Name) || scale.Restarting(),
 	}
-	allowForParked(&in, r.Cluster, s)
+	in = s.Parks().Allow(in, parkedOf(r.Cluster, s))
 	in.HostsFull = crowded(r, s) && !heldByLimit(r, s, in.Frames)
 	in.MemoryNotShared = r.Memory[s.Name].NotShared
 	for i := range r.Cluster.Replicas(s.Name) {

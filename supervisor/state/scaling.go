@@ -5,6 +5,8 @@ import (
 	"reflect"
 	"slices"
 	"time"
+
+	"github.com/supervisord/supervisord/autoscale"
 )
 
 // Parking says which instances of a service are kept paused beside the wanted
@@ -17,6 +19,14 @@ type Parking struct {
 	Spares int `json:"spares,omitempty"`
 	// Unpark is done to an instance that goes on, before its health is checked.
 	Unpark Wake `json:"unpark,omitzero"`
+}
+
+// Parks is what scaling needs to know of a service's parking; zero where it has none.
+func (s Service) Parks() autoscale.Parking {
+	if s.Parking == nil {
+		return autoscale.Parking{}
+	}
+	return autoscale.Parking{For: s.Parking.For, Spares: s.Parking.Spares}
 }
 
 // Wake tells an application that time has passed: its pools and caches may be out
@@ -166,7 +176,7 @@ func Rescaled(before, after Spec) []string {
 			continue
 		}
 		cpu, memory := now.Container.Resources.Over(was.Container.Resources)
-		if cpu != 1 || memory != 1 || !reflect.DeepEqual(was.Autoscale.WithDefaults(), now.Autoscale.WithDefaults()) {
+		if cpu != 1 || memory != 1 || was.Parks() != now.Parks() || !reflect.DeepEqual(was.Autoscale.WithDefaults(), now.Autoscale.WithDefaults()) {
 			names = append(names, name)
 		}
 	}
