@@ -259,6 +259,7 @@ type ServiceDetail struct {
 	Service
 	Instances  []Instance        `json:"instances"`
 	Policy     *autoscale.Policy `json:"policy,omitempty"`
+	Parking    autoscale.Parking `json:"parking,omitzero"`
 	Ingress    *Ingress          `json:"ingress,omitempty"`
 	Definition Definition        `json:"definition"`
 }

@@ -156,7 +156,7 @@ func (v view) rejected(name string) map[string]string {
 
 func (v view) detail(name string) ServiceDetail {
 	s := v.Spec.Services[name]
-	out := ServiceDetail{Service: v.service(name), Instances: v.of(name), Policy: policyOf(s), Definition: definitionOf(s)}
+	out := ServiceDetail{Service: v.service(name), Instances: v.of(name), Policy: policyOf(s), Parking: s.Parks(), Definition: definitionOf(s)}
 	if in := s.Ingress; in != nil {
 		out.Ingress = &Ingress{Hosts: in.Hosts, Port: in.Port, HealthPath: in.Health.Path, Balance: in.Balance}
 	}

@@ -82,6 +82,33 @@ func TestSlowStartsMakeWorkLate(t *testing.T) {
 	}
 }
 
+// Ten times the load for ten minutes of every half hour, and instances that take a minute.
+func TestParkingTradesMemoryForLateWork(t *testing.T) {
+	l := Load{Step: time.Second, TimeToServe: time.Minute}
+	for n := range 2 * 3600 {
+		m := Moment{CPU: 1, Requests: 50, Instances: 2}
+		if n%1800 >= 1200 {
+			m.CPU, m.Requests = 10, 500
+		}
+		l.Moments = append(l.Moments, m)
+	}
+	with := func(p autoscale.Parking) Outcome {
+		l.Parking = p
+		return Simulate(t.Context(), policy(.8, .5), l)
+	}
+	none, brief, long, spares := with(autoscale.Parking{}), with(autoscale.Parking{For: time.Minute}), with(autoscale.Parking{For: time.Hour}), with(autoscale.Parking{Spares: 100})
+	if none.ParkedHours != 0 || brief.ParkedHours == 0 || brief.ParkedHours > long.ParkedHours/3 {
+		t.Errorf("parked hours: %f without, %f for a minute, %f for an hour", none.ParkedHours, brief.ParkedHours, long.ParkedHours)
+	}
+	// Only the first of four peaks waits for a start, and with spares none does.
+	if brief.Late < none.Late/2 || long.Late > none.Late/3 || spares.Late > long.Late/3 {
+		t.Errorf("late: %f without, %f for a minute, %f for an hour, %f with spares", none.Late, brief.Late, long.Late, spares.Late)
+	}
+	if all := spares.InstanceHours + spares.ParkedHours; math.Abs(all-2*30) > .01 {
+		t.Errorf("%f hours with the spares, want those of the maximum", all)
+	}
+}
+
 func TestNothingIsSaidOfNothing(t *testing.T) {
 	unknown := Load{Step: time.Minute, Moments: []Moment{{CPU: math.NaN(), Memory: math.NaN(), Requests: math.NaN(), Instances: math.NaN()}}}
 	for _, l := range []Load{{}, unknown} {

@@ -18,7 +18,7 @@ type Comparison struct {
 }
 
 // Compare tries the policy in force and an edited one. The edited one may have instances
-// of another size: resized is the load for them. A day of load takes seconds; the context ends it early.
+// of another size, or park others: resized is the load for them. A day of load takes seconds; the context ends it early.
 func Compare(ctx context.Context, today, edit autoscale.Policy, load, resized Load) (Comparison, error) {
 	if load.Span() == 0 {
 		return Comparison{}, ErrNothingRecorded
@@ -53,8 +53,12 @@ func (c Comparison) Confidence() string {
 
 // Sentence is the comparison in one line.
 func (c Comparison) Sentence() string {
-	return fmt.Sprintf("%.1f instance-hours instead of %.1f, %s late instead of %s, at most %d instances instead of %d",
+	text := fmt.Sprintf("%.1f instance-hours instead of %.1f, %s late instead of %s, at most %d instances instead of %d",
 		c.Edit.InstanceHours, c.Today.InstanceHours, percent(c.Edit.Late), percent(c.Today.Late), c.Edit.Most, c.Today.Most)
+	if c.Edit.ParkedHours+c.Today.ParkedHours > 0 {
+		text += fmt.Sprintf(", %.1f parked hours instead of %.1f", c.Edit.ParkedHours, c.Today.ParkedHours)
+	}
+	return text
 }
 
 // percent has two digits of small shares.

@@ -5,6 +5,8 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"github.com/supervisord/supervisord/autoscale"
 )
 
 // Moment is what a service did in one step of a record; what is not known is NaN.
@@ -25,8 +27,9 @@ type Load struct {
 	Moments []Moment
 	// Latency is how long an answer takes in seconds while nothing waits.
 	Latency float64
-	// TimeToServe is how long a new instance takes to carry its share.
+	// TimeToServe is how long a new instance takes to carry its share, unless Parking has one.
 	TimeToServe time.Duration
+	Parking     autoscale.Parking
 }
 
 // ErrNothingRecorded: there is no load to try a policy on.
@@ -88,7 +91,7 @@ func (l Load) Cost() float64 {
 // WithRequests is the load that other requests would have been, one figure a second
 // each, for instances that answer so many at full use.
 func (l Load) WithRequests(perSecond []float64, perInstance float64) Load {
-	out := Load{Step: time.Second, Latency: l.Latency, TimeToServe: l.TimeToServe}
+	out := Load{Step: time.Second, Latency: l.Latency, TimeToServe: l.TimeToServe, Parking: l.Parking}
 	memory := l.memory()
 	for _, requests := range perSecond {
 		out.Moments = append(out.Moments, Moment{CPU: requests / perInstance, Memory: memory, Requests: requests, Instances: math.NaN()})

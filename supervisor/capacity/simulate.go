@@ -12,6 +12,8 @@ import (
 type Outcome struct {
 	// InstanceHours are those of ready and starting instances.
 	InstanceHours float64 `json:"instance_hours"`
+	// ParkedHours are those of paused instances, which hold memory and use no CPU.
+	ParkedHours float64 `json:"parked_hours,omitzero"`
 	// Late is the share of the work that waited for more than LateAfter.
 	Late float64 `json:"late"`
 	// Changes of the count; Least and Most instances at a time.
@@ -34,7 +36,7 @@ const (
 
 // Simulate runs a service through a load, second by second, with the decisions that
 // the policy makes. What exceeds the instances waits in one queue; new instances serve
-// after Load.TimeToServe. Peaks that are shorter than a step of the record are not
+// after Load.TimeToServe, parked ones in the next second. Peaks that are shorter than a step of the record are not
 // seen, nor is what a CPU limit hid when it was recorded. Steps of which nothing is
 // known are left out. A day takes seconds; the context ends it early.
 func Simulate(ctx context.Context, p autoscale.Policy, l Load) Outcome {
@@ -62,6 +64,7 @@ func Simulate(ctx context.Context, p autoscale.Policy, l Load) Outcome {
 		s.second(second, last)
 	}
 	s.out.InstanceHours /= 3600
+	s.out.ParkedHours /= 3600
 	if s.work > 0 {
 		s.out.Late /= s.work
 	}
@@ -78,6 +81,7 @@ type service struct {
 	// ready are the seconds since which instances serve, the oldest first; starting
 	// those from which on others will.
 	ready, starting []int
+	parked          parked
 	// queue is what waits, in seconds of an instance.
 	queue           float64
 	frames          []autoscale.Frame
@@ -99,6 +103,7 @@ func (s *service) begin(m Moment) {
 	for range n {
 		s.ready = append(s.ready, -int(time.Hour/time.Second))
 	}
+	s.parked.keep(s.load.Parking, 0, 0, s.policy.Max-n)
 	s.out.Least, s.out.Most = n, n
 }
 
@@ -116,14 +121,17 @@ func (s *service) second(now int, m Moment) {
 	if wait > LateAfter.Seconds() {
 		s.out.Late += m.CPU
 	}
-	s.out.InstanceHours += n + float64(len(s.starting))
+	desired := len(s.ready) + len(s.starting)
+	s.parked.keep(s.load.Parking, now, int(s.serves/time.Second), s.policy.Max-desired)
+	s.out.InstanceHours += float64(desired)
+	s.out.ParkedHours += float64(len(s.parked))
 
 	at := epoch().Add(time.Duration(now+1) * time.Second)
 	s.remember(s.frame(at, now, served/n, wait, m))
-	d := autoscale.Decide(autoscale.Input{
-		Now: at, Policy: s.policy, Desired: len(s.ready) + len(s.starting), Ready: len(s.ready), Starting: len(s.starting),
+	d := autoscale.Decide(s.load.Parking.Allow(autoscale.Input{
+		Now: at, Policy: s.policy, Desired: desired, Ready: len(s.ready), Starting: len(s.starting),
 		Frames: s.frames, LastOut: s.lastOut, LastIn: s.lastIn, TimeToServe: s.serves,
-	})
+	}, s.parked.paused(now)))
 	s.follow(d, now)
 }
 
@@ -164,7 +172,12 @@ func (s *service) follow(d autoscale.Decision, now int) {
 	}
 	s.out.Changes++
 	for range d.To - d.From {
-		s.starting = append(s.starting, now+1+int(s.serves/time.Second))
+		if s.parked.take(now) {
+			// It is warm.
+			s.ready = append(s.ready, now+1-int(s.resolved.WarmUp/time.Second))
+		} else {
+			s.starting = append(s.starting, now+1+int(s.serves/time.Second))
+		}
 	}
 	if d.To > d.From {
 		s.lastOut = d.At
@@ -177,6 +190,7 @@ func (s *service) follow(d autoscale.Decision, now int) {
 			s.starting = s.starting[:n-1]
 		} else {
 			s.ready = s.ready[:len(s.ready)-1]
+			s.parked.add(s.load.Parking, now)
 		}
 	}
 	s.out.Least, s.out.Most = min(s.out.Least, d.To), max(s.out.Most, d.To)

@@ -1,6 +1,7 @@
 package forecast
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -83,9 +84,11 @@ func (p *Previewer) preview(ctx context.Context, was, now state.Service, revisio
 	if load.Span() < enough {
 		return nil
 	}
-	load.TimeToServe = p.Decisions()[now.Name].TimeToServe
-	cpu, memory := now.Container.Resources.Over(was.Container.Resources)
-	result, err := capacity.Compare(ctx, *was.Autoscale, *now.Autoscale, load, load.Sized(cpu, memory))
+	latest := p.Decisions()[now.Name]
+	load.TimeToServe, load.Parking = cmp.Or(latest.TimeToStart, latest.TimeToServe), was.Parks()
+	edited := load.Sized(now.Container.Resources.Over(was.Container.Resources))
+	edited.Parking = now.Parks()
+	result, err := capacity.Compare(ctx, *was.Autoscale, *now.Autoscale, load, edited)
 	if err != nil {
 		return err
 	}

@@ -30,8 +30,8 @@ much of the work would have waited for more than half a second, and how often th
 would have changed, beside what is in force now. Nothing is changed.
 
 A model of the service makes these figures: new instances serve after the time that was
-measured, and what exceeds them waits. It also runs the policy in force, and says how
-close that comes to what was recorded.
+measured, parked ones at once, and what exceeds them waits. It also runs the policy in
+force, and says how close that comes to what was recorded.
 
 With --requests it uses the load of a CSV file instead: requests per second in the last
 column, one line for each second.`
@@ -189,6 +189,23 @@ func readRates(r io.Reader) ([]float64, error) {
 	return out, nil
 }
 
+// outcomeRows has a column for parked instances where there are any.
+func outcomeRows(c capacity.Comparison) [][]console.Cell {
+	row := func(name string, o capacity.Outcome) []console.Cell {
+		return console.Cells(name, fmt.Sprintf("%.1f", o.InstanceHours), console.Share(math.Round(o.Late*1e4)/1e4), strconv.Itoa(o.Changes),
+			fmt.Sprintf("%d–%d", o.Least, o.Most), fmt.Sprintf("%.1f", o.ParkedHours))
+	}
+	rows := [][]console.Cell{
+		console.Cells("POLICY", "INSTANCE-HOURS", "LATE", "CHANGES", "INSTANCES", "PARKED HOURS"), row("in force", c.Today), row("edited", c.Edit),
+	}
+	if c.Today.ParkedHours+c.Edit.ParkedHours == 0 {
+		for n := range rows {
+			rows[n] = rows[n][:len(rows[n])-1]
+		}
+	}
+	return rows
+}
+
 func printPlans(s console.Screen, all []planned) {
 	if len(all) == 0 {
 		s.Printf("no service that runs is autoscaled in this file\n")
@@ -202,13 +219,7 @@ func printPlans(s console.Screen, all []planned) {
 			continue
 		}
 		s.Printf("%s, on %.1f hours of load:\n\n", one.Service, one.RecordedHours)
-		row := func(name string, o capacity.Outcome) []console.Cell {
-			return console.Cells(name, fmt.Sprintf("%.1f", o.InstanceHours), console.Share(math.Round(o.Late*1e4)/1e4), strconv.Itoa(o.Changes), fmt.Sprintf("%d–%d", o.Least, o.Most))
-		}
-		s.Table([][]console.Cell{
-			console.Cells("POLICY", "INSTANCE-HOURS", "LATE", "CHANGES", "INSTANCES"),
-			row("in force", one.Comparison.Today), row("edited", one.Comparison.Edit),
-		})
+		s.Table(outcomeRows(one.Comparison))
 		s.Printf("\n")
 		s.Paragraph("accuracy: "+one.Confidence, console.Faint)
 		for _, missing := range one.Incomplete {

@@ -3,6 +3,7 @@
 package preview
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -53,9 +54,10 @@ func Of(ctx context.Context, client *api.Client, name string, span, step time.Du
 	if err != nil {
 		return s, err
 	}
-	if decided.Latest != nil {
-		s.Load.TimeToServe = decided.Latest.TimeToServe
+	if d := decided.Latest; d != nil {
+		s.Load.TimeToServe = cmp.Or(d.TimeToStart, d.TimeToServe)
 	}
+	s.Load.Parking = detail.Parking
 	answer, err := api.Series(ctx, client, url.Values{
 		"service": {name}, "metric": {"cpu,memory,requests,instances,latency_p50"}, "step": {step.String()},
 		"from": {from.UTC().Format(time.RFC3339)}, "to": {to.UTC().Format(time.RFC3339)},
@@ -106,7 +108,7 @@ func fill(l *capacity.Load, answer series.Answer) {
 // Differs says whether an edited definition scales otherwise than the one that runs.
 func (s Service) Differs(edited state.Service) bool {
 	return edited.Autoscale != nil &&
-		(!reflect.DeepEqual(edited.Autoscale.WithDefaults(), s.Policy.WithDefaults()) || s.resized(edited) != [2]float64{1, 1})
+		(!reflect.DeepEqual(edited.Autoscale.WithDefaults(), s.Policy.WithDefaults()) || s.resized(edited) != [2]float64{1, 1} || edited.Parks() != s.Load.Parking)
 }
 
 // resized is how much larger the edited instances are, in CPU and memory.
@@ -124,5 +126,7 @@ func (s Service) resized(edited state.Service) [2]float64 {
 // Try compares the edited definition with the one that runs, on the recorded load.
 func (s Service) Try(ctx context.Context, edited state.Service) (capacity.Comparison, error) {
 	size := s.resized(edited)
-	return capacity.Compare(ctx, s.Policy, *edited.Autoscale, s.Load, s.Load.Sized(size[0], size[1]))
+	load := s.Load.Sized(size[0], size[1])
+	load.Parking = edited.Parks()
+	return capacity.Compare(ctx, s.Policy, *edited.Autoscale, s.Load, load)
 }

@@ -78,6 +78,14 @@ func TestScalingSettingsAreTriedOnTheLastDay(t *testing.T) {
 	if code != 0 || !strings.Contains(out, "backend, on 24.0 hours of load") {
 		t.Errorf("plan ended with %d: %s", code, out)
 	}
+	// Only the parking differs from what is in force.
+	parks := s.file(image, `WORK_MS: "5"`, keys("{scale_out_above: 40%, scale_in_below: 20%}, spares: 1"))
+	if err := os.WriteFile(draft, []byte(parks), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if out, code := s.command("", "plan", "-f", draft, "backend", "--since", "2h"); code != 0 || !strings.Contains(out, "PARKED HOURS") {
+		t.Errorf("plan of spares ended with %d: %s", code, out)
+	}
 	// On a slow machine, the answer may come after the end of the deploy.
 	s.deploys(edited, 0, "is healthy")
 	s.event(state.EventScalingPreviewed, "on the load of the last 24 h, the new settings of backend would have taken ")
