@@ -132,11 +132,14 @@ func TestNginxRestarts(t *testing.T) {
 		t.Fatalf("error %v while nginx is stopped", err)
 	}
 	p.start()
-	if out := p.serve(site("a", two)); out.Changed {
-		t.Errorf("outcome %+v: nginx has started with the newest files, want no reload", out)
-	}
 	if a := p.do("GET /", "Host: a.test"); a.body != "two" {
 		t.Errorf("after the restart %q answers", a.body)
+	}
+	// The files were written for any nginx that might start. A newer one is reloaded for what it offers.
+	out := p.serve(site("a", two))
+	common, err := os.ReadFile(p.path("supervisord.d/current/" + lbconfig.CommonFile))
+	if newer := strings.Contains(string(common), "keepalive_min_timeout"); err != nil || out.Changed != newer {
+		t.Errorf("outcome %+v, %v: nginx has started with the newest files, want a reload: %v", out, err, newer)
 	}
 }
 
