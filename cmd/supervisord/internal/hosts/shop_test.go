@@ -384,14 +384,14 @@ func (s *scene) keys() string {
 // complete wants every sale that was confirmed in the database.
 func (r *sales) complete(s *scene) {
 	s.Helper()
-	ids := make([]string, len(r.sold))
-	for n, id := range r.sold {
-		ids[n] = strconv.Itoa(id)
+	stored := map[string]bool{}
+	for id := range strings.FieldsSeq(s.ask("SELECT id FROM sales")) {
+		stored[id] = true
 	}
-	missing := s.ask("SELECT count(*) FROM unnest(ARRAY[" + strings.Join(ids, ",") + "]) n WHERE n NOT IN (SELECT id FROM sales)")
-	s.Logf("%s of %d confirmed sales are missing in the database", missing, len(ids))
-	if missing != "0" {
-		s.Error("sales were lost")
+	missing := slices.DeleteFunc(slices.Clone(r.sold), func(id int) bool { return stored[strconv.Itoa(id)] })
+	s.Logf("%d of %d confirmed sales are missing in the database", len(missing), len(r.sold))
+	if len(missing) > 0 {
+		s.Errorf("sales were lost, the first is %d", missing[0])
 	}
 }
 
