@@ -16,6 +16,8 @@ type pipeline struct {
 	// that was last sent.
 	told news
 	at   time.Time
+	// skipped is when a request was last left out; zero once one was sent.
+	skipped time.Time
 	// woken is closed by any request to the log since the previous AppendEntries.
 	activity *activity
 	woken    <-chan struct{}
@@ -76,6 +78,9 @@ type news struct{ term, last, commit uint64 }
 // anew may have forgotten it. A failed heartbeat usually reveals that sooner.
 const repeatEvery = 3 * time.Second
 
+// askAgain is the least time between two requests in a row that are left out.
+const askAgain = time.Millisecond
+
 // AppendEntries implements raft.AppendPipeline. Where nothing is sent there is no future:
 // the library reads answers from the Consumer alone.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
@@ -86,9 +91,13 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, response *raft
 		if now.commit == now.last {
 			p.rest(left)
 		}
+		// During a transfer of the leadership the library asks without a pause until the
+		// follower has answered, which would take a whole core.
+		time.Sleep(time.Until(p.skipped.Add(askAgain)))
+		p.skipped = time.Now()
 		return nil, nil
 	}
-	p.told, p.at = now, time.Now()
+	p.told, p.at, p.skipped = now, time.Now(), time.Time{}
 	return p.AppendPipeline.AppendEntries(args, response)
 }
 

@@ -53,6 +53,21 @@ func TestAPipelineLeavesOutWhatAFollowerKnows(t *testing.T) {
 	}
 }
 
+// The library does this while it waits for the follower that is to lead.
+func TestAskingWithoutAPauseTakesTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, began := &pipeline{AppendPipeline: &sent{}, activity: &activity{requests: 1}}, time.Now()
+		for range 2 + 10 {
+			if _, err := p.AppendEntries(&raft.AppendEntriesRequest{Term: 1, PrevLogEntry: 5, LeaderCommitIndex: 5}, nil); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := time.Since(began); got != 10*askAgain {
+			t.Errorf("it took %s, want %s", got, 10*askAgain)
+		}
+	})
+}
+
 func TestSendsFailInsteadOfBlockingAfterAFollowerRefusedEntries(t *testing.T) {
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
