@@ -67,7 +67,8 @@ func consider(input Input) consideration {
 	c.d = Decision{
 		At:   c.Now,
 		From: c.Desired, Wanted: c.Desired, To: c.Desired,
-		Ready: c.Ready, Starting: c.Starting, TimeToServe: c.TimeToServe, TimeToStart: c.TimeToStart, Scheduled: c.Scheduled,
+		Ready: c.Ready, Starting: c.Starting, TimeToServe: c.TimeToServe, Scheduled: c.Scheduled,
+		Parked: c.Parked, TimeToStart: c.TimeToStart,
 		Missing: c.Ready,
 	}
 	c.h = historyUntil(c.Now, c.Frames, c.Policy)

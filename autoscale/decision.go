@@ -34,7 +34,9 @@ type Decision struct {
 	// TimeToServe is how long new instances take to carry their share, which
 	// decides about the head room; 0 where it is not known.
 	TimeToServe time.Duration `json:"time_to_serve,omitzero"`
-	// TimeToStart is that time for instances beyond the parked ones; 0 where none is parked.
+	// Parked instances could serve at once. TimeToStart is the time of those beyond them; 0
+	// where none is parked.
+	Parked      int           `json:"parked,omitzero"`
 	TimeToStart time.Duration `json:"time_to_start,omitzero"`
 	// Arriving is the CPU that the requests which arrive need, in instances at
 	// full use; it takes the place of the use of a saturated CPU. 0 where it is

@@ -282,7 +282,7 @@ func (k *checker) scaleTo(c, next state.Cluster, cmd state.ScaleTo) {
 					again := autoscale.Decide(autoscale.Input{
 						Now: d.At, Policy: p, Desired: d.From, Ready: d.Ready, Starting: d.Starting,
 						Frames: frames, LastOut: scale.LastOut, LastIn: scale.LastIn, Hold: hold,
-						TimeToServe: d.TimeToServe, TimeToReturn: back, OfHost: ofHost, HostsFull: full,
+						TimeToServe: d.TimeToServe, TimeToReturn: back, Parked: d.Parked, TimeToStart: d.TimeToStart, OfHost: ofHost, HostsFull: full,
 						UsableCores: d.Measures[autoscale.CPU].Cores,
 					})
 					if sameDecision(again, d) {
