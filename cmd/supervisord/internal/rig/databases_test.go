@@ -116,9 +116,16 @@ func TestEachOutageOfADatabaseIsToldOnceEverywhere(t *testing.T) {
 	if err := os.Remove(backups); err != nil {
 		t.Fatal(err)
 	}
-	if out, code := v.command("", "backup", "now", "outage-pg"); code != 0 {
-		t.Errorf("a backup ends with %d: %s", code, out)
-	}
+	v.eventually("wait for the daemon's own backup to end", func() string {
+		out, code := v.command("", "backup", "now", "outage-pg")
+		if code != 0 && strings.Contains(out, "is in progress") {
+			return out
+		}
+		if code != 0 {
+			t.Errorf("a backup ends with %d: %s", code, out)
+		}
+		return ""
+	})
 	for _, tag := range tags {
 		docker("tag", id, tag)
 	}
