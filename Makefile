@@ -34,13 +34,14 @@ demo: build
 	./bin/supervisord demo
 
 # All tests, with the race detector, against a real engine, nginx and databases;
-# then the simulation of clusters with 500 seeds, and three real hosts.
+# then the simulation with 500 seeds of clusters and as many of single hosts, and three real
+# hosts. The race detector makes a seed many times slower, so it gets ten of each kind.
 test: lint
 	./.ci/install test
-	$(GO) test -race -timeout 30m $$($(GO) list ./... | grep -v '^$(RIG)$$')
+	SIM_RUNS=10 $(GO) test -race -timeout 30m $$($(GO) list ./... | grep -v '^$(RIG)$$')
 	$(GO) test -race -timeout 30m $(RIG)
 	./.ci/fuzz
-	$(GO) test ./supervisor -run '^TestSimCluster' -sim.runs=250 -timeout 20m
+	$(GO) test ./supervisor -run '^TestSim' -sim.runs=250 -timeout 30m
 	$(GO) test -tags hosts -short -v -count=1 -timeout 15m $(HOSTS)
 
 # Debian's suite on the hosts of test-hosts and test-vm: bookworm, trixie or sid. The hosts
