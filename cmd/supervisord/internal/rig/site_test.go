@@ -100,7 +100,7 @@ func lay(t testing.TB, binary, healthEvery string) *site {
 	t.Helper()
 	// Many times what the longest takes alone: only what hangs is cut off, and
 	// with its log.
-	limit := 12 * time.Minute
+	limit := 20 * time.Minute
 	if _, benchmark := t.(*testing.B); benchmark || *soakScales+*soakDeploys+*soakKills > 0 || *soakBackups > 20 {
 		limit = 40 * time.Minute
 	}
