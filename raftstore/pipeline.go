@@ -91,14 +91,23 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, response *raft
 		if now.commit == now.last {
 			p.rest(left)
 		}
-		// During a transfer of the leadership the library asks without a pause until the
-		// follower has answered, which would take a whole core.
-		time.Sleep(time.Until(p.skipped.Add(askAgain)))
-		p.skipped = time.Now()
+		p.skip()
 		return nil, nil
 	}
 	p.told, p.at, p.skipped = now, time.Now(), time.Time{}
 	return p.AppendPipeline.AppendEntries(args, response)
+}
+
+// skip spaces out the requests that are left out. During a transfer of the leadership the
+// library asks without a pause until the follower has answered, which would take a whole core.
+func (p *pipeline) skip() {
+	if left := time.Until(p.skipped.Add(askAgain)); left > 0 {
+		select {
+		case <-time.After(left):
+		case <-p.closed:
+		}
+	}
+	p.skipped = time.Now()
 }
 
 // rest holds the library back until the log is used again, at most for the given time. It
