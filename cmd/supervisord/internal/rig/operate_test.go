@@ -201,8 +201,11 @@ func (s *site) onATerminal() {
 		}
 		return ""
 	})
-	typed("echo be''gun; sleep 1000\r", "begun")
+	// The output must come from the program itself: an interrupt is lost while the shell
+	// still starts it.
+	typed("tail -vf /dev/null\r", "<==")
 	typed("\x03", "^C")
+	typed("echo status $?\r", "status 130")
 	typed("exit 3\r", "exit 3")
 	err := cmd.Wait()
 	<-reading
