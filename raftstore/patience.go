@@ -80,34 +80,44 @@ func adapt(s *Store, lease *lease) {
 	next := nextLook()
 	usual := s.raft.ReloadableConfig()
 	p := newPatience(time.Now(), s.raft.CurrentTerm(), usual.HeartbeatTimeout)
+	// A leader needs at least two heartbeats within its lease, whatever the factor is.
+	beats := pace{every: max(usual.HeartbeatTimeout, 2*lease.usual) / 5}
 	for {
 		select {
 		case <-s.closed:
 			return
 		case <-changes:
+			beats.stop()
+		case <-beats.used:
+			beats.stop()
+		case <-beats.due:
+			s.raft.VerifyLeader() // Only its heartbeats are wanted, not its answer.
+			beats.schedule()
+			continue
 		case <-next:
 			next = nextLook()
 			_, leader := s.raft.LeaderWithID()
+			members := len(s.Members())
 			// One that is in no cluster yet misses nobody.
-			if p.look(time.Now(), s.raft.CurrentTerm(), leader != "" || len(s.Members()) == 0) {
+			if p.look(time.Now(), s.raft.CurrentTerm(), leader != "" || members == 0) {
 				lease.factor.Store(int64(p.factor))
 				s.log.Info("the servers wait for each other by another time", "factor", p.factor)
 			}
+			beats.look(&s.activity, string(leader) == s.id && members > 1 && p.factor == 1)
 		}
-		if err := wait(s.raft, usual, time.Duration(p.factor), lease.usual); err != nil {
+		if err := wait(s.raft, usual, time.Duration(p.factor), beats.timeout()); err != nil {
 			s.log.Warn("cannot change how long servers wait for each other", "err", err)
 		}
 	}
 }
 
-// wait sets the timeouts to a multiple of the usual ones. On a leader they say how often
-// it sends heartbeats, five to ten times in one: as often as it needs to lead on for the
-// time of its lease, whatever the factor is.
-func wait(r *raft.Raft, usual raft.ReloadableConfig, factor, leads time.Duration) error {
+// wait sets the timeouts to a multiple of the usual ones. On a leader the heartbeat
+// timeout only says how often it sends heartbeats, and is the one given as leading.
+func wait(r *raft.Raft, usual raft.ReloadableConfig, factor, leading time.Duration) error {
 	c := usual
 	c.ElectionTimeout *= factor
 	if r.State() == raft.Leader {
-		c.HeartbeatTimeout = max(c.HeartbeatTimeout, 2*leads)
+		c.HeartbeatTimeout = leading
 		c.ElectionTimeout = max(c.ElectionTimeout, c.HeartbeatTimeout)
 	} else {
 		c.HeartbeatTimeout *= factor

@@ -25,6 +25,8 @@ type Cluster struct {
 	machine func(i int) raftstore.Machine
 	cut     map[[2]int]bool
 	delay   atomic.Int64
+	// heartbeat is nil unless a test watches them.
+	heartbeat atomic.Pointer[func(to string)]
 }
 
 // server is one server's disk and network, which survive its crashes.
@@ -34,6 +36,19 @@ type server struct {
 	snapshots *raft.InmemSnapshotStore
 	transport *raft.InmemTransport
 	store     *raftstore.Store // nil while crashed
+	writes    atomic.Int64     // how long a write to the log takes
+}
+
+// disk is a log whose writes take a while.
+type disk struct {
+	*raft.InmemStore
+	takes *atomic.Int64
+}
+
+// StoreLogs implements raft.LogStore.
+func (d disk) StoreLogs(entries []*raft.Log) error {
+	time.Sleep(time.Duration(d.takes.Load()))
+	return d.InmemStore.StoreLogs(entries)
 }
 
 // New starts n servers that are all voters of one cluster. The machines are
@@ -78,8 +93,8 @@ func (c *Cluster) Restart(i int) {
 	_, s.transport = raft.NewInmemTransportWithTimeout(raft.ServerAddress(s.id), 200*time.Millisecond)
 	c.connect()
 	store, err := raftstore.Open(c.t.Context(), raftstore.Config{
-		ID: s.id, Transport: slow{s.transport, &c.delay}, Logger: c.log,
-		Stores: &raftstore.Stores{Log: s.log, Stable: s.log, Snapshots: s.snapshots},
+		ID: s.id, Transport: slow{s.transport, &c.delay, &c.heartbeat}, Logger: c.log,
+		Stores: &raftstore.Stores{Log: disk{s.log, &s.writes}, Stable: s.log, Snapshots: s.snapshots},
 	}, c.machine(i))
 	if err != nil {
 		c.t.Fatalf("open %s: %v", s.id, err)
@@ -90,14 +105,25 @@ func (c *Cluster) Restart(i int) {
 // Slow has each call of one server to another take so long, from now on.
 func (c *Cluster) Slow(by time.Duration) { c.delay.Store(int64(by)) }
 
+// SlowDisk has each write to a server's log take so long, from now on.
+func (c *Cluster) SlowDisk(i int, by time.Duration) { c.servers[i].writes.Store(int64(by)) }
+
+// OnHeartbeat calls f with the id of each server that is sent a heartbeat, from now on. The
+// calls come from several goroutines.
+func (c *Cluster) OnHeartbeat(f func(to string)) { c.heartbeat.Store(&f) }
+
 // slow is a transport whose calls take a while.
 type slow struct {
 	*raft.InmemTransport
-	by *atomic.Int64
+	by        *atomic.Int64
+	heartbeat *atomic.Pointer[func(to string)]
 }
 
 // AppendEntries implements raft.Transport.
 func (s slow) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) error {
+	if f := s.heartbeat.Load(); f != nil && args.LeaderCommitIndex == 0 && len(args.Entries) == 0 {
+		(*f)(string(id))
+	}
 	time.Sleep(time.Duration(s.by.Load()))
 	return s.InmemTransport.AppendEntries(id, to, args, response)
 }
