@@ -80,13 +80,9 @@ func TestASiteOfManyParts(t *testing.T) {
 	// Each service has its instance in nginx a moment after that is ready.
 	s.says("shop.test /", "200 ")
 	s.says("shop.test /api", "200 ")
-	s.says("shop.test /admin", "401 ")
-	s.eventually("the deepest path answers", func() string {
-		if said, _ := s.got("shop.test /api/deep", "from: 127.0.0.5"); !strings.HasPrefix(said, "200 ") {
-			return said
-		}
-		return ""
-	})
+	// nginx refuses strangers before it looks for an instance.
+	s.says("shop.test /admin/", "200 ", ann)
+	s.says("shop.test /api/deep", "200 ", "from: 127.0.0.5")
 	for _, part := range []struct {
 		name string
 		run  func(*testing.T, *sites)
@@ -135,18 +131,20 @@ func (s *sites) got(line string, headers ...string) (said string, a answer) {
 }
 
 // says waits until an answer has a text.
-func (s *sites) says(line, want string) {
+func (s *sites) says(line, want string, headers ...string) {
 	s.t.Helper()
 	s.eventually(line+" gives "+want, func() string {
-		if said, _ := s.got(line); !strings.Contains(said, want) {
+		if said, _ := s.got(line, headers...); !strings.Contains(said, want) {
 			return said
 		}
 		return ""
 	})
 }
 
+// ann logs in as the user that the file "users" has.
+const ann = "Authorization: Basic YW5uOnNlY3JldA=="
+
 func answersOfParts(t *testing.T, s *sites) {
-	const ann = "Authorization: Basic YW5uOnNlY3JldA=="
 	for _, tc := range []struct{ ask, with, want string }{
 		{"shop.test /a?b=c", "", "200 Host=shop.test\n"},
 		{"shop.test /a?b=c", "", "\nURI=/a?b=c"},
