@@ -47,6 +47,8 @@ type checker struct {
 	phaseAt map[string]time.Time
 	// lately are a service's placements of the last second.
 	lately map[string][]time.Time
+	// owners are the instances by the address that they have or had.
+	owners map[string]string
 }
 
 // framesKept is how many rounds' frames are kept.
@@ -63,6 +65,7 @@ func newChecker(s *sim) *checker {
 		starts: map[string]int{}, running: map[string]agent.Container{}, troubled: map[string]time.Time{},
 		frames: map[string][][]autoscale.Frame{}, sickSince: map[string]time.Time{}, backAt: map[string]time.Time{},
 		lately: map[string][]time.Time{}, phaseAt: map[string]time.Time{}, lostDown: map[string]int64{},
+		owners: map[string]string{},
 	}
 }
 
@@ -112,8 +115,20 @@ func (k *checker) applied(h *simHost, e raftstore.Entry, before, after state.Clu
 		if was, _ := before.Instances.Get(id); was.Phase != i.Phase {
 			k.phaseAt[id] = time.Now()
 		}
+		k.owns(i)
 	}
 	k.latest = after
+}
+
+// owns checks that no other instance has had an address: an outdated nginx may still send to it.
+func (k *checker) owns(i state.Instance) {
+	if i.Address == "" {
+		return
+	}
+	if other, used := k.owners[i.Address]; used && other != i.ID {
+		k.sim.violated("2 drain: %s has the address %s, which %s had", i.ID, i.Address, other)
+	}
+	k.owners[i.Address] = i.ID
 }
 
 // short leaves out what would fill the trace.

@@ -37,7 +37,7 @@ func (a *Agent) meet(ctx context.Context, op Op) error {
 	case !c.Running:
 		return a.commit(ctx, state.Fail{ID: i.ID, Reason: ending(c)})
 	}
-	return a.commit(ctx, state.Observe{ID: i.ID, Phase: state.Starting, Container: c.ID, Address: c.Address})
+	return a.commit(ctx, observed(i, state.Starting, c))
 }
 
 // giveBack lets go of an adopted container, which runs on as it was.

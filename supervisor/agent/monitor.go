@@ -151,7 +151,7 @@ func (a *Agent) awaitReady(ctx context.Context, s state.Service, i state.Instanc
 		case ctx.Err() != nil:
 			return
 		case err == nil:
-			cmd = state.Observe{ID: i.ID, Phase: state.Ready, Container: c.ID, Address: c.Address}
+			cmd = observed(i, state.Ready, c)
 		case ownTrouble(err):
 			// It may be ready.
 		case time.Now().After(deadline):

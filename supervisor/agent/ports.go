@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"strconv"
@@ -17,24 +18,29 @@ const (
 // ports hands out host ports of this host to launches. It keeps launches of
 // this agent from racing each other; against other programs the engine's own
 // bind at start is the judge, and a port found taken is passed over.
+//
+// A port comes up again only after all others, also across restarts. An nginx with an outdated
+// configuration may still send to it, and must not reach another service there.
 type ports struct {
-	mu   sync.Mutex
-	next int
+	mu sync.Mutex
+	// last is the port that was tried most recently; 0 before the first.
+	last int
 	held map[int]bool
 }
 
-func newPorts() *ports { return &ports{next: FirstPort, held: map[int]bool{}} }
+func newPorts() *ports { return &ports{held: map[int]bool{}} }
 
-// take returns a port that no launch holds and no container in use has.
-func (p *ports) take(inUse map[int]bool) (int, error) {
+// take returns a port that no launch holds and no container in use has. The first comes after
+// the recorded one, which is the last that an earlier daemon took.
+func (p *ports) take(recorded int, inUse map[int]bool) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.last = cmp.Or(p.last, recorded)
 	for range LastPort - FirstPort + 1 {
-		port := p.next
-		if p.next++; p.next > LastPort {
-			p.next = FirstPort
+		if p.last++; p.last < FirstPort || p.last > LastPort {
+			p.last = FirstPort
 		}
-		if !p.held[port] && !inUse[port] {
+		if port := p.last; !p.held[port] && !inUse[port] {
 			p.held[port] = true
 			return port, nil
 		}

@@ -9,7 +9,7 @@ func TestPortsAreHandedOutOnce(t *testing.T) {
 	p := newPorts()
 	take := func(inUse map[int]bool) int {
 		t.Helper()
-		port, err := p.take(inUse)
+		port, err := p.take(0, inUse)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -21,7 +21,7 @@ func TestPortsAreHandedOutOnce(t *testing.T) {
 	if got := take(map[int]bool{FirstPort + 1: true}); got != FirstPort+2 {
 		t.Errorf("got %d, want the one after the one in use", got)
 	}
-	p.next = LastPort
+	p.last = LastPort - 1
 	if got := take(nil); got != LastPort {
 		t.Errorf("got %d, want the last", got)
 	}
@@ -29,9 +29,22 @@ func TestPortsAreHandedOutOnce(t *testing.T) {
 		t.Errorf("got %d, want the first that is free after going round", got)
 	}
 	p.release(FirstPort)
-	p.next = FirstPort
+	p.last = LastPort
 	if got := take(nil); got != FirstPort {
 		t.Errorf("got %d, want the one that was given back", got)
+	}
+}
+
+func TestANewDaemonContinuesAfterTheRecordedPort(t *testing.T) {
+	for recorded, want := range map[int][2]int{0: {4000, 4001}, 4017: {4018, 4019}, LastPort - 1: {LastPort, 4000}, 60000: {4000, 4001}} {
+		p := newPorts()
+		for _, want := range want {
+			// The record lags behind the launches.
+			if got, err := p.take(recorded, nil); err != nil || got != want {
+				t.Errorf("after %d: got %d, %v; want %d", recorded, got, err, want)
+			}
+			p.release(want)
+		}
 	}
 }
 
@@ -41,7 +54,7 @@ func TestPortsRunOut(t *testing.T) {
 	for port := FirstPort; port <= LastPort; port++ {
 		used[port] = true
 	}
-	if port, err := p.take(used); err == nil {
+	if port, err := p.take(0, used); err == nil {
 		t.Errorf("got %d, and all are in use", port)
 	}
 }
@@ -53,7 +66,7 @@ func TestPortsOfLaunchesSideBySideDiffer(t *testing.T) {
 	seen := map[int]bool{}
 	for range 200 {
 		wg.Go(func() {
-			port, err := p.take(nil)
+			port, err := p.take(0, nil)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil || seen[port] {

@@ -17,7 +17,7 @@ func (a *Agent) work(ctx context.Context, c state.Cluster, op Op) error {
 	case OpLaunch:
 		return a.launch(ctx, c, op.Instance)
 	case OpAdopt:
-		return a.commit(ctx, state.Observe{ID: op.Instance.ID, Phase: state.Starting, Container: op.Container.ID, Address: op.Container.Address})
+		return a.commit(ctx, observed(op.Instance, state.Starting, op.Container))
 	case OpMeet:
 		return a.meet(ctx, op)
 	case OpFail:
@@ -139,7 +139,16 @@ func (a *Agent) launch(ctx context.Context, c state.Cluster, i state.Instance) e
 		return a.commit(ctx, state.Fail{ID: i.ID, Reason: err.Error(), NameTaken: errors.Is(err, ErrNameTaken), Blameless: errors.Is(err, ErrUnavailable) || errors.Is(err, ErrHeld)})
 	}
 	a.view.put(container, time.Now())
-	return a.commit(ctx, state.Observe{ID: i.ID, Phase: state.Starting, Container: container.ID, Address: container.Address})
+	return a.commit(ctx, observed(i, state.Starting, container))
+}
+
+// observed reports that an instance has reached a phase in a container.
+func observed(i state.Instance, phase state.Phase, c Container) state.Observe {
+	o := state.Observe{ID: i.ID, Phase: phase, Container: c.ID, Address: c.Address}
+	if !i.IsAdopted() {
+		o.Port = portOf(c.Address)
+	}
+	return o
 }
 
 // ensure makes what an instance's spec needs exist.
@@ -165,11 +174,12 @@ func (a *Agent) create(ctx context.Context, c state.Cluster, s state.Service, i 
 	// Another program may take a port between our choice and the engine's
 	// bind; the next port is as good.
 	const attempts = 100
+	host, _ := c.Hosts.Get(a.Host)
 	var err error
 	for range attempts {
 		var port int
 		here, _ := a.view.local(a.Host, time.Now())
-		if port, err = a.ports.take(here.portsInUse()); err != nil {
+		if port, err = a.ports.take(host.LastPort, here.portsInUse()); err != nil {
 			return Container{}, err
 		}
 		l.HostPort = port

@@ -107,6 +107,8 @@ type Observe struct {
 	Phase     Phase  `json:"phase"`
 	Container string `json:"container"`
 	Address   string `json:"address,omitempty"`
+	// Port is that of the address if the host has chosen it, else 0.
+	Port int `json:"port,omitempty"`
 }
 
 // Fail says that an instance will not serve (again).

@@ -17,6 +17,9 @@ type Host struct {
 	Peer string `json:"peer,omitempty"`
 	// Address is where the instances of this host are published.
 	Address string `json:"address"`
+	// LastPort is the port that the host has most recently chosen for an instance; 0 before the
+	// first. A daemon that restarts continues after it.
+	LastPort int `json:"last_port,omitempty"`
 	// CPUs are cores, Memory is in bytes.
 	CPUs   float64 `json:"cpus"`
 	Memory int64   `json:"memory"`
@@ -52,6 +55,18 @@ type Host struct {
 
 // IsLost says whether the leader has given the host up.
 func (h Host) IsLost() bool { return !h.Lost.IsZero() }
+
+// portsOvertaken is by how many ports a launch may be overtaken by later ones. A port that is
+// further behind means that the host has begun its range again.
+const portsOvertaken = 1000
+
+// withPort returns the host after one of its instances got a port.
+func (h Host) withPort(port int) Host {
+	if port > h.LastPort || h.LastPort-port > portsOvertaken {
+		h.LastPort = port
+	}
+	return h
+}
 
 // Home is the host that holds the data of a stateful service. It outlives the
 // instance, and the service's entry in the file: data that is there today is

@@ -102,6 +102,29 @@ func TestCommandsOfHostsThatDoNotFitAreRefused(t *testing.T) {
 }
 
 // TestATokenIsGoodUntilItExpires, and is forgotten when the next one is made.
+func TestAHostRemembersItsLastPort(t *testing.T) {
+	l := joined(t)
+	for slot, step := range []struct {
+		what       string
+		port, want int
+	}{
+		{"the first", 4000, 4000},
+		{"a launch that overtook another", 4002, 4002},
+		{"that other one", 4001, 4002},
+		{"an instance without a port", 0, 4002},
+		{"the end of the range", 32767, 32767},
+		{"its beginning", 4003, 4003},
+	} {
+		l.must(t, state.Place{Service: "web", Slot: slot + 1, Host: "b", Revision: l.Spec.Services["web"].Hash})
+		id := fmt.Sprintf("web-%d.%d", slot+1, l.index)
+		l.must(t, state.Observe{ID: id, Phase: state.Starting, Container: id, Port: step.port})
+		l.must(t, state.Fail{ID: id, Reason: "it ended"}, state.Gone{ID: id}, host("b"))
+		if h, _ := l.Hosts.Get("b"); h.LastPort != step.want {
+			t.Errorf("%s: the last port is %d, want %d", step.what, h.LastPort, step.want)
+		}
+	}
+}
+
 func TestATokenIsGoodUntilItExpires(t *testing.T) {
 	l := joined(t)
 	admit := state.Admit{Token: "t1", Server: "s-d", Host: "d"}

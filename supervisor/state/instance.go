@@ -102,6 +102,9 @@ func (cmd Observe) apply(ch *change) error {
 	default:
 		return refuse("%s is %s and cannot become %s", i.Name, i.Phase, cmd.Phase)
 	}
+	if h, ok := ch.Hosts.Get(i.Host); ok && i.Phase == Assigned && cmd.Port != 0 {
+		ch.Hosts = ch.Hosts.Put(h.Name, h.withPort(cmd.Port))
+	}
 	ch.enter(i, cmd.Phase, "")
 	return nil
 }
