@@ -43,7 +43,9 @@ type Collector struct {
 	past     map[string][]autoscale.Frame
 	framedAt map[string]time.Time
 	began    time.Time
-	starts   *history.Starts
+	// looked is the latest time that anything was taken in at.
+	looked time.Time
+	starts *history.Starts
 	// learned is by service.
 	learned map[string]learned
 }
@@ -77,11 +79,27 @@ func NewCollector(now func() time.Time) *Collector {
 func (k *Collector) Reset() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	k.reset(k.now())
+}
+
+// advance returns the cluster's time, and forgets everything if that has gone back. It does
+// where a daemon has led before it knew the time: what it took in then lies in the future, and
+// would hide all that is measured until then.
+func (k *Collector) advance() time.Time {
+	now := k.now()
+	if k.looked.Sub(now) > sameClock {
+		k.reset(now)
+	}
+	k.looked = now
+	return now
+}
+
+func (k *Collector) reset(now time.Time) {
 	k.contact, k.clocks = map[string]time.Time{}, map[string]plan.Clock{}
 	k.latest, k.framedAt = map[string]autoscale.Sample{}, map[string]time.Time{}
 	k.facts, k.noEngine = map[string]problems.Facts{}, map[string]string{}
 	k.frames, k.parts = history.New(), map[string]map[string][]autoscale.Frame{}
-	k.began = k.now()
+	k.began, k.looked = now, now
 	k.starts = history.NewStarts(k.began)
 	k.traffic, k.demand, k.learned = traffic{}, clients{}, map[string]learned{}
 }
@@ -90,7 +108,7 @@ func (k *Collector) Reset() {
 func (k *Collector) Report(r exchange.Report) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	now := k.now()
+	now := k.advance()
 	off := r.At.Sub(now)
 	k.contact[r.Host] = now
 	k.clock(r.Host, now, off+r.ClockAhead)
@@ -127,7 +145,7 @@ func (k *Collector) clock(host string, now time.Time, ahead time.Duration) {
 func (k *Collector) Recalled(host string, m exchange.Memory) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	skew := m.At.Sub(k.now())
+	skew := m.At.Sub(k.advance())
 	for _, frames := range m.Frames {
 		for n := range frames {
 			frames[n].At = frames[n].At.Add(-skew)
@@ -172,7 +190,7 @@ func (k *Collector) contacts(c state.Cluster) map[string]time.Time {
 func (k *Collector) gather(c state.Cluster) (late time.Time) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	now := k.now()
+	now := k.advance()
 	var seen map[string]figures
 	for name, s := range c.Spec.Services {
 		if s.Autoscale == nil {

@@ -112,6 +112,23 @@ func TestRecalledFramesPrecedeTheLeadersOwnUntilTheyAreTooOld(t *testing.T) {
 	}
 }
 
+// A daemon goes by its host's clock until it has heard the cluster's time.
+func TestALeaderThatBeganWithItsClockAheadSeesNewFrames(t *testing.T) {
+	now, c := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), state.New()
+	c.Spec.Services = map[string]state.Service{"web": {Name: "web", Autoscale: &autoscale.Policy{SampleEvery: time.Second}}}
+	k := NewCollector(func() time.Time { return now })
+	k.Recalled("b", exchange.Memory{At: now, Frames: map[string][]autoscale.Frame{"web": {{At: now.Add(-time.Second), Counted: 1}}}})
+	k.framesOf(c)("web")
+	now = now.Add(-time.Hour)
+	for range 3 {
+		now = now.Add(time.Second)
+		v, _ := k.View(c)
+		if frames := v.Frames("web"); len(frames) == 0 || !frames[len(frames)-1].At.Equal(now) {
+			t.Fatalf("at %s the frames are %v", now, frames)
+		}
+	}
+}
+
 func TestALostHostStaysLostAfterAnElectionUntilItReports(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	c, errs := state.Apply(state.New(), 1, state.Proposal{At: now, Commands: []state.Command{
