@@ -174,11 +174,12 @@ func (a *Agent) create(ctx context.Context, c state.Cluster, s state.Service, i 
 	// Another program may take a port between our choice and the engine's
 	// bind; the next port is as good.
 	const attempts = 100
-	host, _ := c.Hosts.Get(a.Host)
 	var err error
 	for range attempts {
 		var port int
 		here, _ := a.view.local(a.Host, time.Now())
+		newest, _ := a.Replica.Current()
+		host, _ := newest.Hosts.Get(a.Host)
 		if port, err = a.ports.take(host.LastPort, here.portsInUse()); err != nil {
 			return Container{}, err
 		}
