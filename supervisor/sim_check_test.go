@@ -120,9 +120,9 @@ func (k *checker) applied(h *simHost, e raftstore.Entry, before, after state.Clu
 	k.latest = after
 }
 
-// owns checks that no other instance has had an address: an outdated nginx may still send to it.
+// owns checks that no other instance has served at an address: an outdated nginx may still send to it.
 func (k *checker) owns(i state.Instance) {
-	if i.Address == "" {
+	if i.Address == "" || i.Phase != state.Ready {
 		return
 	}
 	if other, used := k.owners[i.Address]; used && other != i.ID {

@@ -127,7 +127,8 @@ func (s *sim) atRest() {
 	if s.broken() {
 		return
 	}
-	c, _ := s.leader().process.Load().node.cluster.Current()
+	node := s.leader().process.Load().node
+	c, _ := node.cluster.Current()
 	for _, h := range s.hosts {
 		left := map[string]bool{}
 		for _, k := range h.engine.Containers() {
@@ -142,14 +143,15 @@ func (s *sim) atRest() {
 	web := c.Spec.Services["web"].Autoscale
 	scale, _ := c.Scales.Get("web")
 	each, n := s.load.get()/float64(scale.Desired), scale.Desired
+	why := node.leader.Round().Decisions["web"].Sentence("web")
 	switch {
 	case scale.Hold != nil:
 	case n < web.Min || n > web.Max:
 		s.violated("1 bounds: %d of web, min is %d, max %d", n, web.Min, web.Max)
 	case each > web.Bands[autoscale.CPU].Above+0.05 && n < web.Max:
-		s.violated("6 liveness: %d of web at %.2f each, and no more are added", n, each)
+		s.violated("6 liveness: %d of web at %.2f each, and no more are added: %s", n, each, why)
 	case n > web.Min && s.load.get()/float64(n-1) < web.Bands[autoscale.CPU].Below-0.05:
-		s.violated("6 liveness: %d of web at %.2f each, and none is taken away", n, each)
+		s.violated("6 liveness: %d of web at %.2f each, and none is taken away: %s", n, each, why)
 	}
 }
 

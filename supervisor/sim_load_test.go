@@ -25,13 +25,15 @@ type simLoad struct {
 	// taken out, busy while the last requests to it last.
 	served map[string]map[string]bool
 	left   map[string]time.Time
+	// leftBy is the host whose nginx was the last to take an address out.
+	leftBy map[string]string
 	busy   map[string]span
 }
 
 type span struct{ from, until time.Time }
 
 func newSimLoad(s *sim) *simLoad {
-	return &simLoad{sim: s, demand: 1, sparse: s.dice.Chance("sparse", 0.5), served: map[string]map[string]bool{}, left: map[string]time.Time{}, busy: map[string]span{}}
+	return &simLoad{sim: s, demand: 1, sparse: s.dice.Chance("sparse", 0.5), served: map[string]map[string]bool{}, left: map[string]time.Time{}, leftBy: map[string]string{}, busy: map[string]span{}}
 }
 
 func (l *simLoad) set(demand float64) {
@@ -67,7 +69,7 @@ func (l *simLoad) changed(h *simHost) {
 		}
 		// The last requests begin now, or while old workers leave.
 		from := time.Now()
-		l.left[a] = from
+		l.left[a], l.leftBy[a] = from, h.name
 		if l.sim.dice.Chance("late/"+a, 0.3) {
 			from = from.Add(agenttest.Overlap - time.Millisecond)
 		}
@@ -140,8 +142,9 @@ func (l *simLoad) sends(address string, counts func(host string) bool) (sends, w
 	for host, served := range l.served {
 		sends = sends || served[address] && counts(host)
 	}
-	if at, left := l.left[address]; left && !sends {
-		sends = time.Since(at) < agenttest.Overlap
+	at, left := l.left[address]
+	if !left || !counts(l.leftBy[address]) {
+		return sends, false
 	}
-	return sends, time.Now().Before(l.busy[address].until)
+	return sends || time.Since(at) < agenttest.Overlap, time.Now().Before(l.busy[address].until)
 }
