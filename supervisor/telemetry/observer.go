@@ -131,9 +131,8 @@ func (o *Observer) observe(ctx context.Context, now time.Time, c state.Cluster) 
 		latest[s.Instance] = s
 	}
 	o.history.Record(now, samples)
-	r := exchange.Report{
-		Host: o.Host, At: o.Cluster.Now(), ClockAhead: o.Cluster.ClockAhead(), Samples: samples, Traffic: o.traffic(ctx, c), InFlight: o.inFlight(ctx, now, c, samples),
-	}
+	r := exchange.Report{Host: o.Host, At: o.Cluster.Now(), ClockAhead: o.Cluster.ClockAhead(), Samples: samples, Traffic: o.traffic(ctx, c)}
+	r.InFlight = o.inFlight(ctx, now, c, r)
 	if r.Traffic == nil && !o.blind && r.InFlight != nil && len(r.InFlight) == 0 {
 		// No log, and no nginx that would write one.
 		r.Traffic = map[string]accesslog.Counts{}
@@ -160,16 +159,21 @@ func (o *Observer) observe(ctx context.Context, now time.Time, c state.Cluster) 
 }
 
 // forPeople is how old the count of requests in flight may be where only people look at
-// it: to count them takes longer than all else that is measured.
-const forPeople = 2500 * time.Millisecond
+// it, and whileIdle how old it may be while there are no requests: to count them takes longer
+// than all else that is measured.
+const forPeople, whileIdle = 2500 * time.Millisecond, 5500 * time.Millisecond
 
 // inFlight are the requests that this host has sent to instances and that wait
 // for their answer, by id; nil where that is not known.
-func (o *Observer) inFlight(ctx context.Context, now time.Time, c state.Cluster, samples []autoscale.Sample) map[string]int {
+func (o *Observer) inFlight(ctx context.Context, now time.Time, c state.Cluster, r exchange.Report) map[string]int {
 	if o.InFlight == nil {
 		return nil
 	}
-	if o.waiting != nil && now.Sub(o.counted).Abs() < forPeople && !scaledByInFlight(c.Spec) && !filling(c, samples) {
+	lasts := forPeople
+	if len(o.waiting) == 0 && r.Traffic != nil && len(r.Traffic) == 0 {
+		lasts = whileIdle
+	}
+	if o.waiting != nil && now.Sub(o.counted).Abs() < lasts && !scaledByInFlight(c.Spec) && !filling(c, r.Samples) {
 		return o.waiting
 	}
 	o.waiting, o.counted = o.countInFlight(ctx, c), now
