@@ -256,19 +256,18 @@ func forty(s *scene) {
 	s.eventually("39 are ready, 13 on each host", 3*time.Minute, s.spread(13))
 	leader := s.leader()
 	// For a minute after somebody has asked for its status, a follower fetches the leader's rounds.
-	s.costs("while watched", 5*time.Second, leader)
-	s.costs("at rest", 40*time.Second, leader)
+	s.costs("while watched", 5*time.Second, 20*time.Second, leader)
+	s.costs("at rest", 40*time.Second, 2*time.Minute, leader)
 	s.exec(s.Hosts[1], "supervisord", "scale", "backend", fmt.Sprint(replicas))
 	s.eventually("all is well", 3*time.Minute, s.whole(s.Hosts...))
 	s.exec(s.Hosts[1], "supervisord", "scale", "backend", "auto")
 	s.eventually("spread again", 3*time.Minute, s.spread(replicas/3))
 }
 
-// costs waits, and then logs what the daemons use. It asks them nothing.
-func (s *scene) costs(when string, after time.Duration, leader *hosts.Host) {
+// costs waits, and then logs what the daemons use over a time. It asks them nothing.
+func (s *scene) costs(when string, after, over time.Duration, leader *hosts.Host) {
 	s.Helper()
 	time.Sleep(after)
-	const over = 20 * time.Second
 	before := map[string]time.Duration{}
 	for _, h := range s.Hosts {
 		before[h.Name], _ = s.cost(h)
