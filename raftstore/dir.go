@@ -74,7 +74,11 @@ func openDirectory(c Config, rc *raft.Config) (d *directory, err error) {
 	return d, nil
 }
 
+// close does nothing for a nil directory: the stores are the caller's then.
 func (d *directory) close() error {
+	if d == nil {
+		return nil
+	}
 	var errs []error
 	if d.disk != nil {
 		errs = append(errs, d.disk.Close())

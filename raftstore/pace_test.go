@@ -77,3 +77,28 @@ func TestAnIdleLeaderKeepsLeadingWhileItsDiskStalls(t *testing.T) {
 		}
 	})
 }
+
+func TestServersAreInContactWhileHeartbeatsArrive(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, c *rafttest.Cluster, _ journals) {
+		commit(t, c, "one")
+		leader := c.Leader(time.Minute)
+		a, b := (leader+1)%3, (leader+2)%3
+		want := func(from, to int, is bool) {
+			t.Helper()
+			if got := c.Store(from).InContact(c.Store(to).ID()); got != is {
+				t.Fatalf("%d leads; %d is in contact with %d: %v", leader, from, to, got)
+			}
+		}
+		for range 500 {
+			time.Sleep(13 * time.Millisecond)
+			want(leader, a, true)
+			want(a, leader, true)
+			want(a, b, false)
+		}
+		c.Isolate(a)
+		time.Sleep(130 * time.Millisecond)
+		want(leader, a, false)
+		want(a, leader, false)
+		want(leader, b, true)
+	})
+}

@@ -149,6 +149,8 @@ type lease struct {
 
 	mu      sync.Mutex
 	answers map[raft.ServerID]*answer
+	// heard is when each server last really answered.
+	heard map[raft.ServerID]time.Time
 }
 
 // answer is what a server answered to the heartbeats of a term.
@@ -164,7 +166,7 @@ type answer struct {
 }
 
 func newLease(t transport, usual time.Duration, a *activity) *lease {
-	l := &lease{transport: t, usual: usual, activity: a, answers: map[raft.ServerID]*answer{}}
+	l := &lease{transport: t, usual: usual, activity: a, answers: map[raft.ServerID]*answer{}, heard: map[raft.ServerID]time.Time{}}
 	l.factor.Store(1)
 	return l
 }
@@ -217,8 +219,19 @@ func (l *lease) send(id raft.ServerID, to raft.ServerAddress, args *raft.AppendE
 	err := l.transport.AppendEntries(id, to, args, response)
 	if err != nil {
 		l.activity.wake()
+		return err
 	}
-	return err
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.heard[id] = time.Now()
+	return nil
+}
+
+// answered is when a server last did; zero if it never has.
+func (l *lease) answered(id raft.ServerID) time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.heard[id]
 }
 
 // ask sends a heartbeat where none is on its way to that server.

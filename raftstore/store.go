@@ -24,6 +24,7 @@ type Store struct {
 	directory *directory // nil with stores of the caller's
 	fresh     bool
 	transfers transfers
+	lease     *lease
 	// waits are the goroutines that lead.
 	waits sync.WaitGroup
 	// closed ends adapting, which adapting waits for.
@@ -60,7 +61,7 @@ func Open(ctx context.Context, c Config, m Machine) (*Store, error) {
 		s.stores, s.id = s.directory.Stores, s.directory.id
 	}
 	if err := s.start(c, m); err != nil {
-		return nil, errors.Join(err, s.closeDirectory())
+		return nil, errors.Join(err, s.directory.close())
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, errors.Join(err, s.Close(ctx))
@@ -86,9 +87,9 @@ func (s *Store) start(c Config, m Machine) error {
 	over := s.transport
 	t, patient := over.(transport)
 	patient = patient && c.Transport != nil // else there is nobody to wait for
-	lease := newLease(t, rc.LeaderLeaseTimeout, &s.activity)
+	s.lease = newLease(t, rc.LeaderLeaseTimeout, &s.activity)
 	if patient {
-		over = lease
+		over = s.lease
 	}
 	s.raft, err = raft.NewRaft(rc, fsm{m}, s.stores.Log, s.stores.Stable, s.stores.Snapshots, over)
 	if err != nil {
@@ -96,8 +97,8 @@ func (s *Store) start(c Config, m Machine) error {
 	}
 	if patient {
 		s.adapting.Go(func() {
-			adapt(s, lease)
-			lease.asking.Wait()
+			adapt(s, s.lease)
+			s.lease.asking.Wait()
 		})
 	}
 	return nil
@@ -240,6 +241,16 @@ func (s *Store) Stats() Stats {
 	return st
 }
 
+// InContact says whether a message of another server has just arrived, no longer ago than
+// heartbeats are apart. False proves nothing: followers do not talk to each other.
+func (s *Store) InContact(server string) bool {
+	at := s.lease.answered(raft.ServerID(server))
+	if _, leader := s.raft.LeaderWithID(); string(leader) == server {
+		at = s.raft.LastContact()
+	}
+	return time.Since(at) <= s.conf.LeaderLeaseTimeout/2
+}
+
 // Close ends the server and waits for everything it started. The context is
 // not needed for a clean end; it is there for those to come.
 func (s *Store) Close(context.Context) error {
@@ -255,15 +266,8 @@ func (s *Store) Close(context.Context) error {
 	if closer, ok := s.transport.(raft.WithClose); ok {
 		err = errors.Join(err, closer.Close())
 	}
-	if err = errors.Join(err, s.closeDirectory()); err != nil {
+	if err = errors.Join(err, s.directory.close()); err != nil {
 		return fmt.Errorf("close the log: %w", err)
 	}
 	return nil
-}
-
-func (s *Store) closeDirectory() error {
-	if s.directory == nil {
-		return nil
-	}
-	return s.directory.close()
 }

@@ -38,6 +38,8 @@ type Log interface {
 	certs.Log
 	// HandOver gives the leadership away, to one of the servers if some are named.
 	HandOver(ctx context.Context, among ...string) error
+	// InContact says whether a message of another server has just arrived.
+	InContact(server string) bool
 }
 
 // Peers are the daemons of the other hosts, by address: what each room asks them
@@ -225,7 +227,12 @@ func (n *Node) agentOptions(p Parts, log *slog.Logger) agent.Options {
 		Log: log,
 	}
 	if p.Peers != nil {
-		o.Ping = func(ctx context.Context, h state.Host) error { return p.Peers.Ping(ctx, h.Peer) }
+		o.Ping = func(ctx context.Context, h state.Host) error {
+			if p.Log.InContact(h.Server) {
+				return nil
+			}
+			return p.Peers.Ping(ctx, h.Peer)
+		}
 		o.Dial = p.Dial
 	}
 	if n.certs != nil {
