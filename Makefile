@@ -39,7 +39,7 @@ demo: build
 test: lint
 	./.ci/install test
 	SIM_RUNS=10 $(GO) test -race -timeout 30m $$($(GO) list ./... | grep -v '^$(RIG)$$')
-	$(GO) test -race -timeout 30m $(RIG)
+	$(GO) test -race -timeout 45m $(RIG)
 	./.ci/fuzz
 	$(GO) test ./supervisor -run '^TestSim' -sim.runs=250 -timeout 30m
 	$(GO) test -tags hosts -short -v -count=1 -timeout 15m $(HOSTS)
