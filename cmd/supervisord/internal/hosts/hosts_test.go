@@ -453,8 +453,8 @@ func recoverAlone(s *scene) {
 // must count for nothing, and then join as a new one.
 func joinPackaged(s *scene) {
 	first, second := s.Hosts[0], s.Hosts[1]
-	from := release(s, second)
 	s.must(second.PowerOn(s.Context()))
+	from := release(s, second)
 	time.Sleep(3 * time.Second)
 	s.eventually("the first goes on alone", 10*time.Second, s.whole(first))
 	s.exec(second, "sh", "-ec", `systemctl disable --now supervisord
