@@ -160,6 +160,7 @@ func (f fault) happen(s *scene, h *hosts.Host) {
 		s.Logf("events:\n%s", s.exec(s.Hosts[0], "sh", "-c", "supervisord events | tail -n 60"))
 		for _, h := range s.Hosts {
 			s.Logf("nginx of %s:\n%s", h.Name, s.exec(h, "tail", "-n", "30", "/var/log/nginx/error.log"))
+			s.Logf("journal of %s:\n%s", h.Name, s.exec(h, "journalctl", "--no-pager", "--since", "-90s"))
 		}
 	}
 	if after := s.exec(h, "docker", "ps", "-q", "--no-trunc"); f.keeps && after != before {
