@@ -126,7 +126,8 @@ func (e *TargetError) Unwrap() error { return e.Err }
 // the targets. Those it could not measure are missing from them and named by
 // the error, a join of *TargetErrors. A container that is seen for the first
 // time, or that has been restarted, is missing without an error: its use is
-// the difference of two readings, and there is only one.
+// the difference of two readings, and there is only one. A listen queue that
+// cannot be read is named by the error too, but its container has a sample.
 //
 // Containers that are not among the targets are forgotten.
 func (s *Sampler) Sample(ctx context.Context, now time.Time, targets []Target) ([]autoscale.Sample, error) {
