@@ -92,8 +92,9 @@ func adapt(s *Store, lease *lease) {
 			beats.stop()
 		case <-beats.due:
 			s.raft.VerifyLeader() // Only its heartbeats are wanted, not its answer.
-			beats.schedule()
-			continue
+			if beats.sent(time.Now()); beats.due != nil {
+				continue
+			}
 		case <-next:
 			next = nextLook()
 			_, leader := s.raft.LeaderWithID()
@@ -103,7 +104,7 @@ func adapt(s *Store, lease *lease) {
 				lease.factor.Store(int64(p.factor))
 				s.log.Info("the servers wait for each other by another time", "factor", p.factor)
 			}
-			beats.look(&s.activity, string(leader) == s.id && members > 1 && p.factor == 1)
+			beats.look(time.Now(), &s.activity, string(leader) == s.id && members > 1 && p.factor == 1)
 		}
 		if err := wait(s.raft, usual, time.Duration(p.factor), beats.timeout()); err != nil {
 			s.log.Warn("cannot change how long servers wait for each other", "err", err)
