@@ -101,7 +101,6 @@ func TestCommandsOfHostsThatDoNotFitAreRefused(t *testing.T) {
 	}
 }
 
-// TestATokenIsGoodUntilItExpires, and is forgotten when the next one is made.
 func TestAHostRemembersItsLastPort(t *testing.T) {
 	l := joined(t)
 	for slot, step := range []struct {
@@ -125,6 +124,7 @@ func TestAHostRemembersItsLastPort(t *testing.T) {
 	}
 }
 
+// TestATokenIsGoodUntilItExpires, and is forgotten when the next one is made.
 func TestATokenIsGoodUntilItExpires(t *testing.T) {
 	l := joined(t)
 	admit := state.Admit{Token: "t1", Server: "s-d", Host: "d"}
