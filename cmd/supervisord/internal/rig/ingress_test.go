@@ -80,9 +80,16 @@ func TestASiteOfManyParts(t *testing.T) {
 	// Each service has its instance in nginx a moment after that is ready.
 	s.says("shop.test /", "200 ")
 	s.says("shop.test /api", "200 ")
+	s.says("shop.test /admin", "401 ")
 	// nginx refuses strangers before it looks for an instance.
-	s.says("shop.test /admin/", "200 ", ann)
-	s.says("shop.test /api/deep", "200 ", "from: 127.0.0.5")
+	for line, header := range map[string]string{"shop.test /admin/": ann, "shop.test /api/deep": "from: 127.0.0.5"} {
+		s.eventually(line+" answers", func() string {
+			if said, _ := s.got(line, header); !strings.HasPrefix(said, "200 ") {
+				return said
+			}
+			return ""
+		})
+	}
 	for _, part := range []struct {
 		name string
 		run  func(*testing.T, *sites)
@@ -131,10 +138,10 @@ func (s *sites) got(line string, headers ...string) (said string, a answer) {
 }
 
 // says waits until an answer has a text.
-func (s *sites) says(line, want string, headers ...string) {
+func (s *sites) says(line, want string) {
 	s.t.Helper()
 	s.eventually(line+" gives "+want, func() string {
-		if said, _ := s.got(line, headers...); !strings.Contains(said, want) {
+		if said, _ := s.got(line); !strings.Contains(said, want) {
 			return said
 		}
 		return ""
