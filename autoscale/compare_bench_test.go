@@ -30,7 +30,7 @@ type decider struct {
 	ofHost, deaf bool
 	usable       float64
 	// footprint is what was learned of their memory.
-	footprint float64
+	footprint autoscale.Footprint
 	parking   autoscale.Parking
 	// waiting are the requests that waited at the last look.
 	waiting float64
@@ -88,12 +88,12 @@ func (d *decider) Count(l autoscaletest.Look) int {
 		d.frames = append(d.frames[:0], d.frames[len(d.frames)-span:]...)
 	}
 	d.usable = autoscale.UsableCores(d.usable, d.policy, d.frames)
-	d.footprint = autoscale.Footprint(d.footprint, d.policy, d.frames)
+	d.footprint = d.footprint.After(d.policy, f)
 	in := autoscale.Input{
 		Now: now, Policy: d.policy, Desired: l.Desired, Ready: l.Ready, Starting: l.Desired - l.Ready,
 		Frames: d.frames, LastOut: d.out, LastIn: d.in, TimeToServe: d.serves,
 		OfHost: autoscale.PerMetric[bool]{autoscale.CPU: d.ofHost}, UsableCores: d.usable,
-		HostsFull: l.HostsFull, Rolling: l.Rolling, MemoryNotShared: d.footprint > 0,
+		HostsFull: l.HostsFull, Rolling: l.Rolling, MemoryNotShared: d.footprint.Use > 0,
 	}
 	decision := autoscale.Decide(d.parking.Allow(in, l.Parked))
 	d.last = decision

@@ -143,35 +143,44 @@ const (
 	footprintFor    = 30 * time.Second
 )
 
-// Footprint is the share of its memory limit that each instance takes however many there are,
-// learned from the newest recorded frames of a service; 0 where they prove none above the
-// threshold. Before is what was learned from earlier frames.
+// Footprint learns from the frames of a service whether each instance takes the same memory
+// however many there are. The zero value has seen no frame.
 //
 // Memory that follows the load falls with each growth, if only for a moment. A footprint does
 // not. It is forgotten as soon as the use of memory changes.
-func Footprint(before float64, p Policy, frames []Frame) float64 {
-	line := p.Bands[Memory].Above
-	if line == 0 {
-		return 0
+//
+// It remembers the state before a growth itself: new instances may warm up for longer than
+// frames are kept.
+type Footprint struct {
+	// Use is the share of its memory limit that each instance takes; 0 where the frames prove
+	// no footprint above the threshold.
+	Use float64
+
+	// before is what each of the fewest instances used, and grown since when enough more use as much.
+	before float64
+	fewest int
+	grown  time.Time
+}
+
+// After is what is known after the next frame.
+func (f Footprint) After(p Policy, next Frame) Footprint {
+	line, use := p.Bands[Memory].Above, next.Use[Memory]
+	same := func(as float64) bool { return math.Abs(use-as) <= sameMemory*as }
+	switch {
+	case line == 0:
+		return Footprint{}
+	case next.Counted == 0 || f.Use > 0 && same(f.Use):
+		return f
+	case use <= line:
+		return Footprint{}
+	case !same(f.before) || next.ready() <= f.fewest:
+		return Footprint{before: use, fewest: next.ready()}
+	case float64(next.Counted) < footprintGrowth*float64(f.fewest):
+		f.grown = time.Time{}
+	case f.grown.IsZero():
+		f.grown = next.At
+	case next.At.Sub(f.grown) >= min(footprintFor, p.Span()/2):
+		return Footprint{Use: use}
 	}
-	if len(frames) == 0 || frames[len(frames)-1].Counted == 0 {
-		return before
-	}
-	newest := &frames[len(frames)-1]
-	use, fewest := newest.Use[Memory], newest.Counted
-	if math.Abs(use-before) <= sameMemory*before {
-		return before
-	}
-	since := newest.At.Add(-min(footprintFor, p.Span()/2))
-	for n := len(frames) - 1; n >= 0; n-- {
-		switch f := &frames[n]; {
-		case f.Use[Memory] <= line || math.Abs(f.Use[Memory]-use) > sameMemory*use:
-			return 0
-		case f.At.After(since):
-			fewest = min(fewest, f.Counted)
-		case float64(fewest) >= footprintGrowth*float64(f.ready()):
-			return use
-		}
-	}
-	return 0
+	return f
 }

@@ -93,6 +93,8 @@ func TestFootprint(t *testing.T) {
 		{"it has hardly changed", four.with(newest(40, at(5, .85))), 0, 0},
 		{"it has only just changed", four.with(newest(20, at(8, .85))), 0, 0},
 		{"the new ones are not measured", four.with(newest(40, Frame{Counted: 4, Warming: 4, Use: Use{Memory: .85}})), 0, 0},
+		{"the new ones warm up for minutes", grown.with(between(500, 40, Frame{Counted: 4, Warming: 2, Use: Use{Memory: .85}})), 0, .85},
+		{"they were gone for a moment", grown.with(between(20, 19, at(5, .85))), 0, 0},
 		{"silent ones report again", grown.with(between(600, 40, Frame{Counted: 3, Missing: 3, Use: Use{Memory: .85}})), 0, 0},
 		{"memory fell, and the load caught up", grown.with(between(40, 39, at(6, .7))), 0, 0},
 		{"memory rose with the load", four.with(newest(40, at(6, .95))), 0, 0},
@@ -104,8 +106,12 @@ func TestFootprint(t *testing.T) {
 		{"the threshold was removed", grown.with(memoryBand(Band{})), .85, 0},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			if got := Footprint(tc.before, tc.in.Policy, tc.in.Frames); got != tc.want {
-				t.Errorf("got %g, want %g", got, tc.want)
+			got := Footprint{Use: tc.before}
+			for _, f := range tc.in.Frames {
+				got = got.After(tc.in.Policy, f)
+			}
+			if got.Use != tc.want {
+				t.Errorf("got %g, want %g", got.Use, tc.want)
 			}
 		})
 	}

@@ -53,16 +53,17 @@ type Collector struct {
 // learned is what the frames have shown of the instances of one definition: how many cores
 // each can use, and which share of its memory limit it always takes. 0 is unknown.
 type learned struct {
-	hash             string
-	cores, footprint float64
+	hash      string
+	cores     float64
+	footprint autoscale.Footprint
 }
 
 // footprints are the services whose memory did not fall when they grew.
 func footprints(all map[string]learned) map[string]capacity.Memory {
 	found := map[string]capacity.Memory{}
 	for name, known := range all {
-		if known.footprint > 0 {
-			found[name] = capacity.Memory{NotShared: true, Use: known.footprint}
+		if known.footprint.Use > 0 {
+			found[name] = capacity.Memory{NotShared: true, Use: known.footprint.Use}
 		}
 	}
 	return found
@@ -220,7 +221,7 @@ func (k *Collector) gather(c state.Cluster) (late time.Time) {
 			known = learned{hash: s.Hash}
 		}
 		known.cores = autoscale.UsableCores(known.cores, *s.Autoscale, k.frames.Frames(name))
-		known.footprint = autoscale.Footprint(known.footprint, *s.Autoscale, k.frames.Frames(name))
+		known.footprint = known.footprint.After(*s.Autoscale, f)
 		k.learned[name] = known
 	}
 	maps.DeleteFunc(k.learned, func(name string, _ learned) bool { return c.Spec.Services[name].Autoscale == nil })
