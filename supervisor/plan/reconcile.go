@@ -284,6 +284,9 @@ func (r *round) place(s state.Service) bool {
 		return false
 	}
 	cmd := state.Place{Service: s.Name, Slot: r.freeSlot(s), Host: host, Revision: s.Hash, Why: why}
+	if scale, _ := r.Cluster.Scales.Get(s.Name); r.Cluster.Supports(5) {
+		cmd.Desired = scale.Wanted()
+	}
 	if !r.do(cmd, why) {
 		// A stateful predecessor is still leaving.
 		r.Pending[s.Name] = "waiting for the previous instance to stop"

@@ -99,6 +99,9 @@ type Place struct {
 	Why      string `json:"why"`
 	// Spare: it is to be parked as soon as it is healthy. It came with format 3.
 	Spare bool `json:"spare,omitempty"`
+	// Desired is the wanted count that it was planned for; the command is refused when
+	// fewer are wanted by now. It came with format 5.
+	Desired int `json:"desired,omitempty"`
 }
 
 // Observe moves an instance on to Starting or Ready, as its host saw it.

@@ -10,7 +10,7 @@ import (
 // daemon cannot apply a log with a command it does not know, so a command is
 // proposed only when every host of the cluster supports it: while the hosts are
 // upgraded one after the other, what is new waits for the last of them.
-const Format = 4
+const Format = 5
 
 // Supports returns whether every host supports a format: fields that came with
 // it mean something only then.
@@ -58,7 +58,12 @@ func (c Cluster) CanPropose(cmd Command) error {
 
 func (cmd Fail) format() int { return formatIf(cmd.Stopped) }
 
-func (cmd Place) format() int { return formatIf(cmd.Spare) }
+func (cmd Place) format() int {
+	if cmd.Desired > 0 {
+		return 5
+	}
+	return formatIf(cmd.Spare)
+}
 
 func (cmd Drain) format() int { return formatIf(cmd.Park) }
 

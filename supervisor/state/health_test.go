@@ -55,6 +55,30 @@ func TestADrainThatWasPlannedForFewerIsRefused(t *testing.T) {
 	}
 }
 
+// TestAPlacementIsRefusedWhenFewerAreWanted has an operator get ahead of the leader's plan.
+func TestAPlacementIsRefusedWhenFewerAreWanted(t *testing.T) {
+	for _, tc := range []struct {
+		name      string
+		meanwhile state.Command
+		refused   bool
+	}{
+		{"as many are wanted", state.Hold{Service: "web", Count: ptr(3)}, false},
+		{"more are wanted", state.Hold{Service: "web", Count: ptr(4)}, false},
+		{"fewer are wanted", state.Hold{Service: "web", Count: ptr(2)}, true},
+		{"the service is stopped", state.StopService{Service: "web", By: "a test"}, true},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			l := founded(t)
+			l.must(t, state.Hold{Service: "web", Count: ptr(3)}, tc.meanwhile)
+			planned := place("web", 1)
+			planned.Desired = 3
+			if err := l.apply(planned)[0]; errors.Is(err, state.ErrRefused) != tc.refused {
+				t.Errorf("got %v, want refused: %v", err, tc.refused)
+			}
+		})
+	}
+}
+
 func TestSicknessIsKnownUntilItIsOver(t *testing.T) {
 	l := founded(t)
 	l.apply(place("web", 1))

@@ -26,6 +26,9 @@ func (cmd Place) apply(ch *change) error {
 	if cmd.Revision != s.Hash {
 		return refuse("%s has a newer definition", cmd.Service)
 	}
+	if scale, _ := ch.Scales.Get(cmd.Service); scale.Wanted() < cmd.Desired {
+		return refuse("%s needs %d instances by now, not %d", cmd.Service, scale.Wanted(), cmd.Desired)
+	}
 	i, err := ch.place(s, cmd)
 	if err != nil {
 		return err

@@ -25,7 +25,7 @@ var writeOldLog = flag.Bool("write-old-log", false, "write the log of this versi
 // another log.
 func TestOldLogsGiveTheStateTheyGave(t *testing.T) {
 	if *writeOldLog {
-		keepOldLog(t, filepath.Join("testdata", "v4-ports"))
+		keepOldLog(t, filepath.Join("testdata", "v5-placements"))
 	}
 	logs, err := filepath.Glob("testdata/v*.log")
 	if err != nil || len(logs) == 0 {
@@ -115,10 +115,9 @@ func keepOldLog(t *testing.T, path string) {
 			t.Fatal(errs)
 		}
 	}
-	commit(state.CreateCluster{ID: "c1"}, state.RegisterHost{Name: "a", Address: "127.0.0.1", CPUs: 2, Memory: 4 << 30, Format: 4})
+	commit(state.CreateCluster{ID: "c1"}, state.RegisterHost{Name: "a", Address: "127.0.0.1", CPUs: 2, Memory: 4 << 30, Format: 5})
 	commit(state.SetSpec{By: "a deploy", Spec: state.Spec{Hash: "1", Services: map[string]state.Service{"web": {Name: "web", Hash: "1", Replicas: 1}}}})
-	commit(state.Place{Service: "web", Slot: 1, Host: "a", Revision: "1", Why: "wanted"})
-	commit(state.Observe{ID: "web-1.3", Phase: state.Starting, Container: "c", Address: "127.0.0.1:4007", Port: 4007})
+	commit(state.Place{Service: "web", Slot: 1, Host: "a", Revision: "1", Why: "wanted", Desired: 1})
 	if err := os.WriteFile(path+".log", log.Bytes(), 0o644); err != nil {
 		t.Fatal(err)
 	}
