@@ -228,16 +228,21 @@ func (r remembering) View(c state.Cluster) (v plan.View, late time.Time) {
 	return v, late
 }
 
-// voterPolicy is that of a member of the cluster.
-func (p *simProcess) voterPolicy() raftstore.VoterPolicy {
-	return membership.NewMember(membership.Options{Self: p.node.cluster.Self(), Cluster: p.node.cluster, Store: p.store, Peers: p.node.peers}).VoterPolicy()
+// member keeps the host in the log's cluster.
+func (p *simProcess) member() *membership.Member {
+	self := p.node.cluster.Self()
+	return membership.NewMember(membership.Options{
+		Self: self, Record: membership.Record{Advertise: self.Peer}, Cluster: p.node.cluster, Store: p.store, Peers: p.node.peers,
+		Log: slog.New(slog.DiscardHandler),
+	})
 }
 
 // run does what a member's daemon does, wires and files apart.
 func (p *simProcess) run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return p.node.Run(ctx, p.edits) })
-	g.Go(func() error { return p.store.Autopilot(ctx, p.voterPolicy()) })
+	g.Go(func() error { return p.store.Autopilot(ctx, p.member().VoterPolicy()) })
+	g.Go(func() error { return p.member().Enter(ctx) })
 	g.Go(func() error { return p.found(ctx) })
 	return g.Wait()
 }

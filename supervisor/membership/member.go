@@ -83,7 +83,7 @@ const (
 // returns ErrLeft.
 func (m *Member) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return m.enter(ctx) })
+	g.Go(func() error { return m.Enter(ctx) })
 	g.Go(func() error { return m.open(ctx) })
 	g.Go(func() error { return m.renew(ctx) })
 	g.Go(func() error { return m.watchLeave(ctx) })
@@ -91,9 +91,9 @@ func (m *Member) Run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// enter asks the cluster to take this host in whenever it seems to have no
-// place in it.
-func (m *Member) enter(ctx context.Context) error {
+// Enter asks the cluster to take this host in whenever it seems to have no
+// place in it, until the context ends. It is a part of Run.
+func (m *Member) Enter(ctx context.Context) error {
 	lonely := time.Now()
 	failing := ""
 	for {
