@@ -281,6 +281,32 @@ func TestThreeHostsFormAClusterAndOneMayDie(t *testing.T) {
 	})
 }
 
+// TestTheFirstHostReturnsAfterALongAbsence has the log go on without the one host that was
+// never given an address to join through.
+func TestTheFirstHostReturnsAfterALongAbsence(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes real time")
+	}
+	hosts := form(t)
+	first, server := hosts[0], hosts[0].store.ID()
+	first.stop()
+	eventually(t, "the log goes on without it", func() string {
+		leader, _ := leading(t, hosts[1:])
+		if err := leader.store.Remove(t.Context(), server); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
+	// A leader makes one last attempt to reach a server that it has removed.
+	leader, _ := leading(t, hosts[1:])
+	leader.stop()
+	leader.start()
+	first.start()
+	for _, h := range hosts {
+		eventually(t, "three again", func() string { return h.sees(3, 3) })
+	}
+}
+
 func TestAHostThatIsRemovedEndsAndStaysOut(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes real time")

@@ -175,6 +175,11 @@ func (m *Member) contacts() []string {
 			all = append(all, h.Peer)
 		}
 	}
+	// After a start the state is that of the last snapshot, or empty, until a leader is heard.
+	// The log's configuration is known at once.
+	for _, k := range m.Store.Members() {
+		all = append(all, k.Address)
+	}
 	return append(all, m.Record.Peers...)
 }
 
