@@ -74,14 +74,14 @@ func (p *patience) look(now time.Time, term uint64, led bool) (changed bool) {
 }
 
 // adapt has the library wait as long as is needed, until the store closes.
-func adapt(s *Store, lease *lease) {
+func adapt(s *Store) {
 	changes, stop := s.observe()
 	defer stop()
 	next := nextLook()
 	usual := s.raft.ReloadableConfig()
 	p := newPatience(time.Now(), s.raft.CurrentTerm(), usual.HeartbeatTimeout)
 	// A leader needs at least two heartbeats within its lease, whatever the factor is.
-	beats := pace{every: max(usual.HeartbeatTimeout, 2*lease.usual) / 5}
+	beats := pace{every: max(usual.HeartbeatTimeout, 2*s.lease.usual) / 5}
 	for {
 		select {
 		case <-s.closed:
@@ -101,7 +101,7 @@ func adapt(s *Store, lease *lease) {
 			members := len(s.Members())
 			// One that is in no cluster yet misses nobody.
 			if p.look(time.Now(), s.raft.CurrentTerm(), leader != "" || members == 0) {
-				lease.factor.Store(int64(p.factor))
+				s.lease.factor.Store(int64(p.factor))
 				s.log.Info("the servers wait for each other by another time", "factor", p.factor)
 			}
 			beats.look(time.Now(), &s.activity, string(leader) == s.id && members > 1 && p.factor == 1)
