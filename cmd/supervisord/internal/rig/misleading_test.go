@@ -56,7 +56,8 @@ func TestAFootprintDoesNotKeepAServiceAtItsMaximum(t *testing.T) {
       max: 2
       cpu: {scale_out_above: 80%, scale_in_below: 50%}
       memory: {scale_out_above: 50%, scale_in_below: 30%}
-      warm_up: 1s
+      # Longer than frames are kept for the windows below.
+      warm_up: 5s
       scale_in: {window: 2s, stabilization: 2s, cooldown: 1s}
 `)
 	s.decides("backend", 2, autoscale.ReasonAtMax)
