@@ -112,8 +112,9 @@ func (u Unit) Sandbox() []string {
 	return all
 }
 
-// Restarting is a drop-in that has systemd start a service again that has failed, but
-// not one that was stopped.
+// Restarting is a drop-in that has systemd restart a service unless systemd itself was told
+// to stop it. The exit status says too little: nginx exits with 0 when an upgrade stops
+// its old master before the new one is up, and systemd then kills the new one.
 func Restarting() []byte {
-	return []byte("[Unit]\nStartLimitIntervalSec=0\n\n[Service]\nRestart=on-failure\nRestartSec=1\n")
+	return []byte("[Unit]\nStartLimitIntervalSec=0\n\n[Service]\nRestart=always\nRestartSec=1\n")
 }
