@@ -41,6 +41,9 @@ const (
 	engineStops  = `systemctl mask --runtime --now docker.socket docker.service`
 	engineStarts = `systemctl unmask --runtime docker.socket docker.service; systemctl start docker.socket docker.service`
 	stateDir     = `/var/lib/supervisord`
+	// nginxReturns waits for systemd to run another master than the one that noteNginx saw.
+	noteNginx    = `systemctl show -P MainPID nginx > /run/master; `
+	nginxReturns = `timeout 180 sh -c 'until [ $(systemctl show -P MainPID nginx) != $(cat /run/master) ] && systemctl -q is-active nginx; do sleep 0.1; done'`
 )
 
 // faults are those that a cluster must live with: a minute after the last one, all is as
@@ -85,13 +88,15 @@ END`,
 		end:   `nft delete table inet tunnel; ip link set eth0 gso_max_segs 65535`,
 		after: func(s *scene, h *hosts.Host) { s.reported(h, dropsLargePackets, false) },
 	}, {
-		name: "nginx is killed", keeps: true, mute: true, begin: `pkill -9 -o -x nginx`,
+		name: "nginx is killed", keeps: true, mute: true, begin: noteNginx + `pkill -9 -o -x nginx`, end: nginxReturns,
+	}, {
+		// With status 0, as when an upgrade by hand stops the old master before the new one is up.
+		name: "nginx exits", keeps: true, mute: true, begin: noteNginx + `nginx -s stop`, end: nginxReturns,
 	}, {
 		name: "nginx is restarted", keeps: true, mute: true, begin: `systemctl restart nginx`,
 	}, {
 		// What Debian's package does.
-		name: "nginx is upgraded", keeps: true,
-		begin: `kill -USR2 $(cat /run/nginx.pid); sleep 1; kill -QUIT $(cat /run/nginx.pid.oldbin)`,
+		name: "nginx is upgraded", keeps: true, begin: noteNginx + `/etc/init.d/nginx upgrade`, end: nginxReturns,
 	}, {
 		// What certbot does.
 		name: "a stranger reloads nginx", keeps: true, begin: `for n in 1 2 3; do nginx -s reload; sleep 0.5; done`,
