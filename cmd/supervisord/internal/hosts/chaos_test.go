@@ -125,6 +125,9 @@ func (s *scene) suffer(ctx context.Context, h *hosts.Host, r *rand.Rand) {
 		s.Logf("%s %s: %s, for %s", time.Now().Format(time.TimeOnly), h.Name, m.name, lasts.Round(100*time.Millisecond))
 		if err := m.run(own, h, lasts); err != nil {
 			s.Errorf("%s: %s: %v", h.Name, m.name, err)
+			// The cause is often an earlier fault, and the host is gone when the test ends.
+			journal, err := h.Exec(own, "journalctl", "--no-pager", "--since", "-5min")
+			s.Logf("journal of %s (error: %v):\n%s", h.Name, err, journal)
 		}
 	}
 }
