@@ -171,6 +171,9 @@ func TestRealDumpsAsText(t *testing.T) {
 			c := backup.Content{Engine: name, Database: "shop"}
 			var text string
 			if name == "postgres" {
+				if !restricts(k.db) {
+					t.Skip(`this psql has no \restrict`)
+				}
 				k.db.Must("CREATE TABLE t AS SELECT n, E'\\\\restrict x\n' AS v FROM generate_series(1, 30) n", "psql", "-d", "shop")
 				text = k.db.Must("", "pg_dump", "--quote-all-identifiers", "shop")
 				c.Settings = map[string]string{"encoding": "UTF8", "collate": "C.UTF-8", "ctype": "C.UTF-8", "owner": "boss"}
@@ -187,20 +190,6 @@ func TestRealDumpsAsText(t *testing.T) {
 			}
 			if err := k.at.Check(t.Context(), c, into); err != nil {
 				t.Error(err)
-			}
-			if name == "postgres" {
-				// Clients from before August 2025 have no \restrict.
-				old := dump.Host{Env: append(slices.Clone(k.db.Env), "PATH="+oldClient(t)+":"+os.Getenv("PATH"))}
-				e, err := dump.New(dump.Options{Engine: name}, old)
-				if err != nil {
-					t.Fatal(err)
-				}
-				if _, err := e.Load(t.Context(), strings.NewReader(text+"\n"), c, dump.RestorePrefix+"2"); err != nil {
-					t.Fatal(err)
-				}
-				if err := e.Check(t.Context(), c, dump.RestorePrefix+"2"); err != nil {
-					t.Error(err)
-				}
 			}
 			c.Tables[0].Rows++
 			if err := k.at.Check(t.Context(), c, into); !errors.Is(err, dump.ErrMismatch) {
@@ -221,6 +210,39 @@ func TestRealDumpsAsText(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Nothing keeps a psql from before August 2025 from running the commands in a text.
+func TestAnOldClientIsGivenNoText(t *testing.T) {
+	db := dbtest.Postgres(t)
+	if err := os.Chmod(db.Dir, 0o777); err != nil {
+		t.Fatal(err)
+	}
+	env := slices.Clone(db.Env)
+	if restricts(db) {
+		env = append(env, "PATH="+oldClient(t)+":"+os.Getenv("PATH"))
+	}
+	e, err := dump.New(dump.Options{Engine: "postgres"}, dump.Host{Env: env})
+	if err != nil {
+		t.Fatal(err)
+	}
+	made := filepath.Join(db.Dir, "made")
+	c := backup.Content{Engine: "postgres", Database: "shop", Settings: map[string]string{"encoding": "UTF8", "collate": "C.UTF-8", "ctype": "C.UTF-8"}}
+	_, err = e.Load(t.Context(), strings.NewReader(`\! touch `+made+"\n"), c, dump.RestorePrefix+"1")
+	if !errors.Is(err, dump.ErrNotMade) || !strings.Contains(err.Error(), "update PostgreSQL") {
+		t.Errorf("want the advice to update, got %v", err)
+	}
+	if _, err := os.Stat(made); err == nil {
+		t.Error("the command was run")
+	}
+	if names := db.Must("SELECT datname FROM pg_database", "psql", "-At", "-d", "shop"); strings.Contains(names, dump.RestorePrefix) {
+		t.Errorf("a database was left behind:\n%s", names)
+	}
+}
+
+// restricts says whether this machine's psql has \restrict.
+func restricts(db *dbtest.DB) bool {
+	return strings.Contains(db.Must("", "psql", "--help=commands"), `\restrict`)
 }
 
 // oldClient is a directory with a psql that has no \restrict.

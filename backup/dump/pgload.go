@@ -323,17 +323,26 @@ func (p *postgres) Check(ctx context.Context, c backup.Content, into string) err
 }
 
 // pgLoadText loads the text of an earlier version's dump into the database of
-// connection string $1. Clients since August 2025 run no commands of their own
-// after \restrict; older ones do not know it.
+// connection string $1. psql runs no commands of its own after \restrict.
 const pgLoadText = pgEnv + `
-if ! psql --help=commands | grep -q -F '\restrict'; then exec psql -X -q -o /dev/null -v ON_ERROR_STOP=1 -d "$1"; fi
 # The text may have such lines of its own, with another key. No row begins so.
 { printf '\\restrict %s\n' "$2"; sed -e '/^\\restrict [A-Za-z0-9]*$/d' -e '/^\\unrestrict [A-Za-z0-9]*$/d'; } |
 	psql -X -q -o /dev/null -v ON_ERROR_STOP=1 -d "$1"
 `
 
+// pgCommands lists the commands of psql. Releases before August 2025 have no \restrict.
+const pgCommands = pgEnv + `exec psql --help=commands`
+
 // loadText restores what versions before the archive have dumped.
 func (p *postgres) loadText(ctx context.Context, dump io.Reader, c backup.Content, into string) error {
+	commands, err := p.ask(ctx, pgCommands, "")
+	if err != nil {
+		return fmt.Errorf("%w: list the commands of psql: %w", ErrNotMade, err)
+	}
+	if !strings.Contains(commands, `\restrict`) {
+		return fmt.Errorf("%w: this backup is plain SQL, and this psql would run any shell command in it; "+
+			"update PostgreSQL to 13.22, 14.19, 15.14, 16.10, 17.6 or later", ErrNotMade)
+	}
 	facts := pgDatabase{Encoding: c.Settings["encoding"], Owner: c.Settings["owner"]}
 	facts.Row.Collate, facts.Row.Ctype, facts.Row.Limit = c.Settings["collate"], c.Settings["ctype"], -1
 	if _, err := p.sql(ctx, maintenance(into), facts.create(into)); err != nil {
