@@ -9,6 +9,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -21,6 +22,8 @@ import (
 type world struct {
 	testing.TB
 	authority pki.Authority
+	// reading counts the connections from which services have read a part.
+	reading atomic.Int64
 }
 
 func newWorld(t testing.TB) *world {
@@ -29,7 +32,7 @@ func newWorld(t testing.TB) *world {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &world{t, a}
+	return &world{TB: t, authority: a}
 }
 
 // identity is the directory with a server's certificate.
@@ -98,9 +101,15 @@ func (w *world) service(name, ip string, port int) (stop func()) {
 		w.Fatal(err)
 	}
 	go serve(l, func(c net.Conn) {
-		text, err := io.ReadAll(c)
+		first, err := io.ReadAll(io.LimitReader(c, 1))
+		if err != nil {
+			return
+		}
+		w.reading.Add(int64(len(first)))
+		rest, err := io.ReadAll(c)
+		w.reading.Add(-int64(len(first)))
 		if err == nil {
-			_, _ = fmt.Fprintf(c, "%s:%s", name, text)
+			_, _ = fmt.Fprintf(c, "%s:%s%s", name, first, rest)
 		}
 	})
 	w.Cleanup(func() { _ = l.Close() })
@@ -282,7 +291,17 @@ func TestConnectionsAreSpreadAndFindTheNextInstance(t *testing.T) {
 		}
 		defer c.Close()
 		open = append(open, c)
+		if _, err := io.WriteString(c, "early, "); err != nil {
+			t.Fatal(err)
+		}
 	}
+	// A listener that closes resets the connections that it has not accepted yet.
+	w.eventually("the services have accepted all", func() error {
+		if n := w.reading.Load(); n != 10 {
+			return fmt.Errorf("they read from %d of 10 connections", n)
+		}
+		return nil
+	})
 	w.eventually("both have some", func() error {
 		s, err := relay.Ask(t.Context(), standIn)
 		sum := 0
@@ -316,7 +335,7 @@ func TestConnectionsAreSpreadAndFindTheNextInstance(t *testing.T) {
 		if err = errors.Join(err, c.CloseWrite()); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := io.ReadAll(c); err != nil || !strings.HasSuffix(string(got), ":late") {
+		if got, err := io.ReadAll(c); err != nil || !strings.HasSuffix(string(got), ":early, late") {
 			t.Errorf("an open connection got %q, %v", got, err)
 		}
 	}
