@@ -15,7 +15,8 @@ import (
 // none, and nothing is decided. So the timeouts double until a leader stays, and halve
 // again in calm times.
 const (
-	// manyTerms within manyWithin are too many: a restart of all servers needs fewer.
+	// manyTerms within manyWithin are too many: a restart of all servers needs fewer. The
+	// window grows with the timeouts, because elections then take longer.
 	manyTerms  = 5
 	manyWithin = 30 * time.Second
 	// leaderless is how long there may be no leader, calm how long one must stay before
@@ -56,7 +57,7 @@ func (p *patience) look(now time.Time, term uint64, led bool) (changed bool) {
 	} else {
 		p.steady = now
 	}
-	p.terms = slices.DeleteFunc(p.terms, func(at time.Time) bool { return now.Sub(at) > manyWithin })
+	p.terms = slices.DeleteFunc(p.terms, func(at time.Time) bool { return now.Sub(at) > manyWithin*time.Duration(p.factor) })
 	unsettled := len(p.terms) >= manyTerms || now.Sub(p.led) >= leaderless*time.Duration(p.factor)
 	switch {
 	case unsettled && 2*p.factor <= p.most:
@@ -64,7 +65,7 @@ func (p *patience) look(now time.Time, term uint64, led bool) (changed bool) {
 			p.calm = min(2*p.calm, longCalm)
 		}
 		p.factor, p.eased = 2*p.factor, false
-	case !unsettled && p.factor > 1 && now.Sub(p.steady) >= p.calm:
+	case p.factor > 1 && now.Sub(p.steady) >= p.calm:
 		p.factor, p.eased = p.factor/2, true
 	default:
 		return false

@@ -35,6 +35,8 @@ func TestPatienceGrowsWithElectionsAndEndsInCalmTimes(t *testing.T) {
 		{"elections again", 30 * time.Second, 5 * time.Second, true, 2},
 		{"calm, which was too short the last time", 3 * time.Minute, 0, true, 2},
 		{"longer calm", 2 * time.Minute, 0, true, 1},
+		{"elections once more", 30 * time.Second, 5 * time.Second, true, 2},
+		{"elections that take twice as long", time.Minute, 10 * time.Second, true, 4},
 		{"no leader at all", 5 * time.Minute, 0, false, 16},
 	} {
 		p.watched(&now, step.lasts, step.rises, step.led)

@@ -19,10 +19,11 @@ func TestServersThatAnswerLateKeepALeader(t *testing.T) {
 			c.Restart(1)
 			time.Sleep(2 * time.Minute)
 			before := c.Store(c.Leader(time.Minute)).Stats().Term
-			if share := led(c, 10*time.Minute); share < 0.9 {
+			// Elections take random times, and each try of shorter timeouts causes some.
+			if share := led(c, 30*time.Minute); share < 0.9 {
 				t.Errorf("calls take %s: there was a leader %.0f %% of the time", late, 100*share)
 			}
-			t.Logf("calls take %s: the term rose from %d to %d in ten minutes", late, before, c.Store(c.Leader(time.Minute)).Stats().Term)
+			t.Logf("calls take %s: the term rose from %d to %d in half an hour", late, before, c.Store(c.Leader(time.Minute)).Stats().Term)
 			commit(t, c, late.String())
 		}
 	})
