@@ -38,7 +38,7 @@ const UpgradeDir = "/root/upgrade"
 
 const (
 	version = "3"
-	common  = "systemd-sysv,dbus,docker.io,nginx-light,libnginx-mod-http-lua,iproute2,iptables,ca-certificates,procps,curl,redis-server,nftables"
+	common  = "systemd-sysv,dbus,docker.io,nginx-light,libnginx-mod-http-lua,iproute2,iptables,ca-certificates,procps,curl,redis-server,nftables,openssh-server"
 )
 
 // ownSysctls lets Docker change the network sysctls of its host, which Docker
@@ -96,8 +96,8 @@ func image(ctx context.Context, suite string, upgrades bool) (name string, err e
 	if err := r.Install(ctx, root); err != nil {
 		return "", err
 	}
-	// The tests start Redis and the firewalls themselves.
-	for _, unit := range []string{"redis-server", "ufw", "firewalld"} {
+	// The tests start Redis, sshd and the firewalls themselves.
+	for _, unit := range []string{"redis-server", "ssh", "ufw", "firewalld"} {
 		if err := os.Remove(filepath.Join(root, "etc/systemd/system/multi-user.target.wants", unit+".service")); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return "", err
 		}
