@@ -65,14 +65,6 @@ type NotifyResult struct {
 	Error string `json:"error,omitempty"`
 }
 
-// alertRoutes returns the alert routes that require the token.
-func (s *server) alertRoutes() map[string]func(*http.Request) (any, error) {
-	return map[string]func(*http.Request) (any, error){
-		"POST /v1/silences":    func(r *http.Request) (any, error) { return s.silence(r) },
-		"POST /v1/notify/test": func(r *http.Request) (any, error) { return s.testNotifications(r) },
-	}
-}
-
 // alerts builds the response to GET /v1/alerts.
 func (v view) alerts() Alerts {
 	body := Alerts{At: v.now, Alerts: []Alert{}, Silences: []state.Silence{}, Receivers: []Receiver{}}

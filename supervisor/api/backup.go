@@ -211,16 +211,6 @@ func (s *server) backups(r *http.Request) (any, error) {
 	return body, nil
 }
 
-// backupRoutes returns the routes that start backup tasks.
-func (s *server) backupRoutes() map[string]func(*http.Request) (any, error) {
-	return map[string]func(*http.Request) (any, error){
-		"POST /v1/backups":                  s.backupNow,
-		"POST /v1/backups/{id}/verify":      s.useBackup(state.TaskDrill),
-		"POST /v1/backups/{id}/restore":     s.useBackup(state.TaskRestore),
-		"POST /v1/backups/{id}/acknowledge": s.acknowledgeDrop,
-	}
-}
-
 // acknowledgeDrop responds with the BackupStatus of the backup's service.
 func (s *server) acknowledgeDrop(r *http.Request) (any, error) {
 	var body BackupAcknowledgment
@@ -393,13 +383,6 @@ type Relocation struct {
 	Empty bool `json:"empty,omitempty"`
 	// Trust lets a recovery use backups whose checksums the cluster has not recorded.
 	Trust bool `json:"trust,omitempty"`
-}
-
-func (s *server) relocationRoutes() map[string]func(*http.Request) (any, error) {
-	return map[string]func(*http.Request) (any, error){
-		"POST /v1/services/{name}/move":    s.relocate(state.TaskMove),
-		"POST /v1/services/{name}/recover": s.relocate(state.TaskRecover),
-	}
 }
 
 // relocate returns a handler that moves or recovers a service's data to another

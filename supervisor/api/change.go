@@ -49,19 +49,6 @@ func (s *server) scale(r *http.Request) (any, error) {
 	return v.service(name), nil
 }
 
-// operationRoutes returns the routes for operator actions on a service.
-func (s *server) operationRoutes() map[string]func(*http.Request) (any, error) {
-	return map[string]func(*http.Request) (any, error){
-		"GET /v1/pulls":                    s.pulls(),
-		"POST /v1/services/{name}/scale":   s.scale,
-		"POST /v1/services/{name}/run":     s.runJob(),
-		"POST /v1/services/{name}/purge":   purge(s.backend),
-		"POST /v1/services/{name}/stop":    s.operate(func(name, by string) state.Command { return state.StopService{Service: name, By: by} }),
-		"POST /v1/services/{name}/start":   s.operate(func(name, by string) state.Command { return state.StartService{Service: name, By: by} }),
-		"POST /v1/services/{name}/restart": s.operate(func(name, by string) state.Command { return state.RestartService{Service: name, By: by} }),
-	}
-}
-
 // Operator is the body of POST /v1/services/{name}/stop, start and restart.
 type Operator struct {
 	// By describes who made the request.

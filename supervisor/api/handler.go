@@ -8,9 +8,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/api/page"
-	"github.com/supervisord/supervisord/supervisor/api/runbook"
-	"github.com/supervisord/supervisord/supervisor/api/series"
 	"github.com/supervisord/supervisord/supervisor/api/signin"
 )
 
@@ -91,81 +88,5 @@ func Handler(b Backend, o Options) (http.Handler, error) {
 	if err != nil {
 		return nil, fmt.Errorf("api: register metrics: %w", err)
 	}
-	return s.guard(s.routes()), nil
-}
-
-// routes returns a mux with all of the server's routes.
-func (s *server) routes() *http.ServeMux {
-	mux := http.NewServeMux()
-	for pattern, h := range s.readRoutes() {
-		mux.HandleFunc(pattern, s.answer(h))
-	}
-	for pattern, h := range (series.Endpoint{Backend: s.backend, Current: s.backend.Current, Now: s.Now}).Routes() {
-		mux.HandleFunc(pattern, s.answer(h))
-	}
-	mux.HandleFunc("GET /health", s.liveness)
-	mux.HandleFunc("GET /admin/monitoring/health", s.monitoring)
-	s.streams(mux)
-	for pattern, h := range map[string]func(*http.Request) (any, error){
-		"POST /v1/hosts/{name}/drain":  s.changeHost(drainHost),
-		"POST /v1/hosts/{name}/resume": s.changeHost(resumeHost),
-		"POST /v1/hosts/{name}/remove": s.changeHost(removeHost),
-		"POST /v1/certs/{name}/renew":  s.renewCert,
-		"POST /v1/certs/{name}/import": s.importCert,
-		"POST /v1/certs/rehearse":      s.rehearse,
-		"POST /v1/deploy":              s.deploy,
-		"POST /v1/rollback":            s.rollback,
-		"POST /v1/canary/promote":      s.promote,
-		"POST /v1/canary/abort":        s.abort,
-		// The compose file may contain secrets.
-		"GET /v1/revisions/{revision}": s.oneRelease,
-	} {
-		mux.Handle(pattern, s.trusted(s.answer(h)))
-	}
-	for _, part := range []map[string]func(*http.Request) (any, error){s.admissionRoutes(), s.signInRoutes(), s.takeoverRoutes(), s.volumeRoutes(), s.relocationRoutes(), s.operationRoutes(), s.backupRoutes(), s.alertRoutes()} {
-		for pattern, h := range part {
-			mux.Handle(pattern, s.trusted(s.answer(h)))
-		}
-	}
-	mux.Handle("GET /metrics", s.metrics)
-	mux.Handle("GET /metrics/cluster", s.cluster)
-	page.Register(mux)
-	runbook.Register(mux)
-	return mux
-}
-
-// streams registers the streaming routes.
-func (s *server) streams(mux *http.ServeMux) {
-	mux.HandleFunc("GET /v1/events/stream", s.stream)
-	mux.HandleFunc("GET /v1/tasks/{id}/stream", s.taskStream)
-	mux.Handle("GET /v1/logs", s.trusted(http.HandlerFunc(s.logs)))
-	mux.Handle("GET /v1/logs/{service}", s.trusted(http.HandlerFunc(s.logs)))
-	mux.Handle("POST /v1/session", s.trusted(s.serveSession()))
-}
-
-// readRoutes returns the read-only routes, which require no authorization.
-func (s *server) readRoutes() map[string]func(*http.Request) (any, error) {
-	return map[string]func(*http.Request) (any, error){
-		"GET /admin/monitoring/health/history": s.monitoringHistory,
-		"GET /admin/monitoring/system/metrics": s.systemMetrics,
-		"GET /v1/status":                       s.status,
-		"GET /v1/hosts":                        s.hosts,
-		"GET /v1/hosts/{name}":                 s.oneHost,
-		"GET /v1/services":                     s.services,
-		"GET /v1/services/{name}":              s.service,
-		"GET /v1/instances":                    s.instances,
-		"GET /v1/instances/{name}":             s.instance,
-		"GET /v1/instances/{name}/history":     s.instanceHistory,
-		"GET /v1/decisions":                    s.decisions,
-		"GET /v1/decisions/{service}":          s.decision,
-		"GET /v1/events":                       s.events,
-		"GET /v1/revisions":                    s.releases,
-		"GET /v1/canary":                       s.canary,
-		"GET /v1/certs":                        s.certs,
-		"GET /v1/backups":                      s.backups,
-		"GET /v1/databases":                    s.databasesHandler(),
-		"GET /v1/alerts":                       func(*http.Request) (any, error) { return s.view().alerts(), nil },
-		"GET /v1/tasks/{id}":                   s.task,
-		"POST /v1/sign-in":                     s.signIn,
-	}
+	return s.guard(s.mux()), nil
 }

@@ -166,16 +166,6 @@ func removeHost(r *http.Request, _ view, name string) (state.Command, error) {
 	return state.RemoveHost{Name: name, Force: body.Force, AbandonData: body.AbandonData}, nil
 }
 
-func (s *server) admissionRoutes() map[string]func(*http.Request) (any, error) {
-	return map[string]func(*http.Request) (any, error){
-		"GET /v1/tokens":                        s.tokens,
-		"POST /v1/tokens":                       s.createToken,
-		"DELETE /v1/tokens/{id}":                s.revokeToken,
-		"GET /v1/host-certificates":             s.certificates,
-		"DELETE /v1/host-certificates/{serial}": s.revokeCertificate,
-	}
-}
-
 // Tokens is the response to GET /v1/tokens, sorted by ID.
 type Tokens struct {
 	Tokens []Token `json:"tokens"`

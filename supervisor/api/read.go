@@ -164,7 +164,7 @@ func (s *server) events(r *http.Request) (any, error) {
 	} else if over > 0 {
 		events = events[over:]
 	}
-	logs := s.authorize(r) == nil
+	logs := s.may(r, needsRead)
 	for _, e := range events {
 		body.Events = append(body.Events, redactEvent(e, logs))
 	}

@@ -28,13 +28,16 @@ type SignedIn struct {
 	Expires time.Time `json:"expires"`
 }
 
-// signInRoutes returns the routes that require authorization. The route for
-// signing in is open to everyone.
-func (s *server) signInRoutes() map[string]func(*http.Request) (any, error) {
-	return map[string]func(*http.Request) (any, error){
-		"POST /v1/sign-in/code": s.code,
-		"GET /v1/sign-in":       s.signedIn,
-		"DELETE /v1/sign-in":    s.signOut,
+func (s *server) accessRoutes() []route {
+	return []route{
+		{pattern: "POST /v1/sign-in/code", needs: needsRead, summary: "Create a single-use code that signs a browser in",
+			response: SignInCode{}, answer: s.code},
+		{pattern: "POST /v1/sign-in", needs: needsNothing, summary: "Exchange a sign-in code for a session key",
+			request: SignIn{}, response: SignedIn{}, answer: s.signIn},
+		{pattern: "GET /v1/sign-in", needs: needsRead, summary: "Check that a session key is valid",
+			response: struct{}{}, answer: s.signedIn},
+		{pattern: "DELETE /v1/sign-in", needs: needsRead, summary: "End the caller's session",
+			response: struct{}{}, answer: s.signOut},
 	}
 }
 

@@ -43,7 +43,7 @@ func (s *server) stream(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer out.end()
-	out.logs = s.authorize(r) == nil
+	out.logs = s.may(r, needsRead)
 	header := w.Header()
 	header.Set("Content-Type", "text/event-stream; charset=utf-8")
 	out.printf("retry: 1000\n\n")

@@ -50,18 +50,6 @@ type Decide struct {
 	By     string `json:"by"`
 }
 
-func (s *server) takeoverRoutes() map[string]func(*http.Request) (any, error) {
-	return map[string]func(*http.Request) (any, error){
-		// Restricted because it reveals the variable names and mounts of
-		// unmanaged containers.
-		"GET /v1/takeover":         s.takeover,
-		"POST /v1/takeover/adopt":  s.adopt,
-		"POST /v1/takeover/finish": s.decide(finish),
-		"POST /v1/takeover/return": s.decide(returnCommand),
-		"POST /v1/takeover/ignore": s.decide(ignore),
-	}
-}
-
 func (s *server) takeoverNow() Takeover {
 	c, _ := s.backend.Current()
 	t := Takeover{Project: c.Spec.Project, Takeovers: []state.Takeover{}, LastEvent: c.LastEvent}

@@ -100,14 +100,6 @@ func (all Volumes) Find(f ForgetVolume) (Volume, error) {
 	return found, &Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("%s is recorded on %s", f.Name, strings.Join(hosts, " and ")), Hint: "choose one with --host"}
 }
 
-// volumeRoutes need the token, because they reveal paths of the hosts.
-func (s *server) volumeRoutes() map[string]func(*http.Request) (any, error) {
-	return map[string]func(*http.Request) (any, error){
-		"GET /v1/volumes":         s.volumes,
-		"POST /v1/volumes/forget": s.forgetVolume,
-	}
-}
-
 func (s *server) volumes(*http.Request) (any, error) {
 	c, _ := s.backend.Current()
 	return volumesOf(c), nil

@@ -1,0 +1,117 @@
+package api
+
+import (
+	"net/http"
+	"slices"
+)
+
+// route describes one endpoint. The mux, the permission check, the audit trail
+// and the OpenAPI document are all derived from it.
+type route struct {
+	// pattern is the http.ServeMux pattern, including the method.
+	pattern string
+	needs   permission
+	// summary is one line in the imperative, without a period.
+	summary string
+	query   []param
+	// request and response are zero values of the JSON bodies' types, or nil if
+	// there is no JSON body. For server-sent events, response is an event's data.
+	request, response any
+	// consumes and produces are the media types of bodies that are not JSON.
+	consumes, produces string
+	// Exactly one of answer and serve is set. answer returns the JSON response, and
+	// serve writes its own.
+	answer func(*http.Request) (any, error)
+	serve  http.HandlerFunc
+}
+
+// permission is what a route requires of its caller. Each level includes those
+// before it, and a route without a level admits only administrators.
+type permission int
+
+const (
+	// needsNothing admits everyone.
+	needsNothing permission = iota + 1
+	// needsView admits everyone, unless reads require a token.
+	needsView
+	needsRead
+	needsDeploy
+	needsAdmin
+)
+
+// param is a query parameter.
+type param struct {
+	name string
+	kind paramKind
+	help string
+}
+
+type paramKind string
+
+const (
+	paramString paramKind = "string"
+	paramInt    paramKind = "integer"
+	paramBool   paramKind = "boolean"
+	paramTime   paramKind = "date-time"
+)
+
+// Media types other than JSON.
+const (
+	mediaEvents = "text/event-stream"
+	mediaText   = "text/plain"
+	mediaHTML   = "text/html"
+	mediaBinary = "application/octet-stream"
+)
+
+// routeGroup is a section of the API reference.
+type routeGroup struct {
+	title  string
+	routes []route
+}
+
+// groups returns all routes of the API.
+func (s *server) groups() []routeGroup {
+	return []routeGroup{
+		{"Health and metrics", s.healthRoutes()},
+		{"Status", s.statusRoutes()},
+		{"Scaling and history", s.historyRoutes()},
+		{"Events and logs", s.streamRoutes()},
+		{"Deploys", s.releaseRoutes()},
+		{"Operations", s.operationRoutes()},
+		{"Backups and data", slices.Concat(s.backupRoutes(), s.dataRoutes())},
+		{"TLS certificates", s.certRoutes()},
+		{"Alerts", s.alertRoutes()},
+		{"Hosts", s.hostRoutes()},
+		{"Adoption", s.adoptionRoutes()},
+		{"Access", s.accessRoutes()},
+		{"Web UI", s.pageRoutes()},
+	}
+}
+
+// mux returns a mux with all routes.
+func (s *server) mux() *http.ServeMux {
+	mux := http.NewServeMux()
+	for _, g := range s.groups() {
+		for _, rt := range g.routes {
+			mux.Handle(rt.pattern, s.protect(rt))
+		}
+	}
+	return mux
+}
+
+// protect returns the route's handler behind its permission check.
+func (s *server) protect(rt route) http.Handler {
+	serve := rt.serve
+	if serve == nil {
+		serve = s.answer(rt.answer)
+	}
+	if rt.needs == needsNothing || rt.needs == needsView {
+		return serve
+	}
+	return s.trusted(serve)
+}
+
+// may reports whether the caller of a request has a permission.
+func (s *server) may(r *http.Request, p permission) bool {
+	return p == needsNothing || p == needsView || s.authorize(r) == nil
+}

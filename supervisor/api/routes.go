@@ -1,0 +1,255 @@
+package api
+
+import (
+	"net/http"
+
+	"github.com/supervisord/supervisord/supervisor/api/page"
+	"github.com/supervisord/supervisord/supervisor/api/runbook"
+	"github.com/supervisord/supervisord/supervisor/api/series"
+	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+func (s *server) healthRoutes() []route {
+	return []route{
+		{pattern: "GET /health", needs: needsNothing, summary: "Check that the daemon is alive; 503 while it is starting or stalled",
+			response: Liveness{}, serve: s.liveness},
+		{pattern: "GET /admin/monitoring/health", needs: needsView, summary: "Get the health of this host and its dependencies; 503 if unhealthy or unknown",
+			response: Monitoring{}, serve: s.monitoring},
+		{pattern: "GET /admin/monitoring/health/history", needs: needsView, summary: "List this host's recent health reports",
+			response: MonitoringHistory{}, answer: s.monitoringHistory},
+		{pattern: "GET /admin/monitoring/system/metrics", needs: needsView, summary: "Get the resource usage of this host and the instances",
+			response: SystemMetrics{}, answer: s.systemMetrics},
+		{pattern: "GET /metrics", needs: needsView, summary: "Get this host's Prometheus metrics",
+			produces: mediaText, serve: func(w http.ResponseWriter, r *http.Request) { s.metrics.ServeHTTP(w, r) }},
+		{pattern: "GET /metrics/cluster", needs: needsView, summary: "Get the cluster's Prometheus metrics",
+			produces: mediaText, serve: func(w http.ResponseWriter, r *http.Request) { s.cluster.ServeHTTP(w, r) }},
+	}
+}
+
+func (s *server) statusRoutes() []route {
+	return []route{
+		{pattern: "GET /v1/status", needs: needsView, summary: "Get an overview of the cluster",
+			response: Status{}, answer: s.status},
+		{pattern: "GET /v1/services", needs: needsView, summary: "List services",
+			response: Services{}, answer: s.services},
+		{pattern: "GET /v1/services/{name}", needs: needsView, summary: "Get a service",
+			response: ServiceDetail{}, answer: s.service},
+		{pattern: "GET /v1/instances", needs: needsView, summary: "List instances",
+			response: Instances{}, answer: s.instances},
+		{pattern: "GET /v1/instances/{name}", needs: needsView, summary: "Get an instance by name or ID",
+			response: Instance{}, answer: s.instance},
+		{pattern: "GET /v1/databases", needs: needsView, summary: "List monitored databases",
+			response: Databases{}, answer: s.databasesHandler()},
+	}
+}
+
+func timeRange() []param {
+	return []param{
+		{"from", paramTime, "Start of the range. The default is one hour before its end"},
+		{"to", paramTime, "End of the range. The default is the current time"},
+	}
+}
+
+func (s *server) historyRoutes() []route {
+	recorded := series.Endpoint{Backend: s.backend, Current: func() (state.Cluster, <-chan struct{}) { return s.backend.Current() }, Now: s.Now}.Routes()
+	return []route{
+		{pattern: "GET /v1/decisions", needs: needsView, summary: "List the latest scaling decision of each service",
+			response: Decisions{}, answer: s.decisions},
+		{pattern: "GET /v1/decisions/{service}", needs: needsView, summary: "Get a service's latest scaling decision",
+			response: Explanation{}, answer: s.decision},
+		{pattern: "GET /v1/decisions/{service}/at", needs: needsView, summary: "Get a recorded scaling decision",
+			query:    []param{{"time", paramTime, "When the decision was active. The default is the current time"}},
+			response: series.Past{}, answer: recorded["GET /v1/decisions/{service}/at"]},
+		{pattern: "GET /v1/decisions/{service}/replay", needs: needsView, summary: "Recompute recorded scaling decisions",
+			query: timeRange(), response: exchange.Replayed{}, answer: recorded["GET /v1/decisions/{service}/replay"]},
+		{pattern: "GET /v1/instances/{name}/history", needs: needsView, summary: "Get an instance's recent usage",
+			query: timeRange(), response: InstanceHistory{}, answer: s.instanceHistory},
+		{pattern: "GET /v1/series", needs: needsView, summary: "Query time series",
+			query: append(timeRange(),
+				param{"step", paramString, "Duration of one point, such as 10s. The default yields up to 360 points"},
+				param{"metric", paramString, "Comma-separated metric names. The default is all"},
+				param{"service", paramString, "Comma-separated service names. The default is all, unless instance or host is set"},
+				param{"instance", paramString, "Comma-separated instance names"},
+				param{"host", paramString, "Comma-separated host names"},
+			),
+			response: series.Answer{}, answer: recorded["GET /v1/series"]},
+	}
+}
+
+func (s *server) streamRoutes() []route {
+	after := param{"after", paramInt, "Start after the event with this sequence number"}
+	logs := []param{
+		{"follow", paramBool, "Continue with new lines"},
+		{"since", paramTime, "Omit earlier lines"},
+		{"tail", paramInt, "Number of lines from the end of each log"},
+		{"timestamps", paramBool, "Prefix each line with its time"},
+		{"nginx", paramBool, "Return nginx's log instead of the containers' logs"},
+		{"alive", paramBool, "Send an empty line periodically, so that proxies keep the stream open"},
+	}
+	return []route{
+		{pattern: "GET /v1/events", needs: needsView, summary: "List events",
+			query:    []param{after, {"limit", paramInt, "Maximum number of events. The default is 100"}},
+			response: Events{}, answer: s.events},
+		{pattern: "GET /v1/events/stream", needs: needsView, summary: "Follow events",
+			query: []param{after}, produces: mediaEvents, response: state.Event{}, serve: s.stream},
+		{pattern: "GET /v1/logs", needs: needsRead, summary: "Read the logs of all services",
+			query: logs, produces: mediaText, serve: s.logs},
+		{pattern: "GET /v1/logs/{service}", needs: needsRead, summary: "Read a service's logs",
+			query: logs, produces: mediaText, serve: s.logs},
+	}
+}
+
+func (s *server) releaseRoutes() []route {
+	return []route{
+		{pattern: "POST /v1/deploy", needs: needsDeploy, summary: "Deploy images, or with the admin role a project",
+			request: Deploy{}, response: Deployed{}, answer: s.deploy},
+		{pattern: "GET /v1/pulls", needs: needsRead, summary: "List image pulls in progress",
+			response: Pulls{}, answer: s.pulls()},
+		{pattern: "GET /v1/revisions", needs: needsView, summary: "List revisions",
+			response: Releases{}, answer: s.releases},
+		{pattern: "GET /v1/revisions/{revision}", needs: needsAdmin, summary: "Get a revision with its compose file",
+			response: Release{}, answer: s.oneRelease},
+		{pattern: "POST /v1/rollback", needs: needsAdmin, summary: "Roll back to an earlier revision",
+			request: Rollback{}, response: Deployed{}, answer: s.rollback},
+		{pattern: "GET /v1/canary", needs: needsView, summary: "Get the current or most recent canary",
+			response: Canary{}, answer: s.canary},
+		{pattern: "POST /v1/canary/promote", needs: needsAdmin, summary: "Promote the canary",
+			request: EndCanary{}, response: Deployed{}, answer: s.promote},
+		{pattern: "POST /v1/canary/abort", needs: needsAdmin, summary: "Abort the canary",
+			request: EndCanary{}, response: Canary{}, answer: s.abort},
+	}
+}
+
+func (s *server) operationRoutes() []route {
+	return []route{
+		{pattern: "POST /v1/services/{name}/scale", needs: needsAdmin, summary: "Hold a service at a count, or resume autoscaling",
+			request: Scale{}, response: Service{}, answer: s.scale},
+		{pattern: "POST /v1/services/{name}/stop", needs: needsAdmin, summary: "Stop a service",
+			request: Operator{}, response: Operated{},
+			answer: s.operate(func(name, by string) state.Command { return state.StopService{Service: name, By: by} })},
+		{pattern: "POST /v1/services/{name}/start", needs: needsAdmin, summary: "Start a stopped service",
+			request: Operator{}, response: Operated{},
+			answer: s.operate(func(name, by string) state.Command { return state.StartService{Service: name, By: by} })},
+		{pattern: "POST /v1/services/{name}/restart", needs: needsAdmin, summary: "Replace a service's instances",
+			request: Operator{}, response: Operated{},
+			answer: s.operate(func(name, by string) state.Command { return state.RestartService{Service: name, By: by} })},
+		{pattern: "POST /v1/services/{name}/run", needs: needsAdmin, summary: "Run a job",
+			request: JobOrder{}, response: JobBegun{}, answer: s.runJob()},
+		{pattern: "POST /v1/services/{name}/purge", needs: needsAdmin, summary: "Remove a service's responses from nginx's cache",
+			request: Purge{}, response: Purged{}, answer: purge(s.backend)},
+		{pattern: "POST /v1/session", needs: needsAdmin, summary: "Run a command in a container or copy files",
+			consumes: mediaBinary, produces: mediaBinary, serve: s.serveSession()},
+	}
+}
+
+func (s *server) backupRoutes() []route {
+	return []route{
+		{pattern: "GET /v1/backups", needs: needsView, summary: "List backups",
+			query: []param{{"service", paramString, "List only this service's backups"}}, response: Backups{}, answer: s.backups},
+		{pattern: "POST /v1/backups", needs: needsAdmin, summary: "Start a backup",
+			request: BackupNow{}, response: TaskAnswer{}, answer: s.backupNow},
+		{pattern: "POST /v1/backups/{id}/verify", needs: needsAdmin, summary: "Start a restore test",
+			request: BackupUse{}, response: TaskAnswer{}, answer: s.useBackup(state.TaskDrill)},
+		{pattern: "POST /v1/backups/{id}/restore", needs: needsAdmin, summary: "Restore a backup",
+			request: BackupUse{}, response: TaskAnswer{}, answer: s.useBackup(state.TaskRestore)},
+		{pattern: "POST /v1/backups/{id}/acknowledge", needs: needsAdmin, summary: "Acknowledge that a backup has much less data than the one before",
+			request: BackupAcknowledgment{}, response: BackupStatus{}, answer: s.acknowledgeDrop},
+		{pattern: "GET /v1/tasks/{id}", needs: needsView, summary: "Get the progress of a backup, restore or move",
+			response: TaskAnswer{}, answer: s.task},
+		{pattern: "GET /v1/tasks/{id}/stream", needs: needsView, summary: "Follow a backup, restore or move",
+			produces: mediaEvents, response: TaskAnswer{}, serve: s.taskStream},
+	}
+}
+
+func (s *server) dataRoutes() []route {
+	return []route{
+		{pattern: "POST /v1/services/{name}/move", needs: needsAdmin, summary: "Move a service's data to another host",
+			request: Relocation{}, response: TaskAnswer{}, answer: s.relocate(state.TaskMove)},
+		{pattern: "POST /v1/services/{name}/recover", needs: needsAdmin, summary: "Recover a service whose host is lost",
+			request: Relocation{}, response: TaskAnswer{}, answer: s.relocate(state.TaskRecover)},
+		// The list reveals paths on the hosts.
+		{pattern: "GET /v1/volumes", needs: needsRead, summary: "List the storage that services use or have used",
+			response: Volumes{}, answer: s.volumes},
+		{pattern: "POST /v1/volumes/forget", needs: needsAdmin, summary: "Remove the record of a volume, but not its data",
+			request: ForgetVolume{}, response: Volumes{}, answer: s.forgetVolume},
+	}
+}
+
+func (s *server) certRoutes() []route {
+	return []route{
+		{pattern: "GET /v1/certs", needs: needsView, summary: "List certificates",
+			response: Certs{}, answer: s.certs},
+		{pattern: "POST /v1/certs/{name}/renew", needs: needsAdmin, summary: "Order a certificate immediately",
+			response: Cert{}, answer: s.renewCert},
+		{pattern: "POST /v1/certs/{name}/import", needs: needsAdmin, summary: "Import a certificate and its key",
+			request: ImportCert{}, response: Cert{}, answer: s.importCert},
+		{pattern: "POST /v1/certs/rehearse", needs: needsAdmin, summary: "Place test orders from every host",
+			request: Rehearse{}, response: Rehearsed{}, answer: s.rehearse},
+	}
+}
+
+func (s *server) alertRoutes() []route {
+	return []route{
+		{pattern: "GET /v1/alerts", needs: needsView, summary: "List alerts, silences and receivers",
+			response: Alerts{}, answer: func(*http.Request) (any, error) { return s.view().alerts(), nil }},
+		{pattern: "POST /v1/silences", needs: needsAdmin, summary: "Start or end a silence",
+			request: Silence{}, response: Alerts{}, answer: s.silence},
+		{pattern: "POST /v1/notify/test", needs: needsAdmin, summary: "Send a test notification",
+			request: NotifyTest{}, response: NotifyResults{}, answer: s.testNotifications},
+	}
+}
+
+func (s *server) hostRoutes() []route {
+	return []route{
+		{pattern: "GET /v1/hosts", needs: needsView, summary: "List hosts",
+			response: Hosts{}, answer: s.hosts},
+		{pattern: "GET /v1/hosts/{name}", needs: needsView, summary: "Get a host",
+			response: Host{}, answer: s.oneHost},
+		{pattern: "POST /v1/hosts/{name}/drain", needs: needsAdmin, summary: "Move a host's instances to other hosts",
+			response: Host{}, answer: s.changeHost(drainHost)},
+		{pattern: "POST /v1/hosts/{name}/resume", needs: needsAdmin, summary: "Let a drained host run instances again",
+			response: Host{}, answer: s.changeHost(resumeHost)},
+		{pattern: "POST /v1/hosts/{name}/remove", needs: needsAdmin, summary: "Remove a host from the cluster",
+			request: RemoveHost{}, response: Host{}, answer: s.changeHost(removeHost)},
+		{pattern: "GET /v1/tokens", needs: needsAdmin, summary: "List join tokens",
+			response: Tokens{}, answer: s.tokens},
+		{pattern: "POST /v1/tokens", needs: needsAdmin, summary: "Create a join token",
+			request: CreateToken{}, response: NewToken{}, answer: s.createToken},
+		{pattern: "DELETE /v1/tokens/{id}", needs: needsAdmin, summary: "Revoke a join token",
+			response: Tokens{}, answer: s.revokeToken},
+		{pattern: "GET /v1/host-certificates", needs: needsAdmin, summary: "List the certificates of hosts",
+			response: HostCertificates{}, answer: s.certificates},
+		{pattern: "DELETE /v1/host-certificates/{serial}", needs: needsAdmin, summary: "Revoke a host's certificate",
+			response: HostCertificates{}, answer: s.revokeCertificate},
+	}
+}
+
+func (s *server) adoptionRoutes() []route {
+	return []route{
+		// The list reveals the variable names and mounts of unmanaged containers.
+		{pattern: "GET /v1/takeover", needs: needsAdmin, summary: "List containers that can be adopted",
+			query:    []param{{"container", paramString, "Also list this container, given as [HOST/]NAME=SERVICE. May be repeated"}},
+			response: Takeover{}, answer: s.takeover},
+		{pattern: "POST /v1/takeover/adopt", needs: needsAdmin, summary: "Adopt running containers",
+			request: Adopt{}, response: Takeover{}, answer: s.adopt},
+		{pattern: "POST /v1/takeover/finish", needs: needsAdmin, summary: "Replace adopted containers with managed ones",
+			request: Decide{}, response: Takeover{}, answer: s.decide(finish)},
+		{pattern: "POST /v1/takeover/return", needs: needsAdmin, summary: "Return adopted containers to docker compose",
+			request: Decide{}, response: Takeover{}, answer: s.decide(returnCommand)},
+		{pattern: "POST /v1/takeover/ignore", needs: needsAdmin, summary: "Start services alongside unmanaged containers",
+			request: Decide{}, response: Takeover{}, answer: s.decide(ignore)},
+	}
+}
+
+func (s *server) pageRoutes() []route {
+	files := page.Handler().ServeHTTP
+	runbooks := http.NewServeMux()
+	runbook.Register(runbooks)
+	return []route{
+		{pattern: "GET /{$}", needs: needsNothing, summary: "Open the web UI", produces: mediaHTML, serve: files},
+		{pattern: "GET /ui/", needs: needsNothing, summary: "Get a file of the web UI", produces: "*/*", serve: files},
+		{pattern: "GET /runbooks", needs: needsNothing, summary: "Read all runbooks", produces: mediaHTML, serve: runbooks.ServeHTTP},
+		{pattern: "GET /runbooks/{name}", needs: needsNothing, summary: "Read a problem's runbook", produces: mediaHTML, serve: runbooks.ServeHTTP},
+	}
+}
