@@ -21,6 +21,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/images"
 	"github.com/supervisord/supervisord/supervisor/instances"
 	"github.com/supervisord/supervisord/supervisor/internal/names"
+	"github.com/supervisord/supervisord/supervisor/internal/tunnel"
 	"github.com/supervisord/supervisord/supervisor/lead"
 	"github.com/supervisord/supervisord/supervisor/membership"
 	"github.com/supervisord/supervisord/supervisor/network"
@@ -150,6 +151,8 @@ type Parts struct {
 	releases *release.Releases
 	// names holds the options of the component that balances service names. Nil disables it.
 	names *names.Options
+	// tunnels holds the options of the component that carries database replication. Nil disables it.
+	tunnels *tunnel.Options
 	// saveLog is agent.Options.SaveLog.
 	saveLog func(ctx context.Context, instance, container string) error
 }
@@ -178,6 +181,7 @@ type Node struct {
 	tasks      *tasks.Runner
 	network    *network.Network
 	names      *names.Names
+	tunnels    *tunnel.Tunnels
 	releases   *release.Releases
 	health     hostHealth
 	notifier   *notify.Sender
@@ -238,11 +242,13 @@ func (n *Node) assembleAgentHelpers(p Parts) {
 		n.certs = certs.NewCertifier(o)
 	}
 	n.assembleNames(p)
+	n.assembleTunnels(p)
 	if p.Network != nil {
 		o := *p.Network
 		o.Balanced = n.balanced
 		o.Host, o.Cluster, o.Prepare, o.Log = host, n.cluster, p.Engine.Prepare, part("network")
-		o.Containers = func() []network.Local { return localContainers(n.agent.Containers()) }
+		o.Containers = n.tunnelTargets
+		o.Tunneled = func(c state.Cluster) []state.Instance { return tunnel.Served(wantedTunnels(c), host) }
 		n.network = network.New(o)
 	}
 	if p.Tasks != nil {
@@ -399,6 +405,9 @@ func (n *Node) loops(edits <-chan specsync.Edit) []func(context.Context) error {
 	}
 	if n.names != nil {
 		parts = append(parts, n.names.Run)
+	}
+	if n.tunnels != nil {
+		parts = append(parts, n.tunnels.Run)
 	}
 	if n.databases != nil {
 		parts = append(parts, n.databases.Run)

@@ -234,6 +234,7 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 		health:    s.health,
 		recorded:  s.allHistory(),
 		names:     s.namesOptions(own),
+		tunnels:   s.tunnelOptions(own),
 		releases:  &release.Releases{File: s.file, Images: s.engine, Pin: s.pins().Pin, Pull: s.pull, Unapplied: s.unapplied().Warnings},
 		saveLog:   s.failed.Save,
 	}

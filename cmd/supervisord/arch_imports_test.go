@@ -63,7 +63,7 @@ func mayImport() map[string][]string {
 		"supervisor/health":           {"lbconfig", "supervisor/exchange", "supervisor/probe", "supervisor/state", "supervisor/tick"},
 		"supervisor/agent":            {"internal/ctxtime", "lbconfig", "supervisor/state", "supervisor/tick"},
 		"supervisor/network":          {"internal/ctxtime", "supervisor/plan", "supervisor/relay", "supervisor/state", "supervisor/tick"},
-		"supervisor/engine/relays":    {"internal/selfimage", "internal/vip", "supervisor/engine", "supervisor/internal/names", "supervisor/network", "supervisor/relay", "supervisor/state"},
+		"supervisor/engine/relays":    {"internal/selfimage", "internal/vip", "supervisor/engine", "supervisor/internal/names", "supervisor/internal/sidecar", "supervisor/network", "supervisor/relay", "supervisor/state"},
 		"supervisor/engine":           {"supervisor/adoption", "supervisor/agent", "supervisor/engine/progress", "supervisor/exchange", "supervisor/release", "supervisor/session", "supervisor/state"},
 		"supervisor/peer":             {"lbconfig/accesslog", "supervisor/exchange", "supervisor/session", "supervisor/state"},
 		"supervisor/api/page":         nil,
@@ -73,6 +73,9 @@ func mayImport() map[string][]string {
 		"supervisor/api":              {"autoscale", "lbconfig/accesslog", "supervisor/api/page", "supervisor/api/runbook", "supervisor/api/series", "supervisor/api/signin", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/symptoms", "supervisor/plan", "supervisor/problems", "supervisor/session", "supervisor/state", "supervisor/wording"},
 		"supervisor/listen":           {"raftstore/pki", "supervisor/api", "supervisor/api/signin"},
 		"supervisor/api/series":       {"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/exchange", "supervisor/state", "supervisor/wording"},
+
+		"supervisor/internal/sidecar": nil,
+		"supervisor/internal/tunnel":  {"supervisor/internal/sidecar", "supervisor/plan", "supervisor/relay", "supervisor/state", "supervisor/tick"},
 
 		"internal/vip":              nil,
 		"supervisor/internal/names": {"internal/ctxtime", "internal/vip", "supervisor/plan", "supervisor/state", "supervisor/tick"},
@@ -87,7 +90,7 @@ func mayImport() map[string][]string {
 
 		"supervisor": {
 			"autoscale", "backup", "backup/dump", "lbconfig/accesslog", "lbconfig/nginx", "raftstore", "raftstore/pki", "raftstore/wire", "systemd",
-			"supervisor/internal/names",
+			"supervisor/internal/names", "supervisor/internal/tunnel",
 			"supervisor/adoption", "supervisor/agent", "supervisor/api", "supervisor/appmetric", "supervisor/balance", "supervisor/certs", "supervisor/compose", "supervisor/compose/watch", "supervisor/databases", "supervisor/engine", "supervisor/engine/relays",
 			"supervisor/exchange", "supervisor/forecast", "supervisor/health", "supervisor/history", "supervisor/idle", "supervisor/images", "supervisor/instances", "supervisor/internal/symptoms", "supervisor/lead", "supervisor/listen", "supervisor/membership", "supervisor/network", "supervisor/notify", "supervisor/peer",
 			"supervisor/plan", "supervisor/probe", "supervisor/problems", "supervisor/relay", "supervisor/release", "supervisor/replica", "supervisor/sample", "supervisor/seal", "supervisor/session",

@@ -61,12 +61,24 @@ func (n *Network) configure(_ context.Context, c state.Cluster) error {
 		errs = append(errs, n.Control.Configure(n.localProxy(c, l).Definition, config))
 	}
 	linked := plan.Linked(links, n.Host)
+	for _, i := range n.tunneled(c) {
+		if !slices.ContainsFunc(linked, func(l state.Instance) bool { return l.ID == i.ID }) {
+			linked = append(linked, i)
+		}
+	}
 	gateway := n.gateway(c).Definition
 	if len(linked) == 0 && !n.Control.Configured(gateway) {
 		// No gateway runs here, and none is needed.
 		return errors.Join(errs...)
 	}
 	return errors.Join(append(errs, n.Control.Configure(gateway, n.gatewayConfig(c, linked)))...)
+}
+
+func (n *Network) tunneled(c state.Cluster) []state.Instance {
+	if n.Tunneled == nil {
+		return nil
+	}
+	return n.Tunneled(c)
 }
 
 // holdFor is how long clients are held for a service that will soon be back.
@@ -143,7 +155,11 @@ func (n *Network) reconcile(ctx context.Context, c state.Cluster) error {
 		}
 		wanted = append(wanted, r)
 	}
-	if gated := plan.Gated(c, links, n.Host); len(gated) > 0 {
+	gated := plan.Gated(c, links, n.Host)
+	for _, i := range n.tunneled(c) {
+		gated = append(gated, i.Service)
+	}
+	if len(gated) > 0 {
 		gateway, err := n.gatewayFor(c, gated)
 		if err != nil {
 			return err

@@ -92,7 +92,7 @@ type Local struct {
 	PID                     int
 }
 
-// Options configures a Network. All fields except Balanced are required.
+// Options configures a Network. All fields except Balanced and Tunneled are required.
 type Options struct {
 	Host    string
 	Cluster Cluster
@@ -108,6 +108,8 @@ type Options struct {
 	Ports func(pid int) ([]int, error)
 	// Balanced reports whether a load balancer has a service's names on the given networks.
 	Balanced func(ctx context.Context, service string, networks []state.Attachment) bool
+	// Tunneled returns the instances on this host that other hosts reach through tunnels.
+	Tunneled func(state.Cluster) []state.Instance
 	// Identity is the directory of this host's certificate.
 	Identity string
 	Log      *slog.Logger

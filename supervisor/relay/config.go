@@ -32,6 +32,8 @@ type Config struct {
 	// RemoteFirst makes a local proxy use Instances only if no endpoint can be reached,
 	// because those instances get their share of the connections directly.
 	RemoteFirst bool `json:"remote_first,omitempty"`
+	// Forwards lists the hops of a relay that runs with Options.Tunnel.
+	Forwards []Forward `json:"forwards,omitempty"`
 }
 
 // Instance is an instance on this host.

@@ -27,11 +27,16 @@ type Options struct {
 	Listen string
 	// Bind is the IP that a local proxy listens on, or "" for all.
 	Bind string
-	Log  *slog.Logger
+	// Tunnel makes the relay serve Config.Forwards. Identity and Listen are then optional.
+	Tunnel bool
+	Log    *slog.Logger
 }
 
 // Run runs a relay until ctx is canceled and its open connections have closed.
 func Run(ctx context.Context, o Options) error {
+	if o.Tunnel {
+		return runTunnel(ctx, o)
+	}
 	t, err := newTrust(o.Identity)
 	if err != nil {
 		return err

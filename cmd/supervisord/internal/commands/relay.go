@@ -47,6 +47,7 @@ func Relay(e cli.Env) *cobra.Command {
 	c.Flags().BoolVar(&refuse, "refuse", false, "refuse new connections to this network namespace and exit")
 	c.Flags().BoolVar(&balance, "balance", false, "balance the connections to this network namespace")
 	c.Flags().StringVar(&redirects, "redirect", "", "set the redirects of this network namespace, as JSON, and exit")
+	c.Flags().BoolVar(&o.Tunnel, "tunnel", false, "carry connections to the loopback interface of a container")
 	c.Flags().StringVar(&o.Dir, "dir", "", "directory containing the relay's configuration")
 	c.Flags().StringVar(&o.Identity, "identity", "", "directory containing this host's certificate")
 	c.Flags().StringVar(&o.Listen, "listen", "", "address for other hosts")

@@ -1,0 +1,295 @@
+// Package tunnel leads from a Unix socket on one host to the loopback interface of a
+// container on any host.
+//
+// PostgreSQL's default pg_hba.conf admits replication only from the loopback address. A
+// tunnel lets other hosts stream the write-ahead log without a change to that file.
+//
+// A tap is a relay in the network namespace of the target. It serves clients on its own
+// host directly. Clients on another host connect to the inlet of their host, a relay that
+// reaches the tap through the gateway of the target's host, with mutual TLS. Both are
+// containers, so connections outlive the daemons.
+package tunnel
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/sidecar"
+	"github.com/supervisord/supervisord/supervisor/plan"
+	"github.com/supervisord/supervisord/supervisor/relay"
+	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/supervisor/tick"
+)
+
+// Tunnel is a path from a client's host to a loopback port of an instance.
+type Tunnel struct {
+	// Name is unique on From and names the socket's directory.
+	Name string
+	// From is the client's host.
+	From string
+	// Host, Service and Instance identify the target. If Instance is empty, the directory
+	// exists but leads nowhere.
+	Host, Service, Instance string
+	Port                    int
+	// Into is an optional instance on From. The tunnel also starts at the loopback port
+	// IntoPort of its network namespace.
+	Into     string
+	IntoPort int
+}
+
+const (
+	// SocketName is the name of the socket in a tunnel's directory. libpq looks for this
+	// name if its host is a directory.
+	SocketName = ".s.PGSQL.5432"
+	// TapPort is the port on which a tap accepts other hosts.
+	TapPort = 7948
+)
+
+// Local is a running container on this host.
+type Local struct {
+	Instance, Container, IP string
+	PID                     int
+}
+
+// Cluster provides this host's copy of the replicated state.
+type Cluster interface {
+	Current() (state.Cluster, <-chan struct{})
+	// Connected reports whether this copy can be trusted to be current.
+	Connected() bool
+}
+
+// Options configures Tunnels.
+type Options struct {
+	Host    string
+	Cluster Cluster
+	Engine  sidecar.Engine
+	// Root is the directory for sockets and configuration files.
+	Root string
+	// Identity is the directory of this host's certificate. It is empty in a single-host
+	// cluster that no host can join.
+	Identity string
+	// Wanted returns the tunnels of all hosts. It must be a pure function.
+	Wanted func(state.Cluster) []Tunnel
+	// Containers returns the possible targets on this host. listed is false until Docker
+	// has reported them.
+	Containers func() (all []Local, listed bool)
+	Log        *slog.Logger
+}
+
+// Tunnels manages the taps and the inlet of one host.
+type Tunnels struct {
+	Options
+	// synced describes the containers of the last pass, and syncedAt is its time.
+	synced   string
+	syncedAt time.Time
+}
+
+// New returns the tunnels of a host. Call Run to start them.
+func New(o Options) *Tunnels { return &Tunnels{Options: o} }
+
+// Dir returns the directory that has a tunnel's socket.
+func (t *Tunnels) Dir(name string) string { return filepath.Join(t.Root, "sockets", name) }
+
+// Served returns the instances on a host that the tunnels of other hosts lead to. Only
+// their IDs and services are set.
+func Served(all []Tunnel, host string) (served []state.Instance) {
+	for _, u := range all {
+		known := slices.ContainsFunc(served, func(i state.Instance) bool { return i.ID == u.Instance })
+		if u.Host == host && u.From != host && u.Instance != "" && !known {
+			served = append(served, state.Instance{ID: u.Instance, Service: u.Service})
+		}
+	}
+	return served
+}
+
+const (
+	// checkEvery is the interval between checks for restarted targets, and listEvery the
+	// interval between checks for relays that have exited.
+	checkEvery = time.Second
+	listEvery  = 5 * time.Second
+	// passTimeout limits the calls to Docker in one pass.
+	passTimeout = 2 * time.Minute
+)
+
+// Run manages the relays until ctx is canceled. They keep running afterward.
+func (t *Tunnels) Run(ctx context.Context) error {
+	for {
+		c, changed := t.Cluster.Current()
+		wanted := t.Wanted(c)
+		_, err := os.Stat(t.Root)
+		var due <-chan time.Time
+		if len(wanted) > 0 || !errors.Is(err, fs.ErrNotExist) {
+			due = tick.Next(checkEvery)
+			if err := t.reconcile(ctx, c, wanted); err != nil && ctx.Err() == nil {
+				t.Log.WarnContext(ctx, "cannot set up the tunnels for database replication, retrying", "err", err)
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-changed:
+		case <-due:
+		}
+	}
+}
+
+// reconcile configures and starts the relays that this host needs, and removes the others.
+func (t *Tunnels) reconcile(ctx context.Context, c state.Cluster, wanted []Tunnel) error {
+	here, listed := t.Containers()
+	if c.ID == "" || !listed || !t.Cluster.Connected() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, passTimeout)
+	defer cancel()
+	var names, dirs []string
+	for _, u := range wanted {
+		if u.From != t.Host {
+			continue
+		}
+		names = append(names, u.Name)
+		// Clients run under any account. The state directory keeps the host's users out.
+		if err := errors.Join(os.MkdirAll(t.Root, 0o700), os.MkdirAll(t.Dir(u.Name), 0o755), os.Chmod(t.Dir(u.Name), 0o755)); err != nil {
+			return err
+		}
+	}
+	var specs []sidecar.Spec
+	for _, r := range t.relays(c, wanted, here) {
+		if err := errors.Join(relay.Write(r.dir, r.config), os.MkdirAll(t.Dir(""), 0o755)); err != nil {
+			return err
+		}
+		specs, dirs = append(specs, r.spec), append(dirs, filepath.Base(r.dir))
+	}
+	all := fmt.Sprint(specs, names)
+	if all == t.synced && time.Since(t.syncedAt) < listEvery {
+		return nil
+	}
+	if err := sidecar.Sync(ctx, t.Engine, specs); err != nil {
+		return err
+	}
+	t.synced, t.syncedAt = all, time.Now()
+	if len(wanted) == 0 {
+		return os.RemoveAll(t.Root)
+	}
+	return errors.Join(removeExcept(t.Dir(""), names), removeExcept(filepath.Join(t.Root, "relays"), dirs))
+}
+
+func removeExcept(dir string, keep []string) error {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, e := range entries {
+		if !slices.Contains(keep, e.Name()) {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))
+		}
+	}
+	return err
+}
+
+// planned is a tap or an inlet.
+type planned struct {
+	dir    string
+	spec   sidecar.Spec
+	config relay.Config
+}
+
+// Paths inside a relay's container.
+const (
+	ownDir      = "/relay"
+	socketsDir  = "/sockets"
+	identityDir = "/identity"
+)
+
+func socketOf(u Tunnel) string { return path.Join(socketsDir, u.Name, SocketName) }
+
+func loopback(port int) string { return "127.0.0.1:" + strconv.Itoa(port) }
+
+// relays returns the taps and the inlet that this host needs.
+func (t *Tunnels) relays(c state.Cluster, wanted []Tunnel, here []Local) (all []planned) {
+	for _, l := range here {
+		if tap, needed := t.tap(c, wanted, l); needed {
+			all = append(all, tap)
+		}
+	}
+	inlet, needed := t.relay("inlet"), false
+	inlet.spec.Name, inlet.spec.Outside = "supervisord-tunnel", true
+	for _, u := range wanted {
+		if u.From != t.Host || u.Host == t.Host {
+			continue
+		}
+		// The inlet stays while the target restarts.
+		needed = true
+		h, _ := c.Hosts.Get(u.Host)
+		if gateway, ok := plan.Gateway(h); ok && u.Instance != "" {
+			via := relay.Endpoint{Instance: u.Instance, Gateway: gateway.String(), Server: h.Server}
+			inlet.config.Forwards = append(inlet.config.Forwards, relay.Forward{Listen: socketOf(u), Via: via, TapPort: TapPort, Port: u.Port})
+		}
+	}
+	if needed {
+		all = append(all, inlet)
+	}
+	return all
+}
+
+// tap returns the relay in a container's network namespace, and whether a tunnel uses it.
+func (t *Tunnels) tap(c state.Cluster, wanted []Tunnel, l Local) (tap planned, needed bool) {
+	tap = t.relay("tap-" + l.Container[:min(12, len(l.Container))])
+	// A restarted container has a new network namespace.
+	tap.spec.Name, tap.spec.Inside, tap.spec.Generation = "supervisord-tap", l.Container, strconv.Itoa(l.PID)
+	// A container without an address uses the host's network, where no port may be opened.
+	if t.Identity != "" && l.IP != "" {
+		tap.spec.Command = append(tap.spec.Command, "--listen", ":"+strconv.Itoa(TapPort))
+	}
+	for _, u := range wanted {
+		if u.From == t.Host && u.Into == l.Instance {
+			needed = true
+			tap.config.Forwards = append(tap.config.Forwards, relay.Forward{Listen: loopback(u.IntoPort), To: socketOf(u)})
+		}
+		if u.Host != t.Host || u.Instance != l.Instance {
+			continue
+		}
+		needed = true
+		if u.From == t.Host {
+			tap.config.Forwards = append(tap.config.Forwards, relay.Forward{Listen: socketOf(u), To: loopback(u.Port)})
+		} else {
+			tap.config.Instances, tap.config.Denied = []relay.Instance{{ID: l.Instance, IP: "127.0.0.1"}}, denied(c)
+		}
+	}
+	return tap, needed
+}
+
+// relay returns the settings that taps and inlets share.
+func (t *Tunnels) relay(name string) planned {
+	dir := filepath.Join(t.Root, "relays", name)
+	s := sidecar.Spec{
+		Command: []string{"relay", "--tunnel", "--dir", ownDir}, Env: []string{"GOMAXPROCS=1"},
+		Mounts: []sidecar.Mount{{Source: dir, Target: ownDir, ReadOnly: true}, {Source: t.Dir(""), Target: socketsDir}},
+	}
+	if t.Identity != "" {
+		s.Command = append(s.Command, "--identity", identityDir)
+		s.Mounts = append(s.Mounts, sidecar.Mount{Source: t.Identity, Target: identityDir, ReadOnly: true})
+	}
+	return planned{dir: dir, spec: s}
+}
+
+// denied returns the removed servers and the revoked certificates.
+func denied(c state.Cluster) (all []string) {
+	for d := range c.Denied.Values() {
+		all = append(all, d.Server)
+	}
+	for cert := range c.HostCertificates.Values() {
+		if cert.IsRevoked() {
+			all = append(all, cert.Serial)
+		}
+	}
+	return all
+}

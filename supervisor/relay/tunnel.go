@@ -1,0 +1,244 @@
+package relay
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/raftstore/pki"
+)
+
+// Forward is one hop of a tunnel to the loopback interface of a container. An address
+// that starts with a slash is a Unix socket, and any other is "IP:port".
+type Forward struct {
+	// Listen is the address that clients connect to.
+	Listen string `json:"listen"`
+	// To is the destination if it is on this host.
+	To string `json:"to,omitempty"`
+	// Otherwise the destination is the loopback port Port of the instance Via, whose
+	// network namespace has a relay that listens on TapPort.
+	Via     Endpoint `json:"via,omitzero"`
+	TapPort int      `json:"tap_port,omitempty"`
+	Port    int      `json:"port,omitempty"`
+}
+
+// runTunnel serves the configured forwards until ctx is canceled. If o.Listen is set, it
+// is also a gateway that other hosts reach through this host's gateway.
+func runTunnel(ctx context.Context, o Options) (err error) {
+	f := &forwarder{log: o.Log, active: map[Forward]func(){}}
+	if o.Identity != "" {
+		if f.trust, err = newTrust(o.Identity); err != nil {
+			return err
+		}
+	}
+	var on net.Listener
+	if o.Listen != "" && f.trust != nil {
+		if on, err = listen(ctx, o.Listen); err != nil {
+			return fmt.Errorf("listen for other hosts: %w", err)
+		}
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	gate := newGateway(f.trust, o.Log, &stats{})
+	if f.trust != nil {
+		g.Go(func() error { return f.trust.follow(ctx, o.Log) })
+	}
+	if on != nil {
+		g.Go(func() error { return gate.serve(ctx, on) })
+	}
+	g.Go(func() error {
+		defer f.apply(ctx, nil)
+		return follow(ctx, o.Dir, o.Log, func(c Config) {
+			gate.apply(c)
+			f.apply(ctx, c.Forwards)
+		})
+	})
+	return g.Wait()
+}
+
+// forwarder runs forwards. Only one goroutine may call apply.
+type forwarder struct {
+	trust *trust
+	log   *slog.Logger
+	// active maps each forward to a function that stops it and closes its connections.
+	active map[Forward]func()
+}
+
+// apply stops the forwards that are not in the list, and then starts the new ones.
+func (f *forwarder) apply(ctx context.Context, wanted []Forward) {
+	for old, stop := range f.active {
+		if !slices.Contains(wanted, old) {
+			stop()
+			delete(f.active, old)
+		}
+	}
+	for _, w := range wanted {
+		if f.active[w] != nil {
+			continue
+		}
+		ctx, cancel := context.WithCancel(ctx)
+		var running sync.WaitGroup
+		f.active[w] = func() { cancel(); running.Wait() }
+		running.Go(func() {
+			for {
+				err := f.serve(ctx, w, &running)
+				if ctx.Err() == nil {
+					f.log.WarnContext(ctx, "cannot accept connections, retrying", "address", w.Listen, "err", err)
+				}
+				if ctxtime.Sleep(ctx, time.Second) != nil {
+					return
+				}
+			}
+		})
+	}
+}
+
+// serve accepts the connections of a forward until ctx is canceled or the listener fails.
+func (f *forwarder) serve(ctx context.Context, w Forward, running *sync.WaitGroup) error {
+	on, err := listenLocal(ctx, w.Listen)
+	if err != nil {
+		return err
+	}
+	defer on.Close()
+	stop := context.AfterFunc(ctx, func() { _ = on.Close() })
+	defer stop()
+	for {
+		c, err := on.Accept()
+		if err != nil {
+			return err
+		}
+		running.Go(func() {
+			defer c.Close()
+			there, err := f.dial(ctx, w)
+			if err != nil {
+				f.log.WarnContext(ctx, "cannot reach the destination of a tunnel", "address", w.Listen, "err", err)
+				return
+			}
+			join(ctx, c, there)
+		})
+	}
+}
+
+func networkOf(address string) string {
+	if strings.HasPrefix(address, "/") {
+		return "unix"
+	}
+	return "tcp"
+}
+
+// listenLocal listens on a forward's address. Any account may use a socket, so its
+// directory must restrict access.
+func listenLocal(ctx context.Context, address string) (net.Listener, error) {
+	if networkOf(address) == "tcp" {
+		return listen(ctx, address)
+	}
+	if err := os.Remove(address); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	var l net.ListenConfig
+	on, err := l.Listen(ctx, "unix", address)
+	if err != nil {
+		return nil, err
+	}
+	// Another relay may have taken over the path by the time that this one closes it.
+	on.(*net.UnixListener).SetUnlinkOnClose(false)
+	if err := os.Chmod(address, 0o666); err != nil {
+		return nil, errors.Join(err, on.Close())
+	}
+	return on, nil
+}
+
+// dial connects to the destination of a forward. The connection to another host has two
+// layers of TLS: the outer one ends at the gateway, and the inner one at the relay in the
+// instance's network namespace.
+func (f *forwarder) dial(ctx context.Context, w Forward) (net.Conn, error) {
+	if w.To != "" {
+		d := net.Dialer{Timeout: handshakeTimeout}
+		return d.DialContext(ctx, networkOf(w.To), w.To)
+	}
+	if f.trust == nil {
+		return nil, errors.New("this host has no certificate")
+	}
+	c, err := dialer(handshakeTimeout).DialContext(ctx, "tcp", w.Via.Gateway)
+	if err != nil {
+		return nil, err
+	}
+	layer, err := c, c.SetDeadline(time.Now().Add(2*handshakeTimeout))
+	for _, port := range []int{w.TapPort, w.Port} {
+		if err == nil {
+			layer, err = f.enter(ctx, layer, w.Via, port)
+		}
+	}
+	if err = errors.Join(err, c.SetDeadline(time.Time{})); err != nil {
+		return nil, errors.Join(fmt.Errorf("%s, instance %s, port %d: %w", w.Via.Gateway, w.Via.Instance, w.Port, err), c.Close())
+	}
+	return tunneled{layer.(*tls.Conn), c}, nil
+}
+
+// enter authenticates the gateway at the other end of c and requests a port of an instance.
+func (f *forwarder) enter(ctx context.Context, c net.Conn, e Endpoint, port int) (net.Conn, error) {
+	config := f.trust.config(x509.ExtKeyUsageServerAuth, func(p pki.Peer) error {
+		if p.Server != e.Server {
+			return fmt.Errorf("it is server %s, expected %s", p.Server, e.Server)
+		}
+		return nil
+	})
+	// Both layers have the same address, which is the cache's key.
+	config.ClientSessionCache = nil
+	private := tls.Client(c, config)
+	if err := private.HandshakeContext(ctx); err != nil {
+		return nil, err
+	}
+	if err := send(private, request{Instance: e.Instance, Port: port}); err != nil {
+		return nil, err
+	}
+	var a answer
+	if err := receive(private, &a); err != nil {
+		return nil, err
+	}
+	if a.Error != "" {
+		return nil, errors.New(a.Error)
+	}
+	return private, nil
+}
+
+// tunneled is a TLS connection that closes without notifications, which could block.
+type tunneled struct {
+	*tls.Conn
+	below net.Conn
+}
+
+// Close implements net.Conn.
+func (t tunneled) Close() error { return t.below.Close() }
+
+// join copies data in both directions until both have ended, one fails or ctx is
+// canceled. It closes both connections.
+func join(ctx context.Context, a, b net.Conn) {
+	hangUp := func() { _ = errors.Join(a.Close(), b.Close()) }
+	defer hangUp()
+	stop := context.AfterFunc(ctx, hangUp)
+	defer stop()
+	carry := func(to, from net.Conn) {
+		_, err := io.Copy(to, from)
+		if half, ok := to.(interface{ CloseWrite() error }); err != nil || !ok || half.CloseWrite() != nil {
+			hangUp()
+		}
+	}
+	var wg sync.WaitGroup
+	wg.Go(func() { carry(a, b) })
+	carry(b, a)
+	wg.Wait()
+}
