@@ -81,6 +81,7 @@ func setBack(c Cluster, was time.Time) Cluster {
 	if c.Storage.Len() > 0 {
 		c.Storage = shifted(s, c.Storage)
 	}
+	c.Access = c.Access.setBack(s)
 	c.Rollout, c.Canary, c.CertOrderTimes = shiftedOne(s, c.Rollout), shiftedOne(s, c.Canary), shiftedOne(s, c.CertOrderTimes)
 	c.Certificates = convert(c.Certificates, func(old Certificate) Certificate {
 		k := shiftedOne(s, old)

@@ -48,6 +48,8 @@ type Cluster struct {
 	// HostCertificates holds the certificates that hosts have or may have,
 	// keyed by serial number.
 	HostCertificates Table[HostCertificate] `json:"host_certificates,omitzero"`
+	// Access holds the API tokens and the audit trail.
+	Access Access `json:"access,omitzero"`
 	// Releases holds the latest revisions of the spec, keyed by ReleaseKey.
 	// Rollout is the rollout in progress.
 	Releases Table[Release] `json:"releases,omitzero"`

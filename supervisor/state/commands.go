@@ -49,6 +49,11 @@ var definitions = []definition{
 	define[RemoveHost]("remove_host", 1),
 	define[ConfirmRoutes]("confirm_routes", 1),
 
+	define[AddAPIToken]("add_api_token", 8),
+	define[RevokeAPIToken]("revoke_api_token", 8),
+	define[SignOutBrowsers]("sign_out_browsers", 8),
+	define[RecordAudit]("record_audit", 8),
+
 	define[ScaleTo]("scale_to", 1),
 	define[Hold]("hold", 1),
 	define[StopService]("stop_service", 3),
