@@ -72,6 +72,9 @@ type Server struct {
 	// however busy the others are. Without Config.Instances, nginx does the
 	// balancing and the share is approximate.
 	Canary bool
+	// Near marks a server in this host's zone, which is preferred up to
+	// Ingress.ZoneLimit. It has no effect without Config.Instances.
+	Near bool
 }
 
 // Ingress is the operator's configuration of a site: the value of x-ingress in
@@ -120,10 +123,20 @@ type Ingress struct {
 	// it, so that a slow client does not occupy the instance. Streamed responses
 	// are then delayed.
 	BufferResponses bool `json:"buffer_responses,omitempty"`
+	// ZoneLimit is the number of requests in flight at which a near server is full.
+	// Once all near servers are, requests also go to the others. 0 disables the
+	// preference, and nil means DefaultZoneLimit.
+	ZoneLimit *int `json:"zone_limit,omitempty"`
 	Access
 	Part
 	Own
 }
+
+// The default and the maximum of Ingress.ZoneLimit.
+const (
+	DefaultZoneLimit = 4
+	MaxZoneLimit     = 1_000_000
+)
 
 // Balance methods.
 const (

@@ -3,6 +3,7 @@ package lbconfig
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 )
 
@@ -11,10 +12,10 @@ import (
 func Instances(c Config) []byte {
 	var b strings.Builder
 	lines := 0
-	for _, site := range sortedSites(c.Sites) {
-		fmt.Fprintf(&b, "site %s\n", site.Service)
+	list := func(name string, servers []Server) {
+		fmt.Fprintf(&b, "site %s\n", name)
 		lines++
-		for _, s := range sortedServers(site.Servers) {
+		for _, s := range sortedServers(servers) {
 			ap, err := netip.ParseAddrPort(s.Address)
 			if err != nil {
 				continue // unreachable after sortedServers
@@ -29,6 +30,19 @@ func Instances(c Config) []byte {
 			}
 			fmt.Fprintf(&b, "%s %s:%d %d\n", kind, host, ap.Port(), s.Weight)
 			lines++
+		}
+	}
+	for _, site := range sortedSites(c.Sites) {
+		list(site.Service, site.Servers)
+		limit := DefaultZoneLimit
+		if site.Ingress.ZoneLimit != nil {
+			limit = *site.Ingress.ZoneLimit
+		}
+		near := slices.DeleteFunc(slices.Clone(site.Servers), func(s Server) bool { return !s.Near })
+		if limit > 0 && len(near) > 0 && len(near) < len(site.Servers) {
+			// The near servers have the form of another site, because the balancer of
+			// an earlier version reads the list until nginx is reloaded.
+			list(fmt.Sprintf("_%d.%s", limit, site.Service), near)
 		}
 	}
 	fmt.Fprintf(&b, "end %d\n", lines)

@@ -204,6 +204,13 @@ func (i Ingress) validate(p *problems) {
 	within(p, "timeouts.send", i.Timeouts.Send, time.Millisecond, 24*time.Hour)
 	within(p, "timeouts.websocket", i.Timeouts.WebSocket, time.Second, 7*24*time.Hour)
 	i.validateStatic(p)
+	switch limit := i.ZoneLimit; {
+	case limit == nil:
+	case *limit < 0 || *limit > MaxZoneLimit:
+		p.add("zone_limit", "%d is not between 0 and %d", *limit, MaxZoneLimit)
+	case *limit > 0 && i.BindsClients():
+		p.add("zone_limit", "cannot be combined with sticky or ip_hash: a client must reach the same instance from every zone")
+	}
 	within(p, "slow_start", i.SlowStart, 100*time.Millisecond, time.Hour)
 	if i.SlowStart != 0 && (i.StickyCookie != "" || i.Balance == BalanceIPHash) {
 		p.add("slow_start", "cannot be combined with sticky or ip_hash: each step would move clients to other instances")

@@ -21,6 +21,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/images"
 	"github.com/supervisord/supervisord/supervisor/instances"
 	"github.com/supervisord/supervisord/supervisor/internal/names"
+	"github.com/supervisord/supervisord/supervisor/internal/publish"
 	"github.com/supervisord/supervisord/supervisor/internal/tunnel"
 	"github.com/supervisord/supervisord/supervisor/lead"
 	"github.com/supervisord/supervisord/supervisor/membership"
@@ -294,6 +295,8 @@ func (n *Node) assembleLeader(p Parts) {
 			Problems: func() []problems.Problem { return problems.Find(n.symptoms()) },
 		})
 		*n.whileLeading = append(*n.whileLeading, notify.Watcher{Look: n.symptoms, Log: proposer, Logger: log}.Lead, n.notifier.Lead)
+		publisher := publish.Publisher{Cluster: n.cluster, Look: n.symptoms, Log: proposer, Logger: p.Logger.With("part", "publish")}
+		*n.whileLeading = append(*n.whileLeading, publisher.Lead)
 	}
 	n.leader = lead.New(o)
 }

@@ -53,7 +53,7 @@ func mayImport() map[string][]string {
 		"supervisor/appmetric":        {"supervisor/state"},
 		"supervisor/statuspage":       {"supervisor/exchange", "supervisor/problems", "supervisor/state"},
 		"supervisor/databases":        {"backup/dump", "supervisor/exchange", "supervisor/plan", "supervisor/state"},
-		"supervisor/certs":            {"lbconfig", "supervisor/exchange", "supervisor/plan", "supervisor/seal", "supervisor/state"},
+		"supervisor/certs":            {"lbconfig", "supervisor/exchange", "supervisor/internal/dnszone", "supervisor/plan", "supervisor/seal", "supervisor/state"},
 		"supervisor/adoption":         {"supervisor/exchange", "supervisor/state"},
 		"supervisor/balance":          {"lbconfig", "lbconfig/accesslog", "lbconfig/logfile", "lbconfig/nginx", "supervisor/exchange", "supervisor/state"},
 		"supervisor/instances":        {"supervisor/exchange", "supervisor/session", "supervisor/state"},
@@ -76,6 +76,8 @@ func mayImport() map[string][]string {
 
 		"supervisor/internal/sidecar": nil,
 		"supervisor/internal/tunnel":  {"supervisor/internal/sidecar", "supervisor/plan", "supervisor/relay", "supervisor/state", "supervisor/tick"},
+		"supervisor/internal/dnszone": {"backup/sink", "supervisor/state"},
+		"supervisor/internal/publish": {"supervisor/internal/dnszone", "supervisor/problems", "supervisor/state", "supervisor/tick"},
 
 		"internal/vip":              nil,
 		"supervisor/internal/names": {"internal/ctxtime", "internal/vip", "supervisor/plan", "supervisor/state", "supervisor/tick"},
@@ -91,6 +93,7 @@ func mayImport() map[string][]string {
 		"supervisor": {
 			"autoscale", "backup", "backup/dump", "lbconfig/accesslog", "lbconfig/nginx", "raftstore", "raftstore/pki", "raftstore/wire", "systemd",
 			"supervisor/internal/names", "supervisor/internal/tunnel",
+			"supervisor/internal/publish",
 			"supervisor/adoption", "supervisor/agent", "supervisor/api", "supervisor/appmetric", "supervisor/balance", "supervisor/certs", "supervisor/compose", "supervisor/compose/watch", "supervisor/databases", "supervisor/engine", "supervisor/engine/relays",
 			"supervisor/exchange", "supervisor/forecast", "supervisor/health", "supervisor/history", "supervisor/idle", "supervisor/images", "supervisor/instances", "supervisor/internal/symptoms", "supervisor/lead", "supervisor/listen", "supervisor/membership", "supervisor/network", "supervisor/notify", "supervisor/peer",
 			"supervisor/plan", "supervisor/probe", "supervisor/problems", "supervisor/relay", "supervisor/release", "supervisor/replica", "supervisor/sample", "supervisor/seal", "supervisor/session",

@@ -23,7 +23,7 @@ import (
 const module = "github.com/supervisord/supervisord"
 
 // ownedBy maps each restricted dependency to the only package tree that may
-// import it.
+// import it. The longest match applies.
 func ownedBy() map[string]string {
 	return map[string]string{
 		"github.com/docker/docker":            "supervisor/engine",
@@ -40,13 +40,14 @@ func ownedBy() map[string]string {
 		"github.com/hashicorp/raft-wal":       "raftstore",
 		"github.com/caddyserver/certmagic":    "supervisor/certs",
 		"github.com/mholt/acmez":              "supervisor/certs",
-		"github.com/libdns":                   "supervisor/certs",
+		"github.com/libdns":                   "supervisor/internal/dnszone",
 		"go.uber.org/zap":                     "supervisor/certs",
 		"github.com/netresearch/go-cron":      "backup",
 		"filippo.io/age":                      "backup",
 		"github.com/klauspost/compress":       "backup",
 		"github.com/fxamacker/cbor":           "supervisor/peer",
 		"github.com/aws":                      "backup/sink",
+		"github.com/aws/aws-sdk-go-v2/config": "supervisor/internal/dnszone",
 		"github.com/spf13/cobra":              "cmd/supervisord",
 	}
 }
@@ -184,10 +185,14 @@ func dependencyRule(s source) []string {
 		if under(p, "k8s.io") || under(p, "sigs.k8s.io") {
 			found = append(found, s.whole("only tests may import %s, which would bloat the binary", p))
 		}
-		for dependency, owner := range ownedBy() {
-			if under(p, dependency) && !under(s.pkg, owner) {
-				found = append(found, s.whole("only %s may import %s", owner, p))
+		match := ""
+		for dependency := range ownedBy() {
+			if under(p, dependency) && len(dependency) > len(match) {
+				match = dependency
 			}
+		}
+		if owner, ok := ownedBy()[match]; ok && !under(s.pkg, owner) {
+			found = append(found, s.whole("only %s may import %s", owner, p))
 		}
 	}
 	return found

@@ -54,6 +54,17 @@ local function parse(text)
     if not ended then
         return nil, "it is cut off"
     end
+    -- The site "_LIMIT.NAME" lists the instances of NAME that are in this host's zone.
+    for name, near in pairs(all) do
+        local limit, service = name:match("^_(%d+)%.(.+)$")
+        local whole = service and all[service]
+        if whole then
+            whole.near, whole.limit = near, tonumber(limit)
+            for kind, of in pairs(whole.groups) do
+                of.near, of.limit = near.groups[kind], whole.limit
+            end
+        end
+    end
     return all
 end
 
@@ -149,12 +160,7 @@ end
 
 local choose = {}
 
-function choose.round_robin(site)
-    return rotate(site.servers)
-end
-
-function choose.least_conn(site)
-    site = split(site)
+local function least(site)
     local servers, lowest = site.servers, math.huge
     if #servers <= COMPARED then
         for n = 1, #servers do
@@ -175,10 +181,44 @@ function choose.least_conn(site)
     return best
 end
 
-function choose.random(site)
-    site = split(site)
+local function better_of_two(site)
     local one, other = draw(site), draw(site)
     return weigh(other) < weigh(one) and other or one
+end
+
+local function in_turn(site)
+    return rotate(site.servers)
+end
+
+local function full(s, limit)
+    return (shared:get(s.address) or 0) >= limit
+end
+
+-- zoned applies a method to the instances in this host's zone, or to all if those are full.
+local function zoned(site, method)
+    local near = site.near
+    if near and near.total > 0 then
+        local s = method(near)
+        if full(s, site.limit) then
+            s = least(near)
+        end
+        if not full(s, site.limit) then
+            return s
+        end
+    end
+    return method(site)
+end
+
+function choose.round_robin(site)
+    return zoned(site.near and split(site) or site, in_turn)
+end
+
+function choose.least_conn(site)
+    return zoned(split(site), least)
+end
+
+function choose.random(site)
+    return zoned(split(site), better_of_two)
 end
 
 -- This matches nginx's algorithm, so that a client finds the same instance on each host.

@@ -102,7 +102,7 @@ const minReloadInterval = 500 * time.Millisecond
 // changes.
 func (r *router) follow(ctx context.Context, c state.Cluster, force bool) (wait time.Duration, err error) {
 	sites, next := Sites(c, r.Listen, r.Status, r.Now())
-	sites = withoutForeignLoopback(sites, c, r.Host)
+	sites = withZone(withoutForeignLoopback(sites, c, r.Host), c, r.Host)
 	if site, ok := c.Spec.StatusSite(r.Pages); ok {
 		sites.Sites = append(sites.Sites, site)
 	}

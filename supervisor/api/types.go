@@ -167,6 +167,8 @@ type Host struct {
 	LostSince time.Time `json:"lost_since,omitzero"`
 	Instances int       `json:"instances"`
 	Phases    Phases    `json:"phases"`
+	// Public reports whether the public address is known to point to the host.
+	Public bool `json:"public,omitempty"`
 	// Data lists the services whose data is stored on the host.
 	Data []string `json:"data,omitempty"`
 	// ClockAhead is the host's clock skew from cluster time in seconds,

@@ -157,7 +157,7 @@ func withPages(challenges, pages http.Handler) http.Handler {
 func settingsOf(t state.TLS) Settings {
 	s := Settings{CA: t.CA, Email: t.Email, Roots: t.Roots, Profile: t.Profile, EABKeyID: t.EABKeyID, EABKeyFile: t.EABKeyFile}
 	if d := t.DNS; d != nil {
-		s.DNS = &DNS{Exec: d.Exec, Wait: d.Wait}
+		s.DNS = &DNS{Exec: d.Exec, Cloudflare: d.Cloudflare, Route53: d.Route53, Wait: d.Wait}
 		if u := d.RFC2136; u != nil {
 			s.DNS.Server, s.DNS.Zone, s.DNS.KeyName, s.DNS.Algorithm, s.DNS.KeyFile = u.Server, u.Zone, u.KeyName, u.Algorithm, u.KeyFile
 		}

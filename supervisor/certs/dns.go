@@ -2,18 +2,17 @@ package certs
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/libdns/libdns"
-	"github.com/libdns/rfc2136"
 	"github.com/mholt/acmez/v3"
 	"github.com/mholt/acmez/v3/acme"
+
+	"github.com/supervisord/supervisord/supervisor/internal/dnszone"
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // DNS configures how DNS challenge records are set.
@@ -24,6 +23,9 @@ type DNS struct {
 	// Server, Zone, KeyName and Algorithm configure dynamic updates (RFC 2136),
 	// which are used if Exec is empty. KeyFile holds the key in base64.
 	Server, Zone, KeyName, Algorithm, KeyFile string
+	// Cloudflare and Route53 are alternatives to Server.
+	Cloudflare *state.Cloudflare
+	Route53    *state.Route53
 	// Wait is the delay between setting a record and validation by the CA.
 	Wait time.Duration
 }
@@ -44,10 +46,7 @@ func (d dnsSolver) Present(ctx context.Context, c acme.Challenge) error {
 	if len(d.Exec) > 0 {
 		return d.run(ctx, "present", c)
 	}
-	return d.update(ctx, c, func(ctx context.Context, p *rfc2136.Provider, zone string, r []libdns.Record) error {
-		_, err := p.AppendRecords(ctx, zone, r)
-		return err
-	})
+	return d.update(ctx, c, (*dnszone.Zone).Add)
 }
 
 // CleanUp implements acmez.Solver.
@@ -55,10 +54,7 @@ func (d dnsSolver) CleanUp(ctx context.Context, c acme.Challenge) error {
 	if len(d.Exec) > 0 {
 		return d.run(ctx, "cleanup", c)
 	}
-	return d.update(ctx, c, func(ctx context.Context, p *rfc2136.Provider, zone string, r []libdns.Record) error {
-		_, err := p.DeleteRecords(ctx, zone, r)
-		return err
-	})
+	return d.update(ctx, c, (*dnszone.Zone).Delete)
 }
 
 // Wait implements acmez.Waiter.
@@ -85,19 +81,15 @@ func (d dnsSolver) run(ctx context.Context, what string, c acme.Challenge) error
 	return nil
 }
 
-func (d dnsSolver) update(ctx context.Context, c acme.Challenge, do func(context.Context, *rfc2136.Provider, string, []libdns.Record) error) error {
-	name := c.DNS01TXTRecordName()
-	if name != d.Zone && !strings.HasSuffix(name, "."+d.Zone) {
-		return fmt.Errorf("%s is not in zone %s", name, d.Zone)
+// update adds or deletes the record of a challenge.
+func (d dnsSolver) update(ctx context.Context, c acme.Challenge, do func(*dnszone.Zone, context.Context, ...dnszone.Record) error) error {
+	provider := state.DNSProvider{Cloudflare: d.Cloudflare, Route53: d.Route53}
+	if d.Server != "" {
+		provider.RFC2136 = &state.RFC2136{Server: d.Server, Zone: d.Zone, KeyName: d.KeyName, Algorithm: d.Algorithm, KeyFile: d.KeyFile}
 	}
-	key, err := os.ReadFile(d.KeyFile)
+	zone, err := dnszone.Open(ctx, provider, nil)
 	if err != nil {
-		return fmt.Errorf("key for updates of zone %s: %w", d.Zone, err)
+		return err
 	}
-	p := &rfc2136.Provider{KeyName: d.KeyName, KeyAlg: d.Algorithm, Key: strings.TrimSpace(string(key)), Server: d.Server}
-	record := libdns.TXT{Name: libdns.RelativeName(name+".", d.Zone+"."), Text: c.DNS01KeyAuthorization(), TTL: time.Minute}
-	if err := do(ctx, p, d.Zone, []libdns.Record{record}); err != nil {
-		return fmt.Errorf("update zone %s at %s: %w", d.Zone, d.Server, errors.Join(err, ctx.Err()))
-	}
-	return nil
+	return do(zone, ctx, dnszone.Record{Domain: c.DNS01TXTRecordName(), Text: c.DNS01KeyAuthorization(), TTL: time.Minute})
 }

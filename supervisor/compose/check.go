@@ -255,6 +255,7 @@ func Keys() []Key {
 	supervisor := place{"x-supervisor"}
 	readSupervisor(r, supervisor, probe)
 	(&builder{report: r, files: &files{seen: map[string]bool{}}}).readTLS(supervisor.child("tls"), probe)
+	readPublicAddress(r, supervisor.child("public_address"), probe)
 	readAlerts(r, supervisor.child("alerts"), probe)
 	readNotify(r, supervisor.child("notify"), probe)
 	readStatusPage(r, supervisor.child("status_page"), probe)

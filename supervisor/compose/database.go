@@ -95,6 +95,8 @@ func readSupervisor(r *report, p place, v *value) (state.Nginx, []state.Database
 		"notify":    anything, // checked by readNotify
 		// checked by readStatusPage
 		"status_page": anything,
+		// checked by readPublicAddress
+		"public_address": anything,
 	}}.check(r, p, v)
 	return nginx, databases, settings
 }

@@ -71,6 +71,9 @@ func readIngress(r *report, p place, v *value, own ownFiles) *ingress {
 		"timeouts":   readTimeouts(&in.Timeouts),
 		"static":     readStatic(&in.Static),
 		"slow_start": into(&in.SlowStart, readDuration),
+		"zone_limit": func(r *report, p place, v *value) {
+			in.ZoneLimit = new(int(readInt(r, p, v, 0, lbconfig.MaxZoneLimit)))
+		},
 		"drain":      into(&in.drain, readDuration),
 		"tls":        into(&in.TLS, readMode),
 		"hsts":       readHSTS(&in.HSTS),

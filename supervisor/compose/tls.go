@@ -139,13 +139,14 @@ func (b *builder) readRoots(at *string) shape {
 func (b *builder) readDNS(at **state.DNS) shape {
 	return func(r *report, p place, v *value) {
 		d := &state.DNS{}
-		rules{closed: true, known: map[string]shape{
-			"exec":    readCommand(&d.Exec),
-			"rfc2136": readRFC2136(&d.RFC2136),
-			"wait":    into(&d.Wait, readDuration),
-		}}.check(r, p, v)
-		if v.kind == mapKind && (v.get("exec") == nil) == (v.get("rfc2136") == nil) {
-			r.path(p, "exactly one method for setting DNS records is required", "exec or rfc2136")
+		var provider state.DNSProvider
+		known := dnsMethods(&d.Exec, &provider)
+		known["wait"] = into(&d.Wait, readDuration)
+		rules{closed: true, known: known}.check(r, p, v)
+		d.RFC2136, d.Cloudflare, d.Route53 = provider.RFC2136, provider.Cloudflare, provider.Route53
+		if v.kind == mapKind && hasOneDNSMethod(r, p, v) && v.get("wait") == nil && (d.Cloudflare != nil || d.Route53 != nil) {
+			// These providers accept a change before their name servers have it.
+			d.Wait = time.Minute
 		}
 		if d.Wait > 10*time.Minute {
 			r.path(p.child("wait"), d.Wait.String()+" is too long", "at most 10m")

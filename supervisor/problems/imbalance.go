@@ -115,6 +115,18 @@ func imbalanceCause(v View, name string, all []state.Instance, hot state.Instanc
 		return "it does not get more requests than they do", restart
 	case in != nil && in.BindsClients():
 		return "it gets more requests because clients are pinned to an instance", "scaling out does not help pinned clients; remove x-ingress.balance: ip_hash or x-ingress.sticky if the application does not need it"
+	case in != nil && (in.ZoneLimit == nil || *in.ZoneLimit > 0) && spansZones(v.Cluster, all):
+		return "it gets more requests, which can be because nginx prefers its own zone", "lower x-ingress.zone_limit, or point the public address to hosts in every zone"
 	}
 	return "it gets more requests", "long-lived connections are not rebalanced; make the application close them periodically"
+}
+
+// spansZones reports whether instances run in more than one zone.
+func spansZones(c state.Cluster, all []state.Instance) bool {
+	zones := map[string]bool{}
+	for _, i := range all {
+		h, _ := c.Hosts.Get(i.Host)
+		zones[h.Labels[state.LabelZone]] = true
+	}
+	return len(zones) > 1
 }

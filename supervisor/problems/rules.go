@@ -83,6 +83,7 @@ func rules() map[Key]Rule {
 
 		CertificateMissing:  {For: 5 * time.Minute},
 		CertificateExpiring: {},
+		AddressStale:        {For: 30 * time.Second},
 
 		NotificationFailing: {For: time.Minute, Measured: true},
 	}

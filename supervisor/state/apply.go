@@ -83,6 +83,7 @@ func setBack(c Cluster, was time.Time) Cluster {
 	}
 	c.Access = c.Access.setBack(s)
 	c.Rollout, c.Canary, c.CertOrderTimes = shiftedOne(s, c.Rollout), shiftedOne(s, c.Canary), shiftedOne(s, c.CertOrderTimes)
+	c.Publication.ErrorSince = shiftedOne(s, c.Publication.ErrorSince)
 	c.Certificates = convert(c.Certificates, func(old Certificate) Certificate {
 		k := shiftedOne(s, old)
 		k.NotBefore, k.NotAfter, k.RenewAt = old.NotBefore, old.NotAfter, old.RenewAt

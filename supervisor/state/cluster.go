@@ -65,6 +65,8 @@ type Cluster struct {
 	// Takeovers holds the adoption decisions for unmanaged containers, keyed by
 	// service.
 	Takeovers Table[Takeover] `json:"takeovers,omitzero"`
+	// Publication is the status of the public address. It requires format 8.
+	Publication Publication `json:"publication,omitzero"`
 	// SealKey is the ID of the active sealing key, or empty if there is none
 	// yet.
 	SealKey string `json:"seal_key,omitempty"`

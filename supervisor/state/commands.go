@@ -103,6 +103,9 @@ var definitions = []definition{
 	define[DemandCertificate]("demand_certificate", 2),
 	define[PlanRenewal]("plan_renewal", 2),
 
+	define[PlanPublication]("plan_publication", 8),
+	define[FinishPublication]("finish_publication", 8),
+
 	define[ArmBackup]("arm_backup", 2),
 	define[BeginTask]("begin_task", 2),
 	define[FinishTask]("finish_task", 2),

@@ -118,6 +118,8 @@ const (
 	EventSpecConflict    EventKind = "spec_conflict"
 	EventSpecAccepted    EventKind = "spec_accepted"
 	EventSpecRejected    EventKind = "spec_rejected"
+	// EventAddressPublished reports that the public address points to the hosts in Names.
+	EventAddressPublished EventKind = "address_published"
 	// EventSpecReinterpreted reports that the upgraded daemon on Host reads the
 	// unchanged compose file differently. The next revision replaces the services in Names.
 	EventSpecReinterpreted EventKind = "spec_reinterpreted"

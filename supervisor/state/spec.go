@@ -39,6 +39,8 @@ type Spec struct {
 	// StatusPage is nil if there is no public status page. It requires format
 	// 4.
 	StatusPage *StatusPage `json:"status_page,omitempty"`
+	// PublicAddress is nil if supervisord does not manage the public address.
+	PublicAddress *PublicAddress `json:"public_address,omitempty"`
 }
 
 // Nginx is the x-supervisor.nginx key.

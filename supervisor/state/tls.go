@@ -39,13 +39,16 @@ type TLS struct {
 // needsFormat6 reports whether t has settings that older versions would drop.
 func (t *TLS) needsFormat6() bool { return t != nil && (t.Profile != "" || t.EABKeyID != "") }
 
-// DNS configures how challenge records are set: by a program or by dynamic
-// updates.
+// DNS configures how challenge records are set: by a program or at a DNS
+// provider.
 type DNS struct {
 	// Exec is a program present on each host, with its leading arguments. It is
 	// also passed "present" or "cleanup", the record name and the record value.
 	Exec    []string `json:"exec,omitempty"`
 	RFC2136 *RFC2136 `json:"rfc2136,omitempty"`
+	// Cloudflare and Route53 require format 8.
+	Cloudflare *Cloudflare `json:"cloudflare,omitempty"`
+	Route53    *Route53    `json:"route53,omitempty"`
 	// Wait is the delay between setting a record and validation by the CA.
 	Wait time.Duration `json:"wait,omitempty"`
 }

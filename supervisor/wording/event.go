@@ -63,6 +63,8 @@ func cluster(e state.Event) string {
 		return fmt.Sprintf("host %s is back after %s", e.Host, state.Brief(e.Duration))
 	case state.EventHostDraining:
 		return "host " + e.Host + " is being drained"
+	case state.EventAddressPublished:
+		return "the public address points to " + strings.Join(e.Names, ", ")
 	case state.EventHostResumed:
 		return "host " + e.Host + " accepts instances again"
 	case state.EventHostRemoved:

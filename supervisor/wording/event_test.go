@@ -58,6 +58,7 @@ func examples() []state.Event {
 		{Kind: state.EventHostBack, Host: "b", Duration: 12300 * time.Millisecond},
 		{Kind: state.EventHostDraining, Host: "b"},
 		{Kind: state.EventHostResumed, Host: "b"},
+		{Kind: state.EventAddressPublished, Names: []string{"a", "b"}},
 		{Kind: state.EventHostRemoved, Host: "b"},
 		{Kind: state.EventHostRemoved, Host: "b", Names: []string{"cache", "db"}},
 		{Kind: state.EventClockSkew, Host: "b", Object: "a", Duration: -10 * time.Minute},

@@ -23,7 +23,7 @@ const balancedStack = `services:
 // TestBalancedNames checks that the address of a name on one host leads to the instances on
 // all hosts, wherever they move.
 func TestBalancedNames(t *testing.T) {
-	s := boot(t, 2)
+	s := bootWith(t, 2, false)
 	s.install()
 	first := s.Hosts[0]
 	s.must(first.Write(s.Context(), "/etc/supervisord/docker-compose.prod.yml", "services: {client: {image: "+image+"}}\n"))

@@ -72,8 +72,14 @@ var suite = flag.String("hosts.suite", hosts.Bookworm, "Debian's `suite` on the 
 // boot boots hosts without the daemon. They are removed when the test ends.
 func boot(t *testing.T, n int) *scene {
 	t.Helper()
+	return bootWith(t, n, !testing.Short())
+}
+
+// bootWith is boot with forFaults as in hosts.Start.
+func bootWith(t *testing.T, n int, forFaults bool) *scene {
+	t.Helper()
 	begin := time.Now()
-	fleet, err := hosts.Start(t.Context(), n, *suite, !testing.Short())
+	fleet, err := hosts.Start(t.Context(), n, *suite, forFaults)
 	if err != nil {
 		t.Fatal(err)
 	}

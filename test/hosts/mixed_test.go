@@ -21,7 +21,7 @@ import (
 func TestMixedVersions(t *testing.T) {
 	testenv.Full(t)
 	old := releases.Binary(t, releases.Latest)
-	s := boot(t, 3)
+	s := bootWith(t, 3, false)
 	current := s.build(module+"cmd/supervisord", "supervisord", "v0.0.2")
 	s.loadBackend()
 	s.onAll(func(ctx context.Context, h *hosts.Host) error {

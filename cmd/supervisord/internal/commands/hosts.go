@@ -83,6 +83,9 @@ func hostNote(h api.Host) string {
 	if len(h.RejectedSites) > 0 {
 		notes = append(notes, "nginx rejected the configuration of "+strings.Join(console.SortedKeys(h.RejectedSites), ", "))
 	}
+	if h.Public {
+		notes = append(notes, "has the public address")
+	}
 	if len(h.Data) > 0 {
 		notes = append(notes, "holds the data of "+strings.Join(h.Data, ", "))
 	}

@@ -32,6 +32,7 @@ func gaps() map[string]gap {
 		"Notify":     {"x-supervisor.notify", "configure receivers in Alertmanager"},
 		"StatusPage": {"x-supervisor.status_page", noEquivalent},
 
+		"PublicAddress":  {"x-supervisor.public_address", "use a LoadBalancer service or ExternalDNS"},
 		"Volumes.Labels": {"volumes", "labels are not converted"},
 	}
 	for path, g := range serviceGaps() {
@@ -101,6 +102,7 @@ func ingressGaps() map[string]string {
 		"MaxResponseHeaders": "max_response_headers", "Timeouts": "timeouts", "SlowStart": "slow_start", "Static": "static", "HSTS": "hsts",
 		"Canonical": "canonical_host", "RequestHeaders": "request_headers", "ResponseHeaders": "response_headers", "StripPrefix": "strip_prefix",
 		"ErrorPages": "error_pages", "Maintenance": "maintenance", "FastCGI": "fastcgi", "BufferResponses": "buffer_responses",
+		"ZoneLimit": "zone_limit",
 	}
 }
 

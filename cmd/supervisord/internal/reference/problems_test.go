@@ -24,6 +24,7 @@ func kinds() map[problems.Key]string {
 		problems.UntrustedProxy:      "most requests come from a proxy that is not in `trusted_proxies`",
 		problems.NginxOutdated:       "nginx cannot be reloaded",
 		problems.PathMTU:             "the network between two hosts drops large packets",
+		problems.AddressStale:        "the public address cannot be pointed at the healthy hosts",
 		problems.NameDown:            "the load balancer of a service's name does not work",
 		problems.LinkDown:            "a service cannot be reached from another host",
 		problems.SpecRejected:        "an edit of the compose file is invalid",
