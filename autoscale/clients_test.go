@@ -1,6 +1,7 @@
 package autoscale
 
 import (
+	"slices"
 	"testing"
 	"time"
 )
@@ -62,6 +63,20 @@ func TestScaleOutOnRequestsTakesOneStep(t *testing.T) {
 func blind(in *Input) {
 	for i := range in.Frames {
 		in.Frames[i].Blind = true
+	}
+}
+
+// Scale-in assumes that a blind frame is at the threshold. That is not a measurement.
+func TestAssumedValuesAreNotShown(t *testing.T) {
+	in := steady(2, 0.1).with(clients(Requests, 5), bounds(1, 60))
+	want := Decide(in).Measures[Requests]
+	in.Frames = slices.Clone(in.Frames)
+	for i := range in.Frames[:len(in.Frames)-2] {
+		in.Frames[i].Blind, in.Frames[i].Use[Requests] = true, 0
+	}
+	d := Decide(in)
+	if got := d.Measures[Requests]; got != want || want.In == 0 || d.Changes() {
+		t.Errorf("measured %+v, want %+v and no change: %s", got, want, d.Sentence("it"))
 	}
 }
 

@@ -1,6 +1,9 @@
 package autoscale
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 const (
 	// saturation is the CPU utilization at which the limit hides the demand.
@@ -110,9 +113,14 @@ func (c *evaluation) measure(cores float64) {
 		c.out = c.h.sum(out, c.Policy.Out.Window)
 		c.in = c.h.sum(in, c.Policy.In.Window)
 	}
+	blind := c.fresh && slices.ContainsFunc(c.h.last(max(c.Policy.In.Window, c.Policy.Out.Window)), func(f Frame) bool { return f.Blind })
 	for m, band := range c.Policy.Bands {
 		if band != (Band{}) {
 			c.d.Measures[m] = Measure{Out: c.out.utilisation(Metric(m)), In: c.in.utilisation(Metric(m)), Band: band, OfHost: c.OfHost[m]}
+			if blind && !Metric(m).OfInstance() {
+				c.d.Measures[m].Out = c.h.measured(Metric(m), c.Policy.Out.Window, c.d.Measures[m].Out)
+				c.d.Measures[m].In = c.h.measured(Metric(m), c.Policy.In.Window, c.d.Measures[m].Out)
+			}
 		}
 	}
 	if c.Policy.Bands[CPU] != (Band{}) {

@@ -63,7 +63,8 @@ const ByModel = "load"
 type Measure struct {
 	// Out is the mean over Out.Window, counting missing instances as idle. In
 	// is the mean over In.Window, counting them as fully used. Both are 0 if
-	// nothing was measured.
+	// nothing was measured. For a metric of the entire service, both omit the
+	// frames in which it was not fully known.
 	Out  float64 `json:"out"`
 	In   float64 `json:"in"`
 	Band Band    `json:"band"`

@@ -168,6 +168,9 @@ func (d Decision) inBand() string {
 	if is.Out >= is.Band.Below {
 		return fmt.Sprintf("%s, within its target range of %s", is.is(m, m.Beside(is.Out, is.Band.Above)), band)
 	}
+	if is.In < is.Band.Below {
+		return fmt.Sprintf("%s, below its target range of %s, but not for long enough yet", is.is(m, m.Beside(is.Out, is.Band.Below)), band)
+	}
 	return fmt.Sprintf("%s, but its longer-term average of %s is not below its target range of %s", is.is(m, m.Amount(is.Out)), m.Beside(is.In, is.Band.Below), band)
 }
 

@@ -177,6 +177,23 @@ func (h history) sum(dir direction, window time.Duration) sums {
 	return s
 }
 
+// measured returns the mean of m in the frames of a window that are not blind, or
+// fallback if there are none. Decisions assume a value for blind frames, which must not
+// be shown as a measurement.
+func (h history) measured(m Metric, window time.Duration, fallback float64) float64 {
+	load, ready := 0.0, 0
+	frames := h.last(window)
+	for i := range frames {
+		if f := &frames[i]; !f.Blind {
+			load, ready = load+out.load(f, m, 0), ready+f.ready()
+		}
+	}
+	if ready == 0 {
+		return fallback
+	}
+	return load / float64(ready)
+}
+
 // covers reports whether there is enough data for span: the history reaches
 // back to its start, allowing for late frames, and four in five frames are
 // usable.

@@ -26,6 +26,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/idle"
 	"github.com/supervisord/supervisord/supervisor/images"
 	"github.com/supervisord/supervisord/supervisor/instances"
+	"github.com/supervisord/supervisord/supervisor/internal/served"
 	"github.com/supervisord/supervisord/supervisor/internal/symptoms"
 	"github.com/supervisord/supervisord/supervisor/internal/volumes"
 	"github.com/supervisord/supervisord/supervisor/listen"
@@ -217,12 +218,12 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 		Machine: func() exchange.Machine { return s.health.MachineUse() }, Log: o.Log.With("part", "history"),
 	})
 	s.health = s.reporter(p)
-	own := s.relays()
+	own, responses := s.relays(), &served.Counter{Logs: s.access, Current: s.replica.Current}
 	parts := Parts{
 		Self: self, Listen: o.Nginx.Listen, Status: o.Nginx.Status, Grace: o.HostGrace,
 		Log: s.store, Replica: s.replica, Peers: s.peers(),
 		Engine: s.engine, HasFiles: s.engine.HasFiles, Balance: s.balance,
-		Prober: prober{p}, Sampler: s.sampler, Access: s.access.Read, Connections: sample.Connections, InFlight: sample.InFlight,
+		Prober: prober{p}, Sampler: s.sampler, Access: responses.Read, Connections: sample.Connections, InFlight: sample.InFlight,
 		File: specsync.NewDiskFile(o.Config, o.StateDir), Others: s.engine,
 		Certs:     &certs.CertifierOptions{Keys: s.keys, NginxDir: o.Nginx.Dir, ListenTLS: o.Nginx.ListenTLS, Challenges: s.listeners.Challenge, Pages: s.publicPage()},
 		Tasks:     &tasks.Options{Containers: databaseContainers{s.engine}, Data: engine.NewData(s.engine, own.Image), Getenv: o.Getenv, Notes: filepath.Join(o.StateDir, "tasks")},

@@ -170,8 +170,8 @@ type Local struct {
 	Names map[string]string `json:"names,omitempty"`
 	// Links holds the traffic of this host's relays by service.
 	Links []Link `json:"links,omitempty"`
-	// Traffic maps each service to the requests that this host's nginx has sent
-	// it since the daemon started.
+	// Traffic maps each service to the responses of this host's nginx to its
+	// clients since the daemon started.
 	Traffic map[string]accesslog.Counts `json:"traffic,omitempty"`
 	// Databases lists the monitored databases of all hosts.
 	Databases []Database `json:"databases,omitempty"`

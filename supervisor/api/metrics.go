@@ -95,10 +95,9 @@ func (c *collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
 func (c *collector) Collect(out chan<- prometheus.Metric) {
-	cluster, _ := c.backend.Current()
-	m := metrics{out: out, view: view{Cluster: cluster, local: c.backend.Local(), now: cluster.Time}}
-	reported := m.view
-	reported.now, reported.reports = c.now(), c.backend.Reports()
+	reported := newView(c.backend, c.now())
+	m := metrics{out: out, view: reported}
+	m.now = m.Time
 	if c.scope != ofCluster {
 		m.thisHost(reported)
 	}
@@ -116,7 +115,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	m.certMetrics(c.now())
 	m.backups()
 	m.problems(reported.problems())
-	m.eventCounters(c.count(cluster))
+	m.eventCounters(c.count(m.Cluster))
 }
 
 // thisHost emits the metrics that are available only on this host.
@@ -249,6 +248,7 @@ func (m metrics) host(h Host) {
 func (m metrics) service(name string) {
 	s := m.view.service(name)
 	m.gauge("service_desired_instances", "Desired number of instances of a service.", float64(s.Desired), "service", name)
+	m.gauge("service_serving_instances", "Instances of a service that are ready, healthy and on a host that is not lost.", float64(s.Serving), "service", name)
 	m.gauge("service_held", "Whether an operator is holding the instance count.", number(s.Hold != nil), "service", name)
 	m.gauge("service_pending", "Whether desired instances cannot be placed.", number(s.Pending != ""), "service", name)
 	for _, p := range []struct {
@@ -429,10 +429,10 @@ func durations() []int { return []int{4, 6, 8, 10, 12, 14, 16, 18, 20, 22, 24, 2
 
 func (m metrics) traffic(service string, c accesslog.Counts) {
 	for class, n := range c.Classes {
-		m.counter("requests_total", "Responses from a service through this host's nginx, by status class.", float64(n), "service", service, "code", fmt.Sprintf("%dxx", class+2))
+		m.counter("requests_total", "Responses to a service's clients on this host by status class, including nginx's own responses.", float64(n), "service", service, "code", fmt.Sprintf("%dxx", class+2))
 	}
 	upTo, sum, all := histogram(c)
-	m.distribution("request_duration_seconds", "Response time of a service for requests through this host's nginx.", upTo, sum, all, "service", service)
+	m.distribution("request_duration_seconds", "Response time of a service's instances for requests through this host's nginx.", upTo, sum, all, "service", service)
 }
 
 // histogram returns the cumulative number of responses for each upper bound in
@@ -484,7 +484,9 @@ func unix(t time.Time) float64 {
 }
 
 func (m metrics) problems(all []problems.Problem) {
-	for _, p := range all {
+	// Several problems can have the same labels, and a duplicate would fail the scrape.
+	same := func(a, b problems.Problem) bool { return a.ID() == b.ID() && a.Severity == b.Severity }
+	for _, p := range slices.CompactFunc(slices.Clone(all), same) {
 		m.gauge("problem", "Current problems: 1 for each problem.", 1, "key", string(p.Key), "subject", p.Subject, "severity", string(p.Severity))
 	}
 }

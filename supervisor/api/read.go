@@ -2,6 +2,7 @@ package api
 
 import (
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -153,12 +154,16 @@ func (s *server) events(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	filter, err := eventFilterOf(r)
+	if err != nil {
+		return nil, err
+	}
 	c, _ := s.backend.Current()
 	body := Events{Events: []state.Event{}, LastEvent: c.LastEvent}
 	if _, first, ok := c.Events.First(); ok {
 		body.Oldest = first.Seq
 	}
-	events := c.EventsAfter(after)
+	events := slices.DeleteFunc(c.EventsAfter(after), func(e state.Event) bool { return !filter.Matches(e) })
 	if over := len(events) - int(limit); over > 0 && r.URL.Query().Has("after") {
 		events = events[:limit]
 	} else if over > 0 {

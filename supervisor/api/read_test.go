@@ -41,6 +41,8 @@ func answers() map[string]string {
 		"events_last":            "/v1/events?limit=2",
 		"events_after":           "/v1/events?after=2&limit=2",
 		"events_after_all":       "/v1/events?after=10000",
+		"events_filtered":        "/v1/events?service=worker,postgres&severity=warning&limit=1",
+		"events_severity_wrong":  "/v1/events?severity=fatal",
 		"events_limit_wrong":     "/v1/events?limit=0",
 		"events_after_wrong":     "/v1/events?after=-1",
 		"logs_unknown":           "/v1/logs/nobody",

@@ -89,7 +89,7 @@ func (s *server) streamRoutes() []route {
 	}
 	return []route{
 		{pattern: "GET /v1/events", needs: needsView, summary: "List events",
-			query:    []param{after, {"limit", paramInt, "Maximum number of events. The default is 100"}},
+			query:    append([]param{after, {"limit", paramInt, "Maximum number of events. The default is 100"}}, eventFilterParams()...),
 			response: Events{}, answer: s.events},
 		{pattern: "GET /v1/events/stream", needs: needsView, summary: "Follow events",
 			query: []param{after}, produces: mediaEvents, response: state.Event{}, serve: s.stream},

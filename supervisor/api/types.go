@@ -179,6 +179,8 @@ type Host struct {
 	// nginx's error message. The site's previous configuration stays active.
 	RejectedSites map[string]string `json:"rejected_sites,omitempty"`
 	SpecError     string            `json:"spec_error,omitempty"`
+	// Usage is omitted if the host is lost or has not reported yet.
+	Usage *HostUsage `json:"usage,omitempty"`
 }
 
 // Services is the response to GET /v1/services, sorted by name.
@@ -190,6 +192,22 @@ type Services struct {
 type Service struct {
 	Name  string `json:"name"`
 	Image string `json:"image"`
+	// State is the service's overall state. StateReason and StateSince describe its most
+	// severe problem, and are omitted if it has none.
+	State       ServiceState `json:"state,omitempty"`
+	StateReason string       `json:"state_reason,omitempty"`
+	StateSince  time.Time    `json:"state_since,omitzero"`
+	// Serving counts the instances that are ready, pass their health check and run on a
+	// host that is not lost.
+	Serving int `json:"serving"`
+	// Hostnames, TLS and Traffic are omitted if the service has no ingress.
+	Hostnames []string `json:"hostnames,omitempty"`
+	TLS       bool     `json:"tls,omitzero"`
+	Traffic   *Traffic `json:"traffic,omitempty"`
+	// Schedule is omitted unless the service is a scheduled job. LastRun is omitted
+	// unless it is a job that has run.
+	Schedule *Schedule `json:"schedule,omitempty"`
+	LastRun  *JobRun   `json:"last_run,omitempty"`
 	// Desired is the desired instance count. Min and Max are its bounds if the
 	// service is autoscaled, and 0 otherwise.
 	Desired    int  `json:"desired"`
@@ -284,6 +302,8 @@ type ServiceDetail struct {
 	Parking    autoscale.Parking `json:"parking,omitzero"`
 	Ingress    *Ingress          `json:"ingress,omitempty"`
 	Definition Definition        `json:"definition"`
+	// Problems lists the service's problems, most severe first.
+	Problems []problems.Problem `json:"problems,omitempty"`
 }
 
 // Ingress describes a service's public endpoint.
@@ -327,6 +347,9 @@ type Instance struct {
 	// Unhealthy is the reason the instance fails its health checks, if it does.
 	// The embedded struct encodes the same value as "sick".
 	Unhealthy string `json:"unhealthy,omitempty"`
+	// Serving reports whether the instance is ready, passes its health check and runs on a
+	// host that is not lost.
+	Serving bool `json:"serving"`
 	// Canary reports whether Role is canary, for clients that do not support
 	// roles.
 	Canary bool `json:"canary,omitempty"`
@@ -385,7 +408,8 @@ type Explanation struct {
 
 // Events is the response to GET /v1/events?after=SEQ&limit=N, oldest first. It
 // holds the first N events after SEQ, or the last N events if after is not
-// given. N defaults to 100 and is at most state.MaxEvents.
+// given. N defaults to 100 and is at most state.MaxEvents. The parameters of an
+// EventFilter apply before the limit.
 type Events struct {
 	Events []state.Event `json:"events"`
 	// Oldest is the oldest retained event and LastEvent is the newest. Both are

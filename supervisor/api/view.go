@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
@@ -22,13 +23,17 @@ type view struct {
 	local   Local
 	reports []HealthReport
 	now     time.Time
+	// found returns the problems. It caches them, because each service needs them.
+	found func() []problems.Problem
 }
 
 func (s *server) view() view { return newView(s.backend, s.Now()) }
 
 func newView(b Backend, now time.Time) view {
 	c, _ := b.Current()
-	return view{Cluster: c, local: b.Local(), reports: b.Reports(), now: now.UTC()}
+	v := view{Cluster: c, local: b.Local(), reports: b.Reports(), now: now.UTC()}
+	v.found = sync.OnceValue(func() []problems.Problem { return problems.Find(v.symptoms()) })
+	return v
 }
 
 // names returns the sorted service names.
@@ -104,6 +109,8 @@ func (v view) service(name string) Service {
 	out.CPU, out.Memory = v.meanUsage(name)
 	out.Backup = v.backupStatus(name)
 	out.Exposure, out.Recovery = v.Spec.ExposureOf(name), v.recovery(name)
+	s.Name = name
+	v.summarize(&out, s)
 	return out
 }
 
@@ -163,7 +170,7 @@ func (v view) rejected(name string) map[string]string {
 
 func (v view) detail(name string) ServiceDetail {
 	s := v.Spec.Services[name]
-	out := ServiceDetail{Service: v.service(name), Instances: v.of(name), Policy: policyOf(s), Parking: s.Parks(), Definition: definitionOf(s)}
+	out := ServiceDetail{Service: v.service(name), Instances: v.of(name), Policy: policyOf(s), Parking: s.Parks(), Definition: definitionOf(s), Problems: v.problemsOf(name)}
 	if in := s.Ingress; in != nil {
 		out.Ingress = &Ingress{Hosts: in.Hosts, Port: in.Port, HealthPath: in.Health.Path, Balance: in.Balance}
 	}
@@ -222,6 +229,7 @@ func (v view) instance(i state.Instance) Instance {
 	} else if sample, ok := v.local.Samples[i.ID]; ok {
 		out.Sample = &sample
 	}
+	out.Serving = out.Phase == state.Ready && i.Unhealthy == ""
 	return out
 }
 
@@ -304,7 +312,7 @@ func monitoringOf(r HealthReport) Monitoring {
 
 // problems returns the current problems as seen by this host.
 func (v view) problems() []problems.Problem {
-	all := problems.Find(v.symptoms())
+	all := v.found()
 	if all == nil {
 		all = []problems.Problem{}
 	}

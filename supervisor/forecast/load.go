@@ -8,6 +8,7 @@ import (
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/capacity"
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/served"
 )
 
 // loadOf converts a service's recording to a Load.
@@ -26,6 +27,10 @@ func loadOf(r exchange.Recording, step time.Duration, steps int) capacity.Load {
 			measured = math.NaN()
 		}
 		m := capacity.Moment{Memory: column(exchange.ColumnMemory, n) / measured, Requests: column(exchange.ColumnRequests, n), Instances: column(exchange.ColumnReady, n)}
+		if forwarded := column(served.ColumnForwarded, n); !math.IsNaN(forwarded) {
+			// The requests that nginx handles itself are no load.
+			m.Requests = forwarded
+		}
 		m.CPU = column(exchange.ColumnCPU, n) / measured * m.Instances
 		l.Moments[n] = m
 		if n < len(r.Buckets) {

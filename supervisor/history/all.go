@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/served"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -161,7 +162,7 @@ func merge(sum *exchange.Recording, share exchange.Recording, steps int) {
 			sum.Columns[column] = figures
 			continue
 		}
-		everywhere := column == exchange.ColumnReady || column == exchange.ColumnWanted
+		everywhere := column == exchange.ColumnReady || column == exchange.ColumnWanted || column == served.ColumnServing || column == served.ColumnUp
 		for n, f := range figures {
 			switch {
 			case !f.Known():

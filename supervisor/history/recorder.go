@@ -11,6 +11,7 @@ import (
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/served"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -153,21 +154,7 @@ type tally struct {
 
 func (t *tally) count() {
 	for name, s := range t.cluster.Spec.Services {
-		one := &row{}
-		t.services[name] = one
-		serving := 0
-		for i := range t.cluster.Replicas(name) {
-			if i.Phase == state.Ready {
-				serving++
-			}
-		}
-		one.set(ready, float64(serving))
-		if scale, ok := t.cluster.Scales.Get(name); ok {
-			one.set(wanted, float64(scale.Wanted()))
-		}
-		if s.Ingress != nil {
-			t.begin(one)
-		}
+		t.services[name] = t.service(name, s)
 	}
 	for _, sample := range t.report.Samples {
 		i, ok := t.cluster.Instances.Get(sample.Instance)
@@ -193,8 +180,13 @@ func (t *tally) count() {
 		if i, ok := t.cluster.Instances.Get(id); ok {
 			t.answered(t.instance(i), counts)
 			if service := t.services[i.Service]; service != nil {
-				t.answered(service, counts)
+				service.set(forwarded, service.sum[forwarded]+float64(counts.Sent())/t.span)
 			}
+		}
+	}
+	for name, counts := range served.ByService(t.cluster, t.report.Traffic) {
+		if service := t.services[name]; service != nil {
+			t.answered(service, counts)
 		}
 	}
 	for id, n := range t.report.InFlight {
@@ -205,6 +197,34 @@ func (t *tally) count() {
 			}
 		}
 	}
+}
+
+// service returns a row with the instance counts of a service.
+func (t *tally) service(name string, s state.Service) *row {
+	one, count := &row{}, 0
+	for i := range t.cluster.Replicas(name) {
+		if i.Phase == state.Ready {
+			count++
+		}
+	}
+	working := t.cluster.Working(name)
+	one.set(ready, float64(count))
+	one.set(serving, float64(working))
+	scale, ok := t.cluster.Scales.Get(name)
+	if ok {
+		one.set(wanted, float64(scale.Wanted()))
+	}
+	closed := s.Ingress != nil && s.Ingress.Maintenance.On
+	if scale.Wanted() > 0 && !s.Once() && !closed && (working > 0 || !served.FirstStart(t.cluster, name)) {
+		one.set(up, float64(min(1, working)))
+	}
+	if s.Ingress != nil {
+		t.begin(one)
+		if t.report.Traffic != nil {
+			one.set(forwarded, 0)
+		}
+	}
+	return one
 }
 
 // begin sets the known request columns to zero, so that no traffic is recorded
@@ -232,8 +252,7 @@ func (t *tally) instance(i state.Instance) *row {
 	return one
 }
 
-// answered adds the requests that an instance completed since the previous
-// report.
+// answered adds the requests that were completed since the previous report.
 func (t *tally) answered(one *row, counts accesslog.Counts) {
 	add := func(column int, n uint64) { one.set(column, one.sum[column]+float64(n)/t.span) }
 	add(requests, counts.Sent())

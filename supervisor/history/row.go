@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/served"
 )
 
 // columns lists a row's columns by their number in files. Add new columns at
@@ -19,6 +20,7 @@ var columns = [...]exchange.Column{
 	exchange.ColumnReceived, exchange.ColumnSent, exchange.ColumnNetworkErrors,
 	exchange.ColumnCPUPressure, exchange.ColumnMemoryPressure, exchange.ColumnIOPressure,
 	exchange.ColumnQueued,
+	served.ColumnForwarded, served.ColumnServing, served.ColumnUp,
 }
 
 // Indexes into columns.
@@ -43,6 +45,9 @@ const (
 	memoryPressure
 	ioPressure
 	queued
+	forwarded
+	serving
+	up
 )
 
 // row holds one subject's measurements in an interval: means and a latency

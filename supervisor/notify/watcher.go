@@ -44,14 +44,7 @@ func (w Watcher) Lead(ctx context.Context) error {
 		if v.Cluster.ID == "" {
 			continue
 		}
-		found := watch.Look(v)
-		var cmds []state.Command
-		for _, a := range found.Raised {
-			cmds = append(cmds, state.RaiseAlert{Alert: a})
-		}
-		for _, a := range found.Cleared {
-			cmds = append(cmds, state.ClearAlert{Key: a.Key, Subject: a.Subject})
-		}
+		cmds := watch.Look(v).Commands()
 		if len(cmds) == 0 {
 			continue
 		}

@@ -112,9 +112,31 @@ func (r *round) newInRelease(s state.Service, i state.Instance) bool {
 
 // suspect records when a health check starts and stops being suspect.
 func (r *round) suspect(finding state.Suspect) {
-	if _, suspected := r.Cluster.Suspicions.Get(finding.Service); suspected != (finding.Why != "") {
+	was, suspected := r.Cluster.Suspicions.Get(finding.Service)
+	if !suspected && finding.Why != "" || suspected && finding.Why == "" && r.disproved(was) {
 		r.do(finding, "the health check seems wrong")
 	}
+}
+
+// disproved reports whether there is evidence against a suspicion. A lack of requests or
+// of ready instances is no evidence.
+func (r *round) disproved(s state.Suspicion) bool {
+	healthy, unhealthy := 0, 0
+	for i := range r.Cluster.Replicas(s.Service) {
+		switch {
+		case i.Phase != state.Ready:
+		case i.Name == s.Instance && !i.PhaseAt.After(s.Since):
+			c := r.Traffic[i.ID]
+			return c.Requests >= passiveLeast && c.ErrorRate() <= passiveOthers ||
+				c.Requests > 0 && c.Errors == 0 && r.Now.Sub(s.Since) >= passivePause
+		case i.Unhealthy == "":
+			healthy++
+		default:
+			unhealthy++
+		}
+	}
+	scale, _ := r.Cluster.Scales.Get(s.Service)
+	return s.Instance != "" || scale.Wanted() == 0 || healthy > 0 && healthy >= unhealthy
 }
 
 // unhealthyReplaceReason returns the reason an unhealthy instance should be replaced start-first,

@@ -116,3 +116,20 @@ func TestPassiveHealthCheckReplacesOneInstanceAtATime(t *testing.T) {
 		t.Errorf("%d instances were replaced within 5 minutes, want one a minute", drained)
 	}
 }
+
+func TestSuspicionOutlastsLowTraffic(t *testing.T) {
+	good := requests(100, 10, 0, 200)
+	w := serving(t, public("v1", 3))
+	round := func(first accesslog.Counts) []string {
+		return w.steps(plan.View{Traffic: w.traffic(map[string]accesslog.Counts{"web-1": first, "web-2": good, "web-3": good})})
+	}
+	w.wants(round(requests(20, 5, 5, 500)), "state.Suspect")
+	w.wants(round(requests(19, 5, 5, 500)))
+	w.wants(round(requests(1, 1, 0, 200)))
+	w.now = w.now.Add(time.Hour)
+	w.wants(round(accesslog.Counts{}))
+	w.wants(round(requests(1, 1, 0, 200)), "state.Suspect")
+	if got := w.last(state.EventCheckTrusted); got != "web-1 no longer fails requests, after 1h0m0s" {
+		t.Errorf("the event is %q", got)
+	}
+}

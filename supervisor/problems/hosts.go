@@ -158,7 +158,7 @@ func (v View) links() (all []Problem) {
 		all = slices.Concat(all, datagrams(v, host), names(v, host))
 		for _, service := range slices.Sorted(maps.Keys(links)) {
 			p := Problem{
-				Key: LinkDown, Severity: state.SeverityError, Subject: "host " + host, service: service,
+				Key: LinkDown, Severity: state.SeverityError, Subject: "host " + host, Service: service,
 				Summary: fmt.Sprintf("instances on %s cannot reach %s on other hosts: %s", host, service, links[service]),
 				Hint:    "check that the other host is up (supervisord hosts) and that the port after --peer-listen (TCP 7947 by default) is open between the hosts; if firewalld was started after Docker, run: systemctl restart docker",
 			}

@@ -81,7 +81,7 @@ func (v View) strandedDown(all []Problem) []Problem {
 			all = append(slices.DeleteFunc(all, func(p Problem) bool { return p.Subject == down.Subject }), down)
 			if v.Cluster.Spec.Services[name].Database != nil {
 				instance := state.InstanceName(name, 1)
-				down.Key, down.Subject, down.service = DatabaseDown, "database "+instance, name
+				down.Key, down.Subject, down.Service = DatabaseDown, "database "+instance, name
 				down.Summary = fmt.Sprintf("database %s is unreachable: its host %s is lost", instance, h.Name)
 				all = append(all, down)
 			}
@@ -90,14 +90,17 @@ func (v View) strandedDown(all []Problem) []Problem {
 	return all
 }
 
-// attribute sets the Cause of problems that follow from a lost host with data.
-func (v View) attribute(all []Problem) {
+// attributeToLostData sets the Cause of problems that follow from a lost host with data.
+func (v View) attributeToLostData(all []Problem) {
 	for h := range v.Cluster.Hosts.Values() {
 		stranded := v.Cluster.Stranded(h.Name)
 		if !slices.ContainsFunc(stranded, v.wanted) {
 			continue
 		}
 		cause := v.lostHost(h)
+		if !slices.ContainsFunc(all, func(p Problem) bool { return p.Ref == cause.ID() }) {
+			continue
+		}
 		for n, p := range all {
 			if p.Cause != "" || !slices.ContainsFunc(stranded, func(name string) bool { return v.follows(p, name, h.Lost) }) {
 				continue
@@ -110,7 +113,7 @@ func (v View) attribute(all []Problem) {
 	}
 }
 
-// noticeLag is how long before a host is declared lost its clients may start to fail.
+// noticeLag is how long before a failure is detected its symptoms may start.
 const noticeLag = 2 * time.Minute
 
 // follows reports whether p is a likely symptom of the service stranded, whose host
@@ -118,20 +121,16 @@ const noticeLag = 2 * time.Minute
 func (v View) follows(p Problem, stranded string, lost time.Time) bool {
 	switch p.Key {
 	case LinkDown, DatabaseDown:
-		return p.service == stranded
+		return p.Service == stranded
 	case BackupOverdue:
 		return p.Subject == "backups of "+stranded
-	case ServiceDown, ServiceIncomplete, CrashLoop, InstancesUnhealthy, ErrorRatio, Latency, ActionPending, JobFailed:
-		name := strings.TrimPrefix(p.Subject, "service ")
-		if name == stranded {
-			return true
-		}
-		s := v.Cluster.Spec.Services[name]
-		home, _ := v.Cluster.Hosts.Get(v.Cluster.HomeOf(s))
-		older := !p.Since.IsZero() && p.Since.Before(lost.Add(-noticeLag))
-		return !older && !home.IsLost() && mayUse(s, v.Cluster.Spec.Services[stranded])
 	}
-	return false
+	if !failing(p.Key) || p.Service == stranded {
+		return failing(p.Key)
+	}
+	s := v.Cluster.Spec.Services[p.Service]
+	home, _ := v.Cluster.Hosts.Get(v.Cluster.HomeOf(s))
+	return !predates(p, lost) && !home.IsLost() && mayUse(s, v.Cluster.Spec.Services[stranded])
 }
 
 // mayUse reports whether client depends on server or shares a network with it.

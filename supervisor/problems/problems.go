@@ -13,6 +13,8 @@ import (
 // Problem is one thing that is wrong. Key and Subject together identify it over
 // time.
 type Problem struct {
+	// Ref is the result of the ID method, for API clients.
+	Ref      string         `json:"id,omitempty"`
 	Key      Key            `json:"key"`
 	Severity state.Severity `json:"severity"`
 	// Subject is the affected object, such as "service web" or "host a".
@@ -30,11 +32,14 @@ type Problem struct {
 	// Command is the command that fixes the problem, if there is a single one. Hint
 	// includes it.
 	Command string `json:"command,omitempty"`
-	// Cause is the ID of the problem that this one is a symptom of, or "".
+	// Cause is the ID of the problem that this one is a symptom of, or "". That problem
+	// has no cause itself.
 	Cause string `json:"cause,omitempty"`
+	// Service is the service that the problem is about, if any.
+	Service string `json:"service,omitempty"`
 
-	// service is the service that the problem is about, if Subject does not name it.
-	service string
+	// firstStart is state.Alert.FirstStart.
+	firstStart bool
 	// minDuration is the minimum duration before the problem raises an alert.
 	minDuration time.Duration
 }
@@ -102,10 +107,12 @@ func Find(v View) []Problem {
 		if !still {
 			p = Problem{Key: Key(a.Key), Severity: a.Severity, Subject: a.Subject, Summary: a.Summary, Hint: a.Hint}
 		}
-		p.Since = a.Since
 		all = append(all, p)
 	}
 	for n, p := range all {
+		if since, ok := recordedSince(v.Cluster, p.ID()); ok {
+			all[n].Since = since
+		}
 		all[n].Silenced = Silenced(v.Cluster, v.Now, p.Subject, string(p.Key))
 	}
 	v.attribute(all)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/supervisor/internal/served"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -108,16 +109,7 @@ func (v View) availability(name string) (all []Problem) {
 	switch {
 	case scale.Desired == 0:
 	case ready == 0:
-		down := Problem{
-			Key: ServiceDown, Severity: state.SeverityError, Subject: subject, Since: v.downSince(name),
-			Summary: fmt.Sprintf("%s is down: %s", name, orStarting(why)), Hint: hint,
-		}
-		if why == "" && down.Since.IsZero() {
-			// The first instances are starting, which may include pulling their
-			// images.
-			down.minDuration = firstStart
-		}
-		all = append(all, down)
+		all = append(all, v.down(name, why, hint))
 	case len(unhealthy) == ready:
 		all = append(all, v.allUnhealthy(name, unhealthy))
 	case ready < scale.Desired:
@@ -136,17 +128,38 @@ func (v View) availability(name string) (all []Problem) {
 		all = append(all, v.pending(name))
 	}
 	if n := len(unhealthy); n > 0 && n < ready {
+		since, _ := unhealthySince(unhealthy)
 		all = append(all, Problem{
-			Key: InstancesUnhealthy, Severity: state.SeverityWarning, Subject: subject, Since: unhealthySince(unhealthy),
+			Key: InstancesUnhealthy, Severity: state.SeverityWarning, Subject: subject, Since: since,
 			Summary: fmt.Sprintf("%d of %s of %s failed health checks: %s: %s", n, instances(ready), name, unhealthy[0].Name, unhealthy[0].Unhealthy),
 		})
 	}
 	return all
 }
 
-func (v View) allUnhealthy(name string, unhealthy []state.Instance) Problem {
+// down returns the problem of a service without a ready instance.
+func (v View) down(name, why, hint string) Problem {
 	p := Problem{
-		Key: ServiceDown, Severity: state.SeverityError, Subject: "service " + name, Since: unhealthySince(unhealthy),
+		Key: ServiceDown, Severity: state.SeverityError, Subject: "service " + name, Since: v.downSince(name),
+		Summary: fmt.Sprintf("%s is down: %s", name, orStarting(why)), Hint: hint,
+	}
+	f, _ := state.Failing(v.Cluster, name, v.Now)
+	first := f.Count < crashes && served.FirstStart(v.Cluster, name)
+	if first && f.Count == 0 {
+		p.Since, p.firstStart = time.Time{}, true
+	}
+	// The first instances may pull their images, wait for their dependencies, and fail
+	// once or twice until those are up.
+	if first && !v.Cluster.Rollout.Paused || why == "" && p.Since.IsZero() {
+		p.minDuration = firstStart
+	}
+	return p
+}
+
+func (v View) allUnhealthy(name string, unhealthy []state.Instance) Problem {
+	_, since := unhealthySince(unhealthy)
+	p := Problem{
+		Key: ServiceDown, Severity: state.SeverityError, Subject: "service " + name, Since: since,
 		Summary: fmt.Sprintf("all %s of %s are unhealthy: %s", instances(len(unhealthy)), name, unhealthy[0].Unhealthy),
 		Hint:    "check the service's dependencies and its health check; unhealthy instances keep serving until a replacement is healthy",
 	}
@@ -164,10 +177,13 @@ func (v View) pending(name string) Problem {
 }
 
 // crashing returns a problem while a service's instances are failing
-// repeatedly. A briefly ready instance does not clear it.
+// repeatedly. Neither a briefly ready instance nor a slow attempt clears it.
 func crashing(v View, name string) []Problem {
 	f, _ := v.Cluster.Failures.Get(name)
-	if f.Count < crashes || !v.Now.Before(f.Retry.Add(calmAfter)) {
+	scale, _ := v.Cluster.Scales.Get(name)
+	_, failing := state.Failing(v.Cluster, name, v.Now)
+	undecided := failing && (v.Cluster.Working(name) < scale.Desired || v.recovered(name, f.Last))
+	if f.Count < crashes || !undecided && !v.Now.Before(f.Retry.Add(calmAfter)) {
 		return nil
 	}
 	return []Problem{{
@@ -216,35 +232,6 @@ func (v View) recovered(name string, failed time.Time) bool {
 	return false
 }
 
-// failingSince returns the time of the first failure in the current streak.
-func (v View) failingSince(name string) time.Time {
-	return v.since(state.EventInstanceFailed, func(e state.Event) bool { return e.Service == name && e.Failures == 1 })
-}
-
-// downSince returns when the last instance of a service stopped serving.
-func (v View) downSince(name string) time.Time {
-	var at time.Time
-	for e := range v.Cluster.Events.Values() {
-		if e.Service != name {
-			continue
-		}
-		switch e.Kind {
-		case state.EventInstanceReady:
-			at = time.Time{}
-		case state.EventInstanceFailed, state.EventInstanceDraining:
-			if at.IsZero() {
-				at = e.At
-			}
-		}
-	}
-	return at
-}
-
-func unhealthySince(all []state.Instance) time.Time {
-	first := slices.MinFunc(all, func(a, b state.Instance) int { return a.UnhealthySince.Compare(b.UnhealthySince) })
-	return first.UnhealthySince
-}
-
 func atMax(v View, name string) []Problem {
 	d, ok := v.Decisions[name]
 	if ok && d.Reason == autoscale.ReasonHostFull && d.Wanted > d.To {
@@ -280,30 +267,34 @@ func atMax(v View, name string) []Problem {
 
 // responseProblems returns the error ratio and latency problems of a service.
 func responseProblems(v View, name string) (all []Problem) {
-	var requests, errors, seconds float64
-	for i := range v.Cluster.Replicas(name) {
-		s := v.Samples[i.ID]
-		requests += s.Use[autoscale.Requests]
-		errors += s.Errors
-		seconds += s.Use[autoscale.Requests] * s.Use[autoscale.LatencyP95]
-	}
-	if requests <= 0 {
+	r := served.RatesOf(v.Cluster, v.Samples, name)
+	if in := v.Cluster.Spec.Services[name].Ingress; r.Requests <= 0 || in != nil && in.Maintenance.On || !v.anyReady(name) {
+		// The 503 responses of a service that is closed or down are no news.
 		return nil
 	}
-	if above := RuleOf(v.Cluster.Spec, ErrorRatio).Above; above > 0 && errors/requests >= above {
+	if above := RuleOf(v.Cluster.Spec, ErrorRatio).Above; above > 0 && r.Errors/r.Requests >= above {
 		all = append(all, Problem{
 			Key: ErrorRatio, Severity: state.SeverityError, Subject: "service " + name,
-			Summary: fmt.Sprintf("%.0f%% of requests to %s fail", 100*min(1, errors/requests), name), Hint: "supervisord logs " + name,
+			Summary: fmt.Sprintf("%.0f%% of requests to %s fail", 100*min(1, r.Errors/r.Requests), name), Hint: "supervisord logs " + name,
 		})
 	}
-	if above := RuleOf(v.Cluster.Spec, Latency).Above; above > 0 && seconds/requests >= above {
+	if above := RuleOf(v.Cluster.Spec, Latency).Above; above > 0 && r.P95 >= above {
 		all = append(all, Problem{
 			Key: Latency, Severity: state.SeverityWarning, Subject: "service " + name,
-			Summary: fmt.Sprintf("the p95 latency of %s is %s", name, state.Brief(time.Duration(seconds/requests*float64(time.Second)))),
+			Summary: fmt.Sprintf("the p95 latency of %s is %s", name, state.Brief(time.Duration(r.P95*float64(time.Second)))),
 			Hint:    "supervisord why " + name + " shows its resource usage",
 		})
 	}
 	return all
+}
+
+func (v View) anyReady(name string) bool {
+	for i := range v.Cluster.Replicas(name) {
+		if i.Phase == state.Ready {
+			return true
+		}
+	}
+	return false
 }
 
 // site returns a single problem for all hosts whose nginx rejects the service's

@@ -1,89 +1,187 @@
 package problems
 
 import (
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// clearAfter is how long a problem must be absent before its alert is cleared.
-// A problem that returns immediately is the same problem, and a new leader
-// needs time to receive all hosts' reports.
-const clearAfter = 10 * time.Second
+const (
+	// clearAfter is how long a problem must be absent before its alert is cleared.
+	// A problem that returns immediately is the same problem, and a new leader
+	// needs time to receive all hosts' reports.
+	clearAfter = 10 * time.Second
+	// slowClear replaces clearAfter for an alert that was already cleared once within
+	// flapWindow before it was raised, and for a metric that a new leader has not
+	// measured yet.
+	slowClear  = time.Minute
+	flapWindow = 15 * time.Minute
+	// recordAfter is how long a problem must last before its start is replicated.
+	recordAfter = 10 * time.Second
+	// updateEvery limits how often the description of an alert is replicated. Many
+	// descriptions contain a number that changes every second.
+	updateEvery = 30 * time.Second
+)
 
 // Watch tracks problems over time to determine when to raise and clear their
 // alerts.
 type Watch struct {
 	seen map[string]sighting
+	// updated maps an alert's ID to when its description was last replicated.
+	updated map[string]time.Time
 	// corrections is the count of cluster time corrections that the sightings
 	// belong to.
 	corrections int
 }
 
 // sighting is the period during which a problem has been observed.
-type sighting struct{ from, last time.Time }
+type sighting struct {
+	from, last time.Time
+	// inherited is set if only an earlier leader has observed the problem.
+	inherited bool
+}
 
 // Changes holds the alerts that Look found to raise and to clear.
 type Changes struct {
 	Raised, Cleared []state.Alert
+
+	commands []state.Command
 }
 
-// Look evaluates the next view. Raised alerts are read from the state, so a new
-// leader's Watch continues to track them.
+// Commands returns the commands that raise and clear the alerts, update the raised ones,
+// and record when the other problems started.
+func (c Changes) Commands() []state.Command { return c.commands }
+
+// Look evaluates the next view. Raised alerts and the start times of other problems are
+// read from the state, so a new leader's Watch continues to track them.
 func (w *Watch) Look(v View) Changes {
 	if w.seen == nil || w.corrections != v.Cluster.Corrections {
-		w.seen, w.corrections = map[string]sighting{}, v.Cluster.Corrections
+		w.seen, w.updated, w.corrections = map[string]sighting{}, map[string]time.Time{}, v.Cluster.Corrections
 	}
 	var c Changes
 	for _, p := range conditions(v) {
 		rule := RuleOf(v.Cluster.Spec, p.Key)
-		// A link to a lost host says nothing that the host's own alert does not.
+		// A link to a service that is down adds nothing to the alert for its cause.
 		if p.Severity == state.SeverityInfo || rule.Off || p.Key == LinkDown && p.Cause != "" {
 			continue
 		}
-		a := state.Alert{Key: string(p.Key), Subject: p.Subject, Severity: p.Severity, Summary: p.Summary, Hint: p.Hint}
-		s, known := w.seen[a.ID()]
-		if known && s.last.Equal(v.Now) {
+		s, known := w.seen[p.ID()]
+		if known && !s.inherited && s.last.Equal(v.Now) {
 			continue // a more severe one has the same ID
 		}
 		if !known {
-			s.from = v.Now
-			if !rule.Measured && !p.Since.IsZero() && p.Since.Before(v.Now) {
-				s.from = p.Since
-			}
+			s.from = start(v, p, rule)
 		}
-		s.last = v.Now
-		w.seen[a.ID()] = s
-		if _, raised := v.Cluster.Alerts.Get(a.ID()); !raised && v.Now.Sub(s.from) >= max(rule.For, p.minDuration) {
-			a.Since = s.from
-			c.Raised = append(c.Raised, a)
-		}
+		w.seen[p.ID()] = sighting{from: s.from, last: v.Now}
+		w.track(&c, v, p, max(rule.For, p.minDuration))
 	}
-	c.Cleared = w.over(v)
+	w.inherit(v)
+	w.expire(&c, v)
 	return c
 }
 
-// over returns the raised alerts whose problems are gone, and drops expired
-// sightings.
-func (w *Watch) over(v View) (cleared []state.Alert) {
+// start returns when a problem started that this Watch has not observed before.
+func start(v View, p Problem, rule Rule) time.Time {
+	if since, ok := recordedSince(v.Cluster, p.ID()); ok {
+		return since
+	}
+	if !rule.Measured && !p.Since.IsZero() && p.Since.Before(v.Now) {
+		return p.Since
+	}
+	return v.Now
+}
+
+// track raises a current problem if it has lasted for hold, or updates its record.
+func (w *Watch) track(c *Changes, v View, p Problem, hold time.Duration) {
+	id, current := p.ID(), v.Cluster.Supports(8)
+	a := state.Alert{Key: string(p.Key), Subject: p.Subject, Severity: p.Severity, Summary: p.Summary, Hint: p.Hint, Since: w.seen[id].from}
+	if current {
+		a.Cause, a.FirstStart = p.Cause, p.firstStart
+	}
+	old, raised := v.Cluster.Alerts.Get(id)
+	_, recorded := v.Cluster.Onsets.Get(id)
+	switch lasted := v.Now.Sub(a.Since); {
+	case !raised && lasted >= hold:
+		c.Raised, c.commands = append(c.Raised, a), append(c.commands, state.RaiseAlert{Alert: a})
+		w.updated[id] = v.Now
+	case !current:
+	case !raised && !recorded && lasted >= recordAfter:
+		c.commands = append(c.commands, state.RecordOnset{ID: id, Since: a.Since})
+	case raised && (!old.Severity.AtLeast(a.Severity) || described(old) != described(a) && v.Now.Sub(w.updated[id]) >= updateEvery):
+		c.commands = append(c.commands, state.UpdateAlert{Alert: a})
+		w.updated[id] = v.Now
+	}
+}
+
+// described returns the description of an alert without its other fields.
+func described(a state.Alert) state.Alert {
+	return state.Alert{Summary: a.Summary, Hint: a.Hint, Cause: a.Cause, FirstStart: a.FirstStart}
+}
+
+// inherit starts to track the problems that an earlier leader recorded.
+func (w *Watch) inherit(v View) {
+	add := func(id string, since time.Time) {
+		if _, known := w.seen[id]; !known {
+			w.seen[id] = sighting{from: since, last: v.Now, inherited: true}
+		}
+	}
 	for id, a := range v.Cluster.Alerts.All() {
-		s, known := w.seen[id]
-		if !known {
-			// An earlier leader raised this alert.
-			s = sighting{from: a.Since, last: v.Now}
-			w.seen[id] = s
+		add(id, a.Since)
+	}
+	for id, o := range v.Cluster.Onsets.All() {
+		add(id, o.Since)
+	}
+}
+
+// expire clears the alerts and drops the records of problems that are gone.
+func (w *Watch) expire(c *Changes, v View) {
+	for _, id := range slices.Sorted(maps.Keys(w.seen)) {
+		if !w.gone(v, id) {
+			continue
 		}
-		if v.Now.Sub(s.last) >= clearAfter {
-			cleared = append(cleared, a)
+		if a, raised := v.Cluster.Alerts.Get(id); raised {
+			cmd := state.ClearAlert{Key: a.Key, Subject: a.Subject}
+			if v.Cluster.Supports(8) {
+				cmd.Ended = w.seen[id].last
+			}
+			c.Cleared, c.commands = append(c.Cleared, a), append(c.commands, cmd)
+		} else if _, recorded := v.Cluster.Onsets.Get(id); recorded && v.Cluster.Supports(8) {
+			c.commands = append(c.commands, state.RecordOnset{ID: id})
+		}
+		delete(w.seen, id)
+		delete(w.updated, id)
+	}
+}
+
+// gone reports whether a problem has been absent for long enough to count as resolved.
+func (w *Watch) gone(v View, id string) bool {
+	s := w.seen[id]
+	absent := v.Now.Sub(s.last)
+	if absent < clearAfter {
+		return false
+	}
+	key, subject, _ := strings.Cut(id, " ")
+	// A service that keeps crashing is ready for a moment after each start.
+	if name, ok := strings.CutPrefix(subject, "service "); ok && (Key(key) == ServiceDown || Key(key) == ServiceIncomplete) {
+		if f, failing := state.Failing(v.Cluster, name, v.Now); failing && f.Count >= crashes && v.wanted(name) && v.recovered(name, f.Last) {
+			return false
 		}
 	}
-	for id, s := range w.seen {
-		if v.Now.Sub(s.last) >= clearAfter {
-			delete(w.seen, id)
-		}
+	if absent >= slowClear {
+		return true
 	}
-	return cleared
+	a, raised := v.Cluster.Alerts.Get(id)
+	slow := s.inherited && RuleOf(v.Cluster.Spec, Key(key)).Measured || raised && v.flapped(a)
+	return !slow
+}
+
+// flapped reports whether an alert had been cleared shortly before it was raised.
+func (v View) flapped(a state.Alert) bool {
+	cleared := v.since(state.EventProblemCleared, func(e state.Event) bool { return e.Alert != nil && e.Alert.ID() == a.ID() })
+	return !cleared.IsZero() && a.Raised.Sub(cleared) < flapWindow
 }
 
 // Renewed returns an alert updated with its problem's current summary and hint.
@@ -92,7 +190,7 @@ func (w *Watch) over(v View) (cleared []state.Alert) {
 func Renewed(a state.Alert, now []Problem) state.Alert {
 	for _, p := range now {
 		if string(p.Key) == a.Key && p.Subject == a.Subject {
-			a.Summary, a.Hint = p.Summary, p.Hint
+			a.Summary, a.Hint, a.Cause = p.Summary, p.Hint, p.Cause
 			break // the first is the most severe
 		}
 	}

@@ -30,13 +30,11 @@ func (o *observer) look(d time.Duration) string {
 	o.said = nil
 	for end := o.view.Now.Add(d); o.view.Now.Before(end); o.view.Now = o.view.Now.Add(time.Second) {
 		found := o.watch.Look(o.view)
-		var cmds []state.Command
+		cmds := found.Commands()
 		for _, a := range found.Raised {
-			cmds = append(cmds, state.RaiseAlert{Alert: a})
 			o.said = append(o.said, fmt.Sprintf("%g raised %s", o.view.Now.Sub(now).Seconds(), a.ID()))
 		}
 		for _, a := range found.Cleared {
-			cmds = append(cmds, state.ClearAlert{Key: a.Key, Subject: a.Subject})
 			o.said = append(o.said, fmt.Sprintf("%g cleared %s", o.view.Now.Sub(now).Seconds(), a.ID()))
 		}
 		var errs []error

@@ -25,13 +25,19 @@ func NewAccessLog(path string) *AccessLog {
 // Read returns the request counts since the last call, keyed by instance
 // address, or nil if the log does not exist.
 func (l *AccessLog) Read() (map[string]accesslog.Counts, error) {
+	return l.read(func([]byte, accesslog.Attempt) {})
+}
+
+func (l *AccessLog) read(each func(line []byte, last accesslog.Attempt)) (map[string]accesslog.Counts, error) {
 	counts := map[string]accesslog.Counts{}
 	there, err := l.file.Read(func(line []byte) error {
+		var last accesslog.Attempt
 		for a := range accesslog.Parse(line) {
 			c := counts[a.Address]
 			c.Add(a)
-			counts[a.Address] = c
+			counts[a.Address], last = c, a
 		}
+		each(line, last)
 		return nil
 	})
 	if err != nil {

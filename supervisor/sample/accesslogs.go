@@ -12,10 +12,16 @@ type AccessLogs []*AccessLog
 
 // Read is like AccessLog.Read but sums all logs. It returns nil if none exists.
 func (all AccessLogs) Read() (map[string]accesslog.Counts, error) {
+	return all.ReadEach(func([]byte, accesslog.Attempt) {})
+}
+
+// ReadEach is like Read, but also calls each with every line and the line's last
+// attempt, which is zero if nginx tried no instance. each must not retain the line.
+func (all AccessLogs) ReadEach(each func(line []byte, last accesslog.Attempt)) (map[string]accesslog.Counts, error) {
 	var sum map[string]accesslog.Counts
 	var errs []error
 	for _, l := range all {
-		counts, err := l.Read()
+		counts, err := l.read(each)
 		errs = append(errs, err)
 		if sum == nil {
 			sum = counts

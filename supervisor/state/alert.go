@@ -19,12 +19,16 @@ type Alert struct {
 	// raised.
 	Since  time.Time `json:"since"`
 	Raised time.Time `json:"raised,omitzero"`
-	// Summary describes the problem at the time it was raised, and Hint
-	// suggests a remedy.
+	// Summary describes the problem, and Hint suggests a remedy.
 	Summary string `json:"summary"`
 	Hint    string `json:"hint,omitempty"`
 	// Event is the sequence number of the event that raised the alert.
 	Event uint64 `json:"event,omitempty"`
+	// Cause is the ID of the problem that explains this one. It requires format 8.
+	Cause string `json:"cause,omitempty"`
+	// FirstStart is set if a service is down only because its first instances are still
+	// starting. It requires format 8.
+	FirstStart bool `json:"first_start,omitempty"`
 }
 
 // ID returns the alert's unique key among the raised alerts.
@@ -89,6 +93,8 @@ type Notify struct {
 	HeartbeatFile  string              `json:"heartbeat_file,omitempty"`
 	HeartbeatEvery time.Duration       `json:"heartbeat_every,omitempty"`
 	Receivers      map[string]Receiver `json:"receivers,omitempty"`
+	// UIURL is the base URL of the web UI, for links. It requires format 8.
+	UIURL string `json:"ui_url,omitempty"`
 }
 
 // Receiver is a destination for notifications. Its secrets are in files on the
@@ -167,6 +173,8 @@ type RaiseAlert struct {
 type ClearAlert struct {
 	Key     string `json:"key"`
 	Subject string `json:"subject"`
+	// Ended is when the problem was last observed. It requires format 8.
+	Ended time.Time `json:"ended,omitzero"`
 }
 
 // SilenceAlerts suppresses notifications for a subject for a duration. A
@@ -202,7 +210,7 @@ func (cmd RaiseAlert) apply(ch *change) error {
 		return refuse("%s of %s is already raised", a.Key, a.Subject)
 	}
 	a.Raised, a.Event = ch.now, ch.LastEvent+1
-	ch.Alerts = ch.Alerts.Put(a.ID(), a)
+	ch.Alerts, ch.Onsets = ch.Alerts.Put(a.ID(), a), ch.Onsets.Delete(a.ID())
 	ch.event(Event{Kind: EventProblemRaised, Severity: a.Severity, Object: a.Subject, Alert: &a})
 	return nil
 }
@@ -214,7 +222,7 @@ func (cmd ClearAlert) apply(ch *change) error {
 		return refuse("%s of %s is not raised", cmd.Key, cmd.Subject)
 	}
 	ch.Alerts = ch.Alerts.Delete(id)
-	ch.event(Event{Kind: EventProblemCleared, Severity: SeverityInfo, Object: a.Subject, Alert: &a, Duration: ch.now.Sub(a.Since)})
+	ch.event(Event{Kind: EventProblemCleared, Severity: SeverityInfo, Object: a.Subject, Alert: &a, Duration: cmp.Or(cmd.Ended, ch.now).Sub(a.Since)})
 	return nil
 }
 

@@ -78,6 +78,9 @@ func setBack(c Cluster, was time.Time) Cluster {
 	c.Suspicions, c.CertOrders, c.Blobs, c.Locks = shifted(s, c.Suspicions), shifted(s, c.CertOrders), shifted(s, c.Blobs), shifted(s, c.Locks)
 	c.Backups, c.Tasks, c.TaskResults = shifted(s, c.Backups), shifted(s, c.Tasks), shifted(s, c.TaskResults)
 	c.Alerts, c.Silences, c.Deliveries = shifted(s, c.Alerts), shifted(s, c.Silences), shifted(s, c.Deliveries)
+	if c.Onsets.Len() > 0 {
+		c.Onsets = shifted(s, c.Onsets)
+	}
 	if c.Storage.Len() > 0 {
 		c.Storage = shifted(s, c.Storage)
 	}

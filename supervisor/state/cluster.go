@@ -92,6 +92,8 @@ type Cluster struct {
 	Alerts     Table[Alert]    `json:"alerts,omitzero"`
 	Silences   Table[Silence]  `json:"silences,omitzero"`
 	Deliveries Table[Delivery] `json:"deliveries,omitzero"`
+	// Onsets holds the start times of problems that are not raised yet, by ID.
+	Onsets Table[Onset] `json:"onsets,omitzero"`
 }
 
 // Scale is a service's desired instance count and its origin.

@@ -119,6 +119,8 @@ var definitions = []definition{
 
 	define[RaiseAlert]("raise_alert", 3),
 	define[ClearAlert]("clear_alert", 3),
+	define[UpdateAlert]("update_alert", 8),
+	define[RecordOnset]("record_onset", 8),
 	define[SilenceAlerts]("silence_alerts", 3),
 	define[ClaimDelivery]("claim_delivery", 3),
 	define[FinishDelivery]("finish_delivery", 3),

@@ -31,6 +31,9 @@ type Suspicion struct {
 	Service string    `json:"service"`
 	Why     string    `json:"why"`
 	Since   time.Time `json:"since"`
+	// Instance is the name of the instance that fails client requests, if the suspicion
+	// is about one. It is recorded from format 8 on.
+	Instance string `json:"instance,omitempty"`
 }
 
 func (cmd ReportHealth) apply(ch *change) error {
@@ -64,9 +67,13 @@ func (cmd Suspect) apply(ch *change) error {
 		return refuse("the health check of %s is already in this state", cmd.Service)
 	case suspected:
 		ch.Suspicions = ch.Suspicions.Delete(cmd.Service)
-		ch.event(Event{Kind: EventCheckTrusted, Service: cmd.Service, Duration: ch.now.Sub(was.Since)})
+		ch.event(Event{Kind: EventCheckTrusted, Service: cmd.Service, Instance: was.Instance, Duration: ch.now.Sub(was.Since)})
 	default:
-		ch.Suspicions = ch.Suspicions.Put(cmd.Service, Suspicion{Service: cmd.Service, Why: cmd.Why, Since: ch.now})
+		s := Suspicion{Service: cmd.Service, Why: cmd.Why, Since: ch.now}
+		if ch.Supports(8) {
+			s.Instance = cmd.Instance
+		}
+		ch.Suspicions = ch.Suspicions.Put(cmd.Service, s)
 		ch.event(Event{Kind: EventCheckSuspected, Service: cmd.Service, Instance: cmd.Instance, Reason: cmd.Why})
 	}
 	return nil

@@ -141,7 +141,7 @@ func (s Spec) siteOf(host string) (*lbconfig.Ingress, bool) {
 // older host would drop unknown fields and create different containers from the
 // same spec.
 func (s Spec) format() int {
-	if s.addressNeedsFormat8() {
+	if s.addressNeedsFormat8() || s.Notify.UIURL != "" {
 		return 8
 	}
 	if s.routingNeedsFormat7() {

@@ -10,6 +10,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/capacity"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/history"
+	"github.com/supervisord/supervisord/supervisor/internal/served"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -366,7 +367,7 @@ func (k *Collector) hostUse(c state.Cluster) map[string]plan.HostUse {
 }
 
 // Samples returns the latest sample of each instance in the cluster, including
-// its request metrics.
+// its request metrics. The entries under served.Key hold the services' traffic.
 func (k *Collector) Samples() map[string]autoscale.Sample {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -375,6 +376,12 @@ func (k *Collector) Samples() map[string]autoscale.Sample {
 		if s, ok := all[id]; ok {
 			f.into(&s.Use)
 			s.Errors = f.errors
+			all[id] = s
+		} else if _, ok := served.Service(id); ok {
+			s = autoscale.Sample{Instance: id, At: k.now(), Errors: f.errors}
+			f.into(&s.Use)
+			// The rate must cover the same window as the errors.
+			s.Use[autoscale.Requests] = f.requests
 			all[id] = s
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/history"
+	"github.com/supervisord/supervisord/supervisor/internal/served"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -34,7 +35,8 @@ type Options struct {
 	// measured are omitted from the samples and named in the error.
 	Measure func(ctx context.Context, now time.Time) ([]autoscale.Sample, error)
 	// Access returns what nginx has logged since the last call, keyed by
-	// address. It is nil if there is no access log.
+	// address, and by served.Key for the responses to a service's clients. It is nil if
+	// there is no access log.
 	Access func() (map[string]accesslog.Counts, error)
 	// InFlight counts the requests for which this host's nginx awaits a
 	// response, keyed by address. It includes IPv6 addresses only if ipv6 is
@@ -240,7 +242,7 @@ func (o *Observer) countInFlight(ctx context.Context, c state.Cluster) map[strin
 }
 
 // traffic returns the requests that nginx has logged since the last call, keyed
-// by instance ID. It returns nil if the traffic is unknown.
+// by instance ID and by served.Key. It returns nil if the traffic is unknown.
 func (o *Observer) traffic(ctx context.Context, c state.Cluster) map[string]accesslog.Counts {
 	if o.Access == nil {
 		return nil
@@ -259,15 +261,25 @@ func (o *Observer) traffic(ctx context.Context, c state.Cluster) map[string]acce
 		if !ok || i.Address == "" {
 			continue
 		}
-		for n := len(counts.Buckets); n > 0 && counts.Buckets[n-1] == 0; n-- {
-			counts.Buckets = counts.Buckets[:n-1]
-		}
 		if counts.Errors > 0 && i.Host == o.Host {
 			o.Suspect(i.ID)
 		}
-		seen[i.ID] = counts
+		seen[i.ID] = trimmed(counts)
+	}
+	for key, counts := range at {
+		if _, ok := served.Service(key); ok {
+			seen[key] = trimmed(counts)
+		}
 	}
 	return seen
+}
+
+// trimmed returns counts without the empty buckets at the end.
+func trimmed(counts accesslog.Counts) accesslog.Counts {
+	for n := len(counts.Buckets); n > 0 && counts.Buckets[n-1] == 0; n-- {
+		counts.Buckets = counts.Buckets[:n-1]
+	}
+	return counts
 }
 
 // frame records this host's partial frame for each autoscaled service whose

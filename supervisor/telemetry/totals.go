@@ -5,12 +5,12 @@ import (
 	"sync"
 
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
+	"github.com/supervisord/supervisord/supervisor/internal/served"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// totals counts the requests that this host's nginx has sent to each service
-// since the daemon started. The counters never decrease, even if instances are
-// removed.
+// totals counts the responses of this host's nginx to each service's clients since the
+// daemon started. The counters never decrease, even if instances are removed.
 type totals struct {
 	mu sync.Mutex
 	by map[string]accesslog.Counts
@@ -26,19 +26,14 @@ func (t *totals) add(c state.Cluster, seen map[string]accesslog.Counts) {
 	if t.by == nil {
 		t.by = map[string]accesslog.Counts{}
 	}
-	for id, counts := range seen {
-		i, ok := c.Instances.Get(id)
-		if !ok {
-			continue
-		}
-		counts.Clients = nil
-		sum := t.by[i.Service]
+	for name, counts := range served.ByService(c, seen) {
+		sum := t.by[name]
 		sum.Merge(counts)
-		t.by[i.Service] = sum
+		t.by[name] = sum
 	}
 }
 
-// Totals returns the requests that this host's nginx has sent to each service
+// Totals returns the responses of this host's nginx to each service's clients
 // since the daemon started.
 func (o *Observer) Totals() map[string]accesslog.Counts {
 	o.totals.mu.Lock()

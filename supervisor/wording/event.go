@@ -214,6 +214,9 @@ func instance(e state.Event) string {
 		}
 		return fmt.Sprintf("the health check of %s is probably wrong, or a shared dependency is down: %s; the instances keep serving until a healthy one can replace them", e.Service, e.Reason)
 	case state.EventCheckTrusted:
+		if e.Instance != "" {
+			return fmt.Sprintf("%s no longer fails requests, after %s", e.Instance, state.Brief(e.Duration))
+		}
 		return fmt.Sprintf("the health check of %s is reliable again after %s", e.Service, state.Brief(e.Duration))
 	case state.EventOrphanRemoved:
 		return fmt.Sprintf("removed container %s from %s: the cluster no longer needs it", e.Object, e.Host)

@@ -20,10 +20,12 @@
 //	cpu, memory              ratio         services, instances: fraction of the limit, mean of ready instances; hosts
 //	disk                     ratio         hosts
 //	requests, errors         per second    services, instances: responses, and responses with status 500 or above
+//	forwarded                per second    services: requests that nginx sent to instances
 //	requests_2xx … 5xx       per second    services, instances: responses by status class
 //	latency_p50, p95, p99    seconds       services, instances
 //	in_flight                requests      services, instances: requests awaiting a response
 //	instances, wanted        instances     services: ready instances, and the desired count
+//	serving                  instances     services: ready instances that pass their health check
 //
 // Metrics are retained at one-second resolution for an hour, at ten seconds for
 // a day and at one minute for 30 days. Events are retained for 14 days.

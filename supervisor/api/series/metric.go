@@ -5,6 +5,7 @@ import (
 
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/served"
 )
 
 // metric defines a metric that can be queried.
@@ -19,7 +20,7 @@ type metric struct {
 // metrics returns all metrics in display order.
 func metrics() []metric {
 	everything := []string{exchange.OfService, exchange.OfInstance, exchange.OfHost}
-	served := []string{exchange.OfService, exchange.OfInstance}
+	both := []string{exchange.OfService, exchange.OfInstance}
 	services := []string{exchange.OfService}
 	hosts := []string{exchange.OfHost}
 	return []metric{
@@ -32,18 +33,20 @@ func metrics() []metric {
 		{"cpu_pressure", "ratio", hosts, column(exchange.ColumnCPUPressure)},
 		{"memory_pressure", "ratio", hosts, column(exchange.ColumnMemoryPressure)},
 		{"io_pressure", "ratio", hosts, column(exchange.ColumnIOPressure)},
-		{"requests", "per second", served, column(exchange.ColumnRequests)},
-		{"errors", "per second", served, column(exchange.ColumnErrors)},
-		{"requests_2xx", "per second", served, column(exchange.Column2xx)},
-		{"requests_3xx", "per second", served, column(exchange.Column3xx)},
-		{"requests_4xx", "per second", served, column(exchange.Column4xx)},
-		{"requests_5xx", "per second", served, column(exchange.Column5xx)},
-		{"latency_p50", "seconds", served, quantile(.5)},
-		{"latency_p95", "seconds", served, quantile(.95)},
-		{"latency_p99", "seconds", served, quantile(.99)},
-		{"in_flight", "requests", served, column(exchange.ColumnInFlight)},
-		{"queued", "connections", served, column(exchange.ColumnQueued)},
+		{"requests", "per second", both, column(exchange.ColumnRequests)},
+		{"forwarded", "per second", services, either(served.ColumnForwarded, exchange.ColumnRequests)},
+		{"errors", "per second", both, column(exchange.ColumnErrors)},
+		{"requests_2xx", "per second", both, column(exchange.Column2xx)},
+		{"requests_3xx", "per second", both, column(exchange.Column3xx)},
+		{"requests_4xx", "per second", both, column(exchange.Column4xx)},
+		{"requests_5xx", "per second", both, column(exchange.Column5xx)},
+		{"latency_p50", "seconds", both, quantile(.5)},
+		{"latency_p95", "seconds", both, quantile(.95)},
+		{"latency_p99", "seconds", both, quantile(.99)},
+		{"in_flight", "requests", both, column(exchange.ColumnInFlight)},
+		{"queued", "connections", both, column(exchange.ColumnQueued)},
 		{"instances", "instances", services, column(exchange.ColumnReady)},
+		{"serving", "instances", services, either(served.ColumnServing, exchange.ColumnReady)},
 		{"wanted", "instances", services, column(exchange.ColumnWanted)},
 	}
 }
@@ -67,6 +70,17 @@ func column(c exchange.Column) func(exchange.Recording, int) exchange.Figure {
 			return figures[step]
 		}
 		return exchange.Unknown()
+	}
+}
+
+// either reads a column, or former in the steps from before the column existed.
+func either(c, former exchange.Column) func(exchange.Recording, int) exchange.Figure {
+	first, second := column(c), column(former)
+	return func(r exchange.Recording, step int) exchange.Figure {
+		if f := first(r, step); f.Known() {
+			return f
+		}
+		return second(r, step)
 	}
 }
 

@@ -63,7 +63,7 @@ func Of(ctx context.Context, client *api.Client, name string, span, step time.Du
 	}
 	s.Load.Parking = detail.Parking
 	answer, err := api.Series(ctx, client, url.Values{
-		"service": {name}, "metric": {"cpu,memory,requests,instances,latency_p50,latency_p95,latency_p99"}, "step": {step.String()},
+		"service": {name}, "step": {step.String()},
 		"from": {from.UTC().Format(time.RFC3339)}, "to": {to.UTC().Format(time.RFC3339)},
 	})
 	if err != nil {
@@ -96,7 +96,9 @@ func fill(l *capacity.Load, answer series.Answer) {
 				m.CPU = figure
 			case "memory":
 				m.Memory = figure
-			case "requests":
+			case "requests", "forwarded":
+				// forwarded comes later, and excludes nginx's own responses. Earlier
+				// versions of the daemon do not have it.
 				m.Requests = figure
 			case "instances":
 				m.Instances = figure

@@ -1,0 +1,113 @@
+package served
+
+import (
+	"bytes"
+	"net/http"
+	"strconv"
+
+	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/lbconfig/accesslog"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// Logs reads nginx's access logs.
+type Logs interface {
+	// ReadEach returns the attempts since the last call by address, or nil if there is no
+	// log. It calls each with every line and the line's last attempt, which is zero if
+	// nginx tried no instance.
+	ReadEach(each func(line []byte, last accesslog.Attempt)) (map[string]accesslog.Counts, error)
+}
+
+// Counter attributes the lines of the access logs to services. It is not safe for
+// concurrent use.
+type Counter struct {
+	Logs    Logs
+	Current func() (state.Cluster, <-chan struct{})
+
+	// router was built for the spec with this revision.
+	router   lbconfig.Router
+	revision uint64
+}
+
+// Read returns what nginx has logged since the last call: the attempts by address, and
+// the responses to clients by the [Key] of their service.
+func (k *Counter) Read() (map[string]accesslog.Counts, error) {
+	var owners map[string]string
+	responses := map[string]*accesslog.Counts{}
+	all, err := k.Logs.ReadEach(func(line []byte, last accesslog.Attempt) {
+		if owners == nil {
+			owners = k.prepare()
+		}
+		status, err := strconv.Atoi(string(field(line, `,"status":"`)))
+		if err != nil {
+			return // a line in another format
+		}
+		service, ours := owners[last.Address]
+		// A response from another address came from the status page or a custom location.
+		if !ours && (last.Address == "" || last.Unanswered()) {
+			service = k.router.Service(string(field(line, `,"host":"`)), string(field(line, `,"uri":"`)))
+		}
+		if service == "" {
+			return
+		}
+		if responses[service] == nil {
+			responses[service] = &accesslog.Counts{}
+		}
+		count(responses[service], status, last)
+	})
+	if all != nil {
+		for service, counts := range responses {
+			all[Key(service)] = *counts
+		}
+	}
+	return all, err
+}
+
+// prepare updates the router, and returns a map from address to service.
+func (k *Counter) prepare() map[string]string {
+	c, _ := k.Current()
+	if k.revision != c.Spec.Revision {
+		var sites []lbconfig.Site
+		for name, s := range c.Spec.Services {
+			if s.Ingress != nil {
+				sites = append(sites, lbconfig.Site{Service: name, Ingress: *s.Ingress})
+			}
+		}
+		k.router, k.revision = lbconfig.NewRouter(sites), c.Spec.Revision
+	}
+	owners := map[string]string{}
+	for i := range c.Instances.Values() {
+		if i.Address != "" {
+			owners[i.Address] = i.Service
+		}
+	}
+	return owners
+}
+
+// statusClientClosed is the status that nginx logs if the client gave up.
+const statusClientClosed = 499
+
+// count adds one response. nginx's own responses have no response time, because a flood
+// of instant rejections would make a slow service look fast.
+func count(c *accesslog.Counts, status int, last accesslog.Attempt) {
+	switch class := status/100 - 2; {
+	case last.Address != "" && status == statusClientClosed:
+		c.Add(accesslog.Attempt{Took: last.Took})
+	case last.Address != "":
+		c.Add(accesslog.Attempt{Status: status, Took: last.Took})
+	case status != statusClientClosed && class >= 0 && class < len(c.Classes):
+		c.Requests++
+		c.Classes[class]++
+		if status >= http.StatusInternalServerError {
+			c.Errors++
+		}
+	}
+}
+
+// field returns the text between key and the next quotation mark. nginx escapes quotation
+// marks in values, so a client cannot forge a key.
+func field(line []byte, key string) []byte {
+	_, rest, _ := bytes.Cut(line, []byte(key))
+	value, _, _ := bytes.Cut(rest, []byte(`"`))
+	return value
+}

@@ -1,0 +1,105 @@
+// Package served measures what the clients of a service get: one response per request,
+// whether an instance or nginx produced it.
+//
+// This differs from the traffic of the service's instances, which lacks nginx's own
+// responses (cached and static files, redirects, rate limits, and the 503 of a service
+// that is down) and includes attempts that nginx retried. Metrics, charts and alerts
+// describe clients. Scaling, passive health checks and the judgment of releases use only
+// the instances' traffic.
+//
+// A service's counts travel in the same maps as the counts and samples of instances,
+// under the key that [Key] returns.
+package served
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/lbconfig/accesslog"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// History columns of a service. Their names are sent between hosts and must never change.
+const (
+	// ColumnForwarded is the number of requests per second that nginx sent to instances.
+	ColumnForwarded = "forwarded"
+	// ColumnServing is the number of instances that are ready and healthy.
+	ColumnServing = "serving"
+	// ColumnUp is the fraction of time with at least one such instance. It is unknown
+	// while the service is not expected to serve.
+	ColumnUp = "up"
+)
+
+// keyPrefix contains a space, which no instance ID and no address does.
+const keyPrefix = "service "
+
+// Key returns the key of a service in a map that is keyed by instance ID or address.
+func Key(service string) string { return keyPrefix + service }
+
+// Service returns the service that a key stands for. It returns false for other keys.
+func Service(key string) (string, bool) { return strings.CutPrefix(key, keyPrefix) }
+
+// ByService returns the responses in a host's report by service. If the report has no
+// entry for a service, the traffic of the service's instances is used instead.
+func ByService(c state.Cluster, traffic map[string]accesslog.Counts) map[string]accesslog.Counts {
+	all := map[string]accesslog.Counts{}
+	for key, counts := range traffic {
+		name, ok := Service(key)
+		if !ok {
+			i, known := c.Instances.Get(key)
+			if _, counted := traffic[Key(i.Service)]; !known || counted {
+				continue
+			}
+			name = i.Service
+		}
+		counts.Clients = nil
+		sum := all[name]
+		sum.Absorb(counts)
+		all[name] = sum
+	}
+	return all
+}
+
+// Rates is a service's current traffic.
+type Rates struct {
+	// Requests and Errors are per second.
+	Requests, Errors float64
+	// P95 is the 95th percentile response time in seconds, or 0 if no instance responded.
+	P95 float64
+}
+
+// RatesOf returns a service's current traffic. While hosts of an earlier version are in
+// the cluster, only the instances' traffic is complete.
+func RatesOf(c state.Cluster, samples map[string]autoscale.Sample, service string) (r Rates) {
+	if s, ok := samples[Key(service)]; ok && c.Supports(8) {
+		return Rates{Requests: s.Use[autoscale.Requests], Errors: s.Errors, P95: s.Use[autoscale.LatencyP95]}
+	}
+	for i := range c.Of(service) {
+		s := samples[i.ID]
+		r.Requests += s.Use[autoscale.Requests]
+		r.Errors += s.Errors
+		r.P95 += s.Use[autoscale.Requests] * s.Use[autoscale.LatencyP95]
+	}
+	if r.Requests > 0 {
+		r.P95 /= r.Requests
+	}
+	return r
+}
+
+// FirstStart reports whether no instance of a service has become ready since the service
+// was added or started. It returns false if the state no longer has that event.
+func FirstStart(c state.Cluster, service string) (first bool) {
+	for e := range c.Events.Values() {
+		switch {
+		case e.Change != nil && e.Kind != state.EventCanaryStarted:
+			first = first || slices.Contains(e.Change.Added, service)
+		case e.Service != service:
+		case e.Kind == state.EventServiceStarted, e.Kind == state.EventHeld && e.Was == 0, e.Kind == state.EventScaledOut && e.Decision != nil && e.Decision.From == 0:
+			first = true
+		case e.Kind == state.EventInstanceReady, e.Kind == state.EventContainerAdopted:
+			first = false
+		}
+	}
+	return first
+}
