@@ -39,6 +39,7 @@ func (s *Supervisor) backend() api.Backend {
 		CacheBackend:    s.caches(),
 		HistoryBackend:  s.allHistory(),
 		NotifyBackend:   n.notifier,
+		UploadBackend:   s.engine,
 	}
 }
 

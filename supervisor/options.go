@@ -27,6 +27,9 @@ type Options struct {
 	Config   string
 	StateDir string
 	RunDir   string
+	// SocketGroup is the name or ID of a group that may use the Unix socket. If it is
+	// empty, only the daemon's user may.
+	SocketGroup string
 	// Overrides lists additional compose files that are applied over Config, in
 	// order.
 	Overrides []string
@@ -136,7 +139,7 @@ func (o Options) Socket() string { return filepath.Join(o.RunDir, SocketName) }
 func (o Options) listeners(r *replica.Replica) listen.Options {
 	l := listen.Options{
 		Socket: o.Socket(), Address: o.Listen, TLSCert: o.TLSCert, TLSKey: o.TLSKey, Token: o.Token, Names: o.AllowHosts, Challenge: o.Nginx.Challenge, Now: r.Now, Log: o.Log,
-		CombinedMetrics: o.CombinedMetrics,
+		CombinedMetrics: o.CombinedMetrics, SocketGroup: o.SocketGroup,
 	}
 	if o.Listen != "" && !strings.HasPrefix(o.Listen, "localhost:") && loopback(o.Listen) != nil {
 		l.Own = &listen.Own{Dir: o.StateDir, Host: o.Host, Now: r.Now, Authority: func() pki.Authority {

@@ -64,13 +64,13 @@ func mayImport() map[string][]string {
 		"supervisor/agent":            {"internal/ctxtime", "lbconfig", "supervisor/state", "supervisor/tick"},
 		"supervisor/network":          {"internal/ctxtime", "supervisor/plan", "supervisor/relay", "supervisor/state", "supervisor/tick"},
 		"supervisor/engine/relays":    {"internal/selfimage", "internal/vip", "supervisor/engine", "supervisor/internal/names", "supervisor/internal/sidecar", "supervisor/network", "supervisor/relay", "supervisor/state"},
-		"supervisor/engine":           {"supervisor/adoption", "supervisor/agent", "supervisor/engine/progress", "supervisor/exchange", "supervisor/release", "supervisor/session", "supervisor/state"},
+		"supervisor/engine":           {"internal/imagestream", "supervisor/adoption", "supervisor/agent", "supervisor/engine/progress", "supervisor/exchange", "supervisor/release", "supervisor/session", "supervisor/state"},
 		"supervisor/peer":             {"lbconfig/accesslog", "supervisor/exchange", "supervisor/session", "supervisor/state"},
 		"supervisor/api/page":         nil,
 		"supervisor/api/signin":       nil,
 		"supervisor/api/runbook":      {"docs"},
 		"docs":                        nil,
-		"supervisor/api":              {"autoscale", "lbconfig", "lbconfig/accesslog", "supervisor/api/page", "supervisor/api/runbook", "supervisor/api/series", "supervisor/api/signin", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/symptoms", "supervisor/plan", "supervisor/problems", "supervisor/session", "supervisor/internal/served", "supervisor/state", "supervisor/wording"},
+		"supervisor/api":              {"autoscale", "lbconfig", "lbconfig/accesslog", "supervisor/api/page", "supervisor/api/runbook", "supervisor/api/series", "supervisor/api/signin", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/symptoms", "supervisor/plan", "supervisor/problems", "supervisor/session", "supervisor/internal/served", "supervisor/state", "supervisor/wording", "internal/imagestream"},
 		"supervisor/listen":           {"raftstore/pki", "supervisor/api", "supervisor/api/signin"},
 		"supervisor/api/series":       {"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/served", "supervisor/state", "supervisor/wording"},
 
@@ -107,6 +107,7 @@ func mayImport() map[string][]string {
 		"cmd/supervisord/internal/commands": {
 			"internal/ctxtime", "cmd/supervisord/internal/cli", "cmd/supervisord/internal/console", "cmd/supervisord/internal/firewall",
 			"cmd/supervisord/internal/preview", "cmd/supervisord/internal/progress", "cmd/supervisord/internal/ratefile",
+			"cmd/supervisord/internal/remote", "internal/imagestream",
 			"internal/composebuild", "internal/demo", "internal/rig", "internal/vip",
 			"autoscale", "lbconfig", "systemd", "cmd/supervisord/internal/kubernetes",
 			"supervisor", "supervisor/api", "supervisor/capacity", "supervisor/compose", "supervisor/compose/draft",
@@ -114,7 +115,8 @@ func mayImport() map[string][]string {
 			"supervisor/mirror", "supervisor/problems", "supervisor/relay", "supervisor/replica", "supervisor/session", "supervisor/state",
 		},
 		"cmd/supervisord/internal/console":   nil,
-		"cmd/supervisord/internal/cli":       {"cmd/supervisord/internal/console", "supervisor/api", "supervisor/membership"},
+		"cmd/supervisord/internal/remote":    nil,
+		"cmd/supervisord/internal/cli":       {"cmd/supervisord/internal/remote", "cmd/supervisord/internal/console", "supervisor/api", "supervisor/membership"},
 		"cmd/supervisord/internal/progress":  {"cmd/supervisord/internal/cli", "cmd/supervisord/internal/console", "supervisor/api", "supervisor/state"},
 		"cmd/supervisord/internal/preview":   {"autoscale", "supervisor/api", "supervisor/api/series", "supervisor/capacity", "supervisor/state"},
 		"cmd/supervisord/internal/firewall":  nil,
@@ -131,6 +133,8 @@ func mayImport() map[string][]string {
 		"internal/ctxtime":   nil,
 		"internal/freeport":  nil,
 		"internal/textfile":  nil,
+
+		"internal/imagestream": nil,
 
 		"examples/backend": nil,
 	}

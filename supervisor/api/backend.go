@@ -31,6 +31,8 @@ type Backend struct {
 	CacheBackend
 	HistoryBackend
 	NotifyBackend
+	// UploadBackend may be nil.
+	UploadBackend
 }
 
 // HistoryBackend provides the history recorded by all hosts.

@@ -43,6 +43,8 @@ type Client struct {
 	token string
 	http  *http.Client
 	where string
+	// dialer is nil unless NewClientWithDialer created the client.
+	dialer Dialer
 }
 
 const (
@@ -71,7 +73,7 @@ func NewClient(t Target) (*Client, error) {
 	}
 	base, err := url.Parse(t.URL)
 	if err != nil || base.Host == "" || base.Scheme != "http" && base.Scheme != "https" {
-		return nil, fmt.Errorf("url %q: expected http://host:port or https://host:port", t.URL)
+		return nil, fmt.Errorf("url %q: expected http://host:port, https://host:port or ssh://user@host", t.URL)
 	}
 	c.base = base
 	if t.CA != "" {
@@ -97,7 +99,13 @@ func tlsConfigForCA(ca string) (*tls.Config, error) {
 }
 
 // Close releases idle connections.
-func (c *Client) Close() { c.http.CloseIdleConnections() }
+func (c *Client) Close() {
+	c.http.CloseIdleConnections()
+	if c.dialer != nil {
+		// The calls have returned their results, which a failed cleanup does not change.
+		_ = c.dialer.Close()
+	}
+}
 
 // Liveness queries whether the daemon's loop is making progress. A stalled loop
 // is not an error.
@@ -285,6 +293,12 @@ func (e *UnreachableError) Unwrap() []error { return []error{ErrUnreachable, e.E
 
 // Hint suggests how to fix the error.
 func (e *UnreachableError) Hint() string {
+	if cause, ok := errors.AsType[interface {
+		error
+		Hint() string
+	}](e.Err); ok {
+		return cause.Hint()
+	}
 	if errors.Is(e.Err, fs.ErrPermission) {
 		return "the socket is owned by root: try sudo"
 	}

@@ -68,6 +68,9 @@ type Release struct {
 	Back    uint64 `json:"back,omitempty"`
 	// Images maps service name to image.
 	Images map[string]string `json:"images"`
+	// Services lists the services that the release adds, removes, changes or runs again.
+	// It is set only for the active revision.
+	Services []string `json:"services,omitzero"`
 	// Text is the compose file. It is set only in the response to GET
 	// /v1/revisions/{n}.
 	Text string `json:"text,omitempty"`
@@ -77,6 +80,9 @@ func (v view) release(r state.Release) Release {
 	out := Release{
 		Revision: r.Revision, At: r.At, By: r.By, Change: r.Change, State: r.State, Why: r.Why, Ended: r.Ended,
 		Back: r.Back, InForce: r.Revision == v.Spec.Revision, Images: map[string]string{},
+	}
+	if out.InForce {
+		out.Services = releaseServices(v.Cluster)
 	}
 	for name, s := range r.Spec.Services {
 		out.Images[name] = s.Container.Image

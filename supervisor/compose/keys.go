@@ -22,6 +22,7 @@ func topRules() rules {
 			"secrets":      every(secret),
 			"configs":      every(config),
 			"include":      each(forms{scalar: file, mapping: includeRules().check, want: "a path"}.check),
+			contextKey:     anything, // checked by warnIgnoredContext
 			"x-supervisor": anything, // checked by readSupervisor
 		},
 		refused: map[string]string{

@@ -115,6 +115,7 @@ func parse(ctx context.Context, file string, data []byte, opts Options) (*Projec
 	if err := r.err(); err != nil {
 		return nil, files.list(), err
 	}
+	r.warnIgnoredContext(data)
 	spec.Source = string(data)
 	return &Project{Spec: spec, Builds: builds, Files: files.list(), Warnings: r.sortedWarnings(), Inputs: files.inputs(data, opts), Substitutions: r.substitutions}, files.list(), nil
 }

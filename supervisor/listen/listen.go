@@ -28,6 +28,8 @@ type Options struct {
 	// Socket is the path of the API's Unix socket. Address is the API's
 	// "IP:port", or empty for no TCP listener.
 	Socket, Address string
+	// SocketGroup is the name or ID of a group that may use Socket, or empty for none.
+	SocketGroup string
 	// TLSCert and TLSKey are the certificate files for Address. If they are
 	// empty, Own issues the certificate, and if Own is also nil, TLS is
 	// disabled.
@@ -73,6 +75,9 @@ func Open(o Options) (*Listeners, error) {
 	var err error
 	if l.unix, err = listenUnix(o.Socket); err != nil {
 		return nil, err
+	}
+	if err := share(o.Socket, o.SocketGroup); err != nil {
+		return nil, errors.Join(fmt.Errorf("API socket (--socket-group): %w", err), l.unix.Close())
 	}
 	l.unix = api.Bounded(l.unix)
 	if l.Challenge, err = net.Listen("tcp", o.Challenge); err != nil {

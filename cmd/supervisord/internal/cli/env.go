@@ -27,7 +27,7 @@ type Env struct {
 
 // Connection holds the global flags that specify how to reach the daemon.
 type Connection struct {
-	socket, url, token, ca string
+	socket, url, token, ca, context string
 }
 
 const defaultSocket = "/run/supervisord/supervisord.sock"
@@ -36,17 +36,21 @@ const defaultSocket = "/run/supervisord/supervisord.sock"
 func (c *Connection) Register(fs *pflag.FlagSet) {
 	Settings(fs, func(fs *pflag.FlagSet) {
 		fs.StringVar(&c.socket, "socket", defaultSocket, "unix socket of the daemon")
-		fs.StringVar(&c.url, "url", "", "URL of a daemon (http://host:port or https://host:port) to use instead of the socket")
+		fs.StringVar(&c.url, "url", "", "URL of a daemon (ssh://user@host, http://host:port or https://host:port) to use instead of the socket")
+		fs.StringVar(&c.context, "context", "", "name of a cluster to reach over SSH; see supervisord context")
 		fs.StringVar(&c.token, "token", "", "token that authorizes changes over --url")
 		fs.StringVar(&c.ca, "ca", "", "CA certificate for an https --url: api-ca.pem in the state directory of any host")
 	})
 }
 
 // Local reports whether the connection is to the daemon installed on this host.
-func (c *Connection) Local() bool { return c.url == "" && c.socket == defaultSocket }
+func (c *Connection) Local() bool { return !c.Remote() && c.socket == defaultSocket }
 
 // Client returns a client for the daemon, which the caller must close.
 func (e Env) Client() (*api.Client, error) {
+	if e.To.OverSSH() {
+		return e.sshClient()
+	}
 	c, err := api.NewClient(api.Target{Socket: e.To.socket, URL: e.To.url, Token: e.To.token, CA: e.To.ca})
 	if err != nil {
 		return nil, Usage(err)

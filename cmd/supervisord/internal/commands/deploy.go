@@ -42,8 +42,10 @@ removed. Run "supervisord promote" to roll out the canary, or "supervisord
 abort" to remove it.
 
 With --build, the images of all services with a build key are first built on
-this host, and other hosts fetch them from it. Each build gets a unique tag so
-that you can roll back to it.`
+this machine. Each build gets a unique tag so that you can roll back to it. With
+--url or --context, the images are built for the host's platform, and the layers
+that the host lacks are uploaded. --upload does the same for images that you
+have already built and name with --image. Other hosts copy them from that host.`
 
 // deployFlags are the flags of deploy.
 type deployFlags struct {
@@ -52,6 +54,7 @@ type deployFlags struct {
 	images                   []string
 	build, noCache, noBackup bool
 	only, pull               bool
+	upload, dryRun           bool
 	confirm                  confirmFlags
 }
 
@@ -72,12 +75,12 @@ func Deploy(e cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if f.build {
-				if err := f.buildImages(cmd.Context(), d.Images); err != nil {
+			return f.withCluster(cmd.Context(), d.Text, func(client *api.Client) error {
+				if err := f.prepareImages(cmd.Context(), client, d.Images); err != nil {
 					return err
 				}
-			}
-			return e.WithClient(func(client *api.Client) error { return f.deploy(cmd.Context(), client, d) })
+				return f.deploy(cmd.Context(), client, d)
+			})
 		},
 	}
 	c.Flags().StringVarP(&f.file, "file", "f", "", "compose file, or - for standard input; relative paths in it are resolved against the daemon's compose file")
@@ -85,6 +88,7 @@ func Deploy(e cli.Env) *cobra.Command {
 	c.Flags().BoolVar(&f.only, "only", false, "with --image, do not change other services that share the image")
 	c.Flags().BoolVar(&f.pull, "pull", false, "pull image tags again, even if this host has them")
 	c.Flags().BoolVar(&f.build, "build", false, "build images before deploying")
+	c.Flags().BoolVar(&f.upload, "upload", false, "with --image, send the images from this machine's Docker instead of pulling them")
 	c.Flags().BoolVar(&f.noBackup, "no-backup", false, "skip the backups required by x-backup.before_deploy")
 	c.Flags().BoolVar(&f.noCache, "no-cache", false, "with --build, build without the cache")
 	c.Flags().StringVar(&f.canary, "canary", "", "deploy as a canary that receives this percentage of requests, such as 10%")
@@ -107,6 +111,9 @@ func (f *deployFlags) request() (d api.Deploy, err error) {
 	}
 	if f.build && (f.file == "" || f.file == "-") {
 		return d, cli.Usage(errors.New("--build requires -f FILE with the build keys of the images to build"))
+	}
+	if f.upload && len(d.Images) == 0 {
+		return d, cli.Usage(errors.New("--upload requires --image"))
 	}
 	if d.Only && len(d.Images) == 0 && !f.build {
 		return d, cli.Usage(errors.New("--only requires --image or --build"))
@@ -142,12 +149,12 @@ func (f *deployFlags) deploy(ctx context.Context, client *api.Client, d api.Depl
 
 // buildImages builds the file's images and adds them to images, without
 // overriding those given explicitly.
-func (f *deployFlags) buildImages(ctx context.Context, images map[string]string) error {
+func (f *deployFlags) buildImages(ctx context.Context, images map[string]string, docker, platform string) error {
 	built, err := buildAll(ctx, buildOptions{
-		File: f.file, Environ: f.Environ, NoCache: f.noCache,
+		File: f.file, Environ: f.Environ, NoCache: f.noCache, Docker: docker, Platform: platform,
 		Tell: func(service, text string) {
 			if text = strings.TrimSpace(text); text != "" {
-				fmt.Fprintf(f.Err, "%s | %s\n", service, text)
+				fmt.Fprintf(f.Err, "%s | %s\n", service, console.Printable(text))
 			}
 		},
 	})

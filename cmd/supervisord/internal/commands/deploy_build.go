@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -19,6 +20,8 @@ type buildOptions struct {
 	// File is the compose file, whose build keys specify what to build.
 	File    string
 	Environ []string
+	// Platform is the platform of builds that set none. If empty, it is Docker's.
+	Platform string
 	// NoCache disables the build cache.
 	NoCache bool
 	// Tell receives progress messages.
@@ -47,6 +50,7 @@ func buildAll(ctx context.Context, o buildOptions) (map[string]string, error) {
 		}
 		options := composebuild.Options(b)
 		options.NoCache = options.NoCache || o.NoCache
+		options.Platform = cmp.Or(options.Platform, o.Platform)
 		options.Tell = func(text string) { o.Tell(b.Service, text) }
 		id, err := build.Image(ctx, o.Docker, options)
 		if err != nil {

@@ -67,6 +67,7 @@ func groups(e cli.Env) []group {
 		{"data", "Databases and certificates:", []*cobra.Command{Backup(e), Data(e), Volumes(e), Databases(e), Certs(e)}},
 		{"hosts", "Hosts:", []*cobra.Command{
 			Install(e), hosts, Init(e), Join(e), Token(e), Leave(e), Recover(e), Run(e), Relay(e), Mirror(e),
+			contextCommand(e), dialStdio(e),
 		}},
 		{"more", "More:", []*cobra.Command{NewCompose(e), Validate(e), Monitoring(e), Export(e), Demo(e), version(e)}},
 	}
@@ -91,6 +92,9 @@ command line takes precedence.
 		RunE:          e.NeedsSubcommand,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
 			if err := e.Fill(cmd.Flags()); err != nil {
+				return err
+			}
+			if err := checkRunsHere(e, cmd); err != nil {
 				return err
 			}
 			return e.FillDeprecated(cmd)

@@ -31,6 +31,7 @@ func (f *runFlags) register(fs *pflag.FlagSet) {
 	fs.StringSliceVar(&o.Overrides, "override", nil, "additional compose files on this host, merged in order")
 	fs.StringVar(&o.StateDir, "state-dir", o.StateDir, "directory of the replicated state")
 	fs.StringVar(&o.RunDir, "run-dir", o.RunDir, "directory of the API's unix socket")
+	fs.StringVar(&o.SocketGroup, "socket-group", "", "group whose members may use the API's unix socket, which is equivalent to root")
 	fs.StringVar(&o.Host, "host", "", "name of this host in the cluster (default: set by init or join, or the hostname)")
 	fs.StringVar(&o.Address, "address", "", "IP address that instances are published on (default: set by init or join, or 127.0.0.1)")
 	fs.StringVar(&o.PeerListen, "peer-listen", "", "IP:port to listen on for other hosts (default: set by init or join)")

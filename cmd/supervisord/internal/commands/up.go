@@ -46,7 +46,7 @@ daemon with this file. Otherwise the daemon must already be running.`,
 			if err != nil {
 				return cli.Invalid(err)
 			}
-			return e.WithClient(func(client *api.Client) error { return f.up(cmd.Context(), client, project.Spec) })
+			return f.withCluster(cmd.Context(), project.Spec.Source, func(client *api.Client) error { return f.up(cmd.Context(), client, project.Spec) })
 		},
 	}
 	c.Flags().StringVarP(&f.file, "file", "f", defaultFile, "the compose file")
@@ -62,6 +62,9 @@ func (f *deployFlags) up(ctx context.Context, client *api.Client, spec state.Spe
 	_, err := client.Liveness(ctx)
 	away := errors.Is(err, api.ErrUnreachable)
 	first := away && !f.build && f.isFirstStart()
+	if err != nil && f.To.Remote() {
+		return err
+	}
 	if away && !first {
 		return &noDaemonError{err, installed()}
 	}
@@ -69,10 +72,8 @@ func (f *deployFlags) up(ctx context.Context, client *api.Client, spec state.Spe
 	if err != nil {
 		return err
 	}
-	if f.build {
-		if err := f.buildImages(ctx, d.Images); err != nil {
-			return err
-		}
+	if err := f.prepareImages(ctx, client, d.Images); err != nil {
+		return err
 	}
 	if first {
 		err = f.begin(ctx, client, d.Text)

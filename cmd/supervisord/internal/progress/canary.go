@@ -23,7 +23,7 @@ func (w *Watch) Canary(ctx context.Context, client *api.Client, begun api.Deploy
 	if !w.Detach {
 		ctx, cancel := context.WithTimeout(ctx, w.Timeout)
 		defer cancel()
-		p := &events{Watch: w, client: client, after: begun.LastEvent}
+		p := &events{Watch: w, client: client, after: begun.LastEvent, scope: scope{k.Services, k.Base}}
 		var err error
 		if k, err = p.canary(ctx, k); err != nil {
 			return w.unfinished("the canary", err, "supervisord canary")
@@ -36,7 +36,7 @@ func (w *Watch) Canary(ctx context.Context, client *api.Client, begun api.Deploy
 	}
 	switch {
 	case k.State != state.CanaryServing:
-		return fmt.Errorf("the canary has %s: %s", k.State, k.Why)
+		return fmt.Errorf("the canary has %s: %s", k.State, console.Printable(k.Why))
 	case !w.JSON && !w.Detach:
 		w.Screen().Printf("the canary receives %s of the requests. Compare it with supervisord canary, then run supervisord promote or abort\n", share)
 	}

@@ -21,7 +21,7 @@ func (w *Watch) Release(ctx context.Context, client *api.Client, begun api.Deplo
 	if !w.Detach {
 		ctx, cancel := context.WithTimeout(ctx, w.Timeout)
 		defer cancel()
-		p := &events{Watch: w, client: client, after: begun.LastEvent}
+		p := &events{Watch: w, client: client, after: begun.LastEvent, scope: scope{r.Services, r.Revision}}
 		var err error
 		if r, err = p.release(ctx, r.Revision); err != nil {
 			return w.unfinished(fmt.Sprintf("revision %d", begun.Release.Revision), err, "supervisord revisions")
@@ -76,9 +76,9 @@ func (w *Watch) result(r api.Release) error {
 	}
 	switch r.State {
 	case state.ReleaseFailed:
-		return fmt.Errorf("revision %d failed and was rolled back: %s", r.Revision, r.Why)
+		return fmt.Errorf("revision %d failed and was rolled back: %s", r.Revision, console.Printable(r.Why))
 	case state.ReleasePaused:
-		return fmt.Errorf("revision %d is paused: %s. Deploy another revision, or run supervisord rollback", r.Revision, r.Why)
+		return fmt.Errorf("revision %d is paused: %s. Deploy another revision, or run supervisord rollback", r.Revision, console.Printable(r.Why))
 	case state.ReleaseSuperseded:
 		return fmt.Errorf("revision %d was replaced by a newer one before it was rolled out", r.Revision)
 	}
@@ -117,7 +117,7 @@ func (p *events) failedNow(ctx context.Context) map[string]bool {
 	failed := map[string]bool{}
 	if answer, err := p.client.Instances(ctx); err == nil {
 		for _, i := range answer.Instances {
-			if i.Phase == state.Failed {
+			if i.Phase == state.Failed && p.scope.has(state.Event{Service: i.Service}) {
 				failed[i.ID] = true
 			}
 		}

@@ -42,6 +42,7 @@ type events struct {
 	*Watch
 	client *api.Client
 	after  uint64
+	scope  scope
 	// previewed counts the services whose new scaling settings have been
 	// previewed.
 	previewed int
@@ -56,10 +57,13 @@ func (p *events) print(ctx context.Context) error {
 	screen := console.NewScreen(p.Err, p.Lookup)
 	for _, e := range events.Events {
 		p.after = e.Seq
+		if !p.scope.has(e) {
+			continue
+		}
 		if e.Kind == state.EventScalingPreviewed {
 			p.previewed++
 		}
-		screen.Table([][]console.Cell{console.Cells("  "+e.At.Local().Format("15:04:05"), e.Message)})
+		screen.Table([][]console.Cell{console.Cells("  "+e.At.Local().Format("15:04:05"), console.Printable(e.Message))})
 	}
 	return nil
 }

@@ -1,0 +1,71 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/remote"
+	"github.com/supervisord/supervisord/supervisor/api"
+)
+
+// Remote reports whether the daemon may be on another machine.
+func (c *Connection) Remote() bool { return c.url != "" || c.context != "" }
+
+// OverSSH reports whether the connection uses SSH.
+func (c *Connection) OverSSH() bool { return c.context != "" || remote.IsSSH(c.url) }
+
+// Socket returns the path of the daemon's socket on this host.
+func (c *Connection) Socket() string { return c.socket }
+
+// Context returns the name of the selected context, or "" if there is none.
+func (c *Connection) Context() string { return c.context }
+
+// UseContext selects a context.
+func (c *Connection) UseContext(name string) { c.context = name }
+
+// Contexts returns the user's contexts.
+func (e Env) Contexts() (remote.Contexts, error) {
+	return remote.ReadContexts(remote.ContextsFile(e.Lookup))
+}
+
+// NoContext returns the error for a context that the user has not created.
+func NoContext(name string) error {
+	return &api.Error{
+		Status: http.StatusNotFound, Message: fmt.Sprintf("context %q not found", name),
+		Hint: "create it with supervisord context create " + name + " ssh://USER@HOST",
+	}
+}
+
+// Dialer returns a dialer for the hosts of a context, which the caller must close.
+func (e Env) Dialer(c remote.Context) (*remote.Dialer, error) {
+	d, err := remote.NewDialer(c, e.Environ, func(err error) { fmt.Fprintln(e.Err, "warning: skipped", err) })
+	if err != nil {
+		return nil, Usage(err)
+	}
+	return d, nil
+}
+
+// sshClient returns a client for the selected context or the ssh URL.
+func (e Env) sshClient() (*api.Client, error) {
+	target, where := remote.Context{Hosts: []string{e.To.url}}, e.To.url
+	if name := e.To.context; name != "" {
+		if e.To.url != "" || e.To.socket != defaultSocket {
+			return nil, Usage(errors.New("--context cannot be combined with --url or --socket, or with their variables"))
+		}
+		all, err := e.Contexts()
+		if err != nil {
+			return nil, err
+		}
+		var found bool
+		if target, found = all.Get(name); !found {
+			return nil, NoContext(name)
+		}
+		where = "context " + name
+	}
+	d, err := e.Dialer(target)
+	if err != nil {
+		return nil, err
+	}
+	return api.NewClientWithDialer(where, d), nil
+}

@@ -1,0 +1,111 @@
+package commands
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/remote"
+	"github.com/supervisord/supervisord/supervisor/api"
+	"github.com/supervisord/supervisord/supervisor/compose"
+)
+
+// contextCommand returns the context command.
+func contextCommand(e cli.Env) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "context",
+		Short: "List the clusters that this machine reaches over SSH",
+		Long: `A context is a name for a cluster and the SSH addresses of its hosts. Select one
+with --context, with SUPERVISORD_CONTEXT, or with x-context in the compose file.
+Commands use the first host that responds and has a leader.
+
+Contexts are stored in ~/.config/supervisord/contexts.json.`,
+		Args: cli.Subcommand,
+	}
+	p := cli.NewPrinter(e, c)
+	c.RunE = func(*cobra.Command, []string) error {
+		all, err := e.Contexts()
+		if err != nil {
+			return err
+		}
+		return p.Print(all, func(s console.Screen) {
+			rows := [][]console.Cell{console.Cells("NAME", "CLUSTER", "HOSTS")}
+			for _, c := range all.Contexts {
+				rows = append(rows, console.Cells(c.Name, console.OrDash(c.Cluster), strings.Join(c.Hosts, " ")))
+			}
+			s.Table(rows)
+		})
+	}
+	c.AddCommand(createContext(e), removeContext(e))
+	return c
+}
+
+func createContext(e cli.Env) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "create NAME URL...",
+		Short: "Create or replace a context",
+		Long: `create connects to the first host that responds and records the ID of its cluster.
+Later commands skip a host that belongs to another cluster.`,
+		Example: "  supervisord context create prod ssh://deploy@web1 ssh://deploy@web2 ssh://deploy@web3",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) < 2 {
+				return cli.Want("NAME", "URL...")(cmd, args)
+			}
+			return nil
+		},
+	}
+	p := cli.NewPrinter(e, c)
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		made := remote.Context{Name: args[0], Hosts: args[1:]}
+		if !compose.IsContextName(made.Name) {
+			return cli.Usage(fmt.Errorf("name %q: expected up to 63 letters, digits, dots, dashes and underscores", made.Name))
+		}
+		all, err := e.Contexts()
+		if err != nil {
+			return err
+		}
+		d, err := e.Dialer(made)
+		if err != nil {
+			return err
+		}
+		if made.Cluster, err = d.Cluster(cmd.Context()); err != nil {
+			err = &api.UnreachableError{Where: "context " + made.Name, Err: err}
+		}
+		if err := errors.Join(err, d.Close()); err != nil {
+			return err
+		}
+		if err := all.With(made).Write(remote.ContextsFile(e.Lookup)); err != nil {
+			return err
+		}
+		return p.Print(made, func(s console.Screen) { s.Printf("context %s is cluster %s\n", made.Name, made.Cluster) })
+	}
+	return c
+}
+
+func removeContext(e cli.Env) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "remove NAME",
+		Short: "Remove a context from this machine",
+		Args:  cli.Want("NAME"),
+	}
+	p := cli.NewPrinter(e, c)
+	c.RunE = func(_ *cobra.Command, args []string) error {
+		all, err := e.Contexts()
+		if err != nil {
+			return err
+		}
+		gone, found := all.Get(args[0])
+		if !found {
+			return cli.NoContext(args[0])
+		}
+		if err := all.Without(gone.Name).Write(remote.ContextsFile(e.Lookup)); err != nil {
+			return err
+		}
+		return p.Print(gone, func(s console.Screen) { s.Printf("removed context %s\n", gone.Name) })
+	}
+	return c
+}

@@ -1,0 +1,31 @@
+package progress
+
+import (
+	"slices"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// scope selects the events of a release or a canary. The zero scope selects all events,
+// because an older daemon does not report a release's services.
+type scope struct {
+	services []string
+	// revision is the release's revision. Events of later revisions explain its end.
+	revision uint64
+}
+
+func (s scope) has(e state.Event) bool {
+	switch {
+	case s.services == nil:
+		return true
+	case e.Service != "":
+		return slices.Contains(s.services, e.Service)
+	case e.Revision != 0:
+		return e.Revision >= s.revision
+	}
+	// These events end a canary, or delay or fail any release.
+	return slices.Contains([]state.EventKind{
+		state.EventCanaryStarted, state.EventCanaryPromoted, state.EventCanaryAborted, state.EventCanaryFailed,
+		state.EventHostLost, state.EventHostBack, state.EventNginxFailed, state.EventNginxRecovered,
+	}, e.Kind)
+}

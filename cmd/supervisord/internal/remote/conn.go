@@ -1,0 +1,165 @@
+package remote
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"strings"
+	"sync"
+	"time"
+)
+
+const (
+	// loginTimeout is the timeout for the greeting. It allows for typing a passphrase.
+	loginTimeout = 2 * time.Minute
+	// exitTimeout is how long ssh has to exit after its output has closed.
+	exitTimeout = time.Second
+	// maxMessages is the number of bytes retained from the end of ssh's standard error.
+	maxMessages = 2 << 10
+)
+
+// conn is a connection through an ssh process.
+type conn struct {
+	address Address
+	// in and out are ssh's standard input and output.
+	in, out  *os.File
+	reader   *bufio.Reader
+	messages tail
+	// kill stops the process. exited is closed when the process is gone and status is set.
+	kill   context.CancelFunc
+	exited chan struct{}
+	status error
+}
+
+// start runs ssh. The process is killed when ctx is done or the connection is closed.
+func start(ctx context.Context, a Address, control string, environ []string) (*conn, error) {
+	stdin, in, err := os.Pipe()
+	if err != nil {
+		return nil, err
+	}
+	defer stdin.Close()
+	out, stdout, err := os.Pipe()
+	if err != nil {
+		return nil, errors.Join(err, in.Close())
+	}
+	defer stdout.Close()
+	ctx, kill := context.WithCancel(ctx)
+	c := &conn{address: a, in: in, out: out, reader: bufio.NewReader(out), kill: kill, exited: make(chan struct{})}
+	cmd := exec.CommandContext(ctx, "ssh", a.arguments(control)...)
+	cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = environ, stdin, stdout, &c.messages
+	// The process that owns a shared session inherits standard error and outlives this one.
+	cmd.WaitDelay = 100 * time.Millisecond
+	if err := cmd.Start(); err != nil {
+		kill()
+		return nil, errors.Join(fmt.Errorf("run ssh: %w", err), in.Close(), out.Close())
+	}
+	go func() {
+		defer close(c.exited)
+		c.status = cmd.Wait()
+	}()
+	return c, nil
+}
+
+// greet waits for the greeting. If there is none, it closes the connection and returns
+// the reason.
+func (c *conn) greet(ctx context.Context) (Greeting, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, loginTimeout, fmt.Errorf("no response within %s", loginTimeout))
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() { _ = c.Close() })
+	g, err := readGreeting(c.reader)
+	switch {
+	case !stop():
+		err = context.Cause(ctx)
+	case errors.Is(err, io.EOF):
+		err = c.failure()
+	}
+	if err != nil {
+		_ = c.Close()
+	}
+	return g, err
+}
+
+// failure returns the reason why ssh exited before the greeting.
+func (c *conn) failure() error {
+	select {
+	case <-c.exited:
+	case <-time.After(exitTimeout):
+		c.kill()
+		<-c.exited
+	}
+	message, hint, _ := strings.Cut(c.messages.String(), "\nhint: ")
+	message = strings.Join(strings.Fields(message), " ")
+	if message == "" {
+		message = "ssh exited without a message"
+	}
+	code := 0
+	if exit, ok := errors.AsType[*exec.ExitError](c.status); ok {
+		code = exit.ExitCode()
+	}
+	const commandNotFound, sshFailed = 127, 255
+	switch {
+	case code == commandNotFound:
+		hint = "install supervisord on " + c.address.Host + ", in the PATH of SSH commands"
+	case code == sshFailed:
+		hint = "check that you can log in to " + c.address.Host + " with ssh"
+	case strings.Contains(message, "unknown command"):
+		hint = "upgrade supervisord on " + c.address.Host
+	}
+	return &hintedError{errors.New(message), strings.TrimSpace(hint)}
+}
+
+func (c *conn) Read(p []byte) (int, error)  { return c.reader.Read(p) }
+func (c *conn) Write(p []byte) (int, error) { return c.in.Write(p) }
+
+// Close stops ssh and waits for it.
+func (c *conn) Close() error {
+	err := errors.Join(c.in.Close(), c.out.Close())
+	c.kill()
+	<-c.exited
+	return err
+}
+
+func (c *conn) LocalAddr() net.Addr  { return &net.UnixAddr{Net: "ssh"} }
+func (c *conn) RemoteAddr() net.Addr { return &net.UnixAddr{Net: "ssh", Name: c.address.String()} }
+
+func (c *conn) SetDeadline(t time.Time) error {
+	return errors.Join(c.SetReadDeadline(t), c.SetWriteDeadline(t))
+}
+func (c *conn) SetReadDeadline(t time.Time) error  { return c.out.SetReadDeadline(t) }
+func (c *conn) SetWriteDeadline(t time.Time) error { return c.in.SetWriteDeadline(t) }
+
+// tail retains the end of what is written to it.
+type tail struct {
+	mu   sync.Mutex
+	text []byte
+}
+
+func (t *tail) Write(p []byte) (int, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.text = append(t.text, p...)
+	t.text = t.text[max(0, len(t.text)-maxMessages):]
+	return len(p), nil
+}
+
+func (t *tail) String() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return string(t.text)
+}
+
+// hintedError is an error with advice on fixing it.
+type hintedError struct {
+	error
+	hint string
+}
+
+func (e *hintedError) Unwrap() error { return e.error }
+
+// Hint returns the advice.
+func (e *hintedError) Hint() string { return e.hint }

@@ -1,0 +1,131 @@
+package remote
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"go.uber.org/goleak"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+func TestParse(t *testing.T) {
+	for text, want := range map[string]string{
+		"ssh://web1":                     "-- web1 supervisord dial-stdio",
+		"ssh://deploy@web1:2222":         "-l deploy -p 2222 -- web1 supervisord dial-stdio",
+		"ssh://[2001:db8::1]/run/s.sock": "-- 2001:db8::1 supervisord dial-stdio --socket /run/s.sock",
+	} {
+		a, err := Parse(text)
+		if got := strings.Join(a.arguments(""), " "); err != nil || !strings.HasSuffix(got, " "+want) || a.String() != text {
+			t.Errorf("%s: %s as %s: %v", text, got, a, err)
+		}
+	}
+	for _, text := range []string{
+		"web1", "ssh://", "ssh:web1", "https://web1", "ssh://-oOption", "ssh://-l@web1", "ssh://@web1", "ssh://web1:0", "ssh://web1:70000",
+		"ssh://web1/a;b", "ssh://web1/a%20b", "ssh://web1?x=1", "ssh://deploy:hunter2@web1", "ssh://deploy:hunter2@web1:x",
+	} {
+		if _, err := Parse(text); err == nil || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+// fakeSSH stands in for ssh. The host's name selects its behavior, and a host that
+// works prints its name and then echoes.
+const fakeSSH = `#!/bin/sh
+while [ "$1" != -- ]; do shift; done
+cluster=c1 connected=true
+case $2 in
+dead) echo "ssh: connect to host dead port 22: No route to host" >&2; exit 255;;
+bare) echo "sh: supervisord: not found" >&2; exit 127;;
+denied) printf 'supervisord: dial-stdio: permission denied\nhint: join the group\n' >&2; exit 1;;
+foreign) cluster=c2;;
+alone*) connected=false;;
+dying) [ ! -e "$0.died" ] || exit 255; : >"$0.died";;
+esac
+printf 'Welcome!\nno newline'
+echo "supervisord dial-stdio {\"cluster\": \"$cluster\", \"connected\": $connected}"
+echo "$2"
+exec cat
+`
+
+// dialer returns a Dialer for cluster c1, and the hosts that it has skipped.
+func dialer(t *testing.T, hosts ...string) (*Dialer, *[]string) {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "ssh"), []byte(fakeSSH), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	c := Context{Cluster: "c1"}
+	for _, h := range hosts {
+		c.Hosts = append(c.Hosts, "ssh://"+h)
+	}
+	var skipped []string
+	d, err := NewDialer(c, nil, func(err error) { skipped = append(skipped, err.Error()) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := d.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return d, &skipped
+}
+
+// reached dials and returns the name of the host that responds.
+func reached(t *testing.T, d *Dialer) string {
+	t.Helper()
+	c, err := d.Dial(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	var host, echo string
+	fmt.Fprintln(c, "ping")
+	if _, err := fmt.Fscan(bufio.NewReader(c), &host, &echo); err != nil || echo != "ping" {
+		t.Fatalf("read %q: %v", echo, err)
+	}
+	return host
+}
+
+func TestDialSkipsHostsThatCannotServe(t *testing.T) {
+	d, skipped := dialer(t, "dead", "foreign", "alone", "dying", "good")
+	if host := reached(t, d); host != "dying" {
+		t.Errorf("reached %s", host)
+	}
+	for n, want := range []string{"No route to host", `belongs to cluster "c2"`, "cannot reach a leader"} {
+		if len(*skipped) != 3 || !strings.Contains((*skipped)[n], want) {
+			t.Fatalf("skipped %q, want %q", *skipped, want)
+		}
+	}
+	for range 2 {
+		if host := reached(t, d); host != "good" || len(*skipped) != 4 {
+			t.Errorf("after a host died, reached %s and skipped %q", host, *skipped)
+		}
+	}
+}
+
+func TestDialUsesAHostWithoutALeaderAsTheLastResort(t *testing.T) {
+	d, _ := dialer(t, "dead", "alone1", "alone2")
+	if host := reached(t, d); host != "alone1" {
+		t.Errorf("reached %s", host)
+	}
+}
+
+func TestDialExplainsFailures(t *testing.T) {
+	for host, want := range map[string]string{
+		"dead": "log in to dead with ssh", "bare": "install supervisord on bare", "denied": "join the group", "foreign": "create the context again",
+	} {
+		d, _ := dialer(t, host)
+		_, err := d.Dial(t.Context())
+		if e, ok := errors.AsType[*hintedError](err); !ok || !strings.Contains(e.Hint(), want) {
+			t.Errorf("%s: %v, want the hint %q", host, err, want)
+		}
+	}
+}

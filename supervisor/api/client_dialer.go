@@ -1,0 +1,24 @@
+package api
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"net/url"
+)
+
+// Dialer opens connections to a daemon's unix socket by other means, such as SSH.
+type Dialer interface {
+	Dial(ctx context.Context) (net.Conn, error)
+	Close() error
+}
+
+// NewClientWithDialer returns a client that connects through d, and closes d when it is
+// closed. where identifies the daemon in errors.
+func NewClientWithDialer(where string, d Dialer) *Client {
+	transport := &http.Transport{
+		ResponseHeaderTimeout: responseHeaderTimeout,
+		DialContext:           func(ctx context.Context, _, _ string) (net.Conn, error) { return d.Dial(ctx) },
+	}
+	return &Client{base: &url.URL{Scheme: "http", Host: "localhost"}, http: &http.Client{Transport: transport}, where: where, dialer: d}
+}

@@ -1,0 +1,29 @@
+package api
+
+import (
+	"reflect"
+	"slices"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// releaseServices returns the sorted names of the services that the active release adds,
+// removes, changes or runs again.
+func releaseServices(c state.Cluster) []string {
+	names := append([]string{}, c.Rollout.Services...)
+	before, _ := c.Releases.Get(state.ReleaseKey(c.Spec.Revision - 1))
+	now, _ := c.Releases.Get(state.ReleaseKey(c.Spec.Revision))
+	for name := range before.Spec.Services {
+		if _, kept := now.Spec.Services[name]; !kept {
+			names = append(names, name)
+		}
+	}
+	for name, s := range now.Spec.Services {
+		old := before.Spec.Services[name]
+		if s.Hash != old.Hash || s.Replicas != old.Replicas || !reflect.DeepEqual(s.Ingress, old.Ingress) || !reflect.DeepEqual(s.Autoscale, old.Autoscale) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
