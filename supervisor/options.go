@@ -49,10 +49,12 @@ type Options struct {
 	HostGrace time.Duration
 	// WAN selects Raft timeouts for geographically distant hosts.
 	WAN bool
-	// Listen is the API's TCP address, or "" for none. Token authorizes
-	// modifying calls over TCP. If it is "", none are allowed.
+	// Listen is the API's TCP address, or "" for none. Token, unless it is
+	// "", has the admin role over TCP.
 	Listen string
 	Token  string
+	// RequireToken denies anonymous TCP callers the status and the metrics too.
+	RequireToken bool
 	// AllowHosts lists additional hostnames that the API accepts, such as the
 	// name under which a proxy serves it.
 	AllowHosts []string
@@ -139,7 +141,7 @@ func (o Options) Socket() string { return filepath.Join(o.RunDir, SocketName) }
 func (o Options) listeners(r *replica.Replica) listen.Options {
 	l := listen.Options{
 		Socket: o.Socket(), Address: o.Listen, TLSCert: o.TLSCert, TLSKey: o.TLSKey, Token: o.Token, Names: o.AllowHosts, Challenge: o.Nginx.Challenge, Now: r.Now, Log: o.Log,
-		CombinedMetrics: o.CombinedMetrics, SocketGroup: o.SocketGroup,
+		CombinedMetrics: o.CombinedMetrics, SocketGroup: o.SocketGroup, RequireToken: o.RequireToken,
 	}
 	if o.Listen != "" && !strings.HasPrefix(o.Listen, "localhost:") && loopback(o.Listen) != nil {
 		l.Own = &listen.Own{Dir: o.StateDir, Host: o.Host, Now: r.Now, Authority: func() pki.Authority {

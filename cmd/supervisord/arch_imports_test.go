@@ -70,8 +70,8 @@ func mayImport() map[string][]string {
 		"supervisor/api/signin":       nil,
 		"supervisor/api/runbook":      {"docs"},
 		"docs":                        nil,
-		"supervisor/api":              {"autoscale", "lbconfig", "lbconfig/accesslog", "supervisor/api/page", "supervisor/api/runbook", "supervisor/api/series", "supervisor/api/signin", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/symptoms", "supervisor/plan", "supervisor/problems", "supervisor/session", "supervisor/internal/served", "supervisor/state", "supervisor/wording", "internal/imagestream"},
-		"supervisor/listen":           {"raftstore/pki", "supervisor/api", "supervisor/api/signin"},
+		"supervisor/api":              {"autoscale", "internal/ctxtime", "internal/imagestream", "lbconfig", "lbconfig/accesslog", "supervisor/api/page", "supervisor/api/runbook", "supervisor/api/series", "supervisor/api/signin", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/audit", "supervisor/internal/openapi", "supervisor/internal/peercred", "supervisor/internal/served", "supervisor/internal/symptoms", "supervisor/plan", "supervisor/problems", "supervisor/session", "supervisor/state", "supervisor/wording"},
+		"supervisor/listen":           {"raftstore/pki", "supervisor/api", "supervisor/api/signin", "supervisor/internal/audit"},
 		"supervisor/api/series":       {"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/served", "supervisor/state", "supervisor/wording"},
 
 		"supervisor/internal/sidecar": nil,
@@ -84,6 +84,10 @@ func mayImport() map[string][]string {
 
 		"supervisor/internal/unapplied": {"supervisor/state"},
 		"internal/composebuild":         {"supervisor/compose", "supervisor/engine/build"},
+
+		"supervisor/internal/audit":    {"supervisor/state"},
+		"supervisor/internal/openapi":  {"autoscale"},
+		"supervisor/internal/peercred": nil,
 
 		"supervisor/engine/progress": {"supervisor/exchange"},
 		"supervisor/engine/build":    {"supervisor/engine", "supervisor/engine/progress"},

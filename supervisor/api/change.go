@@ -197,11 +197,12 @@ func readScale(r *http.Request) (Scale, error) {
 	if err := json.Unmarshal(body.Count, &scale.Count); err != nil {
 		return Scale{}, invalid(`body: "count": expected an integer or null`)
 	}
+	callerOf(r).note("count", strings.Replace(string(body.Count), "null", "auto", 1))
 	return scale, nil
 }
 
 // readBody decodes a request body that holds exactly one JSON value without
-// unknown fields.
+// unknown fields. It passes the value through caller.admitBody.
 func readBody(r *http.Request, into any) error { return readBodyOf(r, maxBody, into) }
 
 // readBodyOf is like readBody with a custom size limit.
@@ -216,7 +217,7 @@ func readBodyOf(r *http.Request, limit int64, into any) error {
 	if err == nil {
 		// Read on, so that trailing data is not silently ignored.
 		if _, err = decoder.Token(); errors.Is(err, io.EOF) {
-			return nil
+			return callerOf(r).admitBody(into)
 		}
 		if err == nil {
 			err = errors.New("it contains more than one JSON value")

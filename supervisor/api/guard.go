@@ -92,44 +92,6 @@ func (h *headers) Header() http.Header         { return h.header }
 func (h *headers) WriteHeader(status int)      { h.status = status }
 func (h *headers) Write(p []byte) (int, error) { return len(p), nil }
 
-// trusted admits only callers that use the unix socket or present the token.
-func (s *server) trusted(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if err := s.authorize(r); err != nil {
-			s.fail(w, r, err)
-			return
-		}
-		next.ServeHTTP(w, r)
-	})
-}
-
-func (s *server) authorize(r *http.Request) error {
-	if s.Trusted {
-		return nil
-	}
-	if err := requireTLS(r, s.Trusted); err != nil {
-		return err
-	}
-	sent := bearer(r)
-	switch {
-	case sent != "" && s.SignIns.Valid(sent, s.Now()), s.Token != "" && equal(sent, s.Token):
-		return nil
-	case s.Token == "":
-		return &Error{
-			Status:  http.StatusForbidden,
-			Message: "this request requires the unix socket or signing in",
-			Hint:    "use the command line as root on the host, sign in with supervisord ui, or enable token access with --token-file",
-		}
-	case sent == "":
-		return &Error{
-			Status:  http.StatusForbidden,
-			Message: "this request requires a token",
-			Hint:    "send it as Authorization: Bearer TOKEN (--token on the command line), or use the unix socket",
-		}
-	}
-	return &Error{Status: http.StatusForbidden, Message: "the token is invalid or has expired"}
-}
-
 // requireTLS returns an error if a secret sent over the request's connection could
 // be read in transit.
 func requireTLS(r *http.Request, trusted bool) error {

@@ -9,14 +9,21 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/api/signin"
+	"github.com/supervisord/supervisord/supervisor/internal/audit"
 )
 
 // Options configures a handler. Log is required.
 type Options struct {
-	// Token grants access to logs and to calls that make changes. Callers send
-	// it as "Authorization: Bearer TOKEN". If it is empty, those calls are
-	// disabled over TCP.
+	// Token has the admin role, in addition to the API tokens in the state.
+	// Callers send it as "Authorization: Bearer TOKEN". It may be empty.
 	Token string
+	// RequireToken denies anonymous callers the status and the metrics too.
+	RequireToken bool
+	// IdentifyUsers records changes on a Trusted handler under the user of the
+	// socket, instead of the name that the request claims. It requires Serve.
+	IdentifyUsers bool
+	// Audit records the requests for changes. It may be nil.
+	Audit *audit.Trail
 	// Trusted is set for the unix socket, where the file mode controls access.
 	Trusted bool
 	// Hosts lists the lowercase hostnames that requests may be addressed to, in
@@ -58,6 +65,8 @@ type server struct {
 	metrics, cluster http.Handler
 	// open counts the open streams.
 	open quota
+	// failures counts failed authentications.
+	failures throttle
 }
 
 // Handler returns a handler that serves the API, the metrics and the web UI. It

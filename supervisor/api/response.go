@@ -54,6 +54,7 @@ func (s *server) answer(f func(*http.Request) (any, error)) http.HandlerFunc {
 			s.fail(w, r, err)
 			return
 		}
+		callerOf(r).noteResult(body)
 		s.write(w, r, http.StatusOK, body)
 	}
 }

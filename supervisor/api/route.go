@@ -1,6 +1,8 @@
 package api
 
 import (
+	"context"
+	"fmt"
 	"net/http"
 	"slices"
 )
@@ -19,6 +21,11 @@ type route struct {
 	request, response any
 	// consumes and produces are the media types of bodies that are not JSON.
 	consumes, produces string
+	// unaudited exempts a route from the audit trail that changes nothing although its
+	// method is not GET.
+	unaudited bool
+	// unhealthy is set if the route also sends its response with status 503.
+	unhealthy bool
 	// Exactly one of answer and serve is set. answer returns the JSON response, and
 	// serve writes its own.
 	answer func(*http.Request) (any, error)
@@ -99,19 +106,47 @@ func (s *server) mux() *http.ServeMux {
 	return mux
 }
 
-// protect returns the route's handler behind its permission check.
+// protect returns the route's handler behind authentication, the permission check and the
+// audit trail.
 func (s *server) protect(rt route) http.Handler {
 	serve := rt.serve
 	if serve == nil {
 		serve = s.answer(rt.answer)
 	}
-	if rt.needs == needsNothing || rt.needs == needsView {
-		return serve
-	}
-	return s.trusted(serve)
+	method, _ := rt.methodAndPath()
+	audited := s.Audit != nil && method != http.MethodGet && !rt.unaudited
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		c := &caller{kind: kindAnonymous, from: addressOf(r.RemoteAddr)}
+		if rt.needs != needsNothing {
+			c = s.authenticate(r)
+		}
+		ctx, ended := s.untilRevoked(r, c)
+		defer ended()
+		r = r.WithContext(context.WithValue(ctx, callerKey{}, c))
+		if audited {
+			out := &auditWriter{ResponseWriter: w, record: func(status int) { s.record(r, status) }}
+			// A handler that writes nothing responds with 200.
+			defer out.start(http.StatusOK)
+			w = out
+		}
+		if !s.may(r, rt.needs) {
+			s.fail(w, r, denial(c, rt.needs))
+			return
+		}
+		serve(w, r)
+	})
 }
 
 // may reports whether the caller of a request has a permission.
 func (s *server) may(r *http.Request, p permission) bool {
-	return p == needsNothing || p == needsView || s.authorize(r) == nil
+	return p == needsNothing || p == needsView && !s.RequireToken || callerOf(r).has(p)
+}
+
+// denial returns the error for a caller that lacks a permission.
+func denial(c *caller, p permission) error {
+	if c.denied != nil {
+		return c.denied
+	}
+	role, _, _ := p.describe()
+	return &Error{Status: http.StatusForbidden, Message: fmt.Sprintf("this request requires the %s role, but %s has the %s role", role, c.name, c.role)}
 }

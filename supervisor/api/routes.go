@@ -13,9 +13,9 @@ import (
 func (s *server) healthRoutes() []route {
 	return []route{
 		{pattern: "GET /health", needs: needsNothing, summary: "Check that the daemon is alive; 503 while it is starting or stalled",
-			response: Liveness{}, serve: s.liveness},
+			response: Liveness{}, unhealthy: true, serve: s.liveness},
 		{pattern: "GET /admin/monitoring/health", needs: needsView, summary: "Get the health of this host and its dependencies; 503 if unhealthy or unknown",
-			response: Monitoring{}, serve: s.monitoring},
+			response: Monitoring{}, unhealthy: true, serve: s.monitoring},
 		{pattern: "GET /admin/monitoring/health/history", needs: needsView, summary: "List this host's recent health reports",
 			response: MonitoringHistory{}, answer: s.monitoringHistory},
 		{pattern: "GET /admin/monitoring/system/metrics", needs: needsView, summary: "Get the resource usage of this host and the instances",

@@ -113,6 +113,7 @@ func (q *quota) leave(from string) {
 func Serve(ctx context.Context, l net.Listener, h http.Handler, log *slog.Logger) error {
 	server := &http.Server{
 		Handler:           h,
+		ConnContext:       withPeer,
 		ReadHeaderTimeout: readHeaderWithin,
 		ReadTimeout:       readWithin,
 		IdleTimeout:       idleWithin,

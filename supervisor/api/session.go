@@ -22,6 +22,7 @@ func (s *server) serveSession() http.HandlerFunc {
 			s.fail(w, r, invalid("%v", err))
 			return
 		}
+		callerOf(r).admitSession(&q.Order)
 		if q.Order.Once != nil {
 			s.serveOnce(w, r, q)
 			return

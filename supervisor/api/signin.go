@@ -5,6 +5,9 @@ import (
 	"net/http"
 	"strings"
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/api/signin"
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // SignInCode is the response to POST /v1/sign-in/code. A browser can use the
@@ -28,24 +31,32 @@ type SignedIn struct {
 	Expires time.Time `json:"expires"`
 }
 
-func (s *server) accessRoutes() []route {
-	return []route{
-		{pattern: "POST /v1/sign-in/code", needs: needsRead, summary: "Create a single-use code that signs a browser in",
-			response: SignInCode{}, answer: s.code},
-		{pattern: "POST /v1/sign-in", needs: needsNothing, summary: "Exchange a sign-in code for a session key",
-			request: SignIn{}, response: SignedIn{}, answer: s.signIn},
-		{pattern: "GET /v1/sign-in", needs: needsRead, summary: "Check that a session key is valid",
-			response: struct{}{}, answer: s.signedIn},
-		{pattern: "DELETE /v1/sign-in", needs: needsRead, summary: "End the caller's session",
-			response: struct{}{}, answer: s.signOut},
+// viaBrowser follows the name of whoever created a session's link.
+const viaBrowser = " via the web UI"
+
+// notFromBrowser rejects a request from a browser session. A session must not create a
+// credential that outlasts it.
+func notFromBrowser(r *http.Request, action string) error {
+	if callerOf(r).kind != kindSession {
+		return nil
 	}
+	return &Error{Status: http.StatusForbidden, Message: "a browser session cannot " + action, Hint: "use the command line"}
 }
 
-func (s *server) code(*http.Request) (any, error) {
+func (s *server) code(r *http.Request) (any, error) {
+	if err := notFromBrowser(r, "create sign-in links"); err != nil {
+		return nil, err
+	}
 	if s.Page == "" {
 		return nil, &Error{Status: http.StatusConflict, Message: "the web UI is disabled on this daemon", Hint: "start it with --listen 127.0.0.1:9370"}
 	}
-	code, expires := s.SignIns.Code(s.Now())
+	c := callerOf(r)
+	cluster, _ := s.backend.Current()
+	grant := signin.Grant{Role: string(c.role), TokenHash: c.tokenHash, NotAfter: c.expires, SignOuts: cluster.Access.SignOuts}
+	if c.name != "" {
+		grant.Name = c.name + viaBrowser
+	}
+	code, expires := s.SignIns.CodeFor(grant, s.Now())
 	return SignInCode{Page: s.Page, Code: code, Expires: expires}, nil
 }
 
@@ -57,14 +68,25 @@ func (s *server) signIn(r *http.Request) (any, error) {
 	if err := readBody(r, &body); err != nil {
 		return nil, err
 	}
-	key, expires, ok := s.SignIns.Redeem(body.Code, s.Now())
-	if !ok {
+	key, expires, redeemed := s.SignIns.Redeem(body.Code, s.Now())
+	grant, _, _ := s.SignIns.Lookup(key, s.Now())
+	if cluster, _ := s.backend.Current(); !redeemed || !s.honors(cluster, grant) {
+		s.failed(r)
 		return nil, &Error{Status: http.StatusForbidden, Message: "this link has been used or has expired", Hint: "run supervisord ui to get a new link"}
 	}
+	// The audit trail records the sign-in under the session's name.
+	c := callerOf(r)
+	c.kind, c.name, c.role = kindSession, grant.Name, roleOf(grant)
 	return SignedIn{Key: key, Expires: expires}, nil
 }
 
-// signOut revokes the request's key. A token from a file remains valid.
+// signOutAll ends this host's sessions first, which also works without a leader.
+func (s *server) signOutAll(r *http.Request) (any, error) {
+	s.SignIns.ForgetAll()
+	return struct{}{}, s.proposeIfSupported(r, state.SignOutBrowsers{})
+}
+
+// signOut revokes the request's key. A token remains valid.
 func (s *server) signOut(r *http.Request) (any, error) {
 	s.SignIns.Forget(bearer(r))
 	return struct{}{}, nil

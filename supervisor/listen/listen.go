@@ -21,6 +21,7 @@ import (
 
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/api/signin"
+	"github.com/supervisord/supervisord/supervisor/internal/audit"
 )
 
 // Options configures the listeners.
@@ -35,8 +36,9 @@ type Options struct {
 	// disabled.
 	TLSCert, TLSKey string
 	Own             *Own
-	// Token is the token that TCP callers need to make changes.
-	Token string
+	// Token and RequireToken set the fields of api.Options for Address.
+	Token        string
+	RequireToken bool
 	// Names lists additional host names under which browsers and proxies may
 	// reach Address.
 	Names []string
@@ -207,10 +209,11 @@ func (l *Listeners) Serve(ctx context.Context, b api.Backend) error {
 	g, ctx := errgroup.WithContext(ctx)
 	log := l.options.Log.With("part", "api")
 	var signIns signin.Desk
+	trail := audit.New(b, log)
 	one := func(on net.Listener, opts api.Options) {
 		opts.Log, opts.Stopping, opts.SignIns, opts.Page, opts.Now = log, ctx.Done(), &signIns, l.page(), l.options.Now
 		g.Go(func() error {
-			opts.CombinedMetrics = l.options.CombinedMetrics
+			opts.CombinedMetrics, opts.Audit = l.options.CombinedMetrics, trail
 			h, err := api.Handler(b, opts)
 			if err != nil {
 				return fmt.Errorf("API on %s: %w", on.Addr(), err)
@@ -228,9 +231,13 @@ func (l *Listeners) Serve(ctx context.Context, b api.Backend) error {
 		}
 		log.InfoContext(ctx, "the API is served over TLS; clients can verify it with this CA file", "ca", own.CAFile())
 	}
-	one(l.unix, api.Options{Trusted: true})
+	g.Go(func() error {
+		trail.Run(ctx)
+		return nil
+	})
+	one(l.unix, api.Options{Trusted: true, IdentifyUsers: true})
 	if l.tcp != nil {
-		one(l.tcp, api.Options{Token: l.options.Token, Hosts: names})
+		one(l.tcp, api.Options{Token: l.options.Token, RequireToken: l.options.RequireToken, Hosts: names})
 	}
 	return g.Wait()
 }

@@ -20,8 +20,8 @@ const (
 	KeyTTL  = 12 * time.Hour
 )
 
-// maxSecrets limits the number of valid codes and the number of valid keys. At the
-// limit, the one closest to expiry is evicted.
+// maxSecrets limits the number of valid codes and the number of valid keys per
+// name. At the limit, that name's secret that is closest to expiry is evicted.
 const maxSecrets = 100
 
 // Desk issues codes and keys. The zero value is ready to use. A Desk is safe
@@ -32,11 +32,27 @@ type Desk struct {
 	keys  secrets
 }
 
-// Code returns a new code and its expiry time.
-func (d *Desk) Code(now time.Time) (code string, expires time.Time) {
+// Grant describes on whose behalf a code and its key were issued.
+type Grant struct {
+	// Name and Role are the identity and role of the key's holder.
+	Name, Role string
+	// TokenHash identifies the API token that requested the code, if any.
+	TokenHash string
+	// NotAfter, unless it is zero, limits the lifetime of the code and the key.
+	NotAfter time.Time
+	// SignOuts is the number of times that all browsers had been signed out when the
+	// code was issued.
+	SignOuts uint64
+}
+
+// Code returns a new code with a zero Grant, and its expiry time.
+func (d *Desk) Code(now time.Time) (code string, expires time.Time) { return d.CodeFor(Grant{}, now) }
+
+// CodeFor returns a new code for a grant, and its expiry time.
+func (d *Desk) CodeFor(g Grant, now time.Time) (code string, expires time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.codes.issue(now, CodeTTL)
+	return d.codes.issue(g, now, CodeTTL)
 }
 
 // Redeem exchanges a code for a key. It returns false if the code is unknown,
@@ -44,19 +60,27 @@ func (d *Desk) Code(now time.Time) (code string, expires time.Time) {
 func (d *Desk) Redeem(code string, now time.Time) (key string, expires time.Time, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if !d.codes.valid(code, now) {
+	found, ok := d.codes.lookup(code, now)
+	if !ok {
 		return "", time.Time{}, false
 	}
 	d.codes.forget(code)
-	key, expires = d.keys.issue(now, KeyTTL)
+	key, expires = d.keys.issue(found.grant, now, KeyTTL)
 	return key, expires, true
 }
 
 // Valid reports whether key was issued by d and has not expired.
 func (d *Desk) Valid(key string, now time.Time) bool {
+	_, _, ok := d.Lookup(key, now)
+	return ok
+}
+
+// Lookup returns the grant and the expiry time of a valid key.
+func (d *Desk) Lookup(key string, now time.Time) (g Grant, expires time.Time, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.keys.valid(key, now)
+	found, ok := d.keys.lookup(key, now)
+	return found.grant, found.expires, ok
 }
 
 // Forget revokes a key immediately.
@@ -66,39 +90,59 @@ func (d *Desk) Forget(key string) {
 	d.keys.forget(key)
 }
 
-// secrets maps the hash of each secret to its expiry time. Looking up by hash
-// prevents timing from leaking the secret.
-type secrets map[[sha256.Size]byte]time.Time
+// ForgetAll revokes all codes and keys.
+func (d *Desk) ForgetAll() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.codes, d.keys = nil, nil
+}
 
-func (s *secrets) issue(now time.Time, ttl time.Duration) (string, time.Time) {
+// secrets is keyed by the hash of each secret. Looking up by hash prevents timing
+// from leaking the secret.
+type secrets map[[sha256.Size]byte]secret
+
+type secret struct {
+	grant   Grant
+	expires time.Time
+}
+
+func (s *secrets) issue(g Grant, now time.Time, ttl time.Duration) (string, time.Time) {
 	if *s == nil {
 		*s = secrets{}
 	}
-	s.makeRoom(now)
+	s.makeRoom(g.Name, now)
 	text, expires := rand.Text(), now.Add(ttl)
-	(*s)[sha256.Sum256([]byte(text))] = expires
+	if !g.NotAfter.IsZero() && g.NotAfter.Before(expires) {
+		expires = g.NotAfter
+	}
+	(*s)[sha256.Sum256([]byte(text))] = secret{g, expires}
 	return text, expires
 }
 
-func (s secrets) makeRoom(now time.Time) {
+func (s secrets) makeRoom(name string, now time.Time) {
 	var first [sha256.Size]byte
-	for hash, expires := range s {
-		if !now.Before(expires) {
+	count := 0
+	for hash, one := range s {
+		switch {
+		case !now.Before(one.expires):
 			delete(s, hash)
-			continue
-		}
-		if at, ok := s[first]; !ok || expires.Before(at) {
-			first = hash
+		case one.grant.Name == name:
+			if count++; count == 1 || one.expires.Before(s[first].expires) {
+				first = hash
+			}
 		}
 	}
-	if len(s) >= maxSecrets {
+	if count >= maxSecrets {
 		delete(s, first)
 	}
 }
 
-func (s secrets) valid(text string, now time.Time) bool {
-	expires, ok := s[sha256.Sum256([]byte(text))]
-	return ok && now.Before(expires)
+func (s secrets) lookup(text string, now time.Time) (secret, bool) {
+	found, ok := s[sha256.Sum256([]byte(text))]
+	if !ok || !now.Before(found.expires) {
+		return secret{}, false
+	}
+	return found, true
 }
 
 func (s secrets) forget(text string) { delete(s, sha256.Sum256([]byte(text))) }

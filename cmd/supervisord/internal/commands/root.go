@@ -69,6 +69,7 @@ func groups(e cli.Env) []group {
 			Install(e), hosts, Init(e), Join(e), Token(e), Leave(e), Recover(e), Run(e), Relay(e), Mirror(e),
 			contextCommand(e), dialStdio(e),
 		}},
+		{"access", "Users and API tokens:", []*cobra.Command{apiTokenCommand(e), whoamiCommand(e), auditCommand(e)}},
 		{"more", "More:", []*cobra.Command{NewCompose(e), Validate(e), Monitoring(e), Export(e), Demo(e), version(e)}},
 	}
 }

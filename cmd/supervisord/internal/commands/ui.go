@@ -14,19 +14,28 @@ import (
 
 // Page returns the ui command.
 func Page(e cli.Env) *cobra.Command {
+	var signOut bool
 	c := &cobra.Command{
 		Use:   "ui",
 		Short: "Print a sign-in link for the web UI",
 		Long: `Print a sign-in link for the web UI.
 
-Anyone who can reach the web UI can view it. Signing in also lets the browser
-scale, deploy and read logs for 12 hours, or until the daemon restarts. The link
-works once and expires after 10 minutes.`,
+Anyone who can reach the web UI can view it, unless the daemon runs with
+--require-token. Signing in gives the browser your role for 12 hours, or until
+the daemon restarts. The link works once and expires after 10 minutes.`,
 		Args: cli.Want(),
 	}
+	c.Flags().BoolVar(&signOut, "sign-out", false, "end all browser sessions on all hosts instead")
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, _ []string) (api.SignInCode, error) {
+		if signOut {
+			return api.SignInCode{}, api.Access{Client: client}.SignOutBrowsers(ctx)
+		}
 		return api.SignInCodeFrom(ctx, client)
 	}, func(s console.Screen, code api.SignInCode) {
+		if signOut {
+			s.Printf("all browsers are signed out\n")
+			return
+		}
 		s.Printf("%s#sign-in=%s\n", code.Page, code.Code)
 		page, err := url.Parse(code.Page)
 		if _, remote := e.Lookup("SSH_CONNECTION"); err != nil || !remote || page.Hostname() != "127.0.0.1" {

@@ -91,8 +91,17 @@ func (w *Watch) result(r api.Release) error {
 // release waits until a release is no longer rolling out.
 func (p *events) release(ctx context.Context, revision uint64) (r api.Release, err error) {
 	err = p.until(ctx, func() (bool, error) {
-		r, err = p.client.Release(ctx, revision)
-		return r.State != state.ReleaseRolling, err
+		// Unlike a single revision, the list does not require the admin role.
+		all, err := p.client.Releases(ctx)
+		if err != nil {
+			return false, err
+		}
+		at := slices.IndexFunc(all.Releases, func(r api.Release) bool { return r.Revision == revision })
+		if at < 0 {
+			return false, fmt.Errorf("revision %d: %w", revision, api.ErrNotFound)
+		}
+		r = all.Releases[at]
+		return r.State != state.ReleaseRolling, nil
 	})
 	return r, err
 }

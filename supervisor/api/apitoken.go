@@ -1,0 +1,237 @@
+package api
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"reflect"
+	"regexp"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// Identity is the response to GET /v1/whoami.
+type Identity struct {
+	// Name is the identity that changes are recorded under. It is omitted for an
+	// anonymous caller.
+	Name string `json:"name,omitempty"`
+	// Role is "none", "read", "deploy" or "admin".
+	Role string `json:"role"`
+	// Kind is "anonymous", "socket", "token-file", "token" or "session".
+	Kind    string    `json:"kind"`
+	Expires time.Time `json:"expires,omitzero"`
+	// RequireToken reports whether anonymous callers are denied the status too.
+	RequireToken bool `json:"require_token"`
+	// Rejected is the reason why the credential that was sent does not work.
+	Rejected string `json:"rejected,omitempty"`
+}
+
+// AccessTokens is the response to GET /v1/api-tokens, sorted by name.
+type AccessTokens struct {
+	Tokens []AccessToken `json:"tokens"`
+}
+
+// AccessToken describes an API token.
+type AccessToken struct {
+	Name    string        `json:"name"`
+	Role    state.APIRole `json:"role"`
+	By      string        `json:"by,omitempty"`
+	Created time.Time     `json:"created"`
+	Expires time.Time     `json:"expires"`
+	Expired bool          `json:"expired"`
+	// Token is the secret. It is set only in the response that creates the token.
+	Token string `json:"token,omitempty"`
+}
+
+// CreateAccessToken is the body of POST /v1/api-tokens.
+type CreateAccessToken struct {
+	Name string        `json:"name"`
+	Role state.APIRole `json:"role"`
+	// TTLSeconds is the token's lifetime. The default is 90 days.
+	TTLSeconds float64 `json:"ttl_seconds,omitempty"`
+}
+
+const (
+	defaultAccessTTL = 90 * 24 * time.Hour
+	longestAccessTTL = 10 * 365 * 24 * time.Hour
+)
+
+func (s *server) accessRoutes() []route {
+	return []route{
+		{pattern: "GET /v1/whoami", needs: needsNothing, summary: "Get the caller's name and role",
+			response: Identity{}, answer: s.whoami},
+		{pattern: "GET /v1/api-tokens", needs: needsAdmin, summary: "List API tokens",
+			response: AccessTokens{}, answer: s.accessTokens},
+		{pattern: "POST /v1/api-tokens", needs: needsAdmin, summary: "Create an API token",
+			request: CreateAccessToken{}, response: AccessToken{}, answer: s.createAccessToken},
+		{pattern: "DELETE /v1/api-tokens/{name}", needs: needsAdmin, summary: "Revoke an API token",
+			response: AccessTokens{}, answer: s.revokeAccessToken},
+		{pattern: "GET /v1/audit", needs: needsAdmin, summary: "List who changed what, when and from where",
+			query: []param{
+				{"who", paramString, "List only the entries of this user or API token"},
+				{"since", paramTime, "Omit earlier entries"},
+				{"limit", paramInt, "Maximum number of entries. The default is 100"},
+			},
+			response: Audit{}, answer: s.auditTrail},
+		{pattern: "POST /v1/sign-in/code", needs: needsRead, summary: "Create a single-use code that signs a browser in with the caller's role",
+			response: SignInCode{}, answer: s.code},
+		{pattern: "POST /v1/sign-in", needs: needsNothing, summary: "Exchange a sign-in code for a session key",
+			request: SignIn{}, response: SignedIn{}, answer: s.signIn},
+		{pattern: "GET /v1/sign-in", needs: needsRead, summary: "Check that a session key is valid",
+			response: struct{}{}, answer: s.signedIn},
+		{pattern: "DELETE /v1/sign-in", needs: needsRead, summary: "End the caller's session",
+			response: struct{}{}, answer: s.signOut},
+		{pattern: "DELETE /v1/sign-ins", needs: needsAdmin, summary: "End all browser sessions on all hosts",
+			response: struct{}{}, answer: s.signOutAll},
+		{pattern: "GET /v1/openapi.json", needs: needsNothing, summary: "Get the OpenAPI document",
+			response: struct{}{}, answer: s.openAPI},
+	}
+}
+
+func (s *server) whoami(r *http.Request) (any, error) {
+	c := s.authenticate(r)
+	if errors.Is(c.denied, ErrUnavailable) {
+		return nil, c.denied
+	}
+	id := Identity{Name: c.name, Role: string(c.role), Kind: c.kind, Expires: c.expires, RequireToken: s.RequireToken}
+	if c.role == "" {
+		id.Role = "none"
+		if bearer(r) != "" {
+			id.Rejected = c.denied.Error()
+		}
+	}
+	return id, nil
+}
+
+func accessTokenOf(t state.APIToken, now time.Time) AccessToken {
+	return AccessToken{Name: t.Name, Role: t.Role, By: t.By, Created: t.Created, Expires: t.Expires, Expired: !now.Before(t.Expires)}
+}
+
+func (s *server) accessTokens(*http.Request) (any, error) {
+	c, _ := s.backend.Current()
+	body := AccessTokens{Tokens: []AccessToken{}}
+	for t := range c.Access.Tokens.Values() {
+		body.Tokens = append(body.Tokens, accessTokenOf(t, s.Now()))
+	}
+	return body, nil
+}
+
+func (s *server) createAccessToken(r *http.Request) (any, error) {
+	if err := notFromBrowser(r, "create API tokens"); err != nil {
+		return nil, err
+	}
+	body := CreateAccessToken{TTLSeconds: defaultAccessTTL.Seconds()}
+	if err := readBody(r, &body); err != nil {
+		return nil, err
+	}
+	if body.TTLSeconds < time.Minute.Seconds() || body.TTLSeconds > longestAccessTTL.Seconds() {
+		return nil, invalid("the lifetime of a token must be between 1 minute and 10 years")
+	}
+	secret := tokenPrefix + rand.Text()
+	cmd := state.AddAPIToken{
+		Name: body.Name, Role: body.Role, Hash: hashToken(secret), TTL: time.Duration(body.TTLSeconds * float64(time.Second)), By: callerOf(r).name,
+	}
+	if err := cmd.Validate(); err != nil {
+		return nil, invalid("%v", err)
+	}
+	if err := s.proposeIfSupported(r, cmd); err != nil {
+		return nil, err
+	}
+	c, _ := s.backend.Current()
+	t, applied := c.Access.Tokens.Get(cmd.Name)
+	if !applied || t.Hash != cmd.Hash {
+		// This host has yet to apply the commit.
+		t = state.APIToken{Name: cmd.Name, Role: cmd.Role, By: cmd.By, Created: s.Now(), Expires: s.Now().Add(cmd.TTL)}
+	}
+	created := accessTokenOf(t, s.Now())
+	created.Token = secret
+	return created, nil
+}
+
+// proposeIfSupported is like propose, but rejects a command that some hosts do not support.
+func (s *server) proposeIfSupported(r *http.Request, cmd state.Command) error {
+	c, _ := s.backend.Current()
+	if err := c.CanPropose(cmd); err != nil {
+		return &Error{Status: http.StatusConflict, Message: err.Error(), Hint: "upgrade those hosts first"}
+	}
+	// The command may revoke the caller's own credential, which cancels the request.
+	if err := s.backend.Propose(context.WithoutCancel(r.Context()), cmd); err != nil {
+		return notCommitted(err)
+	}
+	return nil
+}
+
+func (s *server) revokeAccessToken(r *http.Request) (any, error) {
+	name := r.PathValue("name")
+	c, _ := s.backend.Current()
+	if _, ok := c.Access.Tokens.Get(name); !ok && s.backend.Local().Connected {
+		return nil, &Error{Status: http.StatusNotFound, Message: fmt.Sprintf("API token %q not found", name), Hint: "run supervisord api-token list to list the tokens"}
+	}
+	if err := s.proposeIfSupported(r, state.RevokeAPIToken{Name: name}); err != nil {
+		return nil, err
+	}
+	return s.accessTokens(r)
+}
+
+// changesOnlyImages reports whether a deploy sets only the fields that the deploy role
+// may set. Fields that are added to Deploy require the admin role until they are listed here.
+func changesOnlyImages(d Deploy) bool {
+	d.Images, d.Only, d.Pull, d.By, d.Canary = nil, false, false, "", 0
+	return reflect.ValueOf(d).IsZero()
+}
+
+// imageReference excludes the characters with which a name could interpolate a variable.
+var imageReference = regexp.MustCompile(`^[a-zA-Z0-9\[][\w.:/@\[\]-]*$`)
+
+// mayDeploy returns an error if the caller's role does not allow a deploy.
+func (c *caller) mayDeploy(d Deploy) error {
+	if c.has(needsAdmin) {
+		return nil
+	}
+	if !changesOnlyImages(d) || len(d.Images) == 0 && !d.Pull {
+		return &Error{
+			Status:  http.StatusForbidden,
+			Message: fmt.Sprintf("%s has the %s role, which can only change the images of existing services", c.name, c.role),
+			Hint:    "use deploy --image SERVICE=IMAGE; sending a file, skipping backups and changing storage require the admin role",
+		}
+	}
+	for service, image := range d.Images {
+		if !imageReference.MatchString(image) {
+			return invalid("image %q of %s is not an image reference", image, service)
+		}
+	}
+	return nil
+}
+
+// Access provides the client calls for API tokens and browser sessions.
+type Access struct{ Client *Client }
+
+// WhoAmI returns the identity and role under which the daemon serves the client.
+func (a Access) WhoAmI(ctx context.Context) (Identity, error) {
+	return get[Identity](ctx, a.Client, "v1/whoami", nil)
+}
+
+// Tokens lists the API tokens without their secrets.
+func (a Access) Tokens(ctx context.Context) (AccessTokens, error) {
+	return get[AccessTokens](ctx, a.Client, "v1/api-tokens", nil)
+}
+
+// CreateToken creates an API token and returns it with its secret.
+func (a Access) CreateToken(ctx context.Context, t CreateAccessToken) (AccessToken, error) {
+	return send[AccessToken](ctx, a.Client, http.MethodPost, "v1/api-tokens", t)
+}
+
+// RevokeToken revokes an API token and returns the remaining tokens.
+func (a Access) RevokeToken(ctx context.Context, name string) (AccessTokens, error) {
+	return send[AccessTokens](ctx, a.Client, http.MethodDelete, "v1/api-tokens/"+url.PathEscape(name), struct{}{})
+}
+
+// SignOutBrowsers ends all browser sessions on all hosts.
+func (a Access) SignOutBrowsers(ctx context.Context) error {
+	_, err := send[struct{}](ctx, a.Client, http.MethodDelete, "v1/sign-ins", struct{}{})
+	return err
+}

@@ -1,0 +1,283 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/api/signin"
+	"github.com/supervisord/supervisord/supervisor/internal/peercred"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// Kinds of callers, as reported by GET /v1/whoami.
+const (
+	kindAnonymous = "anonymous"
+	kindSocket    = "socket"
+	kindTokenFile = "token-file"
+	kindToken     = "token"
+	kindSession   = "session"
+)
+
+// tokenPrefix starts every API token, so that secret scanners can recognize one.
+const tokenPrefix = "svd_"
+
+// caller is the authenticated origin of a request.
+type caller struct {
+	kind string
+	// name is the identity, or empty if it is unknown. from is where it connected from.
+	name, from string
+	// role is empty for an anonymous caller, and denied is then the response to a
+	// request that needs a role.
+	role   state.APIRole
+	denied error
+	// tokenHash identifies the API token that the caller depends on, directly or
+	// through a session. expires is zero if the credential does not expire.
+	tokenHash string
+	expires   time.Time
+	// details are the parameters of the request for the audit trail.
+	details []string
+}
+
+type (
+	callerKey struct{}
+	peerKey   struct{}
+)
+
+// callerOf returns the caller of a request that has passed protect.
+func callerOf(r *http.Request) *caller {
+	if c, ok := r.Context().Value(callerKey{}).(*caller); ok {
+		return c
+	}
+	return &caller{kind: kindAnonymous}
+}
+
+// has reports whether the caller's role includes a permission that requires a role.
+func (c *caller) has(p permission) bool {
+	switch c.role {
+	case state.APIAdmin:
+		return true
+	case state.APIDeploy:
+		return p >= needsNothing && p <= needsDeploy
+	case state.APIRead:
+		return p >= needsNothing && p <= needsRead
+	}
+	return false
+}
+
+// withPeer lets the requests of a Unix socket connection look up its user.
+func withPeer(ctx context.Context, conn net.Conn) context.Context {
+	if b, ok := conn.(*boundedConn); ok {
+		conn = b.Conn
+	}
+	unix, ok := conn.(*net.UnixConn)
+	if !ok {
+		return ctx
+	}
+	return context.WithValue(ctx, peerKey{}, sync.OnceValues(func() (peercred.Peer, error) { return peercred.Of(unix) }))
+}
+
+// socketCaller returns the caller of a request on the Unix socket.
+func (s *server) socketCaller(r *http.Request) *caller {
+	c := &caller{kind: kindSocket, from: "socket", role: state.APIAdmin}
+	if !s.IdentifyUsers {
+		return c
+	}
+	c.name = "an unknown user"
+	if lookup, ok := r.Context().Value(peerKey{}).(func() (peercred.Peer, error)); ok {
+		peer, err := lookup()
+		if err != nil {
+			s.Log.WarnContext(r.Context(), "cannot identify the user of the socket", "err", err)
+			return c
+		}
+		c.name, c.from = peer.User, cmp.Or(peer.RemoteHost, c.from)
+	}
+	return c
+}
+
+// authenticate identifies the caller of a request. A caller whose credential is
+// missing or invalid is anonymous.
+func (s *server) authenticate(r *http.Request) *caller {
+	if s.Trusted {
+		return s.socketCaller(r)
+	}
+	c, err := s.identify(r)
+	if err != nil {
+		c = caller{kind: kindAnonymous, denied: err}
+	}
+	c.from = addressOf(r.RemoteAddr)
+	return &c
+}
+
+func (s *server) identify(r *http.Request) (caller, error) {
+	if err := requireTLS(r, s.Trusted); err != nil {
+		return caller{}, err
+	}
+	sent := bearer(r)
+	if sent == "" {
+		return caller{}, s.tokenRequired()
+	}
+	grant, expires, isSession := s.SignIns.Lookup(sent, s.Now())
+	isToken := strings.HasPrefix(sent, tokenPrefix) && !strings.HasPrefix(s.Token, tokenPrefix)
+	// Only the replicated state shows that a token has not been revoked.
+	if (isToken || grant.TokenHash != "") && !s.awaitCluster(r.Context()) {
+		return caller{}, errPartitioned()
+	}
+	cluster, _ := s.backend.Current()
+	if isSession && s.honors(cluster, grant) {
+		return caller{kind: kindSession, name: grant.Name, role: roleOf(grant), tokenHash: grant.TokenHash, expires: expires}, nil
+	}
+	if t, ok := s.validToken(cluster, hashToken(sent)); ok && s.awaitCluster(r.Context()) {
+		return caller{kind: kindToken, name: "token " + t.Name, role: t.Role, tokenHash: t.Hash, expires: t.Expires}, nil
+	}
+	// People choose the token in the file, so it is the only one that guessing can find.
+	// The delay precedes the comparison, so that giving up early reveals nothing.
+	limited := s.failures.limited(r.RemoteAddr, s.Now())
+	if limited && ctxtime.Sleep(r.Context(), failureDelay) != nil {
+		return caller{}, errTooManyFailures()
+	}
+	if s.Token != "" && equal(sent, s.Token) {
+		return caller{kind: kindTokenFile, name: "the token file", role: state.APIAdmin}, nil
+	}
+	s.failed(r)
+	switch {
+	case limited:
+		return caller{}, errTooManyFailures()
+	case s.Token == "" && cluster.Access.Tokens.Len() == 0 && !isToken:
+		return caller{}, s.tokenRequired()
+	}
+	return caller{}, &Error{Status: http.StatusForbidden, Message: "the token is invalid, has expired or has been revoked"}
+}
+
+// tokenRequired returns the error for a request without a credential.
+func (s *server) tokenRequired() error {
+	if c, _ := s.backend.Current(); s.Token == "" && c.Access.Tokens.Len() == 0 {
+		return &Error{
+			Status:  http.StatusForbidden,
+			Message: "this request requires the unix socket, a token or signing in",
+			Hint:    "use the command line as root on the host, sign in with supervisord ui, or run supervisord api-token create",
+		}
+	}
+	return &Error{
+		Status:  http.StatusForbidden,
+		Message: "this request requires a token",
+		Hint:    "send it as Authorization: Bearer TOKEN (--token on the command line), or use the unix socket",
+	}
+}
+
+func errPartitioned() error {
+	return &Error{
+		Status:  http.StatusServiceUnavailable,
+		Message: "this host cannot reach the cluster, so it cannot check whether the token has been revoked",
+		Hint:    "use another host, the unix socket or the token file",
+	}
+}
+
+func hashToken(token string) string {
+	sum := sha256.Sum256([]byte(token))
+	return hex.EncodeToString(sum[:])
+}
+
+// validToken returns the API token with a hash, unless it has expired. Comparing hashes
+// keeps timing from revealing a token.
+func (s *server) validToken(c state.Cluster, hash string) (state.APIToken, bool) {
+	for t := range c.Access.Tokens.Values() {
+		if t.Hash == hash {
+			return t, s.Now().Before(t.Expires)
+		}
+	}
+	return state.APIToken{}, false
+}
+
+// honors reports whether a browser's grant is still valid: browsers have not been signed
+// out since, and the token that created its link, if any, is valid.
+func (s *server) honors(c state.Cluster, g signin.Grant) bool {
+	if g.SignOuts != c.Access.SignOuts {
+		return false
+	}
+	_, valid := s.validToken(c, g.TokenHash)
+	return valid || g.TokenHash == ""
+}
+
+// roleOf returns a grant's role. A code from signin.Desk.Code grants everything.
+func roleOf(g signin.Grant) state.APIRole { return cmp.Or(state.APIRole(g.Role), state.APIAdmin) }
+
+const (
+	// clusterWait is how long a new request waits for this host to catch up with the
+	// cluster, and clusterPoll is the interval between checks.
+	clusterWait = 3 * time.Second
+	clusterPoll = 25 * time.Millisecond
+	// partitionGrace is how long an open request outlasts the loss of the cluster, so
+	// that an election does not interrupt it.
+	partitionGrace = 10 * time.Second
+	// recheckInterval is the interval between checks of an open request's credential,
+	// in addition to one check per change of the state.
+	recheckInterval = time.Second
+)
+
+// awaitCluster reports whether this host's state is current, or becomes so shortly.
+func (s *server) awaitCluster(ctx context.Context) bool {
+	for waited := time.Duration(0); !s.backend.Local().Connected; waited += clusterPoll {
+		if waited >= clusterWait || ctxtime.Sleep(ctx, clusterPoll) != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// untilRevoked returns a context that is canceled when the caller's token or session
+// stops being valid. The returned function must be called when the request has ended.
+func (s *server) untilRevoked(r *http.Request, c *caller) (context.Context, func()) {
+	if c.kind != kindToken && c.kind != kindSession {
+		return r.Context(), func() {}
+	}
+	ctx, cancel := context.WithCancel(r.Context())
+	kind, hash, key := c.kind, c.tokenHash, bearer(r)
+	valid := func(cluster state.Cluster) bool {
+		if kind == kindToken {
+			_, ok := s.validToken(cluster, hash)
+			return ok
+		}
+		grant, _, ok := s.SignIns.Lookup(key, s.Now())
+		return ok && s.honors(cluster, grant)
+	}
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		defer cancel()
+		s.watchCredential(ctx, valid, hash != "")
+	})
+	return ctx, func() {
+		cancel()
+		watcher.Wait()
+	}
+}
+
+// watchCredential returns when ctx is done or a credential is no longer valid. A
+// replicated credential is also invalid on a partitioned host.
+func (s *server) watchCredential(ctx context.Context, valid func(state.Cluster) bool, replicated bool) {
+	tick := time.NewTicker(recheckInterval)
+	defer tick.Stop()
+	var partitioned time.Duration
+	for partitioned < partitionGrace {
+		cluster, changed := s.backend.Current()
+		if !valid(cluster) {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		case <-tick.C:
+			if partitioned += recheckInterval; !replicated || s.backend.Local().Connected {
+				partitioned = 0
+			}
+		}
+	}
+}
