@@ -28,7 +28,7 @@ func TestEveryCommandSupportsJSON(t *testing.T) {
 		// These print nothing, or output meant for people or a shell.
 		"run", "relay", "mirror", "dial-stdio", "install", "demo", "demo backend", "top", "monitoring scrape-config", "monitoring rules", "monitoring dashboard", "exec", "run-once", "cp", "help", "completion", "completion bash", "completion zsh", "completion fish", "completion powershell",
 		// These only group subcommands.
-		"backup", "data", "token", "cache", "monitoring", "export", "notify",
+		"backup", "data", "api-token", "token", "cache", "monitoring", "export", "notify",
 	}
 	everyCommand(func(path string, c *cobra.Command) {
 		if has := c.Flags().Lookup("json") != nil; has == slices.Contains(without, path) {
