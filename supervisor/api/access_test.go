@@ -105,8 +105,10 @@ func TestEveryRouteAgainstEveryRole(t *testing.T) {
 			{"admin session", "admin", func(d daemon) string { return d.session(fileToken) }},
 		} {
 			t.Run(fmt.Sprintf("%s, require-token=%v", c.name, requireToken), func(t *testing.T) {
+				d := newDaemon(t, upgraded(), func(o *api.Options) { o.RequireToken = requireToken })
 				for _, route := range routes {
-					d := newDaemon(t, upgraded(), func(o *api.Options) { o.RequireToken = requireToken })
+					// A request can revoke its credential, so each gets a new one after the last has expired.
+					d.Advance(25 * time.Hour)
 					w := respond(d.tcp, request(t, route.Method, route.Fill(nil), deployImage, c.key(d), true))
 					allowed := slices.Index(ranks, c.role) >= slices.Index(ranks, route.Role)
 					if strings.HasSuffix(c.name, "session") && (route.String() == "POST /v1/sign-in/code" || route.String() == "POST /v1/api-tokens") {

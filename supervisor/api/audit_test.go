@@ -72,10 +72,11 @@ func TestAuditRecordsAuthenticatedIdentity(t *testing.T) {
 
 func TestEveryChangeIsAudited(t *testing.T) {
 	readOnly := map[string]bool{"POST /v1/sign-in": true, "POST /v1/deploy/dry-run": true, "POST /v1/images/check": true}
+	d := newDaemon(t, upgraded())
 	for _, route := range documented(t) {
-		d := newDaemon(t, upgraded())
+		d.Advance(time.Second)
 		respond(d.tcp, request(t, route.Method, route.Fill(nil), "{}", fileToken, true))
-		if lines := auditLines(t, d.socket, ""); !readOnly[route.String()] && (len(lines) == 1) != (route.Method != http.MethodGet) {
+		if lines := auditLines(t, d.socket, "?since="+d.Now().Format(time.RFC3339)); !readOnly[route.String()] && (len(lines) == 1) != (route.Method != http.MethodGet) {
 			t.Errorf("%s: the audit trail has %q", route, lines)
 		}
 	}
