@@ -66,12 +66,14 @@ func TestGoAPIIsCompatible(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The export format may depend on the tool's version.
-	old := releases.Cached(t, releases.Latest, "api-"+checksum(tool)[:8], func(path string) {
-		a.export(releases.Source(t, releases.Latest), path)
-	})
-	for _, change := range a.breaks(old, releases.Root(t)) {
-		t.Errorf("incompatible with %s: %s", releases.Latest, change)
+	for _, release := range []string{releases.Baseline, releases.Latest} {
+		// The export format may depend on the tool's version.
+		old := releases.Cached(t, release, "api-"+checksum(tool)[:8], func(path string) {
+			a.export(releases.Source(t, release), path)
+		})
+		for _, change := range a.breaks(old, releases.Root(t)) {
+			t.Errorf("incompatible with %s: %s", release, change)
+		}
 	}
 }
 

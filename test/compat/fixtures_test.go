@@ -53,6 +53,7 @@ func fixtures() []fixture {
 		{4, "f32dde2", 2, 3, false, "b152bcbf66442bb3"},
 		{5, "c7aaaa7", 6, 3, true, "c291a993c9cd8516"},
 		{6, "fa05b27", 6, 3, true, "06bef367cbaa2586"},
+		{7, "b5e9cb1", 6, 3, true, "6a1414079c12bcf3"},
 	}
 }
 

@@ -403,7 +403,7 @@ func TestUpgradeLeavesNamesAloneUntilAnInstanceChanges(t *testing.T) {
 	t.Parallel()
 	p := newProxied(t, "up")
 	current := p.Binary
-	p.Binary = releases.Binary(t, releases.Latest)
+	p.Binary = releases.Binary(t, releases.Baseline)
 	p.run(p.stack(1, "", ""))
 	proxy := p.url(p.proxy, "8080")
 	before := p.only(1)

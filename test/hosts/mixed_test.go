@@ -16,11 +16,16 @@ import (
 	"github.com/supervisord/supervisord/test/internal/releases"
 )
 
-// TestMixedVersions upgrades a cluster of the latest release one host at a time. While
+// TestMixedVersions upgrades a cluster of an earlier release one host at a time. While
 // the versions differ, each of them leads, deploys and rolls back.
 func TestMixedVersions(t *testing.T) {
 	testenv.Full(t)
-	old := releases.Binary(t, releases.Latest)
+	for _, release := range []string{releases.Baseline, releases.Latest} {
+		t.Run(release, func(t *testing.T) { testMixedVersions(t, releases.Binary(t, release)) })
+	}
+}
+
+func testMixedVersions(t *testing.T, old string) {
 	s := bootWith(t, 3, false)
 	current := s.build(module+"cmd/supervisord", "supervisord", "v0.0.2")
 	s.loadBackend()

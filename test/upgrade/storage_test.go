@@ -18,7 +18,7 @@ func TestUpgradeKeepsAnonymousVolume(t *testing.T) {
 	t.Parallel()
 	current := filepath.Join(t.TempDir(), "supervisord")
 	releases.Build(t, releases.Root(t), current, "current")
-	s := newStack(t, releases.Binary(t, releases.Latest))
+	s := newStack(t, releases.Binary(t, releases.Baseline))
 	s.services = fmt.Sprintf(`  uploads: {image: %s, command: [sleep, "1000"], init: true, restart: always, deploy: {update_config: {monitor: 1s}}}`+"\n", dbtest.Image(t))
 	s.start()
 	s.run("exec", "uploads", "--", "touch", "/data/photo")

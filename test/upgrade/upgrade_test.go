@@ -20,6 +20,8 @@ import (
 
 func TestUpgradeFromLatestRelease(t *testing.T) { testUpgrade(t, releases.Latest, "") }
 
+func TestUpgradeFromBaselineRelease(t *testing.T) { testUpgrade(t, releases.Baseline, "") }
+
 // The oldest release has other values for ${PWD}, no checksums of its backups, and
 // accepts keys that later became extensions.
 func TestUpgradeFromOldestRelease(t *testing.T) {

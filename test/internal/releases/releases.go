@@ -17,7 +17,9 @@ import (
 const (
 	// Latest is the release that the API and upgrade tests compare with. Advance it
 	// after each release.
-	Latest = "c7aaaa7"
+	Latest = "b5e9cb1"
+	// Baseline is the first release with a compatibility promise.
+	Baseline = "c7aaaa7"
 	// Oldest is the oldest release with certificates and backups.
 	Oldest = "bbc9f5d"
 )
