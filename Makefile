@@ -26,8 +26,8 @@ DEB := dist/supervisord_$(DEBVERSION)_$(shell $(GO) env GOARCH).deb
 deb:
 	GO='$(GO)' PACKAGES=deb ./.ci/release '$(VERSION)' '$(DEBVERSION)' $(shell $(GO) env GOARCH)
 
-# Builds the release artifacts: Debian packages, tarballs, SBOMs and checksums. The
-# build is reproducible.
+# Builds the release artifacts: Debian packages, tarballs for Linux and the macOS client,
+# SBOMs and checksums. The build is reproducible.
 release:
 	GO='$(GO)' ./.ci/release '$(VERSION)' '$(DEBVERSION)' amd64 arm64
 

@@ -10,8 +10,6 @@ import (
 	"os/exec"
 	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // Host runs the tools on this host for an external database. A daemon running
@@ -110,7 +108,7 @@ func copyOf(path string) (*os.File, error) {
 		return nil, err
 	}
 	defer from.Close()
-	fd, err := unix.MemfdCreate("credentials", unix.MFD_CLOEXEC)
+	fd, err := memoryFile("credentials")
 	if err != nil {
 		return nil, fmt.Errorf("copy %s: %w", path, err)
 	}
@@ -148,7 +146,7 @@ func (w largePipeWriter) ReadFrom(r io.Reader) (int64, error) {
 	if pipe, ok := r.(syscall.Conn); ok {
 		if fd, err := pipe.SyscallConn(); err == nil {
 			// On failure the pipe keeps its size, which is only slower.
-			_ = fd.Control(func(fd uintptr) { _, _ = unix.FcntlInt(fd, unix.F_SETPIPE_SZ, wideBytes) })
+			_ = fd.Control(widenPipe)
 		}
 	}
 	return io.CopyBuffer(onlyWriter(w), onlyReader{r}, make([]byte, readBytes))

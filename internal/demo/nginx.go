@@ -124,7 +124,7 @@ func (n *PrivateNginx) path(name string) string { return filepath.Join(n.Dir, na
 // with it, and a parent-death signal, so that it does not outlive this process.
 func (n *PrivateNginx) spawn(binary string) error {
 	cmd := exec.Command(binary, "-c", n.Conf(), "-e", n.ErrorLog(), "-g", "daemon off;")
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
+	cmd.SysProcAttr = ChildProcess(syscall.SIGTERM)
 	n.done = make(chan struct{})
 	started := make(chan error)
 	go func() {

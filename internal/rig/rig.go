@@ -125,7 +125,7 @@ func (r *Rig) Start(ctx context.Context) error {
 	// The daemon must not outlive a killed rig. It gets its own process group,
 	// so that an interrupt at the terminal does not stop it before the rig is
 	// done with it.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = demo.ChildProcess(syscall.SIGKILL)
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start the daemon: %w", err)
 	}

@@ -175,3 +175,10 @@ func ownAddresses() ([]netip.Prefix, error) {
 	}
 	return own, nil
 }
+
+// Redirect sends new TCP connections for some ports of an address to another address.
+type Redirect struct {
+	From  netip.Addr `json:"from"`
+	To    netip.Addr `json:"to"`
+	Ports []int      `json:"ports"`
+}

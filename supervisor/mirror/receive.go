@@ -222,7 +222,7 @@ func (r *receiver) sync(mount string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, d.Close()) }()
-	if err := unix.Syncfs(int(d.Fd())); err != nil {
+	if err := syncFileSystem(d); err != nil {
 		return fmt.Errorf("write %s to disk: %w", mount, err)
 	}
 	return nil

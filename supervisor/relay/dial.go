@@ -5,8 +5,6 @@ import (
 	"net"
 	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // deadPeerTimeout is the time after which a dead peer host is detected, whether
@@ -38,20 +36,4 @@ func setUserTimeout(_, _ string, c syscall.RawConn) error {
 		return err
 	}
 	return set
-}
-
-// gone reports whether a client has closed its side. A half-closed client could
-// still be waiting for a response, but database clients never are.
-func gone(c syscall.Conn) bool {
-	raw, err := c.SyscallConn()
-	if err != nil {
-		return true
-	}
-	closed := false
-	err = raw.Control(func(fd uintptr) {
-		ask := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}
-		n, err := unix.Poll(ask, 0)
-		closed = err == nil && n > 0
-	})
-	return err != nil || closed
 }

@@ -94,13 +94,13 @@ func awaitsResponse(socket []byte) bool {
 // tcpInfo returns the tcp_info attribute of a kernel response, or nil if there
 // is none.
 func tcpInfo(socket []byte) []byte {
-	for rest := socket[min(diagAnswer, len(socket)):]; len(rest) >= syscall.SizeofRtAttr; {
+	for rest := socket[min(diagAnswer, len(socket)):]; len(rest) >= attributeHeader; {
 		size := int(binary.NativeEndian.Uint16(rest))
-		if size < syscall.SizeofRtAttr || size > len(rest) {
+		if size < attributeHeader || size > len(rest) {
 			return nil
 		}
 		if binary.NativeEndian.Uint16(rest[2:]) == infoAttribute {
-			return rest[syscall.SizeofRtAttr:size]
+			return rest[attributeHeader:size]
 		}
 		rest = rest[min(len(rest), (size+3)&^3):]
 	}

@@ -2,15 +2,12 @@ package sample
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"net/netip"
-	"os"
 	"syscall"
-	"time"
 )
 
-// Constants from sock_diag(7) that package syscall lacks.
+// Constants from sock_diag(7) and netlink(7).
 const (
 	netlinkSockDiag    = 4
 	sockDiagByFamily   = 20
@@ -21,9 +18,10 @@ const (
 	offsetSource       = 8
 	offsetDestination  = 24
 	smallestDiagAnswer = 40
-	// netlinkTimeout is the timeout for the kernel's response, which is normally
-	// immediate.
-	netlinkTimeout = time.Second
+	// requestDump is NLM_F_REQUEST|NLM_F_DUMP.
+	requestDump = 0x301
+	// attributeHeader is the size of an attribute's length and type.
+	attributeHeader = 4
 )
 
 // dumpSockets calls f for each connection that the kernel reports over netlink.
@@ -44,67 +42,15 @@ func dumpFamilies(families []byte, request func(family byte) []byte, f func(sock
 	return nil
 }
 
-func dump(request []byte, f func(socket []byte)) error {
-	fd, err := syscall.Socket(syscall.AF_NETLINK, syscall.SOCK_DGRAM|syscall.SOCK_CLOEXEC, netlinkSockDiag)
-	if err != nil {
-		return os.NewSyscallError("socket", err)
-	}
-	defer syscall.Close(fd)
-	limit := syscall.NsecToTimeval(netlinkTimeout.Nanoseconds())
-	if err := syscall.SetsockoptTimeval(fd, syscall.SOL_SOCKET, syscall.SO_RCVTIMEO, &limit); err != nil {
-		return os.NewSyscallError("setsockopt", err)
-	}
-	if err := syscall.Sendto(fd, request, 0, &syscall.SockaddrNetlink{Family: syscall.AF_NETLINK}); err != nil {
-		return os.NewSyscallError("sendto", err)
-	}
-	buffer := make([]byte, 32<<10)
-	for {
-		n, _, err := syscall.Recvfrom(fd, buffer, 0)
-		if errors.Is(err, syscall.EINTR) {
-			continue
-		}
-		if err != nil {
-			return os.NewSyscallError("recvfrom", err)
-		}
-		messages, err := syscall.ParseNetlinkMessage(buffer[:n])
-		if err != nil {
-			return err
-		}
-		for _, m := range messages {
-			if done, err := takeAnswer(m, f); done || err != nil {
-				return err
-			}
-		}
-	}
-}
-
 // request returns a request for all established TCP sockets of a family.
 func request(family byte) []byte {
 	r := make([]byte, netlinkHeader+requestSize)
 	binary.NativeEndian.PutUint32(r[0:], uint32(len(r)))
 	binary.NativeEndian.PutUint16(r[4:], sockDiagByFamily)
-	binary.NativeEndian.PutUint16(r[6:], syscall.NLM_F_REQUEST|syscall.NLM_F_DUMP)
+	binary.NativeEndian.PutUint16(r[6:], requestDump)
 	r[netlinkHeader], r[netlinkHeader+1] = family, syscall.IPPROTO_TCP
 	binary.NativeEndian.PutUint32(r[netlinkHeader+4:], 1<<stateEstablished)
 	return r
-}
-
-// takeAnswer handles one message and reports whether it was the last.
-func takeAnswer(m syscall.NetlinkMessage, f func(socket []byte)) (done bool, err error) {
-	switch m.Header.Type {
-	case syscall.NLMSG_DONE:
-		return true, nil
-	case syscall.NLMSG_ERROR:
-		if len(m.Data) >= 4 {
-			return true, syscall.Errno(-int32(binary.NativeEndian.Uint32(m.Data)))
-		}
-	case sockDiagByFamily:
-		if len(m.Data) >= smallestDiagAnswer {
-			f(m.Data)
-			return false, nil
-		}
-	}
-	return true, fmt.Errorf("netlink message of type %d and %d bytes", m.Header.Type, len(m.Data))
 }
 
 // socketEnds returns a socket's addresses from the kernel's response.

@@ -175,13 +175,6 @@ func hasBit(key expr.CtKey, bit uint32) []expr.Any {
 	}
 }
 
-// Redirect sends new TCP connections for some ports of an address to another address.
-type Redirect struct {
-	From  netip.Addr `json:"from"`
-	To    netip.Addr `json:"to"`
-	Ports []int      `json:"ports"`
-}
-
 // SetRedirects replaces the redirects of the caller's network namespace, which last as long
 // as the namespace. They serve a client that resolved a name before the name's address changed.
 func SetRedirects(all []Redirect) error {
