@@ -256,7 +256,7 @@ func (n *Node) assembleAgentHelpers(p Parts) {
 		o := *p.Tasks
 		o.Host, o.Cluster, o.Peers, o.Log = host, n.cluster, p.Peers, part("tasks")
 		if n.certs != nil {
-			o.Signer = backupSigner(n.certs)
+			o.Signer, o.Secret = backupSigner(n.certs), n.certs.Derive
 		}
 		if n.network != nil {
 			o.Links = n.network.Settle

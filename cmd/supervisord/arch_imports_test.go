@@ -49,7 +49,7 @@ func mayImport() map[string][]string {
 		"supervisor/internal/volumes": {"supervisor/state"},
 		"supervisor/specsync":         {"supervisor/state"},
 		"supervisor/telemetry":        {"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/exchange", "supervisor/history", "supervisor/plan", "supervisor/problems", "supervisor/internal/served", "supervisor/state", "supervisor/tick"},
-		"supervisor/tasks":            {"backup", "backup/dump", "backup/sink", "supervisor/exchange", "supervisor/plan", "supervisor/state", "supervisor/tick"},
+		"supervisor/tasks":            {"internal/ctxtime", "internal/volumetool", "backup", "backup/dump", "backup/sink", "supervisor/exchange", "supervisor/plan", "supervisor/state", "supervisor/tick"},
 		"supervisor/appmetric":        {"supervisor/state"},
 		"supervisor/statuspage":       {"supervisor/exchange", "supervisor/problems", "supervisor/internal/served", "supervisor/state"},
 		"supervisor/databases":        {"backup/dump", "supervisor/exchange", "supervisor/plan", "supervisor/state"},
@@ -64,7 +64,7 @@ func mayImport() map[string][]string {
 		"supervisor/agent":            {"internal/ctxtime", "lbconfig", "supervisor/state", "supervisor/tick"},
 		"supervisor/network":          {"internal/ctxtime", "supervisor/plan", "supervisor/relay", "supervisor/state", "supervisor/tick"},
 		"supervisor/engine/relays":    {"internal/selfimage", "internal/vip", "supervisor/engine", "supervisor/internal/names", "supervisor/internal/sidecar", "supervisor/network", "supervisor/relay", "supervisor/state"},
-		"supervisor/engine":           {"internal/imagestream", "supervisor/adoption", "supervisor/agent", "supervisor/engine/progress", "supervisor/exchange", "supervisor/release", "supervisor/session", "supervisor/state"},
+		"supervisor/engine":           {"internal/volumetool", "internal/imagestream", "supervisor/adoption", "supervisor/agent", "supervisor/engine/progress", "supervisor/exchange", "supervisor/release", "supervisor/session", "supervisor/state"},
 		"supervisor/peer":             {"lbconfig/accesslog", "supervisor/exchange", "supervisor/session", "supervisor/state"},
 		"supervisor/api/page":         nil,
 		"supervisor/api/signin":       nil,
@@ -89,6 +89,8 @@ func mayImport() map[string][]string {
 		"supervisor/internal/openapi":  {"autoscale"},
 		"supervisor/internal/peercred": nil,
 
+		"internal/volumetool": {"internal/ctxtime"},
+
 		"supervisor/engine/progress": {"supervisor/exchange"},
 		"supervisor/engine/build":    {"supervisor/engine", "supervisor/engine/progress"},
 
@@ -109,7 +111,7 @@ func mayImport() map[string][]string {
 		},
 		"cmd/supervisord": {"cmd/supervisord/internal/commands"},
 		"cmd/supervisord/internal/commands": {
-			"internal/ctxtime", "cmd/supervisord/internal/cli", "cmd/supervisord/internal/console", "cmd/supervisord/internal/firewall",
+			"internal/volumetool", "internal/ctxtime", "cmd/supervisord/internal/cli", "cmd/supervisord/internal/console", "cmd/supervisord/internal/firewall",
 			"cmd/supervisord/internal/preview", "cmd/supervisord/internal/progress", "cmd/supervisord/internal/ratefile",
 			"cmd/supervisord/internal/remote", "internal/imagestream",
 			"internal/composebuild", "internal/demo", "internal/rig", "internal/vip",

@@ -229,6 +229,9 @@ func (a *Agent) monitorReady(ctx context.Context, s state.Service, i state.Insta
 			a.Log.WarnContext(ctx, "cannot run the health check; instance health is unknown", "instance", i.Name, "err", err)
 			continue
 		}
+		if err != nil && a.pausedForBackup(i) {
+			continue
+		}
 		if refused(err) && a.outage.on(time.Now()) {
 			// Docker's port-forwarding processes exit with it, so this failure
 			// proves nothing. If the container has exited too, withoutEngine

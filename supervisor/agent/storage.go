@@ -82,3 +82,18 @@ func (a *Agent) reportMissing(ctx context.Context, launchErr error) error {
 	}
 	return a.report(ctx, state.ReportStorage{Key: missing.Storage.Key(), Missing: missing.Fault})
 }
+
+// pausedForBackup reports whether an instance may fail its health check only because a
+// backup of files on this host has paused it.
+func (a *Agent) pausedForBackup(i state.Instance) bool {
+	if now, _ := a.view.get(i.ID); !now.Paused {
+		return false
+	}
+	c, _ := a.Replica.Current()
+	for t := range c.Tasks.Values() {
+		if t.Kind == state.TaskBackup && t.Host == a.Host && c.Spec.BackupOf(t.Service).OfFiles() {
+			return true
+		}
+	}
+	return false
+}

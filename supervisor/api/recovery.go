@@ -23,6 +23,10 @@ type Recovery struct {
 	// Restorable reports whether a remaining host has access to a backup. If not,
 	// the service can only start empty.
 	Restorable bool `json:"restorable"`
+	// After lists the services to recover first, because their backups hold storage that
+	// this service mounts. Shared is set if other services' backups hold all of its data.
+	After  []string `json:"after,omitempty"`
+	Shared bool     `json:"shared,omitempty"`
 }
 
 func (v view) phaseOf(i state.Instance) state.Phase {
@@ -43,5 +47,8 @@ func (v view) recovery(service string) *Recovery {
 		unready[host] = slices.ContainsFunc(facts.Checks, func(c problems.Check) bool { return c.Name == "recovery:"+service })
 	}
 	hosts, why := plan.RecoveryHosts(v.Cluster, service, unready)
-	return &Recovery{From: home.Name, Hosts: append([]string{}, hosts...), Obstacle: why, Restorable: v.Recoverable(service)}
+	return &Recovery{
+		From: home.Name, Hosts: append([]string{}, hosts...), Obstacle: why, Restorable: v.Recoverable(service),
+		After: v.RecoversAfter(service), Shared: v.RecoverableByOwners(service),
+	}
 }

@@ -262,6 +262,8 @@ type Service struct {
 	// Exposure is why the service's data would be lost with its host. It is omitted
 	// if the service has no data, or has backups away from the host.
 	Exposure state.Exposure `json:"exposure,omitempty"`
+	// Unprotected names the service's volumes and directories that are in no backup.
+	Unprotected []string `json:"unprotected,omitempty"`
 	// Recovery is present while the host with the service's data is lost.
 	Recovery *Recovery `json:"recovery,omitempty"`
 	// Rejected maps host name to the reason its nginx rejected the service's

@@ -13,7 +13,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-const wantBackupEngine = "postgres, mysql, mariadb or redis"
+const wantBackupEngine = "postgres, mysql, mariadb, redis, files, restic or command"
 
 // readBackup reads x-backup of a service:
 //
@@ -33,6 +33,7 @@ func readBackup(r *report, p place, v *value, image string) *state.Backup {
 	b := &state.Backup{}
 	keys := backupKeys(b)
 	keys["engine"] = into(&b.Engine, readBackupEngine)
+	addStorageKeys(keys, &b.Storage)
 	rules{closed: true, known: keys}.check(r, p, v)
 	if v.kind != mapKind {
 		return nil
@@ -42,6 +43,7 @@ func readBackup(r *report, p place, v *value, image string) *state.Backup {
 			r.path(p.child("engine"), "missing", wantBackupEngine)
 		}
 	}
+	checkEngineKeys(r, p, v, b)
 	readBackupSchedules(r, p, v, b)
 	if len(r.errs) > before {
 		return nil
@@ -99,7 +101,7 @@ func backupEngine(image string) string {
 }
 
 func readBackupEngine(r *report, p place, v *value) string {
-	oneOf("postgres", "mysql", "mariadb", "redis")(r, p, v)
+	oneOf("postgres", "mysql", "mariadb", "redis", state.EngineFiles, state.EngineRestic, state.EngineCommand)(r, p, v)
 	return v.text
 }
 

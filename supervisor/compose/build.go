@@ -57,6 +57,7 @@ func (b *builder) spec(name string) state.Spec {
 	if b.project != nil {
 		b.linkAliases(spec.Services)
 		b.resources(&spec)
+		b.storageBackups(spec)
 		b.fileObjects()
 	}
 	b.checkSpec(spec)
@@ -263,7 +264,7 @@ func (b *builder) dataOwnership(p place, config types.ServiceConfig, s state.Ser
 		switch {
 		case database && said:
 			b.path(b.mountPath(p.child("volumes"), v), "two instances would corrupt the database's data", "no x-shared")
-		case shared == "" && !database && s.Backup == nil && b.files.isPlainFile(v):
+		case shared == "" && !database && !s.Backup.OfDatabase() && b.files.isPlainFile(v):
 			files = append(files, v.Source)
 		case shared == "" || database:
 			alone = true

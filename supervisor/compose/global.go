@@ -19,6 +19,8 @@ func (b *builder) global(p place, s *state.Service, config types.ServiceConfig) 
 		}
 	}
 	switch mode := p.child("deploy", "mode"); {
+	case s.Backup.OfFiles():
+		b.path(mode, why+", so there is no single copy of its files to back up", "replicated, or no x-backup")
 	case s.Database != nil || s.Backup != nil:
 		b.path(mode, why+", so each host would have a different database", "replicated")
 	case b.awaited[s.Name]:

@@ -63,6 +63,8 @@ type Scratch struct {
 	// Keep mounts the definition's real volumes instead of empty, temporary
 	// ones.
 	Keep bool
+	// Storage replaces the definition's mounts that have the same targets.
+	Storage []state.Mount
 }
 
 // scratchSpec is a definition without what belongs to the service: its data,
@@ -160,7 +162,9 @@ func isInitScriptPath(path string) bool {
 // StartScratch creates and starts a container without a network. On error it
 // leaves nothing behind.
 func (e *Engine) StartScratch(ctx context.Context, s Scratch) (id string, err error) {
-	c, err := translate(agent.Launch{Spec: scratchSpec(s.Spec, s.Keep)})
+	spec := scratchSpec(s.Spec, s.Keep)
+	spec.Mounts = withStorage(spec.Mounts, s.Spec.Mounts, s.Storage)
+	c, err := translate(agent.Launch{Spec: spec})
 	if err != nil {
 		return "", fmt.Errorf("start scratch container: %w", err)
 	}
@@ -197,6 +201,9 @@ func (e *Engine) RemoveScratch(ctx context.Context, id string) error {
 	}
 	if err == nil && c.Config.Labels[LabelScratch] != e.cluster {
 		err = fmt.Errorf("%w of cluster %s", agent.ErrNoContainer, e.cluster)
+	}
+	if err == nil {
+		err = e.endPause(ctx, c)
 	}
 	if err == nil {
 		err = e.delete(ctx, c.ID)

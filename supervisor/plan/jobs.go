@@ -126,6 +126,9 @@ func (r *round) jobNotYet(s state.Service) string {
 		r.wake(f.Retry)
 		return fmt.Sprintf("failure %d in a row, next attempt at %s: %s", f.Count, f.Retry.Format("15:04:05"), f.Reason)
 	}
+	if why := whySwapped(r.Cluster, s.Name); why != "" {
+		return why
+	}
 	for _, check := range []func(state.Service) string{r.undecided, r.jobOfCompose, r.jobBeforeReplaced} {
 		if why := check(s); why != "" {
 			return why

@@ -74,7 +74,7 @@ func mayMigrate(spec state.Spec, job state.Service, database string) bool {
 
 func hasSQLBackups(spec state.Spec, name string) bool {
 	b := spec.BackupOf(name)
-	return b != nil && b.Engine != "redis"
+	return b != nil && b.Engine != "redis" && !b.OfFiles()
 }
 
 // dependencies returns the direct and indirect dependencies of a service.

@@ -84,7 +84,7 @@ func joinsSharers(c state.Cluster, service string, o TaskOrder) error {
 		case user == "":
 		case host != o.To:
 			return unavailable("%s shares %s with %s, which is on host %s", service, m.Place(), user, host)
-		case !o.Empty:
+		case !o.Empty && RestoresOver(c, service, m, o.To):
 			return unavailable("cannot restore a backup of %s: %s already uses %s on host %s", service, user, m.Place(), host)
 		}
 	}
@@ -95,7 +95,7 @@ func joinsSharers(c state.Cluster, service string, o TaskOrder) error {
 // the host that has this data or is recovering it. It ignores lost hosts.
 func SharedOn(c state.Cluster, service string, m state.Mount) (user, host string) {
 	for _, name := range sortedNames(c.Spec.Services) {
-		if name == service || !slices.ContainsFunc(c.Spec.DataOf(name), func(o state.Mount) bool { return o.Source == m.Source }) {
+		if name == service || !slices.ContainsFunc(c.Spec.DataOf(name), func(o state.Mount) bool { return o.Source == m.Source || o.Contains(m) }) {
 			continue
 		}
 		host := c.HomeOf(c.Spec.Services[name])

@@ -18,7 +18,7 @@ func (r *round) backups() {
 		return
 	}
 	for t := range r.Cluster.Tasks.Values() {
-		if h, ok := r.Cluster.Hosts.Get(t.Host); !ok || h.IsLost() {
+		if h, ok := r.Cluster.Hosts.Get(t.Host); !ok || h.IsLost() && !t.Swapping() {
 			r.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: "its host " + t.Host + " is lost"}, "host lost")
 		} else if t.Kind.Relocates() {
 			if why := t.Obstacle(r.Cluster); why != "" {
@@ -120,6 +120,14 @@ func ServingHost(c state.Cluster, service string) string {
 	if db, ok := c.Spec.ExternalDatabase(service); ok {
 		return externalHost(c, db.Login.Host)
 	}
+	if c.Spec.BackupOf(service).OfFiles() {
+		return filesHost(c, service)
+	}
+	return readyHost(c, service)
+}
+
+// readyHost returns the host of a ready instance, or "" if there is none.
+func readyHost(c state.Cluster, service string) string {
 	for i := range c.Of(service) {
 		if h, ok := c.Hosts.Get(i.Host); i.Phase == state.Ready && ok && !h.IsLost() {
 			return i.Host

@@ -69,9 +69,12 @@ func TaskHost(c state.Cluster, o TaskOrder) (service, host string, err error) {
 	case state.TaskDrill:
 		return restoreTestHost(c, o.Backup)
 	case state.TaskRestore:
+		if swapsStorage(c, o) {
+			return storageRestoreHost(c, o)
+		}
 		return restoreHost(c, o)
 	case state.TaskMove, state.TaskRecover:
-		return o.Service, o.To, canRelocate(c, o)
+		return o.Service, o.To, cmp.Or(inRecoveryOrder(c, o), canRelocate(c, o))
 	}
 	return "", "", &Refusal{Reason: RefusalInvalid, Message: fmt.Sprintf("a task of kind %q cannot be requested", o.Kind)}
 }
@@ -193,7 +196,7 @@ func canRelocate(c state.Cluster, o TaskOrder) error {
 		return &Refusal{Reason: RefusalUnknown, Message: fmt.Sprintf("service %q not found", o.Service)}
 	case !known:
 		return &Refusal{Reason: RefusalUnknown, Message: fmt.Sprintf("host %q is not part of the cluster", o.To), Hint: "run supervisord hosts"}
-	case s.OneHost && !o.Empty:
+	case s.OneHost && !o.Empty && (o.Kind == state.TaskMove || !s.Backup.SwapsStorage()):
 		return unavailable("the instances of %s share their data (x-shared); only the data of a single instance can be moved or restored on another host", s.Name)
 	case !s.Stateful && len(s.MountedFiles) > 0 && !o.Empty:
 		return unavailable("only the writable file %s ties %s to its host; copy the file to the other hosts and mount it with :ro or x-shared: any", s.MountedFiles[0], s.Name)
@@ -264,6 +267,9 @@ func serviceSharingData(spec state.Spec, service string) (user string, at state.
 // vacated keeps a service stopped while its data moves to another host, and
 // reports whether that is the case.
 func (r *round) vacated(s state.Service) bool {
+	if r.swapped(s) {
+		return true
+	}
 	t, ok := state.Vacated(r.Cluster, s.Name)
 	if !ok {
 		return false

@@ -51,7 +51,7 @@ func (v View) backupShrank(name string) (Problem, bool) {
 	}
 	change := fmt.Sprintf("%d to %d bytes", r.Drop.Size, r.Size)
 	if r.Drop.InRows {
-		change = fmt.Sprintf("%d to %d rows", r.Drop.Rows, r.Rows)
+		change = fmt.Sprintf("%d to %d %ss", r.Drop.Rows, r.Rows, r.Unit())
 	}
 	return Problem{
 		Key: BackupShrank, Severity: state.SeverityWarning, Subject: "backups of " + name, Since: r.Ended,

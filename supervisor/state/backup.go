@@ -13,10 +13,13 @@ import (
 // Backup is the x-backup key of a service, or the backup key of an external
 // database.
 type Backup struct {
-	// Engine is "postgres", "mysql", "mariadb" or "redis". Database is the only
-	// database to back up; the default is all databases on the server.
+	// Engine is "postgres", "mysql", "mariadb", "redis", EngineFiles, EngineRestic or
+	// EngineCommand. Database is the only database to back up; the default is all
+	// databases on the server.
 	Engine   string `json:"engine"`
 	Database string `json:"database,omitempty"`
+	// Storage configures the engines for which SwapsStorage is true.
+	Storage StorageBackup `json:"storage,omitzero"`
 	// Schedule and Verify use the syntax of backup.ParseSchedule; empty means
 	// never. Timezone applies to both, and to the days in Keep.
 	Schedule string           `json:"schedule,omitempty"`

@@ -112,6 +112,7 @@ var definitions = []definition{
 	define[AcknowledgeDrop]("acknowledge_drop", 6),
 	define[PostponeRestoreTest]("postpone_restore_test", 6),
 	define[VacateService]("vacate_service", 3),
+	define[VacateStorage]("vacate_storage", 8),
 
 	define[RecordStorage]("record_storage", 6),
 	define[ReportStorage]("report_storage", 6),

@@ -53,6 +53,8 @@ func (ch *change) place(s Service, cmd Place) (Instance, error) {
 	switch home, has := ch.Homes.Get(cmd.Service); {
 	case err != nil:
 		return Instance{}, err
+	case vacated && t.Swapping():
+		return Instance{}, refuse("the data of %s is being restored", cmd.Service)
 	case vacated:
 		return Instance{}, refuse("the data of %s is being moved to %s", cmd.Service, t.Host)
 	case h.IsLost():

@@ -25,7 +25,7 @@ func (s Service) GracePeriod() time.Duration {
 	switch {
 	case grace != DefaultStopGrace, s.ExplicitGrace, s.Once():
 		return grace
-	case s.Database != nil, s.Backup != nil:
+	case s.isDatabase():
 		return DatabaseStopGrace
 	case s.Stateful:
 		return StatefulStopGrace

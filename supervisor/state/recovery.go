@@ -103,7 +103,7 @@ const maxRecoveryBackups = 10
 // RecoveryBackups returns the backups that a recovery of a service tries on a
 // host, newest first.
 func (c Cluster) RecoveryBackups(service, host string) []BackupRecord {
-	if s := c.Spec.Services[service]; s.Backup == nil || !s.Stateful {
+	if s := c.Spec.Services[service]; s.Backup == nil || !s.Stateful && !(s.OneHost && s.Backup.SwapsStorage()) {
 		return nil
 	}
 	all := slices.DeleteFunc(slices.Collect(c.BackupsOf(service)), func(r BackupRecord) bool { return !r.ReadableOn(host) })
@@ -128,7 +128,7 @@ func (c Cluster) Recoverable(service string) bool {
 // RecoverCommand returns the command that recovers all services of a lost host.
 func (c Cluster) RecoverCommand(host string) string {
 	command := "supervisord data recover --from " + host
-	if slices.ContainsFunc(c.Stranded(host), func(service string) bool { return !c.Recoverable(service) }) {
+	if slices.ContainsFunc(c.Stranded(host), func(service string) bool { return !c.Recoverable(service) && !c.RecoverableByOwners(service) }) {
 		command += " --empty"
 	}
 	return command
@@ -147,6 +147,8 @@ const (
 	ExposureLocalBackup Exposure = "local_backup"
 	// ExposureNoKey: backups are encrypted, and no identity file is configured.
 	ExposureNoKey Exposure = "no_key"
+	// ExposurePartialBackup: the backups omit some storage; see Spec.Unprotected.
+	ExposurePartialBackup Exposure = "partial_backup"
 )
 
 // ExposureOf returns why the data of a service could not be recovered after the
@@ -157,11 +159,23 @@ func (s Spec) ExposureOf(service string) Exposure {
 		return ""
 	case !def.Stateful && !def.OneHost:
 		return ExposureWritableFile
+	case s.SharesBackups(service):
+		return s.sharedExposure(service)
 	case def.Backup == nil:
 		return ExposureNoBackup
-	case !def.Backup.HasRemoteTarget():
+	case len(s.Unprotected(service)) > 0:
+		return ExposurePartialBackup
+	default:
+		return s.targetExposure(def.Backup)
+	}
+}
+
+// targetExposure returns why no other host could read the backups, or "" if one could.
+func (s Spec) targetExposure(b *Backup) Exposure {
+	switch {
+	case !b.HasRemoteTarget():
 		return ExposureLocalBackup
-	case len(def.Backup.EncryptTo) > 0 && s.Backup.Identity == "":
+	case len(b.EncryptTo) > 0 && s.Backup.Identity == "":
 		return ExposureNoKey
 	}
 	return ""

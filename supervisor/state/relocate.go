@@ -30,6 +30,9 @@ func (cmd VacateService) apply(ch *change) error {
 // there is one.
 func Vacated(c Cluster, service string) (Task, bool) {
 	t, ok := c.Tasks.Get(service)
+	if swap, swapping := c.swapOf(service); swapping && !t.Vacant {
+		return swap, true
+	}
 	return t, ok && t.Vacant
 }
 
@@ -40,7 +43,7 @@ func (ch *change) beginRelocation(t Task) error {
 	t.Source, t.Vacant = home.Host, t.Kind == TaskRecover
 	_, known := ch.FindBackup(t.Backup)
 	switch returned := sourceReturned(ch.Cluster, t); {
-	case !ok || !s.Stateful && !(t.Empty && s.HasHome()):
+	case !ok || !s.Stateful && !(t.Empty && s.HasHome()) && !(t.Kind == TaskRecover && s.OneHost && s.Backup.SwapsStorage()):
 		return refuse("%s is not a stateful service", t.Service)
 	case has && home.Host == t.Host:
 		return refuse("the data of %s is already on %s", t.Service, t.Host)
@@ -51,8 +54,17 @@ func (ch *change) beginRelocation(t Task) error {
 	case t.Kind == TaskRecover && !known && !t.Empty:
 		return refuse("backup %s not found", t.Backup)
 	}
+	if swap, busy := ch.Tasks.Get(t.Service); busy {
+		if err := (FinishTask{ID: swap.ID, Service: swap.Service, Error: "its host " + swap.Host + " is lost"}).apply(ch); err != nil {
+			return err
+		}
+	}
 	ch.Tasks = ch.Tasks.Put(t.Service, t)
-	ch.event(t.relocationEvent(EventDataLeaving))
+	e := t.relocationEvent(EventDataLeaving)
+	if t.Empty && ch.RecoverableByOwners(t.Service) {
+		e.Detail = "the storage that it shares with other services"
+	}
+	ch.event(e)
 	return nil
 }
 

@@ -144,6 +144,9 @@ func (s Spec) format() int {
 	if s.addressNeedsFormat8() || s.Notify.UIURL != "" {
 		return 8
 	}
+	if s.backsUpStorage() {
+		return 8
+	}
 	if s.routingNeedsFormat7() {
 		return 7
 	}

@@ -42,8 +42,8 @@ type Task struct {
 	Backup  string   `json:"backup,omitempty"`
 	Backups []string `json:"backups,omitempty"`
 	// To is the destination of a restore: "" to replace the live database,
-	// "database:NAME" for a database alongside it, or "file:PATH" for a plain
-	// dump on the host.
+	// "database:NAME" or "volume:NAME" for a copy alongside it, "service:NAME" for
+	// another service, or "file:PATH" for a plain dump on the host.
 	To string `json:"to,omitempty"`
 	RestoreOptions
 	By    string    `json:"by"`
@@ -55,6 +55,9 @@ type Task struct {
 	// task.
 	Source string `json:"source,omitempty"`
 	Vacant bool   `json:"vacant,omitempty"`
+	// Storage lists the volumes and directories that a restore is replacing. No service
+	// that mounts them may run. It requires format 8.
+	Storage []Mount `json:"storage,omitempty"`
 }
 
 // RestoreOptions selects what to restore and how to verify it first. It
@@ -166,7 +169,7 @@ func (cmd BeginTask) apply(ch *change) error {
 	if h.IsLost() {
 		return refuse("host %s is lost", h.Name)
 	}
-	if t, busy := ch.Tasks.Get(cmd.Service); busy {
+	if t, busy := ch.Tasks.Get(cmd.Service); busy && !(cmd.Kind == TaskRecover && ch.strandedSwap(t)) {
 		return refuse("a %s of %s is in progress (%s)", t.Kind, t.Service, t.ID)
 	}
 	t := Task{
@@ -214,7 +217,7 @@ func (cmd BeginTask) apply(ch *change) error {
 	ch.BackupLines = ch.BackupLines.Put(line.Service, line)
 	ch.Tasks = ch.Tasks.Put(t.Service, t)
 	if t.Kind == TaskRestore && !isRestoreCheck(t.To) {
-		ch.event(t.restoreBegun())
+		ch.event(ch.withSwapTarget(t.restoreBegun()))
 	}
 	return nil
 }
@@ -295,6 +298,9 @@ func (cmd FinishTask) backup(ch *change, t Task, line BackupLine) BackupLine {
 		e.Kind = EventBackupPartial
 	}
 	e.Duration, e.Bytes, e.Rows, e.Missing = ch.now.Sub(t.Began), r.Size, r.Rows, r.Missing
+	if IsStorageEngine(r.Engine) {
+		e.Detail = r.Engine
+	}
 	ch.event(e)
 	return line
 }
@@ -332,9 +338,11 @@ func (cmd FinishTask) restore(ch *change, t Task) {
 	if isRestoreCheck(t.To) {
 		return
 	}
-	e := t.event(EventRestored)
+	e := ch.withSwapTarget(t.event(EventRestored))
 	if cmd.Error != "" {
 		e.Kind = EventRestoreFailed
+	} else {
+		ch.endSwap(t)
 	}
 	e.Reason, e.Detail = cmd.Error, cmd.Detail
 	ch.event(e)

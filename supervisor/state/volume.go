@@ -137,7 +137,7 @@ func (c Cluster) ChecksFiles(i Instance) bool {
 	return i.Phase == Ready && i.Revision == s.Hash && s.Stateful && s.isDatabase()
 }
 
-func (s Service) isDatabase() bool { return s.Database != nil || s.Backup != nil }
+func (s Service) isDatabase() bool { return s.Database != nil || s.Backup.OfDatabase() }
 
 // dataDirectories returns where the common images of a database store its files. Its
 // other mounts, such as a socket or backup directory, may become empty.

@@ -32,26 +32,42 @@ func (k *Runner) backup(ctx context.Context, c state.Cluster, w *work, cmd *stat
 		return err
 	}
 	k.sweep(ctx, c, w.task.Service, targets)
+	job := backup.Job{
+		Place: p, ID: w.task.Backup, Recipients: b.EncryptTo, Targets: targets,
+		Signer: signer, LowPriority: b.LowPriority, Hold: true, Now: k.Cluster.Now, Progress: w.progress,
+		Stall: c.Spec.Backup.StallTimeout,
+	}
+	if b.SwapsStorage() {
+		m, copies, remark, err := k.backupStorage(ctx, w, job)
+		if err != nil {
+			return err
+		}
+		return describeBackup(c, m, signer, copies, remark, cmd)
+	}
 	db, err := k.liveDatabase(c, w.task.Service)
 	if err != nil {
 		return err
 	}
-	m, copies, err := backup.Job{
-		Place: p, ID: w.task.Backup, Recipients: b.EncryptTo, Targets: targets, Dumper: db,
-		Signer: signer, LowPriority: b.LowPriority, Hold: true, Now: k.Cluster.Now, Progress: w.progress,
-		Stall: c.Spec.Backup.StallTimeout,
-	}.Run(ctx)
-	if err != nil {
-		return err
+	job.Dumper = db
+	m, copies, err := job.Run(ctx)
+	if err == nil {
+		err = describeBackup(c, m, signer, copies, "", cmd)
 	}
+	if err == nil {
+		k.noteUnrestorable(ctx, c, db, m.Content, cmd)
+	}
+	return err
+}
+
+// describeBackup sets the record and the detail of a completed backup.
+func describeBackup(c state.Cluster, m backup.Manifest, signer backup.Signer, copies []backup.Copy, remark string, cmd *state.FinishTask) (err error) {
 	if cmd.Record, err = record(c, m, signer, copies); err != nil {
 		return err
 	}
-	cmd.Detail = fmt.Sprintf("%s: %d bytes, %s, %s", m.ID, m.Size, quantity(int64(len(m.Content.Tables)), "table"), quantity(m.Content.Rows(), "row"))
+	cmd.Detail = fmt.Sprintf("%s: %d bytes, %s%s", m.ID, m.Size, describeContent(m.Content), remark)
 	if drop := cmd.Record.Drop; drop != nil {
-		cmd.Detail += fmt.Sprintf("; much smaller than %s (%d bytes, %s), so pruning is paused", drop.Previous, drop.Size, quantity(drop.Rows, "row"))
+		cmd.Detail += fmt.Sprintf("; much smaller than %s (%d bytes, %s), so pruning is paused", drop.Previous, drop.Size, quantity(drop.Rows, cmd.Record.Unit()))
 	}
-	k.noteUnrestorable(ctx, c, db, m.Content, cmd)
 	if left := truncateList(m.Content.Left); len(left) > 0 {
 		cmd.Detail += "; not in the backup: " + strings.Join(left, "; ")
 	}
@@ -144,6 +160,9 @@ func record(c state.Cluster, m backup.Manifest, signer backup.Signer, copies []b
 
 // prune removes backups from all targets that have them.
 func (k *Runner) prune(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) error {
+	if err := k.pruneRestic(ctx, c, w.task); err != nil {
+		return err
+	}
 	var errs []error
 	for _, id := range w.task.Backups {
 		r, ok := c.Backups.Get(state.BackupKey(w.task.Service, id))

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -35,7 +34,7 @@ func (k *Runner) checkRestore(ctx context.Context, c state.Cluster, w *work, rev
 	w.progress.Enter("verify")
 	var errs []error
 	for _, a := range all {
-		err := backup.Verify(ctx, a.target, a.place, a.manifest, a.keys, w.progress)
+		err := k.verify(ctx, w, a)
 		if err == nil {
 			cmd.Detail = fmt.Sprintf("%s is intact in %s", a.manifest.ID, a.target)
 			return nil

@@ -2,7 +2,7 @@
 // backups, restore tests, restores and the removal of old backups. Orders
 // handles operators' requests for them.
 //
-// Package plan, not this package, decides when a task is due. The package keeps
-// no state: after a restart, the daemon cleans up an interrupted task and
-// starts it again.
+// Package plan, not this package, decides when a task is due. After a restart, the
+// daemon cleans up an interrupted task and starts it again. Tasks that create or
+// replace storage leave notes on disk for that.
 package tasks

@@ -215,7 +215,7 @@ func (k *Runner) reserveData(ctx context.Context, w *work) (spec state.Spec, aga
 	}
 	w.progress.Enter("prepare")
 	c, _ := k.Cluster.Current()
-	spec = serviceSpec(c.Spec, t.Service)
+	spec = k.recoverySpec(c, t)
 	if err := k.prepareEmpty(ctx, t, spec); err != nil {
 		return spec, false, err
 	}
@@ -240,6 +240,10 @@ func writeNote(path string, spec state.Spec) error {
 	if err != nil {
 		return err
 	}
+	return writeDurably(path, text)
+}
+
+func writeDurably(path string, text []byte) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}

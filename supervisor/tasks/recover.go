@@ -57,6 +57,10 @@ func (k *Runner) recover(ctx context.Context, w *work, cmd *state.FinishTask) er
 			return fmt.Errorf("the daemon stopped during the restore: empty %s on %s, then try again", strings.Join(left, ", "), k.Host)
 		}
 	}
+	if spec.Services[t.Service].Backup.SwapsStorage() {
+		defer unix.Sync()
+		return k.recoverStorage(ctx, w, spec, cmd)
+	}
 	got, err := k.fillData(ctx, w, spec.Services[t.Service])
 	if err != nil {
 		return err
@@ -88,7 +92,9 @@ func (k *Runner) startEmpty(ctx context.Context, w *work, cmd *state.FinishTask)
 	if err := k.prepareEmpty(ctx, t, spec); err != nil {
 		return err
 	}
-	cmd.Detail = "empty storage"
+	if cmd.Detail = "empty storage"; len(spec.DataOf(t.Service)) == 0 && len(c.Spec.DataOf(t.Service)) > 0 {
+		cmd.Detail = "the storage that it shares with other services"
+	}
 	return nil
 }
 

@@ -124,7 +124,7 @@ func isBackupFault(err error) bool {
 		return false
 	}
 	_, tool := errors.AsType[*dump.ToolError](err)
-	return tool && !errors.Is(err, dump.ErrNotMade) || errors.Is(err, dump.ErrMismatch) || errors.Is(err, backup.ErrDamaged)
+	return tool && !errors.Is(err, dump.ErrNotMade) || errors.Is(err, dump.ErrMismatch) || errors.Is(err, backup.ErrDamaged) || rejectsData(err)
 }
 
 // serverError marks a failure of the server or its container. It is no evidence that
@@ -170,6 +170,13 @@ func (k *Runner) restore(ctx context.Context, c state.Cluster, w *work, cmd *sta
 	}
 	if path, ok := strings.CutPrefix(to, "file:"); ok {
 		return k.restoreFile(ctx, c, w, path, cmd)
+	}
+	if restoresStorage(c, t) {
+		detail, err := k.restoreStorage(ctx, c, w, service)
+		if err == nil {
+			cmd.Detail = detail
+		}
+		return err
 	}
 	b := c.Spec.BackupOf(service)
 	if b == nil {
@@ -261,6 +268,9 @@ func (k *Runner) noteUnrestorable(ctx context.Context, c state.Cluster, db dump.
 // checkEngine returns nil if the backup's database engine is compatible with the
 // service's.
 func checkEngine(r state.BackupRecord, b state.Backup, service string) error {
+	if state.IsFilesEngine(r.Engine) && b.OfFiles() {
+		return nil
+	}
 	if strings.Replace(r.Engine, "mariadb", "mysql", 1) != strings.Replace(b.Engine, "mariadb", "mysql", 1) {
 		return fmt.Errorf("%s is a %s backup, but %s runs %s", r.ID, r.Engine, service, b.Engine)
 	}
@@ -361,7 +371,7 @@ func (k *Runner) restoreFile(ctx context.Context, c state.Cluster, w *work, path
 		}
 	}()
 	w.progress.Enter("restore")
-	if err := all[0].read(ctx, func(plain io.Reader) error { _, err := io.Copy(f, plain); return err }); err != nil {
+	if err := k.readDump(ctx, w, all[0], f); err != nil {
 		return err
 	}
 	if err := f.Sync(); err != nil {
@@ -372,8 +382,9 @@ func (k *Runner) restoreFile(ctx context.Context, c state.Cluster, w *work, path
 	if err := os.Link(partial, path); err != nil {
 		return err
 	}
-	cmd.Detail = fmt.Sprintf("%d bytes written to %s on host %s", all[0].manifest.DumpSize, path, k.Host)
-	return errors.Join(f.Close(), os.Remove(partial))
+	size, err := f.Seek(0, io.SeekCurrent)
+	cmd.Detail = fmt.Sprintf("%d bytes written to %s on host %s", size, path, k.Host)
+	return errors.Join(err, f.Close(), os.Remove(partial))
 }
 
 // checkFreeSpace returns an error if the file system of dir has fewer than size bytes

@@ -32,7 +32,7 @@ func (k *Runner) drill(ctx context.Context, c state.Cluster, w *work, cmd *state
 	for _, a := range all {
 		if restored != "" {
 			w.progress.Enter("check")
-			if err := backup.Verify(ctx, a.target, a.place, a.manifest, a.keys, w.progress); gone(err) {
+			if err := k.verify(ctx, w, a); gone(err) {
 				bad[a.target.String()] = errorSummary(err)
 			}
 			continue
@@ -66,6 +66,9 @@ func (k *Runner) drill(ctx context.Context, c state.Cluster, w *work, cmd *state
 // container.
 func (k *Runner) tryRestore(ctx context.Context, s state.Service, w *work, a archive) (detail string, err error) {
 	k.removeScratches(ctx, w.task.ID)
+	if state.IsStorageEngine(a.manifest.Content.Engine) {
+		return k.tryRestoreStorage(ctx, s, w, a)
+	}
 	w.progress.Enter("start")
 	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: "svd-drill-" + strings.ToLower(rand.Text()[:10]), Spec: s.Container})
 	if err != nil {

@@ -55,6 +55,8 @@ type Scratch struct {
 	// Keep makes the container write to the volumes in Spec, rather than to
 	// empty volumes that are removed with it.
 	Keep bool
+	// Storage replaces the mounts in Spec that have the same targets.
+	Storage []state.Mount
 }
 
 // Options configures a Runner.
@@ -74,6 +76,8 @@ type Options struct {
 	FetchImage func(ctx context.Context, image string) error
 	// Signer returns the signer for backup manifests.
 	Signer func(context.Context) (backup.Signer, error)
+	// Secret returns a secret that all hosts derive from the cluster key. It may be nil.
+	Secret func(ctx context.Context, purpose string) ([]byte, error)
 	// Notes is a local directory that records operations that must not run
 	// twice.
 	Notes string
@@ -91,13 +95,19 @@ type Runner struct {
 	reported  map[string]bool
 	frugal    frugal
 	readiness readiness
+	// storage is nil unless Data implements it.
+	storage storage
+	// pausing is held while a backup pauses containers.
+	pausing sync.Mutex
+	// swept is set once the containers of the previous daemon's tasks are gone.
+	swept atomic.Bool
 	// newEngine is dump.New, except in tests.
 	newEngine func(dump.Options, dump.Execer) (dump.Engine, error)
 }
 
 // NewRunner returns a Runner. Call Run to start it.
 func NewRunner(o Options) *Runner {
-	return &Runner{Options: o, working: map[string]*work{}, reported: map[string]bool{}, newEngine: dump.New}
+	return &Runner{Options: o, working: map[string]*work{}, reported: map[string]bool{}, storage: storageOf(o.Data), newEngine: dump.New}
 }
 
 // work is a running task.
@@ -127,13 +137,15 @@ func (k *Runner) Run(ctx context.Context) error {
 	if k.FetchImage != nil {
 		wg.Go(func() { k.watchReadiness(ctx) })
 	}
-	swept := false
+	if k.storage != nil {
+		wg.Go(func() { k.settleSwaps(ctx) })
+	}
 	for {
 		c, changed := k.Cluster.Current()
 		if k.Cluster.Settled() {
-			if !swept {
+			if !k.swept.Load() {
 				// This host's tasks are restarted below, with new containers.
-				swept = k.removeScratches(ctx, "")
+				k.swept.Store(k.removeScratches(ctx, ""))
 			}
 			if k.Data != nil {
 				k.settleMoves(ctx, c)
@@ -341,8 +353,8 @@ func (k *Runner) discard(ctx context.Context, c state.Cluster, t state.Task) err
 	return errors.Join(errs...)
 }
 
-// removeScratches removes the scratch containers of a task, or of all tasks if
-// task is "".
+// removeScratches removes the scratch containers and temporary volumes of a task, or
+// of all tasks if task is "".
 func (k *Runner) removeScratches(ctx context.Context, task string) bool {
 	all, err := k.Containers.Scratches(ctx)
 	if err == nil {
@@ -351,6 +363,9 @@ func (k *Runner) removeScratches(ctx context.Context, task string) bool {
 				err = errors.Join(err, k.Containers.RemoveScratch(ctx, id))
 			}
 		}
+	}
+	if err == nil && k.storage != nil {
+		err = k.storage.RemoveTemporary(ctx, task)
 	}
 	if err != nil && ctx.Err() == nil {
 		k.Log.WarnContext(ctx, "cannot remove the containers of interrupted restore tests, retrying", "err", err)

@@ -295,7 +295,7 @@ func days(d time.Duration) string {
 func backup(e state.Event) string {
 	switch e.Kind {
 	case state.EventBackupDone:
-		return fmt.Sprintf("%s was backed up in %s as %s: %d bytes, %s", e.Service, state.Brief(e.Duration), e.Object, e.Bytes, count(int(e.Rows), "row", "rows"))
+		return fmt.Sprintf("%s was backed up in %s as %s: %d bytes%s", e.Service, state.Brief(e.Duration), e.Object, e.Bytes, backedUp(e))
 	case state.EventBackupPartial:
 		var missing []string
 		for _, target := range slices.Sorted(maps.Keys(e.Missing)) {
@@ -336,7 +336,7 @@ func data(e state.Event) string {
 		return superseded(e)
 	case state.EventDataLeaving:
 		if e.Empty {
-			return fmt.Sprintf("%s is starting %s on %s with empty storage", e.By, e.Service, e.Host)
+			return fmt.Sprintf("%s is starting %s on %s with %s", e.By, e.Service, e.Host, cmp.Or(e.Detail, "empty storage"))
 		}
 		if e.Object != "" {
 			return fmt.Sprintf("%s is recovering the data of %s on %s from %s", e.By, e.Service, e.Host, e.Object)
@@ -351,7 +351,7 @@ func data(e state.Event) string {
 	case state.EventDataRecovered:
 		sentence := fmt.Sprintf("the data of %s was recovered on %s from %s in %s: %s", e.Service, e.Host, e.Object, state.Brief(e.Duration), e.Detail)
 		if e.Empty {
-			sentence = fmt.Sprintf("%s starts on %s with empty storage", e.Service, e.Host)
+			sentence = fmt.Sprintf("%s starts on %s with %s", e.Service, e.Host, cmp.Or(e.Detail, "empty storage"))
 		}
 		if e.From != "" {
 			sentence += fmt.Sprintf(". If %s returns, its instance does not start again, and its data stays there unused", e.From)

@@ -16,3 +16,15 @@ func superseded(e state.Event) string {
 	return fmt.Sprintf("host %s is back with the old data of %s in %s: %s; the old data is kept but not used, so copy what you need before you remove it",
 		e.Host, e.Service, strings.Join(e.Names, ", "), missing)
 }
+
+// backedUp returns the clause that counts the content of a new backup. The event's detail is
+// the engine, unless that is a database engine.
+func backedUp(e state.Event) string {
+	switch {
+	case state.IsFilesEngine(e.Detail):
+		return ", " + count(int(e.Rows), "file", "files")
+	case e.Detail == state.EngineCommand:
+		return ""
+	}
+	return ", " + count(int(e.Rows), "row", "rows")
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/progress"
 	"github.com/supervisord/supervisord/supervisor/api"
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 func list(e cli.Env) *cobra.Command {
@@ -82,6 +83,11 @@ func backupRows(all []api.Backup, now time.Time) [][]console.Cell {
 			copies.As = console.Warn
 		}
 		count := console.Cell{Text: fmt.Sprint(b.Rows)}
+		if b.Engine == state.EngineCommand {
+			count = console.Cell{Text: "-", As: console.Faint}
+		} else if state.IsFilesEngine(b.Engine) {
+			count.Text = console.Counted(int(b.Rows), "file")
+		}
 		if b.HoldsPruning() {
 			count = console.Cell{Text: count.Text + " (shrank)", As: console.Bad}
 		}

@@ -25,8 +25,13 @@ complete, and then swap them. PostgreSQL, MySQL and MariaDB keep the previous
 databases under other names. Redis does not keep its previous data, and rejects
 writes with a READONLY error while it loads the restored data.
 
+Backups of the files, restic and command engines are restored into new storage.
+The services that mount the old storage then stop briefly while the two are
+swapped. The previous data is kept in a volume or directory named in the result.
+
 --to database:NAME   restore to a new database and leave the live one unchanged
---to service:NAME    replace the databases of another service
+--to volume:NAME     restore files or a dump command's output to a new volume
+--to service:NAME    replace the data of another service
 --to file:/PATH      write the decrypted dump to a file on the backup's host
 
 A backup from another cluster requires --trust. If the cluster has no record
@@ -50,8 +55,8 @@ of the backup, give its location instead of its ID: TARGET/CLUSTER/SERVICE/ID.`,
 		use.By = e.User()
 		return client.RestoreBackup(ctx, id, use)
 	})
-	c.Flags().StringVar(&use.To, "to", "", "database:NAME, service:NAME or file:/PATH (default: replace the live database)")
-	c.Flags().StringVar(&use.Only, "only", "", "restore only this database")
+	c.Flags().StringVar(&use.To, "to", "", "database:NAME, volume:NAME, service:NAME or file:/PATH (default: replace the live data)")
+	c.Flags().StringVar(&use.Only, "only", "", "restore only this database, or this volume of a backup of files")
 	c.Flags().BoolVar(&use.Trust, "trust", false, "restore a backup that the cluster has no record of")
 	c.Flags().StringVar(&use.Service, "service", "", "service to restore to, if the cluster has no record of the backup")
 	c.Flags().StringVar(&use.SignedBy, "signed-by", "", "key that the backup must be signed with, as printed by backup key")

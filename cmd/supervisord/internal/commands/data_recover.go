@@ -86,6 +86,10 @@ type recovery struct {
 	hosts []string
 	// backup is the first one to try. It is zero if the service starts empty.
 	backup api.Backup
+	// after lists the services to recover first. shared is set if their backups hold all of
+	// this service's data.
+	after  []string
+	shared bool
 	// task is the attempt in progress, and errs are the failures of earlier attempts.
 	task api.TaskAnswer
 	errs []error
@@ -126,14 +130,33 @@ func (f *recoverFlags) run(ctx context.Context, client *api.Client, args []strin
 			return err
 		}
 	}
-	// Restores come first: they need empty storage, which another service may share.
-	restored, restoreErr := f.execute(ctx, client, slices.DeleteFunc(slices.Clone(plans), (*recovery).empty))
-	emptied, emptyErr := f.execute(ctx, client, slices.DeleteFunc(plans, func(r *recovery) bool { return !r.empty() }))
-	errs = append(errs, restoreErr, emptyErr)
-	for _, r := range slices.Concat(restored, emptied) {
+	var recovered []*recovery
+	for len(plans) > 0 {
+		var wave []*recovery
+		wave, plans = nextWave(plans)
+		done, err := f.execute(ctx, client, wave)
+		recovered, errs = append(recovered, done...), append(errs, err)
+	}
+	for _, r := range recovered {
 		errs = append(errs, f.awaitReady(ctx, client, r))
 	}
 	return errors.Join(errs...)
+}
+
+// nextWave splits off the recoveries to run next. Restores come first, because they need empty
+// storage that another service may share, and a restore comes after those that it depends on.
+func nextWave(plans []*recovery) (wave, rest []*recovery) {
+	for _, r := range plans {
+		if r.empty() || slices.ContainsFunc(plans, func(o *recovery) bool { return slices.Contains(r.after, o.service) }) {
+			rest = append(rest, r)
+		} else {
+			wave = append(wave, r)
+		}
+	}
+	if len(wave) == 0 {
+		return rest, nil
+	}
+	return wave, rest
 }
 
 // selectServices returns the services to recover, each with a non-nil Recovery.
@@ -172,14 +195,14 @@ func (f *recoverFlags) selectServices(status api.Status, args []string) ([]api.S
 
 // plan chooses the hosts and the backup for a service. backups are newest first.
 func (f *recoverFlags) plan(s api.Service, backups []api.Backup) (*recovery, error) {
-	r := &recovery{service: s.Name, from: s.Recovery.From, hosts: s.Recovery.Hosts}
+	r := &recovery{service: s.Name, from: s.Recovery.From, hosts: s.Recovery.Hosts, after: s.Recovery.After, shared: s.Recovery.Shared}
 	if f.on != "" {
 		r.hosts = []string{f.on}
 	}
 	if len(r.hosts) == 0 {
 		return nil, cli.Refused(fmt.Sprintf("cannot recover %s: %s", s.Name, s.Recovery.Obstacle), "")
 	}
-	if f.empty && (f.from == "" || !s.Recovery.Restorable) {
+	if r.shared && f.backup == "" || f.empty && (f.from == "" || !s.Recovery.Restorable) {
 		return r, nil
 	}
 	at := slices.IndexFunc(backups, func(b api.Backup) bool {
@@ -201,12 +224,16 @@ func recoveryQuestion(plans []*recovery, skipped []error, now time.Time) string 
 	var lines []string
 	for _, r := range plans {
 		b := r.backup
+		if r.shared {
+			lines = append(lines, fmt.Sprintf("%s starts on the host that restores the storage that it shares.", r.service))
+			continue
+		}
 		if r.empty() {
 			lines = append(lines, fmt.Sprintf("%s starts on %s with NO DATA.", r.service, r.hosts[0]))
 			continue
 		}
-		lines = append(lines, fmt.Sprintf("%s is restored on %s from %s, taken %s (%s): %s in %s. Later writes are lost.", r.service, r.hosts[0], b.ID,
-			console.Ago(b.Began, now), console.Stamp(b.Began), console.Counted(int(b.Rows), "row"), console.Counted(b.Tables, "table")))
+		lines = append(lines, fmt.Sprintf("%s is restored on %s from %s, taken %s (%s): %s. Later writes are lost.", r.service, r.hosts[0], b.ID,
+			console.Ago(b.Began, now), console.Stamp(b.Began), progress.Contents(b)))
 	}
 	for _, err := range skipped {
 		lines = append(lines, fmt.Sprintf("Skipped: %v.", err))

@@ -66,7 +66,7 @@ func groups(e cli.Env) []group {
 		}},
 		{"data", "Databases and certificates:", []*cobra.Command{Backup(e), Data(e), Volumes(e), Databases(e), Certs(e)}},
 		{"hosts", "Hosts:", []*cobra.Command{
-			Install(e), hosts, Init(e), Join(e), Token(e), Leave(e), Recover(e), Run(e), Relay(e), Mirror(e),
+			Install(e), hosts, Init(e), Join(e), Token(e), Leave(e), Recover(e), Run(e), Relay(e), Mirror(e), volumeTool(e),
 			contextCommand(e), dialStdio(e),
 		}},
 		{"access", "Users and API tokens:", []*cobra.Command{apiTokenCommand(e), whoamiCommand(e), auditCommand(e)}},

@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -101,10 +102,10 @@ func printStatus(s console.Screen, a statusAnswer) {
 		s.Printf("\n")
 		s.Table(instanceRows(a.Instances, a.At))
 	}
-	exposures := map[string]state.Exposure{}
+	exposures := map[string]exposure{}
 	for _, service := range a.Services {
 		if service.Exposure != "" && service.Recovery == nil {
-			exposures[service.Name] = service.Exposure
+			exposures[service.Name] = exposure{service.Exposure, service.Unprotected}
 		}
 	}
 	printExposures(s, exposures)
@@ -161,14 +162,23 @@ func printProblem(s console.Screen, p problems.Problem, now time.Time) {
 	s.Paragraph(strings.Trim(after, " ()"), console.Faint)
 }
 
+// exposure is why a service's data would be lost with its host, and what is in no backup.
+type exposure struct {
+	kind        state.Exposure
+	unprotected []string
+}
+
 // printExposures names the services whose data would be lost with their host.
-func printExposures(s console.Screen, exposures map[string]state.Exposure) {
+func printExposures(s console.Screen, exposures map[string]exposure) {
 	if len(exposures) > 0 {
 		s.Printf("\n")
 	}
 	for _, service := range slices.Sorted(maps.Keys(exposures)) {
-		why := "it has no backups; add x-backup with an s3:// target, or back it up with another tool"
-		switch exposures[service] {
+		places := cmp.Or(strings.Join(exposures[service].unprotected, ", "), "its data")
+		why := "there is no backup of " + places + "; add x-backup with an s3:// target, and with engine: files unless it is a database"
+		switch exposures[service].kind {
+		case state.ExposurePartialBackup:
+			why = "its backups omit " + places + "; add that to x-backup.volumes"
 		case state.ExposureLocalBackup:
 			why = "its backups are stored only on the same host; add an s3:// target to x-backup.to"
 		case state.ExposureWritableFile:

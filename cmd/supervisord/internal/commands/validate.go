@@ -45,6 +45,8 @@ type validateService struct {
 	Global   bool   `json:"global,omitempty"`
 	// Exposure is why the service's data would be lost with its host, if it would.
 	Exposure state.Exposure `json:"exposure,omitempty"`
+	// Unprotected names the volumes and directories that are in no backup.
+	Unprotected []string `json:"unprotected,omitempty"`
 }
 
 // Validate returns the validate command.
@@ -107,7 +109,7 @@ func validationOf(file string, project *compose.Project, err error) (validation,
 	}
 	for _, name := range slices.Sorted(maps.Keys(project.Spec.Services)) {
 		service := validatedOf(project.Spec.Services[name])
-		service.Exposure = project.Spec.ExposureOf(name)
+		service.Exposure, service.Unprotected = project.Spec.ExposureOf(name), project.Spec.Unprotected(name)
 		v.Services = append(v.Services, service)
 	}
 	return v, nil
@@ -149,10 +151,10 @@ func printFileProblems(e cli.Env, v validation) {
 func printValid(s console.Screen, v validation) {
 	s.Printf("%s is valid: %s\n", v.File, console.Counted(len(v.Services), "service"))
 	rows := [][]console.Cell{console.Cells("SERVICE", "INSTANCES", "IMAGE")}
-	exposures := map[string]state.Exposure{}
+	exposures := map[string]exposure{}
 	for _, service := range v.Services {
 		if service.Exposure != "" {
-			exposures[service.Name] = service.Exposure
+			exposures[service.Name] = exposure{service.Exposure, service.Unprotected}
 		}
 		count := strconv.Itoa(service.Replicas)
 		if service.Global {

@@ -6,12 +6,13 @@ import (
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
 	"github.com/supervisord/supervisord/supervisor/api"
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // RestoreQuestion returns the confirmation prompt that describes what a restore
 // will do.
 func RestoreQuestion(b api.Backup, to string) string {
-	what := fmt.Sprintf("%s is a backup of %s taken at %s: %s in %s", b.ID, b.Service, console.Stamp(b.Began), console.Counted(int(b.Rows), "row"), console.Counted(b.Tables, "table"))
+	what := fmt.Sprintf("%s is a backup of %s taken at %s: %s", b.ID, b.Service, console.Stamp(b.Began), Contents(b))
 	if !b.Restorable {
 		what += "; it has not been verified"
 	}
@@ -19,13 +20,29 @@ func RestoreQuestion(b api.Backup, to string) string {
 	if b.Engine == "redis" {
 		replaces = ".\nThe restore replaces all keys of %s. Data written since the backup will be lost.\nRedis rejects writes with a READONLY error while it loads the restored data"
 	}
+	if state.IsStorageEngine(b.Engine) {
+		replaces = ".\nThe restore replaces the volumes of %s, and briefly stops every service that mounts them.\nData written since the backup is kept aside and will no longer be in use"
+	}
 	switch service, isService := strings.CutPrefix(to, "service:"); {
 	case to == "":
 		what += fmt.Sprintf(replaces, b.Service)
 	case isService:
 		what += fmt.Sprintf(replaces, service)
+	case state.IsStorageEngine(b.Engine):
+		what += fmt.Sprintf(".\nIt will be restored to %s. The live data is not changed", to)
 	default:
 		what += fmt.Sprintf(".\nIt will be restored to %s. The live database is not changed", to)
 	}
 	return what + "."
+}
+
+// Contents summarizes what a backup contains.
+func Contents(b api.Backup) string {
+	switch {
+	case state.IsFilesEngine(b.Engine):
+		return console.Counted(int(b.Rows), "file") + " in " + console.Counted(b.Tables, "volume")
+	case b.Engine == state.EngineCommand:
+		return "a dump of " + console.Bytes(b.DumpSize)
+	}
+	return console.Counted(int(b.Rows), "row") + " in " + console.Counted(b.Tables, "table")
 }

@@ -32,7 +32,7 @@ func configuration(t *testing.T) string {
 		{"x-deploy: starting new instances", service + "x-deploy"},
 		{"x-schedule: scheduled jobs", service + "x-schedule"},
 		{"x-database: database health checks", service + "x-database"},
-		{"x-backup: database backups", service + "x-backup"},
+		{"x-backup: backups", service + "x-backup"},
 		{"x-supervisor: cluster settings", "x-supervisor"},
 	} {
 		fmt.Fprintf(&b, "\n## %s\n\n| key | value | meaning |\n|---|---|---|\n", part.title)

@@ -1,0 +1,216 @@
+package state
+
+import (
+	"maps"
+	"path"
+	"slices"
+	"time"
+)
+
+// The backup engines that are not database engines. They require format 8.
+const (
+	// EngineFiles archives the files of a service's volumes and directories.
+	EngineFiles = "files"
+	// EngineRestic stores those files in restic repositories.
+	EngineRestic = "restic"
+	// EngineCommand runs the dump and restore commands of the compose file.
+	EngineCommand = "command"
+)
+
+// Consistency selects what happens to the writers of files during a backup.
+type Consistency string
+
+// The kinds of consistency. The zero value selects ConsistencyPause if the files
+// include a database, and ConsistencyLive otherwise.
+const (
+	// ConsistencyLive reads the files while they are in use.
+	ConsistencyLive Consistency = "live"
+	// ConsistencyPause captures all files at one moment, while their writers are paused.
+	ConsistencyPause Consistency = "pause"
+)
+
+// DefaultMaxPause is the default of StorageBackup.MaxPause.
+const DefaultMaxPause = 30 * time.Second
+
+// StorageBackup holds the x-backup keys of the files, restic and command engines.
+type StorageBackup struct {
+	// Paths selects the service's mounts by target. The default is all of its data.
+	Paths       []string      `json:"paths,omitempty"`
+	Consistency Consistency   `json:"consistency,omitempty"`
+	MaxPause    time.Duration `json:"max_pause,omitempty"`
+	// Dump writes a dump to its standard output, and Restore reads one from its
+	// standard input. Ready succeeds once a new server can run Restore.
+	Dump    []string `json:"dump,omitempty"`
+	Restore []string `json:"restore,omitempty"`
+	Ready   []string `json:"ready,omitempty"`
+	// Check must succeed on the restored data for a restore test to pass.
+	Check []string `json:"check,omitempty"`
+	// ResticImage is the image that provides restic. Empty selects the default.
+	ResticImage string `json:"restic_image,omitempty"`
+}
+
+// IsFilesEngine reports whether the backups of an engine consist of files.
+func IsFilesEngine(engine string) bool { return engine == EngineFiles || engine == EngineRestic }
+
+// IsStorageEngine reports whether the backups of an engine are restored by swapping storage.
+func IsStorageEngine(engine string) bool { return IsFilesEngine(engine) || engine == EngineCommand }
+
+// OfFiles reports whether the backups consist of files. It is false for a nil Backup.
+func (b *Backup) OfFiles() bool { return b != nil && IsFilesEngine(b.Engine) }
+
+// OfDatabase reports whether the backups are dumps of a database. It is false for a
+// nil Backup.
+func (b *Backup) OfDatabase() bool { return b != nil && !b.OfFiles() }
+
+// SwapsStorage reports whether a restore replaces the service's storage, as opposed to
+// databases in its running server. It is false for a nil Backup.
+func (b *Backup) SwapsStorage() bool { return b != nil && IsStorageEngine(b.Engine) }
+
+func (s Spec) backsUpStorage() bool {
+	return slices.ContainsFunc(s.BackedUp(), func(name string) bool { return s.BackupOf(name).SwapsStorage() })
+}
+
+// Contains reports whether m is the same volume or directory as inner, or a parent
+// directory of it.
+func (m Mount) Contains(inner Mount) bool {
+	return sameSource(m, inner) || m.Type == "bind" && inner.Type == "bind" && within(inner.Source, m.Source)
+}
+
+// Touches reports whether a container with mount m can write to the storage, or would
+// still see the old files after the storage has been replaced.
+func (m Mount) Touches(storage Mount) bool {
+	return storage.Contains(m) || !m.ReadOnly && m.Contains(storage)
+}
+
+// BackedUpStorage returns the mounts that a service's backups restore, in the order of
+// the compose file. It omits directories inside other selected directories, and returns
+// nil unless the service's backups swap storage.
+func (s Spec) BackedUpStorage(service string) []Mount {
+	def := s.Services[service]
+	if !def.Backup.SwapsStorage() {
+		return nil
+	}
+	var selected []Mount
+	if paths := def.Backup.Storage.Paths; len(paths) > 0 {
+		selected = slices.DeleteFunc(slices.Clone(def.Container.Mounts), func(m Mount) bool {
+			return m.ReadOnly || m.Source == "" || !slices.Contains(paths, path.Clean(m.Target))
+		})
+	} else {
+		selected = slices.DeleteFunc(s.lastingData(service), func(m Mount) bool { return def.Backup.OfDatabase() && isSettings(m) })
+	}
+	var all []Mount
+	for n, m := range selected {
+		nested := slices.ContainsFunc(selected, func(o Mount) bool { return o.Contains(m) && !m.Contains(o) })
+		if !nested && !slices.ContainsFunc(selected[:n], m.containedIn) {
+			all = append(all, m)
+		}
+	}
+	return all
+}
+
+func (m Mount) containedIn(outer Mount) bool { return outer.Contains(m) }
+
+// lastingData returns a service's data without temporary files and sockets.
+func (s Spec) lastingData(service string) []Mount {
+	return slices.DeleteFunc(s.DataOf(service), func(m Mount) bool { return IsScratchPath(m.Target) || path.Ext(m.Source) == ".sock" })
+}
+
+// isSettings reports whether a host path is mounted where servers look for their
+// configuration and init scripts.
+func isSettings(m Mount) bool {
+	dirs := []string{"/etc", "/usr/local/etc", "/docker-entrypoint-initdb.d"}
+	return m.Type == "bind" && slices.ContainsFunc(dirs, func(dir string) bool { return within(m.Target, dir) })
+}
+
+// BackupOwner returns the first service by name whose file backups include the storage,
+// or "" if there is none.
+func (s Spec) BackupOwner(storage Mount) string {
+	for _, name := range slices.Sorted(maps.Keys(s.Services)) {
+		if s.Services[name].Backup.OfFiles() && slices.ContainsFunc(s.BackedUpStorage(name), storage.containedIn) {
+			return name
+		}
+	}
+	return ""
+}
+
+// Unprotected names the volumes and directories of a service that are in no backup. A
+// dump is taken to cover all storage of its database.
+func (s Spec) Unprotected(service string) (places []string) {
+	if def := s.Services[service]; def.Backup.OfDatabase() || !def.Stateful && !def.OneHost {
+		return nil
+	}
+	for _, m := range s.lastingData(service) {
+		if s.BackupOwner(m) == "" {
+			places = append(places, m.Place())
+		}
+	}
+	return places
+}
+
+// SharesBackups reports whether a service has no backups because all of its data is in
+// the backups of other services.
+func (s Spec) SharesBackups(service string) bool {
+	data := s.lastingData(service)
+	return s.Services[service].Backup == nil && len(data) > 0 && !slices.ContainsFunc(data, func(m Mount) bool { return s.BackupOwner(m) == "" })
+}
+
+// BackupOwners returns the other services whose backups hold data of a service.
+func (s Spec) BackupOwners(service string) (owners []string) {
+	for _, m := range s.DataOf(service) {
+		if owner := s.BackupOwner(m); owner != "" && owner != service && !slices.Contains(owners, owner) {
+			owners = append(owners, owner)
+		}
+	}
+	return owners
+}
+
+// sharedExposure returns the exposure of a service whose data is in other services' backups.
+func (s Spec) sharedExposure(service string) Exposure {
+	for _, owner := range s.BackupOwners(service) {
+		if e := s.targetExposure(s.Services[owner].Backup); e != "" {
+			return e
+		}
+	}
+	return ""
+}
+
+// RecoversAfter returns the services of a lost host that must be recovered before the
+// given one, because their backups hold storage that it mounts. Services that would wait
+// for each other do not wait.
+func (c Cluster) RecoversAfter(service string) []string {
+	return slices.DeleteFunc(c.Spec.BackupOwners(service), func(owner string) bool {
+		home, _ := c.Hosts.Get(c.HomeOf(c.Spec.Services[owner]))
+		return !home.IsLost() || !c.Recoverable(owner) || c.Spec.needsBackupOf(owner, service)
+	})
+}
+
+// needsBackupOf reports whether a service depends on the backups of owner, directly or
+// through other services.
+func (s Spec) needsBackupOf(service, owner string) bool {
+	found := []string{service}
+	for n := 0; n < len(found); n++ {
+		for _, next := range s.BackupOwners(found[n]) {
+			if !slices.Contains(found, next) {
+				found = append(found, next)
+			}
+		}
+	}
+	return slices.Contains(found[1:], owner)
+}
+
+// RecoverableByOwners reports whether all data of a service comes back with the recovery
+// of other services.
+func (c Cluster) RecoverableByOwners(service string) bool {
+	return c.Spec.SharesBackups(service) && !slices.ContainsFunc(c.Spec.BackupOwners(service), func(owner string) bool {
+		home, known := c.Hosts.Get(c.HomeOf(c.Spec.Services[owner]))
+		return !known || home.IsLost() && !c.Recoverable(owner)
+	})
+}
+
+// Unit returns the singular of what r.Rows counts.
+func (r BackupRecord) Unit() string {
+	if IsFilesEngine(r.Engine) {
+		return "file"
+	}
+	return "row"
+}

@@ -1,0 +1,83 @@
+package state
+
+import "slices"
+
+// VacateStorage stops every service that mounts the storage until a restore ends. It is
+// proposed once the restored data is ready to be swapped in, and requires format 8.
+type VacateStorage struct {
+	Task    string  `json:"task"`
+	Service string  `json:"service"`
+	Storage []Mount `json:"storage"`
+}
+
+func (cmd VacateStorage) apply(ch *change) error {
+	t, ok := ch.Tasks.Get(cmd.Service)
+	switch {
+	case !ok || t.ID != cmd.Task || t.Kind != TaskRestore:
+		return refuse("task %s was canceled", cmd.Task)
+	case len(cmd.Storage) == 0:
+		return refuse("task %s names no storage", cmd.Task)
+	case t.Swapping():
+		return nil
+	}
+	t.Storage = cmd.Storage
+	for other := range ch.Tasks.Values() {
+		if other.ID != t.ID && ch.StoppedBy(t, other.Service) && (other.Kind.Relocates() || other.Swapping()) {
+			return refuse("a %s of %s is in progress (%s)", other.Kind, other.Service, other.ID)
+		}
+	}
+	ch.Tasks = ch.Tasks.Put(t.Service, t)
+	return nil
+}
+
+// Swapping reports whether a restore has started to replace storage. Such a task must
+// stay in the state until its host reports that the storage is entirely old or entirely new.
+func (t Task) Swapping() bool { return len(t.Storage) > 0 }
+
+// StoppedBy reports whether a service must not run while task t replaces its storage.
+func (c Cluster) StoppedBy(t Task, service string) bool {
+	if !t.Swapping() {
+		return false
+	}
+	s := c.Spec.Services[service]
+	// On another host, the same name or path is other storage.
+	if home := c.HomeOf(s); home != "" && home != t.Host {
+		return false
+	}
+	return slices.ContainsFunc(s.Container.Mounts, func(m Mount) bool { return slices.ContainsFunc(t.Storage, m.Touches) })
+}
+
+// swapOf returns the restore that is replacing storage of a service.
+func (c Cluster) swapOf(service string) (Task, bool) {
+	for t := range c.Tasks.Values() {
+		if c.StoppedBy(t, service) {
+			return t, true
+		}
+	}
+	return Task{}, false
+}
+
+// strandedSwap reports whether t is a swap on a lost host, which a recovery may replace.
+func (c Cluster) strandedSwap(t Task) bool {
+	h, _ := c.Hosts.Get(t.Host)
+	return t.Swapping() && h.IsLost()
+}
+
+// endSwap lets the services of a successful swap start without a backoff, because their
+// failures may have been caused by the old data.
+func (ch *change) endSwap(t Task) {
+	for name := range ch.Spec.Services {
+		if ch.StoppedBy(t, name) {
+			ch.Failures = ch.Failures.Delete(name)
+		}
+	}
+}
+
+// withSwapTarget sets the target in an event about a restore in place of a service's storage.
+// An empty target stands for its database.
+func (c Cluster) withSwapTarget(e Event) Event {
+	if e.Target == "" && c.Spec.BackupOf(e.Service).SwapsStorage() {
+		e.Target = "service:" + e.Service
+	}
+	return e
+}

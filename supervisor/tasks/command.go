@@ -1,0 +1,195 @@
+package tasks
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/backup/dump"
+	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// commandDumper runs a service's dump command in its container.
+type commandDumper struct {
+	runner    *Runner
+	container string
+	service   state.Service
+}
+
+// Extension implements backup.Dumper.
+func (commandDumper) Extension() string { return ".dump" }
+
+// Dump implements backup.Dumper.
+func (d commandDumper) Dump(ctx context.Context, to io.Writer) (backup.Content, error) {
+	wrote := false
+	c := dump.Command{Argv: d.service.Backup.Storage.Dump, Stdout: io.MultiWriter(to, onWrite(func() { wrote = true }))}
+	err := d.runner.runCommand(ctx, d.container, d.service, "dump", c)
+	if err == nil && !wrote {
+		err = errors.New("the dump command wrote nothing to its standard output")
+	}
+	return backup.Content{Engine: state.EngineCommand}, err
+}
+
+// commandError is the failure of a command from the compose file.
+type commandError struct {
+	key    string
+	code   int
+	output string
+}
+
+func (e *commandError) Error() string {
+	return strings.TrimSuffix(fmt.Sprintf("the %s command exited with code %d: %s", e.key, e.code, e.output), ": ")
+}
+
+// rejectsData reports whether err shows that a restore or check command ran and failed.
+func rejectsData(err error) bool {
+	failed, ok := errors.AsType[*commandError](err)
+	// Higher codes mean that the command could not be run or was killed.
+	return ok && failed.code < 126 && !isServerError(err) && !outOfSpace(err)
+}
+
+// runCommand runs the command that an x-backup key specifies.
+func (k *Runner) runCommand(ctx context.Context, container string, s state.Service, key string, c dump.Command) error {
+	var output tail
+	if c.Stderr = &output; c.Stdout == nil {
+		c.Stdout = &output
+	}
+	code, err := k.runWatched(ctx, container, c)
+	if err == nil && code != 0 {
+		err = &commandError{key, code, withoutSecrets(output.String(), slices.Concat(s.Container.Environment, c.Argv))}
+	}
+	return err
+}
+
+// tail stores the end of a command's output.
+type tail struct{ text []byte }
+
+func (t *tail) Write(p []byte) (int, error) {
+	const most = 4096
+	t.text = append(t.text, p[max(0, len(p)-most):]...)
+	t.text = slices.Delete(t.text, 0, max(0, len(t.text)-most))
+	return len(p), nil
+}
+
+func (t *tail) String() string { return string(t.text) }
+
+var (
+	secretSetting = regexp.MustCompile(`(?i)(?:pass|pwd|secret|token|auth|key)\w*[= ]["']?([^\s"']{4,})`)
+	secretInURL   = regexp.MustCompile(`(://[^:/@\s]*:)[^@\s]+@`)
+)
+
+// withoutSecrets shortens output for an event, and removes the passwords that occur in it or in
+// the given variables and arguments.
+func withoutSecrets(output string, settings []string) string {
+	for _, found := range secretSetting.FindAllStringSubmatch(strings.Join(settings, " "), -1) {
+		output = strings.ReplaceAll(output, found[1], "[redacted]")
+	}
+	output = strings.Join(strings.Fields(secretInURL.ReplaceAllString(output, "${1}[redacted]@")), " ")
+	const most = 400
+	if len(output) > most {
+		output = "…" + output[len(output)-most:]
+	}
+	return strings.ToValidUTF8(output, "")
+}
+
+// loadDump runs the restore command in a temporary container of the service that has the given
+// empty storage. With check, it also runs the check command there.
+func (k *Runner) loadDump(ctx context.Context, w *work, s state.Service, a archive, storage []state.Mount, check bool) error {
+	w.progress.Enter("start")
+	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: "svd-restore-" + strings.ToLower(rand.Text()[:10]), Spec: s.Container, Storage: storage})
+	if err != nil {
+		return serverError{err}
+	}
+	defer k.removeScratch(ctx, id)
+	if err := k.awaitServer(ctx, s, id); err != nil {
+		return err
+	}
+	w.progress.Enter("restore")
+	err = a.read(ctx, func(plain io.Reader) error {
+		return k.runCommand(ctx, id, s, "restore", dump.Command{Argv: s.Backup.Storage.Restore, Stdin: plain})
+	})
+	if argv := s.Backup.Storage.Check; err == nil && check && len(argv) > 0 {
+		w.progress.Enter("check")
+		err = k.runCommand(ctx, id, s, "check", dump.Command{Argv: argv, Stdin: strings.NewReader("")})
+	}
+	if err != nil && !gone(err) && k.hasExited(ctx, id) {
+		err = serverError{fmt.Errorf("the temporary server stopped%s: %w", k.scratchLog(ctx, id), err)}
+	}
+	if err != nil {
+		return err
+	}
+	w.progress.Enter("stop")
+	return k.Data.End(ctx, id)
+}
+
+// hasExited reports whether a scratch container exits within a second.
+func (k *Runner) hasExited(ctx context.Context, id string) bool {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	_, err := k.storage.Wait(ctx, id)
+	return err == nil
+}
+
+// listening is the readiness of a server about which only its listening socket is known.
+type listening struct{}
+
+func (listening) Ready(context.Context) error { return nil }
+
+// awaitServer waits until the ready command succeeds. Without one, it waits until the server
+// listens on a TCP port.
+func (k *Runner) awaitServer(ctx context.Context, s state.Service, id string) error {
+	argv := s.Backup.Storage.Ready
+	if len(argv) == 0 {
+		if err := k.awaitScratch(ctx, listening{}, id); err != nil {
+			return fmt.Errorf("%w; if the server listens on no TCP port or its image has no shell, set x-backup.ready", err)
+		}
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, scratchReady)
+	defer cancel()
+	for {
+		err := k.runCommand(ctx, id, s, "ready", dump.Command{Argv: argv, Stdin: strings.NewReader("")})
+		if err == nil {
+			return nil
+		}
+		if errors.Is(err, ErrNotRunning) || ctxtime.Sleep(ctx, readyEach) != nil {
+			return serverError{fmt.Errorf("the temporary server did not become ready%s: %w", k.scratchLog(context.WithoutCancel(ctx), id), err)}
+		}
+	}
+}
+
+// checkFiles runs the check command, if there is one, in a temporary container of the service
+// that has the restored storage.
+func (k *Runner) checkFiles(ctx context.Context, w *work, s state.Service, storage []state.Mount) error {
+	argv := s.Backup.Storage.Check
+	if len(argv) == 0 {
+		return nil
+	}
+	w.progress.Enter("check")
+	spec := s.Container
+	spec.Entrypoint, spec.Command = argv, []string{}
+	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: "svd-drill-" + strings.ToLower(rand.Text()[:10]), Spec: spec, Storage: storage})
+	if err != nil {
+		return serverError{err}
+	}
+	defer k.removeScratch(ctx, id)
+	limit := k.quietLimit()
+	limited, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	code, err := k.storage.Wait(limited, id)
+	switch {
+	case err != nil:
+		return serverError{fmt.Errorf("the check command did not finish within %s: %w", limit, err)}
+	case code != 0:
+		return &commandError{"check", code, strings.Trim(k.scratchLog(ctx, id), " ()")}
+	}
+	return nil
+}

@@ -1,0 +1,208 @@
+package tasks
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/internal/volumetool"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// In the manifest of a backup of files, each volume or directory is a table. Table.Name is its
+// target in the container, Table.Database its source, and Table.Rows its number of files.
+
+// treeName returns the top-level directory of the nth table in an archive.
+func treeName(n int, target string) string {
+	return fmt.Sprintf("%d-%s", n+1, notInVolumeNames.ReplaceAllString(path.Base(target), "-"))
+}
+
+// describeContent summarizes what a backup contains.
+func describeContent(c backup.Content) string {
+	switch {
+	case state.IsFilesEngine(c.Engine):
+		return fmt.Sprintf("%s in %s", quantity(c.Rows(), "file"), quantity(int64(len(c.Tables)), "volume"))
+	case c.Engine == state.EngineCommand:
+		return "the output of the dump command"
+	}
+	return fmt.Sprintf("%s, %s", quantity(int64(len(c.Tables)), "table"), quantity(c.Rows(), "row"))
+}
+
+// backedUpStorage returns the mounts that a service's backups cover. It fails if x-backup
+// selects nothing, or something that the service does not mount.
+func backedUpStorage(spec state.Spec, service string) ([]state.Mount, error) {
+	s, places := spec.Services[service], spec.BackedUpStorage(service)
+	if !s.Backup.SwapsStorage() {
+		return nil, fmt.Errorf("%s has no x-backup key with the engine files, restic or command", service)
+	}
+	for _, target := range s.Backup.Storage.Paths {
+		if !slices.ContainsFunc(s.Container.Mounts, func(m state.Mount) bool { return path.Clean(m.Target) == target && m.Source != "" }) {
+			return nil, fmt.Errorf("%s has no lasting volume or directory at %s", service, target)
+		}
+	}
+	if len(places) == 0 {
+		return nil, fmt.Errorf("%s has no volume or directory that holds data", service)
+	}
+	for n := range places {
+		if s.Backup.OfFiles() {
+			places[n].Subpath = ""
+		}
+	}
+	return places, nil
+}
+
+// backupStorage runs a backup job for the files, restic or command engine. remark describes how
+// the data was read.
+func (k *Runner) backupStorage(ctx context.Context, w *work, job backup.Job) (m backup.Manifest, copies []backup.Copy, remark string, err error) {
+	// The state in which the task was seen may be stale.
+	c, _ := k.Cluster.Current()
+	s := c.Spec.Services[w.task.Service]
+	// A dump that has nowhere to be restored to is no backup either.
+	places, err := backedUpStorage(c.Spec, s.Name)
+	if err != nil {
+		return m, nil, "", err
+	}
+	switch s.Backup.Engine {
+	case state.EngineCommand:
+		container, err := serving(c, k.Host, s.Name)
+		if err != nil {
+			return m, nil, "", err
+		}
+		job.Dumper = commandDumper{k, container, s}
+		m, copies, err = job.Run(ctx)
+		return m, copies, "", err
+	case state.EngineRestic:
+		return k.backupRestic(ctx, c, w, job, places)
+	}
+	d := &filesDumper{places: places, request: volumetool.Request{Op: volumetool.OpPack}}
+	mounts := []state.Mount{{Type: "volume", Target: captureDir}}
+	for n, place := range places {
+		d.request.Roots = append(d.request.Roots, volumetool.Root{Name: treeName(n, place.Target), Dir: helperDir(n)})
+		mounts = append(mounts, helperMount(place, helperDir(n), true))
+	}
+	err = k.withHelper(ctx, w.task.ID, "", mounts, func(h helper) (err error) {
+		d.helper = h
+		if remark, err = d.prepare(ctx, w, s); err == nil {
+			job.Dumper = d
+			m, copies, err = job.Run(ctx)
+		}
+		return err
+	})
+	return m, copies, remark, err
+}
+
+// captureDir is where a helper container mounts the anonymous volume that holds a capture.
+const captureDir = "/capture"
+
+// filesDumper archives the volumes and directories that its helper container mounts.
+type filesDumper struct {
+	helper  helper
+	places  []state.Mount
+	request volumetool.Request
+	notes   []string
+}
+
+// Extension implements backup.Dumper.
+func (*filesDumper) Extension() string { return ".tar" }
+
+// Dump implements backup.Dumper.
+func (d *filesDumper) Dump(ctx context.Context, to io.Writer) (backup.Content, error) {
+	result, err := d.helper.tool(ctx, d.request, nil, to)
+	content := backup.Content{Engine: state.EngineFiles, Left: append(d.notes, result.Notes...)}
+	for n, tree := range result.Trees {
+		content.Tables = append(content.Tables, backup.Table{Database: d.places[n].Source, Name: d.places[n].Target, Rows: tree.Files, Sum: tree.Sum})
+	}
+	return content, err
+}
+
+// captureAttempts is how often a capture is tried if files change although their writers are
+// paused, as when an instance starts at that moment.
+const captureAttempts = 3
+
+// prepare captures the files if they need a pause, so that the upload does not extend the pause.
+func (d *filesDumper) prepare(ctx context.Context, w *work, s state.Service) (remark string, err error) {
+	r, how := d.request, s.Backup.Storage.Consistency
+	if how == "" && s.Database == nil {
+		w.progress.Enter("scan")
+		r.Op = volumetool.OpFindDatabase
+		found, err := d.helper.tool(ctx, r, nil, nil)
+		if err != nil || found.Database == "" {
+			return "", err
+		}
+		remark = fmt.Sprintf(" because of the database %.200q", found.Database)
+	}
+	if how == state.ConsistencyLive {
+		return "", nil
+	}
+	w.progress.Enter("copy")
+	r.Op, r.Stage = volumetool.OpPrecopy, captureDir
+	precopy, err := d.helper.tool(ctx, r, nil, nil)
+	if err != nil {
+		return "", fmt.Errorf("copy the files ahead of the pause: %w", err)
+	}
+	w.progress.Enter("pause")
+	r.Op, r.Precopied, d.request.Stage = volumetool.OpCapture, precopy.Began, captureDir
+	var total time.Duration
+	for attempt := 1; ; attempt++ {
+		paused, err := d.capture(ctx, w.task, r, cmp.Or(s.Backup.Storage.MaxPause, state.DefaultMaxPause))
+		switch total += paused; {
+		case err == nil && total == 0:
+			return "", nil
+		case err == nil:
+			return fmt.Sprintf("; paused for %s%s", total.Round(10*time.Millisecond), remark), nil
+		case !errors.Is(err, volumetool.ErrChanged):
+			return "", err
+		case attempt == captureAttempts:
+			return "", fmt.Errorf("%w: its writer is not one of the cluster's containers on this host; stop the writer, or set x-backup.consistency to live", err)
+		}
+	}
+}
+
+func (d *filesDumper) capture(ctx context.Context, t state.Task, r volumetool.Request, limit time.Duration) (time.Duration, error) {
+	k := d.helper.runner
+	c, _ := k.Cluster.Current()
+	for i := range c.Instances.Values() {
+		s := c.Spec.Services[i.Service]
+		writes := slices.ContainsFunc(s.Container.Mounts, func(m state.Mount) bool { return !m.ReadOnly && slices.ContainsFunc(d.places, m.Touches) })
+		if writes && i.Host != k.Host && i.Active() && !s.HasHome() && !s.Global {
+			return 0, fmt.Errorf("%s writes to the same storage from host %s and cannot be paused; set x-backup.consistency to live", i.Name, i.Host)
+		}
+	}
+	// Two backups may have writers in common, and the first to finish would unpause them.
+	k.pausing.Lock()
+	defer k.pausing.Unlock()
+	return k.storage.WhilePaused(ctx, t.ID, d.places, limit, func(limited context.Context) error {
+		result, err := d.helper.tool(limited, r, nil, nil)
+		if err != nil && limited.Err() != nil && ctx.Err() == nil {
+			return fmt.Errorf("the changed files could not be copied within %s, so the pause was ended; raise x-backup.max_pause", limit)
+		}
+		d.notes = result.Notes
+		return err
+	})
+}
+
+// unpack extracts the selected trees of an archive into empty storage and verifies them.
+func (k *Runner) unpack(ctx context.Context, w *work, a archive, into map[int]state.Mount) error {
+	r := volumetool.Request{Op: volumetool.OpUnpack}
+	var mounts []state.Mount
+	for n, table := range a.manifest.Content.Tables {
+		root := volumetool.Root{Name: treeName(n, table.Name), Sum: table.Sum}
+		if m, selected := into[n]; selected {
+			root.Dir, mounts = helperDir(n), append(mounts, helperMount(m, helperDir(n), false))
+		}
+		r.Roots = append(r.Roots, root)
+	}
+	return k.withHelper(ctx, w.task.ID, "", mounts, func(h helper) error {
+		w.progress.Enter("restore")
+		return a.read(ctx, func(plain io.Reader) error {
+			_, err := h.tool(ctx, r, plain, nil)
+			return err
+		})
+	})
+}

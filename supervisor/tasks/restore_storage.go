@@ -1,0 +1,315 @@
+package tasks
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/internal/volumetool"
+	"github.com/supervisord/supervisord/supervisor/plan"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// Restores, restore tests and recoveries of the files, restic and command engines all fill
+// empty storage with restoration.fill. They differ only in what becomes of that storage.
+
+// restoration is the assignment of a backup's content to the mounts of a service.
+type restoration struct {
+	service state.Service
+	content backup.Content
+	// places are the mounts to restore. For files, tables has the index of each in content.
+	places []state.Mount
+	tables []int
+	notes  []string
+}
+
+// restorationOf assigns the selected volumes of a backup to the service's mounts: by source if
+// the service mounts it, and otherwise by target. If orphans is set, it includes the volumes
+// that the service no longer backs up.
+func restorationOf(spec state.Spec, service string, content backup.Content, only string, orphans bool) (r restoration, err error) {
+	r = restoration{service: spec.Services[service], content: content}
+	places, err := backedUpStorage(spec, service)
+	if !state.IsFilesEngine(content.Engine) {
+		if only != "" {
+			return r, errors.New("--only does not apply to the output of a dump command")
+		}
+		r.places = places
+		return r, err
+	}
+	if err != nil && !orphans {
+		return r, err
+	}
+	var known []string
+	for n, t := range content.Tables {
+		if known = append(known, t.Name); only != "" && path.Clean(only) != path.Clean(t.Name) && only != t.Database && spec.Project+"_"+only != t.Database {
+			continue
+		}
+		switch m, ok := placeOf(t, places, content.Tables); {
+		case ok && !slices.Contains(r.places, m):
+			r.places, r.tables = append(r.places, m), append(r.tables, n)
+		case orphans:
+			r.places, r.tables = append(r.places, state.Mount{Target: t.Name}), append(r.tables, n)
+		default:
+			r.notes = append(r.notes, fmt.Sprintf("%s was not restored, because %s no longer backs it up", t.Name, service))
+		}
+	}
+	if len(r.places) == 0 {
+		return r, fmt.Errorf("nothing to restore: the backup contains %s, and none of that is both selected and in the x-backup key of %s", strings.Join(known, ", "), service)
+	}
+	return r, nil
+}
+
+func placeOf(t backup.Table, places []state.Mount, all []backup.Table) (state.Mount, bool) {
+	at := slices.IndexFunc(places, func(m state.Mount) bool { return m.Source == t.Database })
+	if at < 0 {
+		at = slices.IndexFunc(places, func(m state.Mount) bool {
+			return path.Clean(m.Target) == path.Clean(t.Name) && !slices.ContainsFunc(all, func(o backup.Table) bool { return o.Database == m.Source })
+		})
+	}
+	if at < 0 {
+		return state.Mount{}, false
+	}
+	return places[at], true
+}
+
+// String describes what is restored.
+func (r restoration) String() string {
+	if r.content.Engine == state.EngineRestic && len(r.tables) < len(r.content.Tables) {
+		return quantity(int64(len(r.tables)), "volume") + noted(r.notes)
+	}
+	restored := backup.Content{Engine: r.content.Engine}
+	for _, n := range r.tables {
+		restored.Tables = append(restored.Tables, r.content.Tables[n])
+	}
+	return describeContent(restored) + noted(r.notes)
+}
+
+// fill restores an archive into empty storage, which has one mount for each of r.places.
+func (k *Runner) fill(ctx context.Context, w *work, r restoration, a archive, storage []state.Mount) error {
+	check := w.task.Kind == state.TaskDrill
+	if r.content.Engine == state.EngineCommand {
+		return k.loadDump(ctx, w, r.service, a, storage, check)
+	}
+	into := map[int]state.Mount{}
+	for n, table := range r.tables {
+		into[table] = storage[n]
+	}
+	extract := k.unpack
+	if r.content.Engine == state.EngineRestic {
+		extract = k.restoreRestic
+	}
+	if err := extract(ctx, w, a, into); err != nil || !check || !r.service.Backup.OfFiles() {
+		return err
+	}
+	return k.checkFiles(ctx, w, r.service, storage)
+}
+
+// fillFromAny restores the first intact copy of a backup. The storage must have been empty, because
+// it is emptied after each failure.
+func (k *Runner) fillFromAny(ctx context.Context, w *work, r restoration, all []archive, storage []state.Mount) error {
+	var errs []error
+	for _, a := range all {
+		err := k.fill(ctx, w, r, a, storage)
+		if err == nil || ctx.Err() != nil || errors.Is(err, volumetool.ErrNotEmpty) {
+			return err
+		}
+		errs = append(errs, err)
+		if _, failed := k.onTrees(ctx, w.task.ID, volumetool.OpEmpty, storage); failed != nil {
+			return serverError{errors.Join(err, failed)}
+		}
+		if !gone(err) {
+			// A damaged copy must not make this failure look like damage.
+			return err
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// onTrees runs an operation on volumes and directories.
+func (k *Runner) onTrees(ctx context.Context, task string, op volumetool.Op, storage []state.Mount) (volumetool.Result, error) {
+	r := volumetool.Request{Op: op}
+	var mounts []state.Mount
+	for n, m := range storage {
+		r.Roots, mounts = append(r.Roots, volumetool.Root{Name: m.Target, Dir: helperDir(n)}), append(mounts, helperMount(m, helperDir(n), false))
+	}
+	return k.tool(ctx, task, mounts, r)
+}
+
+// restoresStorage reports whether a restore task is for the files, restic or command engine.
+func restoresStorage(c state.Cluster, t state.Task) bool {
+	if r, ok := c.FindBackup(t.Backup); ok && t.From == "" {
+		return state.IsStorageEngine(r.Engine)
+	}
+	return c.Spec.BackupOf(t.Service).SwapsStorage()
+}
+
+// restoreStorage restores a backup in place of a service's storage, or into new volumes.
+func (k *Runner) restoreStorage(ctx context.Context, c state.Cluster, w *work, service string) (detail string, err error) {
+	// A swap that has started must complete even if the backup has become unreadable.
+	if detail, resumed, err := k.resumeSwap(ctx, w); resumed {
+		return detail, err
+	}
+	all, record, _, err := k.archives(ctx, c, w)
+	if err != nil {
+		return "", err
+	}
+	name, beside := strings.CutPrefix(w.task.To, "volume:")
+	if b := c.Spec.BackupOf(service); b != nil {
+		err = checkEngine(record, *b, service)
+	} else {
+		err = notBacked(service)
+	}
+	if err != nil && !(beside && state.IsFilesEngine(record.Engine)) {
+		return "", err
+	}
+	r, err := restorationOf(c.Spec, service, all[0].manifest.Content, w.task.Only, beside)
+	if err != nil {
+		return "", err
+	}
+	fill := func(ctx context.Context, staged []state.Mount) (string, error) {
+		return r.String(), k.fillFromAny(ctx, w, r, all, staged)
+	}
+	switch {
+	case beside:
+		return k.restoreBeside(ctx, w, r.places, name, fill)
+	case record.Engine == state.EngineCommand:
+		return k.swapPlaces(ctx, w, service, r.places, fill, true)
+	}
+	return k.swapIn(ctx, w, service, r.places, fill)
+}
+
+// restoreBeside restores into a new volume, or into one for each place. Until they are complete,
+// a swap note lists them for removal.
+func (k *Runner) restoreBeside(ctx context.Context, w *work, places []state.Mount, name string, fill fillFunc) (string, error) {
+	if k.storage == nil {
+		return "", errNoStorage
+	}
+	note := swapNote{Places: make([]swapPlace, 0, len(places))}
+	var staged []state.Mount
+	var names []string
+	for n, m := range places {
+		note.Places = append(note.Places, swapPlace{Live: m})
+		s := stager{runner: k, place: &note.Places[n], save: func() error { return k.saveSwapNote(w.task.ID, note) }}
+		volume := name
+		if len(places) > 1 {
+			volume += "_" + treeName(n, m.Target)
+		}
+		if _, err := s.newVolume(ctx, volume); err != nil {
+			return "", err
+		}
+		staged, names = append(staged, s.place.Staged), append(names, s.place.Staged.Place())
+	}
+	detail, err := fill(ctx, staged)
+	if err != nil {
+		return "", err
+	}
+	detail = fmt.Sprintf("restored to %s on host %s: %s", strings.Join(names, ", "), k.Host, detail)
+	return detail, k.saveSwapNote(w.task.ID, swapNote{Filled: true, Detail: detail})
+}
+
+// tryRestoreStorage is tryRestore for the files, restic and command engines.
+func (k *Runner) tryRestoreStorage(ctx context.Context, s state.Service, w *work, a archive) (detail string, err error) {
+	if k.storage == nil {
+		return "", errNoStorage
+	}
+	defer k.removeScratches(context.WithoutCancel(ctx), w.task.ID)
+	c, _ := k.Cluster.Current()
+	if a.manifest.Content.Engine == state.EngineCommand && (s.Backup == nil || s.Backup.Engine != state.EngineCommand) {
+		return "", fmt.Errorf("%s no longer has a restore command", s.Name)
+	}
+	r, err := restorationOf(c.Spec, s.Name, a.manifest.Content, "", true)
+	if err != nil {
+		return "", err
+	}
+	var storage []state.Mount
+	for _, m := range r.places {
+		v := state.Volume{Name: "svd-drill-" + strings.ToLower(rand.Text()[:10])}
+		if err := k.storage.CreateVolume(ctx, v, w.task.ID); err != nil {
+			return "", serverError{err}
+		}
+		storage = append(storage, state.Mount{Type: "volume", Source: v.Name, Target: m.Target})
+	}
+	begun := k.Cluster.Now()
+	if err := k.fill(ctx, w, r, a, storage); err != nil {
+		return "", err
+	}
+	if r.content.Engine == state.EngineCommand {
+		if err := k.checkWritten(ctx, w, storage); err != nil {
+			return "", err
+		}
+	}
+	return fmt.Sprintf("%s, in %s", r, k.Cluster.Now().Sub(begun).Round(100*time.Millisecond)), nil
+}
+
+// checkWritten fails if a restore command has left all of its storage empty.
+func (k *Runner) checkWritten(ctx context.Context, w *work, storage []state.Mount) error {
+	result, err := k.onTrees(ctx, w.task.ID, volumetool.OpCount, storage)
+	if err == nil && !slices.ContainsFunc(result.Trees, func(t volumetool.Tree) bool { return t.Files > 0 }) {
+		err = errors.New("the restore command wrote nothing to the service's volumes; mount a volume where the server stores its data")
+	}
+	return err
+}
+
+// recoverySpec returns serviceSpec without the storage that a recovery leaves alone, because
+// another service has brought it to this host.
+func (k *Runner) recoverySpec(c state.Cluster, t state.Task) state.Spec {
+	spec := serviceSpec(c.Spec, t.Service)
+	s := spec.Services[t.Service]
+	if t.Kind != state.TaskRecover {
+		return spec
+	}
+	s.Container.Mounts = slices.DeleteFunc(slices.Clone(s.Container.Mounts), func(m state.Mount) bool {
+		_, host := plan.SharedOn(c, t.Service, m)
+		return host == k.Host && !plan.RestoresOver(c, t.Service, m, k.Host)
+	})
+	spec.Services[t.Service] = s
+	return spec
+}
+
+// recoverStorage restores the newest backup that is not damaged into the service's empty storage.
+// reserved is the result of reserveData.
+func (k *Runner) recoverStorage(ctx context.Context, w *work, reserved state.Spec, cmd *state.FinishTask) error {
+	c, _ := k.Cluster.Current()
+	t := w.task
+	var skipped []string
+	for _, id := range slices.Concat([]string{t.Backup}, t.Backups) {
+		r, err := k.recoverFrom(ctx, w, c.Spec, reserved.DataOf(t.Service), id)
+		if err == nil {
+			if cmd.Detail = r.String() + noted(skipped); id != t.Backup {
+				cmd.Fallback = id
+			}
+			return nil
+		}
+		if damaged := gone(err) && !isServerError(err) || isBackupFault(err); !damaged || len(t.Backups) == 0 {
+			return err
+		}
+		k.Log.WarnContext(ctx, "skipping a backup that does not restore", "backup", id, "err", err)
+		skipped = append(skipped, fmt.Sprintf("skipped %s: %s", id, errorSummary(err)))
+	}
+	return fmt.Errorf("none of the %d backups of %s restores (--empty starts it without data): %s", len(skipped), t.Service, strings.Join(skipped, "; "))
+}
+
+func (k *Runner) recoverFrom(ctx context.Context, w *work, spec state.Spec, reserved []state.Mount, id string) (r restoration, err error) {
+	all, err := k.copiesOf(ctx, w, id)
+	if err != nil {
+		return r, err
+	}
+	if r, err = restorationOf(spec, w.task.Service, all[0].manifest.Content, "", false); err != nil {
+		return r, err
+	}
+	// Network file systems and the storage of services that were recovered first are intact.
+	for n := len(r.places) - 1; n >= 0; n-- {
+		if !slices.ContainsFunc(reserved, func(m state.Mount) bool { return m.Source == r.places[n].Source }) {
+			if r.places = slices.Delete(r.places, n, n+1); r.tables != nil {
+				r.tables = slices.Delete(r.tables, n, n+1)
+			}
+		}
+	}
+	return r, k.fillFromAny(ctx, w, r, all, r.places)
+}

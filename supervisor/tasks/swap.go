@@ -1,0 +1,301 @@
+package tasks
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/internal/volumetool"
+	"github.com/supervisord/supervisord/supervisor/plan"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// A swap restores data into new storage while the service runs, stops the services that mount
+// the old storage, and exchanges the two directories. Volumes keep their names, so docker
+// compose and earlier revisions find the restored data too. The new storage ends up with the
+// old data, and is named accordingly from the start.
+
+// fillFunc writes restored data to staged storage, and describes what it has restored.
+type fillFunc func(ctx context.Context, staged []state.Mount) (detail string, err error)
+
+// swapNote records the progress of a swap on this host's disk.
+type swapNote struct {
+	Places []swapPlace `json:"places"`
+	// Filled is set once the staged data is complete and durable. Detail describes it.
+	Filled bool   `json:"filled,omitempty"`
+	Detail string `json:"detail,omitempty"`
+}
+
+// swapPlace is a volume or directory with its replacement.
+type swapPlace struct {
+	Live   state.Mount `json:"live"`
+	Staged state.Mount `json:"staged"`
+	// Mounts give a helper container the paths in Swap.
+	Mounts []state.Mount   `json:"mounts,omitempty"`
+	Swap   volumetool.Swap `json:"swap"`
+	// Unchanged is set if the place is not swapped after all.
+	Unchanged bool `json:"unchanged,omitempty"`
+}
+
+// swapSuffix is the file name suffix of swap notes.
+const swapSuffix = ".swap"
+
+func (k *Runner) swapNotePath(task string) string { return filepath.Join(k.Notes, task+swapSuffix) }
+
+func readSwapNote(name string) (note swapNote, err error) {
+	text, err := os.ReadFile(name)
+	if err == nil {
+		err = json.Unmarshal(text, &note)
+	}
+	if err != nil {
+		return note, fmt.Errorf("read the record of a restore: %w", err)
+	}
+	return note, nil
+}
+
+func (k *Runner) saveSwapNote(task string, note swapNote) error {
+	text, err := json.Marshal(note)
+	if err == nil {
+		err = writeDurably(k.swapNotePath(task), text)
+	}
+	if err != nil {
+		return fmt.Errorf("record the progress of the restore: %w", err)
+	}
+	return nil
+}
+
+// swapping returns the places that are to be swapped.
+func (n swapNote) swapping() []swapPlace {
+	return slices.DeleteFunc(slices.Clone(n.Places), func(p swapPlace) bool { return p.Unchanged })
+}
+
+func liveMounts(places []swapPlace) (all []state.Mount) {
+	for _, p := range places {
+		all = append(all, state.Mount{Type: p.Live.Type, Source: p.Live.Source, Target: p.Live.Target})
+	}
+	return all
+}
+
+// swapTool runs an operation on the given places.
+func (k *Runner) swapTool(ctx context.Context, task string, op volumetool.Op, places ...swapPlace) (volumetool.Result, error) {
+	r := volumetool.Request{Op: op}
+	var mounts []state.Mount
+	for _, p := range places {
+		r.Swaps, mounts = append(r.Swaps, p.Swap), append(mounts, p.Mounts...)
+	}
+	return k.tool(ctx, task, mounts, r)
+}
+
+// swapIn replaces storage of a service with what fill writes. fill gets empty storage with the
+// same targets. It is called again if the daemon restarts before it has returned.
+func (k *Runner) swapIn(ctx context.Context, w *work, service string, places []state.Mount, fill fillFunc) (detail string, err error) {
+	return k.swapPlaces(ctx, w, service, places, fill, false)
+}
+
+// swapPlaces is swapIn. If onlyFilled is set, it leaves the places alone that fill leaves empty.
+func (k *Runner) swapPlaces(ctx context.Context, w *work, service string, places []state.Mount, fill fillFunc, onlyFilled bool) (string, error) {
+	if detail, resumed, err := k.resumeSwap(ctx, w); resumed {
+		return detail, err
+	}
+	t := w.task
+	w.progress.Enter("prepare")
+	if err := k.checkSwap(ctx, service, places); err != nil {
+		return "", err
+	}
+	note, err := k.stage(ctx, t, places)
+	if err != nil {
+		return "", err
+	}
+	var staged []state.Mount
+	for _, p := range note.Places {
+		staged = append(staged, p.Staged)
+	}
+	if note.Detail, err = fill(ctx, staged); err != nil {
+		return "", err
+	}
+	w.progress.Enter("sync")
+	settled, err := k.swapTool(ctx, t.ID, volumetool.OpSettle, note.Places...)
+	if err != nil {
+		return "", err
+	}
+	for n := range note.Places {
+		note.Places[n].Unchanged = onlyFilled && settled.Swaps[n].Empty
+	}
+	if len(note.swapping()) == 0 {
+		return "", errors.New("the restore wrote nothing to the service's volumes, so nothing was changed")
+	}
+	// A deploy may have changed the service's mounts in the meantime.
+	if err := k.checkSwap(ctx, service, places); err != nil {
+		return "", err
+	}
+	note.Filled = true
+	if err := k.saveSwapNote(t.ID, note); err != nil {
+		return "", err
+	}
+	return k.completeSwap(ctx, w, note)
+}
+
+// resumeSwap completes a swap whose data was staged before the daemon restarted. Otherwise it
+// removes what an earlier attempt has left.
+func (k *Runner) resumeSwap(ctx context.Context, w *work) (detail string, resumed bool, err error) {
+	note, err := readSwapNote(k.swapNotePath(w.task.ID))
+	switch {
+	case errors.Is(err, os.ErrNotExist):
+		return "", false, nil
+	case err != nil:
+		return "", true, err
+	case note.Filled && len(note.Places) == 0:
+		return note.Detail, true, nil
+	case note.Filled:
+		detail, err = k.completeSwap(ctx, w, note)
+		return detail, true, err
+	}
+	err = k.discardSwap(ctx, w.task.ID, note)
+	return "", err != nil, err
+}
+
+// checkSwap returns an error if the places cannot be replaced for the service.
+func (k *Runner) checkSwap(ctx context.Context, service string, places []state.Mount) error {
+	if k.storage == nil {
+		return errNoStorage
+	}
+	c, _ := k.Cluster.Current()
+	if len(places) == 0 {
+		return fmt.Errorf("%s has no volume or directory to restore into", service)
+	}
+	for _, m := range places {
+		if m.Subpath != "" {
+			return fmt.Errorf("%s mounts only a subpath of %s, which cannot be replaced on its own", service, m.Place())
+		}
+		if !c.Spec.Services[service].Container.MountsSource(m) {
+			return fmt.Errorf("%s no longer mounts %s", service, m.Place())
+		}
+	}
+	if err := plan.CanSwap(c, k.Host, places); err != nil {
+		return err
+	}
+	_, err := k.checkUnused(ctx, places, false)
+	return err
+}
+
+// checkUnused fails if a container can write to the places, and names those that only read.
+func (k *Runner) checkUnused(ctx context.Context, places []state.Mount, instances bool) (readers []string, err error) {
+	writers, readers, err := k.storage.Users(ctx, places, instances)
+	if err == nil && len(writers) > 0 {
+		err = fmt.Errorf("container %s is using the data, so nothing was changed: stop it and try again", writers[0])
+	}
+	return readers, err
+}
+
+// completeSwap stops the services and swaps the storage.
+func (k *Runner) completeSwap(ctx context.Context, w *work, note swapNote) (string, error) {
+	t, places := w.task, note.swapping()
+	var remarks []string
+	// The marker shows that a swap may have started. From then on only its outcome ends the task.
+	started := k.swapNotePath(t.ID) + ".started"
+	if _, err := os.Stat(started); errors.Is(err, os.ErrNotExist) {
+		w.progress.Enter("stop")
+		if err := k.vacateStorage(ctx, t, liveMounts(places)); err != nil {
+			return "", err
+		}
+		readers, err := k.checkUnused(ctx, liveMounts(places), true)
+		if err != nil {
+			return "", err
+		}
+		if len(readers) > 0 {
+			remarks = append(remarks, "restart "+strings.Join(readers, ", ")+", which may still read the previous data")
+		}
+		if err := writeDurably(started, nil); err != nil {
+			return "", fmt.Errorf("record the progress of the restore: %w", err)
+		}
+	}
+	w.progress.Enter("swap")
+	result, err := k.exchange(ctx, t, places)
+	if err != nil {
+		return "", err
+	}
+	var previous []string
+	for _, p := range places {
+		switch {
+		case p.Swap.Inside:
+			previous = append(previous, p.Swap.Before()+" in "+p.Live.Place())
+		case !p.Swap.Absent:
+			previous = append(previous, p.Staged.Place())
+		}
+	}
+	if len(previous) > 0 {
+		note.Detail += "; the previous data is kept in " + strings.Join(previous, ", ")
+	}
+	return note.Detail + noted(append(remarks, result.Notes...)), nil
+}
+
+// swapRetryDelay is the pause before repeating a swap whose outcome is unknown.
+const swapRetryDelay = 5 * time.Second
+
+// exchange repeats the swap until the storage is known to be entirely new or entirely old.
+func (k *Runner) exchange(ctx context.Context, t state.Task, places []swapPlace) (result volumetool.Result, err error) {
+	for {
+		for _, p := range places {
+			if err == nil && p.Swap.Absent && p.Live.Type == "volume" {
+				err = k.createLive(ctx, p.Live.Source)
+			}
+		}
+		if err == nil {
+			result, err = k.swapTool(ctx, t.ID, volumetool.OpSwap, places...)
+		}
+		if err == nil || errors.Is(err, volumetool.ErrNotSwapped) {
+			return result, err
+		}
+		k.Log.WarnContext(ctx, "cannot complete the switch to the restored data, retrying", "task", t.ID, "err", err)
+		// A helper whose connection was lost may still be at work.
+		for removed := false; !removed; removed = k.removeScratches(ctx, t.ID) {
+			if err = ctxtime.Sleep(ctx, swapRetryDelay); err != nil {
+				return result, err
+			}
+		}
+	}
+}
+
+// stopAllowance is how long a swap waits for running jobs, and for instances to stop in addition
+// to their drain time and grace period.
+const stopAllowance = 10 * time.Minute
+
+// vacateStorage lets running jobs finish, stops the services that mount the storage, and waits
+// until none of their instances remain.
+func (k *Runner) vacateStorage(ctx context.Context, t state.Task, storage []state.Mount) error {
+	began := time.Now()
+	for {
+		c, changed := k.Cluster.Current()
+		now, _ := c.Tasks.Get(t.Service)
+		left := plan.Occupants(c, k.Host, storage)
+		if job := slices.IndexFunc(left, func(i state.Instance) bool { return i.Role == state.RoleJob && i.Active() }); job >= 0 {
+			left = left[job : job+1]
+		} else if !now.Swapping() {
+			// After any other error, the outcome shows in the state.
+			err := k.Cluster.Propose(ctx, state.VacateStorage{Task: t.ID, Service: t.Service, Storage: storage})
+			if errors.Is(err, state.ErrRefused) || err != nil && time.Since(began) > stopAllowance {
+				return err
+			}
+		} else if len(left) == 0 {
+			return nil
+		}
+		for _, i := range left {
+			if s := c.Spec.Services[i.Service]; time.Since(began) > stopAllowance+s.Drain+s.GracePeriod() {
+				return fmt.Errorf("%s has not stopped, so nothing was changed", i.Name)
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-changed:
+		case <-time.After(lookInterval):
+		}
+	}
+}
