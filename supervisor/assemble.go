@@ -154,6 +154,8 @@ type Parts struct {
 	names *names.Options
 	// tunnels holds the options of the component that carries database replication. Nil disables it.
 	tunnels *tunnel.Options
+	// uiURL is notify.Options.UIURL.
+	uiURL string
 	// saveLog is agent.Options.SaveLog.
 	saveLog func(ctx context.Context, instance, container string) error
 }
@@ -291,7 +293,7 @@ func (n *Node) assembleLeader(p Parts) {
 	if n.health != nil {
 		log := p.Logger.With("part", "notify")
 		n.notifier = notify.NewSender(notify.Options{
-			Host: p.Self.Name, Cluster: n.cluster, Alive: n.alive, Log: log,
+			Host: p.Self.Name, Cluster: n.cluster, Alive: n.alive, UIURL: p.uiURL, Log: log,
 			Problems: func() []problems.Problem { return problems.Find(n.symptoms()) },
 		})
 		*n.whileLeading = append(*n.whileLeading, notify.Watcher{Look: n.symptoms, Log: proposer, Logger: log}.Lead, n.notifier.Lead)

@@ -231,6 +231,7 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 		Runtime:   metricCommands{s.engine},
 		Journal:   s.history.Decisions,
 		Record:    s.history.Take,
+		uiURL:     s.listeners.URL(),
 		Logger:    o.Log,
 		health:    s.health,
 		recorded:  s.allHistory(),

@@ -111,6 +111,7 @@ func readNotify(r *report, p place, v *value) state.Notify {
 				r.path(p.child("every"), "too frequent", "at least 10s")
 			}
 		},
+		"ui_url": into(&n.UIURL, readUIURL),
 		"receivers": func(r *report, p place, v *value) {
 			every(func(r *report, p place, v *value) {
 				if n.Receivers == nil {
@@ -215,7 +216,15 @@ func word[T ~string](words ...string) func(*report, place, *value) T {
 // readReceiverURL rejects URLs that may contain a secret, because the file is
 // copied to all hosts and is visible to every API client.
 func readReceiverURL(r *report, p place, v *value) string {
-	const want = "a URL without a secret, such as http://alertmanager:9093; use url_file for any other URL"
+	return readPlainURL(r, p, v, "a URL without a secret, such as http://alertmanager:9093; use url_file for any other URL")
+}
+
+func readUIURL(r *report, p place, v *value) string {
+	return readPlainURL(r, p, v, "the URL of the web UI, such as https://ops.example.com")
+}
+
+// readPlainURL reads an HTTP or HTTPS URL without credentials, a query or a fragment.
+func readPlainURL(r *report, p place, v *value, want string) string {
 	str(r, p, v)
 	u, err := url.Parse(v.text)
 	if !r.isBad(p) && (err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "") {

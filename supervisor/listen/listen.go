@@ -185,9 +185,9 @@ func (l *Listeners) Addr() net.Addr {
 	return l.tcp.Addr()
 }
 
-// page returns the URL of the web UI for a browser on this host, or on another
+// URL returns the URL of the web UI for a browser on this host, or on another
 // host if the API listens on all addresses.
-func (l *Listeners) page() string {
+func (l *Listeners) URL() string {
 	addr, ok := l.Addr().(*net.TCPAddr)
 	if !ok {
 		return ""
@@ -211,7 +211,7 @@ func (l *Listeners) Serve(ctx context.Context, b api.Backend) error {
 	var signIns signin.Desk
 	trail := audit.New(b, log)
 	one := func(on net.Listener, opts api.Options) {
-		opts.Log, opts.Stopping, opts.SignIns, opts.Page, opts.Now = log, ctx.Done(), &signIns, l.page(), l.options.Now
+		opts.Log, opts.Stopping, opts.SignIns, opts.Page, opts.Now = log, ctx.Done(), &signIns, l.URL(), l.options.Now
 		g.Go(func() error {
 			opts.CombinedMetrics, opts.Audit = l.options.CombinedMetrics, trail
 			h, err := api.Handler(b, opts)

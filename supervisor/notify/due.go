@@ -40,6 +40,14 @@ func (b batch) sent() []uint64 {
 	return all
 }
 
+// through returns the part of the batch up to and including an event.
+func (b batch) through(seq uint64) batch {
+	if n := slices.IndexFunc(b.events, func(e state.Event) bool { return e.Seq > seq }); n >= 0 {
+		b.upto, b.events = min(b.upto, b.events[n].Seq-1), b.events[:n]
+	}
+	return b
+}
+
 // due returns the batch to send to a receiver now, and the time to check again,
 // which is zero if only a new event can change the result. It depends only on
 // the state and the time, so every leader gets the same result.

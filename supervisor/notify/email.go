@@ -5,12 +5,16 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"mime"
 	"mime/quotedprintable"
 	"net"
 	"net/smtp"
+	"net/textproto"
+	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,7 +29,7 @@ const (
 )
 
 // mail sends a message by SMTP.
-func mail(ctx context.Context, r state.Receiver, password string, m message) error {
+func mail(ctx context.Context, r state.Receiver, password string, roots *x509.CertPool, m message) error {
 	host, _, err := net.SplitHostPort(r.Server)
 	if err != nil {
 		return err
@@ -35,12 +39,10 @@ func mail(ctx context.Context, r state.Receiver, password string, m message) err
 		return err
 	}
 	defer conn.Close()
-	if deadline, ok := ctx.Deadline(); ok {
-		if err := conn.SetDeadline(deadline); err != nil {
-			return err
-		}
-	}
-	encrypted := &tls.Config{ServerName: host}
+	plain := conn
+	// Closing the connection interrupts the pending call, which reports the failure.
+	defer context.AfterFunc(ctx, func() { _ = plain.Close() })()
+	encrypted := &tls.Config{ServerName: host, RootCAs: roots}
 	security := cmp.Or(r.Security, securityStartTLS)
 	if security == securityTLS {
 		conn = tls.Client(conn, encrypted)
@@ -50,6 +52,11 @@ func mail(ctx context.Context, r state.Receiver, password string, m message) err
 		return fmt.Errorf("connect to the mail server: %w", err)
 	}
 	defer c.Close()
+	// Without a host name, the sender's domain is used.
+	name, _ := os.Hostname()
+	if err := c.Hello(helloName(name, r.From)); err != nil {
+		return fmt.Errorf("greet the mail server: %w", err)
+	}
 	if security == securityStartTLS {
 		if ok, _ := c.Extension("STARTTLS"); !ok {
 			return errors.New("the mail server does not offer STARTTLS: set security to tls, or to none on a trusted network")
@@ -59,39 +66,96 @@ func mail(ctx context.Context, r state.Receiver, password string, m message) err
 		}
 	}
 	if r.User != "" {
-		if err := c.Auth(smtp.PlainAuth("", r.User, password, host)); err != nil {
+		if err := authenticate(c, host, r.User, password); err != nil {
 			return fmt.Errorf("log in to the mail server as %s: %w", r.User, err)
 		}
 	}
-	if err := submit(c, r, m); err != nil {
-		return err
-	}
-	// The server has accepted the message, so an error here does not matter.
+	err = submit(c, r, m)
+	// The outcome is known, so an error here does not matter.
 	_ = c.Quit()
-	return nil
+	return err
 }
 
+// helloName returns the name with which this host greets a mail server. Many servers
+// reject a name that is not fully qualified.
+func helloName(hostname, from string) string {
+	if strings.Contains(hostname, ".") && !strings.HasPrefix(hostname, "localhost.") {
+		return hostname
+	}
+	return from[strings.LastIndex(from, "@")+1:]
+}
+
+// authenticate logs in with PLAIN or, if the server offers only that, with LOGIN.
+func authenticate(c *smtp.Client, host, user, password string) error {
+	_, offer := c.Extension("AUTH")
+	switch offered := strings.Fields(strings.ToUpper(offer)); {
+	case slices.Contains(offered, "PLAIN"):
+		return c.Auth(smtp.PlainAuth("", user, password, host))
+	case slices.Contains(offered, "LOGIN"):
+		return c.Auth(&loginAuth{replies: []string{user, password}})
+	}
+	return fmt.Errorf("the server supports neither PLAIN nor LOGIN; it offers %q", offer)
+}
+
+// loginAuth is the LOGIN mechanism, which Microsoft 365 requires and net/smtp lacks. The
+// prompts differ among servers, but their order does not.
+type loginAuth struct{ replies []string }
+
+func (a *loginAuth) Start(server *smtp.ServerInfo) (string, []byte, error) {
+	if !server.TLS {
+		return "", nil, errors.New("the connection is not encrypted")
+	}
+	return "LOGIN", nil, nil
+}
+
+func (a *loginAuth) Next(_ []byte, more bool) ([]byte, error) {
+	if !more {
+		return nil, nil
+	}
+	if len(a.replies) == 0 {
+		return nil, errors.New("the server sent an unexpected prompt")
+	}
+	reply := a.replies[0]
+	a.replies = a.replies[1:]
+	return []byte(reply), nil
+}
+
+// submit sends a message to the recipients that the server accepts.
 func submit(c *smtp.Client, r state.Receiver, m message) error {
 	if err := c.Mail(r.From); err != nil {
 		return fmt.Errorf("the mail server rejected the sender %s: %w", r.From, err)
 	}
+	var rejected []string
 	for _, to := range r.To {
-		if err := c.Rcpt(to); err != nil {
-			return fmt.Errorf("the mail server rejected the recipient %s: %w", to, err)
+		err := c.Rcpt(to)
+		if _, replied := errors.AsType[*textproto.Error](err); replied {
+			rejected = append(rejected, fmt.Sprintf("the mail server rejected the recipient %s: %s", to, strings.Join(strings.Fields(err.Error()), " ")))
+		} else if err != nil {
+			return err
 		}
 	}
-	w, err := c.Data()
+	if len(rejected) == len(r.To) {
+		return errors.New(strings.Join(rejected, "; "))
+	}
+	text, err := formatEmail(r, m)
 	if err != nil {
 		return err
 	}
-	text, err := formatEmail(r, m)
+	w, err := c.Data()
 	if err != nil {
 		return err
 	}
 	if _, err := w.Write(text); err != nil {
 		return err
 	}
-	return w.Close()
+	if err := w.Close(); err != nil {
+		reply, replied := errors.AsType[*textproto.Error](err)
+		return failure{error: fmt.Errorf("the mail server did not accept the message: %w", err), final: replied && reply.Code >= 500}
+	}
+	if len(rejected) > 0 {
+		return failure{error: errors.New(strings.Join(rejected, "; ") + "; the other recipients got the message"), final: true, partial: true}
+	}
+	return nil
 }
 
 // formatEmail returns the email's header and body.

@@ -3,6 +3,7 @@ package notify
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,7 +20,9 @@ type message struct {
 	// project is the cluster's user-facing name, and host is the sending host.
 	project string
 	host    string
-	at      time.Time
+	// ui is the URL of the web UI without a trailing slash, or "".
+	ui string
+	at time.Time
 	// events have their messages filled in.
 	events []state.Event
 }
@@ -45,39 +48,74 @@ func (m message) severity() state.Severity {
 	return worst
 }
 
-// title returns the first event's message and the number of further events.
+// title returns the main event's message and the number of further events.
 func (m message) title() string {
-	title := m.project + ": " + clean(strings.Join(strings.Fields(m.events[0].Message), " "), 150)
+	title := m.project + ": " + clean(strings.Join(strings.Fields(m.main().Message), " "), 150)
 	if more := len(m.events) - 1; more > 0 {
 		title += fmt.Sprintf(" (+%d)", more)
 	}
 	return title
 }
 
-// lines returns one entry per event, including its hint.
+// explains reports whether e is a symptom of the problem that cause raises or clears.
+func explains(cause, e state.Event) bool {
+	return cause.Alert != nil && e.Alert != nil && cause.Kind == e.Kind && cause.Alert.Cause == "" && e.Alert.Cause == cause.Alert.ID()
+}
+
+// isSymptom reports whether the message also has the cause of an event.
+func (m message) isSymptom(e state.Event) bool {
+	return slices.ContainsFunc(m.events, func(cause state.Event) bool { return explains(cause, e) })
+}
+
+// main returns the first event that is not a symptom of another.
+func (m message) main() state.Event {
+	return m.events[slices.IndexFunc(m.events, func(e state.Event) bool { return !m.isSymptom(e) })]
+}
+
+// lines returns one entry per event, including its hint and its runbook. Symptoms follow
+// their cause.
 func (m message) lines() (all []string) {
+	const indent = "\n    "
+	listed := map[uint64]bool{}
 	for _, e := range m.events {
-		line := e.At.UTC().Format("15:04:05") + " "
+		if m.isSymptom(e) {
+			continue
+		}
+		line := e.At.UTC().Format(time.RFC3339) + " "
 		if e.Severity != state.SeverityInfo {
 			line += string(e.Severity) + ": "
 		}
 		line += clean(e.Message, 600)
 		if e.Alert != nil && e.Kind == state.EventProblemRaised && e.Alert.Hint != "" {
-			line += "\n         " + clean(e.Alert.Hint, 300)
+			line += indent + clean(e.Alert.Hint, 300)
+		}
+		if book := m.runbook(e); book != "" && e.Kind == state.EventProblemRaised {
+			line += indent + "runbook: " + book
 		}
 		all = append(all, line)
+		for _, symptom := range m.events {
+			if explains(e, symptom) && !listed[symptom.Seq] {
+				all, listed[symptom.Seq] = append(all, indent[1:]+"- "+clean(symptom.Message, 600)), true
+			}
+		}
 	}
 	return all
 }
 
-// text joins the lines, truncated to at most the given number of bytes.
+// text joins the lines and the link to the web UI, truncated to at most the given number
+// of bytes.
 func (m message) text(most int) string {
+	footer := ""
+	if link := m.link(m.main()); link != "" && len(link) < most/2 {
+		footer = "\n" + link
+	}
+	most -= len(footer)
 	lines := m.lines()
 	text := strings.Join(lines, "\n")
 	for n := len(lines) - 1; len(text) > most && n > 0; n-- {
 		text = strings.Join(lines[:n], "\n") + fmt.Sprintf("\n… and %d more: supervisord events", len(lines)-n)
 	}
-	return clean(text, most)
+	return clean(text, most) + footer
 }
 
 // clean removes control characters from text and truncates it to at most the

@@ -44,9 +44,11 @@ func posts(r state.Receiver, s secrets, m message) ([]post, error) {
 		return one(to, map[string]any{"content": "**" + m.title() + "**\n" + m.text(1700), "allowed_mentions": map[string]any{"parse": []string{}}})
 	case state.ReceiverNtfy:
 		priority := map[state.Severity]string{state.SeverityError: "high", state.SeverityWarning: "default"}[m.severity()]
-		return []post{{to, map[string]string{
-			"Content-Type": "text/plain; charset=utf-8", "Title": mime.QEncoding.Encode("utf-8", m.title()), "Priority": cmp.Or(priority, "low"),
-		}, []byte(m.text(4000))}}, nil
+		header := map[string]string{"Content-Type": "text/plain; charset=utf-8", "Title": mime.QEncoding.Encode("utf-8", m.title()), "Priority": cmp.Or(priority, "low")}
+		if link := m.link(m.main()); link != "" {
+			header["Click"] = link
+		}
+		return []post{{to, header, []byte(m.text(4000))}}, nil
 	case state.ReceiverPagerDuty:
 		return pagerDuty(cmp.Or(to, "https://events.pagerduty.com/v2/enqueue"), s.key, m)
 	}
@@ -69,6 +71,7 @@ func alertmanager(to string, m message) ([]post, error) {
 		Annotations map[string]string `json:"annotations"`
 		StartsAt    time.Time         `json:"startsAt"`
 		EndsAt      time.Time         `json:"endsAt"`
+		Source      string            `json:"generatorURL,omitempty"`
 	}
 	var all []alert
 	for _, e := range m.events {
@@ -78,10 +81,12 @@ func alertmanager(to string, m message) ([]post, error) {
 		a := alert{
 			Labels:      map[string]string{"alertname": e.Alert.Key, "subject": e.Alert.Subject, "severity": string(e.Alert.Severity), "project": m.project, "cluster": m.cluster},
 			Annotations: map[string]string{"summary": clean(e.Alert.Summary, 2000)},
-			StartsAt:    e.Alert.Since, EndsAt: m.at.Add(activeFor),
+			StartsAt:    e.Alert.Since, EndsAt: m.at.Add(activeFor), Source: m.link(e),
 		}
-		if e.Alert.Hint != "" {
-			a.Annotations["hint"] = clean(e.Alert.Hint, 2000)
+		for name, value := range map[string]string{"hint": clean(e.Alert.Hint, 2000), "cause": e.Alert.Cause, "runbook_url": m.runbook(e)} {
+			if value != "" {
+				a.Annotations[name] = value
+			}
 		}
 		if e.Kind == state.EventProblemCleared {
 			a.EndsAt = e.At
@@ -94,7 +99,14 @@ func alertmanager(to string, m message) ([]post, error) {
 // webhook formats a message and signs it according to the Standard Webhooks
 // specification, so that libraries can verify it.
 func webhook(to, key string, m message) ([]post, error) {
+	runbooks := map[string]string{}
+	for _, e := range m.events {
+		if book := m.runbook(e); book != "" {
+			runbooks[e.Alert.Key] = book
+		}
+	}
 	all, err := one(to, map[string]any{
+		"url": m.link(m.main()), "runbooks": runbooks,
 		"id": m.id, "project": m.project, "cluster": m.cluster, "host": m.host, "at": m.at, "title": m.title(), "severity": m.severity(), "events": m.events,
 	})
 	if err != nil {
@@ -138,7 +150,13 @@ func pagerDuty(to, key string, m message) (all []post, err error) {
 			body["event_action"] = "trigger"
 			body["payload"] = map[string]any{
 				"summary": clean(m.project+": "+e.Alert.Summary, 1000), "source": m.host, "severity": e.Alert.Severity,
-				"timestamp": e.Alert.Since, "component": e.Alert.Subject, "class": e.Alert.Key, "custom_details": map[string]string{"hint": e.Alert.Hint},
+				"timestamp": e.Alert.Since, "component": e.Alert.Subject, "class": e.Alert.Key, "custom_details": map[string]string{"hint": e.Alert.Hint, "cause": e.Alert.Cause},
+			}
+			if link := m.link(e); link != "" {
+				body["client"], body["client_url"] = "supervisord", link
+			}
+			if book := m.runbook(e); book != "" {
+				body["links"] = []map[string]string{{"href": book, "text": "Runbook"}}
 			}
 		}
 		p, err := one(to, body)
@@ -185,7 +203,8 @@ func do(client *http.Client, req *http.Request) error {
 	defer answer.Body.Close()
 	body, _ := io.ReadAll(io.LimitReader(answer.Body, 4<<10)) // the status suffices if this fails
 	if answer.StatusCode < 200 || answer.StatusCode > 299 {
-		return fmt.Errorf("the receiver responded with %s: %s", answer.Status, strings.Join(strings.Fields(clean(string(body), 200)), " "))
+		err := fmt.Errorf("the receiver responded with %s: %s", answer.Status, strings.Join(strings.Fields(clean(string(body), 200)), " "))
+		return httpFailure(err, answer, time.Now())
 	}
 	return nil
 }

@@ -32,6 +32,7 @@ func TestNotificationPayloads(t *testing.T) {
 		{Seq: 9, At: epoch, Kind: state.EventProblemCleared, Severity: state.SeverityInfo, Alert: &solved, Duration: time.Hour},
 		{Seq: 10, At: epoch, Kind: state.EventReleaseHealthy, Revision: 4, Duration: 3 * time.Second},
 	})
+	m.ui = "https://ops.example.com/svd"
 	var got bytes.Buffer
 	for _, kind := range []state.ReceiverType{
 		state.ReceiverAlertmanager, state.ReceiverWebhook, state.ReceiverSlack, state.ReceiverDiscord, state.ReceiverNtfy, state.ReceiverPagerDuty,

@@ -53,5 +53,7 @@ func (s secrets) redact(err error) error {
 	if text == err.Error() {
 		return err
 	}
-	return errors.New(text)
+	f := failureOf(err)
+	f.error = errors.New(text)
+	return f
 }

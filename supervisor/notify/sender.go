@@ -2,11 +2,13 @@ package notify
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
 	"net/http"
+	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -35,13 +37,18 @@ type Options struct {
 	Alive func() error
 	// Problems returns the current problems, most severe first.
 	Problems func() []problems.Problem
-	Log      *slog.Logger
+	// UIURL is the URL of this host's web UI. Messages link to it unless the compose file
+	// sets another. It may be empty.
+	UIURL string
+	Log   *slog.Logger
 }
 
 // Sender delivers events to the receivers while this host is the leader.
 type Sender struct {
 	Options
 	client *http.Client
+	// mailRoots holds the CAs of mail servers. nil selects the system's.
+	mailRoots *x509.CertPool
 
 	mu       sync.Mutex
 	standing map[string]*standing
@@ -58,6 +65,16 @@ type standing struct {
 	// last sent to an Alertmanager.
 	tries     int
 	refreshed time.Time
+	// config is the receiver's configuration that the status belongs to.
+	config state.Receiver
+	// rejected is set if the last message was dropped. The failure is reported until a
+	// message is accepted.
+	rejected bool
+	// repeat is the last event of a message that failed. The retry has the same events, and
+	// so the same ID, because the receiver may have processed the message after all.
+	repeat uint64
+	// singly is the last event of a message that was rejected as a whole.
+	singly uint64
 	// unrecorded is a completed delivery that has not been committed yet.
 	unrecorded *state.FinishDelivery
 }
@@ -166,7 +183,11 @@ func (s *Sender) round(ctx context.Context, c state.Cluster, sending *sync.WaitG
 			st = &standing{Receiver: exchange.Receiver{Name: name}}
 			s.standing[name] = st
 		}
-		st.Type = c.Spec.Notify.Receivers[name].Type
+		if r := c.Spec.Notify.Receivers[name]; !reflect.DeepEqual(r, st.config) {
+			// Earlier failures do not apply to a changed receiver.
+			st.config, st.Type = r, r.Type
+			st.succeed(0)
+		}
 		if st.busy || now.Before(st.retry) {
 			continue
 		}
@@ -186,46 +207,6 @@ func (s *Sender) round(ctx context.Context, c state.Cluster, sending *sync.WaitG
 	return next
 }
 
-// serve sends the due events to one receiver.
-func (s *Sender) serve(ctx context.Context, name string, refresh bool) {
-	// Finish an in-flight message after leadership ends, because aborting would
-	// leave its delivery unknown.
-	finish, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	defer cancel()
-	stop := context.AfterFunc(ctx, func() {
-		t := time.NewTimer(finishTimeout)
-		defer t.Stop()
-		select {
-		case <-t.C:
-			cancel()
-		case <-finish.Done():
-		}
-	})
-	defer stop()
-	sent, err := s.deliver(finish, name)
-	if err == nil && refresh {
-		err = s.refresh(finish, name)
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	st := s.standing[name]
-	st.busy = false
-	if errors.Is(err, state.ErrRefused) {
-		// Another host is sending. Check again later.
-		st.retry = time.Now().Add(maxPause)
-		return
-	}
-	if err != nil {
-		st.fail(err)
-		s.Log.WarnContext(ctx, "a notification was not sent, retrying", "receiver", name, "err", err, "failures", st.tries)
-		return
-	}
-	st.succeed(sent)
-	if refresh {
-		st.refreshed = time.Now()
-	}
-}
-
 func (st *standing) fail(err error) {
 	now := time.Now()
 	if st.FailingSince.IsZero() {
@@ -233,44 +214,16 @@ func (st *standing) fail(err error) {
 	}
 	st.Error = err.Error()
 	st.Failed++
-	st.retry = now.Add(min(maxRetry, firstRetry<<min(st.tries, 10)))
+	st.retry = now.Add(max(failureOf(err).wait, min(maxRetry, firstRetry<<min(st.tries, 10))))
 	st.tries++
 }
 
 func (st *standing) succeed(sent int) {
-	st.FailingSince, st.Error, st.tries, st.retry = time.Time{}, "", 0, time.Time{}
+	st.FailingSince, st.Error, st.tries, st.retry, st.rejected = time.Time{}, "", 0, time.Time{}, false
 	if sent > 0 {
 		st.Sent++
 		st.LastSent = time.Now().UTC()
 	}
-}
-
-// deliver sends the due events and records the delivery in the state. It first
-// claims the receiver, so that no other host sends the same events.
-func (s *Sender) deliver(ctx context.Context, name string) (sent int, err error) {
-	if err := s.record(ctx, name, nil); err != nil {
-		return 0, err
-	}
-	c, _ := s.Cluster.Current()
-	if b, _ := due(c, name, s.Cluster.Now()); len(b.events) == 0 {
-		if b.ahead {
-			err = s.Cluster.Propose(ctx, state.FinishDelivery{Receiver: name, Host: s.Host, Upto: b.upto})
-		}
-		return 0, err
-	}
-	if err := s.Cluster.Propose(ctx, state.ClaimDelivery{Receiver: name, Host: s.Host}); err != nil {
-		return 0, fmt.Errorf("claim the receiver: %w", err)
-	}
-	// The previous claimant may have sent events meanwhile.
-	c, _ = s.Cluster.Current()
-	b, _ := due(c, name, s.Cluster.Now())
-	done := state.FinishDelivery{Receiver: name, Host: s.Host}
-	if len(b.events) > 0 {
-		if err = s.transmit(ctx, c.Spec.Notify.Receivers[name], newMessage(c, s.Host, name, s.Cluster.Now(), s.renewed(c, b.events))); err == nil {
-			done.Upto, done.Sent = b.upto, b.sent()
-		}
-	}
-	return len(done.Sent), errors.Join(err, s.record(context.WithoutCancel(ctx), name, &done))
 }
 
 // record commits a completed delivery. If the commit fails, it is retried
@@ -310,7 +263,7 @@ func (s *Sender) refresh(ctx context.Context, name string) error {
 	if len(open) == 0 {
 		return nil
 	}
-	return s.transmit(ctx, r, newMessage(c, s.Host, name, s.Cluster.Now(), s.renewed(c, open)))
+	return s.transmit(ctx, r, s.message(c, name, s.renewed(c, open)))
 }
 
 // renewed returns the events with each open alert updated to its current cause,
@@ -348,7 +301,10 @@ func (s *Sender) transmit(ctx context.Context, r state.Receiver, m message) erro
 		}
 	}
 	if r.Type == state.ReceiverEmail {
-		if err := mail(ctx, r, secret.key, m); err != nil {
+		if err := mail(ctx, r, secret.key, s.mailRoots, m); err != nil {
+			if ctx.Err() != nil && !failureOf(err).final {
+				return fmt.Errorf("the mail server did not respond in time: %w", ctx.Err())
+			}
 			return secret.redact(err)
 		}
 		return nil
@@ -377,6 +333,10 @@ func (s *Sender) TestNotifications(ctx context.Context, name string) (map[string
 		}
 		all.Go(func() {
 			err := s.test(ctx, c, to, r)
+			if err == nil {
+				// The receiver works again, so retry now.
+				s.update(to, func(st *standing) { st.succeed(0) })
+			}
 			mu.Lock()
 			defer mu.Unlock()
 			results[to] = err
@@ -392,13 +352,13 @@ func (s *Sender) TestNotifications(ctx context.Context, name string) (map[string
 func (s *Sender) test(ctx context.Context, c state.Cluster, name string, r state.Receiver) error {
 	now := s.Cluster.Now()
 	a := state.Alert{
-		Key: "test", Subject: "receiver " + name, Severity: state.SeverityInfo, Since: now, Raised: now,
+		Key: testKey, Subject: "receiver " + name, Severity: state.SeverityInfo, Since: now, Raised: now,
 		Summary: "this is a test notification from " + s.Host + "; no action is needed",
 	}
 	e := state.Event{Seq: uint64(now.UnixMilli()), At: now, Kind: state.EventProblemRaised, Severity: a.Severity, Alert: &a}
-	if err := s.transmit(ctx, r, newMessage(c, s.Host, name, now, []state.Event{e})); err != nil || r.Type != state.ReceiverPagerDuty {
+	if err := s.transmit(ctx, r, s.message(c, name, []state.Event{e})); err != nil || r.Type != state.ReceiverPagerDuty {
 		return err
 	}
 	e.Kind = state.EventProblemCleared
-	return s.transmit(ctx, r, newMessage(c, s.Host, name, now, []state.Event{e}))
+	return s.transmit(ctx, r, s.message(c, name, []state.Event{e}))
 }

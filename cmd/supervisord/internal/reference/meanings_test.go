@@ -165,6 +165,7 @@ func meanings() map[string]string {
 		"x-supervisor.status_page.path":                           "path of the page if the hostname belongs to a service (default: the page uses the entire hostname)",
 		"x-supervisor.status_page.tls":                            "TLS for a dedicated hostname, as in `x-ingress.tls` (default: none)",
 		"x-supervisor.status_page.services":                       "services to show, each with its public name, such as `backend: API`. Required",
+		"x-supervisor.notify.ui_url":                              "URL of the web UI, for links in notifications (default: the leader's API address)",
 		"x-supervisor.notify.heartbeat.url_file":                  "file on the hosts (mode 600) with a URL that is called while the cluster is working, so that an external monitor can alert you when the calls stop",
 		"x-supervisor.notify.heartbeat.every":                     "heartbeat interval (default 1m)",
 		"x-supervisor.notify.receivers.NAME.type":                 "receiver type. Required",

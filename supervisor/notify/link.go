@@ -1,0 +1,41 @@
+package notify
+
+import (
+	"net/url"
+	"strings"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// testKey is the problem key of a test notification.
+const testKey = "test"
+
+// link returns the URL of the page in the web UI that an event is about, or "" if the
+// address of the web UI is unknown.
+func (m message) link(e state.Event) string {
+	if m.ui == "" {
+		return ""
+	}
+	subject := ""
+	switch {
+	case e.Alert != nil:
+		subject = e.Alert.Subject
+	case e.Service != "":
+		subject = "service " + e.Service
+	}
+	if name, ok := strings.CutPrefix(subject, "service "); ok {
+		return m.ui + "/#/services/" + url.PathEscape(name)
+	}
+	if name, ok := strings.CutPrefix(subject, "host "); ok {
+		return m.ui + "/#/hosts/" + url.PathEscape(name)
+	}
+	return m.ui + "/"
+}
+
+// runbook returns the URL of the runbook for an event's problem, or "" if there is none.
+func (m message) runbook(e state.Event) string {
+	if m.ui == "" || e.Alert == nil || e.Alert.Key == testKey {
+		return ""
+	}
+	return m.ui + "/runbooks/" + url.PathEscape(e.Alert.Key)
+}
