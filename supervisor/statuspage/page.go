@@ -42,7 +42,7 @@ type Page struct {
 	mu sync.Mutex
 	// past caches the uptime of completed days, which never changes, by date
 	// and service.
-	past map[string]float64
+	past map[string]day
 	// recent caches the history read at recentAt, because the page is public
 	// and may be requested often.
 	recent   recorded
@@ -69,11 +69,10 @@ func (p *Page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if name, isBadge := strings.CutPrefix(r.URL.Path, "/badge/"); isBadge {
-		for _, s := range c.Spec.StatusPage.Services {
-			if slug(s.Name)+".svg" == name {
-				p.show(w, r, "image/svg+xml", "badge", badgeOf(s.Name, statusOf(c, s.Service)))
-				return
-			}
+		name, isSVG := strings.CutSuffix(name, ".svg")
+		if s, ok := badges(c.Spec.StatusPage.Services)[name]; ok && isSVG {
+			p.show(w, r, "image/svg+xml", "badge", badgeOf(s.Name, statusOf(c, s.Service)))
+			return
 		}
 	}
 	if r.URL.Path != "/" {
@@ -87,8 +86,8 @@ func (p *Page) report(ctx context.Context, c state.Cluster) report {
 	past := p.loadHistory(ctx, c)
 	out := report{Title: cmp.Or(c.Spec.StatusPage.Title, "Status"), At: p.Now().UTC(), Outages: outages(c, past.events)}
 	for _, s := range c.Spec.StatusPage.Services {
-		days := past.days[s.Service]
-		out.Services = append(out.Services, service{Name: s.Name, Slug: slug(s.Name), Now: statusOf(c, s.Service), Days: days, Uptime: mean(days)})
+		days := withOutages(past.days[s.Service], s.Name, out.Outages, out.At)
+		out.Services = append(out.Services, service{Name: s.Name, Now: statusOf(c, s.Service), Days: days, Uptime: uptime(days)})
 	}
 	out.All = worst(out.Services)
 	return out
@@ -105,21 +104,20 @@ func (p *Page) loadHistory(ctx context.Context, c state.Cluster) recorded {
 	}
 	out := recorded{revision: c.Spec.Revision, days: map[string][]day{}}
 	if p.past == nil {
-		p.past = map[string]float64{}
+		p.past = map[string]day{}
 	}
 	today := now.Truncate(24 * time.Hour)
 	for n := range Days {
 		date := today.AddDate(0, 0, n+1-Days)
 		for _, s := range c.Spec.StatusPage.Services {
 			key := date.Format(time.DateOnly) + " " + s.Service
-			share, known := p.past[key]
+			d, known := p.past[key]
 			if !known {
-				share = p.read(ctx, s.Service, date)
-				if date.Before(today) && ctx.Err() == nil {
-					p.past[key] = share
+				if d, known = p.read(ctx, s.Service, date); known && date.Before(today) {
+					p.past[key] = d
 				}
 			}
-			out.days[s.Service] = append(out.days[s.Service], day{date, share})
+			out.days[s.Service] = append(out.days[s.Service], d)
 		}
 	}
 	events, err := p.History.Recorded(ctx, exchange.RecordedQuery{From: today.AddDate(0, 0, 1-Days), Step: 24 * time.Hour, Steps: Days})
@@ -131,15 +129,15 @@ func (p *Page) loadHistory(ctx context.Context, c state.Cluster) recorded {
 	return out
 }
 
-// read returns a service's uptime on a day, at one-minute resolution.
-func (p *Page) read(ctx context.Context, service string, date time.Time) float64 {
+// read returns a service's record of a day. It returns false if the history cannot be read.
+func (p *Page) read(ctx context.Context, service string, date time.Time) (day, bool) {
 	q := exchange.RecordedQuery{From: date, Step: time.Minute, Steps: 24 * 60, Subjects: []exchange.Subject{{Kind: exchange.OfService, Name: service}}}
 	found, err := p.History.Recorded(ctx, q)
 	p.failed(ctx, err)
 	if err != nil || len(found.Subjects) != 1 {
-		return -1
+		return day{Date: date}, false
 	}
-	return uptime(found.Subjects[0])
+	return dayOf(date, found.Subjects[0]), true
 }
 
 func (p *Page) failed(ctx context.Context, err error) {
@@ -192,11 +190,9 @@ func templates() (*template.Template, error) {
 			}
 			return "operational"
 		},
-		"date":  func(t time.Time) string { return t.UTC().Format("2 January 2006") },
-		"clock": func(t time.Time) string { return t.UTC().Format("2 January 2006, 15:04 UTC") },
-		"lasted": func(from, until time.Time) string {
-			return state.Brief(max(time.Minute, until.Sub(from).Round(time.Minute)))
-		},
+		"date":   func(t time.Time) string { return t.UTC().Format("2 January 2006") },
+		"clock":  func(t time.Time) string { return t.UTC().Format("2 January 2006, 15:04 UTC") },
+		"lasted": lasted,
 	}).Parse(page)
 }
 

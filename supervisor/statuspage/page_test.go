@@ -6,8 +6,10 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +17,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/served"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/statuspage"
 )
@@ -64,7 +67,7 @@ func example() (state.Cluster, past) {
 	}
 	for _, name := range []string{"shop-backend", "search", "mail"} {
 		c.Scales = c.Scales.Put(name, state.Scale{Service: name, Desired: 1})
-		i := state.Instance{ID: name, Name: name + "-1", Service: name, Slot: 1, Host: "secret-host", Address: "10.9.8.7:4000", Phase: state.Ready}
+		i := state.Instance{ID: state.InstanceID(name, 1, 1), Name: name + "-1", Service: name, Slot: 1, Host: "secret-host", Address: "10.9.8.7:4000", Phase: state.Ready}
 		if name == "mail" {
 			i.Unhealthy = "secret reason"
 		}
@@ -119,14 +122,64 @@ func TestStatusPageShowsServiceStatus(t *testing.T) {
 		}
 	}
 	// The crash-looping instance has just restarted.
-	again, _ := c.Instances.Get("mail")
+	again, _ := c.Instances.Get(state.InstanceID("mail", 1, 1))
 	again.Unhealthy = ""
 	c.Instances = c.Instances.Put(again.ID, again)
+	c.Time, c.Failures = now, c.Failures.Put("mail", state.FailureStreak{Service: "mail", Count: 3, Last: now})
 	if w := get(&statuspage.Page{Cluster: fixed(c)}, "/badge/mail.svg"); !strings.Contains(w.Body.String(), "down") {
 		t.Errorf("a service that ends again and again is %s", w.Body)
 	}
 	c.Spec.StatusPage = nil
 	if w := get(&statuspage.Page{Cluster: fixed(c)}, "/"); w.Code != http.StatusNotFound {
 		t.Errorf("without a page in the file: %d", w.Code)
+	}
+}
+
+// perfect is a history in which two instances have always been ready, and have served for
+// the given fraction of each minute.
+type perfect struct{ up exchange.Figure }
+
+func (p perfect) Recorded(_ context.Context, q exchange.RecordedQuery) (out exchange.Recorded, err error) {
+	all := func(f exchange.Figure) []exchange.Figure { return slices.Repeat([]exchange.Figure{f}, q.Steps) }
+	for range q.Subjects {
+		out.Subjects = append(out.Subjects, exchange.Recording{Columns: map[exchange.Column][]exchange.Figure{
+			exchange.ColumnReady: all(2), exchange.ColumnWanted: all(2), served.ColumnServing: all(2 * p.up), served.ColumnUp: all(p.up),
+		}})
+	}
+	return out, nil
+}
+
+func TestUptimeAgreesWithIncidents(t *testing.T) {
+	for name, tc := range map[string]struct {
+		up    exchange.Figure
+		alert state.Alert
+		want  []string
+	}{
+		"an outage":           {1, state.Alert{Key: "service_down"}, []string{"<small>99.99%", "for 4 minutes"}},
+		"the first start":     {1, state.Alert{Key: "service_down", FirstStart: true}, []string{"<small>100.00%", "No incidents"}},
+		"unhealthy instances": {.5, state.Alert{Key: "latency"}, []string{"<small>50.00%"}},
+	} {
+		c, _ := example()
+		c.Spec.StatusPage.Services, c.Alerts = c.Spec.StatusPage.Services[:1], state.Table[state.Alert]{}
+		tc.alert.Subject, tc.alert.Since = "service shop-backend", now.Add(-5*time.Minute)
+		c.Events = c.Events.Put("1", state.Event{Seq: 1, Kind: state.EventProblemCleared, At: now, Alert: &tc.alert, Duration: 4 * time.Minute})
+		page := get(&statuspage.Page{Cluster: fixed(c), History: perfect{tc.up}, Now: func() time.Time { return now }}, "/").Body.String()
+		for _, want := range tc.want {
+			if !strings.Contains(page, want) {
+				t.Errorf("%s: the page lacks %q", name, want)
+			}
+		}
+	}
+}
+
+func TestEachServiceHasItsOwnBadge(t *testing.T) {
+	c, _ := example()
+	c.Spec.StatusPage.Services = []state.PublicService{
+		{Service: "search", Name: "Поиск"}, {Service: "mail", Name: "邮件"}, {Service: "search", Name: "C++"}, {Service: "mail", Name: "C#"}, {Service: "mail", Name: "Café"},
+	}
+	for slug, want := range map[string]string{"поиск": "Поиск: degraded", "邮件": "邮件: down", "c": ": degraded", "c-2": "C#: down", "café": "Café", "caf": "Café"} {
+		if w := get(&statuspage.Page{Cluster: fixed(c)}, "/badge/"+url.PathEscape(slug)+".svg"); !strings.Contains(w.Body.String(), want) {
+			t.Errorf("%s: %d %s", slug, w.Code, w.Body)
+		}
 	}
 }
