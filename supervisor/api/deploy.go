@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/supervisor/wording"
 )
 
 // maxDeploy limits the size of a deploy request. It admits the largest compose
@@ -57,6 +58,9 @@ type Release struct {
 	At       time.Time `json:"at"`
 	By       string    `json:"by"`
 	Change   string    `json:"change"`
+	// Summary names the images and settings that differ from the previous revision. It is
+	// omitted if that revision is no longer retained.
+	Summary string `json:"summary,omitempty"`
 	// State is "rolling", "healthy", "failed", "paused" or "superseded". Why is
 	// the reason for a failure or pause.
 	State state.ReleaseState `json:"state"`
@@ -83,6 +87,9 @@ func (v view) release(r state.Release) Release {
 	}
 	if out.InForce {
 		out.Services = releaseServices(v.Cluster)
+	}
+	if before, ok := v.Releases.Get(state.ReleaseKey(r.Revision - 1)); ok || r.Revision == 1 {
+		out.Summary = wording.Revision(before.Spec, r.Spec)
 	}
 	for name, s := range r.Spec.Services {
 		out.Images[name] = s.Container.Image

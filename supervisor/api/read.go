@@ -60,7 +60,7 @@ func (s *server) status(*http.Request) (any, error) {
 	health.Problems = nil
 	return Status{
 		At: v.now, Cluster: v.ID, Host: v.local.Host, Version: v.local.Version, StartedAt: v.local.StartedAt,
-		Raft: v.local.Raft, Spec: v.spec(), Health: health, Problems: v.problems(),
+		URL: s.Page, Raft: v.local.Raft, Spec: v.spec(), Health: health, Problems: v.problems(),
 		Hosts: v.hosts(), Services: v.services(), External: v.externalBackups(), Outside: v.externalBackups(), LastEvent: v.LastEvent, Canary: v.activeCanary(),
 		Connected: v.local.Connected, Links: v.local.Links, Databases: withoutClients(v.databases()),
 	}, nil

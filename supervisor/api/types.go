@@ -87,8 +87,11 @@ type Status struct {
 	Host      string    `json:"host"`
 	Version   string    `json:"version"`
 	StartedAt time.Time `json:"started_at"`
-	Raft      Raft      `json:"raft"`
-	Spec      Spec      `json:"spec"`
+	// URL is the address of this host's API and web UI. It is omitted if the daemon listens
+	// only on its socket.
+	URL  string `json:"url,omitempty"`
+	Raft Raft   `json:"raft"`
+	Spec Spec   `json:"spec"`
 	// Health is this host's health; see GET /admin/monitoring/health.
 	Health   Monitoring `json:"health"`
 	Hosts    []Host     `json:"hosts"`

@@ -3,6 +3,7 @@ package plan
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -124,7 +125,7 @@ func (r *round) mustFinishRunning(i state.Instance) bool {
 func (r *round) jobNotYet(s state.Service) string {
 	if f, failing := r.Cluster.Failures.Get(s.Name); failing && r.Now.Before(f.Retry) {
 		r.wake(f.Retry)
-		return fmt.Sprintf("failure %d in a row, next attempt at %s: %s", f.Count, f.Retry.Format("15:04:05"), f.Reason)
+		return fmt.Sprintf("failure %d in a row, next attempt at %s: %s", f.Count, f.Retry.UTC().Format(time.RFC3339), f.Reason)
 	}
 	if why := whySwapped(r.Cluster, s.Name); why != "" {
 		return why

@@ -284,7 +284,7 @@ func (r *round) grow(s state.Service, want int) {
 		return
 	}
 	if f, failing := r.Cluster.Failures.Get(s.Name); failing && r.Now.Before(f.Retry) {
-		r.Pending[s.Name] = fmt.Sprintf("failure %d in a row, next attempt at %s: %s", f.Count, f.Retry.Format("15:04:05"), f.Reason)
+		r.Pending[s.Name] = fmt.Sprintf("failure %d in a row, next attempt at %s: %s", f.Count, f.Retry.UTC().Format(time.RFC3339), f.Reason)
 		r.wake(f.Retry)
 		return
 	}

@@ -188,7 +188,7 @@ func TestADefinitionThatNeverGetsReadyLeavesTheOldOnesServing(t *testing.T) {
 		w.gone()
 		f, _ := w.Failures.Get("web")
 		if attempt > 1 {
-			w.wants(w.round(), fmt.Sprintf("pending web: failure %d in a row, next attempt at %s: exit 1", attempt, f.Retry.Format("15:04:05")))
+			w.wants(w.round(), fmt.Sprintf("pending web: failure %d in a row, next attempt at %s: exit 1", attempt, f.Retry.UTC().Format(time.RFC3339)))
 		}
 		w.now = f.Retry
 	}

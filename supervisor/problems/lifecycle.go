@@ -44,7 +44,7 @@ func (v View) missedRun(name string, run state.JobRun, running bool) (Problem, b
 	}
 	p := Problem{
 		Key: JobMissed, Severity: state.SeverityWarning, Subject: "service " + name, Since: run.Next,
-		Summary: fmt.Sprintf("%s missed its run at %s", name, run.Next.UTC().Format("2006-01-02 15:04:05 UTC")),
+		Summary: fmt.Sprintf("%s missed its run at %s", name, run.Next.UTC().Format(time.RFC3339)),
 	}
 	switch {
 	case running:

@@ -105,6 +105,9 @@ func (cmd Observe) apply(ch *change) error {
 		if i.Role != RoleSpare {
 			ready := instanceEvent(EventInstanceReady, i)
 			ready.Duration = ch.now.Sub(laterOf(i.PlacedAt, i.UnparkedAt))
+			if i.Role == RoleJob {
+				ready.Role = RoleJob
+			}
 			ch.event(ready)
 		}
 	default:

@@ -164,6 +164,9 @@ func change(e state.Event) string {
 func instance(e state.Event) string {
 	switch e.Kind {
 	case state.EventInstanceReady:
+		if e.Role == state.RoleJob {
+			return fmt.Sprintf("%s started after %s", e.Instance, state.Brief(e.Duration))
+		}
 		return fmt.Sprintf("%s is ready after %s", e.Instance, state.Brief(e.Duration))
 	case state.EventInstanceDraining:
 		return withReason(e.Instance+" is draining", e.Reason)

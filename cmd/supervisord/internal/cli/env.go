@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/user"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -88,6 +89,9 @@ func (e Env) User() string {
 		if v, ok := e.Lookup(name); ok && v != "" {
 			return v
 		}
+	}
+	if u, err := user.Current(); err == nil {
+		return u.Username
 	}
 	return fmt.Sprintf("user %d", os.Getuid())
 }

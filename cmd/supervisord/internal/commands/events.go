@@ -5,12 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/preview"
 	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -24,6 +26,9 @@ type eventsCommand struct {
 	from   bool
 	limit  int
 	asJSON bool
+	// filter is completed from since, until and severity.
+	filter                 api.EventFilter
+	since, until, severity string
 }
 
 // Events returns the events command.
@@ -34,21 +39,69 @@ func Events(e cli.Env) *cobra.Command {
 		Short: "Show recent events; -f follows new ones",
 		Long: `Show the latest events, oldest first. With --after, show the events after a
 sequence number. -f follows new events and reconnects if the daemon restarts.
---json prints one event per line.`,
+--json prints one event per line. An event must match all filters.`,
+		Example: `  supervisord events --since 2h --severity warning
+  supervisord events -f --service web --kind scaled_out,scaled_in`,
 		Args: cli.Want(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			x.from = cmd.Flags().Changed("after")
+			if x.since != "" && !cmd.Flags().Changed("limit") {
+				x.limit = state.MaxEvents
+			}
 			return e.WithClient(func(client *api.Client) error { return x.show(cmd.Context(), client) })
 		},
 	}
 	c.Flags().BoolVarP(&x.follow, "follow", "f", false, "follow new events")
 	c.Flags().Uint64Var(&x.after, "after", 0, "start after this sequence number")
-	c.Flags().IntVar(&x.limit, "limit", 50, "maximum number of past events")
+	c.Flags().IntVar(&x.limit, "limit", 50, "maximum number of past events; with --since, the default is all")
 	c.Flags().BoolVar(&x.asJSON, "json", false, "print JSON, one event per line")
+	c.Flags().StringVar(&x.since, "since", "", "omit events before this time (2026-03-01T12:00:00Z, or 2h for 2 hours ago)")
+	c.Flags().StringVar(&x.until, "until", "", "omit events from this time on")
+	c.Flags().StringSliceVar(&x.filter.Services, "service", nil, "show only the events of these services")
+	c.Flags().StringSliceVar(&x.filter.Hosts, "host", nil, "show only the events of these hosts")
+	c.Flags().StringSliceVar(&x.filter.Instances, "instance", nil, "show only the events of these instances")
+	c.Flags().StringSliceVar(&x.filter.Kinds, "kind", nil, "show only these kinds of events, such as instance_failed")
+	c.Flags().StringVar(&x.severity, "severity", "", "minimum severity: info, warning or error")
 	return c
 }
 
+// resolve completes the filter. Ages are relative to the daemon's clock.
+func (x *eventsCommand) resolve(ctx context.Context, client *api.Client) error {
+	x.filter.Severity = state.Severity(x.severity)
+	switch {
+	case !slices.Contains([]string{"", "info", "warning", "error"}, x.severity):
+		return cli.Usage(fmt.Errorf("--severity %q: expected info, warning or error", x.severity))
+	case x.follow && x.until != "":
+		return cli.Usage(errors.New("--until cannot be combined with --follow"))
+	case x.since == "" && x.until == "":
+		return nil
+	}
+	now, err := preview.Now(ctx, client)
+	if err == nil && x.since != "" {
+		x.filter.Since, err = parseTimeOrAge(now, "--since", x.since)
+	}
+	if err == nil && x.until != "" {
+		x.filter.Until, err = parseTimeOrAge(now, "--until", x.until)
+	}
+	return err
+}
+
+// warnIncomplete tells the user if events after --since are no longer retained.
+func (x *eventsCommand) warnIncomplete(ctx context.Context, client *api.Client, oldest uint64) error {
+	if x.since == "" || oldest <= 1 {
+		return nil
+	}
+	first, err := client.EventsAfter(ctx, 0, 1)
+	if err == nil && len(first.Events) > 0 && first.Events[0].At.After(x.filter.Since) {
+		fmt.Fprintf(x.Err, "supervisord: events: only the last %d events are retained, the oldest from %s\n", state.MaxEvents, console.Stamp(first.Events[0].At))
+	}
+	return err
+}
+
 func (x *eventsCommand) show(ctx context.Context, client *api.Client) error {
+	if err := x.resolve(ctx, client); err != nil {
+		return err
+	}
 	if x.follow && x.from {
 		return x.tail(ctx, client, x.after)
 	}
@@ -56,7 +109,7 @@ func (x *eventsCommand) show(ctx context.Context, client *api.Client) error {
 	if err != nil {
 		return err
 	}
-	if err := x.print(events.Events...); err != nil {
+	if err := errors.Join(x.warnIncomplete(ctx, client, events.Oldest), x.print(events.Events...)); err != nil {
 		return err
 	}
 	if !x.follow {
@@ -67,9 +120,9 @@ func (x *eventsCommand) show(ctx context.Context, client *api.Client) error {
 
 func (x *eventsCommand) past(ctx context.Context, client *api.Client) (api.Events, error) {
 	if x.from {
-		return client.EventsAfter(ctx, x.after, x.limit)
+		return client.FindEvents(ctx, x.filter, &x.after, x.limit)
 	}
-	return client.LatestEvents(ctx, x.limit)
+	return client.FindEvents(ctx, x.filter, nil, x.limit)
 }
 
 // reconnectDelay is the delay before reconnecting to the daemon.
@@ -106,6 +159,7 @@ func (x *eventsCommand) tail(ctx context.Context, client *api.Client, after uint
 }
 
 func (x *eventsCommand) print(events ...state.Event) error {
+	events = slices.DeleteFunc(events, func(e state.Event) bool { return !x.filter.Matches(e) })
 	if x.asJSON {
 		encoder := json.NewEncoder(x.Out)
 		encoder.SetEscapeHTML(false)

@@ -2,6 +2,7 @@ package commands
 
 import (
 	_ "embed"
+	"fmt"
 	"io"
 	"strings"
 
@@ -48,12 +49,12 @@ runbook served by the daemon.`,
 				if err != nil {
 					return err
 				}
-				_, err = io.WriteString(e.Out, rulesFor(scrape{port: 9370}.page(status.Hosts)))
+				_, err = io.WriteString(e.Out, rulesFor(scrape{}.of(status).page(status)))
 				return err
 			})
 		},
 	}
-	c.Flags().StringVar(&page, "page", "", "base URL of the web UI for links, such as https://status.example.com (default: the first host)")
+	c.Flags().StringVar(&page, "page", "", "base URL of the web UI for links, such as https://status.example.com (default: this host)")
 	return c
 }
 
@@ -80,7 +81,8 @@ func scrapeConfig(e cli.Env) *cobra.Command {
 		Short: "Print a scrape configuration for Prometheus",
 		Long: `Print a Prometheus scrape configuration for the hosts in this cluster.
 
-Host metrics are scraped from every host, and cluster metrics from one of them.
+Both host and cluster metrics are scraped from every host, so that alerts keep
+working if a host is lost. The port and the use of TLS are taken from this host.
 If Prometheus runs elsewhere, the daemons must listen on an address it can reach
 (run --listen).`,
 		Args: cli.Want(),
@@ -90,12 +92,16 @@ If Prometheus runs elsewhere, the daemons must listen on an address it can reach
 				if err != nil {
 					return err
 				}
-				_, err = io.WriteString(e.Out, s.config(status.Hosts))
+				if onLoopback(status.URL) && !loopbackOnly(status.Hosts) {
+					fmt.Fprintf(e.Err, "supervisord: warning: %s listens only on %s; set SUPERVISORD_LISTEN to its address on each host\n", status.Host, status.URL)
+				}
+				_, err = io.WriteString(e.Out, s.of(status).config(status.Hosts))
 				return err
 			})
 		},
 	}
-	c.Flags().IntVar(&s.port, "port", 9370, "API port of the daemons")
-	c.Flags().StringVar(&s.ca, "ca-file", "/etc/prometheus/supervisord-ca.pem", "path to a copy of api-ca.pem on the Prometheus server")
+	c.Flags().IntVar(&s.port, "port", 0, "API port of the daemons (default: this host's)")
+	c.Flags().StringVar(&s.ca, "ca-file", "/etc/prometheus/supervisord-ca.pem", "path to a copy of api-ca.pem on the Prometheus server; empty for the system's CAs")
+	c.Flags().StringVar(&s.credentials, "credentials-file", "", "path to an API token on the Prometheus server, if the daemons require one")
 	return c
 }

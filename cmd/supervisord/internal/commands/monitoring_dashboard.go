@@ -35,6 +35,12 @@ type graph struct {
 	lines       [][2]string
 }
 
+// ofCluster returns a query that counts a cluster metric once although every host serves
+// it. It ignores hosts without a leader, whose state may be stale.
+func ofCluster(query string) string {
+	return "max without (instance) (" + query + " unless on (instance) supervisord_raft_has_leader == 0)"
+}
+
 // graphs returns the panels in order, two per row. $service is the dashboard's
 // service selector.
 func graphs() []graph {
@@ -47,21 +53,21 @@ func graphs() []graph {
 			{`histogram_quantile(0.95, sum by (service, le) (rate(supervisord_request_duration_seconds_bucket{service=~"$service"}[1m])))`, "{{service}} p95"},
 		}},
 		{"Instances", "short", [][2]string{
-			{`supervisord_instances{service=~"$service", phase="ready"}`, "{{service}} ready"},
-			{`supervisord_service_desired_instances{service=~"$service"}`, "{{service}} wanted"},
+			{ofCluster(`supervisord_service_serving_instances{service=~"$service"}`), "{{service}} serving"},
+			{ofCluster(`supervisord_service_desired_instances{service=~"$service"}`), "{{service}} desired"},
 		}},
 		{"Scale events", "short", [][2]string{
-			{`sum by (service, direction) (increase(supervisord_scale_events_total{service=~"$service"}[5m]))`, "{{service}} {{direction}}"},
+			{ofCluster(`increase(supervisord_scale_events_total{service=~"$service"}[5m])`), "{{service}} {{direction}}"},
 		}},
 		{"Service CPU", "percentunit", [][2]string{
-			{`supervisord_service_cpu_utilization_ratio{service=~"$service"}`, "{{service}}"},
+			{ofCluster(`supervisord_service_cpu_utilization_ratio{service=~"$service"}`), "{{service}}"},
 		}},
 		{"Service memory", "percentunit", [][2]string{
-			{`supervisord_service_memory_utilization_ratio{service=~"$service"}`, "{{service}}"},
+			{ofCluster(`supervisord_service_memory_utilization_ratio{service=~"$service"}`), "{{service}}"},
 		}},
 		{"Host CPU", "percentunit", [][2]string{{`supervisord_host_cpu_utilization_ratio`, "{{host}}"}}},
 		{"Host memory and disk", "percentunit", [][2]string{
-			{`supervisord_host_memory_used_bytes / on (host) group_left () supervisord_host_memory_bytes`, "{{host}} memory"},
+			{`supervisord_host_memory_used_bytes / on (host) max by (host) (supervisord_host_memory_bytes)`, "{{host}} memory"},
 			{`supervisord_host_disk_used_bytes / supervisord_host_disk_bytes`, "{{host}} disk"},
 		}},
 		{"Host network", "Bps", [][2]string{
@@ -71,13 +77,13 @@ func graphs() []graph {
 		{"Pressure stall time", "percentunit", [][2]string{
 			{`rate(supervisord_host_pressure_waiting_seconds_total[1m])`, "{{host}} {{resource}}"},
 		}},
-		{"Problems", "short", [][2]string{{`supervisord_problem{severity=~"error|warning"}`, "{{subject}}: {{key}}"}}},
+		{"Problems", "short", [][2]string{{`max by (key, subject) (supervisord_problem{severity=~"error|warning"})`, "{{subject}}: {{key}}"}}},
 		{"Releases and failures", "short", [][2]string{
-			{`sum by (result) (increase(supervisord_releases_total[1h]))`, "release {{result}}"},
-			{`sum by (service) (increase(supervisord_instance_failures_total{service=~"$service"}[1h]))`, "{{service}} failures"},
+			{ofCluster(`increase(supervisord_releases_total[1h])`), "release {{result}}"},
+			{ofCluster(`increase(supervisord_instance_failures_total{service=~"$service"}[1h])`), "{{service}} failures"},
 		}},
 		{"Age of the last verified backup", "s", [][2]string{
-			{`time() - supervisord_backup_known_to_restore_timestamp_seconds`, "{{service}}"},
+			{"time() - " + ofCluster(`supervisord_backup_known_to_restore_timestamp_seconds`), "{{service}}"},
 		}},
 	}
 }

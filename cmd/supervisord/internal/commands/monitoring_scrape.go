@@ -1,8 +1,11 @@
 package commands
 
 import (
+	"cmp"
 	"fmt"
 	"net"
+	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -11,50 +14,87 @@ import (
 
 // scrape specifies how Prometheus reaches the hosts.
 type scrape struct {
-	port int
-	ca   string
+	port            int
+	tls             bool
+	ca, credentials string
+	// only is the API address of a single host. Such a host publishes its instances on
+	// loopback, so its own address does not lead to the API.
+	only string
+}
+
+// of completes s with the port and scheme of the daemon that reported the status.
+func (s scrape) of(status api.Status) scrape {
+	const defaultPort = 9370
+	port := 0
+	// The API uses TLS whenever it is served to other machines.
+	s.tls = !loopbackOnly(status.Hosts)
+	if u, err := url.Parse(status.URL); err == nil && u.Host != "" {
+		// A URL without a port selects the default.
+		port, _ = strconv.Atoi(u.Port())
+		s.tls = u.Scheme == "https" || s.tls && onLoopback(status.URL)
+		if len(status.Hosts) == 1 && !onLoopback(status.URL) {
+			s.only = u.Hostname()
+		}
+	}
+	s.port = cmp.Or(s.port, port, defaultPort)
+	return s
 }
 
 // config returns the section of prometheus.yml for the given hosts.
 func (s scrape) config(hosts []api.Host) string {
 	var b strings.Builder
 	b.WriteString("scrape_configs:\n")
-	s.job(&b, "supervisord", "/metrics", hosts)
-	b.WriteString("  # Cluster metrics are the same on every host, so one target is enough.\n")
-	s.job(&b, "supervisord-cluster", "/metrics/cluster", hosts[:min(len(hosts), 1)])
+	s.job(&b, "supervisord", "/metrics")
+	for _, h := range hosts {
+		fmt.Fprintf(&b, "      - targets: [%q]\n        labels: {host: %q}\n", s.target(h), h.Name)
+	}
+	b.WriteString("  # Every host serves the same cluster metrics. Aggregate them with max, not sum.\n")
+	s.job(&b, "supervisord-cluster", "/metrics/cluster")
+	for _, h := range hosts {
+		fmt.Fprintf(&b, "      - targets: [%q]\n", s.target(h))
+	}
 	return b.String()
 }
 
-func (s scrape) job(b *strings.Builder, name, path string, hosts []api.Host) {
-	fmt.Fprintf(b, "  - job_name: %s\n    metrics_path: %s\n", name, path)
-	// The API uses TLS whenever it is served to other machines.
-	if s.remote(hosts) {
-		fmt.Fprintf(b, "    scheme: https\n    tls_config: {ca_file: %q}\n", s.ca)
+// job writes a job up to its targets. honor_labels keeps the host label of a series from
+// being renamed.
+func (s scrape) job(b *strings.Builder, name, path string) {
+	fmt.Fprintf(b, "  - job_name: %s\n    metrics_path: %s\n    honor_labels: true\n", name, path)
+	if s.tls {
+		b.WriteString("    scheme: https\n")
+	}
+	if s.tls && s.ca != "" {
+		fmt.Fprintf(b, "    tls_config: {ca_file: %q}\n", s.ca)
+	}
+	if s.credentials != "" {
+		fmt.Fprintf(b, "    authorization: {credentials_file: %q}\n", s.credentials)
 	}
 	b.WriteString("    static_configs:\n")
-	for _, h := range hosts {
-		fmt.Fprintf(b, "      - targets: [%q]\n        labels: {host: %q}\n", net.JoinHostPort(h.Address, strconv.Itoa(s.port)), h.Name)
-	}
 }
 
-// page returns the URL of the first host's web UI.
-func (s scrape) page(hosts []api.Host) string {
-	if len(hosts) == 0 {
-		return ""
-	}
-	scheme := "http"
-	if s.remote(hosts) {
-		scheme = "https"
-	}
-	return scheme + "://" + net.JoinHostPort(hosts[0].Address, strconv.Itoa(s.port))
+func (s scrape) target(h api.Host) string {
+	return net.JoinHostPort(cmp.Or(s.only, h.Address), strconv.Itoa(s.port))
 }
 
-// remote reports whether any host has a non-loopback address.
-func (s scrape) remote(hosts []api.Host) bool {
-	for _, h := range hosts {
-		if ip := net.ParseIP(h.Address); ip == nil || !ip.IsLoopback() {
-			return true
-		}
+// page returns the URL of the web UI of the host that reported the status.
+func (s scrape) page(status api.Status) string {
+	n := slices.IndexFunc(status.Hosts, func(h api.Host) bool { return h.Name == status.Host })
+	switch {
+	case n < 0:
+		return status.URL
+	case s.tls:
+		return "https://" + s.target(status.Hosts[n])
 	}
-	return false
+	return "http://" + s.target(status.Hosts[n])
+}
+
+// loopbackOnly reports whether all hosts have loopback addresses.
+func loopbackOnly(hosts []api.Host) bool {
+	return !slices.ContainsFunc(hosts, func(h api.Host) bool { return !net.ParseIP(h.Address).IsLoopback() })
+}
+
+// onLoopback reports whether a URL is reachable only from its own host.
+func onLoopback(address string) bool {
+	u, err := url.Parse(address)
+	return err == nil && net.ParseIP(u.Hostname()).IsLoopback()
 }

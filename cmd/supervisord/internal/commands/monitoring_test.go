@@ -82,6 +82,6 @@ func TestPrometheusAcceptsTheFiles(t *testing.T) {
 	if err := os.WriteFile(ca, nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	check("config", "prometheus.yml", scrape{port: 9370, ca: ca}.config(hosts))
+	check("config", "prometheus.yml", scrape{port: 9370, tls: true, ca: ca, credentials: ca}.config(hosts))
 	check("config", "alone.yml", scrape{port: 9370}.config([]api.Host{{Name: "web1", Address: "127.0.0.1"}}))
 }

@@ -1,9 +1,11 @@
 package commands
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -40,15 +42,15 @@ func releaseRows(all []api.Release) [][]console.Cell {
 		case state.ReleaseSuperseded:
 			st.As = console.Faint
 		}
-		number, change := strconv.FormatUint(r.Revision, 10), r.Change
+		number, change := strconv.FormatUint(r.Revision, 10), cmp.Or(r.Summary, r.Change)
 		if r.InForce {
 			number += " *"
 		}
 		if r.Back != 0 {
-			change = fmt.Sprintf("back to revision %d", r.Back)
+			change = strings.TrimSuffix(fmt.Sprintf("back to revision %d (%s)", r.Back, r.Summary), " ()")
 		}
 		if r.Why != "" {
-			change += ": " + r.Why
+			change += fmt.Sprintf("; %s: %s", r.State, r.Why)
 		}
 		rows = append(rows, []console.Cell{{Text: number}, st, {Text: console.Stamp(r.At)}, {Text: r.By}, {Text: change}})
 	}

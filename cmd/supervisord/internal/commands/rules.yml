@@ -45,5 +45,5 @@ groups:
           severity: warning
         annotations:
           summary: "Prometheus is not receiving cluster metrics"
-          description: "Scrape /metrics/cluster from one host: supervisord monitoring scrape-config."
+          description: "Scrape /metrics/cluster on every host: supervisord monitoring scrape-config."
           runbook_url: "DAEMON/runbooks/not_scraped"

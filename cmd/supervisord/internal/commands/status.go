@@ -28,40 +28,75 @@ type statusAnswer struct {
 // Status returns the status command.
 func Status(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "status",
-		Short: "Show services, instances and problems",
-		Long: `Show services, instances and problems.
+		Use:   "status [SERVICE]",
+		Short: "Show problems and services, or the details of one service",
+		Long: `Show the cluster's problems and one line for each service. Instances are listed
+only for services that need attention; supervisord ps lists all. With SERVICE,
+show that service's details, instances and latest events.
 
-With --check, print only the health and problems. The exit code is 0 if the
-cluster is healthy, 1 if it is degraded, 2 if it is unhealthy or its health is
-unknown, and 3 if the daemon is unreachable.`,
-		Args: cli.Want(),
+With --check, print only the health and problems of the cluster or the service.
+The exit code is 0 if it is healthy, 1 if it is degraded, 2 if it is unhealthy
+or its health is unknown, and 3 if the daemon is unreachable.`,
+		Args:              cli.AtMostOne("SERVICE"),
+		ValidArgsFunction: cli.Names(e, cli.Services),
 	}
 	check := c.Flags().Bool("check", false, "exit with 1 when degraded and with 2 when unhealthy")
-	var health string
-	cli.Answer(e, c, func(ctx context.Context, client *api.Client, _ []string) (a statusAnswer, err error) {
-		if a.Status, err = client.Status(ctx); err != nil {
-			return a, err
-		}
-		instances, err := client.Instances(ctx)
-		a.Instances, health = instances.Instances, a.Health.Overall
-		return a, err
-	}, func(s console.Screen, a statusAnswer) {
-		if *check {
-			s.Printf("%s\n", a.Health.Overall)
-			printProblems(s, a.Status)
-			return
-		}
-		printStatus(s, a)
-	})
-	run := c.RunE
+	p := cli.NewPrinter(e, c)
 	c.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := run(cmd, args); err != nil || !*check {
+		var health string
+		err := e.WithClient(func(client *api.Client) (err error) {
+			if len(args) == 0 {
+				health, err = showCluster(cmd.Context(), client, p, *check)
+			} else {
+				health, err = showService(cmd.Context(), client, p, args[0], *check)
+			}
+			return err
+		})
+		if err != nil || !*check {
 			return err
 		}
 		return cli.Exited(checkExitCode(health))
 	}
 	return c
+}
+
+func fetchStatus(ctx context.Context, client *api.Client) (a statusAnswer, err error) {
+	if a.Status, err = client.Status(ctx); err != nil {
+		return a, err
+	}
+	instances, err := client.Instances(ctx)
+	a.Instances = instances.Instances
+	return a, err
+}
+
+func showCluster(ctx context.Context, client *api.Client, p *cli.Printer, check bool) (health string, err error) {
+	a, err := fetchStatus(ctx, client)
+	if err != nil {
+		return "", err
+	}
+	return a.Health.Overall, p.Print(a, func(s console.Screen) {
+		if !check {
+			printStatus(s, a)
+			return
+		}
+		s.Printf("%s\n", a.Health.Overall)
+		printProblems(s, a.Status)
+	})
+}
+
+func showService(ctx context.Context, client *api.Client, p *cli.Printer, name string, check bool) (health string, err error) {
+	a, err := fetchService(ctx, client, name)
+	if err != nil {
+		return "", err
+	}
+	return a.health(), p.Print(a, func(s console.Screen) {
+		if !check {
+			printService(s, a)
+			return
+		}
+		s.Printf("%s\n", a.health())
+		a.printProblems(s)
+	})
 }
 
 // checkExitCode returns the exit code of --check, following the convention of
@@ -98,9 +133,9 @@ func printStatus(s console.Screen, a statusAnswer) {
 		s.Printf("\n")
 		s.Table(linkRows(a.Links))
 	}
-	if len(a.Instances) > 0 {
+	if notable := notableInstances(a); len(notable) > 0 {
 		s.Printf("\n")
-		s.Table(instanceRows(a.Instances, a.At))
+		s.Table(instanceRows(notable, a.At))
 	}
 	exposures := map[string]exposure{}
 	for _, service := range a.Services {
@@ -109,6 +144,19 @@ func printStatus(s console.Screen, a statusAnswer) {
 		}
 	}
 	printExposures(s, exposures)
+}
+
+// notableInstances returns the instances of the services that need attention, and those
+// that are in transition or were adopted.
+func notableInstances(a statusAnswer) []api.Instance {
+	calm := map[string]bool{}
+	for _, v := range a.Services {
+		calm[v.Name] = isCalm(v)
+	}
+	return slices.DeleteFunc(slices.Clone(a.Instances), func(i api.Instance) bool {
+		settled := i.Serving && (i.Routed || i.Address == "") || i.Phase == state.Done || i.Phase == state.Parked
+		return calm[i.Service] && settled && !i.Canary && !i.IsAdopted()
+	})
 }
 
 // printProblems prints what is wrong, the worst first, and the canary. Symptoms are
@@ -121,9 +169,14 @@ func printProblems(s console.Screen, a api.Status) {
 		}
 		printProblem(s, p, a.At)
 		for _, symptom := range a.Problems {
-			if symptom.Cause == p.ID() {
-				s.Paragraph("  - "+symptom.Summary, console.Faint)
+			if symptom.Cause != p.ID() {
+				continue
 			}
+			style := console.Faint
+			if !p.Severity.AtLeast(symptom.Severity) {
+				style = console.Bad
+			}
+			s.Paragraph("  - "+symptom.Summary, style)
 		}
 	}
 	if k := a.Canary; k != nil {
@@ -278,6 +331,8 @@ func instanceRows(instances []api.Instance, now time.Time) [][]console.Cell {
 		switch {
 		case i.Phase == state.Ready && i.Unhealthy != "":
 			phase = console.Cell{Text: "unhealthy", As: console.Bad}
+		case i.Phase == state.Ready && i.Role == state.RoleJob:
+			phase = console.Cell{Text: "running", As: console.Good}
 		case i.Phase == state.Ready && i.Address != "" && !i.Routed:
 			phase.Text = "ready, not routed"
 		case i.Phase == state.Ready, i.Phase == state.Done:

@@ -5,47 +5,73 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 func serviceRows(services []api.Service, now time.Time) [][]console.Cell {
-	rows := [][]console.Cell{console.Cells("SERVICE", "READY", "BOUNDS", "CPU", "MEMORY", "NOTE")}
+	rows := [][]console.Cell{console.Cells("SERVICE", "STATE", "READY", "BOUNDS", "CPU", "MEMORY", "NOTE")}
 	for _, v := range services {
 		bounds := "–"
 		if v.Autoscaled {
 			bounds = fmt.Sprintf("%d–%d", v.Min, v.Max)
 		}
 		rows = append(rows, []console.Cell{
-			{Text: v.Name}, readyCell(v), {Text: bounds}, {Text: console.PercentOf(v.CPU)}, {Text: console.PercentOf(v.Memory)},
+			{Text: v.Name}, stateCell(v), readyCell(v), {Text: bounds}, {Text: console.PercentOf(v.CPU)}, {Text: console.PercentOf(v.Memory)},
 			{Text: serviceNote(v, now), As: console.Faint},
 		})
 	}
 	return rows
 }
 
-// readyCell shows the number of ready instances of a service or, for a job, the
-// result of its last run.
-func readyCell(v api.Service) console.Cell {
-	working := v.Phases.Ready - v.Unhealthy
-	switch {
-	case v.Job != nil && v.Job.State != "":
-		as := console.Good
-		if v.Job.State == state.JobFailed {
-			as = console.Bad
+// isCalm reports whether a service needs no attention.
+func isCalm(v api.Service) bool {
+	switch v.State {
+	case api.ServiceHealthy, api.ServiceStopped, api.ServiceScheduled, api.ServiceCompleted:
+		return v.StateReason == "" && (v.Desired > 0 || v.Serving == 0)
+	}
+	return false
+}
+
+func stateCell(v api.Service) console.Cell {
+	cell := console.Cell{Text: string(v.State), As: console.Warn}
+	switch v.State {
+	case api.ServiceHealthy, api.ServiceCompleted, api.ServiceRunning:
+		cell.As = console.Good
+	case api.ServiceDown, api.ServiceFailed:
+		cell.As = console.Bad
+	case api.ServiceStopped, api.ServiceScheduled:
+		cell.As = console.Faint
+	case "":
+		// A daemon of an earlier version reports only the state of jobs.
+		if cell = (console.Cell{Text: "–"}); v.Job != nil {
+			cell.Text = console.OrDash(string(v.Job.State))
 		}
-		return console.Cell{Text: string(v.Job.State), As: as}
+	}
+	return cell
+}
+
+// readyCell shows how many of a service's desired instances serve.
+func readyCell(v api.Service) console.Cell {
+	working := v.Serving
+	if v.State == "" {
+		working = v.Phases.Ready - v.Unhealthy
+	}
+	switch {
+	case v.Job != nil:
+		return console.Cell{Text: "–"}
 	case working >= v.Desired:
 		return console.Cell{Text: fmt.Sprintf("%d/%d", working, v.Desired), As: console.Good}
-	case working == 0 && v.Job == nil:
+	case working == 0:
 		return console.Cell{Text: fmt.Sprintf("0/%d", v.Desired), As: console.Bad}
 	}
 	return console.Cell{Text: fmt.Sprintf("%d/%d", working, v.Desired), As: console.Warn}
 }
 
 // serviceNote describes what an operator or a release has set, or else the
-// latest scaling decision. Problems are listed separately.
+// latest scaling decision unless it is routine. Problems are listed separately.
 func serviceNote(v api.Service, now time.Time) string {
 	if v.Stopped != nil {
 		return fmt.Sprintf("stopped by %s %s; supervisord start %s", v.Stopped.By, console.Ago(v.Stopped.Since, now), v.Name)
@@ -63,7 +89,14 @@ func serviceNote(v api.Service, now time.Time) string {
 	if v.Outdated > 0 {
 		notes = append(notes, console.Counted(v.Outdated, "instance")+" still on the previous definition")
 	}
-	if len(notes) == 0 {
+	if v.LastRun != nil && !v.LastRun.Ended.IsZero() {
+		notes = append(notes, "last run "+console.Ago(v.LastRun.Ended, now))
+	}
+	if v.Schedule != nil && !v.Schedule.Next.IsZero() {
+		notes = append(notes, "next run "+console.Ago(v.Schedule.Next, now))
+	}
+	idle := isCalm(v) && (v.Reason == autoscale.ReasonWithinBand || v.Reason == autoscale.ReasonAtMin)
+	if len(notes) == 0 && !idle {
 		return v.Sentence
 	}
 	return strings.Join(notes, "; ")

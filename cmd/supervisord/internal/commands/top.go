@@ -3,6 +3,7 @@ package commands
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -11,6 +12,7 @@ import (
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
 	"github.com/supervisord/supervisord/supervisor/api"
+	"github.com/supervisord/supervisord/supervisor/problems"
 )
 
 // Top returns the top command.
@@ -22,28 +24,58 @@ func Top(e cli.Env) *cobra.Command {
 		Long: `Show service load, problems and recent events, refreshing until you press
 Ctrl-C. If the output is not a terminal, it is printed once.
 
-IN FLIGHT counts requests that are waiting for a response; queued requests have
-not been accepted yet. P95 is the 95th percentile response time of the slowest
-instance.`,
+REQUESTS and ERRORS include the responses of nginx itself, such as the 503 of a
+service that is down. IN FLIGHT counts requests that are waiting for a response;
+queued requests have not been accepted yet. P95 is the 95th percentile response
+time. --json prints the load once.`,
 		Args: cli.Want(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return e.WithClient(func(client *api.Client) error {
+	}
+	c.Flags().DurationVar(&every, "every", every, "refresh interval")
+	p := cli.NewPrinter(e, c)
+	c.RunE = func(cmd *cobra.Command, _ []string) error {
+		if every <= 0 {
+			return cli.Usage(fmt.Errorf("--every %s: must be positive", every))
+		}
+		return e.WithClient(func(client *api.Client) error {
+			if !p.JSON {
 				return console.Live(cmd.Context(), e.Out, e.Lookup, every, func(s console.Screen, lines int) error {
 					return drawTop(cmd.Context(), s, client, lines)
 				})
-			})
-		},
+			}
+			a, err := fetchStatus(cmd.Context(), client)
+			if err != nil {
+				return err
+			}
+			return console.JSON(e.Out, topAnswer{At: a.At, Health: a.Health.Overall, Services: loads(a), Hosts: a.Hosts, Problems: a.Problems})
+		})
 	}
-	c.Flags().DurationVar(&every, "every", every, "refresh interval")
 	return c
 }
 
+// topAnswer is the output of top --json.
+type topAnswer struct {
+	At       time.Time          `json:"at"`
+	Health   string             `json:"health"`
+	Services []load             `json:"services"`
+	Hosts    []api.Host         `json:"hosts"`
+	Problems []problems.Problem `json:"problems"`
+}
+
+// load is the current load of a service.
+type load struct {
+	Name    string           `json:"name"`
+	State   api.ServiceState `json:"state"`
+	Serving int              `json:"serving"`
+	Desired int              `json:"desired"`
+	CPU     *float64         `json:"cpu,omitempty"`
+	Memory  *float64         `json:"memory,omitempty"`
+	api.Traffic
+	InFlight float64 `json:"in_flight"`
+	Queued   int     `json:"queued"`
+}
+
 func drawTop(ctx context.Context, s console.Screen, client *api.Client, lines int) error {
-	status, err := client.Status(ctx)
-	if err != nil {
-		return err
-	}
-	instances, err := client.Instances(ctx)
+	a, err := fetchStatus(ctx, client)
 	if err != nil {
 		return err
 	}
@@ -52,59 +84,63 @@ func drawTop(ctx context.Context, s console.Screen, client *api.Client, lines in
 		return err
 	}
 	s.Table([][]console.Cell{{
-		{Text: status.Health.Overall, As: healthStyle(status.Health.Overall)}, {Text: status.Host}, {Text: projectLine(status.Spec)}, {Text: console.Stamp(status.At), As: console.Faint},
+		{Text: a.Health.Overall, As: healthStyle(a.Health.Overall)}, {Text: a.Host}, {Text: projectLine(a.Spec)}, {Text: console.Stamp(a.At), As: console.Faint},
 	}})
-	printProblems(s, status)
+	printProblems(s, a.Status)
 	s.Printf("\n")
-	s.Table(loadRows(status, instances.Instances))
-	if len(status.Hosts) > 1 {
+	s.Table(loadRows(a))
+	if len(a.Hosts) > 1 {
 		s.Printf("\n")
-		s.Table(hostRows(status.Hosts, status.At))
+		s.Table(hostRows(a.Hosts, a.At))
 	}
 	s.Printf("\n")
 	// Print the newest first, because overflow is truncated at the bottom.
-	for n := len(events.Events) - 1; n >= 0; n-- {
-		e := events.Events[n]
-		s.Table([][]console.Cell{{{Text: e.At.UTC().Format(time.TimeOnly), As: console.Faint}, {Text: e.Message, As: eventStyle(e.Kind)}}})
-	}
+	slices.Reverse(events.Events)
+	printEventLines(s, events.Events)
 	return nil
 }
 
-// load holds the request metrics of a service.
-type load struct{ requests, errors, inFlight, queued, p95 float64 }
-
-func loadRows(status api.Status, instances []api.Instance) [][]console.Cell {
-	by := map[string]load{}
-	for _, i := range instances {
-		if i.Sample == nil {
-			continue
+// loads returns the load of each service, in the order of a.Services.
+func loads(a statusAnswer) []load {
+	all := []load{}
+	for _, v := range a.Services {
+		l := load{Name: v.Name, State: v.State, Serving: v.Serving, Desired: v.Desired, CPU: v.CPU, Memory: v.Memory}
+		for _, i := range a.Instances {
+			if i.Service != v.Name || i.Sample == nil {
+				continue
+			}
+			l.InFlight += i.Sample.Use[autoscale.InFlight]
+			if i.Sample.Queued != nil {
+				l.Queued += *i.Sample.Queued
+			}
+			// A daemon of an earlier version reports traffic only by instance.
+			l.Requests += i.Sample.Use[autoscale.Requests]
+			l.Errors += i.Sample.Errors
+			l.LatencyP95 = max(l.LatencyP95, i.Sample.Use[autoscale.LatencyP95])
 		}
-		l := by[i.Service]
-		l.requests += i.Sample.Use[autoscale.Requests]
-		l.errors += i.Sample.Errors
-		l.inFlight += i.Sample.Use[autoscale.InFlight]
-		if i.Sample.Queued != nil {
-			l.queued += float64(*i.Sample.Queued)
+		if v.Traffic != nil {
+			l.Traffic = *v.Traffic
 		}
-		l.p95 = max(l.p95, i.Sample.Use[autoscale.LatencyP95])
-		by[i.Service] = l
+		all = append(all, l)
 	}
-	rows := [][]console.Cell{console.Cells("SERVICE", "READY", "CPU", "MEMORY", "REQUESTS", "ERRORS", "IN FLIGHT", "P95", "NOTE")}
-	for n, row := range serviceRows(status.Services, status.At)[1:] {
-		l := by[status.Services[n].Name]
-		requests, errors, inFlight, p95 := "–", "–", "–", "–"
-		if l.requests > 0 {
-			requests, errors = fmt.Sprintf("%.1f/s", l.requests), console.Share(float64(int(1000*l.errors/l.requests))/1000)
-			p95 = time.Duration(l.p95 * float64(time.Second)).Round(time.Millisecond).String()
+	return all
+}
+
+func loadRows(a statusAnswer) [][]console.Cell {
+	rows := [][]console.Cell{console.Cells("SERVICE", "STATE", "READY", "CPU", "MEMORY", "REQUESTS", "ERRORS", "IN FLIGHT", "P95", "NOTE")}
+	for n, l := range loads(a) {
+		v, traffic, inFlight := a.Services[n], trafficCells(l.Traffic), "–"
+		if l.InFlight > 0 {
+			inFlight = fmt.Sprintf("%.0f", l.InFlight)
 		}
-		if l.inFlight > 0 {
-			inFlight = fmt.Sprintf("%.0f", l.inFlight)
+		if l.Queued > 0 {
+			inFlight += fmt.Sprintf(" (%d queued)", l.Queued)
 		}
-		if l.queued > 0 {
-			inFlight += fmt.Sprintf(" (%.0f queued)", l.queued)
-		}
-		name, ready, cpu, memory, note := row[0], row[1], row[3], row[4], row[5]
-		rows = append(rows, append([]console.Cell{name, ready, cpu, memory}, append(console.Cells(requests, errors, inFlight, p95), note)...))
+		rows = append(rows, slices.Concat(
+			[]console.Cell{{Text: v.Name}, stateCell(v), readyCell(v)},
+			console.Cells(console.PercentOf(v.CPU), console.PercentOf(v.Memory), traffic[0], traffic[1], inFlight, traffic[2]),
+			[]console.Cell{{Text: serviceNote(v, a.At), As: console.Faint}},
+		))
 	}
 	return rows
 }

@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -95,10 +96,9 @@ func printWhy(s console.Screen, x explanation, formula bool) {
 		s.Printf("\n")
 		s.Table(measureRows(*d))
 		add("decided", console.Stamp(d.At))
-		add("reason", string(d.Reason))
 		add("count", fmt.Sprintf("was %d, the load needs %d, decided %d", d.From, d.Wanted, d.To))
-		add("formula", d.Formula)
-		add("limits", limitsLine(d.Limits))
+		add("formula", formulaLine(*d))
+		add("adjusted", limitsLine(d.Limits))
 		add("instances", fmt.Sprintf("%d ready (%d measured, %d without samples, %d warming up), %d starting", d.Ready, d.Counted, d.Missing, d.Warming, d.Starting))
 		if d.TimeToServe > 0 {
 			add("time to serve", d.TimeToServe.Round(100*time.Millisecond).String()+" from the decision until a new instance takes its full load")
@@ -155,10 +155,41 @@ func measureRows(d autoscale.Decision) [][]console.Cell {
 	return rows
 }
 
+// formulaLine returns a decision's formula, followed by the meaning of its numbers.
+func formulaLine(d autoscale.Decision) string {
+	switch {
+	case d.Formula == "":
+		return ""
+	case d.Reason == autoscale.ReasonWouldOverload:
+		return d.Formula + " (peak load / remaining instances = load on each, compared with the safe maximum)"
+	case strings.Contains(d.Formula, "erlang("):
+		return d.Formula + " (the instances needed so that few requests wait; loads are in fully used instances)"
+	case strings.Contains(d.Formula, " × "):
+		return d.Formula + " (instances × usage / target usage, rounded up)"
+	}
+	return d.Formula
+}
+
+// limitsLine describes how the count that the load needs became the final count.
 func limitsLine(limits []autoscale.Limit) string {
+	causes := map[autoscale.Reason]string{
+		autoscale.ReasonAtMin:         "because that is the minimum",
+		autoscale.ReasonAtMax:         "because that is the maximum",
+		autoscale.ReasonMaxStep:       "because that is the largest step",
+		autoscale.ReasonCooldown:      "because the last change was too recent",
+		autoscale.ReasonStabilizing:   "because the load has not been at this level for long enough",
+		autoscale.ReasonWouldOverload: "because fewer instances could not handle the recent peaks",
+		autoscale.ReasonBursts:        "to be ready for the next burst",
+		autoscale.ReasonForeseen:      "because that many were needed at this time on previous days",
+		autoscale.ReasonHostFull:      "because no host has spare CPU",
+		autoscale.ReasonDeploying:     "because a rollout is in progress",
+		autoscale.ReasonOperator:      "because an operator set the count",
+		autoscale.ReasonQueueing:      "because requests are waiting",
+	}
 	var parts []string
 	for _, l := range limits {
-		parts = append(parts, fmt.Sprintf("%s %d → %d", l.Reason, l.From, l.To))
+		cause := cmp.Or(causes[l.Reason], "("+strings.ReplaceAll(string(l.Reason), "_", " ")+")")
+		parts = append(parts, fmt.Sprintf("from %d to %d %s", l.From, l.To, cause))
 	}
-	return strings.Join(parts, ", ")
+	return strings.Join(parts, ", then ")
 }

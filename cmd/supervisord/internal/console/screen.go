@@ -71,6 +71,10 @@ func (s Screen) paint(text string, as Style) string {
 
 // wrap splits text into lines, of at most room columns on a terminal.
 func (s Screen) wrap(text string, room int) []string {
+	if s.width > 0 {
+		// A tab has no fixed width, and does not erase what it skips.
+		text = strings.ReplaceAll(text, "\t", " ")
+	}
 	var lines []string
 	for line := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
 		if s.width == 0 || utf8.RuneCountInString(line) <= room {

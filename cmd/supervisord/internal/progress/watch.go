@@ -63,7 +63,7 @@ func (p *events) print(ctx context.Context) error {
 		if e.Kind == state.EventScalingPreviewed {
 			p.previewed++
 		}
-		screen.Table([][]console.Cell{console.Cells("  "+e.At.Local().Format("15:04:05"), console.Printable(e.Message))})
+		screen.Table([][]console.Cell{console.Cells("  "+console.Stamp(e.At), console.Printable(e.Message))})
 	}
 	return nil
 }
