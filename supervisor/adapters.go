@@ -311,4 +311,6 @@ type imageSource struct {
 type releaseBackend struct {
 	*release.Releases
 	images.Overview
+	// awaitsProject reports whether the daemon was started without a project.
+	awaitsProject func() bool
 }

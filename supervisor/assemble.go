@@ -156,6 +156,8 @@ type Parts struct {
 	tunnels *tunnel.Options
 	// uiURL is notify.Options.UIURL.
 	uiURL string
+	// project is specsync.Sync.Project.
+	project specsync.Project
 	// saveLog is agent.Options.SaveLog.
 	saveLog func(ctx context.Context, instance, container string) error
 }
@@ -305,6 +307,7 @@ func (n *Node) assembleLeader(p Parts) {
 
 func (n *Node) newSync(p Parts) *specsync.Sync {
 	s := specsync.New(p.Self.Name, n.cluster, p.File, p.Logger.With("part", "specsync"))
+	s.Project = p.project
 	if n.releases != nil {
 		s.Pin = func(ctx context.Context, c state.Cluster, spec state.Spec) state.Spec {
 			return n.releases.Pin(ctx, c, spec, func(string) bool { return false })

@@ -19,22 +19,22 @@ const (
 // Deploy implements api.ReleaseBackend. The API is served as soon as the daemon
 // starts, so a deploy first waits for the startup work that it would race with.
 func (b releaseBackend) Deploy(ctx context.Context, d exchange.Deploy) (exchange.Deployment, error) {
-	if err := awaitStartup(ctx, b.Releases.Cluster, b.Releases.Host); err != nil {
+	if err := awaitStartup(ctx, b.Releases.Cluster, b.Releases.Host, b.awaitsProject()); err != nil {
 		return exchange.Deployment{}, err
 	}
 	return b.Releases.Deploy(ctx, d)
 }
 
 // awaitStartup waits until the host is connected to a leader and the compose file
-// that a new cluster starts with is committed or rejected. After a timeout it
-// returns nil, and the deploy reports what is wrong.
-func awaitStartup(ctx context.Context, cluster release.Cluster, host string) error {
+// that a new cluster starts with is committed or rejected, if there is one. After a
+// timeout it returns nil, and the deploy reports what is wrong.
+func awaitStartup(ctx context.Context, cluster release.Cluster, host string, noProject bool) error {
 	for start := time.Now(); ; {
 		c, _ := cluster.Current()
 		self, _ := c.Hosts.Get(host)
 		timeout := connectTimeout
 		if cluster.Connected() {
-			if c.Spec.Revision > 0 || self.SpecError != "" {
+			if c.Spec.Revision > 0 || noProject || self.SpecError != "" {
 				return nil
 			}
 			timeout = firstRevisionTimeout

@@ -37,7 +37,7 @@ func TestDeployWaitsForStartup(t *testing.T) {
 						t.Error(err)
 					}
 				})
-				if err := awaitStartup(t.Context(), c, "a"); err != nil || time.Since(start).Truncate(time.Second) != tc.want {
+				if err := awaitStartup(t.Context(), c, "a", false); err != nil || time.Since(start).Truncate(time.Second) != tc.want {
 					t.Errorf("waited %s with error %v, want %s", time.Since(start), err, tc.want)
 				}
 			})

@@ -57,6 +57,7 @@ type Supervisor struct {
 	listeners *listen.Listeners
 	file      compose.File
 	keys      *seal.Ring
+	project   *projectParts
 	node      *Node
 	health    *health.Reporter
 	balance   *balance.Nginx
@@ -88,6 +89,7 @@ func New(ctx context.Context, o Options) (s *Supervisor, err error) {
 			s = nil
 		}
 	}()
+	s.project = s.newProject()
 	if s.listeners, err = listen.Open(o.listeners(s.replica)); err != nil {
 		return s, err
 	}
@@ -126,6 +128,7 @@ func (s *Supervisor) openLog(ctx context.Context, m *membership.Record) error {
 		}
 		c.Transport = s.wire.Transport()
 	}
+	s.useKeys(ctx, m)
 	var err error
 	if s.store, err = raftstore.Open(ctx, c, s.replica); err != nil {
 		return fmt.Errorf("state directory (--state-dir): %w", err)
@@ -146,6 +149,9 @@ func (s *Supervisor) clusterID(ctx context.Context, m *membership.Record) (strin
 		StateDir: s.options.StateDir, Log: s.store, Propose: replica.NewProposer(s.store, s.replica).Propose,
 		State: func() state.Cluster { c, _ := s.replica.Current(); return c },
 		Ready: func(ctx context.Context) error {
+			if s.awaitsProject() {
+				return nil
+			}
 			err := s.file.Load(ctx)
 			if errors.Is(err, os.ErrNotExist) {
 				return fmt.Errorf("there is no compose file yet; create it, or specify another with --config: %w", err)
@@ -170,7 +176,7 @@ func (s *Supervisor) openEngine(ctx context.Context, cluster string) error {
 	log := s.options.Log.With("part", "engine")
 	fetch := &images.Fetcher{Host: s.options.Host, Cluster: s.replica, Peers: s.peers(), Pulls: &s.pulls, Log: log}
 	var err error
-	s.engine, err = engine.Dial(ctx, engine.Options{Host: s.options.Docker, Cluster: cluster, Obtain: obtain(fetch), Adopted: agent.AdoptedOn(s.replica, s.options.Host), Records: storageRecords{s.replica, s.options.Host}, Log: log})
+	s.engine, err = engine.Dial(ctx, engine.Options{Host: s.options.Docker, Cluster: cluster, Obtain: obtain(fetch), Adopted: agent.AdoptedOn(s.replica, s.options.Host), Records: storageRecords{s.replica, s.options.Host}, Source: s.project.copies.Source, Log: log})
 	if err != nil {
 		return fmt.Errorf("container engine: %w", err)
 	}
@@ -237,7 +243,8 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 		recorded:  s.allHistory(),
 		names:     s.namesOptions(own),
 		tunnels:   s.tunnelOptions(own),
-		releases:  &release.Releases{File: s.file, Images: s.engine, Pin: s.pins().Pin, Pull: s.pull, Unapplied: s.unapplied().Warnings},
+		releases:  &release.Releases{File: s.file, Projects: s.project.host, Names: s.pins().Names, Images: s.engine, Pin: s.pins().Pin, Pull: s.pull, Unapplied: s.unapplied().Warnings},
+		project:   s.project.host,
 		saveLog:   s.failed.Save,
 	}
 	if s.wire != nil {
@@ -289,8 +296,9 @@ func (s *Supervisor) Run(ctx context.Context) error {
 	// The node has the loops that the simulation also runs. The rest needs a real host.
 	parts := append(s.node.loops(edits),
 		func(ctx context.Context) error {
-			return specsync.WatchInputs(ctx, watch.SpecsWithInputs(s.file), specsync.NewDiskFile(s.options.Config, s.options.StateDir), edits, log)
+			return specsync.WatchInputs(ctx, watch.SpecsWithMore(s.file, s.project.host.Paths), specsync.NewDiskFile(s.options.Config, s.options.StateDir), edits, log)
 		},
+		func(ctx context.Context) error { return s.project.copies.Run(ctx, s.node.cluster.Settled) },
 		func(ctx context.Context) error { return s.listeners.Serve(ctx, s.backend()) },
 		func(ctx context.Context) error { return s.notify.Watchdog(ctx, s.node.alive) },
 		s.health.Run, s.history.Run, s.announce, s.store.Watch, s.engine.OneOffs().Sweep,
@@ -369,6 +377,9 @@ func (s *Supervisor) Close(ctx context.Context) error {
 	}
 	if s.access != nil {
 		errs = append(errs, s.access.Close())
+	}
+	if s.project.stop != nil {
+		s.project.stop()
 	}
 	if s.store != nil {
 		errs = append(errs, s.store.Close(ctx))

@@ -79,6 +79,8 @@ func mayImport() map[string][]string {
 		"supervisor/internal/dnszone": {"backup/sink", "supervisor/state"},
 		"supervisor/internal/publish": {"supervisor/internal/dnszone", "supervisor/problems", "supervisor/state", "supervisor/tick"},
 
+		"supervisor/internal/project": {"supervisor/compose", "supervisor/exchange", "supervisor/seal", "supervisor/state"},
+
 		"internal/vip":              nil,
 		"supervisor/internal/names": {"internal/ctxtime", "internal/vip", "supervisor/plan", "supervisor/state", "supervisor/tick"},
 
@@ -107,6 +109,7 @@ func mayImport() map[string][]string {
 			"supervisor/exchange", "supervisor/forecast", "supervisor/health", "supervisor/history", "supervisor/idle", "supervisor/images", "supervisor/instances", "supervisor/internal/symptoms", "supervisor/lead", "supervisor/listen", "supervisor/membership", "supervisor/network", "supervisor/notify", "supervisor/peer",
 			"supervisor/plan", "supervisor/probe", "supervisor/problems", "supervisor/relay", "supervisor/release", "supervisor/replica", "supervisor/sample", "supervisor/seal", "supervisor/session",
 			"supervisor/internal/unapplied",
+			"supervisor/internal/project",
 			"supervisor/internal/volumes", "supervisor/specsync", "supervisor/state", "supervisor/statuspage", "supervisor/tasks", "supervisor/telemetry",
 		},
 		"cmd/supervisord": {"cmd/supervisord/internal/commands"},
@@ -118,7 +121,7 @@ func mayImport() map[string][]string {
 			"autoscale", "lbconfig", "systemd", "cmd/supervisord/internal/kubernetes",
 			"supervisor", "supervisor/api", "supervisor/capacity", "supervisor/compose", "supervisor/compose/draft",
 			"supervisor/engine", "supervisor/engine/build", "supervisor/exchange", "supervisor/idle", "supervisor/membership",
-			"supervisor/mirror", "supervisor/problems", "supervisor/relay", "supervisor/replica", "supervisor/session", "supervisor/state",
+			"supervisor/mirror", "supervisor/problems", "supervisor/relay", "supervisor/replica", "supervisor/session", "supervisor/specsync", "supervisor/state",
 		},
 		"cmd/supervisord/internal/console":   nil,
 		"cmd/supervisord/internal/remote":    nil,

@@ -12,7 +12,8 @@ import (
 )
 
 // maxDeploy limits the size of a deploy request. It admits the largest compose
-// file, 1 MiB, even if JSON turns each byte into six.
+// file, 1 MiB, even if JSON turns each byte into six, or an ordinary one with 4 MiB
+// of other files.
 const maxDeploy = 7 << 20
 
 // Deployed is the response to POST /v1/deploy and POST /v1/rollback. It is sent
@@ -31,6 +32,10 @@ type Deployed struct {
 	// history is recorded, an event reports what the new settings would have
 	// changed over the last 24 hours.
 	Rescaled []string `json:"rescaled,omitempty"`
+	// Variables and Files name the project's variables and files that differ from the
+	// previous revision.
+	Variables []string `json:"variables,omitempty"`
+	Files     []string `json:"files,omitempty"`
 	// LastEvent is the sequence number of the last event before the release
 	// started. Later events belong to this release.
 	LastEvent uint64 `json:"last_event"`
@@ -160,7 +165,10 @@ func (s *server) deploy(r *http.Request) (any, error) {
 	}
 	if body.Canary > 0 && v.Canary.ID != c.Canary.ID {
 		d.Canary, d.Unchanged = v.canary(), false
+		found.Spec = v.Canary.Spec
 	}
+	change := state.ChangedInputs(c.Spec, found.Spec)
+	d.Variables, d.Files = change.Variables, change.Files
 	return d, nil
 }
 
@@ -192,7 +200,20 @@ func (s *server) rollback(r *http.Request) (any, error) {
 	}
 	v := s.view()
 	found, _ := v.Releases.Get(state.ReleaseKey(v.Spec.Revision))
-	return Deployed{Release: v.release(found), LastEvent: c.LastEvent}, nil
+	change := state.ChangedInputs(c.Spec, target.Spec)
+	return Deployed{
+		Release: v.release(found), LastEvent: c.LastEvent, Variables: change.Variables, Files: change.Files,
+		Warnings: rollbackWarnings(c.Spec, target.Spec),
+	}, nil
+}
+
+// rollbackWarnings returns what a rollback does not restore.
+func rollbackWarnings(active, target state.Spec) []string {
+	warnings := state.PasswordWarnings(active, target)
+	if target.Inputs == nil && active.Inputs != nil && len(active.Inputs.Files) > 0 {
+		warnings = append(warnings, fmt.Sprintf("revision %d has no record of its files, so secrets and mounted files keep the content that they have on each host", target.Revision))
+	}
+	return warnings
 }
 
 // lastHealthy returns the newest healthy revision that precedes the active one

@@ -245,7 +245,7 @@ func readRecipients(at *[]string) shape {
 func readBackupSettings(b *state.BackupSettings) shape {
 	return rules{closed: true, known: map[string]shape{
 		"s3":                readS3Settings(b),
-		"age_identity_file": into(&b.Identity, readAbsolute),
+		"age_identity_file": into(&b.Identity, readKeyFile),
 		"stall_timeout": func(r *report, p place, v *value) {
 			b.StallTimeout = readDuration(r, p, v)
 			if !r.isBad(p) && (b.StallTimeout < time.Second || b.StallTimeout > 24*time.Hour) {
@@ -260,7 +260,7 @@ func readS3Settings(b *state.BackupSettings) shape {
 		rules{closed: true, known: map[string]shape{
 			"endpoint":               into(&b.S3Endpoint, readEndpoint),
 			"region":                 into(&b.S3Region, readText),
-			"credentials_file":       into(&b.S3Credentials, readAbsolute),
+			"credentials_file":       into(&b.S3Credentials, readKeyFile),
 			"instance_role_endpoint": into(&b.S3RoleEndpoint, readRoleEndpoint),
 			"addressing": func(r *report, p place, v *value) {
 				oneOf("path", "virtual")(r, p, v)

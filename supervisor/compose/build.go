@@ -2,6 +2,7 @@ package compose
 
 import (
 	"maps"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -379,7 +380,8 @@ func put[K comparable, V any](m *map[K]V, key K, val V) {
 // fileObjects checks that the files of secrets and configs exist.
 func (b *builder) fileObjects() {
 	check := func(kind, key, file string) {
-		if file == "" {
+		// A file that only a build uses stays with the client.
+		if file == "" || b.usage.gathering && b.usage.kinds[filepath.Clean(file)] == "" {
 			return
 		}
 		if err := b.files.exists(file); err != nil {

@@ -53,6 +53,7 @@ func (b *builder) container(p place, s types.ServiceConfig) state.Container {
 	}
 	for _, v := range b.volumesOf(p, s) {
 		c.Mounts = append(c.Mounts, b.volumeMount(p, v))
+		b.noteLocal(p, v)
 	}
 	objects{b, p, &c}.all(s)
 	checkNamespaces(b, p, s)
@@ -277,14 +278,31 @@ func (o objects) add(kind, dir string, ref types.FileReferenceConfig, file strin
 	case file == "":
 		o.write(at, kind, ref, target)
 	default:
-		for _, name := range []string{"uid", "gid", "mode"} {
-			if o.value(at).get(name) != nil {
-				o.warn(at.child(name), "has no effect: the file keeps the owner and mode it has on the host")
-			}
+		o.mount(at, kind, ref, file, target)
+	}
+}
+
+// mount adds a secret or config whose content is in a file.
+func (o objects) mount(at place, kind string, ref types.FileReferenceConfig, file, target string) {
+	o.into.Mounts = append(o.into.Mounts, state.Mount{
+		Type: types.VolumeTypeBind, Source: file, Target: target, ReadOnly: true, MustExist: true,
+	})
+	o.usage.use(file, map[string]state.InputKind{"secrets": state.InputSecret, "configs": state.InputConfig}[kind])
+	put(&o.usage.references, [2]string{o.service[1], target}, ref)
+	local := isLocal(o.value(place{kind, ref.Source}))
+	if local {
+		put(&o.usage.local, path.Clean(file), true)
+	}
+	for _, name := range []string{"uid", "gid", "mode"} {
+		v := o.value(at).get(name)
+		if v == nil {
+			continue
 		}
-		o.into.Mounts = append(o.into.Mounts, state.Mount{
-			Type: types.VolumeTypeBind, Source: file, Target: target, ReadOnly: true, MustExist: true,
-		})
+		if local {
+			o.warn(at.child(name), "has no effect: with x-local, the file keeps the owner and mode it has on the host")
+		} else if _, err := strconv.ParseUint(v.text, 10, 31); err != nil && name != "mode" {
+			o.warn(at.child(name), "has no effect: expected a numeric ID, because user names are defined only inside the image")
+		}
 	}
 }
 
@@ -300,6 +318,7 @@ func (o objects) write(at place, kind string, ref types.FileReferenceConfig, tar
 		if !set {
 			text, set = o.env.lookup(v.text)
 		}
+		o.usage.ask(v.text, set)
 		if !set {
 			o.path(object.child("environment"), "the variable "+quote(v.text)+" is not set", "a value for it in .env")
 		}
@@ -321,7 +340,7 @@ func (o objects) write(at place, kind string, ref types.FileReferenceConfig, tar
 	if ref.Mode != nil {
 		f.Mode = int64(*ref.Mode) & 0o7777
 	}
-	const want = "file: the path of a file that is on every host"
+	const want = "file: the path of a file"
 	if o.into.ReadOnly {
 		o.path(at, "the engine cannot write files into a container with read_only: true", want)
 	}

@@ -192,7 +192,7 @@ func readExternalBackup(r *report, p place, v *value, db *state.Database) {
 	login := state.Login{}
 	keys := backupKeys(b)
 	keys["user"] = into(&login.User, like(userPattern, "a database user name"))
-	keys["credentials_file"] = into(&login.Credentials, readAbsolute)
+	keys["credentials_file"] = into(&login.Credentials, readKeyFile)
 	keys["host"] = into(&login.Host, like(clusterHostPattern, "the name of a cluster host"))
 	keys["verify_image"] = into(&login.Image, like(imagePattern, "the name of an image such as postgres:16"))
 	rules{closed: true, known: keys}.check(r, p, v)

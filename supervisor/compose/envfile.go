@@ -71,6 +71,7 @@ func (f *envFile) lookup(name string) (string, bool) {
 	if !ok {
 		s, ok = f.earlier[name]
 	}
+	f.usage.ask(name, ok)
 	line := f.uses[name]
 	switch {
 	case !f.spend(nil, f.at(line), len(s)):
@@ -101,6 +102,7 @@ func (f *envFile) parseRaw() {
 		case given:
 			f.own[name] = text
 		default:
+			f.usage.ask(name, true)
 			if text, ok := f.known(name); ok && f.spend(nil, f.at(n), len(text)) {
 				f.own[name] = text
 			}

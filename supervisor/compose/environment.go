@@ -17,6 +17,8 @@ import (
 	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v4"
+
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // variables holds the values for ${NAME} interpolation.
@@ -29,25 +31,39 @@ func (v variables) lookup(name string) (string, bool) {
 
 // readDotEnv returns the variables of the optional .env file, overridden by the
 // process environment.
-func (r *report) readDotEnv(f *files, opts Options) variables {
-	env, process := variables{}, variables{}
-	for _, pair := range opts.Environ {
-		if name, val, ok := strings.Cut(pair, "="); ok && name != "" {
-			process[name] = val
-		}
-	}
+func (r *report) readDotEnv(f *files, opts Gathering) variables {
+	process, defaults := variablesOf(opts.Environ), variablesOf(opts.Defaults)
+	env := maps.Clone(defaults)
 	// The daemon's working directory is unrelated to the file's location.
 	process["PWD"], process["HOME"] = opts.Dir, homeDir
 	name := filepath.Join(opts.Dir, ".env")
 	data, err := f.read(name)
+	r.usage.use(name, state.InputEnv)
 	switch {
 	case err == nil:
 		r.parseEnvFile(name, data, env, "", process.lookup)
 	case !errors.Is(err, fs.ErrNotExist):
 		r.errs = append(r.errs, &Error{File: name, Line: 1, Col: 1, Problem: reason(err)})
 	}
+	r.usage.dotEnv, r.usage.process = maps.Clone(env), process
+	for name, val := range defaults {
+		if _, set := process[name]; !set && env[name] == val {
+			process[name] = val
+		}
+	}
 	maps.Copy(env, process)
 	return env
+}
+
+// variablesOf parses "NAME=value" strings. The last value of a name wins.
+func variablesOf(pairs []string) variables {
+	all := variables{}
+	for _, pair := range pairs {
+		if name, val, ok := strings.Cut(pair, "="); ok && name != "" {
+			all[name] = val
+		}
+	}
+	return all
 }
 
 var envLinePattern = regexp.MustCompile(`line (\d+): (unexpected character|key cannot contain a space|unterminated quoted value)`)
@@ -119,6 +135,10 @@ func nameKey(top *yaml.Node, env variables) (string, *yaml.Node) {
 func (r *report) environment(p place, s types.ServiceConfig, env variables, f *files) []string {
 	own := map[string]string{}
 	for name, val := range s.Environment {
+		// The loader has already filled in some of the names without a value.
+		if given, set := env[name]; set && (val == nil || *val == given) {
+			r.usage.ask(name, true)
+		}
 		if val == nil {
 			if s, ok := env[name]; ok {
 				own[name] = s
@@ -134,6 +154,7 @@ func (r *report) environment(p place, s types.ServiceConfig, env variables, f *f
 		}
 		at := r.itemPath(p.child("env_file"), i)
 		data, err := f.read(file.Path)
+		r.usage.use(file.Path, state.InputEnv)
 		if err != nil {
 			if !errors.Is(err, fs.ErrNotExist) || bool(file.Required) {
 				r.path(at, quotePath(file.Path)+": "+reason(err), "")

@@ -67,6 +67,10 @@ type report struct {
 	used budget
 
 	substitutions []Substitution
+	// dir is the project directory. files is nil while the shapes describe themselves.
+	dir   string
+	files *files
+	usage usage
 }
 
 // at reports a problem with the value v.

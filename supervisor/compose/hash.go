@@ -23,20 +23,21 @@ func serviceHash(s state.Service) (string, error) {
 		part.Port = s.Ingress.Port
 	}
 	// MustExist does not affect the container.
-	part.Container.Mounts = slices.Clone(part.Container.Mounts)
+	part.Container.Mounts = withoutCopies(part.Container.Mounts)
 	for i := range part.Container.Mounts {
 		part.Container.Mounts[i].MustExist = false
 	}
 	return digest(part)
 }
 
-// specHash hashes a spec, excluding its revision and source text.
+// specHash hashes a spec, excluding its revision, source text and inputs.
 func specHash(s state.Spec) (string, error) {
-	s.Revision, s.Hash, s.Source = 0, "", ""
+	s.Revision, s.Hash, s.Source, s.Inputs = 0, "", "", nil
 	s.Services = maps.Clone(s.Services)
 	for name, service := range s.Services {
 		// Omitted so that an unchanged file keeps its hash across versions.
 		service.ExplicitGrace = false
+		service.Container.Mounts = withoutCopies(service.Container.Mounts)
 		s.Services[name] = service
 	}
 	return digest(s)
@@ -51,4 +52,29 @@ func digest(v any) (string, error) {
 	}
 	sum := sha256.Sum256(data)
 	return hex.EncodeToString(sum[:16]), nil
+}
+
+// Rehash returns an unpinned spec with its hashes computed as Parse computes them.
+func Rehash(spec state.Spec) (state.Spec, error) {
+	services := map[string]state.Service{}
+	for name, s := range spec.Services {
+		var err error
+		if s.Hash, err = serviceHash(s); err != nil {
+			return spec, err
+		}
+		services[name] = s
+	}
+	spec.Services = services
+	var err error
+	spec.Hash, err = specHash(spec)
+	return spec, err
+}
+
+// withoutCopies returns the mounts as the compose file declares them.
+func withoutCopies(mounts []state.Mount) []state.Mount {
+	mounts = slices.Clone(mounts)
+	for n := range mounts {
+		mounts[n].Copy = state.FileCopy{}
+	}
+	return mounts
 }

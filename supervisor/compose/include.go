@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // stack reads a project's additional files: override files and files named by
@@ -173,6 +174,7 @@ func (s *stack) includedEnv(p place, entry *value, parent *layer, dir string) va
 	for _, v := range names {
 		path := absolute(parent.dir, v.text)
 		data, err := s.files.read(path)
+		s.usage.use(path, state.InputEnv)
 		if err != nil {
 			if required || !errors.Is(err, fs.ErrNotExist) {
 				s.at(p, v, quotePath(v.text)+": "+reason(err), "")

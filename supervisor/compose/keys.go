@@ -220,14 +220,14 @@ func external(r *report, p place, v *value) {
 }
 
 // secret and config validate files provided to containers. The content comes
-// from a file on every host or from a variable. A config may also be inline.
+// from a file or from a variable. A config may also be inline.
 func secret(r *report, p place, v *value) { fileObject(r, p, v, "file", "environment") }
 func config(r *report, p place, v *value) { fileObject(r, p, v, "file", "environment", "content") }
 
 func fileObject(r *report, p place, v *value, sources ...string) {
 	topName(r, p, v)
-	const swarm, want = "only Docker Swarm ", "file: the path of a file that is on every host, or environment: the name of a variable in .env"
-	known := map[string]shape{"file": file, "environment": str, "name": str, "labels": labels}
+	const swarm, want = "only Docker Swarm ", "file: the path of a file, or environment: the name of a variable in .env"
+	known := map[string]shape{"file": file, "environment": str, "name": str, "labels": labels, "x-local": boolean}
 	if slices.Contains(sources, "content") {
 		known["content"] = scalarText
 	}

@@ -98,7 +98,7 @@ func readNotify(r *report, p place, v *value) state.Notify {
 		"heartbeat": func(r *report, p place, v *value) {
 			n.HeartbeatEvery = time.Minute
 			rules{closed: true, known: map[string]shape{
-				"url_file": into(&n.HeartbeatFile, readAbsolute),
+				"url_file": into(&n.HeartbeatFile, readKeyFile),
 				"every":    into(&n.HeartbeatEvery, readDuration),
 			}}.check(r, p, v)
 			if v.kind != mapKind {
@@ -149,9 +149,9 @@ func readReceiver(r *report, p place, v *value) state.Receiver {
 	rules{closed: true, known: map[string]shape{
 		"type":        into(&n.Type, word[state.ReceiverType](types...)),
 		"url":         into(&n.URL, readReceiverURL),
-		"url_file":    into(&n.URLFile, readAbsolute),
-		"token_file":  into(&n.TokenFile, readAbsolute),
-		"secret_file": into(&n.SecretFile, readAbsolute),
+		"url_file":    into(&n.URLFile, readKeyFile),
+		"token_file":  into(&n.TokenFile, readKeyFile),
+		"secret_file": into(&n.SecretFile, readKeyFile),
 		"server":      into(&n.Server, readAddress),
 		"security":    into(&n.Security, word[string]("starttls", "tls", "none")),
 		"user":        into(&n.User, readText),

@@ -97,27 +97,67 @@ func Parse(ctx context.Context, file string, data []byte, opts Options) (*Projec
 }
 
 func parse(ctx context.Context, file string, data []byte, opts Options) (*Project, []string, error) {
-	if opts.Dir == "" {
-		opts.Dir = filepath.Dir(file)
+	p, err := newParser(file, data, Gathering{Options: opts})
+	if err != nil {
+		return nil, nil, err
 	}
-	if !filepath.IsAbs(opts.Dir) {
-		return nil, nil, fmt.Errorf("parse %s: the directory %q is not absolute", file, opts.Dir)
+	p.usage.gathering = false
+	p.run(ctx)
+	project, err := p.project()
+	return project, p.files.list(), err
+}
+
+// parser holds the state of parsing one project.
+type parser struct {
+	*report
+	text     []byte
+	options  Gathering
+	spec     state.Spec
+	builds   []Build
+	identify func([]byte) string
+	// left lists the files that gather could not store.
+	left []leftFile
+}
+
+func newParser(file string, data []byte, g Gathering) (*parser, error) {
+	if g.Dir == "" {
+		g.Dir = filepath.Dir(file)
 	}
-	r := &report{file: file, lines: bytes.Count(data, []byte("\n")) + 1}
-	files := &files{fs: opts.FS, seen: map[string]bool{}, cannotWrite: opts.CannotWrite}
-	env := r.readDotEnv(files, opts)
-	node, problem := decode(file, data)
+	if !filepath.IsAbs(g.Dir) {
+		return nil, fmt.Errorf("parse %s: the directory %q is not absolute", file, g.Dir)
+	}
+	r := &report{
+		file: file, lines: bytes.Count(data, []byte("\n")) + 1, dir: filepath.Clean(g.Dir), usage: usage{gathering: true},
+		files: &files{fs: g.FS, seen: map[string]bool{}, cannotWrite: g.CannotWrite},
+	}
+	p := &parser{report: r, text: data, options: g, identify: g.Identify}
+	if p.identify == nil {
+		p.identify = func([]byte) string { return "" }
+	}
+	return p, nil
+}
+
+// run parses the project as far as its problems allow.
+func (p *parser) run(ctx context.Context) {
+	env := p.readDotEnv(p.files, p.options)
+	node, problem := decode(p.file, p.text)
 	if problem != nil {
-		r.errs = append(r.errs, problem)
-		return nil, files.list(), r.err()
+		p.errs = append(p.errs, problem)
+		return
 	}
-	spec, builds := r.read(ctx, node, env, files, opts)
-	if err := r.err(); err != nil {
-		return nil, files.list(), err
+	p.spec, p.builds = p.read(ctx, node, env, p.files, p.options.Options)
+}
+
+func (p *parser) project() (*Project, error) {
+	if err := p.err(); err != nil {
+		return nil, err
 	}
-	r.warnIgnoredContext(data)
-	spec.Source = string(data)
-	return &Project{Spec: spec, Builds: builds, Files: files.list(), Warnings: r.sortedWarnings(), Inputs: files.inputs(data, opts), Substitutions: r.substitutions}, files.list(), nil
+	p.warnIgnoredContext(p.text)
+	p.spec.Source = string(p.text)
+	return &Project{
+		Spec: p.spec, Builds: p.builds, Files: p.files.list(), Warnings: p.sortedWarnings(),
+		Inputs: p.files.inputs(p.text, p.options.Options), Substitutions: p.substitutions,
+	}, nil
 }
 
 // read converts YAML nodes to a Spec. It drops the parts that have problems so
@@ -228,7 +268,13 @@ func inRoot(name string) string {
 
 // read returns the content of a regular file.
 func (f *files) read(name string) (data []byte, err error) {
-	defer func() { f.remember(filepath.Clean(name), data, err) }()
+	data, err = f.load(name)
+	f.remember(filepath.Clean(name), data, err)
+	return data, err
+}
+
+// load is read for a file whose content does not affect the spec.
+func (f *files) load(name string) ([]byte, error) {
 	if err := f.exists(name); err != nil {
 		return nil, err
 	}
@@ -263,6 +309,14 @@ func (f *files) stat(name string) error {
 	}
 	_, err := fs.Stat(f.fs, inRoot(name))
 	return err
+}
+
+// info is stat with the result.
+func (f *files) info(name string) (fs.FileInfo, error) {
+	if f.fs == nil {
+		return nil, fs.ErrNotExist
+	}
+	return fs.Stat(f.fs, inRoot(name))
 }
 
 var errNotRegular = errors.New("not a regular file")

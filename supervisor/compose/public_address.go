@@ -84,7 +84,7 @@ func dnsMethods(exec *[]string, provider *state.DNSProvider) map[string]shape {
 			c := &state.Cloudflare{}
 			rules{closed: true, known: map[string]shape{
 				"zone":       into(&c.Zone, readZone),
-				"token_file": into(&c.TokenFile, readAbsolute),
+				"token_file": into(&c.TokenFile, readKeyFile),
 			}}.check(r, p, v)
 			for _, name := range []string{"zone", "token_file"} {
 				if v.kind == mapKind && v.get(name) == nil {
@@ -98,7 +98,7 @@ func dnsMethods(exec *[]string, provider *state.DNSProvider) map[string]shape {
 			rules{closed: true, known: map[string]shape{
 				"zone":             into(&z.Zone, readZone),
 				"hosted_zone_id":   into(&z.HostedZoneID, readText),
-				"credentials_file": into(&z.CredentialsFile, readAbsolute),
+				"credentials_file": into(&z.CredentialsFile, readKeyFile),
 			}}.check(r, p, v)
 			if v.kind == mapKind && v.get("zone") == nil {
 				r.path(p.child("zone"), "missing", "a name such as example.com")

@@ -186,6 +186,7 @@ func (r *resolver) interpolate(p place, v *value) {
 	uses := plainUses(v.raw)
 	lookup := func(name string) (string, bool) {
 		s, ok := r.lookup(name)
+		r.usage.ask(name, ok)
 		if !r.spend(p, v.pos(), len(s)) {
 			return "", true
 		}

@@ -322,6 +322,7 @@ func securityOptions(b *builder, p place, list []string) []string {
 				continue
 			}
 			name = absolute(b.dir, name)
+			b.usage.use(name, state.InputKey)
 			if err := b.files.exists(name); err != nil {
 				b.path(p.child("security_opt", index(i)), quotePath(name)+": "+reason(err), "a seccomp profile on every host")
 			}

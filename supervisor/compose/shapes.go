@@ -130,6 +130,7 @@ func mount(r *report, p place, v *value) {
 		mapping: rules{
 			known: map[string]shape{
 				"x-shared": sharing,
+				"x-local":  boolean,
 				"type":     mountType, "source": str, "target": target, "read_only": boolean,
 				// Only Docker Desktop uses this.
 				"consistency": scalarText,
@@ -360,7 +361,7 @@ func reference(r *report, p place, v *value) {
 
 // hostFileNote is appended to the descriptions of attributes that cannot be changed
 // for a host file.
-const hostFileNote = ", no effect on a host file"
+const hostFileNote = ", no effect with x-local"
 
 // owner accepts a uid or gid, which is validated later if it has an effect.
 func owner(r *report, p place, v *value) {

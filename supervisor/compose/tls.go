@@ -63,7 +63,7 @@ func readEAB(t *state.TLS) shape {
 	return func(r *report, p place, v *value) {
 		rules{closed: true, known: map[string]shape{
 			"key_id":   into(&t.EABKeyID, readText),
-			"key_file": into(&t.EABKeyFile, readAbsolute),
+			"key_file": into(&t.EABKeyFile, readKeyFile),
 		}}.check(r, p, v)
 		for _, name := range []string{"key_id", "key_file"} {
 			if v.kind == mapKind && v.get(name) == nil {
@@ -175,10 +175,7 @@ func readRFC2136(at **state.RFC2136) shape {
 				oneOf("hmac-sha256", "hmac-sha512", "hmac-sha384", "hmac-sha224")(r, p, v)
 				return v.text
 			}),
-			"key_file": into(&u.KeyFile, func(r *report, p place, v *value) string {
-				target(r, p, v)
-				return v.text
-			}),
+			"key_file": into(&u.KeyFile, readKeyFile),
 		}}.check(r, p, v)
 		for _, name := range []string{"server", "zone", "key_name", "key_file"} {
 			if v.kind == mapKind && v.get(name) == nil {

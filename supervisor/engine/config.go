@@ -34,6 +34,8 @@ type creation struct {
 	platform *ocispec.Platform
 	// files are written before the container starts.
 	files []state.File
+	// mounts are those of the definition, whose sources are prepared first.
+	mounts []state.Mount
 }
 
 // translate converts a launch to Docker's form. Its only I/O is reading the
@@ -45,7 +47,7 @@ func translate(l agent.Launch) (creation, error) {
 		return creation{}, err
 	}
 	c := creation{
-		files: s.Files,
+		files: s.Files, mounts: s.Mounts,
 		config: &container.Config{
 			Image:        s.Image,
 			Cmd:          s.Command,

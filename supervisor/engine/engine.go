@@ -14,6 +14,7 @@ import (
 	"github.com/docker/docker/client"
 
 	"github.com/supervisord/supervisord/supervisor/agent"
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // Options selects the Docker engine and identifies our containers.
@@ -38,7 +39,10 @@ type Options struct {
 	// Records protects recorded storage. If it is nil, all anonymous volumes are
 	// scratch space.
 	Records Records
-	Log     *slog.Logger
+	// Source prepares a bind mount and returns the path to mount, which differs from
+	// m.Source if the mount has a Copy. If it is nil, m.Source is mounted.
+	Source func(m state.Mount) (string, error)
+	Log    *slog.Logger
 }
 
 // Engine is this host's Docker engine. All methods are safe for concurrent use
@@ -51,6 +55,7 @@ type Engine struct {
 	obtain      func(ctx context.Context, ref string) error
 	adopted     func() map[string]agent.Adopted
 	records     Records
+	source      func(m state.Mount) (string, error)
 	log         *slog.Logger
 	dial        func() (*client.Client, error)
 	// current is replaced when Docker restarts with a different version.
@@ -92,6 +97,7 @@ func Dial(ctx context.Context, o Options) (*Engine, error) {
 		pullTimeout: positive(o.PullTimeout, defaultPullTimeout),
 		adopted:     o.Adopted,
 		records:     o.Records,
+		source:      o.Source,
 		log:         o.Log,
 		dial:        func() (*client.Client, error) { return NewClient(o.Host) },
 	}

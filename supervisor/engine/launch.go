@@ -113,6 +113,13 @@ func (e *Engine) create(ctx, late context.Context, l agent.Launch, c creation) (
 
 // createOnce creates a container and writes its files.
 func (e *Engine) createOnce(ctx context.Context, name string, c creation) (string, error) {
+	c, err := e.withSources(c)
+	if err != nil {
+		return "", err
+	}
+	if err := e.checkRelabeled(ctx, name, c); err != nil {
+		return "", err
+	}
 	id, err := createBare(ctx, e, name, c)
 	if err != nil || len(c.files) == 0 {
 		return id, err

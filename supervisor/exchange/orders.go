@@ -7,6 +7,9 @@ type Deploy struct {
 	// Text is the compose file to apply. If it is empty, the active file is
 	// used with Images applied.
 	Text string `json:"text,omitempty"`
+	// Project holds the files and variables that Text refers to. Those that it lacks come
+	// from the active revision or the host.
+	Project *state.Bundle `json:"project,omitempty"`
 	// Images maps service name to its new image.
 	Images map[string]string `json:"images,omitempty"`
 	// Only changes only the services in Images. By default, services that share

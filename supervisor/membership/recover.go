@@ -7,6 +7,7 @@ import (
 	"log/slog"
 
 	"github.com/supervisord/supervisord/raftstore"
+	"github.com/supervisord/supervisord/supervisor/seal"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -69,6 +70,9 @@ func Recover(ctx context.Context, o RecoverOptions, r Machine) (Recovered, error
 	id, err := raftstore.ServerID(o.StateDir)
 	if err != nil {
 		return Recovered{}, err
+	}
+	if sealed, ok := r.(interface{ UseCipher(state.Cipher) }); ok {
+		sealed.UseCipher(seal.New(o.StateDir))
 	}
 	alone := []raftstore.Member{{ID: id, Address: m.Advertise, Voter: true}}
 	if err := raftstore.Recover(ctx, raftstore.Config{Dir: o.StateDir, Logger: o.Log}, r, alone); err != nil {

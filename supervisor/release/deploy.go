@@ -54,12 +54,17 @@ type Releases struct {
 	Host    string
 	Cluster Cluster
 	File    File
-	Images  Fetcher
+	// Projects resolves deploys in place of File once all hosts support format 8. It may
+	// be nil.
+	Projects Projects
+	Images   Fetcher
 	// Pin resolves the image names of a new revision to fixed images; see Pins.
 	Pin func(ctx context.Context, c state.Cluster, spec state.Spec, again func(service string) bool) state.Spec
 	// Pull pulls a tag from its registry and returns the image that it names. If it is
 	// nil, images that this host has are not pulled again.
 	Pull func(ctx context.Context, image string) (state.Pin, error)
+	// Names finds the images that pull_policy forbids to pull. It may be nil.
+	Names Names
 	// Peers is nil in a single-host cluster.
 	Peers Peers
 	// BackUp takes the backups required before a new revision is applied, and
@@ -88,15 +93,17 @@ func (r *Releases) Deploy(ctx context.Context, d exchange.Deploy) (done exchange
 	if d.Text != "" {
 		done.Warnings = append(warnings, done.Warnings...)
 	}
+	done.Warnings = append(done.Warnings, r.unwantedPulls(ctx, c, spec)...)
 	if spec, err = r.pin(ctx, c, spec, d); err != nil {
 		return done, err
 	}
 	if r.Unapplied != nil {
 		done.Warnings = append(done.Warnings, r.Unapplied(ctx, spec)...)
 	}
-	if spec.Hash == c.Spec.Hash && (spec.Source == c.Spec.Source || d.Canary > 0) {
+	if spec.Same(c.Spec) || spec.Hash == c.Spec.Hash && d.Canary > 0 {
 		return done, nil
 	}
+	done.Warnings = append(done.Warnings, state.PasswordWarnings(c.Spec, spec)...)
 	if err := confirmed(c, spec, d); err != nil {
 		return done, err
 	}
@@ -123,11 +130,8 @@ func (r *Releases) Deploy(ctx context.Context, d exchange.Deploy) (done exchange
 	if d.Canary > 0 {
 		return done, r.Cluster.Propose(ctx, state.StartCanary{Spec: spec, Base: c.Spec.Revision, Share: d.Canary, By: by})
 	}
-	if err := r.Cluster.Propose(ctx, state.SetSpec{Spec: spec, Base: c.Spec.Revision, Host: r.Host, By: by, Confirm: d.Confirm}); err != nil {
-		return done, err
-	}
-	done.Revision++
-	return done, nil
+	done.Revision, err = r.commit(ctx, state.SetSpec{Spec: spec, Base: c.Spec.Revision, Host: r.Host, By: by, Confirm: d.Confirm})
+	return done, err
 }
 
 // confirmed returns an error if a deploy lacks a confirmation that it needs.
@@ -156,9 +160,8 @@ func (r *Releases) specOf(ctx context.Context, c state.Cluster, d exchange.Deplo
 			return state.Spec{}, nil, invalidFile(err)
 		}
 	}
-	spec, warnings, err = r.File.Parse(ctx, text)
-	if err != nil {
-		return state.Spec{}, nil, invalidFile(err)
+	if spec, warnings, err = r.resolve(ctx, c, text, d); err != nil {
+		return state.Spec{}, nil, err
 	}
 	for service, image := range d.Images {
 		if got := spec.Services[service].Container.Image; got != image {

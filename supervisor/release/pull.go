@@ -36,6 +36,7 @@ func (r *Releases) pin(ctx context.Context, c state.Cluster, spec state.Spec, d 
 		}
 		pulled[image] = pin
 	}
+	active := c
 	// Pin distrusts a local tag that differs from the active pin, because the tag may be
 	// stale. A tag that was just pulled is not, so its active pin is hidden.
 	c.Spec.Services = maps.Clone(c.Spec.Services)
@@ -43,5 +44,25 @@ func (r *Releases) pin(ctx context.Context, c state.Cluster, spec state.Spec, d 
 		pin, fresh := pulled[spec.Services[name].Container.Image]
 		return fresh && again(name) && (pin.Digest == "" || pin.Digest != old.Container.Digest)
 	})
-	return r.Pin(ctx, c, spec, again), nil
+	spec = r.Pin(ctx, c, spec, again)
+	if r.storesProjects(active) {
+		spec = r.Projects.Finish(active, spec)
+	}
+	return spec, nil
+}
+
+// unwantedPulls warns about new images that this host lacks although their pull_policy
+// forbids pulling.
+func (r *Releases) unwantedPulls(ctx context.Context, c state.Cluster, spec state.Spec) (warnings []string) {
+	for _, name := range slices.Sorted(maps.Keys(spec.Services)) {
+		s := spec.Services[name]
+		if r.Names == nil || s.PullPolicy != "never" && s.PullPolicy != "build" || imageOf(s) == imageOf(c.Spec.Services[name]) {
+			continue
+		}
+		// If Docker does not respond, the deploy reports that when it fetches the image.
+		if _, found, err := r.Names.Look(ctx, imageOf(s)); err == nil && !found {
+			warnings = append(warnings, fmt.Sprintf("%s has pull_policy: %s, but %s lacks %s; it is copied from another host, or else pulled from its registry", name, s.PullPolicy, r.Host, imageOf(s)))
+		}
+	}
+	return warnings
 }

@@ -23,7 +23,7 @@ func (r *Releases) withSharedImages(ctx context.Context, c state.Cluster, d exch
 	before := c.Spec
 	if d.Text != "" {
 		// A file may be valid only once its images are set. specOf reports other errors.
-		if parsed, _, err := r.File.Parse(ctx, []byte(d.Text)); err == nil {
+		if parsed, _, err := r.resolve(ctx, c, []byte(d.Text), d); err == nil {
 			before = parsed
 		}
 	}
@@ -48,7 +48,7 @@ func (r *Releases) withSharedImages(ctx context.Context, c state.Cluster, d exch
 			stays = "the services that share it get different images"
 		case repository(to) != repository(imageOf(s)):
 			stays = to + " is in another repository"
-		case !r.canSetImage(ctx, c, d.Text, images, name, to):
+		case !r.canSetImage(ctx, c, d, images, name, to):
 			stays = "an alias or override sets its image"
 		default:
 			images[name] = to
@@ -61,14 +61,14 @@ func (r *Releases) withSharedImages(ctx context.Context, c state.Cluster, d exch
 }
 
 // canSetImage reports whether a service's image can be set in addition to the given images.
-func (r *Releases) canSetImage(ctx context.Context, c state.Cluster, text string, images map[string]string, service, image string) bool {
+func (r *Releases) canSetImage(ctx context.Context, c state.Cluster, d exchange.Deploy, images map[string]string, service, image string) bool {
 	with := maps.Clone(images)
 	with[service] = image
-	if _, _, err := r.specOf(ctx, c, exchange.Deploy{Text: text, Images: with}); err == nil {
+	if _, _, err := r.specOf(ctx, c, exchange.Deploy{Text: d.Text, Project: d.Project, Images: with}); err == nil {
 		return true
 	}
 	// If the file is invalid anyway, the deploy reports that.
-	_, _, err := r.specOf(ctx, c, exchange.Deploy{Text: text, Images: images})
+	_, _, err := r.specOf(ctx, c, exchange.Deploy{Text: d.Text, Project: d.Project, Images: images})
 	return err != nil
 }
 

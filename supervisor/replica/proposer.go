@@ -72,14 +72,17 @@ func (p Proposer) Propose(ctx context.Context, cmds ...state.Command) error {
 // propose returns the Raft log index of the commands, or 0 if nothing is known
 // to be committed.
 func (p Proposer) propose(ctx context.Context, cmds ...state.Command) (index uint64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
-	defer cancel()
 	c, _ := p.replica.Current()
 	for _, cmd := range cmds {
 		if err := c.CanPropose(cmd); err != nil {
 			return 0, err
 		}
 	}
+	if cmds, err = p.replica.seal(ctx, c, cmds); err != nil {
+		return 0, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
+	defer cancel()
 	for {
 		data, err := state.Encode(p.replica.stamp(state.Proposal{Commands: cmds}))
 		if err != nil {

@@ -22,6 +22,7 @@ type Replica struct {
 	// apply.
 	broken error
 	failed chan struct{}
+	keys   *Keys
 }
 
 // New returns an empty Replica, which raftstore.Open fills.
@@ -83,6 +84,9 @@ type applied struct {
 // others.
 func (r *Replica) Apply(e raftstore.Entry) any {
 	p, err := state.Decode(e.Data)
+	if err == nil {
+		err = r.open(p.Commands)
+	}
 	if err != nil {
 		return applied{err: r.fail(fmt.Errorf("log entry %d: %w", e.Index, err))}
 	}
@@ -135,15 +139,22 @@ func (r *Replica) Err() error {
 }
 
 // Snapshot implements raftstore.Machine. The cluster state is immutable, so it
-// serves as its own snapshot.
+// serves as its own snapshot. A broken replica has none, because Raft would drop the
+// entries that were not applied.
 func (r *Replica) Snapshot() (io.WriterTo, error) {
+	if err := r.Err(); err != nil {
+		return nil, err
+	}
 	c, _ := r.Current()
-	return c, nil
+	if !c.SealsSpecs {
+		return c, nil
+	}
+	return sealedSnapshot{c, r}, nil
 }
 
 // Restore implements raftstore.Machine.
 func (r *Replica) Restore(from io.Reader) error {
-	c, err := state.Read(from)
+	c, err := state.ReadSealed(from, func(c state.Cluster) (state.Cipher, error) { return r.cipher(c, c.SealKey) })
 	if err != nil {
 		return r.fail(err)
 	}

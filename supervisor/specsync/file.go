@@ -31,7 +31,7 @@ type File interface {
 type Synced struct {
 	// Revision is the spec's revision, which is the base of any edit.
 	Revision uint64 `json:"revision"`
-	// Text is the file's text.
+	// Text is the file's text, or its checksum if the cluster encrypts revisions.
 	Text string `json:"text"`
 	// Hash is the hash of the spec as parsed on this host, with its own
 	// variables and env files. It is "" if the file has not been parsed since

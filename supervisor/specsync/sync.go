@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -47,11 +48,21 @@ type Sync struct {
 	// Pin resolves the image names of an edit to fixed images. If it is nil,
 	// the names are used unchanged.
 	Pin func(ctx context.Context, c state.Cluster, spec state.Spec) state.Spec
+	// Project syncs the project's other files once all hosts support format 8. It may be
+	// nil.
+	Project Project
 
 	// last is the latest edit, or nil before the first.
 	last *Edit
 	// reported is the last problem that was logged.
 	reported string
+	// pending describes the edits of the project's files as of last, or is nil if they have
+	// not been looked at since.
+	pending *pending
+	// inherited is the revision that was active at the start, and compared is set once this
+	// version has parsed it.
+	inherited *uint64
+	compared  bool
 }
 
 // New returns a Sync. Call Run to start it.
@@ -87,7 +98,7 @@ func (s *Sync) Run(ctx context.Context, edits <-chan Edit) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case e := <-edits:
-			s.last = &e
+			s.last, s.pending = &e, nil
 		case <-changed:
 			// Most state changes do not affect the spec.
 			if now, _ := s.cluster.Current(); now.Spec.Revision == c.Spec.Revision && now.Hosts == c.Hosts && again == nil {
@@ -100,6 +111,9 @@ func (s *Sync) Run(ctx context.Context, edits <-chan Edit) error {
 
 // step performs the next action needed to sync the file and the cluster's spec.
 func (s *Sync) step(ctx context.Context, c state.Cluster) error {
+	if err := s.follow(ctx, c); err != nil {
+		return errors.Join(err, s.problem(ctx, c, err))
+	}
 	was, err := s.file.Synced()
 	if err != nil {
 		return err
@@ -109,7 +123,12 @@ func (s *Sync) step(ctx context.Context, c state.Cluster) error {
 		return s.problem(ctx, c, fmt.Errorf("read compose file: %w", err))
 	}
 	missing := err != nil
+	if was.Text == digestOf(text) {
+		was.Text = text
+	}
 	switch {
+	case text == Placeholder:
+		return s.write(ctx, c)
 	case c.Spec.Revision == 0:
 		return s.commitEdit(ctx, c, text)
 	case was == (Synced{}) && c.Spec.Source == "":
@@ -118,7 +137,7 @@ func (s *Sync) step(ctx context.Context, c state.Cluster) error {
 	case text == was.Text && was.Revision == c.Spec.Revision:
 		return s.checkUnchangedText(ctx, c, was, text)
 	case text == c.Spec.Source:
-		return s.file.Sync(Synced{Revision: c.Spec.Revision, Text: text})
+		return s.record(c, Synced{Revision: c.Spec.Revision, Text: text})
 	case !missing && was.Revision > c.Spec.Revision:
 		// The cluster was recovered from a host with an older revision.
 		return s.conflict(ctx, c, was, text)
@@ -146,6 +165,14 @@ func (s *Sync) checkUnchangedText(ctx context.Context, c state.Cluster, was Sync
 	if !s.seen(text) {
 		return nil
 	}
+	switch edited, err := s.filesEdited(c); {
+	case err != nil:
+		return err
+	case edited:
+		return s.commitEdit(ctx, c, text)
+	case s.hasProject(c) && c.Spec.Inputs != nil:
+		return errors.Join(s.compareOnce(ctx, c, text), s.resolved(ctx, c))
+	}
 	switch p := s.last.Spec; {
 	case p == nil && was.Hash == "":
 		// The text came from another host that has files that this host lacks.
@@ -158,7 +185,7 @@ func (s *Sync) checkUnchangedText(ctx context.Context, c state.Cluster, was Sync
 		return s.commitEdit(ctx, c, text)
 	default:
 		// Only the daemon's version changed, and an upgrade makes no revision.
-		if err := s.reinterpreted(ctx, c); err != nil {
+		if err := s.reinterpreted(ctx, c, *s.last.Spec); err != nil {
 			return err
 		}
 	}
@@ -167,7 +194,7 @@ func (s *Sync) checkUnchangedText(ctx context.Context, c state.Cluster, was Sync
 	if now == was {
 		return s.resolved(ctx, c)
 	}
-	return errors.Join(s.file.Sync(now), s.resolved(ctx, c))
+	return errors.Join(s.record(c, now), s.resolved(ctx, c))
 }
 
 // commitEdit commits an edit as the cluster's spec.
@@ -175,43 +202,50 @@ func (s *Sync) commitEdit(ctx context.Context, c state.Cluster, text string) err
 	if !s.seen(text) {
 		return nil
 	}
-	if s.last.Err != nil {
-		return s.problem(ctx, c, s.last.Err)
+	edit, err := s.resolve(ctx, c)
+	switch {
+	case err != nil, edit == nil:
+		return err
+	case edit.Err != nil:
+		return s.problem(ctx, c, edit.Err)
 	}
-	for _, w := range s.last.Warnings {
+	read := edit.Spec.Hash
+	spec := s.pin(ctx, c, *edit.Spec)
+	for _, w := range slices.Concat(edit.Warnings, state.PasswordWarnings(c.Spec, spec)) {
 		s.log.WarnContext(ctx, "compose file", "warning", w)
-	}
-	read := s.last.Spec.Hash
-	spec := *s.last.Spec
-	if s.Pin != nil {
-		spec = s.Pin(ctx, c, spec)
 	}
 	if e := c.CheckChange(spec, nil); e != nil {
 		return s.problem(ctx, c, fmt.Errorf("%w; if this is intended, deploy the file with supervisord deploy -f FILE %s", e, e.Flags()))
 	}
-	err := s.cluster.Propose(ctx, state.SetSpec{Spec: spec, Base: c.Spec.Revision, Host: s.host, By: "an edit on " + s.host})
+	err = s.cluster.Propose(ctx, state.SetSpec{Spec: spec, Base: c.Spec.Revision, Host: s.host, By: "an edit on " + s.host})
 	if err != nil {
 		return err
 	}
 	s.reported = ""
 	revision := c.Spec.Revision + 1
-	if now, _ := s.cluster.Current(); now.Spec.Hash == spec.Hash && now.Spec.Source == spec.Source {
+	if now, _ := s.cluster.Current(); now.Spec.Same(spec) {
 		revision = now.Spec.Revision
 	}
-	return s.file.Sync(Synced{Revision: revision, Text: text, Hash: read, Inputs: encodeInputs(s.last.Inputs)})
+	if spec.Inputs != nil {
+		s.pending = nil
+		if err := s.Project.Committed(revision); err != nil {
+			return err
+		}
+	}
+	return s.record(c, Synced{Revision: revision, Text: text, Hash: read, Inputs: encodeInputs(s.last.Inputs)})
 }
 
 // write writes the cluster's text to the file.
 func (s *Sync) write(ctx context.Context, c state.Cluster) error {
 	if c.Spec.Source == "" {
-		return nil
+		return s.resolved(ctx, c)
 	}
 	if err := s.file.Write(c.Spec.Source); err != nil {
 		return errors.Join(err, s.problem(ctx, c, err))
 	}
 	s.last = nil
 	s.log.InfoContext(ctx, "wrote the cluster's compose file", "revision", c.Spec.Revision)
-	return errors.Join(s.file.Sync(Synced{Revision: c.Spec.Revision, Text: c.Spec.Source}), s.resolved(ctx, c))
+	return errors.Join(s.record(c, Synced{Revision: c.Spec.Revision, Text: c.Spec.Source}), s.resolved(ctx, c))
 }
 
 // conflict saves an edit that is not based on the active revision, and writes

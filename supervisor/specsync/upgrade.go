@@ -41,11 +41,8 @@ func inputsChanged(was Synced, e Edit) bool {
 
 // reinterpreted reports the services that this version would replace if it applied
 // the unchanged file. The active revision stays until the next edit or deploy.
-func (s *Sync) reinterpreted(ctx context.Context, c state.Cluster) error {
-	spec := *s.last.Spec
-	if s.Pin != nil {
-		spec = s.Pin(ctx, c, spec)
-	}
+func (s *Sync) reinterpreted(ctx context.Context, c state.Cluster, spec state.Spec) error {
+	spec = s.pin(ctx, c, spec)
 	all := map[string]state.Service{}
 	maps.Copy(all, c.Spec.Services)
 	maps.Copy(all, spec.Services)

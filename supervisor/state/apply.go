@@ -30,7 +30,7 @@ func Apply(c Cluster, index uint64, p Proposal) (Cluster, []error) {
 	errs := make([]error, len(p.Commands))
 	for i, cmd := range p.Commands {
 		if err := cmd.apply(ch); err != nil {
-			errs[i] = fmt.Errorf("%s: %w", Kind(cmd), err)
+			errs[i] = fmt.Errorf("%s: %w", reportedKind(cmd), err)
 		}
 		ch.followHosts(cmd)
 	}
@@ -141,7 +141,7 @@ func (cmd SetSpec) apply(ch *change) error {
 		h.SpecError = ""
 		ch.Hosts = ch.Hosts.Put(h.Name, h)
 	}
-	if cmd.Spec.Hash == old.Hash && cmd.Spec.Source == old.Source && old.Revision > 0 {
+	if cmd.Spec.Same(old) && old.Revision > 0 {
 		return nil
 	}
 	ch.acceptEmpty(cmd.Confirm)

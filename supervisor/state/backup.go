@@ -42,7 +42,7 @@ type Backup struct {
 }
 
 // BackupSettings is the x-supervisor.backup key. It refers to files on the
-// hosts, whose contents never enter the state.
+// hosts, which Spec.Inputs has if they are in the project directory.
 type BackupSettings struct {
 	// S3Endpoint is the URL of an S3-compatible server other than AWS.
 	S3Endpoint string `json:"s3_endpoint,omitempty"`

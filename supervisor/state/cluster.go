@@ -8,8 +8,8 @@ import (
 	"github.com/supervisord/supervisord/autoscale"
 )
 
-// SchemaVersion is the version of the snapshot format. A daemon reads this and
-// earlier versions, and rejects later ones.
+// SchemaVersion is the version of the snapshot format that WriteTo writes. A
+// daemon rejects versions that it does not know.
 const SchemaVersion = 1
 
 // Cluster is the entire replicated state at one Raft log index. It is an
@@ -70,6 +70,8 @@ type Cluster struct {
 	// SealKey is the ID of the active sealing key, or empty if there is none
 	// yet.
 	SealKey string `json:"seal_key,omitempty"`
+	// SealsSpecs is set once a spec has arrived sealed. Snapshots then seal all specs.
+	SealsSpecs bool `json:"seals_specs,omitempty"`
 	// Certificates and CertOrders are keyed by host name. CertOrderTimes lists
 	// the start times of the orders that count toward the daily limit, oldest
 	// first.

@@ -32,6 +32,7 @@ func define[C Command](kind string, since int) definition {
 var definitions = []definition{
 	define[CreateCluster]("found", 1),
 	define[SetSpec]("set_spec", 1),
+	define[SealedCommand]("sealed", 8),
 	define[ReportSpecError]("report_spec_error", 1),
 	define[Note]("note", 1),
 	define[CorrectTime]("correct_time", 4),

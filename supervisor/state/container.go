@@ -92,6 +92,9 @@ type Mount struct {
 	// TmpfsSize is in bytes, and TmpfsMode holds the permission bits.
 	TmpfsSize int64  `json:"tmpfs_size,omitempty"`
 	TmpfsMode uint32 `json:"tmpfs_mode,omitempty"`
+	// Copy is set if the container gets the revision's copy of Source instead of the
+	// host's file.
+	Copy FileCopy `json:"copy,omitzero"`
 }
 
 // File is a file written into a container, which comes from neither the image

@@ -324,10 +324,18 @@ type Difference struct {
 	Removed []string `json:"removed,omitempty"`
 	// TextOnly reports whether only the file's text changed.
 	TextOnly bool `json:"text_only,omitempty"`
+	// Variables and Files are as in InputChange. They are set only if one of the specs
+	// has Inputs, because older hosts must record the same event.
+	Variables []string `json:"variables,omitempty"`
+	Files     []string `json:"files,omitempty"`
 }
 
 func difference(old, now Spec) Difference {
 	d := Difference{TextOnly: old.Hash == now.Hash}
+	if old.Inputs != nil || now.Inputs != nil {
+		change := ChangedInputs(old, now)
+		d.Variables, d.Files = change.Variables, change.Files
+	}
 	for _, name := range slices.Sorted(maps.Keys(now.Services)) {
 		before, was := old.Services[name]
 		switch {

@@ -3,6 +3,7 @@ package state
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 )
@@ -12,6 +13,8 @@ import (
 type snapshot struct {
 	Cluster
 	Instances Table[storedInstance] `json:"instances"`
+	// Specs holds the encrypted specs; see WriteSealed.
+	Specs Sealed `json:"sealed_specs,omitzero"`
 }
 
 // storedInstance encodes the canary role as a boolean, for compatibility with
@@ -38,8 +41,10 @@ func (s storedInstance) restore() Instance {
 }
 
 // WriteTo writes a snapshot of the cluster. Equal clusters produce equal bytes.
-func (c Cluster) WriteTo(w io.Writer) (int64, error) {
-	data, err := json.Marshal(snapshot{Cluster: c, Instances: convert(c.Instances, store)})
+func (c Cluster) WriteTo(w io.Writer) (int64, error) { return c.write(w, Sealed{}) }
+
+func (c Cluster) write(w io.Writer, specs Sealed) (int64, error) {
+	data, err := json.Marshal(snapshot{Cluster: c, Instances: convert(c.Instances, store), Specs: specs})
 	if err != nil {
 		return 0, fmt.Errorf("write snapshot: %w", err)
 	}
@@ -52,14 +57,20 @@ func (c Cluster) WriteTo(w io.Writer) (int64, error) {
 
 // Read reads a snapshot written by WriteTo.
 func Read(r io.Reader) (Cluster, error) {
+	return ReadSealed(r, func(Cluster) (Cipher, error) {
+		return nil, errors.New("its revisions are encrypted with the cluster's key")
+	})
+}
+
+func read(r io.Reader) (Cluster, Sealed, error) {
 	var s snapshot
 	if err := json.NewDecoder(r).Decode(&s); err != nil {
-		return Cluster{}, fmt.Errorf("read snapshot: %w", err)
+		return Cluster{}, Sealed{}, fmt.Errorf("read snapshot: %w", err)
 	}
 	c := s.Cluster
 	c.Instances = convert(s.Instances, storedInstance.restore)
-	if c.Schema > SchemaVersion || c.Schema < 1 {
-		return Cluster{}, fmt.Errorf("read snapshot: schema %d, but this daemon supports 1 to %d", c.Schema, SchemaVersion)
+	if c.Schema > sealedSchema || c.Schema < 1 {
+		return Cluster{}, Sealed{}, fmt.Errorf("read snapshot: schema %d, but this daemon supports 1 to %d", c.Schema, sealedSchema)
 	}
-	return c, nil
+	return c, s.Specs, nil
 }

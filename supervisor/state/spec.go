@@ -19,6 +19,9 @@ type Spec struct {
 	Hash string `json:"hash"`
 	// Source is the file's text, which is copied to the other hosts' files.
 	Source string `json:"source,omitempty"`
+	// Inputs holds the project's other files and its variables. It is nil for a spec
+	// that was resolved before all hosts supported format 8.
+	Inputs *Inputs `json:"inputs,omitempty"`
 	// Project is the prefix for network and volume names, as in docker compose,
 	// so that both tools find the same data.
 	Project  string             `json:"project"`

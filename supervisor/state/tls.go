@@ -31,7 +31,7 @@ type TLS struct {
 	// Profile is the name of one of the CA's certificate profiles, or "" for its default.
 	Profile string `json:"profile,omitempty"`
 	// EABKeyID and EABKeyFile are the external account binding that some CAs require.
-	// The key is in a file on each host and never enters the state.
+	// The key is in a file on each host.
 	EABKeyID   string `json:"eab_key_id,omitempty"`
 	EABKeyFile string `json:"eab_key_file,omitempty"`
 }
@@ -60,8 +60,7 @@ type RFC2136 struct {
 	Server string `json:"server"`
 	Zone   string `json:"zone"`
 	// KeyName and Algorithm, such as "hmac-sha256", describe the key. KeyFile
-	// is the file on each host with the base64 secret, which never enters the
-	// state.
+	// is the file on each host with the base64 secret.
 	KeyName   string `json:"key_name"`
 	Algorithm string `json:"algorithm"`
 	KeyFile   string `json:"key_file"`

@@ -111,12 +111,7 @@ func spec(e state.Event) string {
 	case state.EventSettingNotApplied:
 		return fmt.Sprintf("a setting of revision %d is not applied on %s: %s", e.Revision, e.Host, e.Detail)
 	case state.EventSpecConflict:
-		from := fmt.Sprintf("was based on revision %d", e.Previous)
-		if e.Previous == 0 {
-			from = "is older than the host's membership"
-		}
-		return fmt.Sprintf("the compose file on %s %s, but revision %d is active: it was saved as %s and replaced with the active file; reapply your changes there",
-			e.Host, from, e.Revision, e.Object)
+		return conflict(e)
 	case state.EventScalingPreviewed:
 		return fmt.Sprintf("with the load of the last %.0fh, the new settings of %s would have used %s", e.Duration.Hours(), e.Service, e.Detail)
 	case state.EventScaledOut, state.EventScaledIn:
@@ -158,7 +153,25 @@ func change(e state.Event) string {
 	if e.Change == nil {
 		return "no details were recorded"
 	}
-	return e.Change.String()
+	text := e.Change.String()
+	if len(e.Change.Variables) > 0 {
+		text += "; changed variables: " + strings.Join(e.Change.Variables, ", ")
+	}
+	if len(e.Change.Files) > 0 {
+		text += "; changed files: " + strings.Join(e.Change.Files, ", ")
+	}
+	return text
+}
+
+func conflict(e state.Event) string {
+	what := fmt.Sprintf("the compose file on %s was based on revision %d", e.Host, e.Previous)
+	switch {
+	case e.Target != "":
+		what = fmt.Sprintf("%s on %s had other content", e.Target, e.Host)
+	case e.Previous == 0:
+		what = fmt.Sprintf("the compose file on %s is older than the host's membership", e.Host)
+	}
+	return fmt.Sprintf("%s, but revision %d is active: it was saved as %s and replaced with the active file; reapply your changes there", what, e.Revision, e.Object)
 }
 
 func instance(e state.Event) string {

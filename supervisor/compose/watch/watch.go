@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/fsnotify/fsnotify"
@@ -54,11 +55,18 @@ func defaultPace() pace {
 // Watch returns only when ctx is done, with its error. If the kernel provides
 // no events, Watch polls twice a second.
 func Watch(ctx context.Context, file compose.File, onChange func(*compose.Project, error)) error {
+	return watchWith(ctx, file, nil, onChange)
+}
+
+// More returns further files to watch, and a channel that signals a change of that list.
+type More func() (paths []string, changed <-chan struct{})
+
+func watchWith(ctx context.Context, file compose.File, more More, onChange func(*compose.Project, error)) error {
 	abs, err := filepath.Abs(file.Path)
 	if err != nil {
 		return fmt.Errorf("watch compose file: %w", err)
 	}
-	w := &watch{file: file, abs: abs, onChange: onChange, pace: defaultPace()}
+	w := &watch{file: file, abs: abs, more: more, onChange: onChange, pace: defaultPace()}
 	source, err := fsnotify.NewWatcher()
 	if err != nil {
 		w.source = noSource{}
@@ -94,6 +102,11 @@ type watch struct {
 	// paths visited in resolving them. Events for other names are ignored.
 	files []string
 	names map[string]bool
+	// more may be nil. extra and wake are its latest results. The permissions of the extra
+	// files matter too.
+	more  More
+	extra []string
+	wake  <-chan struct{}
 	// content is the fingerprint last delivered, or "" before the first
 	// delivery.
 	content string
@@ -130,6 +143,9 @@ func (w *watch) run(ctx context.Context, events <-chan fsnotify.Event, failures 
 			// Usually a queue overflow. Events were lost, so check the files.
 			soon()
 			continue
+		case <-w.wake:
+			soon()
+			continue
 		case <-quiet.C:
 		case <-limit.C:
 		case <-poll.C:
@@ -163,6 +179,9 @@ func stopped() *time.Timer {
 // refers to, differs from the last delivery. It reports whether it is waiting
 // for a missing file instead, which it does only if mayWait is set.
 func (w *watch) reloadIfChanged(ctx context.Context, mayWait bool) (waits bool) {
+	if w.more != nil {
+		w.extra, w.wake = w.more()
+	}
 	w.updateWatches()
 	if w.content != "" {
 		if w.fingerprint() == w.content {
@@ -217,7 +236,24 @@ func (w *watch) fingerprint() string {
 		fmt.Fprintf(sum, "%q %d %q\n", name, len(data), reasonOf(err))
 		sum.Write(data)
 	}
+	for _, name := range w.extra {
+		data, err := readRegular(name)
+		fmt.Fprintf(sum, "%q %d %q %s\n", name, len(data), reasonOf(err), permissions(name))
+		sum.Write(data)
+	}
 	return hex.EncodeToString(sum.Sum(nil))
+}
+
+// permissions describes the mode and owner of a file.
+func permissions(name string) string {
+	info, err := os.Stat(name)
+	if err != nil {
+		return ""
+	}
+	if sys, ok := info.Sys().(*syscall.Stat_t); ok {
+		return fmt.Sprint(info.Mode(), sys.Uid, sys.Gid)
+	}
+	return info.Mode().String()
 }
 
 func reasonOf(err error) string {
@@ -247,7 +283,7 @@ func readRegular(name string) ([]byte, error) {
 func (w *watch) updateWatches() {
 	w.names = map[string]bool{}
 	dirs := map[string]bool{}
-	for _, file := range w.files {
+	for _, file := range slices.Concat(w.files, w.extra) {
 		trace(file, w.names, dirs)
 	}
 	w.blind = false
@@ -278,8 +314,14 @@ func Specs(file compose.File) func(ctx context.Context, changed func(spec *state
 
 // SpecsWithInputs is like Specs, and also passes compose.Project.Inputs.
 func SpecsWithInputs(file compose.File) func(context.Context, func(spec *state.Spec, inputs map[string]string, warnings []string, err error)) error {
+	return SpecsWithMore(file, nil)
+}
+
+// SpecsWithMore is like SpecsWithInputs, and also reports changes of the files that more
+// returns.
+func SpecsWithMore(file compose.File, more More) func(context.Context, func(spec *state.Spec, inputs map[string]string, warnings []string, err error)) error {
 	return func(ctx context.Context, changed func(*state.Spec, map[string]string, []string, error)) error {
-		return Watch(ctx, file, func(p *compose.Project, err error) {
+		return watchWith(ctx, file, more, func(p *compose.Project, err error) {
 			if p == nil {
 				changed(nil, nil, nil, err)
 				return

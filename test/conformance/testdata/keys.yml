@@ -375,7 +375,7 @@
   with: &config {services: {web: {configs: [{source: token}]}}, configs: {token: {environment: TOKEN}}}
   keys: *reference
 - under: services.*.secrets.[]
-  with: {services: {web: {secrets: [{source: token}]}}, secrets: {token: {file: token.txt}}}
+  with: {services: {web: {secrets: [{source: token}]}}, secrets: {token: {file: token.txt, x-local: true}}}
   keys:
     uid: ["7", warned, "uid: has no effect"]
     gid: ["7", warned, "gid: has no effect"]

@@ -22,6 +22,11 @@ const deployHelp = `deploy activates a compose file (-f), or the active file wit
 is valid, that every host has or can pull the images, and that the cluster has
 enough capacity.
 
+With -f, the entire project is deployed: variables, .env, env files, secrets,
+configs and small files that are mounted read-only. They are read as docker
+compose reads them, from the file's directory and your environment. A file that
+is not there is taken from the cluster. --image alone changes only images.
+
 Instances are replaced according to deploy.update_config. By default, a new
 instance starts before the old one stops. Autoscaled instance counts are
 preserved. If new instances fail, or clients get significantly worse responses,
@@ -51,11 +56,13 @@ have already built and name with --image. Other hosts copy them from that host.`
 type deployFlags struct {
 	*progress.Watch
 	file, canary             string
-	images                   []string
+	images, overrides        []string
 	build, noCache, noBackup bool
 	only, pull               bool
 	upload, dryRun           bool
 	confirm                  confirmFlags
+	// invalid holds the problems that up found, if the cluster's files may solve them.
+	invalid error
 }
 
 // Deploy returns the deploy command.
@@ -71,7 +78,7 @@ func Deploy(e cli.Env) *cobra.Command {
   supervisord deploy --image backend=acme/backend:1.5 --canary 10%`,
 		Args: cli.Want(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			d, err := f.request()
+			d, err := f.request(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -83,7 +90,8 @@ func Deploy(e cli.Env) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVarP(&f.file, "file", "f", "", "compose file, or - for standard input; relative paths in it are resolved against the daemon's compose file")
+	c.Flags().StringVarP(&f.file, "file", "f", "", "compose file, or - for standard input with the project in the current directory")
+	f.registerOverrides(c)
 	c.Flags().StringArrayVar(&f.images, "image", nil, "set a service's image, as SERVICE=IMAGE; can be repeated")
 	c.Flags().BoolVar(&f.only, "only", false, "with --image, do not change other services that share the image")
 	c.Flags().BoolVar(&f.pull, "pull", false, "pull image tags again, even if this host has them")
@@ -98,7 +106,7 @@ func Deploy(e cli.Env) *cobra.Command {
 }
 
 // request builds the deploy request from the flags.
-func (f *deployFlags) request() (d api.Deploy, err error) {
+func (f *deployFlags) request(ctx context.Context) (d api.Deploy, err error) {
 	d = api.Deploy{By: "a deploy by " + f.User(), NoBackup: f.noBackup, Only: f.only, Pull: f.pull, Confirm: f.confirm.confirmed()}
 	if d.Text, err = composeText(f.In, f.file); err != nil {
 		return d, cli.Usage(err)
@@ -121,14 +129,13 @@ func (f *deployFlags) request() (d api.Deploy, err error) {
 	if d.Text == "" && len(d.Images) == 0 && !d.Pull {
 		return d, cli.Usage(errors.New("specify a file (-f) or an image (--image)"))
 	}
-	return d, nil
+	d.Project, err = f.collect(ctx, d.Text)
+	return d, err
 }
 
 func (f *deployFlags) deploy(ctx context.Context, client *api.Client, d api.Deploy) error {
-	begun, err := progress.WithPulls(ctx, f.Watch, client, func() (api.Deployed, error) { return client.Deploy(ctx, d) })
-	for _, w := range begun.Warnings {
-		fmt.Fprintln(f.Err, "warning:", w)
-	}
+	begun, err := progress.WithPulls(ctx, f.Watch, client, func() (api.Deployed, error) { return f.send(ctx, client, d) })
+	printInputChanges(f.Err, "changed", begun)
 	switch {
 	case err != nil:
 		return err
@@ -151,7 +158,7 @@ func (f *deployFlags) deploy(ctx context.Context, client *api.Client, d api.Depl
 // overriding those given explicitly.
 func (f *deployFlags) buildImages(ctx context.Context, images map[string]string, docker, platform string) error {
 	built, err := buildAll(ctx, buildOptions{
-		File: f.file, Environ: f.Environ, NoCache: f.noCache, Docker: docker, Platform: platform,
+		File: f.file, Overrides: f.overrides, Environ: f.Environ, NoCache: f.noCache, Docker: docker, Platform: platform,
 		Tell: func(service, text string) {
 			if text = strings.TrimSpace(text); text != "" {
 				fmt.Fprintf(f.Err, "%s | %s\n", service, console.Printable(text))

@@ -18,8 +18,10 @@ type buildOptions struct {
 	// default socket is used.
 	Docker string
 	// File is the compose file, whose build keys specify what to build.
-	File    string
-	Environ []string
+	File string
+	// Overrides lists the files to merge over File.
+	Overrides []string
+	Environ   []string
 	// Platform is the platform of builds that set none. If empty, it is Docker's.
 	Platform string
 	// NoCache disables the build cache.
@@ -33,7 +35,7 @@ type buildOptions struct {
 // prefix of the image ID, so a rebuild gets a new name and the earlier image
 // remains available for a rollback.
 func buildAll(ctx context.Context, o buildOptions) (map[string]string, error) {
-	p, err := compose.Load(ctx, o.File, compose.Options{Environ: o.Environ})
+	p, err := compose.Load(ctx, o.File, compose.Options{Environ: o.Environ, Overrides: o.Overrides})
 	if err != nil {
 		return nil, err
 	}

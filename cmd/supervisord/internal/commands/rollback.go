@@ -20,7 +20,8 @@ func Rollback(e cli.Env) *cobra.Command {
 		Short: "Roll back to an earlier revision",
 		Long: `rollback reactivates an earlier revision and waits until every service is ready.
 The default is the last healthy revision before the active one. Instance counts
-are preserved.
+are preserved. The revision's variables, secrets and mounted files return too,
+and rollback names those that change.
 
 --with-data also restores databases from the backups taken before the first
 deploy after that revision (x-backup.before_deploy). It asks for confirmation
@@ -38,11 +39,7 @@ and reads each backup in full before it changes anything.`,
 				if withData {
 					return rollbackWithData(cmd.Context(), client, w, body, yes)
 				}
-				begun, err := progress.WithPulls(cmd.Context(), w, client, func() (api.Deployed, error) { return client.Rollback(cmd.Context(), body) })
-				if err != nil {
-					return err
-				}
-				return w.Release(cmd.Context(), client, begun)
+				return rollback(cmd.Context(), client, w, body)
 			})
 		},
 	}
@@ -53,6 +50,15 @@ and reads each backup in full before it changes anything.`,
 	return c
 }
 
+func rollback(ctx context.Context, client *api.Client, w *progress.Watch, body api.Rollback) error {
+	begun, err := progress.WithPulls(ctx, w, client, func() (api.Deployed, error) { return client.Rollback(ctx, body) })
+	if err != nil {
+		return err
+	}
+	printInputChanges(w.Err, "taking back", begun)
+	return w.Release(ctx, client, begun)
+}
+
 func rollbackWithData(ctx context.Context, client *api.Client, w *progress.Watch, body api.Rollback, yes bool) error {
 	data, err := rollbackBackups(ctx, client, w.Env, &body, yes)
 	if err != nil {
@@ -61,11 +67,7 @@ func rollbackWithData(ctx context.Context, client *api.Client, w *progress.Watch
 	if err := checkAll(ctx, client, w.Env, data, body.Revision); err != nil {
 		return err
 	}
-	begun, err := progress.WithPulls(ctx, w, client, func() (api.Deployed, error) { return client.Rollback(ctx, body) })
-	if err != nil {
-		return err
-	}
-	if err := w.Release(ctx, client, begun); err != nil {
+	if err := rollback(ctx, client, w, body); err != nil {
 		return err
 	}
 	return restoreAll(ctx, client, w.Env, data)

@@ -29,27 +29,26 @@ func Up(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "up",
 		Short: "Deploy a compose file, start stopped services and print their URLs",
-		Long: `up validates a compose file, deploys it like "supervisord deploy", starts stopped
-services, waits until every service is ready, and prints the URLs of the sites.
+		Long: `up validates a compose file, deploys it with its variables and files like
+"supervisord deploy -f", starts stopped services, waits until every service is
+ready, and prints the URLs of the sites.
 Without -f, it uses ` + defaultFile + ` in the current directory.
 
 If supervisord is installed on this host but has no compose file yet, up starts the
-daemon with this file. Otherwise the daemon must already be running.`,
+daemon first. Otherwise the daemon must already be running.`,
 		Example: `  supervisord up
   supervisord up -f docker-compose.prod.yml --build`,
 		Args: cli.Want(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			project, err := compose.Load(cmd.Context(), f.file, compose.Options{Environ: e.Environ})
-			if errors.Is(err, fs.ErrNotExist) {
-				return cli.Usage(fmt.Errorf("%s not found: specify a file with -f, or create one with supervisord new", f.file))
-			}
+			d, spec, err := f.upRequest(cmd.Context())
 			if err != nil {
-				return cli.Invalid(err)
+				return err
 			}
-			return f.withCluster(cmd.Context(), project.Spec.Source, func(client *api.Client) error { return f.up(cmd.Context(), client, project.Spec) })
+			return f.withCluster(cmd.Context(), d.Text, func(client *api.Client) error { return f.up(cmd.Context(), client, d, spec) })
 		},
 	}
 	c.Flags().StringVarP(&f.file, "file", "f", defaultFile, "the compose file")
+	f.registerOverrides(c)
 	c.Flags().BoolVar(&f.build, "build", false, "build images before deploying")
 	c.Flags().BoolVar(&f.noCache, "no-cache", false, "with --build, build without the cache")
 	c.Flags().BoolVar(&f.noBackup, "no-backup", false, "skip the backups required by x-backup.before_deploy")
@@ -58,29 +57,32 @@ daemon with this file. Otherwise the daemon must already be running.`,
 	return c
 }
 
-func (f *deployFlags) up(ctx context.Context, client *api.Client, spec state.Spec) error {
-	_, err := client.Liveness(ctx)
-	away := errors.Is(err, api.ErrUnreachable)
-	first := away && !f.build && f.isFirstStart()
-	if err != nil && f.To.Remote() {
-		return err
+// upRequest returns the deploy request and the spec as parsed here. The spec is nil if the
+// project may be valid only with the cluster's files and variables.
+func (f *deployFlags) upRequest(ctx context.Context) (d api.Deploy, spec *state.Spec, err error) {
+	if _, err := os.Stat(f.file); errors.Is(err, fs.ErrNotExist) {
+		return d, nil, cli.Usage(fmt.Errorf("%s not found: specify a file with -f, or create one with supervisord new", f.file))
 	}
-	if away && !first {
-		return &noDaemonError{err, installed()}
+	project, invalid := compose.Load(ctx, f.file, compose.Options{Environ: f.Environ, Overrides: f.overrides})
+	d, err = f.request(ctx)
+	switch {
+	case invalid == nil:
+		return d, &project.Spec, err
+	case err != nil || !d.Project.Incomplete:
+		return d, nil, cli.Invalid(invalid)
 	}
-	d, err := f.request()
-	if err != nil {
+	f.invalid = invalid
+	return d, nil, nil
+}
+
+func (f *deployFlags) up(ctx context.Context, client *api.Client, d api.Deploy, spec *state.Spec) error {
+	if err := f.ensureDaemon(ctx, client); err != nil {
 		return err
 	}
 	if err := f.prepareImages(ctx, client, d.Images); err != nil {
 		return err
 	}
-	if first {
-		err = f.begin(ctx, client, d.Text)
-	} else {
-		err = f.deploy(ctx, client, d)
-	}
-	if err != nil {
+	if err := f.deploy(ctx, client, d); err != nil {
 		return err
 	}
 	stopped, err := stoppedOf(ctx, client)
@@ -97,10 +99,10 @@ func (f *deployFlags) up(ctx context.Context, client *api.Client, spec state.Spe
 			return err
 		}
 	}
-	if f.JSON || f.Detach {
+	if f.JSON || f.Detach || spec == nil {
 		return nil
 	}
-	sites := sitesOf(spec)
+	sites := sitesOf(*spec)
 	if len(sites) == 0 {
 		f.Screen().Printf("no service has a site; add x-ingress to publish one\n")
 		return nil

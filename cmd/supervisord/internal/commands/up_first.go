@@ -12,7 +12,9 @@ import (
 
 	"github.com/google/renameio/v2"
 
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/supervisor/api"
+	"github.com/supervisord/supervisord/supervisor/specsync"
 	"github.com/supervisord/supervisord/systemd"
 )
 
@@ -26,38 +28,54 @@ func (f *deployFlags) isFirstStart() bool {
 	return f.To.Local() && os.Geteuid() == 0 && installed() && errors.Is(err, fs.ErrNotExist)
 }
 
-// begin starts the daemon with its first compose file and waits as deploy does.
-func (f *deployFlags) begin(ctx context.Context, client *api.Client, text string) error {
-	config := systemd.DefaultConfig
-	if err := renameio.WriteFile(config, []byte(text), 0o640); err != nil {
+// ensureDaemon returns an error unless the daemon responds. It starts a daemon that has
+// never had a compose file.
+func (f *deployFlags) ensureDaemon(ctx context.Context, client *api.Client) error {
+	_, err := client.Liveness(ctx)
+	switch {
+	case err != nil && f.To.Remote():
+		return err
+	case !errors.Is(err, api.ErrUnreachable):
+		return nil
+	case f.isFirstStart():
+		return f.begin(ctx, client)
+	case f.invalid != nil:
+		return cli.Invalid(f.invalid)
+	}
+	return &noDaemonError{err, installed()}
+}
+
+// writePlaceholder lets a daemon that has no compose file start and wait for a deploy.
+func writePlaceholder() error {
+	if _, err := os.Lstat(systemd.DefaultConfig); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := renameio.WriteFile(systemd.DefaultConfig, []byte(specsync.Placeholder), 0o640); err != nil {
 		return fmt.Errorf("write the first compose file: %w", err)
 	}
-	fmt.Fprintf(f.Err, "wrote %s; starting the daemon\n", config)
+	return nil
+}
+
+// begin starts the daemon and waits until it responds.
+func (f *deployFlags) begin(ctx context.Context, client *api.Client) error {
+	if err := writePlaceholder(); err != nil {
+		return err
+	}
+	fmt.Fprintln(f.Err, "starting the daemon")
 	if out, err := exec.CommandContext(ctx, "systemctl", "start", "supervisord").CombinedOutput(); err != nil {
 		return fmt.Errorf("start the daemon: %w: %s", err, strings.TrimSpace(string(out)))
 	}
-	r, err := firstRelease(ctx, client)
-	if err != nil {
-		return fmt.Errorf("the daemon is not running %s after %s (for details: journalctl -u supervisord): %w", config, firstStartTimeout, err)
-	}
-	return f.Release(ctx, client, api.Deployed{Release: r})
-}
-
-// firstRelease waits for the first release of a daemon that has just started.
-func firstRelease(ctx context.Context, client *api.Client) (api.Release, error) {
 	ctx, cancel := context.WithTimeout(ctx, firstStartTimeout)
 	defer cancel()
-	again := time.NewTicker(100 * time.Millisecond)
-	defer again.Stop()
 	for {
-		all, err := client.Releases(ctx)
-		if err == nil && len(all.Releases) > 0 {
-			return all.Releases[0], nil
+		_, err := client.Liveness(ctx)
+		if err == nil {
+			return nil
 		}
 		select {
 		case <-ctx.Done():
-			return api.Release{}, errors.Join(err, ctx.Err())
-		case <-again.C:
+			return fmt.Errorf("the daemon does not respond after %s (for details: journalctl -u supervisord): %w", firstStartTimeout, err)
+		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }

@@ -23,6 +23,8 @@ func meaningless() map[string]string {
 		"Project":  "corresponds to the namespace, which kubectl selects",
 		"Networks": "is listed as a whole by listUnconverted",
 
+		"Inputs": deployed, "Services.Container.Mounts.Copy": deployed,
+
 		"Services.Declared": deployed, "Services.Container.Named": deployed, "Services.Container.Digest": deployed,
 		"Services.Database.Address": external, "Services.Database.Backup": external, "Services.Database.Login": external,
 		"Services.Database.Name": "repeats the service's name", "Services.Database.Engine": "only selects the default port",

@@ -1,0 +1,79 @@
+package commands
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
+	"github.com/supervisord/supervisord/supervisor/api"
+	"github.com/supervisord/supervisord/supervisor/compose"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+func (f *deployFlags) registerOverrides(c *cobra.Command) {
+	c.Flags().StringArrayVar(&f.overrides, "override", nil, "compose `FILE` to merge over the first, as with a second -f of docker compose; can be repeated")
+}
+
+// collect reads the variables and files that the compose file uses. It returns nil if there
+// is no compose file.
+func (f *deployFlags) collect(ctx context.Context, text string) (*state.Bundle, error) {
+	if text == "" {
+		if len(f.overrides) > 0 {
+			return nil, cli.Usage(errors.New("--override requires -f FILE"))
+		}
+		return nil, nil
+	}
+	// The directory of "-" is the current one.
+	c, err := compose.Collect(ctx, f.file, []byte(text), compose.Options{Environ: f.Environ, Dir: filepath.Dir(f.file), Overrides: f.overrides})
+	if err != nil {
+		return nil, cli.Invalid(err)
+	}
+	for _, w := range c.Warnings {
+		fmt.Fprintln(f.Err, "warning:", w)
+	}
+	return &c.Bundle, nil
+}
+
+// send posts a deploy. A daemon that does not accept projects gets only the text.
+func (f *deployFlags) send(ctx context.Context, client *api.Client, d api.Deploy) (api.Deployed, error) {
+	begun, err := client.Deploy(ctx, d)
+	e, rejected := errors.AsType[*api.Error](err)
+	switch {
+	case !rejected:
+		return begun, err
+	case e.Status == http.StatusUnprocessableEntity && f.invalid != nil:
+		return begun, cli.Invalid(fmt.Errorf("%w\nwith the cluster's files and variables: %w", f.invalid, err))
+	case d.Project == nil || !strings.Contains(e.Message, `unknown field "project"`):
+		return begun, err
+	case len(d.Project.Overrides) > 0:
+		return begun, errors.New("--override requires a newer daemon; upgrade the hosts")
+	}
+	ignored := len(d.Project.Files)+len(d.Project.Environment) > 0
+	d.Project = nil
+	if begun, err = client.Deploy(ctx, d); ignored {
+		begun.Warnings = append(begun.Warnings, "the daemon is an older version, so it reads variables and files on its host, not where you deploy from")
+	}
+	return begun, err
+}
+
+// printInputChanges prints the warnings of a deploy or rollback, and the names of the
+// variables and files that it changes.
+func printInputChanges(w io.Writer, verb string, begun api.Deployed) {
+	for _, warning := range begun.Warnings {
+		fmt.Fprintln(w, "warning:", warning)
+	}
+	if len(begun.Variables) > 0 {
+		fmt.Fprintf(w, "%s variables: %s\n", verb, console.Printable(strings.Join(begun.Variables, ", ")))
+	}
+	if len(begun.Files) > 0 {
+		fmt.Fprintf(w, "%s files: %s\n", verb, console.Printable(strings.Join(begun.Files, ", ")))
+	}
+}

@@ -1,0 +1,128 @@
+package compose
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// Collection is a project as a client finds it.
+type Collection struct {
+	// Bundle holds the files and variables to send with the text.
+	Bundle state.Bundle
+	// Warnings names the files of the project that are not in the bundle.
+	Warnings []string
+}
+
+// clientRoot is the directory under which Collect sees the client's file system for
+// relative paths. That tells them from absolute paths, which mean the same on every host.
+const clientRoot = "/.client"
+
+// Collect reads the files and variables that a compose file uses, from opts.Dir and
+// opts.Environ. It ignores opts.FS, and does not report problems in the project: the
+// cluster may have the files and variables that are missing here.
+func Collect(ctx context.Context, file string, data []byte, opts Options) (c Collection, err error) {
+	dir, err := filepath.Abs(opts.Dir)
+	if err != nil {
+		return c, fmt.Errorf("find the project directory: %w", err)
+	}
+	g := Gathering{Options: Options{Environ: opts.Environ, Dir: clientRoot + dir, FS: clientFS{os.DirFS("/")}}}
+	for _, name := range opts.Overrides {
+		if name, err = filepath.Abs(name); err == nil {
+			_, err = ReadFile(name)
+		}
+		if err != nil {
+			return c, fmt.Errorf("read an override: %w", err)
+		}
+		g.Overrides = append(g.Overrides, clientRoot+name)
+	}
+	p, err := newParser(file, data, g)
+	if err != nil {
+		return c, err
+	}
+	p.run(ctx)
+	return p.collect(g.Overrides)
+}
+
+func (p *parser) collect(overrides []string) (c Collection, err error) {
+	in := p.gather()
+	for _, f := range in.Files {
+		f.Name = p.clientName(f.Name)
+		c.Bundle.Files = append(c.Bundle.Files, f.BundleFile)
+	}
+	for _, v := range in.Variables {
+		if v.Origin == state.OriginProcess {
+			put(&c.Bundle.Environment, v.Name, v.Value)
+		}
+	}
+	for _, name := range overrides {
+		c.Bundle.Overrides = append(c.Bundle.Overrides, p.clientName(name))
+	}
+	lacks := false
+	for _, name := range p.files.list() {
+		_, err := p.files.load(name)
+		switch {
+		case err == nil, errors.Is(err, errTooLarge), errors.Is(err, errNotRegular):
+			continue
+		case isIn(clientRoot, name) && !errors.Is(err, fs.ErrNotExist):
+			return c, fmt.Errorf("read %s: %s", p.clientName(name), reason(err))
+		}
+		c.Bundle.Missing = append(c.Bundle.Missing, p.clientName(name))
+		lacks = lacks || name != filepath.Join(p.dir, ".env")
+	}
+	c.Bundle.Incomplete = len(p.errs) > 0 && (lacks || p.usage.unset)
+	for _, f := range p.left {
+		c.Warnings = append(c.Warnings, p.clientName(f.name)+" is not sent because "+f.why)
+	}
+	return c, nil
+}
+
+// clientName returns a file's name in a bundle.
+func (p *parser) clientName(name string) string {
+	if rel, err := filepath.Rel(p.dir, name); err == nil && isIn(clientRoot, name) {
+		return rel
+	}
+	return name
+}
+
+// leftFile is a file that stays where it is, and the reason.
+type leftFile struct{ name, why string }
+
+// clientFS is a root file system that also appears under clientRoot.
+type clientFS struct{ root fs.FS }
+
+func inClient(name string) (string, bool) {
+	rest, found := strings.CutPrefix("/"+name, clientRoot+"/")
+	if !found {
+		return name, false
+	}
+	return path.Clean(rest), true
+}
+
+// Open implements fs.FS.
+func (c clientFS) Open(name string) (fs.File, error) {
+	name, _ = inClient(name)
+	return c.root.Open(name)
+}
+
+// Stat implements fs.StatFS. Files under clientRoot count as supplied; see Gathering.
+func (c clientFS) Stat(name string) (fs.FileInfo, error) {
+	name, relative := inClient(name)
+	info, err := fs.Stat(c.root, name)
+	if err != nil || !relative {
+		return info, err
+	}
+	return suppliedInfo{info}, nil
+}
+
+type suppliedInfo struct{ fs.FileInfo }
+
+// Sys implements fs.FileInfo.
+func (s suppliedInfo) Sys() any { return permissionsOf(s.FileInfo) }

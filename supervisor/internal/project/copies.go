@@ -1,0 +1,166 @@
+package project
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// Cluster provides this host's copy of the replicated state.
+type Cluster interface {
+	Current() (state.Cluster, <-chan struct{})
+}
+
+// Copies provides the files that containers mount. Each content has its own path, so an
+// instance sees the files of its revision whatever is deployed later.
+type Copies struct {
+	Host    string
+	Cluster Cluster
+	// Dir is on a file system in memory. Such file systems are usually mounted with noexec,
+	// so programs are in ProgramDir instead.
+	Dir, ProgramDir string
+	Log             *slog.Logger
+
+	mu sync.Mutex
+}
+
+// Source prepares a bind mount and returns the path to mount. Docker does not restart our
+// containers, so every start after a reboot passes through here.
+func (k *Copies) Source(m state.Mount) (string, error) {
+	c, _ := k.Cluster.Current()
+	if m.Copy.ID == "" {
+		return m.Source, k.seed(c, m)
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	path, err := k.write(c, m.Copy)
+	if err != nil {
+		return "", fmt.Errorf("write the revision's copy of %s on %s: %w", m.Source, k.Host, err)
+	}
+	return path, nil
+}
+
+func (k *Copies) write(c state.Cluster, want state.FileCopy) (string, error) {
+	f, ok := findFile(c, func(_ state.Inputs, f state.InputFile) bool { return f.ID == want.ID })
+	if !ok {
+		return "", errors.New("no retained revision has it")
+	}
+	dir := k.Dir
+	if want.Mode&0o111 != 0 && f.Kind != state.InputSecret || bytes.HasPrefix(f.Data, []byte("\x7fELF")) {
+		dir = k.ProgramDir
+	}
+	path := filepath.Join(dir, want.Name())
+	if readDisk(path).Sum == checksum(f.Data) {
+		return path, nil
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return "", err
+	}
+	return path, writeFile(path, f.Data, permissions{want.Mode, want.UID, want.GID})
+}
+
+// findFile returns the first matching file of the retained revisions, starting with the
+// active one.
+func findFile(c state.Cluster, matches func(state.Inputs, state.InputFile) bool) (state.InputFile, bool) {
+	for _, spec := range retained(c) {
+		if spec.Inputs == nil {
+			continue
+		}
+		for _, f := range spec.Inputs.Files {
+			if matches(*spec.Inputs, f) {
+				return f, true
+			}
+		}
+	}
+	return state.InputFile{}, false
+}
+
+// seed creates a file that containers write to, if this host has never had it.
+func (k *Copies) seed(c state.Cluster, m state.Mount) error {
+	path := filepath.Clean(m.Source)
+	f, ok := findFile(c, func(in state.Inputs, f state.InputFile) bool {
+		return f.Writable && (f.Name == path || filepath.Join(in.Dir, f.Name) == path)
+	})
+	if !ok {
+		return nil
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	switch entries, err := os.ReadDir(path); {
+	case errors.Is(err, fs.ErrNotExist):
+		if slices.ContainsFunc(c.ExpectedStorage(k.Host), func(s state.Storage) bool { return filepath.Clean(s.Source) == path }) {
+			// The launch reports the missing data.
+			return nil
+		}
+	case err != nil, len(entries) > 0:
+		return nil
+	}
+	if err := writeFile(path, f.Data, permissionsOf(f.BundleFile)); err != nil {
+		return fmt.Errorf("create %s on %s: %w", path, k.Host, err)
+	}
+	return nil
+}
+
+// Run removes the copies that no retained revision has, until ctx is canceled. It also
+// restores those of this host's containers after a reboot, for docker start and docker cp.
+// settled reports whether the state is current.
+func (k *Copies) Run(ctx context.Context, settled func() bool) error {
+	var revision, canary uint64
+	for {
+		c, changed := k.Cluster.Current()
+		if settled() && (c.Spec.Revision != revision || c.Canary.ID != canary) {
+			revision, canary = c.Spec.Revision, c.Canary.ID
+			if err := k.tidy(); err != nil {
+				k.Log.WarnContext(ctx, "cannot update the copies of mounted files", "err", err)
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-changed:
+		}
+	}
+}
+
+func (k *Copies) tidy() error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	c, _ := k.Cluster.Current()
+	var errs []error
+	for i := range c.Instances.Values() {
+		s, _ := c.Definition(i.Service, i.Revision)
+		for _, m := range s.Container.Mounts {
+			if i.Host == k.Host && i.Container != "" && m.Copy.ID != "" {
+				_, err := k.write(c, m.Copy)
+				errs = append(errs, err)
+			}
+		}
+	}
+	used := map[string]bool{}
+	for _, spec := range retained(c) {
+		for _, m := range bindMounts(spec) {
+			used[m.Copy.Name()] = true
+		}
+	}
+	for _, dir := range []string{k.Dir, k.ProgramDir} {
+		entries, err := os.ReadDir(dir)
+		if !errors.Is(err, fs.ErrNotExist) {
+			errs = append(errs, err)
+		}
+		for _, e := range entries {
+			if !used[e.Name()] {
+				errs = append(errs, os.Remove(filepath.Join(dir, e.Name())))
+			}
+		}
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,350 @@
+package project
+
+import (
+	"bytes"
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/dotenv"
+
+	"github.com/supervisord/supervisord/supervisor/compose"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// sources is what a compose file is resolved with.
+type sources struct {
+	files view
+	// environ and defaults are as in compose.Gathering.
+	environ, defaults map[string]string
+	// overrides are those of a client. The daemon's are applied after them.
+	overrides []string
+}
+
+// gather resolves a compose file as if it were stored at the daemon's path. Relative paths
+// therefore mean the same wherever a deploy comes from, and data stays in place.
+func (h *Host) gather(ctx context.Context, text []byte, s sources) (spec state.Spec, warnings, consulted []string, err error) {
+	key, err := h.secret(ctx)
+	if err != nil {
+		return spec, nil, nil, keyError{err}
+	}
+	g := compose.Gathering{Defaults: pairsOf(s.defaults), Options: compose.Options{Environ: pairsOf(s.environ), Dir: h.dir, FS: s.files}}
+	g.Identify = func(content []byte) string {
+		mac := hmac.New(sha256.New, key)
+		mac.Write(content)
+		return hex.EncodeToString(mac.Sum(nil)[:16])
+	}
+	for _, name := range slices.Concat(s.overrides, h.file.Overrides) {
+		if path := h.path(name); !slices.Contains(g.Overrides, path) {
+			g.Overrides = append(g.Overrides, path)
+		}
+	}
+	// Another file may extend a service of the main file.
+	s.files[h.file.Path] = &state.BundleFile{Name: h.file.Path, Data: text}
+	p, consulted, err := compose.Gather(ctx, h.file.Path, text, g)
+	if err != nil {
+		return spec, nil, consulted, err
+	}
+	for _, w := range p.Warnings {
+		warnings = append(warnings, w.String())
+	}
+	p.Spec.Inputs.Overrides = s.overrides
+	p.Spec.Inputs.Files = slices.DeleteFunc(p.Spec.Inputs.Files, func(f state.InputFile) bool { return h.path(f.Name) == h.file.Path })
+	return p.Spec, warnings, consulted, nil
+}
+
+// keyError reports that a project cannot be resolved yet, because this host lacks the
+// cluster's key.
+type keyError struct{ err error }
+
+func (e keyError) Error() string { return "get the cluster's key: " + e.err.Error() }
+
+// Unwrap returns the cause.
+func (e keyError) Unwrap() error { return e.err }
+
+// Temporary reports that the project itself is not at fault.
+func (keyError) Temporary() bool { return true }
+
+// hostSources returns the active revision's files and variables, with this host's edits.
+func (h *Host) hostSources(spec state.Spec, r record) sources {
+	s := sources{files: h.editedView(spec, r), environ: variablesOf(h.file.Environ)}
+	if spec.Inputs == nil {
+		return s
+	}
+	s.overrides = spec.Inputs.Overrides
+	before, _ := spec.Inputs.File(".env")
+	was, is := dotEnvOf(before.Data), map[string]string{}
+	if f := s.files[h.path(".env")]; f != nil {
+		is = dotEnvOf(f.Data)
+	} else if _, hidden := s.files[h.path(".env")]; !hidden {
+		is = dotEnvOf(readDisk(h.path(".env")).data)
+	}
+	now := h.newRecord(spec)
+	for _, v := range spec.Inputs.Variables {
+		switch {
+		case r.Revision == spec.Revision && now.Environ[v.Name] != r.Environ[v.Name]:
+			// The daemon was restarted with another value.
+		case v.Origin == state.OriginFile:
+			delete(s.environ, v.Name)
+		case was[v.Name] == is[v.Name]:
+			// The value of a client's shell lasts until it is edited in .env.
+			s.environ[v.Name] = v.Value
+		}
+	}
+	return s
+}
+
+// dotEnvOf returns the variables of an env file, without expanding other variables. It
+// returns nil for an invalid file, which parsing reports.
+func dotEnvOf(data []byte) map[string]string {
+	all, err := dotenv.ParseWithLookup(bytes.NewReader(data), func(name string) (string, bool) { return "$" + name, true })
+	if err != nil {
+		return nil
+	}
+	return all
+}
+
+// Resolve resolves a deployed compose file. The files that the bundle lacks come from the
+// active revision, or else from this host. The bundle is nil for a client that sends only
+// the text.
+func (h *Host) Resolve(ctx context.Context, c state.Cluster, text []byte, b *state.Bundle) (state.Spec, []string, error) {
+	h.mu.Lock()
+	r, err := h.load()
+	s := h.hostSources(c.Spec, r)
+	h.mu.Unlock()
+	if err == nil && b != nil {
+		err = h.addBundle(&s, *b, c.Spec, r)
+	}
+	if err != nil {
+		return state.Spec{}, nil, err
+	}
+	spec, warnings, _, err := h.gather(ctx, text, s)
+	if err != nil {
+		return spec, nil, err
+	}
+	warnings = append(warnings, h.keepData(c.Spec, spec.Inputs)...)
+	if b == nil {
+		return spec, warnings, nil
+	}
+	notes, err := h.unsent(*b, *spec.Inputs)
+	return spec, append(warnings, notes...), err
+}
+
+// addBundle puts a client's files and variables in the place of the cluster's.
+func (h *Host) addBundle(s *sources, b state.Bundle, active state.Spec, r record) error {
+	s.environ, s.overrides = variablesOf(h.file.Environ), b.Overrides
+	if active.Inputs != nil {
+		for _, v := range active.Inputs.Variables {
+			if v.Origin == state.OriginFile {
+				delete(s.environ, v.Name)
+			}
+		}
+	}
+	for _, f := range b.Files {
+		if f.Name == "" || strings.ContainsRune(f.Name, 0) || f.Mode > 0o777 || f.UID < 0 || f.GID < 0 {
+			return fmt.Errorf("project file %q: expected a name, permission bits and an owner that is not negative", f.Name)
+		}
+		path := h.path(f.Name)
+		// A deploy from the daemon's own directory sends the private mode of its files.
+		if was := r.Files[h.name(path)]; was.Perm == permissionsOf(f) && f.Mode&0o077 == 0 && was.Given != (permissions{}) {
+			f = was.Given.file(f.Name, f.Data)
+		}
+		s.files[path] = &f
+		if path == h.path(".env") {
+			s.environ, s.defaults = map[string]string{}, variablesOf(h.file.Environ)
+		}
+	}
+	maps.Copy(s.environ, b.Environment)
+	return nil
+}
+
+// unsent returns a warning about the files that did not come from the client.
+func (h *Host) unsent(b state.Bundle, in state.Inputs) (warnings []string, err error) {
+	var taken, unseen []string
+	for _, f := range in.Files {
+		is := func(name string) bool { return h.path(name) == h.path(f.Name) }
+		sent := slices.ContainsFunc(b.Files, func(sent state.BundleFile) bool { return is(sent.Name) })
+		if sent || f.Kind == state.InputSeed || f.Kind == state.InputKey || filepath.IsAbs(f.Name) || slices.ContainsFunc(h.file.Overrides, is) {
+			continue
+		}
+		taken = append(taken, f.Name)
+		if !slices.ContainsFunc(b.Missing, is) {
+			unseen = append(unseen, f.Name)
+		}
+	}
+	if b.Incomplete && len(unseen) > 0 && len(h.file.Overrides) == 0 {
+		return nil, fmt.Errorf("the project uses %s, which the client did not find because it lacks other files or variables; supervisord validate lists them", strings.Join(unseen, ", "))
+	}
+	if len(taken) > 0 {
+		warnings = append(warnings, "the cluster's copy is used for files that were not sent: "+strings.Join(taken, ", "))
+	}
+	return warnings, nil
+}
+
+// keepData removes from the inputs what would replace a file that containers write to,
+// and returns a warning for each such file whose new content has no effect.
+func (h *Host) keepData(active state.Spec, in *state.Inputs) (warnings []string) {
+	files := in.Files
+	in.Files = nil
+	for _, f := range files {
+		old, stored := active.Inputs.File(f.Name)
+		disk := readDisk(h.path(f.Name))
+		differs := !bytes.Equal(f.Data, disk.data) && (stored && old.ID != f.ID || !stored && disk.exists())
+		if f.Writable && differs {
+			warnings = append(warnings, f.Name+" is mounted writable, so it is data and a deploy does not replace it on the hosts; mount it with :ro if it is configuration")
+		}
+		switch {
+		case f.Kind != state.InputSeed:
+		case stored && old.Kind == state.InputSeed:
+			f = old
+		case disk.exists() && !stored:
+			continue
+		}
+		in.Files = append(in.Files, f)
+	}
+	return warnings
+}
+
+// ResolveEdit resolves this host's compose file and the edits in its directory. Call
+// Committed once the spec is active.
+func (h *Host) ResolveEdit(ctx context.Context, c state.Cluster, text string) (state.Spec, []string, error) {
+	h.mu.Lock()
+	r, err := h.load()
+	// An edit made after this point must differ from the next record.
+	before := map[string]diskFile{}
+	for name := range r.Files {
+		before[name] = readDisk(h.path(name))
+	}
+	s := h.hostSources(c.Spec, r)
+	h.mu.Unlock()
+	if err != nil {
+		return state.Spec{}, nil, err
+	}
+	spec, warnings, consulted, err := h.gather(ctx, []byte(text), s)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.watch(&h.consulted, consulted)
+	if err == nil {
+		err = checkNotEmptied(c.Spec, spec)
+	}
+	if err != nil {
+		return state.Spec{}, nil, err
+	}
+	h.edited = h.recordOfEdit(spec, r, before)
+	return spec, warnings, nil
+}
+
+// checkNotEmptied rejects an edit that empties a secret or a mounted file. A command whose
+// output is redirected to the file does that until it has finished, or if it fails.
+func checkNotEmptied(active, spec state.Spec) error {
+	var errs []error
+	for _, f := range spec.Inputs.Files {
+		if old, _ := active.Inputs.File(f.Name); len(f.Data) == 0 && len(old.Data) > 0 && !isParsed(f.Kind) {
+			errs = append(errs, fmt.Errorf("%s is empty; if this is intended, deploy the project with supervisord deploy -f FILE", f.Name))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// recordOfEdit returns the record of a directory from which spec was read.
+func (h *Host) recordOfEdit(spec state.Spec, r record, before map[string]diskFile) record {
+	next := h.newRecord(spec)
+	for name, was := range r.Files {
+		if now := before[name].stamp; now != was.stamp {
+			was = entry{stamp: now, Kind: was.Kind, Created: was.Created}
+		}
+		next.Files[name] = was
+	}
+	for _, name := range h.trackedNames(spec) {
+		f, stored := spec.Inputs.File(name)
+		was := r.Files[name]
+		disk, read := before[name]
+		if !read {
+			// A file that has changed since it was parsed is the next edit.
+			if disk = readDisk(h.path(name)); !stored {
+				disk = diskFile{}
+			} else if disk.exists() {
+				disk.Sum = checksum(f.Data)
+			}
+		}
+		next.Files[name] = entry{
+			stamp: disk.stamp, Kind: f.Kind, Given: permissionsOf(f.BundleFile), Stored: stored && disk.Sum == checksum(f.Data),
+			Written: was.Written && disk.stamp == was.stamp, Created: was.Created,
+		}
+	}
+	return next
+}
+
+// Committed records that the latest edit is the given revision.
+func (h *Host) Committed(revision uint64) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	// Follow must still write the files that this host lacks.
+	h.edited.Revision, h.followed = revision, false
+	return h.save(h.edited)
+}
+
+// WithImages returns the active spec with other images. text is its compose file with
+// those images set. No file or variable is read again.
+func (h *Host) WithImages(ctx context.Context, c state.Cluster, text []byte, images map[string]string) (state.Spec, error) {
+	parsed, err := h.reparse(ctx, c.Spec, text)
+	if err != nil {
+		return state.Spec{}, err
+	}
+	spec := declared(c.Spec)
+	spec.Source, spec.Revision = string(text), 0
+	for name, s := range spec.Services {
+		if k := &s.Container; k.Named != "" {
+			k.Image, k.Named, k.Digest = k.Named, "", ""
+		}
+		now := parsed.Services[name]
+		s.PullPolicy = now.PullPolicy
+		// A service that extends a named one changes too.
+		if image := now.Container.Image; image != s.Container.Image && slices.Contains(slices.Collect(maps.Values(images)), image) {
+			s.Container.Image, s.Database = image, now.Database
+			if s.Backup != nil && now.Backup != nil {
+				s.Backup = new(*s.Backup)
+				s.Backup.Engine = now.Backup.Engine
+			}
+		}
+		spec.Services[name] = s
+	}
+	return compose.Rehash(spec)
+}
+
+// reparse resolves a text with the files and variables of a spec. If the spec has no
+// record of them, this host's are used.
+func (h *Host) reparse(ctx context.Context, spec state.Spec, text []byte) (state.Spec, error) {
+	if spec.Inputs == nil {
+		parsed, _, err := h.file.Parse(ctx, text)
+		return parsed, err
+	}
+	s := sources{files: h.revisionView(spec), environ: map[string]string{}, overrides: spec.Inputs.Overrides}
+	for _, name := range spec.Inputs.Missing {
+		if info, err := os.Stat(h.path(name)); err == nil && info.Mode().IsRegular() {
+			s.files[h.path(name)] = nil
+		}
+	}
+	for _, v := range spec.Inputs.Variables {
+		if v.Origin == state.OriginProcess {
+			s.environ[v.Name] = v.Value
+		}
+	}
+	parsed, _, _, err := h.gather(ctx, text, s)
+	return parsed, err
+}
+
+// declared returns a copy of a spec without the volumes that the cluster has bound into it.
+func declared(spec state.Spec) state.Spec {
+	spec = state.Cluster{}.WithStorage(spec)
+	spec.Services = maps.Clone(spec.Services)
+	return spec
+}

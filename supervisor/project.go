@@ -1,0 +1,61 @@
+package supervisor
+
+import (
+	"context"
+	"path/filepath"
+
+	"github.com/supervisord/supervisord/supervisor/compose"
+	"github.com/supervisord/supervisord/supervisor/internal/project"
+	"github.com/supervisord/supervisord/supervisor/membership"
+	"github.com/supervisord/supervisord/supervisor/replica"
+	"github.com/supervisord/supervisord/supervisor/specsync"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// projectParts holds the components that provide a revision's files on this host.
+type projectParts struct {
+	host   *project.Host
+	copies *project.Copies
+	// stop interrupts the replica's wait for a key. It is nil until the replica has keys.
+	stop context.CancelFunc
+}
+
+func (s *Supervisor) newProject() *projectParts {
+	o := s.options
+	return &projectParts{
+		host: project.NewHost(s.file, o.StateDir, s.projectSecret),
+		copies: &project.Copies{
+			Host: o.Host, Cluster: s.replica, Log: o.Log.With("part", "project"),
+			// systemd removes RunDir when the daemon stops, while containers keep running.
+			Dir: filepath.Clean(o.RunDir) + "-files", ProgramDir: filepath.Join(o.StateDir, "programs"),
+		},
+	}
+}
+
+// projectSecret returns the key for the IDs of files and variables. It creates the cluster's
+// key if there is none.
+func (s *Supervisor) projectSecret(ctx context.Context) ([]byte, error) {
+	return s.node.certs.Derive(ctx, "IDs of project files")
+}
+
+// useKeys makes the replica encrypt revisions.
+func (s *Supervisor) useKeys(ctx context.Context, m *membership.Record) {
+	keys := &project.Keys{
+		Host: s.options.Host, Ring: s.keys, Cluster: s.replica, Log: s.options.Log.With("part", "project"),
+		Create: func(ctx context.Context) error { _, err := s.projectSecret(ctx); return err },
+	}
+	if m != nil {
+		keys.Peers, keys.Addresses = s.peers(), m.Peers
+	}
+	ctx, s.project.stop = context.WithCancel(context.WithoutCancel(ctx))
+	s.replica.UseKeys(replica.Keys{
+		Cipher: s.keys, Shared: keys.Shared,
+		Fetch: func(c state.Cluster, id string) error { return keys.Fetch(ctx, c, id) },
+	})
+}
+
+// awaitsProject reports whether the daemon waits for its first deploy.
+func (s *Supervisor) awaitsProject() bool {
+	text, err := compose.ReadFile(s.options.Config)
+	return err == nil && string(text) == specsync.Placeholder
+}
