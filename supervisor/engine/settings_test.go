@@ -56,6 +56,7 @@ func TestRequiredMountSourceIsNotCreated(t *testing.T) {
 	for what, m := range map[string]state.Mount{
 		"read-only": {Type: "bind", Target: "/conf", ReadOnly: true, MustExist: true},
 		"written":   {Type: "bind", Target: "/data", MustExist: true},
+		"relabeled": {Type: "bind", Target: "/data", MustExist: true, SELinux: "z"},
 	} {
 		spec := e.Container("serve", "80")
 		m.Source = filepath.Join(t.TempDir(), "missing")
@@ -65,6 +66,10 @@ func TestRequiredMountSourceIsNotCreated(t *testing.T) {
 		}
 		if _, err := os.Stat(m.Source); err == nil {
 			t.Errorf("%s: it was made", what)
+		}
+		if m.SELinux != "" {
+			spec.Mounts[0].Source = t.TempDir()
+			e.Run(e.Launch(spec))
 		}
 	}
 }

@@ -152,3 +152,16 @@ func TestServiceWhoseImageIsAnAliasKeepsIt(t *testing.T) {
 		t.Errorf("images %v, warnings %q", got, said)
 	}
 }
+
+func TestDeployWarnsAboutPullThatPolicyForbids(t *testing.T) {
+	r, local := deployer(t, "here:1")
+	r.Names = local
+	_, warnings := deploy(t, r, exchange.Deploy{Text: `services:
+  here: {image: "here:1", pull_policy: never}
+  absent: {image: "absent:1", pull_policy: never}
+  pulled: {image: "pulled:1"}
+`})
+	if !strings.Contains(warnings, "absent has pull_policy: never, but a lacks absent:1") || strings.Count(warnings, "pull_policy") != 1 {
+		t.Errorf("warnings %q", warnings)
+	}
+}

@@ -36,7 +36,7 @@ import (
 // recoverySite is the compose file that the first host starts with.
 const recoverySite = `x-supervisor:
   backup:
-    s3: {endpoint: "http://127.0.0.1:9000", credentials_file: /etc/supervisord/s3}
+    s3: {endpoint: "http://127.0.0.1:9000", credentials_file: /etc/s3-keys}
     age_identity_file: /etc/supervisord/age.key
 volumes: {db: {}, cache: {}}
 services:
@@ -70,7 +70,7 @@ const recoveryClient = `  clerk:
 `
 
 const (
-	s3Keys       = "umask 077; printf 'aws_access_key_id = k\\naws_secret_access_key = s\\n' >/etc/supervisord/s3"
+	s3Keys       = "umask 077; printf 'aws_access_key_id = k\\naws_secret_access_key = s\\n' >/etc/s3-keys"
 	recoveryWait = 4 * time.Minute
 )
 
@@ -157,7 +157,8 @@ func growFromOneHost(s *scene) {
 	s.onAll(func(ctx context.Context, h *hosts.Host) error {
 		return h.Write(ctx, "/etc/supervisord/age.key", key.String())
 	})
-	// The third host lacks the S3 keys, and only the first has the database's image.
+	// The third host lacks the S3 keys, which are outside the project and so do not reach it.
+	// Only the first has the database's image.
 	s.exec(first, "sh", "-ec", s3Keys)
 	s.exec(s.Hosts[1], "sh", "-ec", s3Keys)
 	databases, archive := dbtest.Image(s.T), filepath.Join(s.dir, "databases.tar")
@@ -249,7 +250,7 @@ func missingKeyIsReported(s *scene) {
 	s.exec(first, "supervisord", "backup", "verify", id)
 
 	out := s.awaitOutput(first, "db could not be recovered on h3", "supervisord", "status")
-	if !strings.Contains(out, "/etc/supervisord/s3: no such file") || strings.Contains(out, "damaged") || !strings.Contains(out, "note: cache cannot be recovered") {
+	if !strings.Contains(out, "/etc/s3-keys: no such file") || strings.Contains(out, "damaged") || !strings.Contains(out, "note: cache cannot be recovered") {
 		s.Errorf("status prints\n%s", out)
 	}
 	s.exec(third, "sh", "-ec", s3Keys)

@@ -11,10 +11,9 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/compose-spec/compose-go/v2/dotenv"
 
 	"github.com/supervisord/supervisord/supervisor/compose"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -102,12 +101,14 @@ func (h *Host) hostSources(spec state.Spec, r record) sources {
 	return s
 }
 
-// dotEnvOf returns the variables of an env file, without expanding other variables. It
-// returns nil for an invalid file, which parsing reports.
+// assignment matches a line of an env file that sets a variable.
+var assignment = regexp.MustCompile(`(?m)^\s*(?:export\s+)?(\w+)\s*[=:](.*)$`)
+
+// dotEnvOf returns the first line of each value in an env file, as it is written.
 func dotEnvOf(data []byte) map[string]string {
-	all, err := dotenv.ParseWithLookup(bytes.NewReader(data), func(name string) (string, bool) { return "$" + name, true })
-	if err != nil {
-		return nil
+	all := map[string]string{}
+	for _, m := range assignment.FindAllSubmatch(data, -1) {
+		all[string(m[1])] = "=" + strings.TrimSpace(string(m[2]))
 	}
 	return all
 }
