@@ -292,7 +292,7 @@ func recoverByStatus(s *scene) {
 	noticed := time.Since(killed)
 	s.Logf("status prints\n%s", out)
 	command := regexp.MustCompile(`(?m)^ +(supervisord .*)$`).FindStringSubmatch(out)
-	if command == nil || !regexp.MustCompile(`(?m)^db +0/1`).MatchString(out) || !regexp.MustCompile(`(?m)^db-1 +lost`).MatchString(out) || strings.Contains(out, "restart docker") {
+	if command == nil || !regexp.MustCompile(`(?m)^db +down +0/1`).MatchString(out) || !regexp.MustCompile(`(?m)^db-1 +lost`).MatchString(out) || strings.Contains(out, "restart docker") {
 		s.Fatal("status must name the command, show db as down, and not blame the firewall")
 	}
 	began := time.Now()
