@@ -97,10 +97,9 @@ var ErrSignature = errors.New("the backup is not signed with this key")
 // SignedBy verifies that the manifest was signed with the given public key, in
 // the format of Signer.String.
 func (m Manifest) SignedBy(public string) error {
-	text, ok := strings.CutPrefix(strings.TrimSpace(public), signerPrefix)
-	key, err := base64.RawURLEncoding.DecodeString(text)
-	if !ok || err != nil || len(key) != ed25519.PublicKeySize {
-		return fmt.Errorf("invalid key %q: expected %s…, as printed by supervisord backup key", public, signerPrefix)
+	key, err := parseSigner(public)
+	if err != nil {
+		return err
 	}
 	signed, err := json.Marshal(m)
 	if err != nil {
@@ -110,4 +109,14 @@ func (m Manifest) SignedBy(public string) error {
 		return ErrSignature
 	}
 	return nil
+}
+
+// parseSigner parses the result of Signer.String.
+func parseSigner(public string) (ed25519.PublicKey, error) {
+	text, ok := strings.CutPrefix(strings.TrimSpace(public), signerPrefix)
+	key, err := base64.RawURLEncoding.DecodeString(text)
+	if !ok || err != nil || len(key) != ed25519.PublicKeySize {
+		return nil, fmt.Errorf("invalid key %q: expected %s…, as printed by supervisord backup key", public, signerPrefix)
+	}
+	return key, nil
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/images"
 	"github.com/supervisord/supervisord/supervisor/instances"
 	"github.com/supervisord/supervisord/supervisor/internal/names"
+	"github.com/supervisord/supervisord/supervisor/internal/pitr"
 	"github.com/supervisord/supervisord/supervisor/internal/publish"
 	"github.com/supervisord/supervisord/supervisor/internal/tunnel"
 	"github.com/supervisord/supervisord/supervisor/lead"
@@ -158,6 +159,8 @@ type Parts struct {
 	uiURL string
 	// project is specsync.Sync.Project.
 	project specsync.Project
+	// archiver holds the options of the component that archives WAL. It needs Certs, Tasks and tunnels. Nil disables it.
+	archiver *pitr.Options
 	// saveLog is agent.Options.SaveLog.
 	saveLog func(ctx context.Context, instance, container string) error
 }
@@ -187,6 +190,7 @@ type Node struct {
 	network    *network.Network
 	names      *names.Names
 	tunnels    *tunnel.Tunnels
+	archiver   *pitr.Archiver
 	releases   *release.Releases
 	health     hostHealth
 	notifier   *notify.Sender
@@ -267,6 +271,7 @@ func (n *Node) assembleAgentHelpers(p Parts) {
 		}
 		n.tasks = tasks.NewRunner(o)
 	}
+	n.assembleArchiver(p)
 }
 
 // assembleLeader creates the planner and the other loops of the leader.
@@ -413,6 +418,9 @@ func (n *Node) loops(edits <-chan specsync.Edit) []func(context.Context) error {
 	}
 	if n.names != nil {
 		parts = append(parts, n.names.Run)
+	}
+	if n.archiver != nil {
+		parts = append(parts, n.archiver.Run)
 	}
 	if n.tunnels != nil {
 		parts = append(parts, n.tunnels.Run)

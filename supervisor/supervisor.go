@@ -242,6 +242,7 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 		health:    s.health,
 		recorded:  s.allHistory(),
 		names:     s.namesOptions(own),
+		archiver:  s.archiverOptions(own),
 		tunnels:   s.tunnelOptions(own),
 		releases:  &release.Releases{File: s.file, Projects: s.project.host, Names: s.pins().Names, Images: s.engine, Pin: s.pins().Pin, Pull: s.pull, Unapplied: s.unapplied().Warnings},
 		project:   s.project.host,

@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 
 	"github.com/supervisord/supervisord/supervisor/engine/relays"
+	"github.com/supervisord/supervisord/supervisor/internal/pitr"
 	"github.com/supervisord/supervisord/supervisor/internal/tunnel"
 	"github.com/supervisord/supervisord/supervisor/membership"
 	"github.com/supervisord/supervisord/supervisor/network"
@@ -11,8 +12,8 @@ import (
 )
 
 // wantedTunnels returns the tunnels for database replication on all hosts.
-func wantedTunnels(state.Cluster) []tunnel.Tunnel {
-	return nil
+func wantedTunnels(c state.Cluster) []tunnel.Tunnel {
+	return pitr.Tunnels(c)
 }
 
 // tunnelOptions returns the options of the component that carries database replication.

@@ -21,7 +21,8 @@ const pgBusy = `SELECT json_build_object('version', split_part(current_setting('
 		GROUP BY 1, 2 ORDER BY 3 DESC LIMIT 1000) c),
 	'lag', CASE WHEN pg_is_in_recovery() THEN extract(epoch FROM now() - pg_last_xact_replay_timestamp()) END,
 	'replicas', (SELECT json_agg(json_build_object('address', coalesce(host(client_addr), ''), 'state', state,
-		'lag', coalesce(extract(epoch FROM (to_json(r) ->> 'replay_lag')::interval), 0))) FROM pg_stat_replication r));`
+		'lag', coalesce(extract(epoch FROM (to_json(r) ->> 'replay_lag')::interval), 0))) FROM pg_stat_replication r
+		WHERE application_name NOT IN ('supervisord_wal', '` + pgApplication + `')));`
 
 const pgWholeSize = `SELECT json_build_object('size', sum(pg_database_size(oid))) FROM pg_database WHERE has_database_privilege(oid, 'CONNECT');`
 

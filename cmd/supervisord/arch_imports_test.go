@@ -49,7 +49,7 @@ func mayImport() map[string][]string {
 		"supervisor/internal/volumes": {"supervisor/state"},
 		"supervisor/specsync":         {"supervisor/state"},
 		"supervisor/telemetry":        {"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/exchange", "supervisor/history", "supervisor/plan", "supervisor/problems", "supervisor/internal/served", "supervisor/state", "supervisor/tick"},
-		"supervisor/tasks":            {"internal/ctxtime", "internal/volumetool", "backup", "backup/dump", "backup/sink", "supervisor/exchange", "supervisor/plan", "supervisor/state", "supervisor/tick"},
+		"supervisor/tasks":            {"internal/ctxtime", "internal/volumetool", "backup", "backup/dump", "backup/sink", "supervisor/exchange", "supervisor/internal/pitr", "supervisor/plan", "supervisor/state", "supervisor/tick"},
 		"supervisor/appmetric":        {"supervisor/state"},
 		"supervisor/statuspage":       {"supervisor/exchange", "supervisor/problems", "supervisor/internal/served", "supervisor/state"},
 		"supervisor/databases":        {"backup/dump", "supervisor/exchange", "supervisor/plan", "supervisor/state"},
@@ -74,6 +74,7 @@ func mayImport() map[string][]string {
 		"supervisor/listen":           {"raftstore/pki", "supervisor/api", "supervisor/api/signin", "supervisor/internal/audit"},
 		"supervisor/api/series":       {"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/served", "supervisor/state", "supervisor/wording"},
 
+		"supervisor/internal/pitr":    {"backup", "backup/dump", "internal/ctxtime", "supervisor/internal/sidecar", "supervisor/internal/tunnel", "supervisor/plan", "supervisor/state", "supervisor/tick"},
 		"supervisor/internal/sidecar": nil,
 		"supervisor/internal/tunnel":  {"supervisor/internal/sidecar", "supervisor/plan", "supervisor/relay", "supervisor/state", "supervisor/tick"},
 		"supervisor/internal/dnszone": {"backup/sink", "supervisor/state"},
@@ -102,7 +103,7 @@ func mayImport() map[string][]string {
 
 		"supervisor": {
 			"autoscale", "backup", "backup/dump", "lbconfig/accesslog", "lbconfig/nginx", "raftstore", "raftstore/pki", "raftstore/wire", "systemd",
-			"supervisor/internal/names", "supervisor/internal/tunnel",
+			"supervisor/internal/names", "supervisor/internal/pitr", "supervisor/internal/tunnel",
 			"supervisor/internal/publish",
 			"supervisor/internal/served",
 			"supervisor/adoption", "supervisor/agent", "supervisor/api", "supervisor/appmetric", "supervisor/balance", "supervisor/certs", "supervisor/compose", "supervisor/compose/watch", "supervisor/databases", "supervisor/engine", "supervisor/engine/relays",

@@ -227,7 +227,7 @@ func (r *Rig) Close(ctx context.Context) error {
 func (r *Rig) removeAll(ctx context.Context) error {
 	const attempts = 20
 	for n := 1; ; n++ {
-		err := errors.Join(r.removeBalancers(ctx), clear(ctx, r.cluster))
+		err := errors.Join(r.removeBalancers(ctx), r.removeSidecars(ctx), clear(ctx, r.cluster))
 		if err == nil || n == attempts || ctxtime.Sleep(ctx, time.Second) != nil {
 			return err
 		}
@@ -239,6 +239,18 @@ func (r *Rig) removeBalancers(ctx context.Context) error {
 	out, err := Docker(ctx, "ps", "-aq", "--filter", "label=io.supervisord.vip="+filepath.Join(r.Dir, "state", "names"))
 	if ids := strings.Fields(out); err == nil && len(ids) > 0 {
 		_, err = Docker(ctx, append([]string{"rm", "-f"}, ids...)...)
+	}
+	return err
+}
+
+// removeSidecars removes the tunnels and the WAL receivers.
+func (r *Rig) removeSidecars(ctx context.Context) (err error) {
+	for _, dir := range []string{"tunnels", "wal"} {
+		out, failed := Docker(ctx, "ps", "-aq", "--filter", "label=io.supervisord.sidecar="+filepath.Join(r.Dir, "state", dir))
+		if ids := strings.Fields(out); failed == nil && len(ids) > 0 {
+			_, failed = Docker(ctx, append([]string{"rm", "-f", "-v"}, ids...)...)
+		}
+		err = errors.Join(err, failed)
 	}
 	return err
 }

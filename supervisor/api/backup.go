@@ -63,6 +63,8 @@ type BackupStatus struct {
 	Problem string `json:"problem,omitempty"`
 	// PruningHeldBy is the ID of the oldest backup with an unacknowledged drop.
 	PruningHeldBy string `json:"pruning_held_by,omitempty"`
+	// Continuous is omitted if the service has no continuous backup.
+	Continuous *ContinuousBackup `json:"continuous,omitempty"`
 }
 
 // BackupAcknowledgment is the body of POST /v1/backups/{id}/acknowledge.
@@ -139,9 +141,9 @@ func (v view) backupStatus(name string) *BackupStatus {
 	if r, ok := v.OpenDrop(name); ok {
 		out.PruningHeldBy = r.ID
 	}
-	if b == nil {
+	if out.Continuous = v.continuousBackup(name); b == nil {
 		out.Next, out.NextDrill = time.Time{}, time.Time{}
-		if out.Count == 0 {
+		if out.Count == 0 && out.Continuous == nil {
 			return nil
 		}
 		return out
@@ -149,6 +151,8 @@ func (v view) backupStatus(name string) *BackupStatus {
 	out.Engine, out.Scheduled, out.Verified = b.Engine, b.Schedule != "", b.Verify != ""
 	if p, ok := v.symptoms().Backup(name); ok {
 		out.Problem = p.Summary
+	} else if out.Continuous != nil {
+		out.Problem = out.Continuous.Problem
 	}
 	return out
 }
@@ -172,6 +176,9 @@ func (v view) backupNames() []string {
 	}
 	for r := range v.Backups.Values() {
 		seen[r.Service] = ""
+	}
+	for a := range v.Archives.Values() {
+		seen[a.Service] = ""
 	}
 	return slices.Sorted(keysOf(seen))
 }
@@ -404,13 +411,15 @@ type Databases struct {
 	// Databases lists the databases of the cluster's services and the external
 	// databases that are backed up, sorted by name.
 	Databases []Database `json:"databases"`
+	// Continuous lists the continuous backups, sorted by service.
+	Continuous []ContinuousBackup `json:"continuous,omitempty"`
 }
 
 // databasesHandler returns the handler for GET /v1/databases.
 func (s *server) databasesHandler() func(*http.Request) (any, error) {
 	return func(*http.Request) (any, error) {
 		v := s.view()
-		return Databases{At: v.now, Databases: v.databases()}, nil
+		return Databases{At: v.now, Databases: v.databases(), Continuous: v.continuousBackups()}, nil
 	}
 }
 

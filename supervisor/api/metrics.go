@@ -114,6 +114,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	}
 	m.certMetrics(c.now())
 	m.backups()
+	m.archives()
 	m.problems(reported.problems())
 	m.eventCounters(c.count(m.Cluster))
 }

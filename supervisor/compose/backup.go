@@ -34,6 +34,7 @@ func readBackup(r *report, p place, v *value, image string) *state.Backup {
 	keys := backupKeys(b)
 	keys["engine"] = into(&b.Engine, readBackupEngine)
 	addStorageKeys(keys, &b.Storage)
+	keys["continuous"] = into(&b.Continuous, readContinuous)
 	rules{closed: true, known: keys}.check(r, p, v)
 	if v.kind != mapKind {
 		return nil
@@ -44,6 +45,7 @@ func readBackup(r *report, p place, v *value, image string) *state.Backup {
 		}
 	}
 	checkEngineKeys(r, p, v, b)
+	checkContinuous(r, p, v, b)
 	readBackupSchedules(r, p, v, b)
 	if len(r.errs) > before {
 		return nil
@@ -331,7 +333,7 @@ func (b *builder) checkBackup(p place, s *state.Backup) {
 	if s == nil {
 		return
 	}
-	if s.Schedule == "" && !s.BeforeDeploy {
+	if s.Schedule == "" && !s.BeforeDeploy && s.Continuous == nil {
 		b.warn(p, "has no schedule, so backups are only taken manually")
 	}
 	for _, target := range s.To {
@@ -344,7 +346,7 @@ func (b *builder) checkBackup(p place, s *state.Backup) {
 			}
 		}
 	}
-	if s.Schedule != "" && s.Verify == "" {
+	if (s.Schedule != "" || s.Continuous != nil) && s.Verify == "" {
 		b.warn(p, "restore tests are off, so the backups are not verified; tests need verify other than never, age_identity_file if encrypted, and verify_image if external")
 	}
 	if s.Verify != "" && len(s.EncryptTo) > 0 && !b.hasAgeIdentity() {

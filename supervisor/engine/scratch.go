@@ -63,6 +63,10 @@ type Scratch struct {
 	// Keep mounts the definition's real volumes instead of empty, temporary
 	// ones.
 	Keep bool
+	// Seed is a tar archive to extract into the directory SeedDir before the container
+	// starts. It may be nil.
+	Seed    io.Reader
+	SeedDir string
 	// Storage replaces the definition's mounts that have the same targets.
 	Storage []state.Mount
 }
@@ -180,9 +184,14 @@ func (e *Engine) StartScratch(ctx context.Context, s Scratch) (id string, err er
 	if err != nil {
 		return "", failure(ctx, err, "start scratch container")
 	}
+	if s.Seed != nil {
+		err = e.api().CopyToContainer(ctx, id, s.SeedDir, s.Seed, container.CopyToContainerOptions{})
+	}
 	short, cancelStart := e.withTimeout(late)
 	defer cancelStart()
-	err = e.api().ContainerStart(short, id, container.StartOptions{})
+	if err == nil {
+		err = e.api().ContainerStart(short, id, container.StartOptions{})
+	}
 	if err == nil {
 		err = ctx.Err()
 	}

@@ -44,7 +44,7 @@ func (r *round) backup(s subject) {
 		r.arm(s, line)
 		line, _ = r.Cluster.BackupLines.Get(s.Name)
 	}
-	for _, begin := range []func(subject, state.BackupLine) bool{r.beginBackup, r.beginRestoreTest, r.prune} {
+	for _, begin := range []func(subject, state.BackupLine) bool{r.beginBackup, r.beginRestoreTest, r.beginReplayTest, r.prune} {
 		if _, busy := r.Cluster.Tasks.Get(s.Name); busy {
 			// Anything that becomes due meanwhile starts after this task.
 			return

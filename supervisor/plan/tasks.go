@@ -62,6 +62,9 @@ func TaskHost(c state.Cluster, o TaskOrder) (service, host string, err error) {
 	if o.Empty && o.Kind != state.TaskRecover {
 		return "", "", &Refusal{Reason: RefusalInvalid, Message: fmt.Sprintf("only a recovery can start a service empty, not a %s", o.Kind)}
 	}
+	if p, ok := state.ParsePoint(o.Backup); ok && o.Kind != state.TaskBackup {
+		return replayHost(c, o, p)
+	}
 	switch o.Kind {
 	case state.TaskBackup:
 		host, err = backupHost(c, o.Service)

@@ -46,6 +46,8 @@ func (v View) lostHost(h state.Host) Problem {
 		case t.Kind == state.TaskRecover:
 			outcomes = append(outcomes, fmt.Sprintf("%s is being recovered on %s", name, t.Host))
 			continue
+		case c.Recoverable(name) && c.Spec.ContinuousOf(name) != nil:
+			outcomes = append(outcomes, name+" is restored from its continuous backup")
 		case c.Recoverable(name):
 			outcomes = append(outcomes, name+" is restored from its newest backup")
 		default:

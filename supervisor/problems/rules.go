@@ -106,6 +106,8 @@ func dataRules() map[Key]Rule {
 		PruneFailed:        {},
 		BackupOverdue:      {},
 		BackupUntested:     {},
+		ArchiveFailing:     {For: time.Minute},
+		ArchiveGap:         {For: 15 * time.Minute},
 		BackupShrank:       {},
 		RecoveryNotReady:   {For: 10 * time.Minute},
 	}

@@ -85,6 +85,9 @@ func setBack(c Cluster, was time.Time) Cluster {
 		c.Storage = shifted(s, c.Storage)
 	}
 	c.Access = c.Access.setBack(s)
+	if c.Archives.Len() > 0 {
+		c.Archives = convert(c.Archives, func(a Archive) Archive { return a.setBack(s) })
+	}
 	c.Rollout, c.Canary, c.CertOrderTimes = shiftedOne(s, c.Rollout), shiftedOne(s, c.Canary), shiftedOne(s, c.CertOrderTimes)
 	c.Publication.ErrorSince = shiftedOne(s, c.Publication.ErrorSince)
 	c.Certificates = convert(c.Certificates, func(old Certificate) Certificate {

@@ -39,6 +39,8 @@ type Backup struct {
 	// MaxDrop is the fraction of rows or size that a backup may lose compared with
 	// the previous one before pruning is paused. Zero means DefaultMaxDrop.
 	MaxDrop float64 `json:"max_drop,omitempty"`
+	// Continuous enables point-in-time recovery. It requires format 8.
+	Continuous *Continuous `json:"continuous,omitempty"`
 }
 
 // BackupSettings is the x-supervisor.backup key. It refers to files on the
@@ -199,8 +201,11 @@ func (c Cluster) BackupsOf(service string) iter.Seq[BackupRecord] {
 	}
 }
 
-// FindBackup looks up a backup by its ID alone.
+// FindBackup looks up a backup by its ID alone. The ID may name a Point.
 func (c Cluster) FindBackup(id string) (BackupRecord, bool) {
+	if p, ok := ParsePoint(id); ok {
+		return c.pointRecord(p)
+	}
 	for r := range c.Backups.Values() {
 		if r.ID == id {
 			return r, true
@@ -258,11 +263,13 @@ type PostponeRestoreTest struct {
 }
 
 func (cmd PostponeRestoreTest) apply(ch *change) error {
-	if t, _ := ch.Tasks.Get(cmd.Service); !t.IsScheduledRestoreTest() {
+	t, _ := ch.Tasks.Get(cmd.Service)
+	if !t.IsScheduledRestoreTest() {
 		return nil
 	}
 	ch.Tasks = ch.Tasks.Delete(cmd.Service)
-	if line, _ := ch.BackupLines.Get(cmd.Service); !line.VerifyNext.IsZero() {
+	// The test of a continuous backup stays due until it ends.
+	if line, _ := ch.BackupLines.Get(cmd.Service); !line.VerifyNext.IsZero() && !isPoint(t.Backup) {
 		line.VerifyNext = ch.now
 		ch.BackupLines = ch.BackupLines.Put(cmd.Service, line)
 	}

@@ -87,6 +87,8 @@ type Cluster struct {
 	BackupLines Table[BackupLine]   `json:"backup_lines,omitzero"`
 	Tasks       Table[Task]         `json:"tasks,omitzero"`
 	TaskResults Table[TaskResult]   `json:"task_results,omitzero"`
+	// Archives holds the continuous backups by service. It requires format 8.
+	Archives Table[Archive] `json:"archives,omitzero"`
 	// LastEvent is the sequence number of the newest event.
 	LastEvent uint64 `json:"last_event"`
 	// Alerts holds the raised alerts by ID. Silences is keyed by subject and

@@ -115,6 +115,15 @@ var definitions = []definition{
 	define[VacateService]("vacate_service", 3),
 	define[VacateStorage]("vacate_storage", 8),
 
+	define[ReportArchiveServer]("report_archive_server", archiveFormat),
+	define[BeginChain]("begin_chain", archiveFormat),
+	define[CloseChain]("close_chain", archiveFormat),
+	define[RecordWAL]("record_wal", archiveFormat),
+	define[RecordBase]("record_base", archiveFormat),
+	define[RecordReplay]("record_replay", archiveFormat),
+	define[ExpireBases]("expire_bases", archiveFormat),
+	define[ForgetBases]("forget_bases", archiveFormat),
+
 	define[RecordStorage]("record_storage", 6),
 	define[ReportStorage]("report_storage", 6),
 	define[ForgetStorage]("forget_storage", 6),

@@ -273,10 +273,10 @@ const (
 func SeverityOf(k EventKind) Severity {
 	switch k {
 	case EventHostLost, EventNginxFailed, EventSpecRejected, EventSiteRejected, EventInstanceFailed, EventReleaseFailed,
-		EventCanaryFailed, EventCertFailed, EventBackupFailed, EventDrillFailed, EventRestoreFailed, EventDataStays:
+		EventCanaryFailed, EventCertFailed, EventBackupFailed, EventDrillFailed, EventRestoreFailed, EventWALGap, EventDataStays:
 		return SeverityError
 	case EventClockSkew, EventTimeCorrected, EventSpecConflict, EventInstanceUnhealthy, EventCheckSuspected, EventReleasePaused,
-		EventRolledBack, EventBackupPartial, EventPruneFailed, EventDataSuperseded, EventAdoptionPending, EventProblemRaised:
+		EventRolledBack, EventBackupPartial, EventPruneFailed, EventChainClosed, EventDataSuperseded, EventAdoptionPending, EventProblemRaised:
 		return SeverityWarning
 	}
 	return SeverityInfo

@@ -101,12 +101,15 @@ func (b *Backup) HasRemoteTarget() bool { return b != nil && slices.ContainsFunc
 const maxRecoveryBackups = 10
 
 // RecoveryBackups returns the backups that a recovery of a service tries on a
-// host, newest first.
+// host, newest first. One of them may be the end of a continuous backup.
 func (c Cluster) RecoveryBackups(service, host string) []BackupRecord {
 	if s := c.Spec.Services[service]; s.Backup == nil || !s.Stateful && !(s.OneHost && s.Backup.SwapsStorage()) {
 		return nil
 	}
 	all := slices.DeleteFunc(slices.Collect(c.BackupsOf(service)), func(r BackupRecord) bool { return !r.ReadableOn(host) })
+	if end, ok := c.pointRecord(Point{Service: service}); ok && end.ReadableOn(host) {
+		all = append(all, end)
+	}
 	slices.Reverse(all)
 	slices.SortStableFunc(all, func(a, b BackupRecord) int { return b.Began.Compare(a.Began) })
 	if verified := slices.IndexFunc(all, BackupRecord.Restorable); verified >= maxRecoveryBackups {

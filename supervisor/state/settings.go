@@ -150,6 +150,9 @@ func (s Spec) format() int {
 	if s.backsUpStorage() {
 		return 8
 	}
+	if s.backsUpContinuously() {
+		return archiveFormat
+	}
 	if s.routingNeedsFormat7() {
 		return 7
 	}

@@ -132,6 +132,9 @@ type FinishTask struct {
 }
 
 func (cmd BeginTask) format() int {
+	if isPoint(cmd.Backup) {
+		return archiveFormat
+	}
 	if isRestoreCheck(cmd.To) {
 		return 6
 	}
@@ -306,6 +309,10 @@ func (cmd FinishTask) backup(ch *change, t Task, line BackupLine) BackupLine {
 }
 
 func (cmd FinishTask) drill(ch *change, t Task, line BackupLine) BackupLine {
+	if isPoint(t.Backup) {
+		cmd.replayTested(ch, t)
+		return line
+	}
 	r, ok := ch.Backups.Get(BackupKey(t.Service, t.Backup))
 	e := t.event(EventDrillFailed)
 	e.Reason, e.Damaged = cmd.Error, cmd.Damaged

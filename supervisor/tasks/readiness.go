@@ -134,6 +134,9 @@ func (k *Runner) probeBackup(ctx context.Context, c state.Cluster, r state.Backu
 	if r.ID == "" || r.Encrypted && c.Spec.Backup.Identity == "" {
 		return nil
 	}
+	if replays(r.ID) {
+		return k.probeReplay(ctx, c, r)
+	}
 	w := &work{task: state.Task{Kind: state.TaskDrill, Service: r.Service, Backup: r.ID}, progress: &backup.Progress{}}
 	all, _, _, err := k.archives(ctx, c, w)
 	for _, a := range all {

@@ -25,8 +25,11 @@ const fallbackSince = 6
 func newestFirst(c state.Cluster, service, host string) (first string, older []string) {
 	all := c.RecoveryBackups(service, host)
 	if c.Supports(fallbackSince) {
+		// A recovery never changes between dumps and a continuous backup on its own.
 		for _, r := range all[1:] {
-			older = append(older, r.ID)
+			if !replays(all[0].ID) && !replays(r.ID) {
+				older = append(older, r.ID)
+			}
 		}
 	}
 	return all[0].ID, older
@@ -39,23 +42,17 @@ func (k *Runner) recover(ctx context.Context, w *work, cmd *state.FinishTask) er
 	if t.Empty {
 		return k.startEmpty(ctx, w, cmd)
 	}
+	if replays(t.Backup) {
+		c, _ := k.Cluster.Current()
+		return k.recoverReplay(ctx, c, w, cmd)
+	}
 	// Fail before any storage is created if this host cannot read backups at all.
 	if _, err := k.copiesOf(ctx, w, t.Backup); err != nil && (len(t.Backups) == 0 || !errors.Is(err, backup.ErrDamaged)) {
 		return err
 	}
-	spec, again, err := k.reserveData(ctx, w)
+	spec, err := k.reserveEmpty(ctx, w)
 	if err != nil {
 		return err
-	}
-	if again {
-		// The daemon was interrupted at an unknown point of the restore.
-		left, err := k.Data.Clear(ctx, spec, t.Service)
-		if err != nil {
-			return err
-		}
-		if len(left) > 0 {
-			return fmt.Errorf("the daemon stopped during the restore: empty %s on %s, then try again", strings.Join(left, ", "), k.Host)
-		}
 	}
 	if spec.Services[t.Service].Backup.SwapsStorage() {
 		defer unix.Sync()
@@ -72,6 +69,20 @@ func (k *Runner) recover(ctx context.Context, w *work, cmd *state.FinishTask) er
 	}
 	cmd.Detail = fmt.Sprintf("%s in %s%s", quantity(got.content.Rows(), "row"), quantity(int64(len(got.content.Tables)), "table"), noted(got.notes))
 	return nil
+}
+
+// reserveEmpty reserves empty storage for a recovery.
+func (k *Runner) reserveEmpty(ctx context.Context, w *work) (state.Spec, error) {
+	spec, again, err := k.reserveData(ctx, w)
+	if err != nil || !again {
+		return spec, err
+	}
+	// The daemon was interrupted at an unknown point of the restore.
+	left, err := k.Data.Clear(ctx, spec, w.task.Service)
+	if err == nil && len(left) > 0 {
+		err = fmt.Errorf("the daemon stopped during the restore: empty %s on %s, then try again", strings.Join(left, ", "), k.Host)
+	}
+	return spec, err
 }
 
 // startEmpty creates empty storage for a service. It writes no note, because a

@@ -160,6 +160,9 @@ func serial(t state.Task) string { return t.ID[strings.LastIndex(t.ID, ".")+1:] 
 // restore restores a backup to the task's destination. It never runs twice:
 // after an interruption, an operator must check the data.
 func (k *Runner) restore(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) error {
+	if replays(w.task.Backup) {
+		return k.restoreReplay(ctx, c, w, cmd)
+	}
 	if revision, ok := state.ParseRestoreCheck(w.task.To); ok {
 		return k.checkRestore(ctx, c, w, revision, cmd)
 	}

@@ -18,6 +18,9 @@ import (
 // container and compares the result with what was dumped. It verifies the other
 // copies by reading them in full.
 func (k *Runner) drill(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) (err error) {
+	if replays(w.task.Backup) {
+		return k.testReplay(ctx, c, w, cmd)
+	}
 	all, r, bad, err := k.archives(ctx, c, w)
 	if err != nil {
 		cmd.Damaged = errors.Is(err, backup.ErrDamaged)

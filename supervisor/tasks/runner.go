@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -55,6 +56,10 @@ type Scratch struct {
 	// Keep makes the container write to the volumes in Spec, rather than to
 	// empty volumes that are removed with it.
 	Keep bool
+	// Seed is a tar archive to extract into the directory SeedDir before the container
+	// starts. It may be nil.
+	Seed    io.Reader
+	SeedDir string
 	// Storage replaces the mounts in Spec that have the same targets.
 	Storage []state.Mount
 }

@@ -63,17 +63,25 @@ func now(e cli.Env) *cobra.Command {
 }
 
 func verify(e cli.Env) *cobra.Command {
+	var at string
 	c := &cobra.Command{
 		Use:   "verify ID",
 		Short: "Check that a backup can be restored",
 		Long: `verify runs a restore test: it restores the backup into a temporary container
 that uses the same image and has no network, then compares the tables and rows
 with what was dumped. All other copies of the backup are checked against their
-checksums.`,
+checksums.
+
+With --at, name a service instead of a backup. The test checks the service's
+continuous backup for gaps, and replays it up to that time.`,
 		Args:              cli.Want("ID"),
 		ValidArgsFunction: cli.Names(e, ids),
 	}
+	c.Flags().StringVar(&at, "at", "", "test a continuous backup up to "+atUsage)
 	return task(e, c, func(ctx context.Context, client *api.Client, id string) (api.TaskAnswer, error) {
+		if c.Flags().Changed("at") {
+			return verifyPoint(ctx, e, client, id, at)
+		}
 		return client.VerifyBackup(ctx, id, api.BackupUse{By: e.User()})
 	})
 }

@@ -39,6 +39,9 @@ func printBackups(s console.Screen, a api.Backups) {
 		s.Printf("\n")
 		s.Table(backupRows(a.Backups, a.At))
 	}
+	for _, b := range a.Services {
+		printContinuous(s, b.Continuous, true)
+	}
 }
 
 func statusRows(all []api.BackupStatus, now time.Time) [][]console.Cell {

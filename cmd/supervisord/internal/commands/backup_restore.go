@@ -17,6 +17,7 @@ import (
 func restore(e cli.Env) *cobra.Command {
 	var use api.BackupUse
 	var yes bool
+	var at string
 	c := &cobra.Command{
 		Use:   "restore ID",
 		Short: "Restore a backup",
@@ -34,16 +35,24 @@ swapped. The previous data is kept in a volume or directory named in the result.
 --to service:NAME    replace the data of another service
 --to file:/PATH      write the decrypted dump to a file on the backup's host
 
+With --at, name a PostgreSQL service that has x-backup.continuous instead of a
+backup. Its server is restored to that time, and its previous data is kept.
+
 A backup from another cluster requires --trust. If the cluster has no record
 of the backup, give its location instead of its ID: TARGET/CLUSTER/SERVICE/ID.`,
 		Example: `  supervisord backup restore db-20261126-030000-123
   supervisord backup restore db-20261126-030000-123 --to database:look --only shop
+  supervisord backup restore db --at 2026-11-26T14:03:59Z
   supervisord backup restore s3://bucket/prefix/CLUSTER/db/ID --service db --trust`,
 		Args:              cli.Want("ID"),
 		ValidArgsFunction: cli.Names(e, ids),
 	}
 	task(e, c, func(ctx context.Context, client *api.Client, name string) (api.TaskAnswer, error) {
-		id, question, err := backupToRestore(ctx, client, name, &use)
+		find := func() (string, string, error) { return backupToRestore(ctx, client, name, &use) }
+		if c.Flags().Changed("at") {
+			find = func() (string, string, error) { return pointToRestore(name, at, &use) }
+		}
+		id, question, err := find()
 		if err != nil {
 			return api.TaskAnswer{}, err
 		}
@@ -56,6 +65,7 @@ of the backup, give its location instead of its ID: TARGET/CLUSTER/SERVICE/ID.`,
 		return client.RestoreBackup(ctx, id, use)
 	})
 	c.Flags().StringVar(&use.To, "to", "", "database:NAME, volume:NAME, service:NAME or file:/PATH (default: replace the live data)")
+	c.Flags().StringVar(&at, "at", "", "restore a continuous backup to "+atUsage)
 	c.Flags().StringVar(&use.Only, "only", "", "restore only this database, or this volume of a backup of files")
 	c.Flags().BoolVar(&use.Trust, "trust", false, "restore a backup that the cluster has no record of")
 	c.Flags().StringVar(&use.Service, "service", "", "service to restore to, if the cluster has no record of the backup")
@@ -102,7 +112,7 @@ from the hosts and the backups. If the cluster's state is lost, backup restore
 		if err != nil {
 			return signingKey{}, err
 		}
-		for _, b := range all.Backups {
+		for _, b := range withPoints(all, "") {
 			if b.Signer != "" {
 				return signingKey{b.Signer}, nil
 			}

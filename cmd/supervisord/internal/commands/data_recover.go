@@ -16,13 +16,14 @@ import (
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/progress"
 	"github.com/supervisord/supervisord/supervisor/api"
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // recoverFlags are the flags of "data recover".
 type recoverFlags struct {
 	progress.Task
-	from, on, backup  string
-	empty, trust, yes bool
+	from, on, backup, at string
+	empty, trust, yes    bool
 }
 
 func recoverData(e cli.Env) *cobra.Command {
@@ -39,6 +40,8 @@ keep accepting writes that the recovered ones will not have.
 
 The newest backup is tried first and verified during the restore. If it is damaged,
 the next older one is used. Any other failure is retried on the next host.
+
+A service with x-backup.continuous is replayed to the end of its archive, or to --at.
 
 With a service name, --empty starts that service without data. With --from, it applies
 only to services that have no backup on another host.
@@ -61,6 +64,7 @@ later, its old data is kept but not used.`,
 	c.Flags().StringVar(&f.from, "from", "", "recover all services of this lost host")
 	c.Flags().StringVar(&f.on, "on", "", "host to recover on (default: chosen for each service)")
 	c.Flags().StringVar(&f.backup, "backup", "", "ID of the backup (default: the newest one that restores)")
+	c.Flags().StringVar(&f.at, "at", "", "replay a continuous backup up to "+atUsage)
 	c.Flags().BoolVar(&f.empty, "empty", false, "start without data: the named service, or with --from the services that have no backup")
 	c.Flags().BoolVar(&f.trust, "trust", false, "also use old backups whose checksums the cluster has not recorded")
 	c.Flags().BoolVarP(&f.yes, "yes", "y", false, "skip the confirmation prompt")
@@ -71,6 +75,12 @@ func (f *recoverFlags) check(args []string) error {
 	switch {
 	case (len(args) == 0) == (f.from == ""):
 		return errors.New("expected either a SERVICE or --from HOST")
+	case f.at != "" && (f.from != "" || f.backup != "" || f.empty):
+		return errors.New("--at applies to one service and cannot be combined with --from, --backup or --empty")
+	case f.at != "":
+		p, err := pointAt(args[0], f.at)
+		f.backup = p.ID()
+		return err
 	case f.backup != "" && f.from != "":
 		return errors.New("--backup applies to one service and cannot be combined with --from")
 	case f.backup != "" && f.empty:
@@ -116,7 +126,7 @@ func (f *recoverFlags) run(ctx context.Context, client *api.Client, args []strin
 	var plans []*recovery
 	var errs []error
 	for _, s := range services {
-		if r, err := f.plan(s, backups.Backups); err != nil {
+		if r, err := f.plan(s, withPoints(backups, f.backup)); err != nil {
 			errs = append(errs, err)
 		} else {
 			plans = append(plans, r)
@@ -230,6 +240,10 @@ func recoveryQuestion(plans []*recovery, skipped []error, now time.Time) string 
 		}
 		if r.empty() {
 			lines = append(lines, fmt.Sprintf("%s starts on %s with NO DATA.", r.service, r.hosts[0]))
+			continue
+		}
+		if _, ok := state.ParsePoint(b.ID); ok {
+			lines = append(lines, replayLine(r.service, r.hosts[0], b, now))
 			continue
 		}
 		lines = append(lines, fmt.Sprintf("%s is restored on %s from %s, taken %s (%s): %s. Later writes are lost.", r.service, r.hosts[0], b.ID,

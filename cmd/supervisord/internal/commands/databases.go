@@ -38,6 +38,9 @@ func printDatabases(s console.Screen, a api.Databases) {
 		s.Printf("\n")
 		s.Table(rows)
 	}
+	for _, b := range a.Continuous {
+		printContinuous(s, &b, false)
+	}
 }
 
 // busyShare is the fraction of the connection limit at which the count is

@@ -139,6 +139,9 @@ func printStatus(s console.Screen, a statusAnswer) {
 	}
 	exposures := map[string]exposure{}
 	for _, service := range a.Services {
+		if service.Backup != nil {
+			printContinuous(s, service.Backup.Continuous, false)
+		}
 		if service.Exposure != "" && service.Recovery == nil {
 			exposures[service.Name] = exposure{service.Exposure, service.Unprotected}
 		}

@@ -64,6 +64,8 @@ func kinds() map[problems.Key]string {
 		problems.BackupUnrestorable:  "the database or its account does not allow a restore in place",
 		problems.DrillFailed:         "the last restore test failed",
 		problems.BackupPartial:       "a backup is missing from one of its targets",
+		problems.ArchiveFailing:      "the write-ahead log of a running database does not reach a target of its continuous backup",
+		problems.ArchiveGap:          "recent writes cannot be restored until the next base backup completes",
 		problems.BackupShrank:        "a backup has far fewer rows or bytes than the previous one; pruning is paused",
 		problems.PruneFailed:         "old backups cannot be removed",
 		problems.BackupOverdue:       "a backup did not start on time",

@@ -1,0 +1,208 @@
+package pitr
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/supervisor/internal/sidecar"
+	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/supervisor/tick"
+)
+
+// Cluster provides this host's view of the cluster.
+type Cluster interface {
+	Current() (state.Cluster, <-chan struct{})
+	Now() time.Time
+	Propose(ctx context.Context, cmds ...state.Command) error
+	// Settled reports whether the state is at least as recent as the daemon's start.
+	Settled() bool
+	// Connected reports whether the state can be trusted to be current.
+	Connected() bool
+}
+
+// Options configures an Archiver.
+type Options struct {
+	Host       string
+	Cluster    Cluster
+	Containers Containers
+	// Engine runs the receivers, and Root is the directory for their spools.
+	Engine sidecar.Engine
+	Root   string
+	// SocketDir returns the directory of a tunnel's socket.
+	SocketDir func(tunnel string) string
+	// FetchImage ensures that this host has an image. It may be nil.
+	FetchImage func(ctx context.Context, image string) error
+	// Target opens a backup target with a stall limit. expectedSize is the size of the
+	// next archive, or 0 if it is unknown.
+	Target func(s state.BackupSettings, name string, expectedSize int64) backup.Target
+	Signer func(context.Context) (backup.Signer, error)
+	// Derive returns a secret that is the same on all hosts.
+	Derive func(ctx context.Context, purpose string) ([]byte, error)
+	Log    *slog.Logger
+}
+
+// Archiver does one host's part of the continuous backups.
+type Archiver struct {
+	Options
+	// startError is the reason why the receivers could not be started.
+	startError atomic.Pointer[error]
+}
+
+// New returns an Archiver. Call Run to start it.
+func New(o Options) *Archiver { return &Archiver{Options: o} }
+
+// worker is a goroutine that runs while the state calls for it.
+type worker struct {
+	cancel context.CancelFunc
+	done   chan struct{}
+}
+
+// Run archives until ctx is canceled. The receivers keep running afterward.
+func (v *Archiver) Run(ctx context.Context) error {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	running := map[string]worker{}
+	for {
+		c, changed := v.Cluster.Current()
+		var wanted map[string]func(context.Context)
+		if v.Cluster.Settled() {
+			wanted = v.wanted(c)
+		}
+		for key, w := range running {
+			select {
+			case <-w.done:
+				delete(running, key)
+			default:
+				if wanted[key] == nil {
+					w.cancel()
+				}
+			}
+		}
+		for key, work := range wanted {
+			if _, busy := running[key]; busy {
+				continue
+			}
+			ctx, cancel := context.WithCancel(ctx)
+			w := worker{cancel, make(chan struct{})}
+			running[key] = w
+			wg.Go(func() {
+				defer close(w.done)
+				defer cancel()
+				work(ctx)
+				// Work that is still wanted starts again, but not in a tight loop.
+				v.pause(ctx, retryEvery, nil)
+			})
+		}
+		var due <-chan time.Time
+		if len(running) > 0 || c.Archives.Len() > 0 || !v.Cluster.Settled() {
+			due = tick.Next(2 * time.Second)
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-changed:
+		case <-due:
+		}
+	}
+}
+
+// wanted returns the work that the state assigns to this host. Work with the same key
+// never runs concurrently.
+func (v *Archiver) wanted(c state.Cluster) map[string]func(context.Context) {
+	all, now := map[string]func(context.Context){}, v.Cluster.Now()
+	if _, err := os.Stat(v.Root); err == nil {
+		all["receivers"] = v.runReceivers
+	}
+	for name := range c.Spec.Services {
+		a, _ := c.Archives.Get(name)
+		settings := c.Spec.ContinuousOf(name)
+		if settings == nil && !a.Server.Installed {
+			continue
+		}
+		i, ok := primary(c, name)
+		if !ok || i.Host != v.Host {
+			continue
+		}
+		all["server "+i.Container] = (&tender{Archiver: v, service: name, container: i.Container}).run
+		for _, h := range slices.Backward(a.Chains) {
+			if h.Open() && settings != nil {
+				all["base "+h.ID+" "+i.Container] = func(ctx context.Context) { v.takeBases(ctx, name, i.Container, h.ID) }
+				break
+			}
+		}
+	}
+	for a := range c.Archives.Values() {
+		if expire, chains := prunable(c, a, v.Host, now); len(expire)+len(chains) > 0 {
+			all["prune "+a.Service] = func(ctx context.Context) { v.prune(ctx, a.Service) }
+		}
+		for _, h := range a.Chains {
+			if !v.spools(c, a.Service, h) {
+				continue
+			}
+			all["receivers"] = v.runReceivers
+			for _, to := range slices.DeleteFunc(slices.Clone(h.Copies), func(c state.ChainCopy) bool { return c.Complete }) {
+				all["upload "+h.ID+" "+to.Target] = (&uploader{Archiver: v, service: a.Service, chain: h.ID, copy: to}).run
+			}
+		}
+	}
+	return all
+}
+
+// pause waits for a duration, or until wake returns true for a new state. wake may be nil.
+// It returns false if ctx is canceled.
+func (v *Archiver) pause(ctx context.Context, d time.Duration, wake func(state.Cluster) bool) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	for {
+		c, changed := v.Cluster.Current()
+		if wake == nil {
+			changed = nil
+		} else if wake(c) {
+			return ctx.Err() == nil
+		}
+		select {
+		case <-ctx.Done():
+			return false
+		case <-timer.C:
+			return true
+		case <-changed:
+		}
+	}
+}
+
+// proposeTimeout is the timeout for committing a command.
+const proposeTimeout = 10 * time.Second
+
+func (v *Archiver) propose(ctx context.Context, cmds ...state.Command) error {
+	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
+	defer cancel()
+	return v.Cluster.Propose(ctx, cmds...)
+}
+
+// password returns the password of the receiver's role.
+func (v *Archiver) password(ctx context.Context) (string, error) {
+	secret, err := v.Derive(ctx, "password of the WAL receiver")
+	if err != nil {
+		return "", fmt.Errorf("derive the password of the WAL receiver: %w", err)
+	}
+	return hex.EncodeToString(secret), nil
+}
+
+// summary formats an error for the state: on one line and limited in length.
+func summary(err error) string {
+	const most = 500
+	text := []rune(strings.Join(strings.Fields(strings.ToValidUTF8(err.Error(), "?")), " "))
+	if len(text) > most {
+		return string(text[:most]) + "…"
+	}
+	return string(text)
+}

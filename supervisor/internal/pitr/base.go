@@ -1,0 +1,262 @@
+package pitr
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// label is the part of a base backup's manifest that allows a restore without the state.
+type label struct {
+	Chain  string            `json:"chain"`
+	Source state.ChainSource `json:"source"`
+	Signer string            `json:"signer"`
+	Start  state.LSN         `json:"start"`
+	End    state.LSN         `json:"end"`
+	Ended  time.Time         `json:"ended"`
+}
+
+// labelKey is the key of the label in backup.Content.Settings.
+const labelKey = "wal"
+
+// baseDumper takes a base backup for a chain and records its label.
+type baseDumper struct {
+	server *server
+	label  label
+}
+
+// Extension implements backup.Dumper.
+func (*baseDumper) Extension() string { return ".tar" }
+
+// Dump implements backup.Dumper.
+func (d *baseDumper) Dump(ctx context.Context, to io.Writer) (backup.Content, error) {
+	before, after, err := d.server.baseBackup(ctx, to)
+	if err != nil {
+		return backup.Content{}, err
+	}
+	for _, f := range []facts{before, after} {
+		if f.System != d.label.Source.System || f.Timeline != d.label.Source.Timeline {
+			return backup.Content{}, errors.New("the server is on another timeline than the archived WAL")
+		}
+	}
+	// The backup starts with a checkpoint after the first position, and flushes its last
+	// record before the second.
+	d.label.Start, d.label.End, d.label.Ended = before.Position, after.Position, after.Now.UTC()
+	text, err := json.Marshal(d.label)
+	return backup.Content{Engine: "postgres", Version: after.Version, Settings: map[string]string{labelKey: string(text)}}, err
+}
+
+// takeBases takes the base backups of a chain when they are due, until ctx is canceled.
+func (v *Archiver) takeBases(ctx context.Context, service, container, chain string) {
+	due := func(c state.Cluster) bool {
+		a, _ := c.Archives.Get(service)
+		h, ok := chainOf(c, service, chain)
+		settings := c.Spec.ContinuousOf(service)
+		return ok && settings != nil && v.Cluster.Connected() && baseDue(a, h, settings.BaseEvery, v.Cluster.Now())
+	}
+	for v.pause(ctx, retryEvery, due) {
+		if c, _ := v.Cluster.Current(); due(c) {
+			h, _ := chainOf(c, service, chain)
+			v.takeBase(ctx, service, container, h)
+		}
+	}
+}
+
+// takeBase takes a base backup for a chain and records the result.
+func (v *Archiver) takeBase(ctx context.Context, service, container string, h state.Chain) {
+	b, err := v.writeBase(ctx, service, container, h)
+	if ctx.Err() != nil {
+		return
+	}
+	cmd := state.RecordBase{Service: service, Chain: h.ID, Base: b}
+	if err != nil {
+		cmd.Error = summary(err)
+		v.Log.WarnContext(ctx, "a base backup failed", "service", service, "err", err)
+	}
+	before, _ := v.Cluster.Current()
+	was, _ := before.Archives.Get(service)
+	for err = v.propose(ctx, cmd); err != nil; err = v.propose(ctx, cmd) {
+		if errors.Is(err, state.ErrRefused) || ctxtime.Sleep(ctx, time.Second) != nil {
+			return
+		}
+	}
+	// The next decision, and above all the next sweep, must see the result.
+	recorded := func(c state.Cluster) bool {
+		if a, _ := c.Archives.Get(service); b == nil {
+			return !a.Base.Last.Equal(was.Base.Last)
+		}
+		known, _ := recordedBases(c, service)
+		return known[b.ID]
+	}
+	v.pause(ctx, time.Hour, recorded)
+}
+
+// writeBase returns both a backup and an error if only some targets have the backup.
+func (v *Archiver) writeBase(ctx context.Context, service, container string, h state.Chain) (*state.BaseBackup, error) {
+	c, _ := v.Cluster.Current()
+	s, place := c.Spec.Services[service], placeOf(c.ID, service)
+	if s.Backup == nil {
+		return nil, fmt.Errorf("%s has no x-backup key", service)
+	}
+	signer, err := v.Signer(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("get the signing key: %w", err)
+	}
+	p, err := newServer(v.Containers, container, s)
+	if err != nil {
+		return nil, err
+	}
+	known, expected := recordedBases(c, service)
+	var targets []backup.Target
+	for _, name := range h.Targets() {
+		t := v.Target(c.Spec.Backup, name, expected)
+		// Recorded backups keep their note until this sweep, which removes the others.
+		if _, err := backup.Sweep(ctx, t, place, func(id string) bool { return known[id] }); err != nil {
+			v.Log.WarnContext(ctx, "cannot remove incomplete base backups", "service", service, "err", err)
+		}
+		targets = append(targets, t)
+	}
+	d := &baseDumper{server: p, label: label{Chain: h.ID, Source: h.Source, Signer: h.Signer}}
+	m, copies, err := backup.Job{
+		Place: place, ID: "base_" + newID(v.Cluster.Now()), Recipients: s.Backup.EncryptTo, Targets: targets, Dumper: d, Signer: signer,
+		LowPriority: s.Backup.LowPriority, Hold: true, Stall: c.Spec.Backup.StallTimeout, Now: v.Cluster.Now,
+	}.Run(ctx)
+	if err != nil {
+		return nil, err
+	}
+	b := &state.BaseBackup{ID: m.ID, Start: d.label.Start, End: d.label.End, Ended: d.label.Ended}
+	if b.Proof, err = m.Proof(); err != nil {
+		return nil, err
+	}
+	for k, made := range copies {
+		if made.Err == nil {
+			b.Copies = append(b.Copies, h.Copies[k].Target)
+		} else {
+			err = errors.Join(err, fmt.Errorf("not written to %s: %w", made.Target, made.Err))
+		}
+	}
+	return b, err
+}
+
+// retrySize is the least expected size of a base backup after a failed one, which may have
+// exceeded the number of parts that an upload can have.
+const retrySize = 80 << 30
+
+// recordedBases returns the IDs of a service's base backups and the expected size of the next.
+func recordedBases(c state.Cluster, service string) (known map[string]bool, expected int64) {
+	a, _ := c.Archives.Get(service)
+	if known = map[string]bool{}; a.Base.Count > 0 {
+		expected = retrySize
+	}
+	for _, h := range a.Chains {
+		for _, b := range h.Bases {
+			known[b.ID], expected = true, max(expected, b.Proof.Size)
+		}
+	}
+	return known, expected
+}
+
+// prunable returns the commands that expire a service's base backups, and the chains that
+// have files to remove. It selects only what the given host is responsible for.
+func prunable(c state.Cluster, a state.Archive, host string, now time.Time) (expire []state.Command, chains []state.Chain) {
+	settings := c.Spec.ContinuousOf(a.Service)
+	if settings == nil || a.Prune.Count > 0 && now.Before(a.Prune.Retry) {
+		return nil, nil
+	}
+	expired := expiredBases(a, settings.Keep, now)
+	task, _ := c.Tasks.Get(a.Service)
+	_, replays := state.ParsePoint(task.Backup)
+	for _, h := range a.Chains {
+		pruner := h.Receiver
+		if h.InBuckets() {
+			pruner = c.HomeOf(c.Spec.Services[a.Service])
+		}
+		if pruner != host {
+			continue
+		}
+		ids := map[string]bool{}
+		for _, b := range h.Bases {
+			if expired[b.ID] && !replays {
+				ids[b.ID] = true
+			}
+		}
+		if len(ids) > 0 {
+			expire = append(expire, state.ExpireBases{Service: a.Service, Chain: h.ID, Bases: slices.Sorted(maps.Keys(ids))})
+		}
+		// A chain that never had a base backup is of no use once it is closed.
+		useless := len(h.Bases) == 0 && (settled(c, h) || !h.Open() && h.Head().End == 0)
+		if useless || slices.ContainsFunc(h.Bases, func(b state.BaseBackup) bool { return b.Expired }) {
+			chains = append(chains, h)
+		}
+	}
+	return expire, chains
+}
+
+// prune applies the retention to a service's archive. Backups expire in the state first,
+// so that no restore starts from files that are being removed.
+func (v *Archiver) prune(ctx context.Context, service string) {
+	c, _ := v.Cluster.Current()
+	a, _ := c.Archives.Get(service)
+	cmds, chains := prunable(c, a, v.Host, v.Cluster.Now())
+	for _, h := range chains {
+		cmd := state.ForgetBases{Service: service, Chain: h.ID}
+		var err error
+		if cmd.Bases, err = v.removeFiles(ctx, c, service, h); err != nil {
+			cmd.Error = summary(err)
+		}
+		cmds = append(cmds, cmd)
+	}
+	if len(cmds) == 0 || ctx.Err() != nil {
+		return
+	}
+	if err := v.propose(ctx, cmds...); err != nil {
+		v.Log.WarnContext(ctx, "cannot record the removal of old WAL, retrying", "service", service, "err", err)
+	}
+}
+
+// removeFiles removes a chain's expired base backups, and the WAL that only they need.
+func (v *Archiver) removeFiles(ctx context.Context, c state.Cluster, service string, h state.Chain) (bases []string, err error) {
+	for _, b := range h.Bases {
+		if b.Expired {
+			bases = append(bases, b.ID)
+		}
+	}
+	place := placeOf(c.ID, service)
+	for _, name := range h.Targets() {
+		// A target that was taken out of the compose file may no longer exist.
+		if !configured(c, service, name) {
+			continue
+		}
+		if failed := removeFrom(ctx, v.Target(c.Spec.Backup, name, 0), place, h, bases); failed != nil {
+			err = errors.Join(err, fmt.Errorf("%s: %w", name, failed))
+		}
+	}
+	return bases, err
+}
+
+func removeFrom(ctx context.Context, t backup.Target, place backup.Place, h state.Chain, bases []string) error {
+	for _, id := range bases {
+		// A backup with a damaged manifest cannot be identified as ours, so it stays.
+		if err := backup.Remove(ctx, t, place, id); err != nil && !errors.Is(err, backup.ErrDamaged) {
+			return err
+		}
+	}
+	dir, floor := chainDir(place, h.ID), walFloor(h)
+	pieces, err := listPieces(ctx, []backup.Target{t}, dir)
+	for _, p := range pieces {
+		if err == nil && p.to <= floor {
+			err = t.Remove(ctx, path.Join(dir, p.name()))
+		}
+	}
+	return err
+}

@@ -1,0 +1,206 @@
+package pitr
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/tunnel"
+	"github.com/supervisord/supervisord/supervisor/plan"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// The functions in this file are pure.
+
+// primary returns the ready instance on the host with a service's data.
+func primary(c state.Cluster, service string) (state.Instance, bool) {
+	home := c.HomeOf(c.Spec.Services[service])
+	for i := range c.Replicas(service) {
+		if i.Phase == state.Ready && i.Container != "" && (home == "" || i.Host == home) {
+			return i, true
+		}
+	}
+	return state.Instance{}, false
+}
+
+func tunnelName(service string) string { return "wal-" + service }
+
+// Tunnels returns the tunnels from the receivers to their databases.
+func Tunnels(c state.Cluster) (all []tunnel.Tunnel) {
+	for a := range c.Archives.Values() {
+		s := c.Spec.Services[a.Service]
+		scale, _ := c.Scales.Get(a.Service)
+		stopped := scale.Wanted() == 0 && len(slices.Collect(c.Replicas(a.Service))) == 0
+		if c.Spec.ContinuousOf(a.Service) == nil || stopped {
+			continue
+		}
+		u := tunnel.Tunnel{Name: tunnelName(a.Service), Host: c.HomeOf(s), Service: a.Service, Port: portOf(s)}
+		// A stopping instance still sends its last WAL.
+		for i := range c.Replicas(a.Service) {
+			if (u.Host == "" || i.Host == u.Host) && (i.Phase == state.Ready || u.Instance == "" && i.Container != "") {
+				u.Host, u.Instance = i.Host, i.ID
+			}
+		}
+		for _, h := range a.Chains {
+			if u.From = h.Receiver; h.Open() && !slices.Contains(all, u) {
+				all = append(all, u)
+			}
+		}
+	}
+	return all
+}
+
+// portOf returns the port on which a service's server listens.
+func portOf(s state.Service) int {
+	const standard = 5432
+	if s.Database != nil && s.Database.Port != 0 && s.Database.Port != standard {
+		return s.Database.Port
+	}
+	port := standard
+	for _, v := range s.Container.Environment {
+		// Any other variable fails to match and leaves the port unchanged.
+		_, _ = fmt.Sscanf(v, "PGPORT=%d", &port)
+	}
+	return port
+}
+
+// targetsOf returns the targets of the archive: the buckets or, if there are none, the
+// directories. The receiver's directories would be of no use to the other hosts.
+func targetsOf(b *state.Backup) []string {
+	return slices.DeleteFunc(slices.Clone(b.To), func(t string) bool { return b.HasRemoteTarget() && !strings.HasPrefix(t, "s3://") })
+}
+
+// configured reports whether the compose file lists a target for a service.
+func configured(c state.Cluster, service, target string) bool {
+	b := c.Spec.BackupOf(service)
+	return b != nil && slices.Contains(b.To, target)
+}
+
+// receiverFor returns the host that should stream a service's WAL. It prefers the current
+// receiver, then any host other than the database's.
+func receiverFor(c state.Cluster, s state.Service, home, current string) string {
+	self, _ := c.Hosts.Get(home)
+	_, reachable := plan.Gateway(self)
+	named := slices.ContainsFunc(s.Container.Networks, func(a state.Attachment) bool { return len(a.Aliases) > 0 })
+	if !reachable || !named || !s.Backup.HasRemoteTarget() {
+		return home
+	}
+	best := home
+	for h := range c.Hosts.Values() {
+		// The receiver runs the database's image.
+		fit := h.Name != home && !h.IsLost() && !h.Draining && h.Platform == self.Platform
+		if fit && (best == home || h.Name == current) {
+			best = h.Name
+		}
+	}
+	return best
+}
+
+// brokenBy returns the reason why a chain cannot continue on a server, or "" if it can.
+func brokenBy(c state.Cluster, h state.Chain, f facts, limit int64) string {
+	slot, exists := f.slot(slotName(h.ID))
+	receiver, known := c.Hosts.Get(h.Receiver)
+	switch {
+	case f.System != h.Source.System:
+		return "the database was initialized again"
+	case f.Timeline != h.Source.Timeline:
+		return fmt.Sprintf("the database continues on timeline %d after a restore or a promotion", f.Timeline)
+	case f.Position < h.Head().End:
+		return "the database is at an earlier position than the archive"
+	case !exists:
+		return "its replication slot is gone"
+	case slot.Lost || slot.Retained > limit:
+		return "more WAL was waiting than the buffer allows"
+	case !known || receiver.IsLost():
+		return "the host of its receiver, " + h.Receiver + ", is lost"
+	}
+	return ""
+}
+
+// Sizes of the buffer.
+const (
+	// minSegments is the smallest buffer in which a receiver can work.
+	minSegments = 4
+	// freeShare is the divisor of the free space that limits the buffer.
+	freeShare = 4
+)
+
+// bufferLimit returns how many bytes of WAL may wait on a disk that holds used bytes of it.
+func bufferLimit(buffer, free, used, segmentSize int64) int64 {
+	return max(min(buffer, (free+used)/freeShare), minSegments*segmentSize)
+}
+
+// minWALPerBase is the least amount of WAL that causes an early base backup.
+const minWALPerBase = 1 << 30
+
+// baseDue reports whether an open chain needs a base backup.
+func baseDue(a state.Archive, h state.Chain, every time.Duration, now time.Time) bool {
+	head := h.Head()
+	// A backup that starts before the receiver would lack its first WAL.
+	if head.End == 0 || head.Error != "" || a.Base.Count > 0 && now.Before(a.Base.Retry) {
+		return false
+	}
+	if len(h.Bases) == 0 || a.Base.Count > 0 {
+		return true
+	}
+	b := h.Bases[len(h.Bases)-1]
+	_, cut := h.GapAfter(b)
+	// A target that has skipped WAL needs a base backup from after the skip.
+	skipped := slices.ContainsFunc(h.Copies, func(c state.ChainCopy) bool { return c.Error == "" && c.Start > h.Source.SegmentStart(b.Start) })
+	heavy := head.End > b.End && int64(head.End-b.End) > max(b.Proof.DumpSize, minWALPerBase)
+	// After the server's clock was set back, the backup seems to be from the future.
+	ahead := head.End > b.End && b.Ended.Sub(head.Until) > 5*time.Minute
+	return cut || skipped || heavy || ahead || b.Damaged || now.Sub(b.Ended) >= every
+}
+
+// expiredBases returns the IDs of the base backups that no restore within keep needs.
+//
+// It keeps the backups from within that period, the newest earlier one whose WAL reaches
+// into it, and the newest that can be restored at all. While restore tests fail, it also
+// keeps the newest that has passed one.
+func expiredBases(a state.Archive, keep time.Duration, now time.Time) map[string]bool {
+	cutoff, expired := now.Add(-keep), map[string]bool{}
+	needNewest, needFirst, needVerified := true, true, a.Test.Count > 0
+	for _, h := range slices.Backward(a.Chains) {
+		for k, b := range slices.Backward(h.Bases) {
+			until, usable := h.Reach(b)
+			// The WAL of an open chain's last backup may not be uploaded yet.
+			kept := b.Ended.After(cutoff) || h.Open() && k == len(h.Bases)-1
+			if usable && needFirst && !b.Ended.After(cutoff) && until.After(cutoff) {
+				kept, needFirst = true, false
+			}
+			if usable && needNewest {
+				kept, needNewest = true, false
+			}
+			if usable && needVerified && b.Verified {
+				kept, needVerified = true, false
+			}
+			if !kept && !b.Expired {
+				expired[b.ID] = true
+			}
+		}
+	}
+	return expired
+}
+
+// walFloor returns the position before which no remaining base backup needs WAL.
+func walFloor(h state.Chain) state.LSN {
+	floor, needed := ^state.LSN(0), false
+	for _, b := range h.Bases {
+		if !b.Expired {
+			floor, needed = min(floor, h.Source.SegmentStart(b.Start)), true
+		}
+	}
+	if !needed && h.Open() {
+		// A base backup may be in progress.
+		return 0
+	}
+	return floor
+}
+
+// settled reports whether nothing will be uploaded to a closed chain anymore.
+func settled(c state.Cluster, h state.Chain) bool {
+	receiver, known := c.Hosts.Get(h.Receiver)
+	return !h.Open() && (!known || receiver.IsLost() || slices.ContainsFunc(h.Copies, func(c state.ChainCopy) bool { return c.Complete }))
+}

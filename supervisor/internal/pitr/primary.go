@@ -1,0 +1,265 @@
+package pitr
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+const (
+	// heartbeatEvery is the interval between checks of a server, each of which commits a
+	// transaction. settleEvery is the interval while the receiver connects.
+	heartbeatEvery = 15 * time.Second
+	settleEvery    = 3 * time.Second
+	// diskEvery is the interval between measurements of the free space.
+	diskEvery = time.Minute
+)
+
+// tender maintains the replication slots of a database on this host.
+type tender struct {
+	*Archiver
+	service, container string
+	// free and mount are the results of the measurement at measured.
+	free     int64
+	mount    string
+	measured time.Time
+	// limit is the value that this process last gave max_slot_wal_keep_size.
+	limit int64
+	// began is the start of the tender or of the newest chain.
+	began time.Time
+}
+
+// run checks the server until ctx is canceled.
+func (t *tender) run(ctx context.Context) {
+	for t.began = time.Now(); ; {
+		c, _ := t.Cluster.Current()
+		status := t.check(ctx, c)
+		wait := heartbeatEvery
+		if !status.Streaming && time.Since(t.began) < time.Minute {
+			wait = settleEvery
+		}
+		// A restore needs a transaction after its target time.
+		task, _ := c.Tasks.Get(t.service)
+		if !t.pause(ctx, wait, func(now state.Cluster) bool {
+			next, _ := now.Tasks.Get(t.service)
+			_, replays := state.ParsePoint(next.Backup)
+			return replays && next.ID != task.ID || now.Spec.Revision != c.Spec.Revision
+		}) {
+			return
+		}
+	}
+}
+
+// check brings the server in line with the state once, and reports its status.
+func (t *tender) check(ctx context.Context, c state.Cluster) state.ArchiveServer {
+	a, _ := c.Archives.Get(t.service)
+	status := a.Server
+	status.Streaming, status.Error = false, ""
+	p, err := newServer(t.Containers, t.container, c.Spec.Services[t.service])
+	if err == nil {
+		err = t.tend(ctx, c, p, &status)
+	}
+	if ctx.Err() != nil {
+		return status
+	}
+	if err != nil {
+		status.Error = summary(err)
+	}
+	if err := t.report(ctx, status); err != nil {
+		t.Log.WarnContext(ctx, "cannot report the status of a continuous backup", "service", t.service, "err", err)
+	}
+	if status.Error != "" && status.Error != a.Server.Error {
+		t.Log.WarnContext(ctx, "cannot archive a database, retrying", "service", t.service, "err", err)
+	}
+	return status
+}
+
+func (t *tender) report(ctx context.Context, status state.ArchiveServer) error {
+	c, _ := t.Cluster.Current()
+	if a, _ := c.Archives.Get(t.service); a.Server == status {
+		return nil
+	}
+	return t.propose(ctx, state.ReportArchiveServer{Service: t.service, Host: t.Host, Server: status})
+}
+
+func (t *tender) observe(ctx context.Context, p *server) (facts, error) {
+	f, err := ask[facts](ctx, p, factsQuery)
+	if err == nil && time.Since(t.measured) >= diskEvery {
+		if t.free, t.mount, err = p.disk(ctx, f.DataDir); err == nil {
+			t.measured = time.Now()
+		}
+	}
+	f.DataDir, f.Mount, f.free = path.Clean(f.DataDir), t.mount, t.free
+	return f, err
+}
+
+func (t *tender) tend(ctx context.Context, c state.Cluster, p *server, status *state.ArchiveServer) error {
+	f, err := t.observe(ctx, p)
+	if err != nil {
+		return err
+	}
+	settings := c.Spec.ContinuousOf(t.service)
+	if settings == nil {
+		return t.uninstall(ctx, c, p, f, status)
+	}
+	retained := int64(0)
+	for _, s := range f.Slots {
+		if s.ours() {
+			retained = max(retained, s.Retained)
+		}
+	}
+	limit := bufferLimit(settings.Buffer, f.free, retained, f.SegmentSize)
+	if why := f.unsupported(); why != "" {
+		_, err := t.retire(ctx, c, p, f, func(state.Chain) string { return why })
+		return errors.Join(errors.New(why), err)
+	}
+	open, err := t.retire(ctx, c, p, f, func(h state.Chain) string { return brokenBy(c, h, f, limit) })
+	if err != nil {
+		return err
+	}
+	if _, ok := dataMount(c.Spec, t.service, f.ChainSource); !ok {
+		return fmt.Errorf("the data directory %s is not in a volume or directory of this host", f.DataDir)
+	}
+	// The state must show that there is something to remove before there is.
+	status.Installed = true
+	if a, _ := c.Archives.Get(t.service); !a.Server.Installed {
+		if err := t.report(ctx, *status); err != nil {
+			return err
+		}
+	}
+	status.Streaming = slices.ContainsFunc(open, func(h state.Chain) bool { s, _ := f.slot(slotName(h.ID)); return s.Active })
+	return errors.Join(t.limitSlots(ctx, p, f, limit, status), t.renew(ctx, c, p, f, open))
+}
+
+// dataMount returns the storage of a service that has the data directory.
+func dataMount(spec state.Spec, service string, source state.ChainSource) (state.Mount, bool) {
+	for _, m := range spec.DataOf(service) {
+		if path.Clean(m.Target) == source.Mount {
+			return m, true
+		}
+	}
+	return state.Mount{}, false
+}
+
+// retire closes the chains for which broken returns a reason, drops the slots that no open
+// chain uses, and returns the open chains. It drops slots even if the cluster has no
+// leader, because they could fill the disk.
+func (t *tender) retire(ctx context.Context, c state.Cluster, p *server, f facts, broken func(state.Chain) string) (open []state.Chain, err error) {
+	a, _ := c.Archives.Get(t.service)
+	for _, h := range a.Chains {
+		if !h.Open() {
+			continue
+		}
+		if why := broken(h); why != "" {
+			err = errors.Join(err, t.propose(ctx, state.CloseChain{Service: t.service, Host: t.Host, Chain: h.ID, Reason: why}))
+		} else {
+			open = append(open, h)
+		}
+	}
+	for _, s := range f.Slots {
+		if s.ours() && !slices.ContainsFunc(open, func(h state.Chain) bool { return slotName(h.ID) == s.Name }) {
+			err = errors.Join(err, p.dropSlot(ctx, s.Name))
+		}
+	}
+	return open, err
+}
+
+// limitSlots maintains max_slot_wal_keep_size, unless the user has set it or has slots,
+// which it would also limit.
+func (t *tender) limitSlots(ctx context.Context, p *server, f facts, limit int64, status *state.ArchiveServer) error {
+	foreign := slices.ContainsFunc(f.Slots, func(s slot) bool { return !strings.HasPrefix(s.Name, "supervisord_") })
+	switch {
+	case foreign && status.LimitsSlots:
+		limit = 0
+	case foreign, !status.LimitsSlots && !f.Unlimited:
+		return nil
+	case !f.Unlimited && limit >= t.limit*3/4 && limit <= t.limit*5/4:
+		// The free space changes all the time.
+		return nil
+	}
+	if err := p.limitSlots(ctx, limit); err != nil {
+		return err
+	}
+	t.limit, status.LimitsSlots = limit, limit > 0
+	return nil
+}
+
+// renew starts a chain if there is none, or if the receiver or the targets must change. In
+// that case the old chain continues until the new one can be restored.
+func (t *tender) renew(ctx context.Context, c state.Cluster, p *server, f facts, open []state.Chain) error {
+	s := c.Spec.Services[t.service]
+	var newest state.Chain
+	if len(open) > 0 {
+		newest = open[len(open)-1]
+	}
+	signer, err := t.Signer(ctx)
+	if err != nil {
+		return fmt.Errorf("get the signing key: %w", err)
+	}
+	next := state.Chain{Source: f.ChainSource, Receiver: receiverFor(c, s, t.Host, newest.Receiver), Signer: signer.String()}
+	for _, target := range targetsOf(s.Backup) {
+		next.Copies = append(next.Copies, state.ChainCopy{Target: target})
+	}
+	fits := newest.Source == next.Source && newest.Receiver == next.Receiver && newest.Signer == next.Signer && slices.Equal(newest.Targets(), next.Targets())
+	_, restorable := newest.Current()
+	switch {
+	case len(open) > 1 && restorable:
+		return t.propose(ctx, state.CloseChain{Service: t.service, Host: t.Host, Chain: open[0].ID})
+	case fits:
+		return nil
+	case len(open) > 1:
+		return t.propose(ctx, state.CloseChain{Service: t.service, Host: t.Host, Chain: newest.ID})
+	case !t.Cluster.Connected():
+		return errors.New("the cluster has no leader")
+	}
+	password, err := t.password(ctx)
+	if err != nil {
+		return err
+	}
+	next.ID = newID(t.Cluster.Now())
+	if err := p.createSlot(ctx, next.ID, password); err != nil {
+		return err
+	}
+	if err := t.propose(ctx, state.BeginChain{Service: t.service, Host: t.Host, Chain: next}); err != nil {
+		return err
+	}
+	// The next check would drop a slot whose chain it does not see.
+	t.began = time.Now()
+	t.pause(ctx, proposeTimeout, func(c state.Cluster) bool { _, ok := chainOf(c, t.service, next.ID); return ok })
+	return nil
+}
+
+// newID returns an ID that sorts by time and is valid in the name of a slot.
+func newID(now time.Time) string {
+	var random [3]byte
+	_, _ = rand.Read(random[:]) // never fails
+	return now.UTC().Format("20060102_150405_") + hex.EncodeToString(random[:])
+}
+
+// uninstall removes all traces of continuous backup from the server.
+func (t *tender) uninstall(ctx context.Context, c state.Cluster, p *server, f facts, status *state.ArchiveServer) error {
+	if _, err := t.retire(ctx, c, p, f, func(state.Chain) string { return "x-backup.continuous was removed" }); err != nil {
+		return err
+	}
+	// The slot of a standby still needs the limit.
+	if status.LimitsSlots && !slices.ContainsFunc(f.Slots, func(s slot) bool { return !s.ours() && strings.HasPrefix(s.Name, "supervisord_") }) {
+		if err := p.limitSlots(ctx, 0); err != nil {
+			return err
+		}
+	}
+	if !f.Replica {
+		if err := p.dropRole(ctx); err != nil {
+			return err
+		}
+	}
+	*status = state.ArchiveServer{}
+	return nil
+}

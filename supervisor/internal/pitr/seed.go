@@ -1,0 +1,199 @@
+package pitr
+
+import (
+	"archive/tar"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// seed writes the tar archive from which a scratch container starts. Its names are relative
+// to the mount that has the data directory.
+type seed struct {
+	out    *tar.Writer
+	source state.ChainSource
+	// owner is the first entry of the base backup, whose owner the added files get.
+	owner *tar.Header
+	// at is the position of the next byte of WAL.
+	at state.LSN
+}
+
+const autoConf = "postgresql.auto.conf"
+
+// recoverySettings returns the settings that make the server replay the WAL in pg_wal.
+func (r *Replay) recoverySettings() string {
+	// Without hot_standby, a server with smaller limits than the original can replay too.
+	text := "\nrestore_command = 'exit 1'\nhot_standby = off\nrecovery_target_timeline = 'current'\nrecovery_target_action = 'promote'\n"
+	if !r.at.IsZero() {
+		text += "recovery_target_inclusive = on\nrecovery_target_time = '" + r.at.UTC().Format("2006-01-02 15:04:05.000000") + "+00'\n"
+	}
+	return text
+}
+
+// writeSeed writes a base backup, the WAL and the settings for its replay as one archive.
+func (r *Replay) writeSeed(ctx context.Context, to io.Writer, s state.Service, base io.Reader, pieces []piece) error {
+	w := &seed{out: tar.NewWriter(to), source: r.chain.Source}
+	settings, err := w.copyBase(base, s.Container.Mounts)
+	if err != nil {
+		return fmt.Errorf("unpack the base backup: %w", err)
+	}
+	if err := errors.Join(w.put(autoConf, settings+r.recoverySettings()), w.put("recovery.signal", "")); err != nil {
+		return err
+	}
+	// The first piece may start in an earlier segment than the first that is complete.
+	w.at = w.source.SegmentStart(pieces[0].from + state.LSN(w.source.SegmentSize) - 1)
+	r.Progress.Enter("fetch WAL")
+	err = r.readPieces(ctx, pieces, func(p piece, data []byte) error {
+		r.Progress.Dumped.Add(int64(len(data)))
+		return w.writeWAL(data[min(w.at, p.to)-p.from:])
+	})
+	zeros := make([]byte, pageSize)
+	for err == nil && w.at != w.source.SegmentStart(w.at) {
+		err = w.writeWAL(zeros[w.at%pageSize:])
+	}
+	if err != nil {
+		return err
+	}
+	return w.out.Close()
+}
+
+// nameOf returns the name in the archive of a file in the data directory.
+func (w *seed) nameOf(file string) string {
+	return path.Join(".", strings.TrimPrefix(w.source.DataDir, w.source.Mount), file)
+}
+
+func (w *seed) header(kind byte, name string, mode, size int64) error {
+	return w.out.WriteHeader(&tar.Header{Typeflag: kind, Name: name, Mode: mode, Size: size, Uid: w.owner.Uid, Gid: w.owner.Gid, ModTime: w.owner.ModTime})
+}
+
+func (w *seed) put(file, text string) error {
+	if err := w.header(tar.TypeReg, w.nameOf(file), 0o600, int64(len(text))); err != nil {
+		return err
+	}
+	_, err := io.WriteString(w.out, text)
+	return err
+}
+
+// copyBase copies the files of a base backup, except for those that mounts provide. It
+// returns the text of postgresql.auto.conf instead of copying that file.
+func (w *seed) copyBase(base io.Reader, mounts []state.Mount) (settings string, err error) {
+	for in := tar.NewReader(base); ; {
+		h, err := in.Next()
+		if errors.Is(err, io.EOF) && w.owner != nil {
+			return settings, nil
+		}
+		if err == nil && w.owner == nil {
+			w.owner = h
+			err = w.makeDataDir()
+		}
+		if err != nil {
+			return "", err
+		}
+		file := path.Clean(h.Name)
+		mounted := slices.ContainsFunc(mounts, func(m state.Mount) bool {
+			return len(path.Clean(m.Target)) > len(w.source.Mount) && within(path.Join(w.source.DataDir, file), m.Target)
+		})
+		switch {
+		case !filepath.IsLocal(file) || h.Typeflag != tar.TypeReg && h.Typeflag != tar.TypeDir:
+			return "", fmt.Errorf("%q is not a file or directory of the data directory", h.Name)
+		case mounted || file == "standby.signal" || file == "recovery.signal":
+		case file == autoConf:
+			var text []byte
+			text, err = io.ReadAll(io.LimitReader(in, 1<<20))
+			settings = string(text)
+		default:
+			if err = w.header(h.Typeflag, w.nameOf(file), h.Mode&0o777, h.Size); err == nil {
+				_, err = io.Copy(w.out, in)
+			}
+		}
+		if err != nil {
+			return "", err
+		}
+	}
+}
+
+// makeDataDir adds the directories from below the mount point to the data directory.
+func (w *seed) makeDataDir() (err error) {
+	dir := ""
+	for part := range strings.SplitSeq(w.nameOf(""), "/") {
+		if dir = path.Join(dir, part); err == nil && dir != "." {
+			err = w.header(tar.TypeDir, dir, 0o700, 0)
+		}
+	}
+	return err
+}
+
+// writeWAL appends to the segment files.
+func (w *seed) writeWAL(data []byte) error {
+	for len(data) > 0 {
+		offset := int64(w.at - w.source.SegmentStart(w.at))
+		if offset == 0 {
+			// The marker keeps the user's own archive_command from archiving the segment again.
+			name := segmentName(w.source, w.at)
+			if err := w.put("pg_wal/archive_status/"+name+".done", ""); err != nil {
+				return err
+			}
+			if err := w.header(tar.TypeReg, w.nameOf("pg_wal/"+name), 0o600, w.source.SegmentSize); err != nil {
+				return err
+			}
+		}
+		n, err := w.out.Write(data[:min(int64(len(data)), w.source.SegmentSize-offset)])
+		if err != nil {
+			return err
+		}
+		data, w.at = data[n:], w.at+state.LSN(n)
+	}
+	return nil
+}
+
+// pieceError means that no target has a piece intact.
+type pieceError struct {
+	span
+	error
+}
+
+// prefetch is the number of pieces that are downloaded concurrently. Most are small, so
+// latency limits a replay more than bandwidth does.
+const prefetch = 6
+
+// readPieces calls use with the WAL of each piece, in order.
+func (r *Replay) readPieces(ctx context.Context, pieces []piece, use func(piece, []byte) error) error {
+	type result struct {
+		data []byte
+		err  error
+	}
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	results := make([]chan result, len(pieces))
+	for k, next := 0, 0; k < len(pieces); k++ {
+		for ; next < min(k+prefetch, len(pieces)); next++ {
+			p, done := pieces[next], make(chan result, 1)
+			results[next] = done
+			wg.Go(func() {
+				data, damaged, err := p.read(ctx, chainDir(r.place, r.chain.ID), r.chain.Signer, r.keys)
+				if damaged {
+					err = pieceError{p.span, err}
+				}
+				done <- result{data, err}
+			})
+		}
+		got := <-results[k]
+		if got.err == nil {
+			got.err = use(pieces[k], got.data)
+		}
+		if got.err != nil {
+			return got.err
+		}
+	}
+	return nil
+}
