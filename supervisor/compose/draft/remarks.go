@@ -52,21 +52,20 @@ func (c *conversion) remark(s service) {
 
 var sourcePath = regexp.MustCompile(`/(app|src|code|html)/?$`)
 
-// remarkPaths lists the files that the daemon will look for in another directory.
+// remarkPaths lists the mounts that a deploy does not send, which the daemon will look for in
+// another directory.
 func (c *conversion) remarkPaths() {
 	dir := c.src.Options.Dir
 	if dir == "" || dir == daemonDir {
 		return
 	}
 	var all []string
-	for _, name := range c.src.Project.Files {
-		if _, exists := (disk{c.src.Options.FS}).read(name); exists {
-			all = append(all, name)
-		}
-	}
 	for _, s := range c.services {
 		for _, m := range s.Container.Mounts {
-			if m.Type == "bind" {
+			if m.Type != "bind" {
+				continue
+			}
+			if _, isFile := (disk{c.src.Options.FS}).read(m.Source); !isFile || !m.ReadOnly {
 				all = append(all, m.Source)
 			}
 		}

@@ -97,7 +97,7 @@ func (k *Copies) seed(c state.Cluster, m state.Mount) error {
 	defer k.mu.Unlock()
 	switch entries, err := os.ReadDir(path); {
 	case errors.Is(err, fs.ErrNotExist):
-		if slices.ContainsFunc(c.ExpectedStorage(k.Host), func(s state.Storage) bool { return filepath.Clean(s.Source) == path }) {
+		if slices.ContainsFunc(c.ExpectedStorage(k.Host), func(s state.Storage) bool { return isLost(s, path) }) {
 			// The launch reports the missing data.
 			return nil
 		}
@@ -108,6 +108,13 @@ func (k *Copies) seed(c state.Cluster, m state.Mount) error {
 		return fmt.Errorf("create %s on %s: %w", path, k.Host, err)
 	}
 	return nil
+}
+
+// isLost reports whether recorded storage that is or contains path does not exist. Writing
+// the file would create the storage again.
+func isLost(s state.Storage, path string) bool {
+	_, err := os.Stat(s.Source)
+	return s.Type == "bind" && within(path, s.Source) && err != nil
 }
 
 // Run removes the copies that no retained revision has, until ctx is canceled. It also

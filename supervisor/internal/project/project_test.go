@@ -261,3 +261,23 @@ func TestFilesArePrunedWithTheirRevisions(t *testing.T) {
 	a.await("conf/my.conf", "missing")
 	eventually(t, func() bool { _, err := os.Stat(copyOfConf); return err != nil }, func() string { return "the copy is still there" })
 }
+
+func TestFirstContentDoesNotRecreateLostStorage(t *testing.T) {
+	t.Parallel()
+	a := newHost(t, replicatest.New(t, "a"), "a", nil).start()
+	client := newDirectory(t, map[string]string{
+		composeFile: `services: {app: {image: app, volumes: ["./data:/data", "./data/app.json:/app.json"]}}`, "data/app.json": "{}",
+	})
+	spec, _ := a.deploy(client.request())
+	a.wantMounted("app", "/app.json", "{}", 0o644)
+	a.cluster.Must(t, state.Place{Service: "app", Slot: 1, Host: "a", Revision: spec.Services["app"].Hash})
+	c, _ := a.cluster.Current()
+	for i := range c.Of("app") {
+		a.cluster.Must(t, state.RecordStorage{ID: i.ID, Mounts: []state.Mount{{Type: "bind", Source: a.path("data"), Target: "/data"}}})
+	}
+	must(t, os.RemoveAll(a.path("data")))
+	a.mounted("app", "/app.json")
+	if _, err := os.Stat(a.path("data")); err == nil {
+		t.Error("the lost directory was created again")
+	}
+}
