@@ -92,6 +92,13 @@ func (s *session) precopy() error {
 // start and the moment it was read, the capture is the state at the start. That check finds
 // the writers that were not paused, such as processes on the host.
 func (s *session) capture(ctx context.Context) ([]string, error) {
+	// The tool is started ahead of the pause, so that its startup is not part of it.
+	if err := s.report(report{}); err != nil {
+		return nil, err
+	}
+	if _, err := io.Copy(io.Discard, s.in); err != nil {
+		return nil, err
+	}
 	start := time.Now()
 	if err := ctxtime.Sleep(ctx, clockTick); err != nil {
 		return nil, err

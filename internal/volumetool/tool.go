@@ -34,7 +34,8 @@ const (
 	OpFindDatabase Op = "find-database"
 	// OpPrecopy copies the files of Roots to Stage while they are in use.
 	OpPrecopy Op = "precopy"
-	// OpCapture completes Stage. It fails with ErrChanged unless the trees hold still.
+	// OpCapture reports progress once, waits for the end of its input, and completes Stage.
+	// It fails with ErrChanged unless the trees hold still.
 	OpCapture Op = "capture"
 	// OpPack writes an archive of Roots, or of their capture if Stage is set.
 	OpPack Op = "pack"

@@ -32,6 +32,9 @@ func serve(t testing.TB, r Request, in io.Reader, out io.Writer) (Result, error)
 	t.Helper()
 	argv, err := r.Argv()
 	must(t, err)
+	if in == nil {
+		in = strings.NewReader("")
+	}
 	var reports Reports
 	must(t, Serve(t.Context(), argv[2], in, out, &reports))
 	return reports.Outcome(0)

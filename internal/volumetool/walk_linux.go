@@ -170,7 +170,12 @@ func (w *walker) child(dir *file, base string, depth int) error {
 	case err != nil:
 	case kind == unix.S_IFDIR, kind == unix.S_IFREG:
 		var content *os.File
-		if content, err = openAt(parent, base, unix.O_RDONLY|unix.O_NONBLOCK); err == nil {
+		// The flag protects against a named pipe that has just taken the file's place.
+		if content, err = openAt(parent, base, unix.O_RDONLY|unix.O_NONBLOCK); errors.Is(err, unix.EWOULDBLOCK) {
+			// A file server holds a lease on the file.
+			content, err = openAt(parent, base, unix.O_RDONLY)
+		}
+		if err == nil {
 			return w.opened(content, name, depth)
 		}
 	case kind == unix.S_IFLNK:

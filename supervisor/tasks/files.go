@@ -8,6 +8,7 @@ import (
 	"io"
 	"path"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/supervisord/supervisord/backup"
@@ -68,6 +69,10 @@ func (k *Runner) backupStorage(ctx context.Context, w *work, job backup.Job) (m 
 	if err != nil {
 		return m, nil, "", err
 	}
+	if swap, vacated := state.Vacated(c, s.Name); vacated {
+		return m, nil, "", fmt.Errorf("task %s is replacing the storage of %s", swap.ID, s.Name)
+	}
+	w.progress.Enter("prepare")
 	switch s.Backup.Engine {
 	case state.EngineCommand:
 		container, err := serving(c, k.Host, s.Name)
@@ -174,17 +179,50 @@ func (d *filesDumper) capture(ctx context.Context, t state.Task, r volumetool.Re
 			return 0, fmt.Errorf("%s writes to the same storage from host %s and cannot be paused; set x-backup.consistency to live", i.Name, i.Host)
 		}
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	ready, paused, done := make(chan struct{}), make(chan struct{}), make(chan struct{})
+	defer func() { cancel(); <-done }()
+	var result volumetool.Result
+	var failed error
+	h := d.helper
+	h.progress = sync.OnceFunc(func() { close(ready) })
+	go func() {
+		defer close(done)
+		result, failed = h.tool(ctx, r, gate{paused, ctx.Done()}, nil)
+	}()
+	select {
+	case <-ready:
+	case <-done:
+		return 0, failed
+	case <-time.After(k.quietLimit()):
+		// A command that has crashed is noticed only once its input has ended.
+		return 0, errors.New("the volume helper did not start")
+	}
 	// Two backups may have writers in common, and the first to finish would unpause them.
 	k.pausing.Lock()
 	defer k.pausing.Unlock()
 	return k.storage.WhilePaused(ctx, t.ID, d.places, limit, func(limited context.Context) error {
-		result, err := d.helper.tool(limited, r, nil, nil)
-		if err != nil && limited.Err() != nil && ctx.Err() == nil {
-			return fmt.Errorf("the changed files could not be copied within %s, so the pause was ended; raise x-backup.max_pause", limit)
+		close(paused)
+		select {
+		case <-done:
+			d.notes = result.Notes
+			return failed
+		case <-limited.Done():
+			return cmp.Or(ctx.Err(), fmt.Errorf("the changed files could not be copied within %s, so the pause was ended; raise x-backup.max_pause", limit))
 		}
-		d.notes = result.Notes
-		return err
 	})
+}
+
+// gate is an empty input that ends when open is closed, and fails when canceled is closed.
+type gate struct{ open, canceled <-chan struct{} }
+
+func (g gate) Read([]byte) (int, error) {
+	select {
+	case <-g.open:
+		return 0, io.EOF
+	case <-g.canceled:
+		return 0, context.Canceled
+	}
 }
 
 // unpack extracts the selected trees of an archive into empty storage and verifies them.

@@ -54,6 +54,8 @@ var errNoStorage = errors.New("this host cannot back up or restore volumes")
 type helper struct {
 	runner *Runner
 	id     string
+	// progress is called whenever the tool reports progress. It may be nil.
+	progress func()
 }
 
 // withHelper calls do with a helper container, and then removes the container.
@@ -66,7 +68,7 @@ func (k *Runner) withHelper(ctx context.Context, task, image string, mounts []st
 		return serverError{err}
 	}
 	defer k.removeScratch(ctx, id)
-	return do(helper{k, id})
+	return do(helper{runner: k, id: id})
 }
 
 // removeScratch removes a scratch container whose work is done. A failure does not undo that
@@ -94,7 +96,7 @@ func (h helper) tool(ctx context.Context, r volumetool.Request, in io.Reader, ou
 	if err != nil {
 		return volumetool.Result{}, err
 	}
-	var reports volumetool.Reports
+	reports := volumetool.Reports{Progress: h.progress}
 	code, err := h.runner.runWatched(ctx, h.id, dump.Command{Argv: argv, Stdin: in, Stdout: out, Stderr: &reports})
 	if err != nil {
 		return volumetool.Result{}, err

@@ -24,9 +24,10 @@ import (
 
 // repository runs restic on one repository.
 type repository struct {
-	helper  helper
-	env     []string
-	options []string
+	helper helper
+	env    []string
+	// program is restic with its global options.
+	program []string
 }
 
 // resticData is the directory under which restic sees the trees, and resticRestore the directory
@@ -62,13 +63,12 @@ func (at repositoryAt) exists(ctx context.Context, target backup.Source) error {
 // withRepository calls do with a container that runs restic on a repository.
 func (k *Runner) withRepository(ctx context.Context, t state.Task, at repositoryAt, do func(repository) error) error {
 	c, _ := k.Cluster.Current()
-	image := defaultResticImage
-	if b := c.Spec.BackupOf(t.Service); b != nil {
-		image = cmp.Or(b.Storage.ResticImage, image)
-	}
-	r := repository{env: []string{"RESTIC_PASSWORD=" + at.key.Password, "RESTIC_CACHE_DIR=/cache", "TMPDIR=/cache", "RESTIC_PROGRESS_FPS=0.2"}}
+	b := cmp.Or(c.Spec.BackupOf(t.Service), &state.Backup{})
+	r := repository{program: []string{"restic"}, env: []string{"RESTIC_PASSWORD=" + at.key.Password, "RESTIC_CACHE_DIR=/cache", "TMPDIR=/cache", "RESTIC_PROGRESS_FPS=0.2"}}
 	if at.readOnly {
-		r.options = []string{"--no-lock"}
+		r.program = append(r.program, "--no-lock")
+	} else if b.LowPriority {
+		r.program = []string{"nice", "-n", "19", "restic"}
 	}
 	mounts := append(slices.Clone(at.mounts), state.Mount{Type: "volume", Target: "/cache"})
 	dir := at.dir()
@@ -86,7 +86,7 @@ func (k *Runner) withRepository(ctx context.Context, t state.Task, at repository
 		r.env = append(r.env, "RESTIC_REPOSITORY=/repository")
 		mounts = append(mounts, state.Mount{Type: "bind", Source: dir, Target: "/repository", ReadOnly: at.readOnly})
 	}
-	return k.withHelper(ctx, t.ID, image, mounts, func(h helper) error {
+	return k.withHelper(ctx, t.ID, cmp.Or(b.Storage.ResticImage, defaultResticImage), mounts, func(h helper) error {
 		r.helper = h
 		return do(r)
 	})
@@ -115,9 +115,9 @@ func (r *repository) useBucket(settings state.BackupSettings, getenv func(string
 	r.env = append(r.env, "RESTIC_REPOSITORY=s3:"+endpoint+"/"+path.Join(bucket, prefix, dir), "AWS_DEFAULT_REGION="+region,
 		"AWS_ACCESS_KEY_ID="+credentials.AccessKey, "AWS_SECRET_ACCESS_KEY="+credentials.SecretKey, "AWS_SESSION_TOKEN="+credentials.SessionToken)
 	if settings.S3VirtualHosted {
-		r.options = append(r.options, "--option=s3.bucket-lookup=dns")
+		r.program = append(r.program, "--option=s3.bucket-lookup=dns")
 	} else if settings.S3Endpoint != "" {
-		r.options = append(r.options, "--option=s3.bucket-lookup=path")
+		r.program = append(r.program, "--option=s3.bucket-lookup=path")
 	}
 	return nil
 }
@@ -158,13 +158,13 @@ func (e *resticError) Error() string {
 }
 
 // resticDamage matches the messages with which restic reports missing or corrupt repository files.
-var resticDamage = regexp.MustCompile(`ciphertext verification failed|not found in (the )?(repository|index)|invalid data returned|does not match|wrong data returned|` +
+var resticDamage = regexp.MustCompile(`ciphertext verification failed|not found in (the )?(repository|index)|invalid data returned|does not match id|Unexpected content|wrong data returned|` +
 	`/repository/\S+: no such file|The specified key does not exist|wrong password or no key found`)
 
 // run runs a restic command. out may be nil.
 func (r repository) run(ctx context.Context, out io.Writer, args ...string) error {
 	var output resticOutput
-	c := dump.Command{Argv: slices.Concat([]string{"restic"}, r.options, args), Env: r.env, Stdout: cmp.Or[io.Writer](out, &output), Stderr: &output}
+	c := dump.Command{Argv: slices.Concat(r.program, args), Env: r.env, Stdout: cmp.Or[io.Writer](out, &output), Stderr: &output}
 	code, err := r.helper.runner.runWatched(ctx, r.helper.id, c)
 	if err == nil && code != 0 {
 		err = &resticError{args[0], code, withoutSecrets(output.String(), r.env), output.unreadable}

@@ -128,8 +128,13 @@ func (k *Runner) fillFromAny(ctx context.Context, w *work, r restoration, all []
 			return err
 		}
 	}
-	return errors.Join(errs...)
+	return damage{errors.Join(errs...)}
 }
+
+// damage marks the errors of a backup all of whose copies are damaged or missing.
+type damage struct{ error }
+
+func (d damage) Unwrap() []error { return []error{d.error, backup.ErrDamaged} }
 
 // onTrees runs an operation on volumes and directories.
 func (k *Runner) onTrees(ctx context.Context, task string, op volumetool.Op, storage []state.Mount) (volumetool.Result, error) {
@@ -286,7 +291,7 @@ func (k *Runner) recoverStorage(ctx context.Context, w *work, reserved state.Spe
 			}
 			return nil
 		}
-		if damaged := gone(err) && !isServerError(err) || isBackupFault(err); !damaged || len(t.Backups) == 0 {
+		if !isBackupFault(err) || len(t.Backups) == 0 {
 			return err
 		}
 		k.Log.WarnContext(ctx, "skipping a backup that does not restore", "backup", id, "err", err)

@@ -88,6 +88,10 @@ func (k *Runner) swapTool(ctx context.Context, task string, op volumetool.Op, pl
 	r := volumetool.Request{Op: op}
 	var mounts []state.Mount
 	for _, p := range places {
+		if p.Swap.Inside && op != volumetool.OpSettle {
+			// The staged volume is no longer needed, and may be gone.
+			p.Mounts = p.Mounts[:1]
+		}
 		r.Swaps, mounts = append(r.Swaps, p.Swap), append(mounts, p.Mounts...)
 	}
 	return k.tool(ctx, task, mounts, r)

@@ -34,10 +34,6 @@ func (k *Runner) discardSwap(ctx context.Context, task string, note swapNote) er
 
 func (k *Runner) discardPlace(ctx context.Context, task string, p swapPlace) error {
 	if len(p.Mounts) > 0 {
-		if p.Swap.Inside {
-			// Only the live mount is needed, and the other may be gone.
-			p.Mounts = p.Mounts[:1]
-		}
 		result, err := k.swapTool(ctx, task, volumetool.OpDiscard, p)
 		// Docker reports a missing directory only as text. It took the staged data with it.
 		vanished := isServerError(err) && strings.Contains(err.Error(), "does not exist") && (p.Swap.Inside || p.Swap.Create)
