@@ -33,7 +33,8 @@ func toolImage(t *testing.T, programs ...string) string {
 		t.Fatalf("build the image: %v: %s", err, out)
 	}
 	t.Cleanup(func() {
-		if out, err := exec.Command("docker", "image", "rm", image).CombinedOutput(); err != nil {
+		// Removing the image by ID also removes the tag that the daemon has pinned.
+		if out, err := exec.Command("sh", "-c", `docker image rm -f "$(docker images -q "$0")"`, image).CombinedOutput(); err != nil {
 			t.Errorf("%v: %s", err, out)
 		}
 	})
