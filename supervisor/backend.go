@@ -40,6 +40,7 @@ func (s *Supervisor) backend() api.Backend {
 		HistoryBackend:  s.allHistory(),
 		NotifyBackend:   n.notifier,
 		UploadBackend:   s.engine,
+		PreviewBackend:  previewBackend{n.releases, s.pins()},
 	}
 }
 

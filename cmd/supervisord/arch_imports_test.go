@@ -70,7 +70,7 @@ func mayImport() map[string][]string {
 		"supervisor/api/signin":       nil,
 		"supervisor/api/runbook":      {"docs"},
 		"docs":                        nil,
-		"supervisor/api":              {"autoscale", "internal/ctxtime", "internal/imagestream", "lbconfig", "lbconfig/accesslog", "supervisor/api/page", "supervisor/api/runbook", "supervisor/api/series", "supervisor/api/signin", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/audit", "supervisor/internal/openapi", "supervisor/internal/peercred", "supervisor/internal/served", "supervisor/internal/symptoms", "supervisor/plan", "supervisor/problems", "supervisor/session", "supervisor/state", "supervisor/wording"},
+		"supervisor/api":              {"autoscale", "internal/ctxtime", "internal/imagestream", "lbconfig", "lbconfig/accesslog", "supervisor/api/page", "supervisor/api/runbook", "supervisor/api/series", "supervisor/api/signin", "supervisor/capacity", "supervisor/internal/diff", "supervisor/exchange", "supervisor/internal/audit", "supervisor/internal/openapi", "supervisor/internal/peercred", "supervisor/internal/served", "supervisor/internal/symptoms", "supervisor/plan", "supervisor/problems", "supervisor/session", "supervisor/state", "supervisor/wording"},
 		"supervisor/listen":           {"raftstore/pki", "supervisor/api", "supervisor/api/signin", "supervisor/internal/audit"},
 		"supervisor/api/series":       {"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/served", "supervisor/state", "supervisor/wording"},
 
@@ -144,7 +144,8 @@ func mayImport() map[string][]string {
 		"internal/freeport":  nil,
 		"internal/textfile":  nil,
 
-		"internal/imagestream": nil,
+		"internal/imagestream":     nil,
+		"supervisor/internal/diff": {"supervisor/state"},
 
 		"examples/backend": nil,
 	}

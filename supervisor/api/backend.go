@@ -31,8 +31,9 @@ type Backend struct {
 	CacheBackend
 	HistoryBackend
 	NotifyBackend
-	// UploadBackend may be nil.
+	// UploadBackend and PreviewBackend may be nil.
 	UploadBackend
+	PreviewBackend
 }
 
 // HistoryBackend provides the history recorded by all hosts.

@@ -230,7 +230,10 @@ func roundTrip[T any](c *Client, r *http.Request) (answer T, err error) {
 	}
 	defer func() { err = errors.Join(err, response.Body.Close()) }()
 	decoder := json.NewDecoder(io.LimitReader(response.Body, maxResponse))
-	if err := decoder.Decode(&answer); err != nil {
+	if err := decoder.Decode(&answer); errors.Is(err, io.ErrUnexpectedEOF) && response.ContentLength <= maxResponse {
+		// The connection broke during the response.
+		return answer, c.unreachable(r.Context(), err)
+	} else if err != nil {
 		return answer, fmt.Errorf("read the response to %s: %w", r.URL.Path, err)
 	}
 	fillDeprecated(&answer)

@@ -106,13 +106,16 @@ func examples() map[string]example {
 		b.Must(state.DrainHost{Name: "beta"})
 	}
 	return map[string]example{
-		"POST /v1/deploy":                {body: `{"images": {"backend": "acme/backend:1.5"}}`},
-		"POST /v1/rollback":              {body: `{"revision": 3}`},
-		"GET /v1/canary":                 {prepare: startCanary},
-		"POST /v1/canary/promote":        {`{"force": true}`, startCanary},
-		"POST /v1/canary/abort":          {by, startCanary},
-		"POST /v1/services/{name}/scale": {body: `{"count": 3}`},
-		"POST /v1/services/{name}/stop":  {body: by},
+		"POST /v1/deploy":                    {body: `{"images": {"backend": "acme/backend:1.5"}}`},
+		"POST /v1/deploy/dry-run":            {body: `{"images": {"backend": "acme/backend:1.5"}}`},
+		"POST /v1/images/check":              {body: `{}`},
+		"GET /v1/revisions/{from}/diff/{to}": {},
+		"POST /v1/rollback":                  {body: `{"revision": 3}`},
+		"GET /v1/canary":                     {prepare: startCanary},
+		"POST /v1/canary/promote":            {`{"force": true}`, startCanary},
+		"POST /v1/canary/abort":              {by, startCanary},
+		"POST /v1/services/{name}/scale":     {body: `{"count": 3}`},
+		"POST /v1/services/{name}/stop":      {body: by},
 		"POST /v1/services/{name}/start": {by, func(b *apitest.Backend, _ map[string]string) {
 			b.Must(state.StopService{Service: "backend", By: "root"})
 		}},

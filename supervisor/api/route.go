@@ -83,7 +83,7 @@ func (s *server) groups() []routeGroup {
 		{"Status", s.statusRoutes()},
 		{"Scaling and history", s.historyRoutes()},
 		{"Events and logs", s.streamRoutes()},
-		{"Deploys", slices.Concat(s.releaseRoutes(), s.uploadRoutes())},
+		{"Deploys", slices.Concat(s.releaseRoutes(), s.diffRoutes(), s.uploadRoutes())},
 		{"Operations", s.operationRoutes()},
 		{"Backups and data", slices.Concat(s.backupRoutes(), s.dataRoutes())},
 		{"TLS certificates", s.certRoutes()},

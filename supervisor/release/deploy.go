@@ -110,13 +110,8 @@ func (r *Releases) Deploy(ctx context.Context, d exchange.Deploy) (done exchange
 	if err := r.ensureImages(ctx, c, c.WithStorage(spec)); err != nil {
 		return done, err
 	}
-	if short := plan.Short(c, c.WithStorage(spec)); len(short) > 0 {
-		var all []string
-		for _, name := range slices.Sorted(maps.Keys(short)) {
-			all = append(all, name+": "+short[name])
-		}
-		return done, &exchange.Error{Status: http.StatusConflict, Message: "there is no capacity for the first new instance of " + strings.Join(all, "; "),
-			Hint: "add capacity, or stop old instances first with deploy.update_config.order: stop-first"}
+	if err := checkCapacity(c, spec); err != nil {
+		return done, err
 	}
 	by := d.By
 	if by == "" {
@@ -132,6 +127,20 @@ func (r *Releases) Deploy(ctx context.Context, d exchange.Deploy) (done exchange
 	}
 	done.Revision, err = r.commit(ctx, state.SetSpec{Spec: spec, Base: c.Spec.Revision, Host: r.Host, By: by, Confirm: d.Confirm})
 	return done, err
+}
+
+// checkCapacity returns an error if a service's first new instance fits on no host.
+func checkCapacity(c state.Cluster, spec state.Spec) error {
+	short := plan.Short(c, c.WithStorage(spec))
+	if len(short) == 0 {
+		return nil
+	}
+	var all []string
+	for _, name := range slices.Sorted(maps.Keys(short)) {
+		all = append(all, name+": "+short[name])
+	}
+	return &exchange.Error{Status: http.StatusConflict, Message: "there is no capacity for the first new instance of " + strings.Join(all, "; "),
+		Hint: "add capacity, or stop old instances first with deploy.update_config.order: stop-first"}
 }
 
 // confirmed returns an error if a deploy lacks a confirmation that it needs.

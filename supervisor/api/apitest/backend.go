@@ -52,6 +52,7 @@ func (b *Backend) API() api.Backend {
 	return api.Backend{
 		ClusterBackend: b, HostBackend: b, InstanceBackend: b, ReleaseBackend: b,
 		AdoptionBackend: b, TaskBackend: b, CertBackend: b, TokenBackend: b, CacheBackend: b, HistoryBackend: b, NotifyBackend: b,
+		PreviewBackend: b,
 	}
 }
 
@@ -324,10 +325,24 @@ func (b *Backend) pull(image string) {
 // yields a different spec.
 func (b *Backend) Deploy(ctx context.Context, d api.Deploy) (done exchange.Deployment, err error) {
 	c, _ := b.Current()
-	if strings.HasPrefix(d.Text, "wrong") {
-		return done, &api.Error{Status: http.StatusUnprocessableEntity, Message: "docker-compose.prod.yml:1:1: wrong"}
+	spec, _, err := b.Preview(ctx, c, d)
+	if done.Revision = c.Spec.Revision; err != nil || spec.Hash == c.Spec.Hash {
+		return done, err
 	}
-	done.Revision = c.Spec.Revision
+	for service, image := range d.Images {
+		if c.Spec.Services[service].Container.Image != image {
+			b.pull(image)
+		}
+	}
+	done.Revision++
+	return done, b.Propose(ctx, state.SetSpec{Spec: spec, Base: c.Spec.Revision, Host: "alpha", By: d.By})
+}
+
+// Preview implements api.PreviewBackend.
+func (b *Backend) Preview(_ context.Context, c state.Cluster, d api.Deploy) (state.Spec, []string, error) {
+	if strings.HasPrefix(d.Text, "wrong") {
+		return state.Spec{}, nil, &api.Error{Status: http.StatusUnprocessableEntity, Message: "docker-compose.prod.yml:1:1: wrong"}
+	}
 	spec := c.Spec
 	spec.Services = maps.Clone(spec.Services)
 	if d.Text != "" {
@@ -341,11 +356,6 @@ func (b *Backend) Deploy(ctx context.Context, d api.Deploy) (done exchange.Deplo
 		s.Container.Image, s.Hash = image, image
 		spec.Services[service] = s
 		spec.Hash += image
-		b.pull(image)
 	}
-	if spec.Hash == c.Spec.Hash {
-		return done, nil
-	}
-	done.Revision++
-	return done, b.Propose(ctx, state.SetSpec{Spec: spec, Base: c.Spec.Revision, Host: "alpha", By: d.By})
+	return spec, nil, nil
 }

@@ -86,6 +86,9 @@ func Deploy(e cli.Env) *cobra.Command {
 				if err := f.prepareImages(cmd.Context(), client, d.Images); err != nil {
 					return err
 				}
+				if f.dryRun {
+					return f.preview(cmd.Context(), client, d)
+				}
 				return f.deploy(cmd.Context(), client, d)
 			})
 		},
@@ -97,6 +100,7 @@ func Deploy(e cli.Env) *cobra.Command {
 	c.Flags().BoolVar(&f.pull, "pull", false, "pull image tags again, even if this host has them")
 	c.Flags().BoolVar(&f.build, "build", false, "build images before deploying")
 	c.Flags().BoolVar(&f.upload, "upload", false, "with --image, send the images from this machine's Docker instead of pulling them")
+	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "show what would change, without secret values, and change nothing")
 	c.Flags().BoolVar(&f.noBackup, "no-backup", false, "skip the backups required by x-backup.before_deploy")
 	c.Flags().BoolVar(&f.noCache, "no-cache", false, "with --build, build without the cache")
 	c.Flags().StringVar(&f.canary, "canary", "", "deploy as a canary that receives this percentage of requests, such as 10%")

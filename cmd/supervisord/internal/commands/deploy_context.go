@@ -62,7 +62,8 @@ func checkContext(ctx context.Context, client *api.Client, name, cluster string)
 		return nil
 	}
 	active, err := client.Release(ctx, status.Spec.Revision)
-	if err != nil {
+	// A revision from before releases were recorded is older than x-context.
+	if err != nil && !errors.Is(err, api.ErrNotFound) {
 		return err
 	}
 	has := "no x-context"

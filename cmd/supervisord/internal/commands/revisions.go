@@ -22,7 +22,7 @@ func Revisions(e cli.Env) *cobra.Command {
 		Short: "List recent revisions: who deployed what, when, and the result",
 		Args:  cli.Subcommand,
 	}
-	c.AddCommand(showRevision(e))
+	c.AddCommand(showRevision(e), diffRevisions(e))
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, _ []string) (api.Releases, error) {
 		return client.Releases(ctx)
 	}, func(s console.Screen, a api.Releases) { s.Table(releaseRows(a.Releases)) })

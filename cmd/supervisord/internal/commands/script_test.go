@@ -136,7 +136,7 @@ func (d *fakeDaemon) end() error {
 
 // variables returns the flags' environment variables as set by the script.
 func variables(ts *testscript.TestScript) []string {
-	names := map[string]bool{"NO_COLOR": true, "PATH": true, "SSH_CONNECTION": true, "SUDO_USER": true}
+	names := map[string]bool{"NO_COLOR": true, "PATH": true, "SSH_CONNECTION": true, "SUDO_USER": true, "XDG_CONFIG_HOME": true}
 	var visit func(c *cobra.Command)
 	visit = func(c *cobra.Command) {
 		add := func(f *pflag.Flag) { names[cli.Variable(f.Name)] = true }

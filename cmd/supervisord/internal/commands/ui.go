@@ -38,7 +38,7 @@ the daemon restarts. The link works once and expires after 10 minutes.`,
 		}
 		s.Printf("%s#sign-in=%s\n", code.Page, code.Code)
 		page, err := url.Parse(code.Page)
-		if _, remote := e.Lookup("SSH_CONNECTION"); err != nil || !remote || page.Hostname() != "127.0.0.1" {
+		if _, remote := e.Lookup("SSH_CONNECTION"); err != nil || !remote && !e.To.OverSSH() || page.Hostname() != "127.0.0.1" {
 			return
 		}
 		s.Printf("\n")

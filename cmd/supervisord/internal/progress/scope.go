@@ -18,6 +18,9 @@ func (s scope) has(e state.Event) bool {
 	switch {
 	case s.services == nil:
 		return true
+	case e.Kind == state.EventBackupDone, e.Kind == state.EventBackupPartial:
+		// A deploy may back up services that it does not change.
+		return true
 	case e.Service != "":
 		return slices.Contains(s.services, e.Service)
 	case e.Revision != 0:

@@ -1,0 +1,104 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strconv"
+
+	"github.com/supervisord/supervisord/supervisor/internal/diff"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+type (
+	// Diff is the response to GET /v1/revisions/{from}/diff/{to} and POST
+	// /v1/deploy/dry-run. It names variables and files, but never has their contents.
+	Diff = diff.Diff
+	// ServiceDiff lists the differences in one service.
+	ServiceDiff = diff.Service
+	// NamesDiff lists what a change adds, changes and removes.
+	NamesDiff = diff.Names
+)
+
+// PreviewBackend resolves a deploy without applying it.
+type PreviewBackend interface {
+	// Preview returns the spec that a deploy would commit on top of c.
+	Preview(ctx context.Context, c state.Cluster, d Deploy) (spec state.Spec, warnings []string, err error)
+}
+
+func (s *server) diffRoutes() []route {
+	return []route{
+		{pattern: "POST /v1/deploy/dry-run", needs: needsDeploy, summary: "Show what a deploy would change",
+			request: Deploy{}, response: Diff{}, answer: s.dryRun, unaudited: true},
+		{pattern: "GET /v1/revisions/{from}/diff/{to}", needs: needsRead, summary: "Compare two revisions",
+			response: Diff{}, answer: s.diffRevisions},
+	}
+}
+
+func (s *server) dryRun(r *http.Request) (any, error) {
+	var body Deploy
+	if err := readBodyOf(r, maxDeploy, &body); err != nil {
+		return nil, err
+	}
+	if body.Canary != 0 {
+		return nil, invalid("a dry run cannot preview a canary; omit it to see what its promotion would change")
+	}
+	if s.backend.PreviewBackend == nil {
+		return nil, &Error{Status: http.StatusNotFound, Message: "this server does not support dry runs"}
+	}
+	c, _ := s.backend.Current()
+	spec, warnings, err := s.backend.Preview(r.Context(), c, body)
+	if err != nil {
+		return nil, err
+	}
+	d, err := diff.Deploy(c, spec, body.Confirm)
+	if err != nil {
+		return nil, &Error{Status: http.StatusConflict, Message: "the deploy would be rejected: " + reasonOf(err)}
+	}
+	d.Warnings = append(warnings, d.Warnings...)
+	return d, nil
+}
+
+func (s *server) diffRevisions(r *http.Request) (any, error) {
+	c, _ := s.backend.Current()
+	from, err := specOfRevision(c, r.PathValue("from"))
+	if err != nil {
+		return nil, err
+	}
+	to, err := specOfRevision(c, r.PathValue("to"))
+	if err != nil {
+		return nil, err
+	}
+	if from.Revision != c.Spec.Revision {
+		return diff.Between(from, to)
+	}
+	return diff.Rollback(c, to)
+}
+
+// specOfRevision returns the spec of a retained revision, given as text.
+func specOfRevision(c state.Cluster, text string) (state.Spec, error) {
+	n, err := strconv.ParseUint(text, 10, 64)
+	if err != nil {
+		return state.Spec{}, invalid("revision %q: expected a number", text)
+	}
+	if n > 0 && n == c.Spec.Revision {
+		return c.Spec, nil
+	}
+	found, ok := c.Releases.Get(state.ReleaseKey(n))
+	if !ok {
+		return state.Spec{}, noRevision(text)
+	}
+	found.Spec.Revision = n
+	return found.Spec, nil
+}
+
+// DryRun returns what a deploy would change.
+func (c *Client) DryRun(ctx context.Context, d Deploy) (Diff, error) {
+	return postWithoutTimeout[Diff](ctx, c, "v1/deploy/dry-run", d)
+}
+
+// Diff compares two retained revisions. If from is the active revision, the result
+// includes the effect of a rollback.
+func (c *Client) Diff(ctx context.Context, from, to uint64) (Diff, error) {
+	return get[Diff](ctx, c, fmt.Sprintf("v1/revisions/%d/diff/%d", from, to), nil)
+}
