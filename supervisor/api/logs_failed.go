@@ -23,7 +23,9 @@ func failedLogs(c state.Cluster, service string) (parts []part) {
 	}
 	// An instance that has not been removed yet still has its own log.
 	seen, count := map[part]bool{}, map[string]int{}
-	saved := func(instance, host string) part { return part{instance, LogQuery{Failed: instance, Host: host}} }
+	saved := func(instance, host string) part {
+		return part{name: instance, log: LogQuery{Failed: instance, Host: host}, failed: true}
+	}
 	for i := range c.Instances.Values() {
 		if i.Phase == state.Failed {
 			seen[saved(i.Name, i.Host)] = true

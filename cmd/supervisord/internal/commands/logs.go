@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
+	"github.com/supervisord/supervisord/internal/logfilter"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
@@ -64,7 +65,7 @@ as part of a stack trace, inherits the level of the previous line.`,
 	c.Flags().IntVar(&q.Tail, "tail", 0, "number of lines to show per instance; 0 for all (the last 1000 for nginx)")
 	c.Flags().StringVar(&q.service, "service", "", "with nginx, show only requests to this service")
 	c.Flags().StringVar(&q.grep, "grep", "", "show only lines that match a regular expression")
-	c.Flags().StringVar(&q.level, "level", "", "show only lines at this level or higher: "+levels)
+	c.Flags().StringVar(&q.level, "level", "", "show only lines at this level or higher: "+logfilter.Levels)
 	c.Flags().BoolVar(&q.Timestamps, "timestamps", false, "show timestamps")
 	c.Flags().BoolVar(&q.json, "json", false, "print JSON, one object per line")
 	return c
@@ -82,9 +83,9 @@ func printLogs(ctx context.Context, e cli.Env, name string, q logsFlags) error {
 	if q.service != "" && name != "nginx" {
 		return cli.Usage(errors.New("--service applies only to nginx logs: supervisord logs nginx --service " + q.service))
 	}
-	choice, err := newFilter(q.grep, q.level)
+	choice, err := logfilter.New(q.grep, q.level)
 	if err != nil {
-		return cli.Usage(err)
+		return cli.Usage(fmt.Errorf("--%w", err))
 	}
 	q.Timestamps = q.Timestamps || q.json
 	out := &logLines{out: e.Out, filter: choice, stamped: q.Timestamps, asJSON: q.json}
@@ -144,8 +145,8 @@ func showNginx(ctx context.Context, client *api.Client, service string, q api.Lo
 type logLines struct {
 	out io.Writer
 	// only is the instance whose lines are printed, or empty for all.
-	only string
-	filter
+	only   string
+	filter logfilter.Filter
 	// stamped is set if each text starts with a timestamp.
 	stamped bool
 	asJSON  bool
@@ -153,7 +154,7 @@ type logLines struct {
 }
 
 func (l *logLines) Write(p []byte) (int, error) {
-	if l.only == "" && !l.asJSON && l.all() {
+	if l.only == "" && !l.asJSON && l.filter.All() {
 		return l.out.Write(p)
 	}
 	l.part = append(l.part, p...)
@@ -180,6 +181,11 @@ func (l *logLines) message(text string) string {
 	}
 	_, after, _ := strings.Cut(text, " ")
 	return after
+}
+
+func (l *logLines) shows(name, text string) bool {
+	_, ok := l.filter.Match(name, text)
+	return ok
 }
 
 func stampOf(text string) string {

@@ -1,9 +1,9 @@
-package commands
+package logfilter
 
 import "testing"
 
 func TestLevelOfALine(t *testing.T) {
-	for line, want := range map[string]level{
+	for line, want := range map[string]Level{
 		`{"level":"warn","msg":"slow"}`:                                     warnLevel,
 		`{"level":30,"time":1,"msg":"listening"}`:                           infoLevel,
 		`{"level":50,"msg":"error"}`:                                        errorLevel,
@@ -30,7 +30,7 @@ func TestLevelOfALine(t *testing.T) {
 }
 
 func TestLogLevelIsInheritedByStackTrace(t *testing.T) {
-	f, err := newFilter("", "error")
+	f, err := New("", "error")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,8 +46,18 @@ func TestLogLevelIsInheritedByStackTrace(t *testing.T) {
 		{"a", "INFO: goes on", false},
 		{"a", "    more", false},
 	} {
-		if got := f.shows(l.instance, l.text); got != l.shown {
+		if _, got := f.Match(l.instance, l.text); got != l.shown {
 			t.Errorf("%s: %s: shown %v", l.instance, l.text, got)
 		}
+	}
+}
+
+func TestColorsAreIgnored(t *testing.T) {
+	f, err := New(`^WARN disk`, "warn")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if level, ok := f.Match("a", "\x1b[1;33mWARN\x1b[0m disk is full"); !ok || level.String() != "warn" {
+		t.Errorf("level %q, selected %v", level, ok)
 	}
 }

@@ -1,4 +1,6 @@
-package commands
+// Package logfilter detects the level of a log line and selects lines by level and
+// regular expression. The CLI and the logs API share it.
+package logfilter
 
 import (
 	"encoding/json"
@@ -8,22 +10,26 @@ import (
 	"strings"
 )
 
-// level is the severity of a log line, or zero if the line states none.
-type level int
+// Level is the severity of a log line, or zero if the line states none.
+type Level int
 
 const (
-	debugLevel level = iota + 1
+	debugLevel Level = iota + 1
 	infoLevel
 	warnLevel
 	errorLevel
 	fatalLevel
 )
 
-const levels = "debug, info, warn, error or fatal"
+// Levels lists the names of the levels for help texts.
+const Levels = "debug, info, warn, error or fatal"
+
+// String returns the level's name, or "" for the zero level.
+func (l Level) String() string { return [...]string{"", "debug", "info", "warn", "error", "fatal"}[l] }
 
 // parseLevel parses the common names of log levels. ok is false for anything
 // else.
-func parseLevel(name string) (l level, ok bool) {
+func parseLevel(name string) (l Level, ok bool) {
 	switch strings.ToLower(name) {
 	case "trace", "verbose", "debug", "dbug":
 		return debugLevel, true
@@ -40,6 +46,8 @@ func parseLevel(name string) (l level, ok bool) {
 }
 
 var (
+	// color matches the terminal sequences that set colors and styles.
+	color = regexp.MustCompile(`\x1b\[[0-9;:]*m`)
 	// levelKey matches the level in a logfmt line.
 	levelKey = regexp.MustCompile(`(?:^|\s)(?:level|lvl|severity)="?([A-Za-z]+)`)
 	// levelWord matches a level that is a separate word: "ERROR", "[warn]",
@@ -53,7 +61,7 @@ const nearBeginning = 80
 
 // levelOf returns the level that a line states in JSON, in logfmt, or as a word
 // near its start.
-func levelOf(line string) level {
+func levelOf(line string) Level {
 	line = strings.TrimSpace(line)
 	if strings.HasPrefix(line, "{") {
 		var fields map[string]any
@@ -76,7 +84,7 @@ func levelOf(line string) level {
 
 // levelIn returns the level of a JSON line. Numeric levels follow bunyan and
 // pino: 30 is info and 60 is fatal.
-func levelIn(fields map[string]any) level {
+func levelIn(fields map[string]any) Level {
 	for _, key := range []string{"level", "severity", "lvl", "levelname", "log.level", "@l"} {
 		switch value := fields[key].(type) {
 		case string:
@@ -84,55 +92,53 @@ func levelIn(fields map[string]any) level {
 				return l
 			}
 		case float64:
-			return min(max(level(value/10)-1, debugLevel), fatalLevel)
+			return min(max(Level(value/10)-1, debugLevel), fatalLevel)
 		}
 	}
 	return 0
 }
 
-// filter selects the lines to show.
-type filter struct {
+// Filter selects log lines. It is not safe for concurrent use.
+type Filter struct {
 	// grep is the pattern to match, or nil for all lines.
 	grep *regexp.Regexp
-	// least is the lowest level to show, or 0 for all.
-	least level
-	// last maps each instance to the level of its previous line. Lines without
-	// a level, such as stack traces, inherit it.
-	last map[string]level
+	// least is the lowest level to select, or 0 for all.
+	least Level
+	// last maps each source to the level of its previous line. Lines without a
+	// level, such as stack traces, inherit it.
+	last map[string]Level
 }
 
-// newFilter parses the values of --grep and --level.
-func newFilter(grep, least string) (f filter, err error) {
-	f.last = map[string]level{}
+// New returns a filter for a regular expression and a minimum level. Either may be
+// empty. An error starts with the name of the invalid argument, grep or level.
+func New(grep, level string) (f Filter, err error) {
+	f.last = map[string]Level{}
 	if grep != "" {
 		if f.grep, err = regexp.Compile(grep); err != nil {
-			return f, fmt.Errorf("--grep %s: %w", strconv.Quote(grep), err)
+			return f, fmt.Errorf("grep %s: %w", strconv.Quote(grep), err)
 		}
 	}
-	if least != "" {
-		l, ok := parseLevel(least)
+	if level != "" {
+		l, ok := parseLevel(level)
 		if !ok {
-			return f, fmt.Errorf("--level %s: expected %s", strconv.Quote(least), levels)
+			return f, fmt.Errorf("level %s: expected %s", strconv.Quote(level), Levels)
 		}
 		f.least = l
 	}
 	return f, nil
 }
 
-func (f filter) all() bool { return f.grep == nil && f.least == 0 }
+// All reports whether the filter selects every line.
+func (f Filter) All() bool { return f.grep == nil && f.least == 0 }
 
-// shows reports whether to show a line of an instance. It must be called for
-// every line, in order.
-func (f filter) shows(instance, text string) bool {
-	if f.least > 0 {
-		l := levelOf(text)
-		if l == 0 {
-			l = f.last[instance]
-		}
-		f.last[instance] = l
-		if l < f.least {
-			return false
-		}
+// Match reports whether the filter selects a line, and returns the level that the line
+// itself states. Colors are ignored. Call Match for every line of a source, in order.
+func (f Filter) Match(source, text string) (stated Level, ok bool) {
+	if strings.Contains(text, "\x1b") {
+		text = color.ReplaceAllString(text, "")
 	}
-	return f.grep == nil || f.grep.MatchString(text)
+	if stated = levelOf(text); stated != 0 {
+		f.last[source] = stated
+	}
+	return stated, f.last[source] >= f.least && (f.grep == nil || f.grep.MatchString(text))
 }
