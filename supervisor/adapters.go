@@ -18,6 +18,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/adoption"
 	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/certs"
+	"github.com/supervisord/supervisord/supervisor/compose"
 	"github.com/supervisord/supervisord/supervisor/databases"
 	"github.com/supervisord/supervisord/supervisor/engine"
 	"github.com/supervisord/supervisord/supervisor/engine/relays"
@@ -313,4 +314,11 @@ type releaseBackend struct {
 	images.Overview
 	// awaitsProject reports whether the daemon was started without a project.
 	awaitsProject func() bool
+	// file is the path of the compose file.
+	file string
+}
+
+// SetAutoscale edits a service's x-autoscale in the text of the compose file.
+func (b releaseBackend) SetAutoscale(text []byte, service string, values map[string]string) ([]byte, error) {
+	return compose.SetAutoscale(filepath.Base(b.file), text, service, values)
 }

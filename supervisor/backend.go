@@ -31,7 +31,7 @@ func (s *Supervisor) backend() api.Backend {
 		ClusterBackend:  n.cluster,
 		HostBackend:     s,
 		InstanceBackend: instances.All{Host: s.options.Host, Local: s.instances(), Peers: n.peers},
-		ReleaseBackend:  releaseBackend{n.releases, s.pullOverview(), s.awaitsProject},
+		ReleaseBackend:  releaseBackend{n.releases, s.pullOverview(), s.awaitsProject, s.options.Config},
 		AdoptionBackend: n.candidates,
 		TaskBackend:     n.orders(),
 		CertBackend:     certs.NewAdmin(n.certs),

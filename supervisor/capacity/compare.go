@@ -24,12 +24,23 @@ type Comparison struct {
 // resized, which is the same load adjusted for the edit's instance size and
 // parking. Simulating a day takes seconds; canceling ctx stops it early.
 func Compare(ctx context.Context, today, edit autoscale.Policy, load, resized Load) (Comparison, error) {
+	c, _, err := CompareCounts(ctx, today, edit, load, resized)
+	return c, err
+}
+
+// Counts holds the mean simulated instance count of two policies in each step of a
+// load, or NaN for a step without data.
+type Counts struct{ Today, Edit []float64 }
+
+// CompareCounts is like Compare, and also returns the instance counts over time.
+func CompareCounts(ctx context.Context, today, edit autoscale.Policy, load, resized Load) (c Comparison, counts Counts, err error) {
 	if load.Span() == 0 {
-		return Comparison{}, ErrNothingRecorded
+		return c, counts, ErrNothingRecorded
 	}
-	c := Comparison{Today: Simulate(ctx, today, load), Edit: Simulate(ctx, edit, resized)}
+	c.Today, counts.Today = simulate(ctx, today, load)
+	c.Edit, counts.Edit = simulate(ctx, edit, resized)
 	if ctx.Err() != nil {
-		return Comparison{}, ctx.Err()
+		return Comparison{}, Counts{}, ctx.Err()
 	}
 	c.Doubt = load.doubt(c.Today)
 	for _, m := range load.known().Moments {
@@ -37,7 +48,18 @@ func Compare(ctx context.Context, today, edit autoscale.Policy, load, resized Lo
 			c.RecordedHours += m.Instances * load.Step.Hours()
 		}
 	}
-	return c, nil
+	return c, Counts{load.withGaps(counts.Today), resized.withGaps(counts.Edit)}, nil
+}
+
+// withGaps spreads the values of the steps with data over all steps.
+func (l Load) withGaps(known []float64) []float64 {
+	all := make([]float64, len(l.Moments))
+	for n, m := range l.Moments {
+		if all[n] = math.NaN(); !math.IsNaN(m.CPU) {
+			all[n], known = known[0], known[1:]
+		}
+	}
+	return all
 }
 
 // Confidence describes how closely the model matches the recorded

@@ -45,6 +45,12 @@ const (
 // limit hid during recording. Steps without data are skipped. Simulating a day
 // takes seconds; canceling ctx stops it early.
 func Simulate(ctx context.Context, p autoscale.Policy, l Load) Outcome {
+	out, _ := simulate(ctx, p, l)
+	return out
+}
+
+// simulate is Simulate, and also returns the mean instance count in each step with data.
+func simulate(ctx context.Context, p autoscale.Policy, l Load) (Outcome, []float64) {
 	l = l.known()
 	p.SampleEvery = time.Second
 	s := service{policy: p, resolved: p.WithDefaults(), load: l, serves: l.TimeToServe}
@@ -55,10 +61,12 @@ func Simulate(ctx context.Context, p autoscale.Policy, l Load) Outcome {
 	if !(s.latency > 0) {
 		s.latency = defaultLatency
 	}
-	seconds := len(l.Moments) * max(1, int(l.Step/time.Second))
+	step := max(1, int(l.Step/time.Second))
+	seconds := len(l.Moments) * step
 	if seconds == 0 {
-		return Outcome{}
+		return Outcome{}, nil
 	}
+	counts := make([]float64, len(l.Moments))
 	last := Moment{Memory: l.memory()}
 	s.begin(l.at(0, last))
 	for second := range seconds {
@@ -67,13 +75,14 @@ func Simulate(ctx context.Context, p autoscale.Policy, l Load) Outcome {
 		}
 		last = l.at(second, last)
 		s.second(second, last)
+		counts[second/step] += float64(len(s.ready)+len(s.starting)) / float64(step)
 	}
 	s.out.InstanceHours /= 3600
 	s.out.ParkedHours /= 3600
 	if s.work > 0 {
 		s.out.Late /= s.work
 	}
-	return s.out
+	return s.out, counts
 }
 
 // service is a simulated service.

@@ -51,17 +51,9 @@ func (e Endpoint) decided(r *http.Request) (any, error) {
 }
 
 func (e Endpoint) replay(r *http.Request) (any, error) {
-	values := r.URL.Query()
-	to, err := timeParam(values, "to", e.Now().UTC())
+	from, to, err := e.period(r.URL.Query())
 	if err != nil {
 		return nil, err
-	}
-	from, err := timeParam(values, "from", to.Add(-time.Hour))
-	if err != nil {
-		return nil, err
-	}
-	if !from.Before(to) {
-		return nil, invalid("", "from %s is not before to %s", from.Format(time.RFC3339), to.Format(time.RFC3339))
 	}
 	replayed, err := e.Backend.Replay(r.Context(), exchange.DecidedQuery{Service: r.PathValue("service"), From: from, To: to})
 	if err != nil {

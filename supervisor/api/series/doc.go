@@ -39,4 +39,9 @@
 //
 // Replays the recorded decisions, by default those of the last hour, with this
 // version's rules and reports how many differ.
+//
+// # GET /v1/decisions/{service}/preview?from=…&to=…&max=12&cpu.scale_out_above=0.6
+//
+// Simulates the active policy and one with other bounds or thresholds on the
+// recorded load, by default that of the last hour ([Preview]).
 package series

@@ -36,9 +36,10 @@ type Endpoint struct {
 // Routes returns the handlers, keyed by route pattern.
 func (e Endpoint) Routes() map[string]func(*http.Request) (any, error) {
 	return map[string]func(*http.Request) (any, error){
-		"GET /v1/series":                     e.series,
-		"GET /v1/decisions/{service}/at":     e.decided,
-		"GET /v1/decisions/{service}/replay": e.replay,
+		"GET /v1/series":                      e.series,
+		"GET /v1/decisions/{service}/at":      e.decided,
+		"GET /v1/decisions/{service}/replay":  e.replay,
+		"GET /v1/decisions/{service}/preview": previewer{e, make(chan struct{}, 1)}.preview,
 	}
 }
 
@@ -52,28 +53,31 @@ const (
 )
 
 func (e Endpoint) series(r *http.Request) (any, error) {
-	values := r.URL.Query()
+	return e.query(r.Context(), r.URL.Query())
+}
+
+func (e Endpoint) query(ctx context.Context, values url.Values) (Answer, error) {
 	q, err := e.span(values)
 	if err != nil {
-		return nil, err
+		return Answer{}, err
 	}
 	if q.Subjects, err = e.subjects(values); err != nil {
-		return nil, err
+		return Answer{}, err
 	}
 	wanted, err := wantedMetrics(list(values, "metric"), q.Subjects)
 	if err != nil {
-		return nil, err
+		return Answer{}, err
 	}
 	if points := q.Steps * len(q.Subjects); points > defaultPoints*maxSubjects {
-		return nil, invalid("request fewer subjects, a shorter period or a larger step", "%d subjects with %d points each is too much for one response", len(q.Subjects), q.Steps)
+		return Answer{}, invalid("request fewer subjects, a shorter period or a larger step", "%d subjects with %d points each is too much for one response", len(q.Subjects), q.Steps)
 	}
-	recorded, err := e.Backend.Recorded(r.Context(), q)
+	recorded, err := e.Backend.Recorded(ctx, q)
 	if err != nil {
-		return nil, fmt.Errorf("read the history: %w", err)
+		return Answer{}, fmt.Errorf("read the history: %w", err)
 	}
 	for n, subject := range q.Subjects {
 		if len(recorded.Subjects[n].Columns) == 0 && !e.exists(subject) {
-			return nil, &exchange.Error{
+			return Answer{}, &exchange.Error{
 				Status: http.StatusNotFound, Message: fmt.Sprintf("%s %q not found, and it has no history in that period", subject.Kind, subject.Name),
 				Hint: "see /v1/" + subject.Kind + "s",
 			}
@@ -135,16 +139,9 @@ func (m metric) series(s exchange.Subject, r exchange.Recording, steps int) Seri
 // span returns the requested time range. The range is aligned to whole steps,
 // so that repeated queries yield the same points.
 func (e Endpoint) span(values url.Values) (q exchange.RecordedQuery, err error) {
-	to, err := timeParam(values, "to", e.Now().UTC())
+	from, to, err := e.period(values)
 	if err != nil {
 		return q, err
-	}
-	from, err := timeParam(values, "from", to.Add(-time.Hour))
-	if err != nil {
-		return q, err
-	}
-	if !from.Before(to) {
-		return q, invalid("", "from %s is not before to %s", from.Format(time.RFC3339), to.Format(time.RFC3339))
 	}
 	if q.Step, err = step(values.Get("step"), to.Sub(from)); err != nil {
 		return q, err
@@ -157,6 +154,20 @@ func (e Endpoint) span(values url.Values) (q exchange.RecordedQuery, err error) 
 	}
 	q.From, q.Steps = time.Unix(begin, 0).UTC(), int(max(1, steps))
 	return q, nil
+}
+
+// period returns the from and to parameters. The default is the last hour.
+func (e Endpoint) period(values url.Values) (from, to time.Time, err error) {
+	if to, err = timeParam(values, "to", e.Now().UTC()); err != nil {
+		return from, to, err
+	}
+	if from, err = timeParam(values, "from", to.Add(-time.Hour)); err != nil {
+		return from, to, err
+	}
+	if !from.Before(to) {
+		return from, to, invalid("", "from %s is not before to %s", from.Format(time.RFC3339), to.Format(time.RFC3339))
+	}
+	return from, to, nil
 }
 
 func step(text string, span time.Duration) (time.Duration, error) {

@@ -6,15 +6,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"net/url"
 	"reflect"
-	"slices"
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/api/series"
 	"github.com/supervisord/supervisord/supervisor/capacity"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -57,11 +54,6 @@ func Of(ctx context.Context, client *api.Client, name string, span, step time.Du
 	if err != nil {
 		return s, err
 	}
-	if d := decided.Latest; d != nil {
-		s.Load.TimeToServe = cmp.Or(d.TimeToStart, d.TimeToServe)
-		s.Load.FullAt = d.Measures[autoscale.CPU].Cores
-	}
-	s.Load.Parking = detail.Parking
 	answer, err := api.Series(ctx, client, url.Values{
 		"service": {name}, "step": {step.String()},
 		"from": {from.UTC().Format(time.RFC3339)}, "to": {to.UTC().Format(time.RFC3339)},
@@ -70,52 +62,13 @@ func Of(ctx context.Context, client *api.Client, name string, span, step time.Du
 		return s, fmt.Errorf("get the recorded load of %s: %w", name, err)
 	}
 	s.Incomplete = answer.Incomplete
-	fill(&s.Load, answer)
+	s.Load = answer.Load()
+	if d := decided.Latest; d != nil {
+		s.Load.TimeToServe = cmp.Or(d.TimeToStart, d.TimeToServe)
+		s.Load.FullAt = d.Measures[autoscale.CPU].Cores
+	}
+	s.Load.Parking = detail.Parking
 	return s, nil
-}
-
-// fill converts recorded series into a load.
-func fill(l *capacity.Load, answer series.Answer) {
-	l.Step = time.Duration(answer.StepSeconds) * time.Second
-	var latencies []float64
-	for _, one := range answer.Series {
-		if l.Moments == nil {
-			l.Moments = slices.Repeat([]capacity.Moment{{CPU: math.NaN(), Memory: math.NaN(), Requests: math.NaN(), Instances: math.NaN()}}, len(one.Points))
-		}
-		if rank, ok := map[string]float64{"latency_p50": .5, "latency_p95": .95, "latency_p99": .99}[one.Metric]; ok {
-			recorded := capacity.Percentile{Rank: rank}
-			for _, p := range one.Points {
-				recorded.Seconds = append(recorded.Seconds, float64(p))
-			}
-			l.Percentiles = append(l.Percentiles, recorded)
-		}
-		for n, p := range one.Points[:min(len(one.Points), len(l.Moments))] {
-			m := &l.Moments[n]
-			switch figure := float64(p); one.Metric {
-			case "cpu":
-				m.CPU = figure
-			case "memory":
-				m.Memory = figure
-			case "requests", "forwarded":
-				// forwarded comes later, and excludes nginx's own responses. Earlier
-				// versions of the daemon do not have it.
-				m.Requests = figure
-			case "instances":
-				m.Instances = figure
-			case "latency_p50":
-				if p.Known() {
-					latencies = append(latencies, figure)
-				}
-			}
-		}
-	}
-	for n := range l.Moments {
-		// The recorded value is the mean per instance, but the load is the sum.
-		l.Moments[n].CPU *= l.Moments[n].Instances
-	}
-	if slices.Sort(latencies); len(latencies) > 0 {
-		l.Latency = latencies[len(latencies)/4]
-	}
 }
 
 // Differs reports whether the edited definition scales differently from the

@@ -1,0 +1,73 @@
+package api
+
+import (
+	"net/http"
+
+	"github.com/supervisord/supervisord/supervisor/internal/scalekeys"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// autoscaleEdit is the body of POST /v1/services/{name}/autoscale.
+type autoscaleEdit struct {
+	// Values maps keys of x-autoscale, such as max or cpu.scale_out_above, to counts,
+	// fractions, rates per second or seconds.
+	Values map[string]float64 `json:"values"`
+	By     string             `json:"by,omitempty"`
+}
+
+// autoscaleEditor is a ReleaseBackend that can edit the text of a compose file.
+type autoscaleEditor interface {
+	SetAutoscale(text []byte, service string, values map[string]string) ([]byte, error)
+}
+
+// scalingParams returns the query parameters of a preview.
+func scalingParams() (params []param) {
+	for _, key := range scalekeys.Keys() {
+		params = append(params, param{key, paramString, "Proposed value of this x-autoscale key, as a number. 0.7 is 70%"})
+	}
+	return params
+}
+
+// editAutoscale deploys the active compose file with other scaling bounds or thresholds.
+func (s *server) editAutoscale(r *http.Request) (any, error) {
+	var body autoscaleEdit
+	if err := readBody(r, &body); err != nil {
+		return nil, err
+	}
+	name := r.PathValue("name")
+	c, _ := s.backend.Current()
+	service, ok := c.Spec.Services[name]
+	editor, editable := s.backend.ReleaseBackend.(autoscaleEditor)
+	switch {
+	case !ok:
+		return nil, noService(name)
+	case service.Autoscale == nil:
+		return nil, &Error{Status: http.StatusConflict, Message: name + " is not autoscaled", Hint: "add x-autoscale to the compose file"}
+	}
+	_, keys, err := scalekeys.Edit(*service.Autoscale, body.Values)
+	switch {
+	case err != nil:
+		return nil, invalid("body: values: %v", err)
+	case len(keys) == 0:
+		active, _ := c.Releases.Get(state.ReleaseKey(c.Spec.Revision))
+		return Deployed{Release: s.view().release(active), Unchanged: true, LastEvent: c.LastEvent}, nil
+	case !editable || c.Spec.Source == "":
+		return nil, &Error{Status: http.StatusConflict, Message: "the text of the active compose file is not available", Hint: "edit the file and deploy it"}
+	}
+	text, err := editor.SetAutoscale([]byte(c.Spec.Source), name, keys)
+	if err != nil {
+		return nil, &Error{Status: http.StatusConflict, Message: "the scaling settings " + err.Error(), Hint: "edit the compose file and deploy it"}
+	}
+	done, err := s.backend.Deploy(r.Context(), Deploy{Text: string(text), By: body.By})
+	if err != nil {
+		return nil, notCommitted(err)
+	}
+	v := s.view()
+	found, _ := v.Releases.Get(state.ReleaseKey(done.Revision))
+	if p := found.Spec.Services[name].Autoscale; p != nil {
+		if _, left, err := scalekeys.Edit(*p, body.Values); err != nil || len(left) > 0 {
+			return nil, &Error{Status: http.StatusConflict, Message: "the compose file was changed, but an override file sets these keys too", Hint: "edit the override file and deploy it"}
+		}
+	}
+	return Deployed{Release: v.release(found), Rescaled: []string{name}, LastEvent: c.LastEvent}, nil
+}

@@ -1,0 +1,41 @@
+package scalekeys_test
+
+import (
+	"maps"
+	"math"
+	"strings"
+	"testing"
+
+	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/supervisor/internal/scalekeys"
+)
+
+func policy() autoscale.Policy {
+	return autoscale.Policy{Min: 2, Max: 8, Bands: autoscale.Bands{autoscale.CPU: {Above: .7, Below: .3}, autoscale.LatencyP95: autoscale.UpTo(.3)}}
+}
+
+func TestEditReturnsOnlyWhatChanges(t *testing.T) {
+	p, text, err := scalekeys.Edit(policy(), map[string]float64{"min": 2, "max": 10, "cpu.scale_out_above": .57, "latency.p95": .25})
+	want := map[string]string{"max": "10", "cpu.scale_out_above": "57%", "cpu.scale_in_below": "30%", "latency.p95": "250ms"}
+	if err != nil || !maps.Equal(text, want) {
+		t.Errorf("got %v, %v; want %v", text, err, want)
+	}
+	if p.Max != 10 || p.Bands[autoscale.CPU] != (autoscale.Band{Above: .57, Below: .3}) || p.Bands[autoscale.LatencyP95] != autoscale.UpTo(.25) {
+		t.Errorf("got %+v", p)
+	}
+}
+
+func TestEditRejectsInvalidValues(t *testing.T) {
+	for want, values := range map[string]map[string]float64{
+		"unknown key":              {"": 1},
+		"must be a number above 0": {"max": math.NaN()},
+		"must be an integer":       {"min": 1.5},
+		"must be at least min":     {"max": 1},
+		"must be less than":        {"cpu.scale_in_below": .9},
+		"does not scale on memory": {"memory.scale_out_above": .9},
+	} {
+		if _, _, err := scalekeys.Edit(policy(), values); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v: got %v, want %q", values, err, want)
+		}
+	}
+}
