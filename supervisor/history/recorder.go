@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math"
 	"path/filepath"
 	"sync"
 	"time"
@@ -165,11 +166,13 @@ func (t *tally) count() {
 		one.set(measured, 1)
 		one.set(cpu, min(1, sample.Use[autoscale.CPU]))
 		one.set(memory, min(1, sample.Use[autoscale.Memory]))
+		one.set(cpuCores, sample.CPUCores)
+		one.set(memoryBytes, float64(sample.MemoryBytes))
 		if sample.Queued != nil {
 			one.set(queued, float64(*sample.Queued))
 		}
 		if service := t.services[i.Service]; service != nil {
-			for _, column := range []int{measured, cpu, memory, queued} {
+			for _, column := range []int{measured, cpu, memory, cpuCores, memoryBytes, queued} {
 				if one.weight[column] > 0 {
 					service.set(column, service.sum[column]+one.sum[column])
 				}
@@ -207,6 +210,9 @@ func (t *tally) service(name string, s state.Service) *row {
 			count++
 		}
 	}
+	if s.OwnMetric != nil {
+		one.set(ownMetric, t.customMetric(s, count))
+	}
 	working := t.cluster.Working(name)
 	one.set(ready, float64(count))
 	one.set(serving, float64(working))
@@ -225,6 +231,28 @@ func (t *tally) service(name string, s state.Service) *row {
 		}
 	}
 	return one
+}
+
+// customMetric returns this host's part of a service's custom metric, or NaN if it is
+// unknown. All instances report the same value of a shared metric.
+func (t *tally) customMetric(s state.Service, ready int) float64 {
+	var here, reported, total, most float64
+	for i := range t.cluster.Replicas(s.Name) {
+		if i.Phase != state.Ready || i.Host != t.report.Host {
+			continue
+		}
+		here++
+		if value, ok := t.report.Own[i.ID]; ok {
+			reported, total, most = reported+1, total+value, max(most, value)
+		}
+	}
+	switch {
+	case reported == 0:
+		return math.NaN()
+	case s.OwnMetric.Shared:
+		return most * here / float64(ready)
+	}
+	return total
 }
 
 // begin sets the known request columns to zero, so that no traffic is recorded

@@ -21,6 +21,7 @@ var columns = [...]exchange.Column{
 	exchange.ColumnCPUPressure, exchange.ColumnMemoryPressure, exchange.ColumnIOPressure,
 	exchange.ColumnQueued,
 	served.ColumnForwarded, served.ColumnServing, served.ColumnUp,
+	served.ColumnCPUCores, served.ColumnMemoryBytes, served.ColumnOwnMetric,
 }
 
 // Indexes into columns.
@@ -48,6 +49,9 @@ const (
 	forwarded
 	serving
 	up
+	cpuCores
+	memoryBytes
+	ownMetric
 )
 
 // row holds one subject's measurements in an interval: means and a latency

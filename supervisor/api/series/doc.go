@@ -18,6 +18,8 @@
 //
 //	metric                   unit          subjects
 //	cpu, memory              ratio         services, instances: fraction of the limit, mean of ready instances; hosts
+//	cpu_cores, memory_bytes  cores, bytes  services, instances: total of ready instances
+//	own_metric               custom        services: the value of x-autoscale.metric
 //	disk                     ratio         hosts
 //	requests, errors         per second    services, instances: responses, and responses with status 500 or above
 //	forwarded                per second    services: requests that nginx sent to instances

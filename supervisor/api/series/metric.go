@@ -48,6 +48,9 @@ func metrics() []metric {
 		{"instances", "instances", services, column(exchange.ColumnReady)},
 		{"serving", "instances", services, either(served.ColumnServing, exchange.ColumnReady)},
 		{"wanted", "instances", services, column(exchange.ColumnWanted)},
+		{"cpu_cores", "cores", both, column(served.ColumnCPUCores)},
+		{"memory_bytes", "bytes", both, column(served.ColumnMemoryBytes)},
+		{"own_metric", "custom", services, column(served.ColumnOwnMetric)},
 	}
 }
 

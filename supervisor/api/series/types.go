@@ -22,7 +22,7 @@ type Answer struct {
 // Series is one metric of one subject over time.
 type Series struct {
 	Metric string `json:"metric"`
-	// Unit is "ratio", "per second", "seconds", "requests" or "instances".
+	// Unit is "ratio", "per second", "seconds", "requests", "instances", "cores" or "bytes", among others.
 	Unit string `json:"unit"`
 	// Exactly one of Service, Instance and Host is set.
 	Service  string `json:"service,omitempty"`
