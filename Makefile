@@ -142,7 +142,17 @@ bench-rest:
 docs:
 	$(GO) test ./cmd/supervisord/internal/reference -run TestDocsAreUpToDate -count=1 -update
 
-.PHONY: soak-deploys test-traces test-compose-files bench-rest
+# Takes screenshots of every view of the web UI, and updates those in the README and docs.
+SHOTS := dist/screenshots
+screenshots:
+	./.ci/install screenshots
+	$(GO) test ./test/e2e -run '^TestScreenshots$$' -screenshots=$(CURDIR)/$(SHOTS) -count=1 -timeout 30m
+	pngquant --force --strip --output docs/images/web-ui.png $(SHOTS)/overview-healthy-1440-light.png
+	pngquant --force --strip --output docs/images/web-ui-outage.png $(SHOTS)/overview-outage-1440-dark.png
+	pngquant --force --strip --output docs/images/web-ui-scaling.png $(SHOTS)/scaling-healthy-1440-light.png
+	pngquant --force --strip --output docs/images/web-ui-logs.png $(SHOTS)/logs-healthy-1440-dark.png
+
+.PHONY: screenshots soak-deploys test-traces test-compose-files bench-rest
 
 clean:
 	rm -rf bin dist

@@ -1,124 +1,103 @@
 package page_test
 
 import (
-	"context"
-	"flag"
-	"fmt"
-	"os"
-	"path/filepath"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/chromedp/chromedp"
-
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/browsertest"
+	"github.com/supervisord/supervisord/supervisor/api"
+	"github.com/supervisord/supervisord/supervisor/api/apitest"
+	"github.com/supervisord/supervisord/supervisor/api/signin"
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-var screens = flag.String("screens", "", "directory for pictures of the page")
-
-// tab is the web UI open in a real browser.
-type tab struct {
-	*testing.T
-	ctx context.Context
+// daemon serves the real API and web UI for a fake backend. The tests with a real daemon
+// are in test/e2e.
+type daemon struct {
+	*apitest.Backend
+	url  string
+	desk *signin.Desk
 }
 
-// browse opens url in a window of the given width. Browser console errors fail
-// the test.
-func browse(t *testing.T, url string, width int, more ...chromedp.ExecAllocatorOption) tab {
+// serve serves the web UI under a path prefix, as a remote browser sees it behind a proxy.
+func serve(t *testing.T, b *apitest.Backend, prefix string, change ...func(*api.Options)) daemon {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("needs a real browser (chromium)")
+	stopping := make(chan struct{})
+	o := api.Options{Log: slog.New(slog.DiscardHandler), Now: b.Now, Heartbeat: 200 * time.Millisecond, SignIns: &signin.Desk{}, Stopping: stopping}
+	for _, c := range change {
+		c(&o)
 	}
-	browser := testenv.Tool(t, "chromium")
-	options := append(chromedp.DefaultExecAllocatorOptions[:],
-		chromedp.ExecPath(browser), chromedp.NoSandbox, chromedp.DisableGPU, chromedp.Flag("disable-dev-shm-usage", true),
-		chromedp.WindowSize(width, 1000), chromedp.WSURLReadTimeout(2*time.Minute))
-	options = append(options, more...)
-	ctx, stop := context.WithTimeout(t.Context(), 5*time.Minute)
-	t.Cleanup(stop)
-	ctx, stopBrowser := chromedp.NewExecAllocator(ctx, options...)
-	t.Cleanup(stopBrowser)
-	ctx, closeTab := chromedp.NewContext(ctx)
-	b := tab{t, ctx}
-	messages := chromedp.Console(ctx)
+	h, err := api.Handler(b.API(), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := httptest.NewServer(http.StripPrefix(prefix, h))
 	t.Cleanup(func() {
-		closeTab()
-		for m, err := range messages {
-			if err != nil {
-				return
-			}
-			// Error responses from the API are expected in normal use.
-			if (m.Type == "error" || m.Type == chromedp.ConsoleException) && !strings.Contains(m.Text, "Failed to load resource") {
-				b.Errorf("the browser complains: %s (%s:%d)", m.Text, m.URL, m.Line)
-			}
-		}
+		close(stopping)
+		s.Close()
 	})
-	b.run(chromedp.EmulateViewport(int64(width), 1000), chromedp.Navigate(url))
+	return daemon{b, s.URL + prefix + "/", o.SignIns}
+}
+
+// withReleases deploys revisions 2 and 3 of the example, which have release records.
+func withReleases(t *testing.T, b *apitest.Backend) *apitest.Backend {
+	t.Helper()
+	b.Must(state.RegisterHost{Name: "alpha", Server: "s1", Address: "10.0.0.1", CPUs: 8, Memory: 16 << 30, Version: "1.0.0", Format: state.Format})
+	for _, text := range []string{"name: first\n", "name: second\n"} {
+		if _, err := b.Deploy(t.Context(), api.Deploy{Text: text, By: "tester"}); err != nil {
+			t.Fatal(err)
+		}
+	}
 	return b
 }
 
-func (b tab) run(actions ...chromedp.Action[chromedp.Void]) {
-	b.Helper()
-	if err := chromedp.Do(b.ctx, actions...); err != nil {
-		b.Fatal(err)
-	}
+// link returns a sign-in link for a role.
+func (d daemon) link(role string) string {
+	code, _ := d.desk.CodeFor(signin.Grant{Name: "tester", Role: role}, d.Now())
+	return d.url + "#sign-in=" + code
 }
 
-// shows waits until all texts are visible on the page.
-func (b tab) shows(texts ...string) {
-	b.Helper()
-	for end := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
-		seen, err := chromedp.Run(b.ctx, chromedp.Evaluate[string](`document.body.innerText.replace(/\s+/g, " ")`))
-		if err != nil {
-			b.Fatal(err)
-		}
-		missing := ""
-		for _, text := range texts {
-			if !strings.Contains(seen, text) {
-				missing = text
-			}
-		}
-		switch {
-		case missing == "":
-			return
-		case time.Now().After(end):
-			b.screenshot("missing")
-			b.Fatalf("the page does not show %q:\n%s", missing, seen)
+func TestBrowserTestsCatchViolations(t *testing.T) {
+	tab := browsertest.Open(t, serve(t, apitest.Example(), "").url)
+	tab.Settle()
+	for script, want := range map[string]string{
+		`document.body.setAttribute("style", "width: 1px")`:          "Content Security Policy",
+		`setTimeout(() => { document.body.innerHTML = "<b>x</b>" })`: "TrustedHTML",
+		`Promise.reject(new Error("unhandled"))`:                     "unhandled",
+		`fetch("v1/nothing")`:                                        "404",
+	} {
+		browsertest.Call[bool](tab, "() => { "+script+"; return true; }")
+		for got := ""; !strings.Contains(got, want); time.Sleep(20 * time.Millisecond) {
+			got += strings.Join(tab.TakeComplaints(), "\n")
 		}
 	}
+	// The browser may report one violation twice.
+	tab.Expect("Content Security Policy", "TrustedHTML")
+	tab.TakeComplaints()
 }
 
-// click clicks the button or link with the given text, preferring one in a
-// dialog.
-func (b tab) click(text string) {
-	b.Helper()
-	b.run(chromedp.Click(fmt.Sprintf(`(//*[self::a or self::button][normalize-space()=%q])[last()]`, text), chromedp.NodeVisible))
-}
-
-// screenshot saves a screenshot if a screenshot directory is set.
-func (b tab) screenshot(name string) {
-	b.Helper()
-	if *screens == "" {
-		return
-	}
-	png, err := chromedp.Run(b.ctx, chromedp.FullScreenshot(100))
-	if err == nil {
-		err = os.WriteFile(filepath.Join(*screens, name+".png"), png, 0o644)
-	}
-	if err != nil {
-		b.Fatal(err)
-	}
-}
-
-// fits fails the test if the page scrolls horizontally.
-func (b tab) fits(width int) {
-	b.Helper()
-	got, err := chromedp.Run(b.ctx, chromedp.Evaluate[int]("document.documentElement.scrollWidth"))
-	if err != nil {
-		b.Fatal(err)
-	}
-	if got > width {
-		b.Errorf("the page is %d wide on a screen of %d", got, width)
+func TestPureModules(t *testing.T) {
+	tab := browsertest.Open(t, serve(t, apitest.Example(), "").url)
+	for _, c := range []struct{ module, call, want string }{
+		{"core/format", `[undefined, 0, 0.0004, 0.0123, 0.5, 0.999, 1].map(m.percent)`, `["–","0%","<0.1%","1.2%","50%",">99%","100%"]`},
+		{"core/format", `[null, 0.004, 0.256, 12.34, 1234.5, 123456].map(m.rate)`, `["–","<0.01/s","0.26/s","12.3/s","1,235/s","123K/s"]`},
+		{"core/format", `[0, 1023, 1536, 2 ** 30].map(m.bytes)`, `["0 B","1023 B","1.5 KiB","1 GiB"]`},
+		{"core/format", `[59.6, 61, 7200, 90000].map(m.duration)`, `["1m","1m 1s","2h","1d 1h"]`},
+		{"core/format", `["r:5000/a", "r:5000/a:1.2", "a@sha256:0123456789abcdef"].map(m.version)`, `["latest","1.2","0123456789ab"]`},
+		{"parts/ansi", `m.spans("a\x1b[1;31mb\x1b[39mc\x1b[0md").map((s) => s.text + ":" + s.classes)`, `["a:","b:ansi-1 ansi-bold","c:ansi-bold","d:"]`},
+		{"parts/ansi", `m.spans("\x1b[48;5;1;38;2;0;200;0mx\x1b[38;5;21my").map((s) => s.classes)`, `["ansi-2","ansi-4"]`},
+		{"parts/ansi", `m.stripEscapes("\x1b[2J\x1b]8;;javascript:x\x07link\x1b]8;;\x1b\\\b\u202e")`, "\"link\ufffd\ufffd\""},
+		{"parts/diff", `m.diffLines([..."abcde"], [..."aXcYYe"]).map(([sign, text]) => sign + text).join("")`, `" a-b+X c-d+Y+Y e"`},
+		{"parts/diff", `m.diffLines([..."aa"], [..."aaa"]).map(([sign]) => sign).join("")`, `"  +"`},
+		{"parts/chart", `[m.latest([1, 2, null], 10), m.latest([1, null, null], 10)]`, `[2,null]`},
+	} {
+		got := browsertest.Call[string](tab, `async (name) => { const m = await import("./ui/" + name + ".js"); return JSON.stringify(`+c.call+`); }`, c.module)
+		if got != c.want {
+			t.Errorf("%s: got %s, want %s", c.call, got, c.want)
+		}
 	}
 }

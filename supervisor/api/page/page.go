@@ -5,6 +5,7 @@ package page
 
 import (
 	"embed"
+	"io/fs"
 	"net/http"
 	"strings"
 )
@@ -13,8 +14,8 @@ import (
 var files embed.FS
 
 // policy is the Content-Security-Policy. It forbids loading, running or
-// connecting to anything from another origin.
-const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+// connecting to anything from another origin, and turning strings into markup.
+const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
 
 // Register serves the web UI at "/" and its files under "/ui/".
 func Register(mux *http.ServeMux) {
@@ -31,6 +32,10 @@ func Handler() http.Handler {
 		name := "page.html"
 		if r.URL.Path != "/" {
 			name = strings.TrimPrefix(r.URL.Path, "/ui/")
+		}
+		if info, err := fs.Stat(files, "files/"+name); err != nil || info.IsDir() {
+			http.NotFound(w, r)
+			return
 		}
 		http.ServeFileFS(w, r, files, "files/"+name)
 	})

@@ -13,27 +13,30 @@ import (
 )
 
 func TestWebUIHasNoExternalResources(t *testing.T) {
-	elsewhere := regexp.MustCompile(`https?://|["'(]//[a-z]|@import|\binnerHTML\b|\beval\b|style="|onclick|(href|src)="/`)
-	files, err := fs.ReadDir(os.DirFS("files"), ".")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, f := range files {
-		w := httptest.NewRecorder()
-		page.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/ui/"+f.Name(), nil))
-		if w.Code != http.StatusOK {
-			t.Errorf("%s: %d", f.Name(), w.Code)
+	elsewhere := regexp.MustCompile(`https?://|["'(]//[a-z]|@import|[iI]nnerHTML|\beval\b|style="|onclick|(href|src)="/`)
+	err := fs.WalkDir(os.DirFS("files"), ".", func(name string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
 		}
-		// The chart library links to its license and creates its own elements.
-		if found := elsewhere.FindString(w.Body.String()); found != "" && f.Name() != "dygraph.js" {
-			t.Errorf("%s contains %q", f.Name(), found)
+		w := httptest.NewRecorder()
+		page.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/ui/"+name, nil))
+		if w.Code != http.StatusOK {
+			t.Errorf("%s: %d", name, w.Code)
+		}
+		// The libraries contain XML namespaces and links to their licenses.
+		if found := elsewhere.FindString(w.Body.String()); found != "" && !strings.HasPrefix(name, "lib/") {
+			t.Errorf("%s contains %q", name, found)
 		}
 		policy := w.Header().Get("Content-Security-Policy")
 		if !strings.HasPrefix(policy, "default-src 'none'; script-src 'self';") || strings.Contains(policy, "unsafe") {
-			t.Errorf("%s: policy %q", f.Name(), policy)
+			t.Errorf("%s: policy %q", name, policy)
 		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
-	for _, path := range []string{"/ui/nothing.js", "/ui/../page.go", "/ui/"} {
+	for _, path := range []string{"/ui/nothing.js", "/ui/../page.go", "/ui/", "/ui/css", "/ui/css/"} {
 		w := httptest.NewRecorder()
 		page.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
 		if w.Code == http.StatusOK {

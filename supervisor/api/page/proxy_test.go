@@ -8,7 +8,6 @@ import (
 	"encoding/pem"
 	"math/big"
 	"net"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
+	"github.com/supervisord/supervisord/internal/browsertest"
 	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api/apitest"
 )
@@ -113,23 +113,18 @@ func certify(t *testing.T, dir string) {
 // Signing in, actions and live updates must work under a path prefix and with
 // TLS.
 func TestWebUIWorksBehindNginx(t *testing.T) {
-	b := apitest.Example()
-	address, desk := serve(t, b, func(h http.Handler) http.Handler { return h })
-	url := startNginxProxy(t, address)
-	code, _ := desk.Code(b.Now())
-	tab := browse(t, url+"#sign-in="+code, 1280, chromedp.Flag("ignore-certificate-errors", true))
-	tab.shows("Sign out", "backend 3 / 4")
-	tab.run(chromedp.Navigate(url + "#/service/backend"))
-	tab.click("Hold at…")
-	tab.run(chromedp.SetValue("#field-count", "5"))
-	tab.click("Hold backend at a number of instances")
-	tab.shows("held at 5 by an operator")
-	tab.click("Logs")
-	tab.shows("backend-1 listening")
-	// An idle log stream stays open.
+	d := serve(t, apitest.Example(), "")
+	d.url = startNginxProxy(t, strings.TrimSuffix(d.url, "/"))
+	tab := browsertest.Open(t, d.link("admin"), chromedp.Flag("ignore-certificate-errors", true))
+	tab.Shows("body", "Sign out", "3/4")
+	tab.Go("#/services/backend")
+	tab.Click("main", "Scale")
+	tab.Fill("dialog [name=count]", "5")
+	tab.Click("dialog", "Scale")
+	tab.Shows("main", "held at 5 by an operator")
+	tab.Click(".tabs", "Logs")
+	tab.Shows(".log", "backend-1 listening")
+	// An idle log stream stays open. nginx would abort it, which is a console error.
 	time.Sleep(12 * time.Second)
-	said, err := chromedp.Run(tab.ctx, chromedp.Evaluate[string]("document.body.innerText"))
-	if err != nil || strings.Contains(said, "The log stream ended") {
-		t.Errorf("after a while, the page shows (%v): %s", err, said)
-	}
+	tab.Shows(".log-panel header", "Live")
 }

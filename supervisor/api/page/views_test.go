@@ -1,137 +1,159 @@
 package page_test
 
 import (
-	"io"
-	"log/slog"
-	"net/http"
-	"net/http/httptest"
+	"fmt"
+	"strings"
 	"testing"
-	"time"
 
-	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
 
+	"github.com/supervisord/supervisord/internal/browsertest"
+	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/api/apitest"
-	"github.com/supervisord/supervisord/supervisor/api/signin"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// served serves the web UI of a backend as a remote browser sees it, not signed
-// in.
-func served(t *testing.T, b *apitest.Backend) (url string, desk *signin.Desk) {
-	t.Helper()
-	// Behind a proxy, the web UI has a path prefix.
-	address, desk := serve(t, b, func(h http.Handler) http.Handler { return http.StripPrefix("/ops", h) })
-	return address + "/ops/", desk
-}
-
-// serve serves the daemon's handler, wrapped in the middleware through.
-func serve(t *testing.T, b *apitest.Backend, through func(http.Handler) http.Handler) (url string, desk *signin.Desk) {
-	t.Helper()
-	stopping := make(chan struct{})
-	desk = &signin.Desk{}
-	h, err := api.Handler(b.API(), api.Options{Log: slog.New(slog.NewTextHandler(io.Discard, nil)), Now: b.Now, Heartbeat: 200 * time.Millisecond, SignIns: desk, Stopping: stopping})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := httptest.NewServer(through(h))
-	t.Cleanup(func() {
-		close(stopping)
-		s.Close()
-	})
-	return s.URL, desk
-}
-
 func TestWebUIShowsCluster(t *testing.T) {
-	b := apitest.Example()
+	b := withReleases(t, apitest.Example())
+	b.Certify()
 	b.Must(state.ReportSpecError{Host: "alpha", Problem: "docker-compose.prod.yml:7:5: services.backend.<img src=x onerror=alert(1)>: unknown key"})
-	url, _ := served(t, b)
-	tab := browse(t, url, 1280)
-	tab.shows(
-		"alpha · 1.0.0 · leads · acme revision 1 · up 1m6s",
-		"backend 3 / 4", "min 2 · max 12", "56%",
-		"services.backend.<img src=x onerror=alert(1)>: unknown key",
-		"worker is down", "cannot connect to queue",
-	)
-	tab.screenshot("overview")
-	tab.click("Instances")
-	tab.shows("5 of 5", "backend-4", "assigned")
-	tab.run(chromedp.SendKeys("#filter", "postgres"))
-	tab.shows("1 of 5")
-	tab.screenshot("instances")
-	tab.click("Hosts")
-	tab.shows("alpha ready leader")
 	b.SetLocal(func(l *api.Local) {
 		l.Links = []api.Link{{Service: "orders", Open: 3, Failed: 1, Sent: 5 << 20, Received: 9 << 20, ConnectP95: 0.0021}, {Problem: "no route"}}
 	})
-	tab.shows("Connections between hosts", "orders 3 1", "2.1 ms", "other hosts to alpha", "down")
-	tab.click("Databases")
-	tab.shows("connections by client", "No backups are configured.")
-	tab.click("Certificates")
-	tab.shows("No site uses TLS.")
-	tab.click("Revisions")
-	tab.shows("1 ")
-	tab.click("Events")
-	tab.shows("scaled out")
-	tab.screenshot("events")
+	tab := browsertest.Open(t, serve(t, b, "/ops").link("admin"))
+	for _, view := range [][]string{
+		{"", "worker is down", "api.example.com 1.4 3/4", "alpha Ready Leader"},
+		{"alerts", "services.backend.<img src=x onerror=alert(1)>: unknown key", "cannot connect to queue", "Nothing is silenced"},
+		{"service/backend", "Requests", "Latency", "p95", "backend-4 Assigned"},
+		{"services/backend/scaling", "backend stays at 4", "backend scales from 2 to 4", "Try other settings"},
+		{"services/backend/configuration", "2 cores", "DATABASE_URL"},
+		{"services/worker/events", "cannot connect to queue"},
+		{"services/nothing", "not in the active revision"},
+		{"instances?q=postgres", "1 of 5"},
+		{"instances/backend-1", "Throttled 13%", "512 MiB"},
+		{"instances/backend-9", "No instance has this name"},
+		{"hosts", "orders Healthy 3 1 5 MiB 9 MiB 2.1 ms", "Inbound from other hosts Down"},
+		{"hosts/alpha", "CPU 25%", "Network"},
+		{"jobs", "No jobs"},
+		{"databases", "PostgreSQL 15.4 17 of 97"},
+		{"databases/postgres", "backend-1 8 1 6 1", "streaming 250 ms", "has no backups"},
+		{"certificates", "old.example.com Renewal overdue", "NXDOMAIN"},
+		{"revisions", "#2", "Roll back"},
+		{"revisions/3", "Changes from revision 2", "- name: first", "+ name: second"},
+		{"logs", "backend-3 GET /x 500"},
+		{"events?severity=error", "Instance failed"},
+		{"audit", "No changes have been requested yet"},
+		{"%zz/%", "Unknown page"},
+	} {
+		tab.Resize(browsertest.Laptop)
+		tab.Go("#/" + view[0])
+		tab.Shows("main", view[1:]...)
+		tab.Settle()
+		if strings.Contains(tab.Text("body"), apitest.Secret) {
+			t.Errorf("%s shows a secret", view[0])
+		}
+		tab.Resize(browsertest.Phone)
+		tab.Settle()
+	}
 }
 
-// The operator signs in with the link that the CLI prints.
-func TestAnOperatorSignsInAndActs(t *testing.T) {
+func TestMetersAndChartsStayLive(t *testing.T) {
+	d := serve(t, apitest.Example(), "")
+	tab := browsertest.Open(t, d.url)
+	for _, cpu := range []float64{.25, .75} {
+		d.SetLocal(func(l *api.Local) { l.Machine.CPU = cpu })
+		tab.Shows("[data-row=alpha] [data-column=CPU]", fmt.Sprint(100*cpu, "%"))
+		const share = `() => { const fill = document.querySelector("[data-row=alpha] [data-column=CPU] .fill"); return fill.offsetWidth / fill.parentNode.offsetWidth; }`
+		if got := browsertest.Call[float64](tab, share); got != cpu {
+			t.Errorf("the bar is filled to %v, want %v", got, cpu)
+		}
+	}
+	// The example's load is lowest at 11:45 and highest at 11:15.
+	const legend = "[data-chart=Requests] [data-line=All] b"
+	tab.Go("#/services/backend?from=2026-03-01T11:30:00Z&to=2026-03-01T11:45:00Z")
+	tab.Shows(legend, "50/s")
+	tab.Click("main", "Earlier")
+	tab.Shows(legend, "57.")
+	tab.Go("#/services/backend?from=2026-03-01T11:00:00Z&to=2026-03-01T12:00:00Z")
+	tab.Shows(legend, "74.")
+	tab.Drag("[data-chart=Requests] .u-over", .1, .25)
+	tab.Until(func() string {
+		if hash := browsertest.Call[string](tab, "() => decodeURIComponent(location.hash)"); !strings.Contains(hash, "from=2026-03-01T11:0") || !strings.Contains(hash, "to=2026-03-01T11:1") {
+			return "the drag led to " + hash
+		}
+		return ""
+	})
+	tab.Click("main", "30d")
+	tab.Shows(".period", "Live")
+	tab.Click(".tabs", "Scaling")
+	tab.Click("[aria-label=Changes]", "Explain")
+	tab.Shows("main", "Decision at", "scales out at 71%, scales in below 29%")
+}
+
+func TestManyServicesStayUsable(t *testing.T) {
 	b := apitest.Example()
-	url, desk := served(t, b)
-	code, _ := desk.Code(b.Now())
-	tab := browse(t, url+"#sign-in="+code, 1280)
-	tab.shows("Sign out")
-	tab.run(chromedp.Navigate(url + "#/service/backend"))
-	tab.click("Hold at…")
-	tab.shows("Hold backend at a number of instances")
-	tab.run(chromedp.SetValue("#field-count", "5"))
-	tab.screenshot("dialog")
-	tab.click("Hold backend at a number of instances")
-	tab.shows("held at 5 by an operator")
-	c, _ := b.Current()
-	if scale, _ := c.Scales.Get("backend"); scale.Hold == nil || *scale.Hold != 5 {
-		t.Errorf("the page held the service at %v", scale.Hold)
+	spec := apitest.ExampleSpec()
+	for n := range 197 {
+		name := fmt.Sprint("app", n)
+		spec.Services[name] = state.Service{Name: name, Hash: name, Container: state.Container{Image: "acme/app:1"}, Ingress: &lbconfig.Ingress{Hosts: []string{name + ".example.com"}, Port: 80}}
 	}
-	b.Alert()
-	tab.click("Alerts")
-	tab.shows("worker is down: exited with code 1", "Nothing is silenced.", "ops webhook")
-	tab.click("Silence…")
-	tab.shows("Silence service worker")
-	tab.click("Silence service worker")
-	tab.shows("silenced until", "service worker 2026-03-01 14:01 UTC the web UI")
-	tab.click("End")
-	tab.click("End the silence of service worker")
-	tab.shows("Nothing is silenced.")
-	tab.click("Logs")
-	tab.shows("backend-1 listening")
-	tab.screenshot("logs")
-	tab.click("Sign out")
-	tab.shows("The web UI is read-only after you sign out.")
-	tab.run(chromedp.Click("dialog button[type=submit]"))
-	tab.shows("Sign in")
-	// The link has been used.
-	tab.run(chromedp.Navigate("about:blank"), chromedp.Navigate(url+"#sign-in="+code))
-	tab.shows("this link has been used or has expired")
+	spec.Hash = "many"
+	b.Must(state.SetSpec{Host: "alpha", Base: 1, Spec: spec})
+	tab := browsertest.Open(t, serve(t, b, "").url)
+	const rows, first = "table[aria-label=Services] tbody tr", "table[aria-label=Services] tbody tr:first-child"
+	tab.Shows(first, "worker Down")
+	const twenty = `(rows) => document.querySelectorAll(rows)[19].getBoundingClientRect().bottom - (document.querySelector(".problems")?.offsetHeight ?? 0)`
+	if bottom := browsertest.Call[float64](tab, twenty, rows); bottom > 790 {
+		t.Errorf("without problems, 20 services would end at %v px", bottom)
+	}
+	tab.Click("main", "Show all 200")
+	tab.Has(rows+" [data-column=Requests] .line[d^=M]", 198)
+	tab.Click("thead", "CPU")
+	tab.Shows(first, "postgres")
+	tab.Click("thead", "Service")
+	tab.Shows(rows+":nth-child(3)", "app2 ")
+
+	// Unlike a keyboard, Type would insert the character even if a shortcut handles the key.
+	const press = `(key, ctrlKey) => document.body.dispatchEvent(new KeyboardEvent("keydown", {key, ctrlKey, bubbles: true}))`
+	browsertest.Call[bool](tab, press, "/", false)
+	tab.Type("app19")
+	tab.Has(rows, 8)
+	browsertest.Call[bool](tab, press, "k", true)
+	tab.Has("dialog[open]", 1)
+	tab.Type("postgres")
+	tab.Shows("dialog li:nth-child(2)", "postgres Database")
+	tab.Type(kb.ArrowDown)
+	tab.Shows("dialog [aria-selected=true]", "Database")
+	tab.Type(kb.Enter)
+	tab.Shows("main", "Slow queries")
 }
 
-// The charts must render on a desktop and on a phone without overflowing the
-// screen.
-func TestChartsShowWhatHappened(t *testing.T) {
-	for name, width := range map[string]int{"charts": 1280, "charts on a phone": 390} {
-		t.Run(name, func(t *testing.T) {
-			url, _ := served(t, apitest.Example())
-			tab := browse(t, url+"#/service/backend", width)
-			tab.shows("Requests", "Response time", "p95", "Usage of limits", "backend stays at 4")
-			tab.click("6 hours")
-			tab.run(chromedp.WaitVisible("canvas"))
-			tab.screenshot(name)
-			tab.fits(width)
-			tab.run(chromedp.Navigate(url))
-			tab.shows("postgres")
-			tab.screenshot(name + ", overview")
-			tab.fits(width)
-		})
+func TestLogsAreOrderedAndSafe(t *testing.T) {
+	b := apitest.Example()
+	c, _ := b.Current()
+	for i := range c.Of("backend") {
+		b.Say(i.ID, fmt.Sprintf("2026-03-01T12:00:30.%dZ \x1b[31mERROR\x1b[0m <img src=x> \x1b]0;title\x07slot %d", 9-i.Slot, i.Slot))
+		b.Say(i.ID, `2026-03-01T12:00:40Z {"level":"warn","msg":"<b>slow</b>","id":12345678901234567890,"user":{"name":"a b"}}`)
 	}
+	tab := browsertest.Open(t, serve(t, b, "").link("read"))
+	tab.Click("nav", "Logs")
+	tab.Shows(".log-text", "ERROR <img src=x> slot 3 ERROR <img src=x> slot 2 ERROR <img src=x> slot 1", `<b>slow</b> id=12345678901234567890 user={"name":"a b"}`)
+	tab.Shows(".log time", ":30.800")
+	tab.Has(".log .ansi-1", 3)
+	tab.Has(".log :is(img, b)", 0)
+	tab.Click(".log", "Show JSON")
+	tab.Shows(".log pre", `"level": "warn"`)
+	tab.Fill("select[aria-label=Level]", "warn")
+	tab.Has(".log-line", 6)
+	tab.Fill("select[aria-label=Instance]", "backend-2")
+	tab.Has(".log-line", 2)
+	tab.Fill("[data-search]", `SLOT \d`)
+	tab.Shows(".log mark", "slot 2")
+	tab.Expect("status of 400")
+	tab.Fill("[data-search]", "(")
+	tab.Shows("[role=alert]", "Invalid regular expression: missing closing )")
+	tab.Go("#/logs/backend?from=2026-03-01T12:00:10Z&to=2026-03-01T12:00:15Z")
+	tab.Has(".log-line", 3)
+	tab.Shows(".log-text", "GET / 200 GET / 200 GET / 200")
 }

@@ -117,7 +117,10 @@ func (e Endpoint) exists(s exchange.Subject) bool {
 			return true
 		}
 	}
-	return false
+	// An instance that failed before it was ready is gone without any history.
+	name, numbered := strings.CutSuffix(strings.TrimRight(s.Name, "0123456789"), "-")
+	_, ok := c.Spec.Services[name]
+	return numbered && ok
 }
 
 func (m metric) series(s exchange.Subject, r exchange.Recording, steps int) Series {

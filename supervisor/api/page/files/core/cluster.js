@@ -1,0 +1,67 @@
+// The status of the cluster, which every view shows.
+import { get } from "./api.js";
+import { plural } from "./format.js";
+import { setClock } from "./clock.js";
+import { poll } from "./poll.js";
+import { identify, session } from "./session.js";
+import { createStore, useStore } from "./store.js";
+
+// cluster has the last status, and the error if the latest request failed.
+export const cluster = createStore({});
+
+export const useStatus = () => useStore(cluster).status;
+
+export function watchCluster() {
+  poll(async () => {
+    try {
+      const { status: before, error } = cluster.get();
+      if (!session.get() || error?.status === 0) await identify();
+      if (session.get()?.require_token && session.get().role === "none") {
+        cluster.set({});
+        return;
+      }
+      const status = await get("v1/status", 10_000);
+      setClock(status.at);
+      cluster.set({ status });
+      // A restart of the daemon ends all sessions.
+      if (before && before.started_at !== status.started_at) await identify();
+    } catch (error) {
+      cluster.set({ ...cluster.get(), error });
+    }
+  }, 2000, 15_000);
+}
+
+export const isJob = (service) => Boolean(service.schedule) || ["scheduled", "pending", "running", "completed", "failed"].includes(service.state);
+
+// rootProblems returns the problems that have no other cause, each with its symptoms.
+export function rootProblems(problems) {
+  const ids = new Set(problems.map((p) => p.id));
+  return problems.filter((p) => !ids.has(p.cause)).map((p) => ({ ...p, symptoms: problems.filter((other) => other.cause === p.id) }));
+}
+
+// verdict summarizes the cluster as {tone, label, headline}.
+export function verdict({ status, error }) {
+  const say = (tone, label, headline = label) => ({ tone, label, headline });
+  if (error || !status) return say("unknown", "No connection", "The cluster's state is unknown");
+  if (!status.connected) return say("bad", "No leader", "This host cannot reach a leader");
+  const services = status.services.filter((s) => !isJob(s));
+  const named = (state, text = state) => {
+    const found = services.filter((s) => s.state === state);
+    return found.length > 0 && (found.length === 1 ? `${found[0].name} is ${text}` : `${found.length} services are ${text}`);
+  };
+  const problems = status.problems.filter((p) => p.severity !== "info");
+  const count = problems.length > 0 && plural(rootProblems(problems).length, "problem");
+  const worst = named("down") || named("degraded");
+  if (count || worst) {
+    const tone = named("down") || problems.some((p) => p.severity === "error") ? "bad" : "warn";
+    return say(tone, count || (named("down") ? "Outage" : "Degraded"), worst || `${count} ${count === "1 problem" ? "needs" : "need"} attention`);
+  }
+  const { overall } = status.health;
+  if (overall === "unknown") return say("unknown", "Unknown", "This host's health is unknown");
+  if (overall !== "healthy") return say(overall === "degraded" ? "warn" : "bad", "Host " + overall, `Host ${status.host} is ${overall}`);
+  const changing = named("starting") || named("updating");
+  if (changing) return say("busy", named("starting") ? "Starting" : "Updating", changing);
+  if (status.services.length === 0) return say("idle", "No services", "Nothing is deployed");
+  if (named("stopped")) return say("good", "Healthy", `No problems, but ${named("stopped")}`);
+  return say("good", "Healthy", "Everything is healthy");
+}

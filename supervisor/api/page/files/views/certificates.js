@@ -1,0 +1,38 @@
+// The TLS certificates.
+import { ActionButton } from "../actions/button.js";
+import { renew } from "../actions/catalog.js";
+import * as format from "../core/format.js";
+import { html } from "../core/html.js";
+import { useGet } from "../core/poll.js";
+import { Ago, Empty, Header, Link, Loaded, Panel, State } from "../parts/basics.js";
+import { Table } from "../parts/table.js";
+
+const states = { good: ["good", "Valid"], overdue: ["warn", "Renewal overdue"], none: ["bad", "Missing"], expired: ["bad", "Expired"] };
+
+function note(c) {
+  if (c.ordering) return "Ordering a certificate";
+  if (c.error) return `${format.plural(c.failures ?? 1, "failed order")}: ${c.error}`;
+  return c.waits ? format.capitalize(c.waits) : [c.issuer, c.imported && "imported"].filter(Boolean).join(", ");
+}
+
+const columns = [
+  { title: "Hostname", class: "name lead", sort: (c) => c.name, cell: (c) => c.name },
+  { title: "State", class: "lead", sort: (c) => c.state, cell: (c) => html`<${State} tone=${states[c.state]?.[0]}>${states[c.state]?.[1] ?? c.state}<//>` },
+  { title: "Service", class: "wide", sort: (c) => c.service, cell: (c) => c.service && html`<${Link} class="quiet-link" to=${["services", c.service]} />` },
+  { title: "Details", class: "grow prose muted", cell: note },
+  { title: "Expires", class: "lead", sort: (c) => Date.parse(c.not_after), cell: (c) => html`<${Ago} at=${c.not_after} />` },
+  { title: "Renews", class: "wide", cell: (c) => html`<${Ago} at=${c.imported ? undefined : (c.next_attempt ?? c.renew_at)} />` },
+  { title: "", class: "tools", cell: (c) => c.tls === "auto" && html`<${ActionButton} action=${renew(c)} small />` },
+];
+
+export const Certificates = () => html`
+  <${Header} title="Certificates" />
+  <${Loaded} result=${useGet("v1/certs")}>
+    ${({ certs }) => html`
+      <${Panel}>
+        <div class="stacked">
+          <${Table} label="Certificates" columns=${columns} rows=${certs} sortBy="Hostname" rowKey=${(c) => `${c.name} ${c.service}`}
+            empty=${html`<${Empty} title="No service uses TLS">Set <code>x-ingress.tls</code> to get certificates automatically.<//>`} />
+        </div>
+      <//>`}
+  <//>`;
