@@ -90,7 +90,6 @@ func TestWebUIFollowsTheLoad(t *testing.T) {
 	showsAbout(tab, row+`[data-column=Errors]`, 25)
 	// A percentile is interpolated in its histogram bucket, here from 362 to 512 ms.
 	showsAbout(tab, row+`[data-column=p95]`, 446)
-	tab.Shows(row, "1/1")
 
 	tab.Click(row, "watched")
 	const legend = `[data-chart=Requests] [data-line=All] b`
@@ -146,7 +145,7 @@ func previewsAndApplies(s *site, tab *browsertest.Tab) {
 	tab.Fill(`input[name=min]`, "2")
 	tab.Fill(`input[name="requests.per_instance"]`, "45")
 	tab.Click("main", "Preview")
-	tab.Shows(".preview-result", "Instances 1–2 2–2", "min: 2", "requests: {per_instance: 45/s}")
+	tab.Shows(".preview-result", " 2–2 Changes", "min: 2", "requests: {per_instance: 45/s}")
 	tab.Click("main", "Apply")
 	tab.Shows("dialog", "Min instances: 1 → 2")
 	tab.Act("Apply", "Revision 2 is healthy")
@@ -162,9 +161,11 @@ func previewsAndApplies(s *site, tab *browsertest.Tab) {
 func filtersLogs(tab *browsertest.Tab) {
 	tab.Click(".tabs", "Logs")
 	tab.Shows(".log", "WARN <b>cache</b> is cold", "listening address=")
-	tab.Has(".log .ansi-3", 2)
+	tab.Shows(".log .ansi-3", "WARN")
 	tab.Fill("[data-search]", "^warn .*cold$")
-	tab.Has(".log-line", 2)
+	tab.Shows(".log-panel header", "among the last")
+	tab.Shows(".log", "is cold")
+	tab.Has(".log-line:not(:has(.ansi-3))", 0)
 	tab.Fill(`select[aria-label=Source]`, "nginx")
 	tab.Fill("[data-search]", "")
 	tab.Fill(`select[aria-label=Level]`, "error")

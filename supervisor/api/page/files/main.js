@@ -3,7 +3,7 @@ import { watchCluster } from "./core/cluster.js";
 import { errorText } from "./core/format.js";
 import { html, render } from "./core/html.js";
 import { reroute } from "./core/router.js";
-import { sessionNotice, signInWithCode } from "./core/session.js";
+import { sessionNotice, signInWithCode, watchSession } from "./core/session.js";
 import { App } from "./views/app.js";
 
 // A link from supervisord ui has its code after the "#", where no server or proxy logs it.
@@ -16,5 +16,6 @@ async function navigated() {
 
 addEventListener("hashchange", navigated);
 await navigated();
+watchSession();
 watchCluster();
 render(html`<${App} />`, document.getElementById("app"));

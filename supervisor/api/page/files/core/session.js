@@ -1,6 +1,6 @@
 // The signed-in identity. Its key is in localStorage, so a sign-in holds across tabs.
 import { ApiError, denials, get, getAs, send } from "./api.js";
-import { refresh } from "./poll.js";
+import { poll, refresh } from "./poll.js";
 import { createStore, saved, useStore } from "./store.js";
 
 // session is the response of v1/whoami, or null before the first one.
@@ -56,5 +56,10 @@ export async function signOut() {
 // The status poll reports a daemon that is unreachable.
 const identifyQuietly = () => identify().catch(() => {});
 
-saved.watch("key", identifyQuietly);
-denials.subscribe(() => saved.get("key") && identifyQuietly());
+// watchSession notices a sign-in in another tab, and a key that expires or is revoked.
+export function watchSession() {
+  const recheck = () => saved.get("key") && identifyQuietly();
+  saved.watch("key", identifyQuietly);
+  denials.subscribe(recheck);
+  poll(recheck, 30_000);
+}

@@ -75,7 +75,7 @@ export function createPlot(element, current, { onCursor, onZoom }) {
     scales: { y: { range: (plot, min, max) => [0, top(max)] } },
     axes: [
       { ...axis, size: 28, gap: 8, space: (plot, n, min, max) => (max - min > 240 ? 46 : 72) * (plot.width > 480 ? 1.6 : 1), grid: { show: false }, values: timeLabels },
-      { ...axis, size: 64, gap: 8, space: 28, grid: { stroke: color("grid"), width: 1 }, values: (plot, ticks) => ticks.map(unit.axis ?? unit.format), ...(unit.steps && { incrs: unit.steps }) },
+      { ...axis, size: unit.steps === binary ? 76 : 64, gap: 8, space: 28, grid: { stroke: color("grid"), width: 1 }, values: (plot, ticks) => ticks.map(unit.axis ?? unit.format), ...(unit.steps && { incrs: unit.steps }) },
     ],
     series: [{}, ...lines.map((l) => ({
       stroke: color(l.color),

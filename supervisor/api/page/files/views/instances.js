@@ -16,15 +16,18 @@ function stateOf(i) {
   return i.phase === "done" ? "completed" : i.phase;
 }
 
+// In other phases, the reason is why the instance was placed on its host.
+const reasonOf = (i) => i.unhealthy || (["draining", "failed"].includes(i.phase) ? i.reason : i.slow_start);
+
 const Status = ({ instance: i, pill }) => html`
-  <${State} state=${stateOf(i)} title=${i.unhealthy || i.reason} pill=${pill} />
+  <${State} state=${stateOf(i)} title=${reasonOf(i)} pill=${pill} />
   ${i.canary && html`<${Tag}>canary<//>`}
   ${i.outdated && !i.canary && html`<${Tag} title="Runs an earlier definition">outdated<//>`}`;
 
 const columns = [
   { title: "Instance", class: "name", sort: (i) => i.name, cell: (i) => html`<${Link} to=${["instances", i.name]} />` },
   { title: "State", sort: (i) => ["bad", "warn", "busy", "good", "idle"].indexOf(toneOf(stateOf(i))), cell: (i) => html`<${Status} instance=${i} />` },
-  { title: "Details", class: "wide grow clip muted", cell: (i) => html`<span title=${i.unhealthy || i.reason}>${i.unhealthy || (i.phase !== "ready" && i.reason)}</span>` },
+  { title: "Details", class: "wide grow clip muted", cell: (i) => html`<span title=${reasonOf(i)}>${reasonOf(i)}</span>` },
   { title: "Host", class: "medium", sort: (i) => i.host, cell: (i) => html`<${Link} class="quiet-link" to=${["hosts", i.host]} />` },
   { title: "Age", numeric: true, class: "medium", sort: (i) => -Date.parse(i.placed_at), cell: (i) => format.age(i.placed_at) },
   { title: "CPU", numeric: true, class: "metered", sort: (i) => i.sample?.cpu, cell: (i) => html`<${Meter} share=${i.sample?.cpu} />` },
