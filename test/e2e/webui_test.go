@@ -323,6 +323,7 @@ func deploysAndRollsBack(s *site, tab *browsertest.Tab, repository string) {
 	tab.Click(`[data-row="1"]`, "Roll back")
 	tab.Shows("dialog .diff .removed", "image: "+repository+":2")
 	tab.Shows("dialog .diff .added", "image: "+repository+":1")
+	tab.Shows("dialog .change", "operated", "replace 1")
 	tab.Act("Roll back", "Revision 3 is healthy")
 	runs("1")
 

@@ -5,7 +5,7 @@ import { path, send } from "../core/api.js";
 import * as format from "../core/format.js";
 import { html } from "../core/html.js";
 import { signInWithCode, signInWithToken, signOut as endSession } from "../core/session.js";
-import { FileDiff } from "../parts/diff.js";
+import { Changes, FileDiff } from "../parts/diff.js";
 import * as checks from "./checks.js";
 
 // The daemon replaces this with the caller's identity.
@@ -32,7 +32,7 @@ export const deploy = (s) => ({
 export const rollBack = (revision, active) => ({
   label: "Roll back", danger: true, pulls: true, title: `Roll back to revision ${revision}`,
   text: `Its compose file, variables and images become a new revision. Data is not restored. These are the changes from revision ${active}:`,
-  details: html`<${FileDiff} from=${active} to=${revision} />`,
+  details: html`<${Changes} from=${active} to=${revision} /><${FileDiff} from=${active} to=${revision} />`,
   run: async () => checks.release(await post("v1/rollback", { revision, by })),
 });
 

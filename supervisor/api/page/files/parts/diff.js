@@ -1,8 +1,9 @@
-// The differences between the compose files of two revisions.
+// The differences between two revisions: a summary by service, and the compose file's lines.
 import { get } from "../core/api.js";
+import * as format from "../core/format.js";
 import { html } from "../core/html.js";
-import { useLoad } from "../core/poll.js";
-import { Empty, Loaded } from "./basics.js";
+import { useGet, useLoad } from "../core/poll.js";
+import { Empty, Facts, Loaded, Notice, Tag } from "./basics.js";
 
 // maxCells bounds the memory of a comparison. Larger changes are shown as one replacement.
 const maxCells = 16e6;
@@ -52,3 +53,45 @@ export function FileDiff({ from, to }) {
   const result = useLoad(`${from} ${to}`, () => Promise.all([text(from), text(to)]), { every: 0 });
   return html`<${Loaded} result=${result}>${([before, after]) => html`<${Hunks} before=${before} after=${after} />`}<//>`;
 }
+
+const downtime = {
+  stateful: "Unavailable while its instance restarts, because it is stateful",
+  stop_first: "Unavailable while its instances restart, because it updates stop-first",
+  fixed_port: "Unavailable while its instances restart, because it has a fixed port or address",
+  removed: "Unavailable, because it is removed",
+};
+
+const names = (change) => change && Object.entries(change).filter(([, all]) => all?.length).map(([how, all]) => `${how} ${all.join(", ")}`).join("; ");
+
+const ServiceChange = ({ change: s }) => html`
+  <div class="change">
+    <h3>${s.name} <${Tag}>${s.change}<//></h3>
+    <${Facts} of=${[
+      ["Image", s.image && html`${s.image.from && html`<code>${s.image.from}</code>`}${s.image.from && s.image.to && " → "}${s.image.to && html`<code>${s.image.to}</code>`}`],
+      ["Variables", names(s.variables)],
+      ["Files", names(s.files)],
+      ["Storage", names(s.storage)],
+      ["Settings", s.settings?.join(", ")],
+      ["Instances", s.instances && Object.entries(s.instances).filter(([, n]) => n > 0).map(([what, n]) => `${what} ${format.integer(n)}`).join(", ")],
+      ["Downtime", s.downtime && html`<span class="warn">${downtime[s.downtime] ?? s.downtime}</span>`],
+    ]} />
+  </div>`;
+
+function Summary({ diff }) {
+  const project = [
+    ["Name", diff.project && `${diff.project.from} → ${diff.project.to}`],
+    ["Settings", diff.settings?.join(", ")],
+    ["Variables", diff.variables?.join(", ")],
+    ["Files", diff.files?.join(", ")],
+    ["Jobs that run", diff.jobs?.join(", ")],
+  ].filter(([, value]) => value);
+  return html`
+    ${diff.services.map((change) => html`<${ServiceChange} change=${change} />`)}
+    ${project.length > 0 && html`<div class="change"><h3>Project</h3><${Facts} of=${project} /></div>`}
+    ${diff.services.length === 0 && project.length === 0 && html`<${Empty} title="No service or setting differs" />`}
+    ${diff.warnings?.map((warning) => html`<${Notice} tone="warn">${warning}<//>`)}
+    ${diff.confirm && html`<${Notice} tone="warn">This change requires <code>${diff.confirm.flags}</code> on the command line: ${diff.confirm.reason}<//>`}`;
+}
+
+// Changes requires the read role.
+export const Changes = ({ from, to }) => html`<${Loaded} result=${useGet(`v1/revisions/${from}/diff/${to}`, { every: 0 })}>${(diff) => html`<${Summary} diff=${diff} />`}<//>`;

@@ -5,8 +5,9 @@ import { useStatus } from "../core/cluster.js";
 import * as format from "../core/format.js";
 import { html } from "../core/html.js";
 import { useGet } from "../core/poll.js";
+import { useRole } from "../core/session.js";
 import { Empty, Facts, Header, Link, Loaded, NotFound, Notice, Panel, State, Tag, Time } from "../parts/basics.js";
-import { FileDiff } from "../parts/diff.js";
+import { Changes, FileDiff } from "../parts/diff.js";
 import { Table } from "../parts/table.js";
 import { InstanceTable } from "./instances.js";
 
@@ -93,7 +94,7 @@ function Release({ release: r, parent }) {
     <//>
     ${r.why && html`<${Notice} tone=${r.state === "failed" ? "bad" : "warn"}>${format.capitalize(r.why)}<//>`}
     <${Panel} title=${from ? `Changes from revision ${from}` : "Changes"}>
-      <p class="padded">${r.change}</p>
+      ${useRole("read") && from ? html`<${Changes} from=${from} to=${r.revision} />` : html`<p class="padded">${r.change}</p>`}
     <//>
     <${Restricted} role="admin" what="see the compose file"><${Panel} title="Compose file"><${FileDiff} from=${from} to=${r.revision} /><//><//>
     <${Panel} title="Images"><div class="stacked"><${Table} label="Images" columns=${imageColumns} rows=${Object.entries(r.images)} limit=${20} rowKey=${([name]) => name} /></div><//>`;
