@@ -26,6 +26,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/idle"
 	"github.com/supervisord/supervisord/supervisor/images"
 	"github.com/supervisord/supervisord/supervisor/instances"
+	"github.com/supervisord/supervisord/supervisor/internal/redact"
 	"github.com/supervisord/supervisord/supervisor/internal/served"
 	"github.com/supervisord/supervisord/supervisor/internal/symptoms"
 	"github.com/supervisord/supervisord/supervisor/internal/volumes"
@@ -83,6 +84,8 @@ func New(ctx context.Context, o Options) (s *Supervisor, err error) {
 		options: o, replica: replica.New(), file: compose.File{Path: o.Config, Overrides: o.Overrides, Environ: o.Environ}, keys: seal.New(o.StateDir),
 		notify: systemd.FromEnv(o.Getenv),
 	}
+	o.Log = redact.Logger(o.Log, s.replica.Current)
+	s.options.Log = o.Log
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, s.Close(context.WithoutCancel(ctx)))

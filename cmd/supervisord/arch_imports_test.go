@@ -17,7 +17,7 @@ func mayImport() map[string][]string {
 		"raftstore/pki":              nil,
 		"raftstore/wire":             {"raftstore/internal/raftlog", "raftstore/pki"},
 		"systemd":                    nil,
-		"supervisor/probe":           nil,
+		"supervisor/probe":           {"internal/quote"},
 		"supervisor/seal":            nil,
 		"supervisor/tick":            nil,
 		"supervisor/session":         nil,
@@ -30,11 +30,11 @@ func mayImport() map[string][]string {
 		"supervisor/capacity":      {"autoscale"},
 		"supervisor/history":       {"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/served", "supervisor/state"},
 		"supervisor/forecast":      {"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/served", "supervisor/state"},
-		"supervisor/notify":        {"supervisor/exchange", "supervisor/problems", "supervisor/state", "supervisor/tick", "supervisor/wording"},
+		"supervisor/notify":        {"internal/quote", "supervisor/exchange", "supervisor/internal/redact", "supervisor/problems", "supervisor/state", "supervisor/tick", "supervisor/wording"},
 		"supervisor/wording":       {"supervisor/state"},
 		"supervisor/problems":      {"autoscale", "supervisor/capacity", "supervisor/internal/served", "supervisor/state"},
 		"supervisor/sample":        {"autoscale", "lbconfig/accesslog", "lbconfig/logfile", "supervisor/exchange"},
-		"supervisor/compose":       {"autoscale", "backup", "backup/sink", "internal/textfile", "lbconfig", "supervisor/compose/values", "supervisor/problems", "supervisor/state"},
+		"supervisor/compose":       {"autoscale", "backup", "backup/sink", "internal/textfile", "lbconfig", "supervisor/compose/values", "supervisor/internal/redact", "supervisor/problems", "supervisor/state"},
 		"supervisor/compose/watch": {"supervisor/compose", "supervisor/state"},
 		"supervisor/compose/draft": {"internal/textfile", "supervisor/compose", "supervisor/compose/internal/proxyconf", "supervisor/state"},
 
@@ -43,14 +43,14 @@ func mayImport() map[string][]string {
 		"supervisor/exchange": {"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/plan", "supervisor/problems", "supervisor/state"},
 		// The daemon's components do not import each other, except that engine
 		// uses the types of its callers.
-		"supervisor/replica":          {"raftstore", "supervisor/exchange", "supervisor/state"},
+		"supervisor/replica":          {"raftstore", "supervisor/exchange", "supervisor/internal/redact", "supervisor/state"},
 		"supervisor/lead":             {"autoscale", "supervisor/capacity", "supervisor/exchange", "supervisor/plan", "supervisor/state", "supervisor/tick"},
 		"supervisor/membership":       {"raftstore", "raftstore/pki", "raftstore/wire", "supervisor/exchange", "supervisor/seal", "supervisor/state", "supervisor/tick"},
 		"supervisor/internal/volumes": {"supervisor/state"},
-		"supervisor/specsync":         {"supervisor/state"},
+		"supervisor/specsync":         {"supervisor/internal/redact", "supervisor/state"},
 		"supervisor/telemetry":        {"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/exchange", "supervisor/history", "supervisor/plan", "supervisor/problems", "supervisor/internal/served", "supervisor/state", "supervisor/tick"},
-		"supervisor/tasks":            {"internal/ctxtime", "internal/volumetool", "backup", "backup/dump", "backup/sink", "supervisor/exchange", "supervisor/internal/pitr", "supervisor/plan", "supervisor/state", "supervisor/tick"},
-		"supervisor/appmetric":        {"supervisor/state"},
+		"supervisor/tasks":            {"backup", "backup/dump", "backup/sink", "internal/ctxtime", "internal/quote", "internal/volumetool", "supervisor/exchange", "supervisor/internal/pitr", "supervisor/plan", "supervisor/state", "supervisor/tick"},
+		"supervisor/appmetric":        {"internal/quote", "supervisor/internal/redact", "supervisor/state"},
 		"supervisor/statuspage":       {"supervisor/exchange", "supervisor/problems", "supervisor/internal/served", "supervisor/state"},
 		"supervisor/databases":        {"backup/dump", "supervisor/exchange", "supervisor/plan", "supervisor/state"},
 		"supervisor/certs":            {"lbconfig", "supervisor/exchange", "supervisor/internal/dnszone", "supervisor/plan", "supervisor/seal", "supervisor/state"},
@@ -61,16 +61,16 @@ func mayImport() map[string][]string {
 		"supervisor/images":           {"supervisor/exchange", "supervisor/state"},
 		"supervisor/release":          {"supervisor/exchange", "supervisor/plan", "supervisor/state"},
 		"supervisor/health":           {"lbconfig", "supervisor/exchange", "supervisor/probe", "supervisor/state", "supervisor/tick"},
-		"supervisor/agent":            {"internal/ctxtime", "lbconfig", "supervisor/state", "supervisor/tick"},
+		"supervisor/agent":            {"internal/ctxtime", "lbconfig", "supervisor/internal/redact", "supervisor/state", "supervisor/tick"},
 		"supervisor/network":          {"internal/ctxtime", "supervisor/plan", "supervisor/relay", "supervisor/state", "supervisor/tick"},
 		"supervisor/engine/relays":    {"internal/selfimage", "internal/vip", "supervisor/engine", "supervisor/internal/names", "supervisor/internal/sidecar", "supervisor/network", "supervisor/relay", "supervisor/state"},
-		"supervisor/engine":           {"internal/volumetool", "internal/imagestream", "supervisor/adoption", "supervisor/agent", "supervisor/engine/progress", "supervisor/exchange", "supervisor/release", "supervisor/session", "supervisor/state"},
+		"supervisor/engine":           {"internal/imagestream", "internal/quote", "internal/volumetool", "supervisor/adoption", "supervisor/agent", "supervisor/engine/progress", "supervisor/exchange", "supervisor/release", "supervisor/session", "supervisor/state"},
 		"supervisor/peer":             {"lbconfig/accesslog", "supervisor/exchange", "supervisor/session", "supervisor/state"},
 		"supervisor/api/page":         nil,
 		"supervisor/api/signin":       nil,
 		"supervisor/api/runbook":      {"docs"},
 		"docs":                        nil,
-		"supervisor/api":              {"autoscale", "internal/logfilter", "supervisor/internal/scalekeys", "internal/ctxtime", "internal/imagestream", "lbconfig", "lbconfig/accesslog", "supervisor/api/page", "supervisor/api/runbook", "supervisor/api/series", "supervisor/api/signin", "supervisor/capacity", "supervisor/internal/diff", "supervisor/exchange", "supervisor/internal/audit", "supervisor/internal/openapi", "supervisor/internal/peercred", "supervisor/internal/served", "supervisor/internal/symptoms", "supervisor/plan", "supervisor/problems", "supervisor/session", "supervisor/state", "supervisor/wording"},
+		"supervisor/api":              {"autoscale", "internal/ctxtime", "internal/imagestream", "internal/logfilter", "lbconfig", "lbconfig/accesslog", "supervisor/api/page", "supervisor/api/runbook", "supervisor/api/series", "supervisor/api/signin", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/audit", "supervisor/internal/diff", "supervisor/internal/openapi", "supervisor/internal/peercred", "supervisor/internal/redact", "supervisor/internal/scalekeys", "supervisor/internal/served", "supervisor/internal/symptoms", "supervisor/plan", "supervisor/problems", "supervisor/session", "supervisor/state", "supervisor/wording"},
 		"supervisor/listen":           {"raftstore/pki", "supervisor/api", "supervisor/api/signin", "supervisor/internal/audit"},
 		"supervisor/api/series":       {"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/served", "supervisor/internal/scalekeys", "supervisor/state", "supervisor/wording"},
 
@@ -97,6 +97,10 @@ func mayImport() map[string][]string {
 
 		"internal/volumetool": {"internal/ctxtime"},
 
+		"supervisor/internal/redact": {"internal/quote", "supervisor/state"},
+
+		"internal/quote": nil,
+
 		"supervisor/engine/progress": {"supervisor/exchange"},
 		"supervisor/engine/build":    {"supervisor/engine", "supervisor/engine/progress"},
 
@@ -105,6 +109,7 @@ func mayImport() map[string][]string {
 		"supervisor/internal/symptoms": {"supervisor/exchange", "supervisor/problems", "supervisor/state"},
 
 		"supervisor": {
+			"supervisor/internal/redact",
 			"autoscale", "backup", "backup/dump", "lbconfig/accesslog", "lbconfig/nginx", "raftstore", "raftstore/pki", "raftstore/wire", "systemd",
 			"supervisor/internal/names", "supervisor/internal/pitr", "supervisor/internal/tunnel",
 			"supervisor/internal/publish",

@@ -18,7 +18,9 @@ import (
 // round is the state of one call of Apply.
 type round struct {
 	*Applier
-	cfg lbconfig.Config
+	// store is the Applier's store with the private files of cfg.
+	store store
+	cfg   lbconfig.Config
 	// live is the generation that current points to. serving is the generation
 	// that nginx reported, or 0 if none. They differ after a kill between the
 	// swap and the reload, or if nginx is not running.
@@ -39,7 +41,7 @@ type round struct {
 // begin starts a round: it removes leftovers, reads the live generation and
 // renders the wanted one.
 func (a *Applier) begin(ctx context.Context, cfg lbconfig.Config) (*round, error) {
-	r := &round{Applier: a, cfg: cfg, services: map[string]string{}, rejected: map[string]string{}}
+	r := &round{Applier: a, store: a.store.forConfig(cfg), cfg: cfg, services: map[string]string{}, rejected: map[string]string{}}
 	if err := a.main.removeCopy(); err != nil {
 		return nil, err
 	}
@@ -129,7 +131,7 @@ func (r *round) differs() bool {
 
 // run applies the wanted configuration.
 func (r *round) run(ctx context.Context) (lbconfig.Outcome, error) {
-	if err := r.store.writeTexts(r.cfg); err != nil {
+	if err := errors.Join(r.store.writeTexts(r.cfg), r.store.restrict()); err != nil {
 		return r.unchanged(), err
 	}
 	pushed, err := r.push(ctx)

@@ -22,7 +22,11 @@ type tree struct {
 }
 
 // store is the directory of generations.
-type store struct{ root string }
+type store struct {
+	root string
+	// private holds the names of the files that only their owner may read.
+	private map[string]bool
+}
 
 const (
 	currentLink = "current"
@@ -107,7 +111,7 @@ func (s store) put(n uint64, name string, data []byte, live tree) error {
 		}
 		// Not every file system supports hard links, so fall back to writing.
 	}
-	if err := os.WriteFile(file, data, 0o644); err != nil {
+	if err := os.WriteFile(file, data, s.mode(name)); err != nil {
 		return fmt.Errorf("writing generation %d: %w", n, err)
 	}
 	return nil
@@ -134,7 +138,8 @@ func (s store) sync(t tree, live tree) error {
 	return syncFile(s.dir(t.number))
 }
 
-// replace writes a file atomically and durably, readable by nginx's workers.
+// replace writes a file atomically and durably. Unless the file is private, nginx's
+// workers can read it.
 func (s store) replace(file string, data []byte) error {
 	if err := s.swap(file, data, syncFile); err != nil {
 		return err
@@ -145,13 +150,13 @@ func (s store) replace(file string, data []byte) error {
 // swap replaces a file atomically, first flushing it with sync. If sync is nil,
 // the file may be empty after a power loss until keep is called.
 func (s store) swap(file string, data []byte, sync func(name string) error) error {
-	next := file + ".next"
+	next, mode := file+".next", s.mode(filepath.Base(file))
 	err := os.MkdirAll(s.root, 0o755)
 	if err == nil {
-		err = os.WriteFile(next, data, 0o644)
+		err = os.WriteFile(next, data, mode)
 	}
 	if err == nil {
-		err = os.Chmod(next, 0o644) // regardless of the umask
+		err = os.Chmod(next, mode) // regardless of the umask
 	}
 	if err == nil && sync != nil {
 		err = sync(next)

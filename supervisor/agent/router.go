@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/supervisor/internal/redact"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -85,7 +86,7 @@ func (r *router) failed(ctx context.Context, c state.Cluster, why error) error {
 		return why
 	}
 	const longest = 1000
-	text := strings.ToValidUTF8(why.Error(), "?")
+	text := strings.ToValidUTF8(redact.Of(c).Text(why.Error()), "?")
 	if len(text) > longest {
 		text = strings.ToValidUTF8(text[:longest], "") + "…"
 	}
@@ -124,6 +125,9 @@ func (r *router) follow(ctx context.Context, c state.Cluster, force bool) (wait 
 			r.at = time.Now()
 		}
 		r.applied, r.known, r.rejected = cfg, true, out.Rejected
+		if len(r.rejected) > 0 {
+			r.rejected = redact.Of(c).Values(r.rejected)
+		}
 	}
 	h, ok := c.Hosts.Get(r.Host)
 	if !ok {

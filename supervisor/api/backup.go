@@ -332,7 +332,7 @@ func (s *server) taskStream(w http.ResponseWriter, r *http.Request) {
 			s.Log.ErrorContext(r.Context(), "cannot encode response", "path", r.URL.Path, "err", err)
 			return
 		}
-		out.printf("data: %s\n\n", text)
+		out.printf("data: %s\n\n", out.redact(text))
 		if out.flush() != nil || a.Ended || !ok {
 			return
 		}

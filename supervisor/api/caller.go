@@ -42,6 +42,8 @@ type caller struct {
 	// through a session. expires is zero if the credential does not expire.
 	tokenHash string
 	expires   time.Time
+	// verbatim exempts a successful response from redaction.
+	verbatim bool
 	// details are the parameters of the request for the audit trail.
 	details []string
 }

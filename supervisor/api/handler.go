@@ -10,6 +10,7 @@ import (
 
 	"github.com/supervisord/supervisord/supervisor/api/signin"
 	"github.com/supervisord/supervisord/supervisor/internal/audit"
+	"github.com/supervisord/supervisord/supervisor/internal/redact"
 )
 
 // Options configures a handler. Log is required.
@@ -67,6 +68,7 @@ type server struct {
 	open quota
 	// failures counts failed authentications.
 	failures throttle
+	known    redact.Cache
 }
 
 // Handler returns a handler that serves the API, the metrics and the web UI. It
@@ -86,6 +88,7 @@ func Handler(b Backend, o Options) (http.Handler, error) {
 		o.SignIns = &signin.Desk{}
 	}
 	s := &server{Options: o, backend: b, open: quota{most: math.MaxInt, mostEach: maxStreams}}
+	s.backend.InstanceBackend = redactedLogs{b.InstanceBackend, s.secrets}
 	own := ofHost
 	if o.CombinedMetrics {
 		own = ofBoth

@@ -92,16 +92,22 @@ func (s *server) write(w http.ResponseWriter, r *http.Request, status int, body 
 		http.Error(w, `{"error":"internal error in the daemon"}`, http.StatusInternalServerError)
 		return
 	}
+	document := b.Bytes()
+	// For an anonymous caller, status 400 only repeats the request, and redacting that would confirm a guess.
+	c := callerOf(r)
+	if verbatim := status == http.StatusOK && c.verbatim || status == http.StatusBadRequest && c.role == ""; !verbatim {
+		document = s.redacted(r, document)
+	}
 	if err := setWriteDeadline(w); err != nil {
 		s.Log.ErrorContext(r.Context(), "cannot set response deadline", "err", err)
 	}
 	w.Header().Set("Content-Type", "application/json; charset=utf-8")
-	w.Header().Set("Content-Length", strconv.Itoa(b.Len()))
+	w.Header().Set("Content-Length", strconv.Itoa(len(document)))
 	w.WriteHeader(status)
 	if r.Method == http.MethodHead {
 		return
 	}
-	if _, err := w.Write(b.Bytes()); err != nil {
+	if _, err := w.Write(document); err != nil {
 		s.Log.DebugContext(r.Context(), "client disconnected", "path", r.URL.Path, "err", err)
 	}
 }

@@ -24,6 +24,8 @@ type route struct {
 	// unaudited exempts a route from the audit trail that changes nothing although its
 	// method is not GET.
 	unaudited bool
+	// verbatim exempts a route from redaction whose purpose is to return secrets.
+	verbatim bool
 	// unhealthy is set if the route also sends its response with status 503.
 	unhealthy bool
 	// Exactly one of answer and serve is set. answer returns the JSON response, and
@@ -120,6 +122,7 @@ func (s *server) protect(rt route) http.Handler {
 		if rt.needs != needsNothing {
 			c = s.authenticate(r)
 		}
+		c.verbatim = rt.verbatim
 		ctx, ended := s.untilRevoked(r, c)
 		defer ended()
 		r = r.WithContext(context.WithValue(ctx, callerKey{}, c))

@@ -119,7 +119,7 @@ func (s *server) releaseRoutes() []route {
 		{pattern: "GET /v1/revisions", needs: needsView, summary: "List revisions",
 			response: Releases{}, answer: s.releases},
 		{pattern: "GET /v1/revisions/{revision}", needs: needsAdmin, summary: "Get a revision with its compose file",
-			response: Release{}, answer: s.oneRelease},
+			response: Release{}, verbatim: true, answer: s.oneRelease},
 		{pattern: "POST /v1/rollback", needs: needsAdmin, summary: "Roll back to an earlier revision",
 			request: Rollback{}, response: Deployed{}, answer: s.rollback},
 		{pattern: "GET /v1/canary", needs: needsView, summary: "Get the current or most recent canary",

@@ -88,6 +88,8 @@ type streamWriter struct {
 	err     error
 	// logs reports whether the caller may read container output.
 	logs bool
+	// redact prepares a JSON document for the caller.
+	redact func([]byte) []byte
 	// end must be called when the stream has ended.
 	end func()
 }
@@ -105,7 +107,7 @@ func (s *server) beginStream(w http.ResponseWriter, r *http.Request) (*streamWri
 	}
 	// A buffering nginx would delay events and log lines.
 	w.Header().Set("X-Accel-Buffering", "no")
-	out := &streamWriter{w: w, control: control, end: func() {}}
+	out := &streamWriter{w: w, control: control, end: func() {}, redact: func(document []byte) []byte { return s.redacted(r, document) }}
 	if s.Trusted {
 		return out, nil
 	}
@@ -174,5 +176,5 @@ func (o *streamWriter) data(name string, id uint64, value any) {
 	if name != "" {
 		o.printf("event: %s\n", name)
 	}
-	o.printf("id: %d\ndata: %s\n\n", id, text)
+	o.printf("id: %d\ndata: %s\n\n", id, o.redact(text))
 }

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/redact"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -253,7 +254,8 @@ func (r *Reader) keep(ctx context.Context, due round, found []measured, errs []e
 	}
 	failure := ""
 	if err := errors.Join(errs...); err != nil {
-		failure = firstLine(err.Error())
+		c, _ := r.Cluster.Current()
+		failure = firstLine(redact.Of(c).Truncated(err.Error()))
 	}
 	if failure != "" && s.failure == "" {
 		r.Log.WarnContext(ctx, "cannot read a service's custom metric; the service will not scale in on it", "service", due.service, "err", failure)

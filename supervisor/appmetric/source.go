@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
+	"github.com/supervisord/supervisord/internal/quote"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -72,7 +73,8 @@ func find(page io.Reader, m state.OwnMetric) (measured, error) {
 	parser := expfmt.NewTextParser(model.UTF8Validation)
 	families, err := parser.TextToMetricFamilies(bytes.NewReader(lines))
 	if err != nil {
-		return measured{}, err
+		// The parser's error quotes the response.
+		return measured{}, fmt.Errorf("invalid Prometheus format: %s", quote.Output(err.Error()))
 	}
 	family := families[m.Name]
 	if family == nil {
@@ -160,12 +162,12 @@ func runCommand(ctx context.Context, in Runtime, container string, argv []string
 		return measured{}, err
 	}
 	if code != 0 {
-		return measured{}, fmt.Errorf("%s exited with code %d: %s", argv[0], code, firstLine(stderr.String()+stdout.String()))
+		return measured{}, fmt.Errorf("%s exited with code %d: %s", argv[0], code, quote.Output(stderr.String()+stdout.String()))
 	}
 	text := strings.TrimSpace(stdout.String())
 	x, err := strconv.ParseFloat(text, 64)
 	if errors.Is(err, strconv.ErrSyntax) {
-		return measured{}, fmt.Errorf("%s printed %q, expected one number", argv[0], firstLine(text))
+		return measured{}, fmt.Errorf("%s did not print one number: %s", argv[0], quote.Output(text))
 	}
 	if err := usable(x); err != nil {
 		return measured{}, fmt.Errorf("%s printed %w", argv[0], err)
@@ -184,8 +186,8 @@ func (l *limited) Write(p []byte) (int, error) {
 
 func firstLine(text string) string {
 	line, _, _ := strings.Cut(strings.TrimSpace(strings.ToValidUTF8(text, "?")), "\n")
-	if r := []rune(line); len(r) > 200 {
-		line = string(r[:200]) + "…"
+	if r := []rune(line); len(r) > 300 {
+		line = string(r[:300]) + "…"
 	}
 	return line
 }

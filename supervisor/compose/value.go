@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/supervisord/supervisord/supervisor/internal/redact"
 )
 
 // place is a path in the file. Its elements are keys, or indexes such as "[0]"
@@ -143,8 +145,8 @@ func (v *value) item(part string) *value {
 }
 
 // written returns the quoted scalar before interpolation, because the
-// interpolated value may be a secret.
-func (v *value) written() string { return quote(v.raw) }
+// interpolated value may be a secret. It omits the password of a URL.
+func (v *value) written() string { return quote(redact.Secrets{}.Text(v.raw)) }
 
 // plain converts v to what a YAML decoder would return, omitting the places for
 // which drop returns true.

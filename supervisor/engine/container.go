@@ -20,6 +20,7 @@ import (
 	"github.com/docker/go-connections/nat"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/supervisord/supervisord/internal/quote"
 	"github.com/supervisord/supervisord/supervisor/agent"
 )
 
@@ -159,11 +160,7 @@ func (p Parking) Call(ctx context.Context, id string, command []string) error {
 		return err
 	}
 	const longest = 500
-	text := strings.ToValidUTF8(strings.TrimSpace(said.String()), "?")
-	if len(text) > longest {
-		text = "…" + strings.ToValidUTF8(text[len(text)-longest:], "")
-	}
-	return fmt.Errorf("%s exited with code %d: %s", command[0], code, text)
+	return fmt.Errorf("%s exited with code %d: %s", command[0], code, quote.Tail(said.String(), longest))
 }
 
 // Stop sends the container's stop signal, kills the container after grace

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/redact"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/wording"
 )
@@ -29,8 +30,9 @@ type message struct {
 
 func newMessage(c state.Cluster, host, receiver string, at time.Time, events []state.Event) message {
 	m := message{cluster: c.ID, project: cmp.Or(c.Spec.Project, c.ID), host: host, at: at.UTC()}
+	secrets := redact.Of(c)
 	for _, e := range events {
-		m.events = append(m.events, wording.Told(e))
+		m.events = append(m.events, secrets.Notification(wording.Told(e)))
 	}
 	m.id = fmt.Sprintf("%s-%s-%d-%d", c.ID, receiver, events[0].Seq, events[len(events)-1].Seq)
 	return m

@@ -18,6 +18,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/quote"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -203,7 +204,7 @@ func do(client *http.Client, req *http.Request) error {
 	defer answer.Body.Close()
 	body, _ := io.ReadAll(io.LimitReader(answer.Body, 4<<10)) // the status suffices if this fails
 	if answer.StatusCode < 200 || answer.StatusCode > 299 {
-		err := fmt.Errorf("the receiver responded with %s: %s", answer.Status, strings.Join(strings.Fields(clean(string(body), 200)), " "))
+		err := fmt.Errorf("the receiver responded with %s: %s", answer.Status, quote.Output(string(body)))
 		return httpFailure(err, answer, time.Now())
 	}
 	return nil

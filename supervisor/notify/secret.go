@@ -1,9 +1,11 @@
 package notify
 
 import (
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
+	"net/url"
 	"os"
 	"strings"
 )
@@ -45,7 +47,7 @@ type secrets struct{ url, token, key string }
 // echo them.
 func (s secrets) redact(err error) error {
 	text := err.Error()
-	for _, secret := range []string{s.url, s.token, s.key} {
+	for _, secret := range append([]string{s.url, s.token, s.key}, partsOf(s.url)...) {
 		if len(secret) > 3 {
 			text = strings.ReplaceAll(text, secret, "***")
 		}
@@ -56,4 +58,17 @@ func (s secrets) redact(err error) error {
 	f := failureOf(err)
 	f.error = errors.New(text)
 	return f
+}
+
+// partsOf returns the forms in which a secret URL reaches its server.
+func partsOf(secret string) []string {
+	u, err := url.Parse(secret)
+	if err != nil {
+		return nil
+	}
+	parts := []string{u.EscapedPath(), u.RawQuery}
+	if password, ok := u.User.Password(); ok {
+		parts = append(parts, base64.StdEncoding.EncodeToString([]byte(u.User.Username()+":"+password)), password)
+	}
+	return parts
 }

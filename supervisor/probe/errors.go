@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"strings"
+
+	"github.com/supervisord/supervisord/internal/quote"
 )
 
 // Kinds of server failure. Every error from Probe that the caller did not cause
@@ -53,6 +56,10 @@ func classify(ctx context.Context, doing string, err, otherwise error) error {
 		return fmt.Errorf("%s: %w", doing, ctx.Err())
 	}
 	kind, why := otherwise, err.Error()
+	// net/http quotes what it cannot parse.
+	if before, sent, ok := strings.Cut(why, ` "`); ok && strings.Contains(before, "malformed") {
+		why = strings.TrimSuffix(before, ":") + ": " + quote.Output(strings.TrimSuffix(sent, `"`))
+	}
 	var timeout net.Error
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) || errors.As(err, &timeout) && timeout.Timeout() {
 		kind, why = ErrTimeout, "no response in time"

@@ -13,6 +13,8 @@ import (
 	"path"
 	"strconv"
 	"strings"
+
+	"github.com/supervisord/supervisord/internal/quote"
 )
 
 // Record types of FastCGI 1.0.
@@ -58,7 +60,7 @@ func askFastCGI(conn net.Conn, s Script, variables []variable) (*http.Response, 
 	// php-fpm reports these as 404 and 403, which an application may also send.
 	for _, text := range []string{"Primary script unknown", "Unable to open primary script", "security.limit_extensions"} {
 		if bytes.Contains(stderr, []byte(text)) {
-			return nil, badAnswer("cannot run %s; check x-ingress.fastcgi: %s", file, printable(string(stderr[:min(len(stderr), maxQuote)])))
+			return nil, badAnswer("cannot run %s; check x-ingress.fastcgi: %s", file, quote.Output(string(stderr)))
 		}
 	}
 	return cgiResponse(stdout)
@@ -109,7 +111,7 @@ func cgiResponse(output []byte) (*http.Response, error) {
 	r := bufio.NewReader(bytes.NewReader(output))
 	header, err := textproto.NewReader(r).ReadMIMEHeader()
 	if err != nil {
-		return nil, badAnswer("the response has no valid headers: %q", output[:min(len(output), maxQuote)])
+		return nil, badAnswer("the response has no valid headers: %s", quote.Output(string(output)))
 	}
 	status := "200 OK"
 	if header.Get("Location") != "" {
@@ -119,7 +121,7 @@ func cgiResponse(output []byte) (*http.Response, error) {
 	number, _, _ := strings.Cut(status, " ")
 	code, err := strconv.Atoi(number)
 	if err != nil {
-		return nil, badAnswer("the response has the invalid status %q", status[:min(len(status), maxQuote)])
+		return nil, badAnswer("the response has an invalid status: %s", quote.Output(status))
 	}
 	return &http.Response{Status: status, StatusCode: code, Header: http.Header(header), Body: io.NopCloser(r)}, nil
 }

@@ -9,6 +9,8 @@ import (
 	"net"
 	"net/http"
 	"strings"
+
+	"github.com/supervisord/supervisord/internal/quote"
 )
 
 // overHTTP2 returns a transport for HTTP/2 without TLS on conn, as used by gRPC
@@ -68,7 +70,7 @@ func (p *Prober) askGRPC(ctx context.Context, c Check) error {
 	case status == "12":
 		return badAnswer("%s: the server has no health service (grpc.health.v1.Health)", doing)
 	case status != "0":
-		return badAnswer("%s: status %s: %s", doing, printable(status), printable(text))
+		return badAnswer("%s: status %s: %s", doing, printable(status), quote.Output(text))
 	}
 	return servingStatus(doing, body)
 }

@@ -12,6 +12,8 @@ import (
 	"net/url"
 	"strings"
 	"unicode"
+
+	"github.com/supervisord/supervisord/internal/quote"
 )
 
 const (
@@ -19,9 +21,9 @@ const (
 	userAgent = "supervisord/health"
 	// maxBody limits how much of a response is read. Health pages are smaller.
 	maxBody = 64 << 10
-	// maxQuote is the number of bytes of a bad response's body quoted in an
-	// error.
-	maxQuote = 200
+	// maxQuote is the number of bytes of a bad response's body that are read for an
+	// error. It usually includes the title of an HTML page.
+	maxQuote = 2 << 10
 )
 
 // newHTTPClient returns a client that does not reuse connections, because a
@@ -78,18 +80,18 @@ func checkResponse(ctx context.Context, doing string, res *http.Response, c Chec
 	}
 	if !pass(res.StatusCode) {
 		// Ignore read errors. The status is already bad.
-		quote, _ := io.ReadAll(io.LimitReader(res.Body, maxQuote))
-		if len(quote) == 0 {
+		body, _ := io.ReadAll(io.LimitReader(res.Body, maxQuote))
+		if len(body) == 0 {
 			return badAnswer("%s: %s", doing, printable(res.Status))
 		}
-		return badAnswer("%s: %s: %s", doing, printable(res.Status), printable(string(quote)))
+		return badAnswer("%s: %s: %s", doing, printable(res.Status), quote.Output(string(body)))
 	}
 	body, err := io.ReadAll(io.LimitReader(res.Body, maxBody))
 	if err != nil {
 		return classify(ctx, fmt.Sprintf("%s: %s: body", doing, printable(res.Status)), err, ErrBadAnswer)
 	}
 	if !bytes.Contains(body, []byte(c.Pass.Body)) {
-		return badAnswer("%s: %s: the body does not contain %q: %s", doing, printable(res.Status), c.Pass.Body, printable(string(body[:min(len(body), maxQuote)])))
+		return badAnswer("%s: %s: the body does not contain %q: %s", doing, printable(res.Status), c.Pass.Body, quote.Output(string(body)))
 	}
 	return nil
 }

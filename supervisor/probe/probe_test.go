@@ -157,7 +157,7 @@ func TestHTTP(t *testing.T) {
 		{"200", 200, "fine", nil, nil},
 		{"204", 204, "", nil, nil},
 		{"a redirect is good and not followed", 302, "", nil, nil},
-		{"503 with a reason", 503, "database\n\x1b[31mgone\x00", ErrBadAnswer, []string{"GET /health?deep=1: 503 Service Unavailable: database [31mgone"}},
+		{"503 with a reason", 503, "database\n\x1b[31mgone\x00", ErrBadAnswer, []string{"GET /health?deep=1: 503 Service Unavailable: «database [31mgone»"}},
 		{"500 without a body", 500, "", ErrBadAnswer, []string{"GET /health?deep=1: 500 Internal Server Error"}},
 		{"404", 404, "404 page not found", ErrBadAnswer, []string{"404 Not Found"}},
 	} {
@@ -200,7 +200,7 @@ func TestHTTPRequestAndPass(t *testing.T) {
 	}{
 		{"all is as expected", func(*Check) {}, nil, nil},
 		{"another host", func(c *Check) { c.Request.Host = "" }, ErrBadAnswer, []string{"400 Bad Request"}},
-		{"another body", func(c *Check) { c.Pass.Body = "GET" }, ErrBadAnswer, []string{`POST /: 202 Accepted: the body does not contain "GET": POST deep`}},
+		{"another body", func(c *Check) { c.Pass.Body = "GET" }, ErrBadAnswer, []string{`POST /: 202 Accepted: the body does not contain "GET": «POST deep`}},
 		{"another status", func(c *Check) { c.Pass.Status = func(s int) bool { return s == 200 } }, ErrBadAnswer, []string{"202 Accepted"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

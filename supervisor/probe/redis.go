@@ -6,6 +6,8 @@ import (
 	"io"
 	"net"
 	"strings"
+
+	"github.com/supervisord/supervisord/internal/quote"
 )
 
 // maxRedisLine limits the response to PING.
@@ -21,7 +23,7 @@ func askRedis(conn net.Conn) error {
 	line, err := bufio.NewReader(io.LimitReader(conn, maxRedisLine)).ReadString('\n')
 	if err != nil {
 		if line != "" {
-			return badAnswer("PING: not a Redis response: %s", printable(line))
+			return badAnswer("PING: not a Redis response: %s", quote.Output(line))
 		}
 		return fmt.Errorf("PING: %w", err)
 	}

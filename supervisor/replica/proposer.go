@@ -9,6 +9,7 @@ import (
 
 	"github.com/supervisord/supervisord/raftstore"
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/redact"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -57,7 +58,8 @@ const (
 // to be committed. A proposal that no leader accepted is retried until the
 // timeout, but one that may have been committed is not.
 func (p Proposer) Propose(ctx context.Context, cmds ...state.Command) error {
-	index, err := p.propose(ctx, cmds...)
+	c, _ := p.replica.Current()
+	index, err := p.propose(ctx, redact.Commands(c, cmds)...)
 	if index == 0 {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/redact"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -273,7 +274,7 @@ func (s *Sync) problem(ctx context.Context, c state.Cluster, err error) error {
 		s.log.ErrorContext(ctx, "the compose file is invalid, the previous configuration stays active", "err", err)
 		s.reported = err.Error()
 	}
-	return s.report(ctx, c, err.Error())
+	return s.report(ctx, c, redact.Of(c).Text(err.Error()))
 }
 
 // resolved clears the reported problem.

@@ -14,6 +14,7 @@ import (
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump"
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/internal/quote"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -46,7 +47,11 @@ type commandError struct {
 }
 
 func (e *commandError) Error() string {
-	return strings.TrimSuffix(fmt.Sprintf("the %s command exited with code %d: %s", e.key, e.code, e.output), ": ")
+	text := fmt.Sprintf("the %s command exited with code %d", e.key, e.code)
+	if e.output == "" {
+		return text
+	}
+	return text + ": " + quote.Tail(e.output, len(e.output))
 }
 
 // rejectsData reports whether err shows that a restore or check command ran and failed.

@@ -328,9 +328,9 @@ func TestRestoreTestWaitsForTheFinalServer(t *testing.T) {
 		"init script that logs": {stage: until(30*time.Minute, socketOnly), logging: true, after: 30 * time.Minute},
 		"loopback during init":  {stage: until(30*time.Second, stageLoopback), after: 30 * time.Second},
 		"loopback permanently":  {stage: until(time.Hour, stageLoopback), after: steadyFor},
-		"hung init script":      {stage: until(time.Hour, socketOnly), after: scratchReady, err: "last words): the image is still initializing"},
+		"hung init script":      {stage: until(time.Hour, socketOnly), after: scratchReady, err: "last words»): the image is still initializing"},
 		"rejected login":        {stage: until(0, 0), logging: true, ready: errors.New("access denied"), after: scratchReady, err: "access denied"},
-		"exit":                  {stage: func(time.Duration) (int, error) { return 0, ErrNotRunning }, err: "ready (its log ends with: last words)"},
+		"exit":                  {stage: func(time.Duration) (int, error) { return 0, ErrNotRunning }, err: "ready (see its log: «last words»)"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump"
+	"github.com/supervisord/supervisord/internal/quote"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -220,5 +221,5 @@ func (k *Runner) scratchLog(ctx context.Context, id string) string {
 	case log == "":
 		return ""
 	}
-	return " (its log ends with: " + log + ")"
+	return " (see its log: " + quote.Tail(log, len(log)) + ")"
 }

@@ -86,6 +86,8 @@ type site struct {
 	name string
 	// address is the loopback address on which instances are published.
 	address string
+	// log is the daemon's log.
+	log *testenv.Log
 }
 
 // start runs a daemon with a compose file built from the service's keys, and
@@ -155,7 +157,7 @@ func newSite(t testing.TB, binary, healthEvery string) *site {
 	// parallel tests from competing for those ports.
 	address := fmt.Sprintf("127.%d.%d.%d", 64+rand.IntN(64), rand.IntN(256), 1+rand.IntN(254))
 	r.Env = append(r.Env, "SUPERVISORD_ADDRESS="+address)
-	return &site{Rig: r, t: t, ctx: ctx, healthEvery: healthEvery, name: "backend", address: address}
+	return &site{Rig: r, t: t, ctx: ctx, healthEvery: healthEvery, name: "backend", address: address, log: log}
 }
 
 // file returns a compose file with one backend.

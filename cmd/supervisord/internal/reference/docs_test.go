@@ -28,6 +28,7 @@ func TestDocsAreUpToDate(t *testing.T) {
 		"docs/reference/configuration.md": configuration(t),
 		"docs/reference/metrics.md":       metrics(t),
 		"docs/reference/commands.md":      commandPage(),
+		"docs/reference/api.md":           apiPage(t),
 	}
 	maps.Copy(pages, manPages(t))
 	for _, name := range slices.Sorted(maps.Keys(pages)) {

@@ -26,6 +26,9 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
+	if os.Getenv("LEAK") != "" {
+		leak()
+	}
 	if os.Getenv("NAMED") != "" {
 		log.Fatal(serveNamed(name))
 	}

@@ -1,0 +1,76 @@
+// Package quote marks a container's output within a message. The marks survive when the
+// message becomes part of an event, problem or alert, so the output can be removed for
+// readers who may not read logs.
+package quote
+
+import (
+	"html"
+	"regexp"
+	"strings"
+	"unicode"
+)
+
+// Open and Close enclose output. Ellipsis marks where it was truncated.
+const (
+	Open     = "«"
+	Close    = "»"
+	Ellipsis = "…"
+)
+
+// maxRunes is the maximum length of quoted output.
+const maxRunes = 200
+
+var (
+	htmlPage  = regexp.MustCompile(`(?i)^\s*(<\?xml[^>]*>\s*)?(<!--[^>]*>\s*)*<(!doctype html|html|head|body)\b`)
+	htmlTitle = regexp.MustCompile(`(?is)<title[^>]*>([^<]+)</title>`)
+)
+
+// Output returns the start of a container's output as one printable line in marks. Of an
+// HTML page, it returns only the title.
+func Output(text string) string {
+	if htmlPage.MatchString(text) {
+		title := htmlTitle.FindStringSubmatch(text)
+		if title == nil {
+			return "an HTML page"
+		}
+		text = html.UnescapeString(title[1])
+	}
+	line := []rune(printable(text))
+	if len(line) > maxRunes {
+		return Open + string(line[:maxRunes]) + Ellipsis + Close
+	}
+	return Open + string(line) + Close
+}
+
+// Tail is like Output, but returns up to limit runes from the end.
+func Tail(text string, limit int) string {
+	line := []rune(printable(text))
+	if len(line) > limit {
+		return Open + Ellipsis + string(line[len(line)-limit:]) + Close
+	}
+	return Open + string(line) + Close
+}
+
+func printable(text string) string {
+	text = strings.Map(func(r rune) rune {
+		switch {
+		case r == '«' || r == '»':
+			return '"'
+		case !unicode.IsPrint(r):
+			return ' '
+		}
+		return r
+	}, strings.ToValidUTF8(text, "?"))
+	return strings.Join(strings.Fields(text), " ")
+}
+
+// quoted also matches output whose closing mark was truncated.
+var quoted = regexp.MustCompile(`(:? )?«[^»]*»?`)
+
+// Strip removes all quoted output from a message, with the colon that introduces it.
+func Strip(message string) string {
+	if !strings.Contains(message, Open) {
+		return message
+	}
+	return quoted.ReplaceAllString(message, "")
+}

@@ -1,0 +1,43 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+
+	"github.com/supervisord/supervisord/supervisor/internal/redact"
+)
+
+// secrets returns the cluster's current secrets.
+func (s *server) secrets() redact.Secrets {
+	c, _ := s.backend.Current()
+	return s.known.Of(c)
+}
+
+// redacted returns a JSON response without secrets, and without container output unless
+// the caller may read logs.
+func (s *server) redacted(r *http.Request, document []byte) []byte {
+	// A query that cannot be decoded is not repeated in decoded form either.
+	query, _ := url.QueryUnescape(r.URL.RawQuery)
+	sent := r.URL.Path + " " + r.URL.RawQuery + " " + query + " " + r.Header.Get("Last-Event-ID") + " " + r.Method
+	return s.secrets().Except(sent).JSON(document, callerOf(r).has(needsRead))
+}
+
+// redactedLogs removes secrets from the logs of callers other than administrators, who
+// can read the secrets anyway. It acts before lines are filtered, so that a search cannot
+// find a secret either.
+type redactedLogs struct {
+	InstanceBackend
+	secrets func() redact.Secrets
+}
+
+func (l redactedLogs) Logs(ctx context.Context, q LogQuery, stdout, stderr io.Writer) error {
+	if c, ok := ctx.Value(callerKey{}).(*caller); ok && c.has(needsAdmin) {
+		return l.InstanceBackend.Logs(ctx, q, stdout, stderr)
+	}
+	out, errs := &redact.LineWriter{To: stdout, Secrets: l.secrets}, &redact.LineWriter{To: stderr, Secrets: l.secrets}
+	err := l.InstanceBackend.Logs(ctx, q, out, errs)
+	return errors.Join(err, out.Flush(), errs.Flush())
+}

@@ -1,0 +1,104 @@
+package redact
+
+import (
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/supervisord/supervisord/internal/quote"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// Commands returns commands without the cluster's secrets in the text that reports a
+// failure, so that the secrets reach neither the Raft log nor anything derived from it.
+//
+// It omits the commands whose proposers compare their text with the state, and would
+// therefore repeat a changed command forever. Those proposers call Of themselves.
+func Commands(c state.Cluster, cmds []state.Command) []state.Command {
+	// Most commands have no such text, and need not collect the secrets.
+	secrets := sync.OnceValue(func() Secrets { return Of(c) })
+	clean := func(text string) string {
+		if text == "" {
+			return ""
+		}
+		return secrets().Truncated(text)
+	}
+	cmds = slices.Clone(cmds)
+	for i, cmd := range cmds {
+		cmds[i] = command(cmd, clean)
+	}
+	return cmds
+}
+
+func command(cmd state.Command, clean func(string) string) state.Command {
+	switch c := cmd.(type) {
+	case state.Fail:
+		c.Reason = clean(c.Reason)
+		return c
+	case state.ReportHealth:
+		c.Unhealthy = clean(c.Unhealthy)
+		return c
+	case state.ReportSlowStart:
+		c.Reason = clean(c.Reason)
+		return c
+	case state.InstanceResized:
+		c.Problem = clean(c.Problem)
+		return c
+	case state.Note:
+		c.Event = event(c.Event, clean)
+		return c
+	case state.FailCertOrder:
+		c.Error = clean(c.Error)
+		return c
+	case state.FinishTask:
+		c.Error, c.Detail = clean(c.Error), clean(c.Detail)
+		if c.Record != nil {
+			c.Record = new(*c.Record)
+			c.Record.Missing = values(c.Record.Missing, clean)
+		}
+		return c
+	case state.RaiseAlert:
+		c.Alert = alert(c.Alert, clean)
+		return c
+	case state.UpdateAlert:
+		c.Alert = alert(c.Alert, clean)
+		return c
+	case state.RecordAudit:
+		c.Entries = slices.Clone(c.Entries)
+		for i := range c.Entries {
+			c.Entries[i].Detail = withoutURLPasswords(c.Entries[i].Detail)
+		}
+		return c
+	}
+	return cmd
+}
+
+// Notification returns an event without secrets and without container output, for
+// recipients outside the cluster.
+func (s Secrets) Notification(e state.Event) state.Event {
+	return event(e, func(text string) string { return s.Text(quote.Strip(text)) })
+}
+
+// Values returns a copy of a map without secrets in its values.
+func (s Secrets) Values(m map[string]string) map[string]string { return values(m, s.Truncated) }
+
+func event(e state.Event, clean func(string) string) state.Event {
+	e.Reason, e.Detail, e.Message, e.Missing = clean(e.Reason), clean(e.Detail), clean(e.Message), values(e.Missing, clean)
+	if e.Alert != nil {
+		e.Alert = new(alert(*e.Alert, clean))
+	}
+	return e
+}
+
+func alert(a state.Alert, clean func(string) string) state.Alert {
+	a.Summary, a.Hint = clean(a.Summary), clean(a.Hint)
+	return a
+}
+
+func values(m map[string]string, clean func(string) string) map[string]string {
+	m = maps.Clone(m)
+	for key, text := range m {
+		m[key] = clean(text)
+	}
+	return m
+}
