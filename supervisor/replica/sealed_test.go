@@ -98,3 +98,10 @@ func TestFollowerFetchesTheKeyForLogAndSnapshot(t *testing.T) {
 		}
 	}
 }
+
+func TestOlderHostCannotJoinSealedCluster(t *testing.T) {
+	log, _ := sealingLog(t, state.Format)
+	if err := replica.NewProposer(log, log.replica).Propose(t.Context(), state.RegisterHost{Name: "b", Format: 7}); !errors.Is(err, state.ErrRefused) {
+		t.Errorf("got %v, want a refusal", err)
+	}
+}

@@ -175,6 +175,9 @@ func (cmd RegisterHost) apply(ch *change) error {
 	if _, denied := ch.Denied.Get(cmd.Server); denied && cmd.Server != "" {
 		return refuse("server %s was removed from the cluster", cmd.Server)
 	}
+	if ch.SealsSpecs && cmd.Format < 8 {
+		return refuse("host %s runs %s, which cannot read encrypted revisions; upgrade it first", cmd.Name, cmd.Version)
+	}
 	if known && h.Server != "" && h.Server != cmd.Server {
 		return refuse("host %q already exists with a different identity; remove it first or choose another name (--host)", cmd.Name)
 	}

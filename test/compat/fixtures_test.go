@@ -97,6 +97,7 @@ func (f fixture) open(t *testing.T) *opened {
 	must(t, err)
 	must(t, json.Unmarshal(data, &o.reported))
 
+	o.replica.UseCipher(seal.New(o.stateDir()))
 	store, err := raftstore.Open(t.Context(), raftstore.Config{Dir: o.stateDir(), Logger: slog.New(slog.DiscardHandler)}, o.replica)
 	must(t, err)
 	defer func() { must(t, store.Close(context.Background())) }()

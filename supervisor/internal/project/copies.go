@@ -121,12 +121,17 @@ func isLost(s state.Storage, path string) bool {
 // restores those of this host's containers after a reboot, for docker start and docker cp.
 // settled reports whether the state is current.
 func (k *Copies) Run(ctx context.Context, settled func() bool) error {
-	var revision, canary uint64
+	type version struct {
+		revision, canary uint64
+		settled          bool
+	}
+	var last version
 	for {
 		c, changed := k.Cluster.Current()
-		if settled() && (c.Spec.Revision != revision || c.Canary.ID != canary) {
-			revision, canary = c.Spec.Revision, c.Canary.ID
-			if err := k.tidy(); err != nil {
+		// A host without a leader restarts its containers, so they need their files even then.
+		if now := (version{c.Spec.Revision, c.Canary.ID, settled()}); now != last {
+			last = now
+			if err := k.tidy(now.settled); err != nil {
 				k.Log.WarnContext(ctx, "cannot update the copies of mounted files", "err", err)
 			}
 		}
@@ -138,7 +143,7 @@ func (k *Copies) Run(ctx context.Context, settled func() bool) error {
 	}
 }
 
-func (k *Copies) tidy() error {
+func (k *Copies) tidy(prune bool) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	c, _ := k.Cluster.Current()
@@ -151,6 +156,9 @@ func (k *Copies) tidy() error {
 				errs = append(errs, err)
 			}
 		}
+	}
+	if !prune {
+		return errors.Join(errs...)
 	}
 	used := map[string]bool{}
 	for _, spec := range retained(c) {

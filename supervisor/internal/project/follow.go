@@ -30,7 +30,7 @@ func (h *Host) trackedNames(spec state.Spec) (names []string) {
 	all := bindMounts(spec)
 	for _, m := range all {
 		written := slices.ContainsFunc(all, func(w state.Mount) bool { return !w.ReadOnly && within(m.Source, w.Source) })
-		if !written && (m.MustExist || within(m.Source, h.dir)) {
+		if !written && (within(m.Source, h.dir) || m.MustExist && strings.HasPrefix(m.Target, "/run/secrets/")) {
 			names = append(names, h.name(h.path(m.Source)))
 		}
 	}

@@ -281,3 +281,19 @@ func TestFirstContentDoesNotRecreateLostStorage(t *testing.T) {
 		t.Error("the lost directory was created again")
 	}
 }
+
+func TestCopiesAreRestoredWithoutALeader(t *testing.T) {
+	t.Parallel()
+	a, _, _ := deployed(t)
+	copyOfConf := a.mounted("web", "/conf")
+	a.cluster.Must(t, state.Place{Service: "web", Slot: 1, Host: "a", Revision: a.spec().Services["web"].Hash})
+	c, _ := a.cluster.Current()
+	for i := range c.Of("web") {
+		a.cluster.Must(t, state.Observe{ID: i.ID, Phase: state.Starting, Container: "c1"})
+	}
+	must(t, os.RemoveAll(a.copies.Dir))
+	var wg sync.WaitGroup
+	t.Cleanup(wg.Wait)
+	wg.Go(func() { _ = a.copies.Run(t.Context(), func() bool { return false }) })
+	eventually(t, func() bool { _, err := os.Stat(copyOfConf); return err == nil }, func() string { return "the copy is missing" })
+}

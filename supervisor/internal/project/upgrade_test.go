@@ -97,3 +97,18 @@ func TestDaemonsVariableIsAnEditOnlyIfItChanges(t *testing.T) {
 		t.Errorf("images %s and %s, edits %q, %v", first.Services["web"].Container.Named, second.Services["web"].Container.Named, edits, err)
 	}
 }
+
+func TestHostFileOutsideTheProjectIsNoEdit(t *testing.T) {
+	t.Parallel()
+	outside, files := newDirectory(t, map[string]string{"syslog": "one"}), shop()
+	files[composeFile] = strings.Replace(shopFile, `"./conf/my.conf:/conf:ro"`, "{type: bind, source: "+outside.path("syslog")+", target: /log, read_only: true}", 1)
+	k := replicatest.New(t, "a")
+	k.Must(t, state.RegisterHost{Name: "old", Server: "old", Format: 7})
+	a := newHost(t, k, "a", files).start()
+	a.revision(1)
+	outside.write("syslog", "two")
+	c, _ := k.Current()
+	if edits, err := a.project.Edits(c); edits != "" || err != nil {
+		t.Errorf("edits %q, %v", edits, err)
+	}
+}
