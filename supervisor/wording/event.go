@@ -195,15 +195,7 @@ func instance(e state.Event) string {
 	case state.EventInstanceUnparked:
 		return e.Instance + " is needed again and is resuming"
 	case state.EventInstanceFailed:
-		switch {
-		case e.Role == state.RoleSpare:
-			return fmt.Sprintf("%s exited while it was parked: %s", e.Instance, e.Reason)
-		case e.Role == state.RoleCanary:
-			return fmt.Sprintf("canary instance %s failed: %s", e.Instance, e.Reason)
-		case e.RetryIn > 0:
-			return fmt.Sprintf("%s failed: %s; %s", e.Instance, e.Reason, retry(e))
-		}
-		return fmt.Sprintf("%s failed: %s; it is being replaced", e.Instance, e.Reason)
+		return instanceFailed(e)
 	case state.EventInstanceUnhealthy:
 		return fmt.Sprintf("%s is unhealthy: %s", e.Instance, e.Reason)
 	case state.EventInstanceHealthy:
@@ -238,6 +230,18 @@ func instance(e state.Event) string {
 		return fmt.Sprintf("removed container %s from %s: the cluster no longer needs it", e.Object, e.Host)
 	}
 	return ""
+}
+
+func instanceFailed(e state.Event) string {
+	switch {
+	case e.Role == state.RoleSpare:
+		return fmt.Sprintf("%s exited while it was parked: %s", e.Instance, e.Reason)
+	case e.Role == state.RoleCanary:
+		return fmt.Sprintf("canary instance %s failed: %s", e.Instance, e.Reason)
+	case e.RetryIn > 0:
+		return fmt.Sprintf("%s failed: %s; %s", e.Instance, e.Reason, retry(e))
+	}
+	return fmt.Sprintf("%s failed: %s; it is being replaced", e.Instance, e.Reason)
 }
 
 // retry describes the number of consecutive failures and the time until the
