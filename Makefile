@@ -92,6 +92,7 @@ lint:
 RUNS ?= 1000
 sim:
 	$(GO) test ./supervisor -run TestSim -sim.runs=$(RUNS) -timeout 24h
+	$(GO) test ./supervisor/internal/failover -run TestSim -sim.runs=$(RUNS) -timeout 24h
 
 # Sends long requests and RATE ordinary requests per second for DURATION, while doing
 # everything that could interrupt them.
@@ -126,6 +127,7 @@ test-compose-files:
 chaos: DURATION = 30m
 chaos:
 	./.ci/install test
+	SUPERVISORD_TEST_FULL=1 $(GO) test -tags hosts $(HOSTS) -run '^TestFailover$$' -v -count=1 -timeout 2h
 	$(GO) test -tags hosts $(HOSTS) -run '^TestChaos$$' -chaos.duration=$(DURATION) $(if $(SEED),-chaos.seed=$(SEED)) -v -count=1 -timeout 24h
 
 # The benchmarks.

@@ -23,6 +23,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/internal/names"
 	"github.com/supervisord/supervisord/supervisor/internal/pitr"
 	"github.com/supervisord/supervisord/supervisor/internal/publish"
+	"github.com/supervisord/supervisord/supervisor/internal/standby"
 	"github.com/supervisord/supervisord/supervisor/internal/tunnel"
 	"github.com/supervisord/supervisord/supervisor/lead"
 	"github.com/supervisord/supervisord/supervisor/membership"
@@ -161,6 +162,8 @@ type Parts struct {
 	project specsync.Project
 	// archiver holds the options of the component that archives WAL. It needs Certs, Tasks and tunnels. Nil disables it.
 	archiver *pitr.Options
+	// pairs holds the options of the component that operates PostgreSQL standbys. Nil disables it.
+	pairs *standby.Options
 	// saveLog is agent.Options.SaveLog.
 	saveLog func(ctx context.Context, instance, container string) error
 }
@@ -191,6 +194,7 @@ type Node struct {
 	names      *names.Names
 	tunnels    *tunnel.Tunnels
 	archiver   *pitr.Archiver
+	pairs      *standby.Standbys
 	releases   *release.Releases
 	health     hostHealth
 	notifier   *notify.Sender
@@ -252,6 +256,7 @@ func (n *Node) assembleAgentHelpers(p Parts) {
 	}
 	n.assembleNames(p)
 	n.assembleTunnels(p)
+	n.assemblePairs(p)
 	if p.Network != nil {
 		o := *p.Network
 		o.Balanced = n.balanced
@@ -346,6 +351,9 @@ func (n *Node) agentOptions(p Parts, log *slog.Logger) agent.Options {
 	if n.network != nil {
 		o.Engine = networkedEngine{o.Engine, n.network, n.cluster.Connected, log}
 	}
+	if n.pairs != nil {
+		o.Engine = releasingEngine{o.Engine, n.pairs}
+	}
 	return o
 }
 
@@ -421,6 +429,9 @@ func (n *Node) loops(edits <-chan specsync.Edit) []func(context.Context) error {
 	}
 	if n.archiver != nil {
 		parts = append(parts, n.archiver.Run)
+	}
+	if n.pairs != nil {
+		parts = append(parts, n.pairs.Run)
 	}
 	if n.tunnels != nil {
 		parts = append(parts, n.tunnels.Run)

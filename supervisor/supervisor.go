@@ -252,7 +252,7 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 		saveLog:   s.failed.Save,
 	}
 	if s.wire != nil {
-		parts.Network = s.networkOptions(own)
+		parts.Network, parts.pairs = s.networkOptions(own), s.pairOptions(own)
 		parts.Tasks.FetchImage = s.engine.Fetch
 	}
 	s.node = Assemble(parts)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/supervisord/supervisord/supervisor/engine/relays"
 	"github.com/supervisord/supervisord/supervisor/internal/pitr"
+	"github.com/supervisord/supervisord/supervisor/internal/standby"
 	"github.com/supervisord/supervisord/supervisor/internal/tunnel"
 	"github.com/supervisord/supervisord/supervisor/membership"
 	"github.com/supervisord/supervisord/supervisor/network"
@@ -13,7 +14,7 @@ import (
 
 // wantedTunnels returns the tunnels for database replication on all hosts.
 func wantedTunnels(c state.Cluster) []tunnel.Tunnel {
-	return pitr.Tunnels(c)
+	return append(pitr.Tunnels(c), standby.Tunnels(c)...)
 }
 
 // tunnelOptions returns the options of the component that carries database replication.

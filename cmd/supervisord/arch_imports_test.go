@@ -83,7 +83,10 @@ func mayImport() map[string][]string {
 		"supervisor/internal/dnszone": {"backup/sink", "supervisor/state"},
 		"supervisor/internal/publish": {"supervisor/internal/dnszone", "supervisor/problems", "supervisor/state", "supervisor/tick"},
 
-		"supervisor/internal/project": {"supervisor/compose", "supervisor/exchange", "supervisor/seal", "supervisor/state"},
+		"supervisor/internal/project":  {"supervisor/compose", "supervisor/exchange", "supervisor/seal", "supervisor/state"},
+		"internal/lease":               {"internal/ctxtime"},
+		"supervisor/internal/failover": {"supervisor/state"},
+		"supervisor/internal/standby":  {"backup/dump", "internal/ctxtime", "internal/lease", "supervisor/internal/failover", "supervisor/internal/sidecar", "supervisor/internal/tunnel", "supervisor/state"},
 
 		"internal/vip":              nil,
 		"supervisor/internal/names": {"internal/ctxtime", "internal/vip", "supervisor/plan", "supervisor/state", "supervisor/tick"},
@@ -117,6 +120,7 @@ func mayImport() map[string][]string {
 			"supervisor/adoption", "supervisor/agent", "supervisor/api", "supervisor/appmetric", "supervisor/balance", "supervisor/certs", "supervisor/compose", "supervisor/compose/watch", "supervisor/databases", "supervisor/engine", "supervisor/engine/relays",
 			"supervisor/exchange", "supervisor/forecast", "supervisor/health", "supervisor/history", "supervisor/idle", "supervisor/images", "supervisor/instances", "supervisor/internal/symptoms", "supervisor/lead", "supervisor/listen", "supervisor/membership", "supervisor/network", "supervisor/notify", "supervisor/peer",
 			"supervisor/plan", "supervisor/probe", "supervisor/problems", "supervisor/relay", "supervisor/release", "supervisor/replica", "supervisor/sample", "supervisor/seal", "supervisor/session",
+			"supervisor/internal/standby",
 			"supervisor/internal/unapplied",
 			"supervisor/internal/project",
 			"supervisor/internal/volumes", "supervisor/specsync", "supervisor/state", "supervisor/statuspage", "supervisor/tasks", "supervisor/telemetry",
@@ -126,7 +130,7 @@ func mayImport() map[string][]string {
 			"internal/volumetool", "internal/ctxtime", "cmd/supervisord/internal/cli", "cmd/supervisord/internal/console", "cmd/supervisord/internal/firewall",
 			"cmd/supervisord/internal/preview", "cmd/supervisord/internal/progress", "cmd/supervisord/internal/ratefile",
 			"cmd/supervisord/internal/remote", "internal/imagestream",
-			"internal/composebuild", "internal/demo", "internal/logfilter", "internal/rig", "internal/vip",
+			"internal/composebuild", "internal/demo", "internal/lease", "internal/logfilter", "internal/rig", "internal/vip",
 			"autoscale", "lbconfig", "systemd", "cmd/supervisord/internal/kubernetes",
 			"supervisor", "supervisor/api", "supervisor/capacity", "supervisor/compose", "supervisor/compose/draft",
 			"supervisor/engine", "supervisor/engine/build", "supervisor/exchange", "supervisor/idle", "supervisor/membership",

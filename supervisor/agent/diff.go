@@ -324,7 +324,7 @@ func diffPartitioned(want state.Cluster, here Local) []Op {
 		case c.Running && c.PID == 0:
 			op.Kind = OpInspect
 			ops = append(ops, op)
-		case !c.Running && here.CutOff >= reviveAfter && !want.Spec.Services[i.Service].Once() && !completed(want, i.Service, c):
+		case !c.Running && here.CutOff >= reviveAfter && !want.Spec.Services[i.Service].Once() && !completed(want, i.Service, c) && !mayBeReplaced(want, i):
 			op.Kind, op.Why = OpRevive, exitReason(c)
 			ops = append(ops, op)
 		}

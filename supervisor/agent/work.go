@@ -179,7 +179,7 @@ func (a *Agent) create(ctx context.Context, c state.Cluster, s state.Service, i 
 		return Container{}, err
 	}
 	l := Launch{Cluster: c.ID, Instance: i.ID, Name: i.Name, Service: i.Service, Revision: i.Revision, Spec: s.Container, Project: c.Spec.Project, OwnsData: s.Stateful || s.Global && s.Update.StopFirst}
-	l.Storage = a.expectedStorage(c, s)
+	l.Storage, l.Spec.Networks = a.expectedStorage(c, s), a.networksOf(c, s)
 	if s.Ingress == nil {
 		return a.Engine.Launch(ctx, l)
 	}

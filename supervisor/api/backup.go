@@ -413,13 +413,15 @@ type Databases struct {
 	Databases []Database `json:"databases"`
 	// Continuous lists the continuous backups, sorted by service.
 	Continuous []ContinuousBackup `json:"continuous,omitempty"`
+	// Standbys lists the services that set x-database.standby, sorted by name.
+	Standbys []Standby `json:"standbys,omitempty"`
 }
 
 // databasesHandler returns the handler for GET /v1/databases.
 func (s *server) databasesHandler() func(*http.Request) (any, error) {
 	return func(*http.Request) (any, error) {
 		v := s.view()
-		return Databases{At: v.now, Databases: v.databases(), Continuous: v.continuousBackups()}, nil
+		return Databases{At: v.now, Databases: v.databases(), Continuous: v.continuousBackups(), Standbys: v.standbys()}, nil
 	}
 }
 

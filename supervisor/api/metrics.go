@@ -115,6 +115,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	m.certMetrics(c.now())
 	m.backups()
 	m.archives()
+	m.standbyMetrics()
 	m.problems(reported.problems())
 	m.eventCounters(c.count(m.Cluster))
 }

@@ -87,7 +87,7 @@ func (s *server) groups() []routeGroup {
 		{"Events and logs", s.streamRoutes()},
 		{"Deploys", slices.Concat(s.releaseRoutes(), s.diffRoutes(), s.uploadRoutes())},
 		{"Operations", s.operationRoutes()},
-		{"Backups and data", slices.Concat(s.backupRoutes(), s.dataRoutes())},
+		{"Backups and data", slices.Concat(s.backupRoutes(), s.dataRoutes(), s.standbyRoutes())},
 		{"TLS certificates", s.certRoutes()},
 		{"Alerts", s.alertRoutes()},
 		{"Hosts", s.hostRoutes()},

@@ -91,6 +91,10 @@ func (v view) service(name string) Service {
 			out.Unhealthy++
 		}
 	}
+	if i, exists := v.StandbyOf(name); exists && scale.Stopped() {
+		// A service has stopped when its standby has too.
+		out.Phases.add(v.phaseOf(i))
+	}
 	for i := range v.InRole(name, state.RoleSpare) {
 		out.Phases.add(i.Phase)
 		if i.Phase == state.Parked {
@@ -209,6 +213,9 @@ func (v view) instances() []Instance {
 func (v view) of(service string) []Instance {
 	out := []Instance{}
 	for i := range v.Of(service) {
+		out = append(out, v.instance(i))
+	}
+	if i, exists := v.StandbyOf(service); exists {
 		out = append(out, v.instance(i))
 	}
 	slices.SortFunc(out, bySlot)

@@ -50,8 +50,9 @@ func readDatabase(r *report, p place, v *value, service, image string) *state.Da
 	}
 	db := state.Database{Name: service}
 	rules{closed: true, known: map[string]shape{
-		"engine": into(&db.Engine, readEngine),
-		"port":   into(&db.Port, readPort),
+		"engine":  into(&db.Engine, readEngine),
+		"port":    into(&db.Port, readPort),
+		"standby": into(&db.Standby, readBool),
 	}}.check(r, p, v)
 	if v.kind != mapKind {
 		return nil

@@ -18,7 +18,9 @@ func serviceHash(s state.Service) (string, error) {
 	part := struct {
 		Container state.Container `json:"container"`
 		Port      int             `json:"port"`
-	}{Container: s.Container}
+		// The instances of a service with a standby are created without its names.
+		Standby bool `json:"standby,omitempty"`
+	}{Container: s.Container, Standby: s.HasStandby()}
 	if s.Ingress != nil {
 		part.Port = s.Ingress.Port
 	}

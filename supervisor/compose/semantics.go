@@ -261,6 +261,7 @@ func (b *builder) checkSpec(spec state.Spec) {
 	b.checkDependencies(spec)
 	checkParkedNames(b, spec)
 	b.checkDatabases(spec)
+	b.checkStandbys(spec)
 	b.checkUnused()
 }
 

@@ -55,6 +55,9 @@ func (n *Network) configure(_ context.Context, c state.Cluster) error {
 	var errs []error
 	for _, l := range links[n.Host] {
 		config := relay.Config{Endpoints: endpoints(c, l), Instances: n.reachable(ready(c, l.Service, n.Host)), RemoteFirst: l.Shared}
+		if l.Pair != "" {
+			config.Instances, config.Fallback, config.Exclusive = n.reachable(l.Local), l.Fallback, true
+		}
 		if l.Held {
 			config.Hold = holdFor
 		}

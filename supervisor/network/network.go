@@ -1,6 +1,7 @@
 package network
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -253,7 +254,7 @@ func (n *Network) missing(ctx context.Context, service string) []Relay {
 	c, _ := n.Cluster.Current()
 	var missing []Relay
 	for _, l := range n.links.of(c)[n.Host] {
-		if l.Shared || !plan.Needs(c.Spec, service, l.Service) {
+		if l.Shared || !plan.Needs(c.Spec, service, cmp.Or(l.Pair, l.Service)) {
 			continue
 		}
 		r := n.localProxy(c, l)

@@ -27,11 +27,18 @@ type Link struct {
 	// Shared reports whether the service also has a ready instance on the host. The link
 	// then only carries the other hosts' share of the connections; see Balanced.
 	Shared bool
+	// Pair is set for the two links of a service with a standby, and names that service. Local
+	// lists their instances on the host. Fallback is the ID of an instance that is used only
+	// if no other can be reached.
+	Pair     string
+	Local    []state.Instance
+	Fallback string
 }
 
-// Links returns each host's links, keyed by host name and sorted by service.
+// Links returns each host's links, keyed by host name and in a stable order.
 func Links(c state.Cluster) map[string][]Link {
 	links := map[string][]Link{}
+	pairLinks(c, links)
 	if c.Hosts.Len() < 2 {
 		return links
 	}
@@ -40,7 +47,7 @@ func Links(c state.Cluster) map[string][]Link {
 	for _, name := range slices.Sorted(maps.Keys(c.Spec.Services)) {
 		s := c.Spec.Services[name]
 		networks := named(s)
-		if len(networks) == 0 || s.Once() {
+		if len(networks) == 0 || s.Once() || paired(c, s) {
 			continue
 		}
 		at := whereabouts(c, s)
@@ -119,7 +126,8 @@ func Gated(c state.Cluster, links map[string][]Link, host string) []string {
 	for other, all := range links {
 		for _, l := range all {
 			t, _ := c.Tasks.Get(l.Service)
-			comes := t.Kind.Relocates() && t.Host == host
+			p, _ := c.Pairs.Get(l.Service)
+			comes := t.Kind.Relocates() && t.Host == host || p.Standby.Host == host
 			if other != host && (comes || c.HomeOf(c.Spec.Services[l.Service]) == host) {
 				found[l.Service] = true
 			}

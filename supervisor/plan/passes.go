@@ -94,6 +94,10 @@ func Passes() []Pass {
 			Commands: []state.Command{state.Place{}, state.Unpark{}, state.Drain{}, state.ResizeInstance{}},
 			run:      each((*round).reconcile),
 		}, {
+			Name: "standbys", Reads: []Fact{FactRoom}, Writes: []Fact{FactRoom},
+			Commands: []state.Command{state.SwitchPrimary{}, state.AssignStandby{}, state.PlaceStandby{}, state.Drain{}},
+			run:      each((*round).standby),
+		}, {
 			Name: "canary", Reads: []Fact{FactRoom}, Writes: []Fact{FactRoom, FactPending},
 			Commands: []state.Command{state.PlaceCanary{}, state.Drain{}},
 			run:      (*round).placeCanaries,

@@ -401,6 +401,9 @@ func (r *round) freeSlot(s state.Service) int {
 	for i := range r.Cluster.Of(s.Name) {
 		used[i.Slot] = true
 	}
+	if i, exists := r.Cluster.StandbyOf(s.Name); exists {
+		used[i.Slot] = true
+	}
 	f, _ := r.Cluster.Failures.Get(s.Name)
 	for _, slot := range f.TakenSlots {
 		used[slot] = true

@@ -1,6 +1,7 @@
 package problems
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -38,11 +39,14 @@ func (v View) lostHost(h state.Host) Problem {
 	if slices.ContainsFunc(stranded, v.wanted) {
 		p.Severity = state.SeverityError
 	}
-	var outcomes []string
+	var outcomes, standbys []string
 	waiting := false
 	for _, name := range stranded {
 		t, _ := c.Tasks.Get(name)
-		switch {
+		switch hint, command := v.standbyAdvice(name); {
+		case hint != "":
+			standbys, p.Command = append(standbys, hint), cmp.Or(p.Command, command)
+			continue
 		case t.Kind == state.TaskRecover:
 			outcomes = append(outcomes, fmt.Sprintf("%s is being recovered on %s", name, t.Host))
 			continue
@@ -57,9 +61,10 @@ func (v View) lostHost(h state.Host) Problem {
 	}
 	p.Hint = strings.Join(outcomes, "; ")
 	if waiting {
-		p.Command = c.RecoverCommand(h.Name)
-		p.Hint = fmt.Sprintf("if %s will not return soon, power it off and run: %s (%s)", h.Name, p.Command, p.Hint)
+		p.Command = cmp.Or(p.Command, c.RecoverCommand(h.Name))
+		p.Hint = fmt.Sprintf("if %s will not return soon, power it off and run: %s (%s)", h.Name, c.RecoverCommand(h.Name), p.Hint)
 	}
+	p.Hint = strings.TrimSuffix(strings.Join(append(standbys, p.Hint), "; "), "; ")
 	return p
 }
 
@@ -82,7 +87,8 @@ func (v View) strandedDown(all []Problem) []Problem {
 			}
 			all = append(slices.DeleteFunc(all, func(p Problem) bool { return p.Subject == down.Subject }), down)
 			if v.Cluster.Spec.Services[name].Database != nil {
-				instance := state.InstanceName(name, 1)
+				primary, _ := v.Cluster.PrimaryOf(name)
+				instance := cmp.Or(primary.Name, state.InstanceName(name, 1))
 				down.Key, down.Subject, down.Service = DatabaseDown, "database "+instance, name
 				down.Summary = fmt.Sprintf("database %s is unreachable: its host %s is lost", instance, h.Name)
 				all = append(all, down)

@@ -32,6 +32,10 @@ type Config struct {
 	// RemoteFirst makes a local proxy use Instances only if no endpoint can be reached,
 	// because those instances get their share of the connections directly.
 	RemoteFirst bool `json:"remote_first,omitempty"`
+	// Fallback is the ID of an instance that a local proxy uses only if no other can be reached.
+	Fallback string `json:"fallback,omitempty"`
+	// Exclusive makes a local proxy reset the connections to instances that others have replaced.
+	Exclusive bool `json:"exclusive,omitempty"`
 	// Forwards lists the hops of a relay that runs with Options.Tunnel.
 	Forwards []Forward `json:"forwards,omitempty"`
 }

@@ -55,6 +55,10 @@ type standIn struct {
 	hold      time.Duration
 	// remoteFirst is Config.RemoteFirst.
 	remoteFirst bool
+	// fallback is Config.Fallback.
+	fallback string
+	// carried maps both sides of each open connection to the ID of its instance.
+	carried map[[2]side]string
 }
 
 // endpoint is the local proxy's state for an instance.
@@ -75,7 +79,7 @@ type endpoint struct {
 func newStandIn(bind string, t *trust, log *slog.Logger, s *stats) *standIn {
 	return &standIn{
 		bind: bind, trust: t, log: log, stats: s, reaching: make(chan struct{}, maxClientHandshakes),
-		endpoints: map[string]*endpoint{}, listeners: map[int]net.Listener{},
+		endpoints: map[string]*endpoint{}, listeners: map[int]net.Listener{}, carried: map[[2]side]string{},
 	}
 }
 
@@ -91,13 +95,19 @@ func (s *standIn) apply(ctx context.Context, c Config) {
 func (s *standIn) learn(ctx context.Context, c Config) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.hold, s.remoteFirst = c.Hold, c.RemoteFirst
+	s.hold, s.remoteFirst, s.fallback = c.Hold, c.RemoteFirst, c.Fallback
 	wanted := map[string]Endpoint{}
 	for _, e := range c.Endpoints {
 		wanted[e.Instance] = e
 	}
 	for _, i := range c.Instances {
 		wanted[i.ID] = Endpoint{Instance: i.ID}
+	}
+	for sides, id := range s.carried {
+		// A replaced primary may never respond or close its connections.
+		if _, listed := wanted[id]; c.Exclusive && len(wanted) > 0 && !listed {
+			_ = errors.Join(sides[0].abort(), sides[1].abort())
+		}
 	}
 	for id, e := range s.endpoints {
 		if wanted[id] != e.Endpoint {
@@ -284,7 +294,20 @@ func (s *standIn) pass(ctx context.Context, c *net.TCPConn, port int) error {
 	if err != nil {
 		return err
 	}
+	defer s.carry([2]side{near, there}, e.Instance)()
 	return splice(near, there, &s.stats.sent, &s.stats.received)
+}
+
+// carry records an open connection until done is called.
+func (s *standIn) carry(sides [2]side, instance string) (done func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.carried[sides] = instance
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.carried, sides)
+	}
 }
 
 // patience returns how long clients currently wait for an instance.
@@ -355,6 +378,9 @@ func (s *standIn) choose(port int, tried map[string]bool) *endpoint {
 
 // prefers reports whether a is a better choice than b. The caller holds s.mu.
 func (s *standIn) prefers(a, b *endpoint) bool {
+	if a.Instance == s.fallback || b.Instance == s.fallback {
+		return b.Instance == s.fallback
+	}
 	if remote := a.Gateway != ""; s.remoteFirst && remote != (b.Gateway != "") {
 		return remote
 	}

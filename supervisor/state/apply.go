@@ -33,6 +33,7 @@ func Apply(c Cluster, index uint64, p Proposal) (Cluster, []error) {
 			errs[i] = fmt.Errorf("%s: %w", reportedKind(cmd), err)
 		}
 		ch.followHosts(cmd)
+		ch.followPairs(cmd)
 	}
 	return ch.Cluster, errs
 }
@@ -80,6 +81,9 @@ func setBack(c Cluster, was time.Time) Cluster {
 	c.Alerts, c.Silences, c.Deliveries = shifted(s, c.Alerts), shifted(s, c.Silences), shifted(s, c.Deliveries)
 	if c.Onsets.Len() > 0 {
 		c.Onsets = shifted(s, c.Onsets)
+	}
+	if c.Pairs.Len() > 0 {
+		c.Pairs = shifted(s, c.Pairs)
 	}
 	if c.Storage.Len() > 0 {
 		c.Storage = shifted(s, c.Storage)

@@ -38,6 +38,8 @@ type Cluster struct {
 	// Storage holds the volumes and directories that services use or have used, by
 	// Storage.Key. It requires format 6.
 	Storage Table[Storage] `json:"storage,omitzero"`
+	// Pairs holds the primaries and standbys of databases, by service. It requires format 8.
+	Pairs Table[Pair] `json:"pairs,omitzero"`
 	// Authority is the CA for the hosts' certificates, and is zero until the
 	// cluster is opened to other hosts. Tokens holds the join tokens by ID.
 	// Denied holds the removed servers by ID, whose certificates are no longer
@@ -283,13 +285,13 @@ func InstanceID(service string, slot int, index uint64) string {
 // New returns the initial, empty state.
 func New() Cluster { return Cluster{Schema: SchemaVersion} }
 
-// Of iterates over a service's instances in ID order.
+// Of iterates over a service's instances in ID order, except for its standby.
 func (c Cluster) Of(service string) iter.Seq[Instance] {
 	return func(yield func(Instance) bool) {
 		// IDs start with the service name, but the prefix also matches a
 		// service named "<service>-x".
 		for _, i := range c.Instances.Prefix(service + "-") {
-			if i.Service == service && !yield(i) {
+			if i.Service == service && i.Role != RoleStandby && !yield(i) {
 				return
 			}
 		}

@@ -124,6 +124,10 @@ var definitions = []definition{
 	define[ExpireBases]("expire_bases", archiveFormat),
 	define[ForgetBases]("forget_bases", archiveFormat),
 
+	define[AssignStandby]("assign_standby", pairFormat),
+	define[PlaceStandby]("place_standby", pairFormat),
+	define[SwitchPrimary]("switch_primary", pairFormat),
+	define[AdvancePair]("advance_pair", pairFormat),
 	define[RecordStorage]("record_storage", 6),
 	define[ReportStorage]("report_storage", 6),
 	define[ForgetStorage]("forget_storage", 6),

@@ -57,12 +57,17 @@ func (ch *change) place(s Service, cmd Place) (Instance, error) {
 		return Instance{}, refuse("the data of %s is being restored", cmd.Service)
 	case vacated:
 		return Instance{}, refuse("the data of %s is being moved to %s", cmd.Service, t.Host)
+	case ch.switching(cmd.Service):
+		return Instance{}, refuse("the primary of %s is being switched", cmd.Service)
 	case h.IsLost():
 		return Instance{}, refuse("host %s is lost", h.Name)
 	case h.Draining && !(s.HasHome() && has):
 		return Instance{}, refuse("host %s is being drained", h.Name)
 	case s.HasHome() && has && home.Host != h.Name:
 		return Instance{}, refuse("the data of %s is on %s", cmd.Service, home.Host)
+	}
+	if i, exists := ch.StandbyOf(cmd.Service); exists && i.Slot == cmd.Slot {
+		return Instance{}, refuse("%s still exists (%s)", i.Name, i.Phase)
 	}
 	for i := range ch.Of(cmd.Service) {
 		if i.Slot == cmd.Slot {
@@ -130,6 +135,10 @@ func (cmd Fail) apply(ch *change) error {
 	}
 	if cmd.Unhealthy && i.Role == RoleServing && !ch.MayGiveUp(i.Service, ch.now) {
 		return refuse("%s is unhealthy, and another instance of %s is being replaced", i.Name, i.Service)
+	}
+	if i.Role == RoleStandby {
+		ch.failStandby(i, cmd.Reason)
+		return nil
 	}
 	if cmd.Stopped && i.Role != RoleJob || i.Phase == Parked || i.Returning() {
 		ch.enter(i, Failed, cmd.Reason)

@@ -33,7 +33,7 @@ func OnlyLimits(was, now Service) bool {
 	return kept(a.CPULimit, b.CPULimit) && kept(a.CPUReservation, b.CPUReservation) &&
 		kept(float64(a.MemoryLimit), float64(b.MemoryLimit)) && kept(float64(a.MemoryReservation), float64(b.MemoryReservation)) &&
 		kept(float64(a.PidsLimit), float64(b.PidsLimit)) &&
-		published(was) == published(now) && reflect.DeepEqual(was.Container, now.Container)
+		published(was) == published(now) && was.HasStandby() == now.HasStandby() && reflect.DeepEqual(was.Container, now.Container)
 }
 
 // published returns the container port that the load balancer uses, or 0 if

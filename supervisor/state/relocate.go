@@ -51,6 +51,8 @@ func (ch *change) beginRelocation(t Task) error {
 		return refuse("%s has no data yet", t.Service)
 	case t.Kind == TaskRecover && returned != "":
 		return refuse("%s", returned)
+	case ch.standbyObstacle(t) != "":
+		return refuse("%s", ch.standbyObstacle(t))
 	case t.Kind == TaskRecover && !known && !t.Empty:
 		return refuse("backup %s not found", t.Backup)
 	}

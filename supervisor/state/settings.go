@@ -147,7 +147,7 @@ func (s Spec) format() int {
 	if s.addressNeedsFormat8() || s.Notify.UIURL != "" {
 		return 8
 	}
-	if s.backsUpStorage() {
+	if s.backsUpStorage() || s.hasStandby() {
 		return 8
 	}
 	if s.backsUpContinuously() {

@@ -242,6 +242,8 @@ type Database struct {
 	Address string `json:"address,omitempty"`
 	// Port is the container port of a database service.
 	Port int `json:"port,omitempty"`
+	// Standby requests a PostgreSQL standby on another host. It requires format 8.
+	Standby bool `json:"standby,omitempty"`
 	// Backup and Login are set for an external database that has backups.
 	Backup *Backup `json:"backup,omitempty"`
 	Login  Login   `json:"login,omitzero"`

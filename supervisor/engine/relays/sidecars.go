@@ -90,6 +90,9 @@ func (e sidecars) translate(s sidecar.Spec) (*container.Config, *container.HostC
 		CapDrop: []string{"ALL"}, SecurityOpt: []string{"no-new-privileges", "label=disable"},
 		LogConfig: container.LogConfig{Type: "json-file", Config: map[string]string{"max-size": "1m", "max-file": "2"}},
 	}
+	if s.Firewall {
+		host.CapAdd = []string{"NET_ADMIN"}
+	}
 	switch {
 	case s.Outside:
 		host.NetworkMode = externalNetwork

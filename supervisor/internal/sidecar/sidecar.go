@@ -11,8 +11,8 @@ import (
 	"slices"
 )
 
-// Spec describes a helper container. It has no capabilities and a read-only root file
-// system.
+// Spec describes a helper container. It has a read-only root file system, and no
+// capabilities unless it sets Firewall.
 type Spec struct {
 	// Name is the start of the container's name. It is unique within a set.
 	Name string
@@ -26,6 +26,8 @@ type Spec struct {
 	// whose network namespace it shares. With neither, it has no network.
 	Outside bool
 	Inside  string
+	// Firewall lets the container change the packet filter of its network namespace.
+	Firewall bool
 	// Generation replaces the container when it changes.
 	Generation string
 }

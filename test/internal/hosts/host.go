@@ -113,6 +113,34 @@ func (h *Host) PowerOn(ctx context.Context) error {
 	return h.booted(ctx)
 }
 
+// Freeze suspends all processes of the host until the returned function is called. Unlike
+// a suspended virtual machine, its kernel keeps running.
+func (h *Host) Freeze(ctx context.Context) (thaw func(context.Context) error, err error) {
+	// The cgroups of the host's containers are not below its own.
+	ids, err := h.Exec(ctx, "sh", "-c", "docker pause $(docker ps -q)")
+	if err == nil {
+		_, err = run(ctx, nil, "docker", "pause", h.container)
+	}
+	return func(ctx context.Context) error {
+		if _, err := run(ctx, nil, "docker", "unpause", h.container); err != nil {
+			return err
+		}
+		// The daemon may have removed a container meanwhile.
+		_, err := h.Exec(ctx, append([]string{"sh", "-c", `for id; do docker unpause $id || ! docker ps -q -f id=$id -f status=paused | grep .; done`, "sh"}, strings.Fields(ids)...)...)
+		return err
+	}, err
+}
+
+// CutLink silently drops the packets between the host and another, until the returned
+// function is called.
+func (h *Host) CutLink(ctx context.Context, other *Host) (heal func(context.Context) error, err error) {
+	change := func(ctx context.Context, do string) error {
+		_, err := h.Exec(ctx, "sh", "-ec", fmt.Sprintf("iptables -t raw %[1]s PREROUTING -s %[2]s -j DROP; iptables -t mangle %[1]s POSTROUTING -d %[2]s -j DROP", do, other.IP))
+		return err
+	}
+	return func(ctx context.Context) error { return change(ctx, "-D") }, change(ctx, "-I")
+}
+
 // CutOff partitions the host from the network by silently dropping packets in
 // both directions.
 func (h *Host) CutOff(ctx context.Context) error { return h.firewall(ctx, "-I") }

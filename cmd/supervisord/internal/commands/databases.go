@@ -29,6 +29,7 @@ are backed up. Databases are polled every 15s with the account used for backups.
 }
 
 func printDatabases(s console.Screen, a api.Databases) {
+	defer printStandbys(s, a.Standbys)
 	if len(a.Databases) == 0 {
 		s.Printf("no database has been polled yet\n")
 		return

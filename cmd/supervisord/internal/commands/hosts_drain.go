@@ -27,7 +27,8 @@ func Drain(e cli.Env) *cobra.Command {
 		Short: "Move instances off a host and stop placing new ones on it",
 		Long: `drain moves a host's instances to other hosts and stops placing new instances on
 it. Each replacement starts before the old instance stops. Stateful instances
-stay with their data. Run "hosts resume" to end the drain.`,
+stay with their data, except that a database with a standby is switched to it.
+Run "hosts resume" to end the drain.`,
 		Args:              cli.Want("HOST"),
 		ValidArgsFunction: cli.Names(e, cli.Hosts),
 	}
@@ -77,7 +78,7 @@ func awaitEmpty(ctx context.Context, client *api.Client, e cli.Env, name string,
 	}
 }
 
-// movable returns the names of a host's stateless instances.
+// movable returns the names of the instances that a drain takes off a host.
 func movable(ctx context.Context, client *api.Client, host string) ([]string, error) {
 	h, err := client.Host(ctx, host)
 	if err != nil {
@@ -86,6 +87,16 @@ func movable(ctx context.Context, client *api.Client, host string) ([]string, er
 	data := map[string]bool{}
 	for _, s := range h.Data {
 		data[s] = true
+	}
+	if len(data) > 0 {
+		databases, err := api.Data{Client: client}.Databases(ctx)
+		if err != nil {
+			return nil, err
+		}
+		// A primary is switched to its standby, and a standby is promoted where it is.
+		for _, s := range databases.Standbys {
+			data[s.Service] = data[s.Service] && s.Host == ""
+		}
 	}
 	instances, err := client.Instances(ctx)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
+	"github.com/supervisord/supervisord/internal/lease"
 	"github.com/supervisord/supervisord/internal/vip"
 	"github.com/supervisord/supervisord/supervisor/relay"
 )
@@ -18,6 +19,7 @@ import (
 // between hosts. Only the daemon calls it.
 func Relay(e cli.Env) *cobra.Command {
 	o, refuse, balance, redirects := relay.Options{}, false, false, ""
+	var keep bool
 	c := &cobra.Command{
 		Use:    "relay",
 		Short:  "Relay connections between hosts (started by the daemon)",
@@ -25,6 +27,8 @@ func Relay(e cli.Env) *cobra.Command {
 		Args:   cli.Want(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
+			case keep:
+				return lease.Keep(cmd.Context(), o.Dir, slog.New(slog.NewTextHandler(e.Err, nil)))
 			case refuse:
 				return relay.Refuse()
 			case balance:
@@ -45,6 +49,7 @@ func Relay(e cli.Env) *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&refuse, "refuse", false, "refuse new connections to this network namespace and exit")
+	c.Flags().BoolVar(&keep, "lease", false, "close the database in this network namespace unless its standby confirms commits")
 	c.Flags().BoolVar(&balance, "balance", false, "balance the connections to this network namespace")
 	c.Flags().StringVar(&redirects, "redirect", "", "set the redirects of this network namespace, as JSON, and exit")
 	c.Flags().BoolVar(&o.Tunnel, "tunnel", false, "carry connections to the loopback interface of a container")

@@ -283,6 +283,9 @@ func healthStyle(status string) console.Style {
 // instanceName returns an instance's name, followed by its container name if
 // that differs.
 func instanceName(i api.Instance) string {
+	if i.Role == state.RoleStandby {
+		return i.Name + " (standby)"
+	}
 	if i.IsAdopted() {
 		return fmt.Sprintf("%s (%s)", i.Name, i.Adopted.Name)
 	}

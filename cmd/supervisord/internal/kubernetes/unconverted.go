@@ -54,7 +54,8 @@ func serviceGaps() map[string]gap {
 		"DependsOn": {"depends_on", "Kubernetes starts all pods at the same time; make the service retry, or add an init container"},
 		"Parking":   {"x-autoscale.park", "pods cannot be parked; raise minReplicas instead"},
 
-		"MountedFiles": {"volumes", "changes to a mounted file stay on one node; move the file to a volume"},
+		"Database.Standby": {"x-database.standby", "the database has no standby; use a database operator"},
+		"MountedFiles":     {"volumes", "changes to a mounted file stay on one node; move the file to a volume"},
 
 		"Autoscale.SampleEvery": {"x-autoscale.sample_every", "the interval is a setting of the cluster"},
 		"Autoscale.WarmUp":      {"x-autoscale.warm_up", "the warm-up period is a setting of the cluster"},

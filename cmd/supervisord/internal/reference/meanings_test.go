@@ -115,6 +115,7 @@ func meanings() map[string]string {
 
 		"x-deploy.ready_within": fmt.Sprintf("time a container has to become ready, in addition to its healthcheck.start_period (default %s)", state.DefaultReadyWithin),
 		"x-database.engine":     "health check protocol (default: detected from the image; set `x-database: false` if the service is not a database)",
+		"x-database.standby":    "run a PostgreSQL [standby](../failover.md) on another host (default: false)",
 		"x-database.port":       "database port (default: the engine's standard port)",
 
 		"x-ingress.paths":                "path prefixes to route to this service when another service with the same `hosts` serves the rest; the longest match wins",

@@ -54,6 +54,8 @@ func kinds() map[problems.Key]string {
 		problems.CertificateMissing:  "a hostname has no valid certificate",
 		problems.CertificateExpiring: "a certificate is overdue for renewal",
 		problems.ConnectionsHigh:     "a database is near its connection limit",
+		problems.StandbyNotReady:     "a database has no standby that could take over",
+		problems.StandbyLag:          "a standby replays changes late",
 		problems.PoolsTooLarge:       "a database would exceed its connection limit if a service scaled to its maximum",
 		problems.DatagramsLost:       "a service needs UDP between hosts, which is not supported",
 		problems.StorageMissing:      "a volume or directory that held the data of a service is gone or empty",

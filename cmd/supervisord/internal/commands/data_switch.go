@@ -1,0 +1,99 @@
+package commands
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
+	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/api"
+)
+
+func switchData(e cli.Env) *cobra.Command {
+	var order api.SwitchOrder
+	var timeout time.Duration
+	c := &cobra.Command{
+		Use:   "switch SERVICE",
+		Short: "Make a PostgreSQL standby the primary",
+		Long: `switch shuts down the primary of a service that sets x-database.standby, checks
+that the standby has all its data, and promotes the standby. Open connections are
+closed, and new connections wait. The old primary becomes the standby.
+
+If the primary is down, switch promotes a synchronous standby. Any other standby
+may lack the last commits, and is promoted only with --force.`,
+		Example:           `  supervisord data switch db`,
+		Args:              cli.Want("SERVICE"),
+		ValidArgsFunction: cli.Names(e, cli.Services),
+	}
+	c.Flags().BoolVar(&order.Force, "force", false, "if the primary is down or unhealthy, promote the standby even if commits may be lost")
+	c.Flags().DurationVar(&timeout, "timeout", 10*time.Minute, "how long to wait")
+	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, args []string) (api.Standby, error) {
+		order.By = e.User()
+		begun, err := api.Data{Client: client}.Switch(ctx, args[0], order)
+		if err != nil {
+			return begun, cli.AboutService(ctx, client, args[0], err)
+		}
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		return awaitSwitch(ctx, client, begun)
+	}, func(s console.Screen, status api.Standby) {
+		s.Printf("the primary of %s is on %s; the change took %.1fs\n", status.Service, status.Primary, status.Switch.Seconds)
+	})
+}
+
+// awaitSwitch waits until a switch has ended, and fails unless the primary has changed.
+func awaitSwitch(ctx context.Context, client *api.Client, begun api.Standby) (api.Standby, error) {
+	if begun.Switch == nil {
+		return begun, errors.New("the switch has started, but this host has not seen it yet; run supervisord databases")
+	}
+	for now := begun; ; {
+		switch s := now.Switch; {
+		case s == nil || s.ID != begun.Switch.ID:
+			return now, fmt.Errorf("the switch of %s was superseded; run supervisord events", begun.Service)
+		case s.Error != "":
+			return now, fmt.Errorf("the primary of %s was not switched: %s", begun.Service, s.Error)
+		case !s.Ended.IsZero():
+			return now, nil
+		}
+		if err := ctxtime.Sleep(ctx, drainPollInterval); err != nil {
+			return now, fmt.Errorf("the switch of %s continues; run supervisord databases: %w", begun.Service, err)
+		}
+		all, err := api.Data{Client: client}.Databases(ctx)
+		switch {
+		case errors.Is(err, api.ErrUnreachable), errors.Is(err, api.ErrUnavailable), ctx.Err() != nil:
+		case err != nil:
+			return now, err
+		default:
+			now = api.Standby{}
+			if at := slices.IndexFunc(all.Standbys, func(s api.Standby) bool { return s.Service == begun.Service }); at >= 0 {
+				now = all.Standbys[at]
+			}
+		}
+	}
+}
+
+// printStandbys prints a table of the standbys, if there are any.
+func printStandbys(s console.Screen, all []api.Standby) {
+	if len(all) == 0 {
+		return
+	}
+	rows := [][]console.Cell{console.Cells("DATABASE", "PRIMARY", "STANDBY", "STATE", "LAG", "NOTE")}
+	for _, one := range all {
+		host, lag := "-", "-"
+		if one.Host != "" {
+			host = one.Host
+		}
+		if one.Lag != nil {
+			lag = fmt.Sprintf("%.0fs", *one.Lag)
+		}
+		rows = append(rows, console.Cells(one.Service, one.Primary, host, one.State, lag, one.Error))
+	}
+	s.Printf("\n")
+	s.Table(rows)
+}

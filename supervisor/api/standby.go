@@ -1,0 +1,132 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// Standby is the status of a service that sets x-database.standby.
+type Standby struct {
+	Service string `json:"service"`
+	// Primary is the host of the primary, and Host is the host of the standby, if any.
+	Primary string `json:"primary"`
+	Host    string `json:"host,omitempty"`
+	// State is "missing", "building", "disconnected", "asynchronous", "synchronous" or
+	// "promoting". Only a synchronous standby takes over automatically.
+	State string `json:"state"`
+	// Lag is the standby's approximate replay delay in whole seconds. It is omitted unless the
+	// standby is connected.
+	Lag *float64 `json:"lag_seconds,omitempty"`
+	// Error is the last reason why the standby is not ready.
+	Error string `json:"error,omitempty"`
+	// Switch is the current or last change of the primary.
+	Switch *PrimarySwitch `json:"switch,omitempty"`
+}
+
+// PrimarySwitch is a switch or a failover.
+type PrimarySwitch struct {
+	// ID increases with each change.
+	ID   uint64 `json:"id"`
+	From string `json:"from"`
+	To   string `json:"to"`
+	By   string `json:"by"`
+	// Ended is omitted while the change is in progress. Error is set if it was abandoned.
+	Ended time.Time `json:"ended,omitzero"`
+	Error string    `json:"error,omitempty"`
+	// Seconds is the time from stopping the old primary, or giving it up, until the promotion.
+	Seconds float64 `json:"seconds,omitzero"`
+}
+
+// SwitchOrder is the body of POST /v1/services/{name}/switch.
+type SwitchOrder struct {
+	// Force promotes a standby that may lack acknowledged commits if the primary is down.
+	Force bool   `json:"force,omitempty"`
+	By    string `json:"by,omitempty"`
+}
+
+// Switch starts making a service's standby its primary.
+func (d Data) Switch(ctx context.Context, service string, o SwitchOrder) (Standby, error) {
+	return send[Standby](ctx, d.Client, http.MethodPost, "v1/services/"+url.PathEscape(service)+"/switch", o)
+}
+
+func (s *server) standbyRoutes() []route {
+	return []route{
+		{pattern: "POST /v1/services/{name}/switch", needs: needsAdmin, summary: "Make a database's standby its primary",
+			request: SwitchOrder{}, response: Standby{}, answer: s.switchPrimary},
+	}
+}
+
+func (s *server) switchPrimary(r *http.Request) (any, error) {
+	var body SwitchOrder
+	if err := readBody(r, &body); err != nil {
+		return nil, err
+	}
+	name := r.PathValue("name")
+	if _, ok := s.view().Spec.Services[name]; !ok {
+		return nil, &Error{Status: http.StatusNotFound, Message: fmt.Sprintf("service %q not found", name)}
+	}
+	if err := s.propose(r, state.SwitchPrimary{Service: name, By: cmp.Or(body.By, "an operator"), Force: body.Force}); err != nil {
+		return nil, err
+	}
+	return s.view().standby(name), nil
+}
+
+// standbys returns the status of the services that set x-database.standby, sorted by name.
+func (v view) standbys() (all []Standby) {
+	for _, name := range v.names() {
+		if v.Spec.Services[name].HasStandby() {
+			all = append(all, v.standby(name))
+		}
+	}
+	return all
+}
+
+const synchronous = "synchronous"
+
+func (v view) standby(service string) Standby {
+	p, _ := v.Pairs.Get(service)
+	i, _ := v.StandbyOf(service)
+	out := Standby{Service: service, Primary: v.HomeOf(v.Spec.Services[service]), Host: p.Standby.Host, Error: p.Error}
+	switch {
+	case p.Standby.Host == "":
+		out.State = "missing"
+	case p.Standby.Stage != state.StandbyBuilt:
+		out.State = "building"
+	case p.Switch.Phase == state.SwitchPromoting:
+		out.State = "promoting"
+	case !p.Standby.Streaming || i.Phase != state.Ready:
+		out.State = "disconnected"
+	default:
+		out.State, out.Lag = "asynchronous", new(p.Standby.Lag.Seconds())
+		if p.CanFailOver(v.Cluster) {
+			out.State = synchronous
+		}
+	}
+	if s := p.Switch; s.ID != 0 {
+		out.Switch = &PrimarySwitch{ID: s.ID, From: s.From, To: s.To, By: s.By, Error: s.Error}
+		if s.Phase == "" {
+			out.Switch.Ended = s.Since
+		}
+		if s.Phase == "" && s.Error == "" {
+			out.Switch.Seconds = s.Since.Sub(s.Stopped).Seconds()
+		}
+	}
+	return out
+}
+
+func (m metrics) standbyMetrics() {
+	for _, s := range m.standbys() {
+		l := labels{"service", s.Service}
+		m.gauge("standby_connected", "Whether a database's standby receives the primary's WAL.", number(s.Lag != nil), l...)
+		m.gauge("standby_synchronous", "Whether a database's standby has every acknowledged commit and can take over automatically.", number(s.State == synchronous), l...)
+		if s.Lag != nil {
+			m.gauge("standby_lag_seconds", "Approximate replay delay of a database's standby.", *s.Lag, l...)
+		}
+	}
+}

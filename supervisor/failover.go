@@ -1,0 +1,67 @@
+package supervisor
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/agent"
+	"github.com/supervisord/supervisord/supervisor/engine"
+	"github.com/supervisord/supervisord/supervisor/engine/relays"
+	"github.com/supervisord/supervisord/supervisor/internal/standby"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// pairOptions returns the options of the component that operates PostgreSQL primaries and
+// standbys.
+func (s *Supervisor) pairOptions(e *relays.Engine) *standby.Options {
+	dir := filepath.Join(s.options.StateDir, "leases")
+	return &standby.Options{Engine: pairEngine{databaseContainers{s.engine}}, Keepers: e.Sidecars(dir), Root: dir}
+}
+
+// assemblePairs creates the component that operates PostgreSQL primaries and standbys.
+func (n *Node) assemblePairs(p Parts) {
+	if p.pairs == nil || n.tunnels == nil {
+		return
+	}
+	o := *p.pairs
+	o.Host, o.Cluster, o.Log = p.Self.Name, n.cluster, p.Logger.With("part", "standby")
+	o.Containers, o.TunnelDir = n.tunnels.Containers, n.tunnels.Dir
+	n.pairs = standby.New(o)
+}
+
+// pairEngine adapts Docker for package standby. Its helpers are scratch containers.
+type pairEngine struct{ databaseContainers }
+
+// StartHelper implements standby.Engine.
+func (e pairEngine) StartHelper(ctx context.Context, owner string, spec state.Container) (id string, err error) {
+	name := "svd-" + owner + "-" + strings.ToLower(rand.Text()[:10])
+	return e.Engine.StartScratch(ctx, engine.Scratch{Task: owner, Name: name, Spec: spec, Keep: true})
+}
+
+// RemoveHelpers implements standby.Engine.
+func (e pairEngine) RemoveHelpers(ctx context.Context, owner string) error {
+	all, err := e.Scratches(ctx)
+	for id, task := range all {
+		if task == owner {
+			err = errors.Join(err, e.RemoveScratch(ctx, id))
+		}
+	}
+	return err
+}
+
+// releasingEngine wraps an engine so that a primary stops waiting for its standby before it
+// is stopped.
+type releasingEngine struct {
+	agent.Engine
+	pairs *standby.Standbys
+}
+
+// Stop implements agent.Runtime.
+func (e releasingEngine) Stop(ctx context.Context, id string, grace time.Duration) error {
+	e.pairs.BeforeStop(ctx, id)
+	return e.Engine.Stop(ctx, id, grace)
+}

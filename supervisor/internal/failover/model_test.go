@@ -1,0 +1,290 @@
+package failover_test
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/supervisord/supervisord/internal/lease"
+	"github.com/supervisord/supervisord/supervisor/internal/failover"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// This file models PostgreSQL, the lease keeper and the agent.
+
+// recordSize exceeds the size of a checkpoint, so that a later record cannot pass for padding.
+const recordSize = 1000
+
+// A record is a row's number, or one of these.
+const (
+	heartbeat = -1 - iota
+	shutdown
+)
+
+// disk is a data directory. It survives everything but a new clone.
+type disk struct {
+	wal []int
+	// epoch counts the promotions in the history of the data.
+	epoch    int
+	standby  bool
+	attached string
+	waitsFor string
+	slots    map[string]bool
+}
+
+// commit is a commit that waits for the standby.
+type commit struct {
+	// epoch is the number of promotions when the commit was sent.
+	row, end, epoch int
+	sent            time.Time
+}
+
+// server is a running container.
+type server struct {
+	instance string
+	// routed is set once clients may have a connection.
+	routed bool
+	// receiving is set while a standby has a WAL receiver. confirmed is the number of records
+	// that a primary knows its standby to have, and sender is the name of that standby.
+	receiving    bool
+	confirmed    int
+	sender       string
+	waiting      []commit
+	restartpoint int
+	// enforced is the setting that the checkpointer has read.
+	enforced string
+	// keeper is the name of the lease keeper, and lease is the end of its lease.
+	keeper string
+	lease  time.Time
+}
+
+type host struct {
+	name          string
+	off, frozen   bool
+	daemon, known bool
+	cluster       state.Cluster
+	machine       failover.Machine
+	disk          disk
+	server        *server
+	// cloned is the serial number of the standby that the disk was built for.
+	cloned int
+}
+
+func (h *host) alive() bool { return !h.off && !h.frozen }
+
+// acknowledge checks the invariants for a commit that is reported to a client as successful.
+// The response to an earlier commit may arrive late, and checkRows then needs its row.
+func (w *world) acknowledge(h *host, c commit, durable bool) {
+	if h.disk.epoch < c.epoch {
+		w.violate("%s acknowledged a commit after its successor was promoted", h.name)
+	}
+	if durable {
+		w.acknowledged, w.lastWrite = append(w.acknowledged, c.row), w.now
+	}
+}
+
+// write lets the lease keeper and two clients commit. One client does not wait for the standby.
+func (w *world) write(h *host) {
+	s := h.server
+	if s == nil || !h.alive() || h.disk.standby {
+		return
+	}
+	begin := func(row int) {
+		h.disk.wal = append(h.disk.wal, row)
+		s.waiting = append(s.waiting, commit{row, len(h.disk.wal), w.epoch, w.now})
+	}
+	open := s.routed && (s.keeper == "" || w.now.Before(s.lease))
+	if s.keeper != "" && !slices.ContainsFunc(s.waiting, func(c commit) bool { return c.row == heartbeat }) {
+		begin(heartbeat)
+	}
+	if open && w.rand.IntN(2) == 0 {
+		w.rows++
+		begin(w.rows)
+		// A suspended kernel does not expire the lease in time.
+		if !w.thawed[h.name].After(w.now.Add(-lease.Duration)) {
+			w.acknowledge(h, commit{epoch: w.epoch}, false)
+		}
+	}
+	if w.rand.IntN(4) == 0 || h.disk.waitsFor == "" {
+		s.enforced = h.disk.waitsFor
+	}
+}
+
+// finishCommits completes the commits that need not wait any longer.
+func (w *world) finishCommits(h *host) {
+	s := h.server
+	if s == nil || !h.alive() {
+		return
+	}
+	s.waiting = slices.DeleteFunc(s.waiting, func(c commit) bool {
+		switch {
+		case s.enforced != "" && (s.sender != h.disk.waitsFor || s.confirmed < c.end):
+			return false
+		case c.row == heartbeat:
+			s.lease = c.sent.Add(lease.Duration)
+		case s.keeper == "" || w.now.Before(s.lease):
+			w.acknowledge(h, c, true)
+		}
+		return true
+	})
+}
+
+// source returns the host whose server a standby's tunnel reaches.
+func (w *world) source(h *host) *host {
+	primary, _ := h.cluster.PrimaryOf("db")
+	from := w.host(primary.Host)
+	if from == nil || from == h || from.server == nil || from.server.instance != primary.ID || !w.linked(h, from) || from.disk.standby {
+		return nil
+	}
+	return from
+}
+
+// replicate sends up to limit records to a standby.
+func (w *world) replicate(h *host, limit int) {
+	if h.server == nil || !h.alive() || !h.disk.standby {
+		return
+	}
+	// A receiver notices late that its settings have changed.
+	if h.server.receiving = h.disk.attached != "" || h.server.receiving && w.rand.IntN(3) > 0; !h.server.receiving {
+		return
+	}
+	from, have := w.source(h), len(h.disk.wal)
+	if from == nil || !from.disk.slots[failover.Name(h.cloned)] || have > len(from.disk.wal) || !slices.Equal(h.disk.wal, from.disk.wal[:have]) {
+		return
+	}
+	h.disk.wal = append(h.disk.wal, from.disk.wal[have:min(len(from.disk.wal), have+limit)]...)
+	h.disk.epoch = from.disk.epoch
+	from.server.sender, from.server.confirmed = failover.Name(h.cloned), len(h.disk.wal)
+}
+
+func position(records int) uint64 { return uint64(records+1) * recordSize }
+
+func (h *host) observe() failover.Server {
+	s, d := h.server, h.disk
+	if s == nil {
+		return failover.Server{Error: "not running"}
+	}
+	out := failover.Server{
+		Instance: s.instance, Version: 150000, System: "1", User: "postgres", Directory: "/data", Commit: "on", MaxWAL: 1 << 30,
+		Recovery: d.standby, Position: position(len(d.wal)), Replayed: position(len(d.wal)), WaitsFor: d.waitsFor,
+		Attached: d.attached != "", Receiving: s.receiving && d.standby, Leases: []string{s.keeper}, Checkpoint: 1,
+	}
+	for _, name := range slices.Sorted(maps.Keys(d.slots)) {
+		out.Slots = append(out.Slots, failover.Slot{Name: name})
+	}
+	if at := position(s.confirmed); s.sender != "" {
+		out.Senders = []failover.Sender{{Name: s.sender, Streaming: true, Sync: s.sender == d.waitsFor, Flushed: at, Replayed: at}}
+	}
+	if s.restartpoint > 0 {
+		// A checkpoint record is short.
+		out.Checkpoint = position(s.restartpoint) - 100
+		out.Redo = out.Checkpoint
+	}
+	return out
+}
+
+// execute carries out an action other than a proposal.
+func (w *world) execute(h *host, a failover.Action) {
+	d := &h.disk
+	switch a.Kind {
+	case failover.Require:
+		d.waitsFor = a.Name
+	case failover.Release:
+		d.waitsFor = ""
+	case failover.CreateSlot:
+		d.slots[a.Name] = true
+	case failover.DropSlot:
+		delete(d.slots, a.Name)
+	case failover.Checkpoint:
+		h.server.enforced, h.server.restartpoint = d.waitsFor, 0
+		for k, record := range d.wal {
+			if record == shutdown {
+				h.server.restartpoint = k + 1
+			}
+		}
+	case failover.Detach:
+		d.attached = ""
+	case failover.Clone:
+		w.clone(h)
+	case failover.Promote:
+		w.promote(h, a.Name)
+	}
+}
+
+func (w *world) clone(h *host) {
+	p, _ := h.cluster.Pairs.Get("db")
+	from := w.source(h)
+	if from == nil || h.server != nil || w.rand.IntN(2) == 0 {
+		return
+	}
+	if p.Standby.Checkpoint != position(len(h.disk.wal))-100 {
+		h.disk.wal = slices.Clone(from.disk.wal)
+	}
+	h.disk = disk{wal: h.disk.wal, epoch: from.disk.epoch, standby: true, attached: failover.Name(p.Serial), slots: map[string]bool{}}
+	h.cloned = p.Serial
+}
+
+func (w *world) promote(h *host, slot string) {
+	w.epoch++
+	h.disk.standby, h.disk.attached, h.disk.epoch = false, "", w.epoch
+	if slot != "" {
+		h.disk.slots[slot] = true
+	}
+	// The read-only name already leads here.
+	h.server.routed = true
+	w.checkRows(h)
+}
+
+func (w *world) checkRows(h *host) {
+	has := make([]bool, w.rows+1)
+	for _, record := range h.disk.wal {
+		has[max(0, record)] = true
+	}
+	if at := slices.IndexFunc(w.acknowledged, func(row int) bool { return !has[row] }); at >= 0 {
+		w.violate("the primary on %s lacks acknowledged row %d", h.name, w.acknowledged[at])
+	}
+}
+
+// stop shuts down a server. A primary usually sends its last records first.
+func (w *world) stop(h *host) {
+	if !h.disk.standby && w.rand.IntN(10) > 0 {
+		h.disk.wal = append(h.disk.wal, shutdown)
+		for _, other := range w.hosts {
+			w.replicate(other, 1<<20)
+		}
+	}
+	h.server = nil
+}
+
+// agent makes a host's container match its state.
+func (w *world) agent(h *host) {
+	var i state.Instance
+	if here := h.cluster.OnHost(h.name); len(here) > 0 {
+		i = here[0]
+	}
+	runs := h.server != nil && h.server.instance == i.ID
+	switch {
+	case h.server != nil && (!runs || !i.Active()):
+		w.stop(h)
+	case i.ID == "":
+	case !i.Active():
+		w.propose(h, state.Gone{ID: i.ID})
+	case i.Phase == state.Assigned:
+		if !runs {
+			h.server = &server{instance: i.ID, enforced: h.disk.waitsFor}
+		}
+		w.propose(h, state.Observe{ID: i.ID, Phase: state.Starting, Container: i.ID})
+	case !runs:
+		w.propose(h, state.Fail{ID: i.ID, Reason: "it exited"})
+	case i.Phase == state.Starting:
+		w.propose(h, state.Observe{ID: i.ID, Phase: state.Ready, Container: i.ID})
+	}
+}
+
+// keepLease starts or lifts a primary's lease, sooner or later.
+func (w *world) keepLease(h *host) {
+	p, _ := h.cluster.Pairs.Get("db")
+	if i, _ := h.cluster.PrimaryOf("db"); h.server != nil && h.server.instance == i.ID && w.rand.IntN(3) == 0 {
+		h.server.keeper = failover.LeaseName(p)
+	}
+}

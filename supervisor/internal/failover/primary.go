@@ -1,0 +1,294 @@
+package failover
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+const (
+	// keeperLimit is how long a primary may be without its lease keeper.
+	keeperLimit = 30 * time.Second
+	// rejoinDelay is the pause after a standby has stalled, and rejoinBackoff the pause after
+	// other failures of synchronous replication.
+	rejoinDelay   = 2 * time.Second
+	rejoinBackoff = time.Minute
+	// nearly is the distance in WAL at which a standby has nearly caught up.
+	nearly = 16 << 20
+	// catchUpLimit is how long a switch waits for the standby to catch up.
+	catchUpLimit = 5 * time.Minute
+	// reportEvery is the minimum interval between reports of the lag.
+	reportEvery = 10 * time.Second
+	// minVersion is the first PostgreSQL that can change primary_conninfo without a restart.
+	minVersion = 130000
+)
+
+// primary decides for the host of the primary.
+func (t turn) primary() Action {
+	ready := t.instance.Phase == state.Ready
+	switch {
+	case t.lasted("unreachable", !t.up && ready, silenceLimit):
+		if t.pair.Switch.Phase == state.SwitchPreparing {
+			return t.step(state.StepAbort, "cannot query the primary")
+		}
+		return t.complain("cannot query the primary: " + t.Server.Error)
+	case !t.up:
+		// The standby cannot connect yet.
+		t.heard = t.Now
+		return Action{}
+	case t.Server.Recovery:
+		return t.complain("the primary is itself a standby")
+	}
+	s, connected := t.sender()
+	if connected && (s.Flushed >= t.Server.Position || s.Flushed > t.position) {
+		t.heard, t.position = t.Now, s.Flushed
+	}
+	rules := []func() Action{t.release, t.leave, t.dropSlots, t.forget, t.offer, t.checkSlot, t.report, t.synchronize, t.prepareSwitch, t.join}
+	if !t.instance.Active() {
+		rules = []func() Action{t.release, t.dropSlots}
+	}
+	// Every rule runs, so that its timers do.
+	var first Action
+	for _, rule := range rules {
+		if a := rule(); first.Kind == "" {
+			first = a
+		}
+	}
+	if first.Step.Step == state.StepReport {
+		t.reported = t.Now
+	}
+	return first
+}
+
+func (t turn) name() string { return Name(t.pair.Serial) }
+
+// sender returns the standby's connection.
+func (t turn) sender() (Sender, bool) {
+	at := slices.IndexFunc(t.Server.Senders, func(s Sender) bool { return s.Name == t.name() })
+	if at < 0 {
+		return Sender{}, false
+	}
+	return t.Server.Senders[at], true
+}
+
+// slot returns the standby's slot.
+func (t turn) slot() (Slot, bool) {
+	at := slices.IndexFunc(t.Server.Slots, func(s Slot) bool { return s.Name == t.name() })
+	if at < 0 {
+		return Slot{}, false
+	}
+	return t.Server.Slots[at], true
+}
+
+func (t turn) leased() bool { return slices.Contains(t.Server.Leases, LeaseName(t.pair)) }
+
+// release ends the waiting of commits once the state rules out a failover.
+func (t turn) release() Action {
+	if t.pair.Sync == state.SyncOff && ours(t.Server.WaitsFor) {
+		return Action{Kind: Release}
+	}
+	return Action{}
+}
+
+// leave gives up synchronous replication if it blocks commits or protects nothing.
+func (t turn) leave() Action {
+	if t.pair.Sync == state.SyncOff {
+		return Action{}
+	}
+	standby, _ := t.Cluster.StandbyOf(t.Service)
+	why, pause := t.syncObstacle(), rejoinBackoff
+	switch unleased := t.lasted("unleased", !t.leased(), keeperLimit); {
+	case why != "":
+	case t.pair.Sync == state.SyncOn && t.Server.WaitsFor != t.name():
+		why, pause = "synchronous_standby_names was changed", rejoinDelay
+	case unleased:
+		why = "the container that keeps the primary's lease does not work"
+	case !standby.Active():
+		why, pause = "the standby has stopped", rejoinDelay
+	case t.silent():
+		why, pause = fmt.Sprintf("the standby has not responded for %s", silenceLimit), rejoinDelay
+	case !t.Cluster.SurvivesHostLoss():
+		why, pause = "the cluster would have no quorum without the standby's host", rejoinDelay
+	default:
+		return Action{}
+	}
+	t.rejoin = t.Now.Add(pause)
+	return t.step(state.StepLeave, why)
+}
+
+// syncObstacle returns the setting that rules out synchronous replication, or "".
+func (t turn) syncObstacle() string {
+	switch s := t.Server; {
+	case s.Pinned || s.WaitsFor != "" && !ours(s.WaitsFor):
+		return "the database sets its own synchronous_standby_names"
+	case s.Commit != "on" && s.Commit != "remote_apply":
+		return "synchronous_commit is " + s.Commit + " instead of on"
+	}
+	return ""
+}
+
+// dropSlots drops the slots of earlier standbys, which would retain WAL forever.
+func (t turn) dropSlots() Action {
+	for _, s := range t.Server.Slots {
+		unusable := s.Lost && t.pair.Standby.Stage == state.StandbyAssigned
+		if s.Name != t.name() || t.pair.Standby.Host == "" || unusable {
+			return Action{Kind: DropSlot, Name: s.Name}
+		}
+	}
+	return Action{}
+}
+
+// forget ends a pair that is no longer requested. The rules before it have cleaned up.
+func (t turn) forget() Action {
+	if t.Cluster.Spec.Services[t.Service].HasStandby() || t.pair.Standby.Host != "" {
+		return Action{}
+	}
+	return t.step(state.StepForget, "")
+}
+
+// offer prepares the primary for a new standby.
+func (t turn) offer() Action {
+	s := t.Cluster.Spec.Services[t.Service]
+	if t.pair.Standby.Stage != state.StandbyAssigned || t.instance.Phase != state.Ready || t.instance.Revision != s.Hash {
+		return Action{}
+	}
+	source := t.Cluster.Spec.DirectorySource(t.Service, t.Server.Directory)
+	if why := t.cloneObstacle(source); why != "" {
+		return t.complain(why)
+	}
+	if _, exists := t.slot(); !exists {
+		return Action{Kind: CreateSlot, Name: t.name()}
+	}
+	a := t.step(state.StepOffer, "")
+	a.Step.Origin = state.PairOrigin{System: t.Server.System, User: t.Server.User, Directory: t.Server.Directory, Source: source}
+	return a
+}
+
+// plainUser matches the user names that need no quotes in a connection string.
+var plainUser = regexp.MustCompile(`^[\w.@-]+$`)
+
+// cloneObstacle returns why a copy of the data directory would not be a working standby, or "".
+func (t turn) cloneObstacle(source string) string {
+	nested := func(m state.Mount) bool { return strings.HasPrefix(m.Target, t.Server.Directory+"/") }
+	switch {
+	case t.Server.Version < minVersion:
+		return "a standby needs PostgreSQL 13 or later"
+	case t.Server.Tablespaces:
+		return "a database with tablespaces cannot have a standby"
+	case source == "":
+		return "the data directory " + t.Server.Directory + " is not on a volume or host directory"
+	case slices.ContainsFunc(t.Cluster.Spec.DataOf(t.Service), nested):
+		return "the data directory " + t.Server.Directory + " has another writable mount inside it"
+	case !plainUser.MatchString(t.Server.User):
+		return "the superuser's name may only have letters, digits and the characters _.@-"
+	}
+	return ""
+}
+
+// checkSlot gives up a standby for which the primary no longer has, or cannot afford, the WAL.
+func (t turn) checkSlot() Action {
+	s, exists := t.slot()
+	switch stage := t.pair.Standby.Stage; {
+	case stage != state.StandbyOffered && stage != state.StandbyBuilt:
+	case !exists || s.Lost:
+		return t.step(state.StepDrop, "the primary no longer has the WAL that the standby needs")
+	case !s.Active && s.Retained > 2*t.Server.MaxWAL:
+		return t.step(state.StepDrop, "the standby is disconnected, and the WAL that it needs exceeds twice max_wal_size")
+	}
+	return Action{}
+}
+
+// report records whether the standby streams, and large changes of its lag.
+func (t turn) report() Action {
+	was := t.pair.Standby
+	standby, _ := t.Cluster.StandbyOf(t.Service)
+	s, _ := t.sender()
+	// A short interruption does not send reads to the primary.
+	streaming := standby.Phase == state.Ready && !t.silent() && (s.Streaming || was.Streaming)
+	lag := time.Duration(s.LagSeconds) * time.Second
+	if !streaming || s.Replayed >= t.Server.Position {
+		lag = 0
+	}
+	changed := (lag-was.Lag).Abs() > was.Lag/4 && t.Now.Sub(t.reported) >= reportEvery
+	if was.Stage != state.StandbyBuilt || streaming == was.Streaming && !changed {
+		return Action{}
+	}
+	a := t.step(state.StepReport, "")
+	a.Step.Streaming, a.Step.Lag = streaming, lag
+	return a
+}
+
+// join starts synchronous replication with a standby that has caught up.
+func (t turn) join() Action {
+	p := t.pair
+	s, _ := t.sender()
+	if p.Sync != state.SyncOff || !p.Standby.Streaming || p.Switch.Phase != "" || !t.Cluster.SurvivesHostLoss() {
+		return Action{}
+	}
+	if why := t.syncObstacle(); why != "" {
+		return t.complain(why)
+	}
+	standby, _ := t.Cluster.StandbyOf(t.Service)
+	if t.Now.Before(t.rejoin) || !t.heard.Equal(t.Now) || !s.Streaming || s.Flushed+nearly < t.Server.Position ||
+		t.instance.Phase != state.Ready || standby.Phase != state.Ready {
+		return Action{}
+	}
+	return t.step(state.StepJoin, "")
+}
+
+// synchronize makes commits wait for the standby, and verifies that for each new instance.
+func (t turn) synchronize() Action {
+	s, _ := t.sender()
+	switch {
+	case t.pair.Sync == state.SyncOff || t.pair.Fenced == t.instance.ID || !t.leased():
+		return Action{}
+	case t.Server.WaitsFor != t.name():
+		t.checkpointed = 0
+		return Action{Kind: Require, Name: t.name()}
+	case !s.Sync:
+		return Action{}
+	}
+	// Commits start to wait only when the checkpointer has read the setting.
+	if a, marked := t.markAfterCheckpoint(); !marked || s.Flushed < t.mark {
+		return a
+	}
+	return t.step(state.StepSynced, "")
+}
+
+// markAfterCheckpoint returns a checkpoint once for each version of the pair. Afterward, it
+// sets mark to the end of the WAL.
+func (t turn) markAfterCheckpoint() (a Action, marked bool) {
+	if t.checkpointed != t.pair.Version {
+		return Action{Kind: Checkpoint, Step: state.AdvancePair{Version: t.pair.Version}}, false
+	}
+	if t.mark == 0 {
+		t.mark = t.Server.Position
+	}
+	return Action{}, true
+}
+
+// prepareSwitch shuts down the primary once that will be quick.
+func (t turn) prepareSwitch() Action {
+	switch preparing := t.pair.Switch.Phase == state.SwitchPreparing; {
+	case t.lasted("preparing", preparing, catchUpLimit):
+		return t.step(state.StepAbort, fmt.Sprintf("the standby did not catch up within %s", catchUpLimit))
+	case !preparing:
+		return Action{}
+	case t.silent():
+		return t.step(state.StepAbort, "the standby does not respond")
+	case t.pair.Sync != state.SyncOff && t.pair.Fenced != t.instance.ID:
+		// The checkpoint belongs to synchronize.
+		return Action{}
+	}
+	s, _ := t.sender()
+	if a, marked := t.markAfterCheckpoint(); !marked || s.Replayed < t.mark || s.Replayed+nearly < t.Server.Position {
+		return a
+	}
+	a := t.step(state.StepStop, "")
+	a.Step.Position = t.Server.Position
+	return a
+}

@@ -1,0 +1,419 @@
+package failover_test
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/supervisord/supervisord/internal/lease"
+	"github.com/supervisord/supervisord/supervisor/internal/failover"
+	"github.com/supervisord/supervisord/supervisor/plan"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+var (
+	runs  = flag.Int("sim.runs", 200, "number of seeds")
+	first = flag.Uint64("sim.seed", 0, "first seed")
+)
+
+// world is a cluster with one database. It runs the real state, planner and machine, one
+// second per tick.
+type world struct {
+	rand  *rand.Rand
+	now   time.Time
+	hosts []*host
+	// cut is the set of broken links, and thawed has the end of each host's last freeze.
+	cut    map[[2]string]bool
+	thawed map[string]time.Time
+
+	cluster state.Cluster
+	leader  *host
+	contact map[string]time.Time
+	// delayed holds the proposals that timed out and may yet be committed.
+	delayed []state.Command
+	// planned is the index of the last round without steps, and wake is when the next is due.
+	planned uint64
+	wake    time.Time
+	calm    bool
+
+	// mutate breaks a rule. It may be nil.
+	mutate mutation
+
+	rows, epoch  int
+	acknowledged []int
+	lastWrite    time.Time
+	violation    string
+	steps        map[state.PairStep]int
+}
+
+// mutation replaces the machine's decision.
+type mutation func(w *world, h *host, in failover.Input) failover.Action
+
+func newWorld(seed uint64, hosts int) *world {
+	w := &world{
+		rand: rand.New(rand.NewPCG(seed, 1)), now: time.Unix(1e9, 0), cluster: state.New(), steps: map[state.PairStep]int{},
+		cut: map[[2]string]bool{}, thawed: map[string]time.Time{}, contact: map[string]time.Time{},
+	}
+	w.commit(state.CreateCluster{ID: "c"})
+	for n := range hosts {
+		h := &host{name: fmt.Sprint("h", n+1), daemon: true, disk: disk{slots: map[string]bool{}}}
+		address := fmt.Sprint("192.0.2.", n+1)
+		w.commit(state.RegisterHost{Name: h.name, Address: address, Peer: address + ":7946", CPUs: 2, Memory: 1 << 30, Format: state.Format})
+		w.hosts = append(w.hosts, h)
+	}
+	w.deploy(true)
+	return w
+}
+
+func (w *world) deploy(standby bool) {
+	hash := fmt.Sprint(w.cluster.Index)
+	w.commit(state.SetSpec{Base: w.cluster.Spec.Revision, Spec: state.Spec{Hash: hash, Services: map[string]state.Service{"db": {
+		Name: "db", Hash: hash, Replicas: 1, Stateful: true, Database: &state.Database{Engine: "postgres", Standby: standby},
+		Container: state.Container{Mounts: []state.Mount{{Type: "volume", Source: "db", Target: "/data"}}},
+	}}}})
+}
+
+func (w *world) violate(format string, args ...any) {
+	if w.violation == "" {
+		w.violation = fmt.Sprintf(format, args...)
+	}
+}
+
+func (w *world) host(name string) *host {
+	if at := slices.IndexFunc(w.hosts, func(h *host) bool { return h.name == name }); at >= 0 {
+		return w.hosts[at]
+	}
+	return nil
+}
+
+func link(a, b *host) [2]string { return [2]string{min(a.name, b.name), max(a.name, b.name)} }
+
+func (w *world) linked(a, b *host) bool {
+	return a.alive() && b.alive() && (a == b || !w.cut[link(a, b)])
+}
+
+func (w *world) connected(h *host) bool { return w.leader != nil && h.daemon && w.linked(h, w.leader) }
+
+func (w *world) commit(cmds ...state.Command) {
+	var errs []error
+	w.cluster, errs = state.Apply(w.cluster, w.cluster.Index+1, state.Proposal{At: w.now, Commands: cmds})
+	if step, ok := cmds[0].(state.AdvancePair); ok && errs[0] == nil {
+		w.steps[step.Step]++
+	}
+	// Clients connect as soon as any host sees that the instance is ready.
+	if i, _ := w.cluster.PrimaryOf("db"); i.Phase == state.Ready {
+		if s := w.host(i.Host).server; s != nil && s.instance == i.ID {
+			s.routed = true
+		}
+	}
+}
+
+// propose commits a host's command now, much later or never. The host may not see the result.
+func (w *world) propose(h *host, cmd state.Command) {
+	switch {
+	case !w.connected(h):
+	case !w.calm && w.rand.IntN(8) == 0:
+		w.delayed = append(w.delayed, cmd)
+	default:
+		if w.commit(cmd); w.calm || w.rand.IntN(4) > 0 {
+			h.cluster = w.cluster
+		}
+	}
+}
+
+// elect keeps a leader that reaches a majority, or chooses another.
+func (w *world) elect() {
+	majority := func(h *host) bool {
+		n := 0
+		for _, other := range w.hosts {
+			if other.daemon && w.linked(h, other) {
+				n++
+			}
+		}
+		return h.daemon && 2*n > len(w.hosts)
+	}
+	if w.leader != nil && majority(w.leader) {
+		return
+	}
+	w.leader = nil
+	if h := w.hosts[w.rand.IntN(len(w.hosts))]; majority(h) {
+		w.leader = h
+		for old := range w.cluster.Hosts.Values() {
+			if !old.IsLost() {
+				w.contact[old.Name] = w.now
+			}
+		}
+	}
+}
+
+func (w *world) lead() {
+	if w.elect(); w.leader == nil {
+		return
+	}
+	if len(w.delayed) > 0 && w.rand.IntN(6) == 0 {
+		w.commit(w.delayed[0])
+		w.delayed = w.delayed[1:]
+	}
+	due := w.planned != w.cluster.Index || !w.now.Before(w.wake)
+	for _, h := range w.hosts {
+		if w.connected(h) {
+			known, _ := w.cluster.Hosts.Get(h.name)
+			w.contact[h.name], due = w.now, due || known.IsLost()
+		}
+	}
+	if !due {
+		return
+	}
+	round := plan.Round(plan.View{Now: w.now, Cluster: w.cluster, Contact: w.contact, Grace: plan.DefaultGrace})
+	w.planned, w.wake = w.cluster.Index, round.Next
+	for _, step := range round.Steps {
+		w.commit(step.Command)
+	}
+}
+
+// daemon runs one pass of a host's daemon.
+func (w *world) daemon(h *host) {
+	if !h.alive() || !h.daemon {
+		return
+	}
+	if w.connected(h) && (w.calm || !h.known || w.rand.IntN(4) > 0) {
+		h.cluster, h.known = w.cluster, true
+	}
+	if !h.known {
+		return
+	}
+	w.keepLease(h)
+	for range 1 + w.rand.IntN(3) {
+		in := failover.Input{Cluster: h.cluster, Service: "db", Host: h.name, Server: h.observe(), Now: w.now, Cloned: h.cloned}
+		var a failover.Action
+		if w.mutate != nil {
+			a = w.mutate(w, h, in)
+		} else {
+			a = h.machine.Next(in)
+		}
+		if a.Kind == "" {
+			break
+		}
+		if a.Kind == failover.Propose {
+			w.propose(h, a.Step)
+		} else {
+			w.execute(h, a)
+		}
+		h.machine.Done(a)
+	}
+	if w.connected(h) {
+		w.agent(h)
+	}
+}
+
+func (w *world) tick() {
+	w.now = w.now.Add(time.Second)
+	w.lead()
+	for _, k := range w.rand.Perm(len(w.hosts)) {
+		h := w.hosts[k]
+		w.daemon(h)
+		w.write(h)
+		limit := w.rand.IntN(6)
+		if w.calm {
+			limit = 100
+		}
+		w.replicate(h, limit)
+		w.finishCommits(h)
+	}
+}
+
+func (h *host) stopDaemon() { h.daemon, h.known, h.machine = false, false, failover.Machine{} }
+
+func (w *world) heal(h *host) {
+	if h.frozen {
+		w.thawed[h.name] = w.now
+		if h.server != nil {
+			h.server.lease = w.now.Add(lease.Duration / 2)
+		}
+	}
+	h.off, h.frozen, h.daemon = false, false, true
+	for _, other := range w.hosts {
+		delete(w.cut, link(h, other))
+	}
+}
+
+// disturb injects a fault, or repairs a host.
+func (w *world) disturb() {
+	p, _ := w.cluster.Pairs.Get("db")
+	h, other := w.hosts[w.rand.IntN(len(w.hosts))], w.hosts[w.rand.IntN(len(w.hosts))]
+	if primary := w.host(p.Primary); primary != nil && w.rand.IntN(3) == 0 {
+		h = primary
+	}
+	switch n := w.rand.IntN(16); {
+	case n == 0:
+		h.off, h.server = true, nil
+		h.stopDaemon()
+	case n == 1:
+		h.frozen = true
+	case n == 2:
+		h.stopDaemon()
+	case n == 3:
+		w.cut[link(h, other)] = true
+	case n <= 5:
+		for _, other := range w.hosts {
+			w.cut[link(h, other)] = true
+		}
+	case n == 6 && h.alive():
+		h.server = nil
+	case n <= 9:
+		w.operate(h)
+	case n <= 12:
+		w.heal(other)
+	default:
+		for _, h := range w.hosts {
+			w.heal(h)
+		}
+	}
+}
+
+// operate runs a command of an operator, who never forces anything.
+func (w *world) operate(h *host) {
+	if w.leader == nil {
+		return
+	}
+	switch w.rand.IntN(10) {
+	case 0:
+		w.commit(state.RestartService{Service: "db", By: "an operator"})
+	case 1:
+		w.commit(state.StopService{Service: "db", By: "an operator"})
+	case 2:
+		w.commit(state.StartService{Service: "db", By: "an operator"})
+	case 3:
+		w.deploy(w.rand.IntN(3) > 0)
+	case 4:
+		w.commit(state.DrainHost{Name: h.name})
+	default:
+		w.commit(state.SwitchPrimary{Service: "db", By: "an operator"})
+	}
+}
+
+// settle runs until the primary accepts writes, and the standby is as ready as it can be.
+func (w *world) settle() {
+	for start := w.now; w.violation == ""; w.tick() {
+		p, paired := w.cluster.Pairs.Get("db")
+		primary, _ := w.cluster.PrimaryOf("db")
+		ready := p.Standby.Streaming && (len(w.hosts) < 3 || p.CanFailOver(w.cluster)) && p.Switch.Phase == ""
+		if !w.cluster.Spec.Services["db"].HasStandby() {
+			ready = !paired && primary.ID != "" && w.host(primary.Host).disk.waitsFor == "" && len(w.host(primary.Host).disk.slots) == 0
+		}
+		if ready && primary.Phase == state.Ready && w.lastWrite.Equal(w.now) && w.now.After(start) {
+			w.checkRows(w.host(primary.Host))
+			return
+		}
+		if w.now.Sub(start) > 10*time.Minute {
+			w.violate("the cluster did not recover: %+v, %+v", p, primary)
+		}
+	}
+}
+
+// simulate runs one seed: a start, faults, and a recovery once all hosts are back.
+func simulate(seed uint64, mutate mutation) *world {
+	w := newWorld(seed, []int{3, 3, 3, 3, 5, 2}[seed%6])
+	w.mutate = mutate
+	for pause := 5 + w.rand.IntN(30); w.cluster.Index < 400 && w.now.Unix() < 1e9+240 && w.violation == ""; w.tick() {
+		if pause--; pause < 0 {
+			w.disturb()
+			pause = w.rand.IntN([]int{3, 15, 35}[w.rand.IntN(3)])
+		}
+	}
+	w.calm = true
+	for _, h := range w.hosts {
+		w.heal(h)
+		w.commit(state.DrainHost{Name: h.name, Off: true})
+	}
+	w.commit(state.StartService{Service: "db", By: "an operator"})
+	w.settle()
+	return w
+}
+
+// No server acknowledges a commit that was sent after its successor was promoted, no acknowledged row is
+// lost, and writes resume without an operator when the faults end.
+func TestSimFailover(t *testing.T) {
+	steps := map[state.PairStep]int{}
+	for seed := *first; seed < *first+uint64(*runs); seed++ {
+		w := simulate(seed, nil)
+		if w.violation != "" {
+			for e := range w.cluster.Events.Values() {
+				t.Log(e.At.Unix()%1e9, e.Kind, e.Instance, e.Host, e.Reason)
+			}
+			t.Fatalf("seed %d at second %d: %s", seed, w.now.Unix()%1e9, w.violation)
+		}
+		for step, n := range w.steps {
+			steps[step] += n
+		}
+	}
+	t.Log(steps)
+	for _, step := range []state.PairStep{state.StepFailOver, state.StepHandOver, state.StepAbort, state.StepLeave, state.StepForget} {
+		if *runs >= 200 && steps[step] == 0 {
+			t.Errorf("no seed reached the step %s", step)
+		}
+	}
+}
+
+// The simulation must find a violation if any one rule is broken.
+func TestSimCatchesBrokenRules(t *testing.T) {
+	const lost, twice = "lacks acknowledged row", "after its successor"
+	for name, c := range map[string]struct {
+		// start is a seed that has found the violation, which shortens the search.
+		start  uint64
+		want   []string
+		mutate mutation
+	}{
+		"release before the state allows it": {15, []string{lost, twice}, func(w *world, h *host, in failover.Input) failover.Action {
+			a := h.machine.Next(in)
+			if a.Step.Step == state.StepLeave {
+				w.execute(h, failover.Action{Kind: failover.Release})
+			}
+			return a
+		}},
+		"synchronous before the standby has caught up": {280, []string{lost}, func(_ *world, h *host, in failover.Input) failover.Action {
+			for k := range in.Server.Senders {
+				in.Server.Senders[k].Flushed = in.Server.Position
+			}
+			return h.machine.Next(in)
+		}},
+		"promote before the lease has expired": {144, []string{twice}, func(_ *world, h *host, in failover.Input) failover.Action {
+			a := h.machine.Next(in)
+			if a.Kind == failover.Detach {
+				a.Kind = failover.Promote
+			}
+			return a
+		}},
+		"synchronous without a lease": {1, []string{twice}, func(_ *world, h *host, in failover.Input) failover.Action {
+			if p, _ := in.Cluster.Pairs.Get("db"); h.server != nil {
+				in.Server.Leases, h.server.keeper = []string{failover.LeaseName(p)}, ""
+			}
+			return h.machine.Next(in)
+		}},
+		"switch without the shutdown checkpoint": {503, []string{lost}, func(_ *world, h *host, in failover.Input) failover.Action {
+			in.Server.Checkpoint, in.Server.Redo = in.Server.Replayed, in.Server.Replayed
+			return h.machine.Next(in)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for seed := c.start; seed < c.start+10_000; seed++ {
+				found := simulate(seed, c.mutate).violation
+				if slices.ContainsFunc(c.want, func(want string) bool { return strings.Contains(found, want) }) {
+					t.Logf("seed %d: %s", seed, found)
+					return
+				}
+			}
+			t.Error("no seed found a violation")
+		})
+	}
+}
+
+func TestPromotionWaitsLongerThanALease(t *testing.T) {
+	if failover.LeaseWait < lease.Duration+time.Second {
+		t.Errorf("a standby waits %s for a lease of %s", failover.LeaseWait, lease.Duration)
+	}
+}

@@ -1,0 +1,178 @@
+package standby
+
+import (
+	"cmp"
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/supervisord/supervisord/backup/dump"
+	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/internal/failover"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// Engine is this host's Docker.
+type Engine interface {
+	// Run runs a command in an instance's container or a helper, and returns its exit code.
+	Run(ctx context.Context, id string, c dump.Command) (exitCode int, err error)
+	// Prepare creates the volumes of a spec.
+	Prepare(ctx context.Context, spec state.Spec) error
+	// CheckUnused fails if a running container can write to one of the mounts.
+	CheckUnused(ctx context.Context, mounts []state.Mount) error
+	// StartHelper starts a container without a network. RemoveHelpers removes those of an owner.
+	StartHelper(ctx context.Context, owner string, spec state.Container) (id string, err error)
+	RemoveHelpers(ctx context.Context, owner string) error
+}
+
+//go:embed clone.sh
+var cloneScript string
+
+// Paths in the helper container.
+const (
+	socketDir = "/supervisord-primary"
+	keptDir   = "/supervisord-kept"
+)
+
+// cloning builds the data of one standby, and retries until it succeeds or is stopped.
+type cloning struct {
+	serial  int
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+
+	mu      sync.Mutex
+	done    bool
+	failure string
+}
+
+// quietFailures is the number of failed attempts that are not reported, because the tunnel
+// is starting and the old primary may still be stopping.
+const quietFailures = 3
+
+func (w *worker) startClone(ctx context.Context, p state.Pair) *cloning {
+	ctx, cancel := context.WithCancel(ctx)
+	c := &cloning{serial: p.Serial, cancel: cancel}
+	c.running.Go(func() {
+		for failures := 1; ; failures++ {
+			err := w.build(ctx, p)
+			if ctx.Err() != nil {
+				return
+			}
+			c.mu.Lock()
+			if c.done = err == nil; !c.done && failures > quietFailures {
+				c.failure = "cannot build the standby on " + w.Host + ": " + summary(err)
+			}
+			c.mu.Unlock()
+			if err == nil {
+				return
+			}
+			w.log.WarnContext(ctx, "cannot build the standby, retrying", "err", err)
+			if ctxtime.Sleep(ctx, state.Backoff(failures+1)) != nil {
+				return
+			}
+		}
+	})
+	return c
+}
+
+// result returns the standby's serial number if its data is complete, and the last failure.
+// c may be nil.
+func (c *cloning) result() (serial int, failure string) {
+	if c == nil {
+		return 0, ""
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.done {
+		return c.serial, ""
+	}
+	return 0, c.failure
+}
+
+// stop cancels the work and waits for it. c may be nil.
+func (c *cloning) stop() {
+	if c != nil {
+		c.cancel()
+		c.running.Wait()
+	}
+}
+
+// removeTimeout limits the removal of a helper after its work was canceled.
+const removeTimeout = 30 * time.Second
+
+// build makes this host's storage a standby of the primary. Data that the primary may lack is
+// moved to a new volume first.
+func (w *worker) build(ctx context.Context, p state.Pair) error {
+	c, _ := w.Cluster.Current()
+	s := c.Spec.Services[w.service]
+	data := slices.DeleteFunc(slices.Clone(s.Container.Mounts), func(m state.Mount) bool { return m.Source != p.Origin.Source })
+	if len(data) == 0 {
+		return errors.New("the service has other storage")
+	}
+	// A daemon that was killed leaves its helper running.
+	if err := w.Engine.RemoveHelpers(ctx, tunnelName(w.service)); err != nil {
+		return err
+	}
+	if err := w.Engine.CheckUnused(ctx, data); err != nil {
+		return err
+	}
+	if err := w.Engine.Prepare(ctx, c.Spec); err != nil {
+		return err
+	}
+	result, err := w.runScript(ctx, s, p, data)
+	if err != nil || result != "occupied" {
+		return err
+	}
+	name := c.Spec.Project + "_" + w.service
+	if data[0].Type == "volume" {
+		name = data[0].Source
+	}
+	name += "_before_" + p.Standby.Since.UTC().Format("20060102T150405")
+	if _, err := w.runScript(ctx, s, p, append(data, state.Mount{Type: "volume", Source: name, Target: keptDir, NoCopy: true}), "keep"); err != nil {
+		return fmt.Errorf("move the earlier data to volume %s: %w", name, err)
+	}
+	w.log.InfoContext(ctx, "moved the earlier data to make room for a standby", "volume", name)
+	kept := state.Event{Kind: state.EventDataKept, Severity: state.SeverityWarning, Service: w.service, Host: w.Host, Object: name}
+	if err := w.Cluster.Propose(ctx, state.Note{Event: kept}); err != nil {
+		w.log.WarnContext(ctx, "cannot record where the earlier data is", "volume", name, "err", err)
+	}
+	if result, err = w.runScript(ctx, s, p, data); err == nil && result == "occupied" {
+		err = errors.New("the storage is still in use")
+	}
+	return err
+}
+
+// runScript runs clone.sh in a container of the service's image, and returns its output.
+func (w *worker) runScript(ctx context.Context, s state.Service, p state.Pair, mounts []state.Mount, args ...string) (result string, err error) {
+	owner, name := tunnelName(w.service), failover.Name(p.Serial)
+	defer func() {
+		late, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
+		defer cancel()
+		err = errors.Join(err, w.Engine.RemoveHelpers(late, owner))
+	}()
+	id, err := w.Engine.StartHelper(ctx, owner, state.Container{
+		Image: s.Container.Image, Named: s.Container.Named, Digest: s.Container.Digest, Settings: state.Settings{Platform: s.Container.Settings.Platform},
+		Entrypoint: []string{"sh", "-c"}, Command: []string{"while :; do sleep 3600; done"}, User: "0", SecurityOpt: []string{"label=disable"},
+		Mounts: append(slices.Clone(mounts), state.Mount{Type: "bind", Source: w.TunnelDir(owner), Target: socketDir, MustExist: true}),
+	})
+	if err != nil {
+		return "", err
+	}
+	var checkpoint string
+	if at := p.Standby.Checkpoint; at != 0 {
+		checkpoint = fmt.Sprintf("%X %X", at>>32, uint32(at))
+	}
+	var output lastBytes
+	err = run(ctx, w.Engine, id, dump.Command{Argv: append([]string{"sh", "-c", cloneScript, "sh"}, args...), Stdout: &output, Env: []string{
+		"DIR=" + p.Origin.Directory, "KEPT=" + keptDir, "OWNER=" + cmp.Or(s.Container.User, "postgres"),
+		"SYSTEM=" + p.Origin.System, "LINEAGE=" + p.Lineage, "CHECKPOINT=" + checkpoint, "SLOT=" + name,
+		fmt.Sprintf("SOURCE=host=%s port=5432 user=%s connect_timeout=15", socketDir, p.Origin.User),
+		fmt.Sprintf("CONNINFO=host=127.0.0.1 port=%d user=%s application_name=%s sslmode=disable", tunnelPort, p.Origin.User, name),
+	}})
+	return strings.TrimSpace(output.String()), err
+}

@@ -1,0 +1,111 @@
+package standby
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/supervisord/supervisord/internal/lease"
+	"github.com/supervisord/supervisord/supervisor/internal/failover"
+	"github.com/supervisord/supervisord/supervisor/internal/sidecar"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+const (
+	// listEvery is the interval between checks for keepers that have exited. It is shorter
+	// than a lease.
+	listEvery = 3 * time.Second
+	// engineTimeout limits the calls to Docker in one pass.
+	engineTimeout = 2 * time.Minute
+	// keeperDir is the directory of the configuration in a keeper's container.
+	keeperDir = "/lease"
+)
+
+// keepLeases runs a lease keeper for each primary on this host until ctx is canceled.
+func (s *Standbys) keepLeases(ctx context.Context) {
+	var synced string
+	var syncedAt time.Time
+	for {
+		c, changed := s.Cluster.Current()
+		var due <-chan time.Time
+		if _, err := os.Stat(s.Root); c.Pairs.Len() > 0 || !errors.Is(err, fs.ErrNotExist) {
+			due = time.After(pollEvery)
+			specs, known, err := s.configureKeepers(c)
+			if all := fmt.Sprint(specs); known && err == nil && (all != synced || len(specs) > 0 && time.Since(syncedAt) >= listEvery) {
+				if err = s.syncKeepers(ctx, specs); err == nil {
+					synced, syncedAt = all, time.Now()
+				}
+			}
+			if err != nil && ctx.Err() == nil {
+				s.Log.WarnContext(ctx, "cannot run the lease keepers, retrying", "err", err)
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		case <-due:
+		}
+	}
+}
+
+// configureKeepers writes the configuration of the keepers that this host needs. known is
+// false until the state and the containers are.
+//
+// A replaced primary loses its keeper and stays closed. A primary that needs no lease has an
+// idle keeper, which removes the packet filter.
+func (s *Standbys) configureKeepers(c state.Cluster) (specs []sidecar.Spec, known bool, err error) {
+	here, listed := s.Containers()
+	if !listed || !s.Cluster.Settled() {
+		return nil, false, nil
+	}
+	// The state may have settled since c was read.
+	c, _ = s.Cluster.Current()
+	for _, l := range here {
+		i, _ := c.Instances.Get(l.Instance)
+		p, paired := c.Pairs.Get(i.Service)
+		dir := filepath.Join(s.Root, l.Container)
+		// A keeper stays after its pair has ended, because it may not have opened the primary yet.
+		_, missing := os.Stat(dir)
+		if i.ID == "" || i.Role != state.RoleServing || l.IP == "" || !paired && missing != nil {
+			continue
+		}
+		var config lease.Config
+		if name := failover.LeaseName(p); name != "" {
+			config = lease.Config{Name: name, User: p.Origin.User, Port: portOf(c, i)}
+		}
+		err = errors.Join(err, lease.Write(dir, config))
+		specs = append(specs, sidecar.Spec{
+			Name: "supervisord-lease-" + i.Service, Command: []string{"relay", "--lease", "--dir", keeperDir}, Env: []string{"GOMAXPROCS=1"},
+			Mounts: []sidecar.Mount{{Source: dir, Target: keeperDir, ReadOnly: true}},
+			// A restarted container has a new network namespace.
+			Inside: l.Container, Generation: strconv.Itoa(l.PID), Firewall: true,
+		})
+	}
+	return specs, true, err
+}
+
+// syncKeepers starts the given keepers, and removes the others with their files.
+func (s *Standbys) syncKeepers(ctx context.Context, specs []sidecar.Spec) error {
+	ctx, cancel := context.WithTimeout(ctx, engineTimeout)
+	defer cancel()
+	if err := sidecar.Sync(ctx, s.Keepers, specs); err != nil {
+		return err
+	}
+	if len(specs) == 0 {
+		return os.RemoveAll(s.Root)
+	}
+	entries, err := os.ReadDir(s.Root)
+	for _, e := range entries {
+		if !slices.ContainsFunc(specs, func(k sidecar.Spec) bool { return k.Inside == e.Name() }) {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(s.Root, e.Name())))
+		}
+	}
+	return err
+}

@@ -1,0 +1,193 @@
+package plan
+
+import (
+	"maps"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+const (
+	// standbyGrace is how long a standby's host may be lost before another host gets the
+	// standby. A reboot is shorter, and cheaper than a new copy.
+	standbyGrace = 2 * time.Minute
+	// switchRetryDelay is the pause after a failed switch away from a draining host.
+	switchRetryDelay = 5 * time.Minute
+)
+
+// standby keeps a standby for a service on another host. The hosts of the primary and the
+// standby take the steps that depend on PostgreSQL.
+func (r *round) standby(s state.Service) {
+	if _, paired := r.Cluster.Pairs.Get(s.Name); !paired && !s.HasStandby() {
+		return
+	}
+	r.leaveDrainingHost(s)
+	r.assignStandby(s)
+	r.runStandby(s)
+}
+
+// leaveDrainingHost switches a primary away from a host that is being drained.
+func (r *round) leaveDrainingHost(s state.Service) {
+	p, _ := r.Cluster.Pairs.Get(s.Name)
+	from, _ := r.Cluster.Hosts.Get(p.Primary)
+	to, _ := r.Cluster.Hosts.Get(p.Standby.Host)
+	if !from.Draining || !s.Eligible(to) || r.Cluster.Working(s.Name) == 0 || r.Cluster.Rollout.Of(s.Name) {
+		return
+	}
+	if retry := p.Switch.Since.Add(switchRetryDelay); p.Switch.Error != "" && r.Now.Before(retry) {
+		r.wake(retry)
+		return
+	}
+	r.do(state.SwitchPrimary{Service: s.Name, By: "the drain of " + from.Name}, "its host is being drained")
+}
+
+// assignStandby chooses a host for a missing standby, or for one that must be replaced.
+func (r *round) assignStandby(s state.Service) {
+	p, _ := r.Cluster.Pairs.Get(s.Name)
+	primary, _ := r.Cluster.PrimaryOf(s.Name)
+	why := r.standbyReplaceReason(s, p)
+	// The servers must run the same version of PostgreSQL.
+	if p.Standby.Host != "" && why == "" || primary.Revision != s.Hash {
+		return
+	}
+	if r.Now.Before(p.Retry) {
+		r.wake(p.Retry)
+		return
+	}
+	rooms := maps.Clone(r.free)
+	maps.DeleteFunc(rooms, func(name string, room *Room) bool {
+		_, reachable := Gateway(room.Host)
+		return name == primary.Host || !reachable
+	})
+	if host, _ := rooms.Choose(s, "", p.Standby.Host); host != "" {
+		r.do(state.AssignStandby{Service: s.Name, Version: p.Version, Host: host, Why: why}, "a standby is needed")
+	}
+}
+
+// standbyReplaceReason returns why a standby should be built again, or "".
+func (r *round) standbyReplaceReason(s state.Service, p state.Pair) string {
+	h, known := r.Cluster.Hosts.Get(p.Standby.Host)
+	k, against := s.Placement.Against(h)
+	switch until := h.Lost.Add(standbyGrace); {
+	case !known:
+	case h.IsLost() && r.Now.Before(until):
+		r.wake(until)
+	case h.IsLost():
+		return "its host " + h.Name + " is lost"
+	case h.Draining:
+		return "its host " + h.Name + " is being drained"
+	case against:
+		return "its host " + h.Name + " does not meet " + k.String()
+	case p.Broken() && !r.Cluster.Rollout.Of(s.Name):
+		return p.Error
+	}
+	return ""
+}
+
+// runStandby starts, updates and stops the instance of a standby.
+func (r *round) runStandby(s state.Service) {
+	p, _ := r.Cluster.Pairs.Get(s.Name)
+	i, exists := r.Cluster.StandbyOf(s.Name)
+	primary, running := r.Cluster.PrimaryOf(s.Name)
+	running = running && !r.Cluster.OnLostHost(primary)
+	idle := r.standbyIdleReason(s, p)
+	switch {
+	case p.Standby.Stage != state.StandbyBuilt:
+	case !exists && idle == "" && r.Now.Before(p.Retry):
+		r.wake(p.Retry)
+	case !exists && idle == "":
+		if r.do(state.PlaceStandby{Service: s.Name, Slot: r.freeSlot(s), Revision: s.Hash}, "the standby has its data") {
+			r.free[p.Standby.Host].take(s.Name, s)
+		}
+	case !exists || !i.Active():
+	case idle != "" && (!running || primary.Active() && stopped(r.Cluster, s.Name) == ""):
+		// A primary that is stopping sends its last WAL first.
+		r.do(state.Drain{ID: i.ID, Why: idle}, "the standby is not needed")
+	case i.Revision == s.Hash:
+	case i.Phase == state.Assigned, p.Switch.Phase == "" && primary.Phase == state.Ready && primary.Revision == s.Hash && !r.Cluster.Rollout.Of(s.Name):
+		// The standby keeps the old definition until the new one has proven itself.
+		r.do(state.Drain{ID: i.ID, Why: "its definition changed"}, "outdated")
+	}
+}
+
+// standbyIdleReason returns why a standby should not run, or "".
+func (r *round) standbyIdleReason(s state.Service, p state.Pair) string {
+	scale, _ := r.Cluster.Scales.Get(s.Name)
+	h, _ := r.Cluster.Hosts.Get(p.Standby.Host)
+	primary, _ := r.Cluster.Hosts.Get(p.Primary)
+	switch {
+	case p.Switch.Phase != "":
+		return ""
+	case scale.Wanted() == 0:
+		return s.Name + " is stopped"
+	case h.Draining && !primary.IsLost():
+		return "its host " + h.Name + " is being drained"
+	}
+	return ""
+}
+
+// paired reports whether local proxies have the names of a service on every host, because
+// its instances can change roles and therefore have none.
+func paired(c state.Cluster, s state.Service) bool {
+	if s.Database == nil || s.HasStandby() {
+		return s.HasStandby()
+	}
+	primary, exists := c.PrimaryOf(s.Name)
+	if !exists {
+		return false
+	}
+	own, _ := c.OwnDefinition(primary)
+	return own.HasStandby()
+}
+
+// pairLinks adds the links to the primaries and standbys.
+func pairLinks(c state.Cluster, links map[string][]Link) {
+	var hosts map[string]resident
+	for _, name := range sortedNames(c.Spec.Services) {
+		s := c.Spec.Services[name]
+		if !paired(c, s) {
+			continue
+		}
+		if hosts == nil {
+			hosts = residents(c)
+		}
+		p, _ := c.Pairs.Get(name)
+		for h := range c.Hosts.Values() {
+			own := hosts[h.Name][name] || h.Name == c.HomeOf(s) || h.Name == p.Standby.Host
+			if h.Peer != "" && (own || hosts[h.Name].uses(c, name, named(s))) {
+				links[h.Name] = append(links[h.Name], linksOfPair(c, s, h.Name)...)
+			}
+		}
+	}
+}
+
+// linksOfPair returns a host's links for the two names of a service.
+func linksOfPair(c state.Cluster, s state.Service, host string) []Link {
+	p, _ := c.Pairs.Get(s.Name)
+	held := isRestarting(c, s, whereabouts(c, s)) || p.Switch.Phase == state.SwitchStopping
+	write := Link{Service: s.Name, Networks: named(s), Held: held, Pair: s.Name}
+	read := Link{Service: state.ReadOnlyName(s.Name), Networks: named(s), Held: held, Pair: s.Name}
+	for k := range read.Networks {
+		read.Networks[k].Aliases = []string{read.Service}
+	}
+	if i, _ := c.PrimaryOf(s.Name); i.Phase == state.Ready {
+		write.add(i, host)
+		read.add(i, host)
+		read.Fallback = i.ID
+	}
+	// A standby whose primary is down has the newest data that there is.
+	current := p.Standby.Streaming || p.Switch.Phase == state.SwitchPromoting
+	if i, _ := c.StandbyOf(s.Name); i.Phase == state.Ready && current {
+		read.add(i, host)
+	}
+	return []Link{write, read}
+}
+
+// add adds an instance to a link on a host.
+func (l *Link) add(i state.Instance, host string) {
+	if i.Host == host {
+		l.Local = append(l.Local, i)
+	} else {
+		l.Instances = append(l.Instances, i)
+	}
+}

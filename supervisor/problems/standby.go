@@ -1,0 +1,92 @@
+package problems
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// Problems of databases that set x-database.standby.
+const (
+	// StandbyNotReady means that the standby is missing or disconnected, or that it could not
+	// take over automatically although the cluster has enough hosts.
+	StandbyNotReady Key = "standby_not_ready"
+	// StandbyLag means that the standby replays changes late, so its reads are stale.
+	StandbyLag Key = "standby_lag"
+)
+
+// minFailoverHosts is the number of hosts that automatic failover needs.
+const minFailoverHosts = 3
+
+func (v View) standbys() (all []Problem) {
+	c := v.Cluster
+	for _, name := range slices.Sorted(maps.Keys(c.Spec.Services)) {
+		p, _ := c.Pairs.Get(name)
+		home, _ := c.Hosts.Get(p.Primary)
+		// The problem of a lost primary has the standby's status.
+		if !c.Spec.Services[name].HasStandby() || !v.wanted(name) || home.IsLost() {
+			continue
+		}
+		problem := Problem{Severity: state.SeverityWarning, Subject: "standby of " + name, Service: name}
+		if why := v.standbyUnready(p); why != "" {
+			problem.Key, problem.Summary = StandbyNotReady, fmt.Sprintf("%s has no standby that can take over: %s", name, why)
+			problem.Hint = cmp.Or(p.Error, "run supervisord databases to follow its progress")
+			all = append(all, problem)
+		}
+		if p.Standby.Lag.Seconds() > RuleOf(c.Spec, StandbyLag).Above {
+			problem.Key, problem.Summary = StandbyLag, fmt.Sprintf("the standby of %s on %s is %s behind", name, p.Standby.Host, state.Brief(p.Standby.Lag))
+			problem.Hint = fmt.Sprintf("look for long queries on %s, and check the disk and the CPU of %s", state.ReadOnlyName(name), p.Standby.Host)
+			all = append(all, problem)
+		}
+	}
+	return all
+}
+
+// standbyUnready returns why a standby is not as ready as the cluster's size allows, or "".
+func (v View) standbyUnready(p state.Pair) string {
+	c := v.Cluster
+	h, assigned := c.Hosts.Get(p.Standby.Host)
+	switch {
+	case p.Switch.Phase == state.SwitchPromoting:
+		return "the standby on " + h.Name + " is being promoted"
+	case !assigned && c.Hosts.Len() == 1:
+		return "the cluster has only one host"
+	case !assigned:
+		return "it is waiting for a ready primary and another host that can run it"
+	case h.IsLost():
+		return "its host " + h.Name + " is lost"
+	case h.Draining:
+		return "its host " + h.Name + " is being drained"
+	case p.Standby.Stage != state.StandbyBuilt:
+		return "it is being built on " + h.Name
+	case !p.Standby.Streaming:
+		return "the standby on " + h.Name + " is not connected to the primary"
+	case c.Hosts.Len() < minFailoverHosts:
+		return ""
+	case !c.SurvivesHostLoss():
+		return "the cluster would have no quorum after the loss of another host"
+	case !p.CanFailOver(c):
+		return "the standby on " + h.Name + " is not synchronous"
+	}
+	return ""
+}
+
+// standbyAdvice returns what to do about a service on a lost host that has a standby, and
+// the command if there is one. It returns empty strings if there is no standby to promote.
+func (v View) standbyAdvice(service string) (hint, command string) {
+	c := v.Cluster
+	p, _ := c.Pairs.Get(service)
+	h, _ := c.Hosts.Get(p.Standby.Host)
+	switch {
+	case p.Standby.Stage != state.StandbyBuilt || h.IsLost() || p.Broken():
+		return "", ""
+	case p.CanFailOver(c):
+		return fmt.Sprintf("the standby of %s on %s takes over once it runs and no longer hears the primary", service, h.Name), ""
+	}
+	command = "supervisord data switch " + service + " --force"
+	return fmt.Sprintf("the standby of %s on %s was not promoted, because it may lack the last commits; if %s will not return soon, power it off and run: %s",
+		service, h.Name, p.Primary, command), command
+}
