@@ -13,7 +13,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
-// nginx responds by itself while a service has no instance.
+// nginx generates the response while a service has no instance.
 func TestResponsesOfNginxCountForTheirService(t *testing.T) {
 	t.Parallel()
 	binary, image := build(t)
