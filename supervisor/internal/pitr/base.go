@@ -166,11 +166,15 @@ func recordedBases(c state.Cluster, service string) (known map[string]bool, expe
 	return known, expected
 }
 
+// pruneRetry is the interval between attempts to remove files. It does not grow, so that the
+// problem clears soon after a target is back.
+const pruneRetry = 30 * time.Second
+
 // prunable returns the commands that expire a service's base backups, and the chains that
 // have files to remove. It selects only what the given host is responsible for.
 func prunable(c state.Cluster, a state.Archive, host string, now time.Time) (expire []state.Command, chains []state.Chain) {
 	settings := c.Spec.ContinuousOf(a.Service)
-	if settings == nil || a.Prune.Count > 0 && now.Before(a.Prune.Retry) {
+	if settings == nil || a.Prune.Count > 0 && now.Sub(a.Prune.Last) < pruneRetry {
 		return nil, nil
 	}
 	expired := expiredBases(a, settings.Keep, now)
