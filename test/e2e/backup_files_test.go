@@ -25,7 +25,7 @@ services:
   thumbnailer:
     <<: *idle
     volumes: ["photos:/in:ro"]
-  bystander: *idle
+  passerby: *idle
 volumes:
   photos: {x-shared: host}
   disk: {x-shared: host, driver_opts: {type: none, o: bind, device: DIR/disk}}
@@ -49,7 +49,7 @@ func TestSharedFilesAreRestored(t *testing.T) {
 	t.Parallel()
 	d := startGallery(t, strings.NewReplacer())
 	d.in("gallery", fillGallery)
-	want, bystander := d.in("gallery", listGallery), d.container("bystander")
+	want, passerby := d.in("gallery", listGallery), d.container("passerby")
 	id := d.backUp("gallery", "5 files in 3 volumes")
 	d.in("gallery", spoilGallery)
 
@@ -71,7 +71,7 @@ func TestSharedFilesAreRestored(t *testing.T) {
 	d.serves(4)
 	d.has("gallery", listGallery, want)
 	d.has("thumbnailer", "cat /in/a/one", "1")
-	if d.container("bystander") != bystander {
+	if d.container("passerby") != passerby {
 		t.Error("a service without the storage was restarted")
 	}
 
@@ -95,7 +95,7 @@ func TestSharedFilesAreRestored(t *testing.T) {
 func TestFailedRestoreOfFilesChangesNothing(t *testing.T) {
 	testenv.Full(t)
 	t.Parallel()
-	d := startGallery(t, strings.NewReplacer("gallery", "album", "thumbnailer", "resizer", "bystander", "onlooker"))
+	d := startGallery(t, strings.NewReplacer("gallery", "album", "thumbnailer", "resizer", "passerby", "onlooker"))
 	d.in("album", fillGallery)
 	want := d.in("album", listGallery)
 	d.deploys(strings.Replace(d.text, "onlooker: *idle", "onlooker: {<<: *idle, environment: {V: two}}", 1), 0, "")

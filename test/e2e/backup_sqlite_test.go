@@ -65,7 +65,7 @@ func (d *depot) entries(service string) int {
 // tar and sqlite3 alone. It then loses the volume and restores it.
 func TestSQLiteUnderWrites(t *testing.T) {
 	t.Parallel()
-	d := startLedger(t, "ledger")
+	d := startLedger(t, "tally")
 	rounds := 2
 	if testenv.IsFull() {
 		rounds = *sqliteBackups
@@ -76,8 +76,8 @@ func TestSQLiteUnderWrites(t *testing.T) {
 	var id string
 	var saved int
 	for range rounds {
-		committed := d.entries("ledger")
-		id = d.backUp("ledger", `because of the database "1-data/ledger.db"`)
+		committed := d.entries("tally")
+		id = d.backUp("tally", `because of the database "1-data/ledger.db"`)
 		dir := t.TempDir()
 		d.runs(0, "bytes written", "backup", "restore", id, "--yes", "--to", "file:"+filepath.Join(dir, "backup.tar"))
 		check := exec.CommandContext(d.ctx, "sh", "-c", `tar -xf backup.tar && sqlite3 1-data/ledger.db 'PRAGMA integrity_check; SELECT count(*) FROM entries; SELECT n FROM total'`)
@@ -91,15 +91,15 @@ func TestSQLiteUnderWrites(t *testing.T) {
 	}
 	d.runs(0, "3 files in 1 volume", "backup", "verify", id)
 
-	d.runs(0, "", "stop", "ledger")
+	d.runs(0, "", "stop", "tally")
 	d.serves(0)
 	d.docker("volume", "rm", d.project+"_ledger")
 	d.must(os.RemoveAll(d.dir))
-	d.runs(1, "does not exist", "backup", "now", "ledger")
+	d.runs(1, "does not exist", "backup", "now", "tally")
 	d.runs(0, "3 files in 1 volume", "backup", "restore", id, "--yes")
-	d.runs(0, "", "start", "ledger")
+	d.runs(0, "", "start", "tally")
 	d.serves(1)
-	d.has("ledger", fmt.Sprintf(`sqlite3 -cmd '.timeout 60000' /data/ledger.db 'PRAGMA integrity_check; SELECT count(*) FROM entries WHERE id <= %d'`, saved), fmt.Sprint("ok\n", saved))
+	d.has("tally", fmt.Sprintf(`sqlite3 -cmd '.timeout 60000' /data/ledger.db 'PRAGMA integrity_check; SELECT count(*) FROM entries WHERE id <= %d'`, saved), fmt.Sprint("ok\n", saved))
 	d.tidy()
 	if volumes := d.docker("volume", "ls", "-q", "--filter", "name="+d.project); volumes != d.project+"_ledger" {
 		t.Errorf("volumes: %q", volumes)

@@ -3,17 +3,16 @@ package e2e_test
 import (
 	"encoding/json"
 	"fmt"
-	"html"
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/browsertest"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -142,12 +141,19 @@ func TestAlertsForServiceOutagesAreSentOnce(t *testing.T) {
 	t.Cleanup(func() { close(clients); <-ended })
 
 	s.awaitRaised(outages())
-	if status, page := s.ask("outage-status.test", "/"); status != http.StatusOK || !strings.Contains(page, "Search was down from") || strings.Contains(page, "outage-") {
-		t.Errorf("the status page answers %d: %s", status, page)
-	}
-	if status, badge := s.ask("outage-status.test", "/badge/search.svg"); status != http.StatusOK || !strings.Contains(badge, "Search: down") {
-		t.Errorf("its badge answers %d: %s", status, badge)
-	}
+	s.eventually("wait until the status page shows the outage", func() string {
+		status, page := s.ask("outage-status.test", "/")
+		if strings.Contains(page, "outage-") {
+			t.Fatalf("the status page names a service: %s", page)
+		}
+		if status != http.StatusOK || !strings.Contains(page, "Search was down from") {
+			return fmt.Sprint(status, page)
+		}
+		if status, badge := s.ask("outage-status.test", "/badge/search.svg"); status != http.StatusOK || !strings.Contains(badge, "Search: down") {
+			return fmt.Sprint(status, badge)
+		}
+		return ""
+	})
 
 	if err := s.WriteCompose(without); err != nil {
 		t.Fatal(err)
@@ -186,21 +192,6 @@ func (s *site) clears(box *inbox, all []string) {
 			})
 		}
 	}
-}
-
-// page returns the daemon's web UI as rendered by a browser.
-func (s *site) page() string {
-	s.t.Helper()
-	browser, err := exec.LookPath("chromium")
-	if err != nil {
-		s.t.Fatalf("%v: .ci/install test installs it", err)
-	}
-	out, err := exec.CommandContext(s.ctx, browser, "--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--user-data-dir="+s.t.TempDir(),
-		"--virtual-time-budget=5000", "--dump-dom", "http://"+s.API+"/").Output()
-	if err != nil {
-		s.t.Fatalf("%s: %v", browser, err)
-	}
-	return html.UnescapeString(string(out))
 }
 
 // shown waits until status, the metrics and the web UI show all outages. It
@@ -244,8 +235,9 @@ func (s *site) shown(all []string) {
 			return strings.Contains(string(metrics), fmt.Sprintf("supervisord_problem{key=%q,", key))
 		}
 	})
+	tab := browsertest.Open(s.t, "http://"+s.API+"/")
 	lacking("the page shows them", func() func(key, subject string) bool {
-		page := s.page()
+		page := browsertest.Call[string](tab, `() => document.body.outerHTML`)
 		// Each problem in the web UI links to its runbook. Informational
 		// problems are not shown.
 		return func(key, _ string) bool { return mild[key] || strings.Contains(page, "runbooks/"+key+`"`) }

@@ -27,7 +27,7 @@ services:
     volumes: ["./my.conf:/conf:ro"]
     secrets: [token]
     deploy: {update_config: {monitor: 10ms}}
-  keeper:
+  custodian:
     image: IMAGE
     read_only: true
     secrets: [password]
@@ -80,7 +80,7 @@ func (l *laptop) has(service, path, want string) {
 // replaces checks that a change replaces the container of one service and no other.
 func (l *laptop) replaces(service string, change func()) {
 	l.t.Helper()
-	before := map[string]string{"front": l.container("front"), "keeper": l.container("keeper")}
+	before := map[string]string{"front": l.container("front"), "custodian": l.container("custodian")}
 	change()
 	for name, id := range before {
 		if replaced := l.container(name) != id; replaced != (name == service) {
@@ -119,7 +119,7 @@ func TestProjectTravelsWithRevision(t *testing.T) {
 	l.has("front", "", "COLOR=red-m4rker")
 	l.has("front", "/conf", "conf-1-m4rker")
 	l.has("front", "/run/secrets/token", "shell-m4rker")
-	if mounts := l.docker("inspect", "--format", "{{.Mounts}}", l.container("keeper")); !strings.Contains(mounts, filepath.Join(l.Dir, "data")) {
+	if mounts := l.docker("inspect", "--format", "{{.Mounts}}", l.container("custodian")); !strings.Contains(mounts, filepath.Join(l.Dir, "data")) {
 		t.Errorf("the data is not in the daemon's directory: %s", mounts)
 	}
 	l.succeeds("nothing to deploy", "up")
@@ -129,7 +129,7 @@ func TestProjectTravelsWithRevision(t *testing.T) {
 	l.replaces("front", func() { l.succeeds("changed variables: RELEASE\nchanged files: my.conf", "up") })
 	l.has("front", "/conf", "conf-2-m4rker")
 
-	l.replaces("keeper", func() {
+	l.replaces("custodian", func() {
 		l.save(l.Dir, "password.txt", "second-m4rker")
 		l.awaitHealthy(3)
 	})
@@ -140,10 +140,10 @@ func TestProjectTravelsWithRevision(t *testing.T) {
 	l.has("front", "", "RELEASE=2")
 
 	l.reboot()
-	l.has("keeper", "/run/secrets/password", "second-m4rker")
+	l.has("custodian", "/run/secrets/password", "second-m4rker")
 
 	l.succeeds("taking back variables: RELEASE\ntaking back files: my.conf, password.txt", "rollback", "1")
-	l.has("keeper", "/run/secrets/password", "first-m4rker")
+	l.has("custodian", "/run/secrets/password", "first-m4rker")
 	if err := l.Stop(); err != nil {
 		t.Fatal(err)
 	}
@@ -153,11 +153,11 @@ func TestProjectTravelsWithRevision(t *testing.T) {
 // reboot stops the daemon and the containers, clears what is in memory, and starts the daemon.
 func (l *laptop) reboot() {
 	l.t.Helper()
-	front, keeper := l.container("front"), l.container("keeper")
+	front, custodian := l.container("front"), l.container("custodian")
 	if err := l.Stop(); err != nil {
 		l.t.Fatal(err)
 	}
-	l.docker("stop", front, keeper)
+	l.docker("stop", front, custodian)
 	if err := os.RemoveAll(filepath.Join(l.Dir, "run-files")); err != nil {
 		l.t.Fatal(err)
 	}
@@ -165,7 +165,7 @@ func (l *laptop) reboot() {
 		l.t.Fatal(err)
 	}
 	l.eventually("the containers are replaced", func() string {
-		if l.container("front") == front || l.container("keeper") == keeper {
+		if l.container("front") == front || l.container("custodian") == custodian {
 			return "not yet"
 		}
 		return ""

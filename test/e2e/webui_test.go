@@ -84,12 +84,12 @@ func TestWebUIFollowsTheLoad(t *testing.T) {
 	keys := s.breakable(`printf '\033[33mWARN\033[0m <b>cache</b> is cold\n'; `) + `    deploy: {resources: {limits: {cpus: "0.5", memory: 64M}}, update_config: {monitor: 1s}}
     x-autoscale: {min: 1, max: 2, requests: {per_instance: 30/s}, warm_up: 1s, scale_in: {stabilization: 30m}}`
 	tab := s.operate(s.file(image, `FAIL: "0.25"`, keys))
-	load, _ := s.loadPath("/?ms=0&wait_ms=380", demo.LoadOptions{Open: true, Rate: 12})
+	load, _ := s.loadPath("/?ms=0&wait_ms=760", demo.LoadOptions{Open: true, Rate: 12})
 	const row = `[data-row=watched] `
 	showsAbout(tab, row+`[data-column=Requests]`, 12)
 	showsAbout(tab, row+`[data-column=Errors]`, 25)
-	// A percentile is interpolated in its histogram bucket, here from 362 to 512 ms.
-	showsAbout(tab, row+`[data-column=p95]`, 446)
+	// A percentile is interpolated in its histogram bucket, here from 724 to 1024 ms.
+	showsAbout(tab, row+`[data-column=p95]`, 892)
 
 	tab.Click(row, "watched")
 	const legend = `[data-chart=Requests] [data-line=All] b`
