@@ -76,6 +76,10 @@ func (s *Standbys) configureKeepers(c state.Cluster) (specs []sidecar.Spec, know
 		if i.ID == "" || i.Role != state.RoleServing || l.IP == "" || !paired && missing != nil {
 			continue
 		}
+		// The instance that starts when the key is removed never has a lease.
+		if own, known := c.OwnDefinition(i); known && !own.HasStandby() && p.Sync == state.SyncOff && missing != nil {
+			continue
+		}
 		var config lease.Config
 		if name := failover.LeaseName(p); name != "" {
 			config = lease.Config{Name: name, User: p.Origin.User, Port: portOf(c, i)}
