@@ -181,13 +181,15 @@ func (c Cluster) PrimaryOf(service string) (Instance, bool) {
 // SurvivesHostLoss reports whether the hosts in contact would still be a majority without
 // any one of them. Otherwise nothing could release a primary from a standby that has died.
 func (c Cluster) SurvivesHostLoss() bool {
-	live := 0
+	const maxVoters = 5
+	lost := 0
 	for h := range c.Hosts.Values() {
-		if !h.IsLost() {
-			live++
+		if h.IsLost() {
+			lost++
 		}
 	}
-	return live-1 > c.Hosts.Len()/2
+	// Every lost host may be a voter.
+	return lost < (min(c.Hosts.Len(), maxVoters)-1)/2
 }
 
 // CanFailOver reports whether the standby can take over without the primary's help, such
@@ -326,7 +328,8 @@ func (ch *change) followPairs(cmd Command) {
 // followHome follows moves, recoveries, restores and removed hosts. It returns false if the
 // service has no data left.
 func (ch *change) followHome(p *Pair) bool {
-	if _, known := ch.Hosts.Get(p.Standby.Host); !known {
+	standby, known := ch.Hosts.Get(p.Standby.Host)
+	if !known {
 		ch.dropStandby(p, "its host was removed")
 	}
 	home, hasHome := ch.Homes.Get(p.Service)
@@ -340,7 +343,11 @@ func (ch *change) followHome(p *Pair) bool {
 		ch.dropStandby(p, "the data has moved to "+home.Host)
 		p.Primary = home.Host
 	case vacant && t.Kind == TaskMove:
-		ch.dropStandby(p, "the data is being moved")
+		// If the move or the recovery fails, the standby may have the newest data.
+		ch.leaveSync(p, SeverityInfo, "the data is being moved")
+	case vacant && t.Kind == TaskRecover && standby.IsLost():
+		ch.leaveSync(p, SeverityInfo, "the data is being recovered")
+		p.Lineage = t.ID
 	case vacant:
 		ch.dropStandby(p, "the data is being replaced")
 		p.Lineage = t.ID

@@ -100,9 +100,11 @@ func (cmd SwitchPrimary) apply(ch *change) error {
 	p, _ := ch.Pairs.Get(cmd.Service)
 	standby, _ := ch.StandbyOf(cmd.Service)
 	primary, _ := ch.PrimaryOf(cmd.Service)
-	switch {
+	switch t, vacant := Vacated(ch.Cluster, cmd.Service); {
 	case !ch.Spec.Services[cmd.Service].HasStandby():
 		return refuse("%s has no standby; set x-database.standby", cmd.Service)
+	case vacant && t.Kind.Relocates():
+		return refuse("a %s of %s is in progress (%s)", t.Kind, t.Service, t.ID)
 	case p.Switch.Phase != "":
 		return refuse("the primary of %s is already being switched to %s", cmd.Service, p.Switch.To)
 	case scale.Wanted() == 0:

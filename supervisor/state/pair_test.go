@@ -192,7 +192,7 @@ func TestChangesThatEndSynchronousReplication(t *testing.T) {
 			l.commit(state.BeginTask{Kind: state.TaskMove, Service: "db", Host: "c"})
 			task, _ := l.Tasks.Get("db")
 			l.commit(state.VacateService{Service: "db", Task: task.ID})
-		}, true},
+		}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newPair(t)
@@ -225,5 +225,32 @@ func TestStandbysWaitForOlderHosts(t *testing.T) {
 	l.apply(state.RegisterHost{Name: "a", Format: 7})
 	if err := l.CanPropose(pairSpec(1, true, "db")); !errors.Is(err, state.ErrOlderHosts) {
 		t.Errorf("with a host of format 7: %v", err)
+	}
+}
+
+func TestStandbyOutlivesAFailedMove(t *testing.T) {
+	l := newPair(t)
+	l.commit(state.BeginTask{Kind: state.TaskMove, Service: "db", Host: "c"})
+	task, _ := l.Tasks.Get("db")
+	l.commit(state.VacateService{Service: "db", Task: task.ID})
+	l.commit(state.LoseHost{Name: "a"})
+	l.rejects(state.SwitchPrimary{Service: "db", Force: true}, "is in progress")
+	l.commit(state.FinishTask{ID: task.ID, Service: "db", Error: "host a is lost"})
+	l.commit(state.SwitchPrimary{Service: "db", Force: true})
+	if p := l.pair(); p.Primary != "b" {
+		t.Errorf("after --force: %+v", p)
+	}
+}
+
+func TestOnlyFiveHostsVote(t *testing.T) {
+	l := newPair(t)
+	for _, name := range []string{"d", "e", "f", "g"} {
+		l.commit(state.RegisterHost{Name: name, Format: 8})
+	}
+	l.commit(state.LoseHost{Name: "d"})
+	withOne := l.SurvivesHostLoss()
+	l.commit(state.LoseHost{Name: "e"})
+	if !withOne || l.SurvivesHostLoss() {
+		t.Errorf("with one lost host: %v, with two: %v", withOne, l.SurvivesHostLoss())
 	}
 }

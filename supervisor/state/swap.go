@@ -19,6 +19,8 @@ func (cmd VacateStorage) apply(ch *change) error {
 		return refuse("task %s names no storage", cmd.Task)
 	case t.Swapping():
 		return nil
+	case ch.switching(cmd.Service):
+		return refuse("the primary of %s is being switched", cmd.Service)
 	}
 	t.Storage = cmd.Storage
 	for other := range ch.Tasks.Values() {

@@ -168,8 +168,8 @@ type Machine struct {
 	// at the pair's version checkpointed.
 	mark, checkpointed uint64
 	// rejoin is the earliest time for the next attempt at synchronous replication, and
-	// reported is the time of the last report.
-	rejoin, reported time.Time
+	// reported and complained are the times of the last report and the last error.
+	rejoin, reported, complained time.Time
 }
 
 type subject struct {
@@ -238,10 +238,12 @@ func (t turn) step(step state.PairStep, reason string) Action {
 	return Action{Kind: Propose, Step: state.AdvancePair{Service: t.Service, Version: t.pair.Version, Step: step, Reason: reason, Instance: t.instance.ID}}
 }
 
-// complain records an error unless the state already has it.
+// complain records an error unless the state already has it. It seldom replaces another
+// error, because the two hosts would otherwise take turns without pause.
 func (t turn) complain(reason string) Action {
-	if t.pair.Error == reason {
+	if t.pair.Error == reason || t.pair.Error != "" && t.Now.Sub(t.complained) < reportEvery {
 		return Action{}
 	}
+	t.complained = t.Now
 	return t.step(state.StepError, reason)
 }
