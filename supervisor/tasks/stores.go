@@ -99,7 +99,10 @@ func (u unusable) Open(context.Context, string) (io.ReadCloser, error) {
 	return nil, errors.New(u.err.Error())
 }
 
-func (u unusable) Names(context.Context, string) ([]string, error) { return nil, u.err }
+// Names does not wrap the error either, because fs.ErrNotExist means an empty directory.
+func (u unusable) Names(context.Context, string) ([]string, error) {
+	return nil, errors.New(u.err.Error())
+}
 
 func (u unusable) Remove(context.Context, string) error { return u.err }
 

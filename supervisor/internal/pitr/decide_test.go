@@ -174,3 +174,13 @@ func TestShortReplayIsRejected(t *testing.T) {
 		}
 	}
 }
+
+func TestSeparateWALMountIsRejected(t *testing.T) {
+	source := state.ChainSource{DataDir: "/data/pg", Mount: "/data"}
+	for target, rejected := range map[string]bool{"/data/pg/pg_wal": true, "/data/pg/pg_wal_old": false, "/conf": false} {
+		spec := state.Spec{Services: map[string]state.Service{"db": {Container: state.Container{Mounts: []state.Mount{{Target: "/data"}, {Target: target}}}}}}
+		if err := checkWALMount(spec, "db", source); (err != nil) != rejected {
+			t.Errorf("%s: %v", target, err)
+		}
+	}
+}

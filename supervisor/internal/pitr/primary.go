@@ -128,6 +128,9 @@ func (t *tender) tend(ctx context.Context, c state.Cluster, p *server, status *s
 	if _, ok := dataMount(c.Spec, t.service, f.ChainSource); !ok {
 		return fmt.Errorf("the data directory %s is not in a volume or directory of this host", f.DataDir)
 	}
+	if err := checkWALMount(c.Spec, t.service, f.ChainSource); err != nil {
+		return err
+	}
 	// The state must show that there is something to remove before there is.
 	status.Installed = true
 	if a, _ := c.Archives.Get(t.service); !a.Server.Installed {
@@ -137,6 +140,16 @@ func (t *tender) tend(ctx context.Context, c state.Cluster, p *server, status *s
 	}
 	status.Streaming = slices.ContainsFunc(open, func(h state.Chain) bool { s, _ := f.slot(slotName(h.ID)); return s.Active })
 	return errors.Join(t.limitSlots(ctx, p, f, limit, status), t.renew(ctx, c, p, f, open))
+}
+
+// checkWALMount rejects a separate mount for pg_wal, which a restore would not replace.
+func checkWALMount(spec state.Spec, service string, source state.ChainSource) error {
+	for _, m := range spec.Services[service].Container.Mounts {
+		if within(m.Target, path.Join(source.DataDir, "pg_wal")) {
+			return fmt.Errorf("%s is a separate mount, so the database could not be restored", m.Target)
+		}
+	}
+	return nil
 }
 
 // dataMount returns the storage of a service that has the data directory.
@@ -184,6 +197,13 @@ func (t *tender) limitSlots(ctx context.Context, p *server, f facts, limit int64
 	case !f.Unlimited && limit >= t.limit*3/4 && limit <= t.limit*5/4:
 		// The free space changes all the time.
 		return nil
+	}
+	// After a restart, an unrecorded limit would be taken for the user's.
+	if limit > 0 && !status.LimitsSlots {
+		status.LimitsSlots = true
+		if err := t.report(ctx, *status); err != nil {
+			return err
+		}
 	}
 	if err := p.limitSlots(ctx, limit); err != nil {
 		return err

@@ -58,7 +58,7 @@ func (r *Replay) Storage(spec state.Spec, service string) (state.Mount, error) {
 	if !ok {
 		return m, fmt.Errorf("the archive is of a data directory in %s, where %s has no volume or directory", r.chain.Source.Mount, service)
 	}
-	return m, nil
+	return m, checkWALMount(spec, service, r.chain.Source)
 }
 
 func (r *Replay) targets(names []string) (all []backup.Target) {
@@ -152,9 +152,12 @@ func (r *Replay) start(ctx context.Context, s state.Service, scratch Scratch, fo
 			if r.Progress.Enter("restore"); err == nil {
 				err = backup.Read(ctx, t, r.place, m, r.keys, r.Progress, func(base io.Reader) (err error) {
 					used = true
-					job.container, err = r.fill(ctx, s, scratch, base, job.pieces, found)
+					job.container, err = r.fill(ctx, s, scratch, base, job.pieces)
 					return err
 				})
+			}
+			if damage, ok := errors.AsType[pieceError](err); ok {
+				return job, errors.Join(r.checkDamage(damage, listed, listErr, job.base, found), damage.error)
 			}
 			if used {
 				return job, err
@@ -167,6 +170,21 @@ func (r *Replay) start(ctx context.Context, s state.Service, scratch Scratch, fo
 		}
 	}
 	return job, errors.Join(errs...)
+}
+
+// checkDamage records a damaged piece as a gap, unless another target has or may have the
+// same WAL in other pieces.
+func (r *Replay) checkDamage(damage pieceError, listed []piece, listErr error, b state.BaseBackup, found *state.RecordReplay) error {
+	others := slices.DeleteFunc(slices.Clone(listed), func(p piece) bool { return p.span == damage.span })
+	if _, gap := r.needed(others, b); gap == nil {
+		return fmt.Errorf("%s is damaged, but other files have its WAL: delete it and try again", damage.name())
+	}
+	if listErr != nil {
+		return listErr
+	}
+	gap := state.WALGap{From: damage.from, To: damage.to, After: lastBefore(listed, damage.from)}
+	found.Gaps = append(found.Gaps, gap)
+	return gapError(gap)
 }
 
 // needed returns the pieces that lead from a base backup to the point, or the gap in them.
@@ -183,7 +201,7 @@ func (r *Replay) needed(listed []piece, b state.BaseBackup) ([]piece, *state.WAL
 }
 
 // fill starts the scratch container with a base backup and WAL in its data directory.
-func (r *Replay) fill(ctx context.Context, s state.Service, scratch Scratch, base io.Reader, pieces []piece, found *state.RecordReplay) (string, error) {
+func (r *Replay) fill(ctx context.Context, s state.Service, scratch Scratch, base io.Reader, pieces []piece) (string, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	from, to := io.Pipe()
@@ -203,11 +221,6 @@ func (r *Replay) fill(ctx context.Context, s state.Service, scratch Scratch, bas
 	cancel()
 	_ = from.CloseWithError(context.Canceled)
 	failed := <-written
-	if damage, ok := errors.AsType[pieceError](failed); ok {
-		gap := state.WALGap{From: damage.from, To: damage.to, After: lastBefore(pieces, damage.from)}
-		found.Gaps = append(found.Gaps, gap)
-		return "", errors.Join(gapError(gap), damage.error)
-	}
 	if failed != nil && !errors.Is(failed, context.Canceled) {
 		return "", failed
 	}

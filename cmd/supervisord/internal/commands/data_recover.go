@@ -291,6 +291,10 @@ func (f *recoverFlags) execute(ctx context.Context, client *api.Client, pending 
 func (f *recoverFlags) start(ctx context.Context, client *api.Client, r *recovery) bool {
 	for len(r.hosts) > 0 {
 		how := api.Relocation{Host: r.hosts[0], Backup: f.backup, Empty: r.empty(), Trust: f.trust, By: f.User()}
+		if _, replays := state.ParsePoint(r.backup.ID); replays {
+			// A failed replay must not fall back to a dump, which lacks later writes.
+			how.Backup = r.backup.ID
+		}
 		r.hosts = r.hosts[1:]
 		var err error
 		if r.task, err = (api.Data{Client: client}).Recover(ctx, r.service, how); err == nil {
