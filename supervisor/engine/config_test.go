@@ -89,6 +89,7 @@ func TestEveryFieldOfADefinitionReachesTheEngine(t *testing.T) {
 		},
 		network: &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{"shop_default": {Aliases: []string{"web", "tasks.web"}}}},
 		more:    []state.Attachment{{Network: "shop_db"}},
+		mounts:  full().Spec.Mounts,
 	}
 	if diff := cmp.Diff(want, got, cmp.AllowUnexported(creation{})); diff != "" {
 		t.Error(diff)

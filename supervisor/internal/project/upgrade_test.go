@@ -105,6 +105,8 @@ func TestHostFileOutsideTheProjectIsNoEdit(t *testing.T) {
 	k := replicatest.New(t, "a")
 	k.Must(t, state.RegisterHost{Name: "old", Server: "old", Format: 7})
 	a := newHost(t, k, "a", files).start()
+	eventually(t, func() bool { return a.spec().Revision == 1 }, a.problem)
+	k.Must(t, state.RegisterHost{Name: "old", Server: "old", Format: state.Format})
 	a.revision(1)
 	outside.write("syslog", "two")
 	c, _ := k.Current()
