@@ -33,12 +33,21 @@ func (s *site) signedInTab() *browsertest.Tab {
 	return tab
 }
 
-// showsAbout waits until the first number in an element is within 15% of want.
+// showsAbout waits until the first number in an element is within 15% of want. Durations
+// count in milliseconds.
 func showsAbout(tab *browsertest.Tab, selector string, want float64) {
-	number := regexp.MustCompile(`[0-9.]+`)
+	number := regexp.MustCompile(`([0-9.]+)([\s\pZ]s\b)?`)
 	tab.Until(func() string {
 		text := tab.Text(selector)
-		if got, err := strconv.ParseFloat(number.FindString(text), 64); err != nil || math.Abs(got-want) > .15*want {
+		match := number.FindStringSubmatch(text)
+		if match == nil {
+			return fmt.Sprintf("%s shows %q, want a number", selector, text)
+		}
+		got, err := strconv.ParseFloat(match[1], 64)
+		if match[2] != "" {
+			got *= 1000
+		}
+		if err != nil || math.Abs(got-want) > .15*want {
 			return fmt.Sprintf("%s shows %q, want about %v", selector, text, want)
 		}
 		return ""
