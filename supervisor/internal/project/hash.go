@@ -58,7 +58,7 @@ func conflicts(c state.Cluster, hash string, s state.Service) bool {
 
 // sameContainers reports whether two definitions give containers that cannot be told apart.
 func (h *Host) sameContainers(active state.Spec, old state.Service, spec state.Spec, s state.Service) bool {
-	if portOf(old) != portOf(s) || len(old.Container.Mounts) != len(s.Container.Mounts) {
+	if portOf(old) != portOf(s) || old.HasStandby() != s.HasStandby() || len(old.Container.Mounts) != len(s.Container.Mounts) {
 		return false
 	}
 	was := old.Container

@@ -297,3 +297,15 @@ func TestCopiesAreRestoredWithoutALeader(t *testing.T) {
 	wg.Go(func() { _ = a.copies.Run(t.Context(), func() bool { return false }) })
 	eventually(t, func() bool { _, err := os.Stat(copyOfConf); return err == nil }, func() string { return "the copy is missing" })
 }
+
+// Only a new container can give up the service's names for a standby, or get them back.
+func TestStandbyKeyReplacesTheDatabase(t *testing.T) {
+	t.Parallel()
+	a, client, first := deployed(t)
+	client.write(composeFile, strings.Replace(shopFile, "    secrets: [password]\n", "    secrets: [password]\n    x-database: {standby: true}\n", 1))
+	second, _ := a.deploy(client.request())
+	wantRolled(t, first, second, "db")
+	client.write(composeFile, shopFile)
+	third, _ := a.deploy(client.request())
+	wantRolled(t, second, third, "db")
+}
