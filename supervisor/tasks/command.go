@@ -144,16 +144,26 @@ func (k *Runner) hasExited(ctx context.Context, id string) bool {
 }
 
 // listening is the readiness of a server about which only its listening socket is known.
-type listening struct{}
+type listening struct {
+	runner    *Runner
+	container string
+}
 
-func (listening) Ready(context.Context) error { return nil }
+// Ready checks the ports itself, because the final server's process exists before it listens.
+func (l listening) Ready(ctx context.Context) error {
+	stage, err := l.runner.Containers.Run(ctx, l.container, dump.Command{Argv: []string{"sh", "-c", listenStage}})
+	if err == nil && stage != stageFinal && stage != stageLoopback {
+		err = errors.New("the server does not listen on a TCP port")
+	}
+	return err
+}
 
 // awaitServer waits until the ready command succeeds. Without one, it waits until the server
 // listens on a TCP port.
 func (k *Runner) awaitServer(ctx context.Context, s state.Service, id string) error {
 	argv := s.Backup.Storage.Ready
 	if len(argv) == 0 {
-		if err := k.awaitScratch(ctx, listening{}, id); err != nil {
+		if err := k.awaitScratch(ctx, listening{k, id}, id); err != nil {
 			return fmt.Errorf("%w; if the server listens on no TCP port or its image has no shell, set x-backup.ready", err)
 		}
 		return nil

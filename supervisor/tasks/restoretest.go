@@ -134,7 +134,10 @@ const serverStage = `
 read -r name </proc/1/comm
 if [ "$name" = docker-init ]; then read -r child _ </proc/1/task/1/children; read -r name <"/proc/$child/comm"; fi
 case $name in postgres|postmaster|mysqld|mariadbd|redis-server|valkey-server) exit 0;; esac
-stage=4
+` + listenStage
+
+// listenStage is the part of serverStage that looks only at listening TCP ports.
+const listenStage = `stage=4
 for table in /proc/net/tcp /proc/net/tcp6; do
 	[ -r "$table" ] || continue
 	while read -r _ address _ state _; do

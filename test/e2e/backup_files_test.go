@@ -149,7 +149,7 @@ volumes: {notes: {}, exports: {}}
 	d.runs(0, "the previous data is kept in volume "+d.project+"_notes_before_", "backup", "restore", id, "--yes")
 	d.serves(1)
 	d.has("notebook", `sqlite3 /data/db 'SELECT v FROM t'; cat /exports/file; : >/broken`, "saved\nmine")
-	d.runs(1, "the dump command exited with code 3: cannot log in with [redacted]", "backup", "now", "notebook")
+	d.runs(1, "the dump command exited with code 3: «cannot log in with [redacted]»", "backup", "now", "notebook")
 	d.tidy()
 }
 
