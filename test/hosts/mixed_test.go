@@ -76,6 +76,8 @@ func (s *scene) upgradeHost(h *hosts.Host, binary string, revision uint64) {
 		}
 		return all
 	}
+	// A deploy can leave the instances unevenly spread, and the leader then moves some.
+	s.eventually("spread evenly", 3*time.Minute, s.spread(replicas/3))
 	before := containers()
 	s.must(h.Copy(s.Context(), binary, "/root/supervisord", "755"))
 	s.exec(h, "/root/supervisord", "install")
