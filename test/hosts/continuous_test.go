@@ -22,7 +22,7 @@ import (
 // continuousSite has a database that is backed up continuously. Its argument is the image.
 const continuousSite = `x-supervisor:
   backup:
-    s3: {endpoint: "http://127.0.0.1:9000", credentials_file: /etc/supervisord/s3}
+    s3: {endpoint: "http://127.0.0.1:9000", credentials_file: /etc/s3-keys}
 volumes: {db: {}}
 services:
   db:

@@ -16,7 +16,7 @@ import (
 const filesSite = `name: shop
 x-supervisor:
   backup:
-    s3: {endpoint: "http://127.0.0.1:9000", credentials_file: /etc/supervisord/s3}
+    s3: {endpoint: "http://127.0.0.1:9000", credentials_file: /etc/s3-keys}
 volumes: {uploads: {x-shared: host}}
 services:
   backend:
