@@ -36,16 +36,7 @@ services:
 // under writes, and recovers on the host that has neither the data nor the receiver.
 func TestContinuousBackup(t *testing.T) {
 	testenv.Full(t)
-	fleet, err := hosts.Start(t.Context(), 3, *suite, false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := fleet.Close(context.WithoutCancel(t.Context())); err != nil {
-			t.Error(err)
-		}
-	})
-	s := &scene{T: t, Fleet: fleet, dir: t.TempDir()}
+	s := bootWith(t, 3, false)
 	first, third := s.Hosts[0], s.Hosts[2]
 	s.startContinuous()
 	s.awaitArchive(first, func(b api.ContinuousBackup) bool { return b.Receiver == "h2" && b.OffHost && b.Streaming })

@@ -34,16 +34,7 @@ services:
 // recovers the services that share them with one command.
 func TestFilesRecovery(t *testing.T) {
 	testenv.Full(t)
-	fleet, err := hosts.Start(t.Context(), 3, *suite, false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := fleet.Close(context.WithoutCancel(t.Context())); err != nil {
-			t.Error(err)
-		}
-	})
-	s := &scene{T: t, Fleet: fleet, dir: t.TempDir()}
+	s := bootWith(t, 3, false)
 	// Longer Raft timeouts keep a busy machine from causing elections.
 	s.onAll(func(ctx context.Context, h *hosts.Host) error {
 		return h.Write(ctx, "/etc/systemd/system/supervisord.service.d/wan.conf", "[Service]\nEnvironment=SUPERVISORD_WAN=true\n")

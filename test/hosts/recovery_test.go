@@ -78,16 +78,7 @@ const (
 // writes, and recovers by following the output of status.
 func TestRecovery(t *testing.T) {
 	testenv.Full(t)
-	fleet, err := hosts.Start(t.Context(), 3, *suite, false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := fleet.Close(context.WithoutCancel(t.Context())); err != nil {
-			t.Error(err)
-		}
-	})
-	s := &scene{T: t, Fleet: fleet, dir: t.TempDir()}
+	s := bootWith(t, 3, false)
 	// Longer Raft timeouts keep a busy machine from causing elections.
 	s.onAll(func(ctx context.Context, h *hosts.Host) error {
 		return h.Write(ctx, "/etc/systemd/system/supervisord.service.d/wan.conf", "[Service]\nEnvironment=SUPERVISORD_WAN=true\n")
@@ -104,7 +95,7 @@ func TestRecovery(t *testing.T) {
 		{"the old host returns with its old data", oldHostReturns},
 		{"a removed host says so", removedHostBoots},
 	} {
-		if !t.Run(step.name, func(t *testing.T) { step.run(&scene{T: t, Fleet: fleet, dir: s.dir}) }) {
+		if !t.Run(step.name, func(t *testing.T) { step.run(&scene{T: t, Fleet: s.Fleet, dir: s.dir}) }) {
 			t.Fatal("the remaining steps depend on this one")
 		}
 	}
