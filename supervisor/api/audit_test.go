@@ -142,7 +142,7 @@ func TestSocketUserIsIdentified(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Under sudo, the name is that of the user who logged in.
+	// Under sudo, the name identifies the user who logged in.
 	if _, err := user.Lookup(id.Name); err != nil && !strings.HasPrefix(id.Name, "uid ") || id.Role != "admin" {
 		t.Fatalf("got %+v, which is not a user of this host", id)
 	}

@@ -34,7 +34,7 @@ type creation struct {
 	platform *ocispec.Platform
 	// files are written before the container starts.
 	files []state.File
-	// mounts are those of the definition, whose sources are prepared first.
+	// mounts are the definition's mounts, whose sources are prepared first.
 	mounts []state.Mount
 }
 

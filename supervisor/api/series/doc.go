@@ -45,5 +45,5 @@
 // # GET /v1/decisions/{service}/preview?from=…&to=…&max=12&cpu.scale_out_above=0.6
 //
 // Simulates the active policy and one with other bounds or thresholds on the
-// recorded load, by default that of the last hour ([Preview]).
+// recorded load, by default the last hour's ([Preview]).
 package series

@@ -24,7 +24,7 @@ type sources struct {
 	files view
 	// environ and defaults are as in compose.Gathering.
 	environ, defaults map[string]string
-	// overrides are those of a client. The daemon's are applied after them.
+	// overrides come from a client. The daemon's overrides are applied after them.
 	overrides []string
 }
 
