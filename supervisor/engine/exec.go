@@ -274,7 +274,7 @@ func (s Sessions) run(ctx context.Context, id string, c session.Command, in <-ch
 			s.resize(ctx, made.ID, c.Size)
 		}
 		if !s.feed(ctx, made.ID, stream, in, ended) {
-			s.signal(context.WithoutCancel(ctx), made.ID, syscall.SIGHUP)
+			s.signal(context.WithoutCancel(ctx), made.ID, syscall.SIGHUP, ended)
 			stream.Close()
 		}
 	})
@@ -318,7 +318,7 @@ func (s Sessions) feed(ctx context.Context, exec string, stream types.HijackedRe
 			_ = stream.CloseWrite()
 		case session.FrameSignal:
 			if len(f.Data) == 1 {
-				s.signal(ctx, exec, syscall.Signal(f.Data[0]))
+				s.signal(ctx, exec, syscall.Signal(f.Data[0]), ended)
 			}
 		case session.FrameResize:
 			var size session.Size
@@ -350,24 +350,55 @@ func (s Sessions) resize(ctx context.Context, exec string, size session.Size) {
 	}
 }
 
-// signal sends a signal to a command directly, because Docker has no API for
-// that.
-func (s Sessions) signal(ctx context.Context, exec string, signal syscall.Signal) {
+// signal sends a signal to a command. A failure is only logged, because the command is
+// still running and its session must go on.
+func (s Sessions) signal(ctx context.Context, exec string, signal syscall.Signal, ended <-chan struct{}) {
 	short, cancel := s.Engine.withTimeout(ctx)
 	defer cancel()
-	before, err := s.Engine.api().ContainerExecInspect(short, exec)
-	if err != nil || !before.Running || before.Pid == 0 {
-		return
+	if err := s.kill(short, exec, signal, ended); err != nil && ctx.Err() == nil {
+		s.Engine.log.WarnContext(ctx, "cannot send a signal to a command", "signal", signal.String(), "err", err)
+	}
+}
+
+// kill signals a command's process directly, because Docker has no API for that. It does
+// nothing if the command has exited.
+func (s Sessions) kill(ctx context.Context, exec string, signal syscall.Signal, ended <-chan struct{}) error {
+	pid, err := s.pid(ctx, exec, ended)
+	if err != nil || pid == 0 {
+		return err
 	}
 	// Get a handle on the process, then inspect again, because the PID may have
 	// been reused in between.
-	process, err := os.FindProcess(before.Pid)
+	process, err := os.FindProcess(pid)
 	if err != nil {
-		return
+		return err
 	}
 	defer process.Release()
-	if now, err := s.Engine.api().ContainerExecInspect(short, exec); err == nil && now.Running {
-		_ = process.Signal(signal)
+	if now, err := s.Engine.api().ContainerExecInspect(ctx, exec); err != nil || !now.Running {
+		return err
+	}
+	if err := process.Signal(signal); !errors.Is(err, os.ErrProcessDone) {
+		return err
+	}
+	return nil
+}
+
+// pid waits for a command's process ID, which Docker records some time after the command
+// has started and may already have written output. It returns 0 if the command's output
+// ends first.
+func (s Sessions) pid(ctx context.Context, exec string, ended <-chan struct{}) (int, error) {
+	for {
+		state, err := s.Engine.api().ContainerExecInspect(ctx, exec)
+		if err != nil || state.Pid != 0 {
+			return state.Pid, err
+		}
+		select {
+		case <-ended:
+			return 0, nil
+		case <-ctx.Done():
+			return 0, fmt.Errorf("wait for the process ID: %w", ctx.Err())
+		case <-time.After(10 * time.Millisecond):
+		}
 	}
 }
 

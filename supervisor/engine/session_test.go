@@ -16,7 +16,8 @@ import (
 )
 
 // A session forwards input, the terminal size and signals, and returns the exit
-// code. The fake engine echoes input and has no terminal at first.
+// code. The fake engine echoes input. Like a busy real engine, it has no terminal
+// and no process ID at first.
 func TestASessionOnATerminal(t *testing.T) {
 	command := exec.CommandContext(t.Context(), "sleep", "1000")
 	if err := command.Start(); err != nil {
@@ -25,7 +26,7 @@ func TestASessionOnATerminal(t *testing.T) {
 	var running atomic.Bool
 	running.Store(true)
 	sizes := make(chan string, 10)
-	resized := 0
+	resized, inspected := 0, 0
 	d := &fakeEngine{api: "1.41", answers: map[string]http.HandlerFunc{
 		"/containers/c0ffee/json": says(http.StatusOK, `{"Id":"c0ffee","Name":"/db-1","State":{"Running":true,"Status":"running"},"HostConfig":{},
 			"Config":{"Labels":{"io.supervisord.cluster":"c1"}},"NetworkSettings":{}}`),
@@ -38,7 +39,14 @@ func TestASessionOnATerminal(t *testing.T) {
 			sizes <- r.URL.Query().Get("w") + "x" + r.URL.Query().Get("h")
 		},
 		"/exec/e1/json": func(w http.ResponseWriter, _ *http.Request) {
-			fmt.Fprintf(w, `{"ID":"e1","Running":%t,"ExitCode":7,"Pid":%d}`, running.Load(), command.Process.Pid)
+			switch inspected++; inspected {
+			case 1:
+				fmt.Fprint(w, `{"ID":"e1","Running":false,"ExitCode":null,"Pid":0}`)
+			case 2:
+				fmt.Fprint(w, `{"ID":"e1","Running":true,"ExitCode":null,"Pid":0}`)
+			default:
+				fmt.Fprintf(w, `{"ID":"e1","Running":%t,"ExitCode":7,"Pid":%d}`, running.Load(), command.Process.Pid)
+			}
 		},
 		"/exec/e1/start": func(w http.ResponseWriter, r *http.Request) {
 			_, _ = io.Copy(io.Discard, r.Body)
