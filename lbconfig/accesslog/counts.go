@@ -22,6 +22,8 @@ type Counts struct {
 	// Buckets counts the attempts by duration. Bucket n holds those above
 	// Bound(n-1) and up to Bound(n).
 	Buckets []uint64 `json:"buckets,omitempty"`
+	// Fine locates the attempts of Buckets more precisely.
+	Fine Fine `json:"-"`
 	// Abandoned holds the same buckets for attempts whose client gave up before
 	// the response. No other field counts them, because they are load but not
 	// the instance's fault.
@@ -77,20 +79,11 @@ func Bound(n int) time.Duration {
 	return time.Duration(float64(time.Millisecond) * math.Pow(math.Sqrt2, float64(n)))
 }
 
-// bucket returns the index of the bucket for d.
-func bucket(d time.Duration) int {
-	if d <= time.Millisecond {
-		return 0
-	}
-	// Round down slightly, so that a bound falls in its own bucket.
-	n := int(math.Ceil(2*math.Log2(float64(d)/float64(time.Millisecond)) - 1e-9))
-	return min(n, buckets-1)
-}
-
 // Add counts one attempt.
 func (c *Counts) Add(a Attempt) {
+	bucket, part := locate(a.Took)
 	if a.Status == 0 {
-		c.Abandoned = counted(c.Abandoned, a.Took)
+		c.Abandoned = counted(c.Abandoned, bucket)
 		return
 	}
 	c.Requests++
@@ -105,15 +98,16 @@ func (c *Counts) Add(a Attempt) {
 		a.Client |= flagged
 	}
 	c.sampleClient(a.Client, true)
-	c.Buckets = counted(c.Buckets, a.Took)
+	c.Buckets = counted(c.Buckets, bucket)
+	c.Fine.Add(bucket, part, 1)
 }
 
-// counted adds a duration to the buckets.
-func counted(all []uint64, took time.Duration) []uint64 {
+// counted adds an attempt to a bucket.
+func counted(all []uint64, bucket int) []uint64 {
 	if all == nil {
 		all = make([]uint64, buckets)
 	}
-	all[bucket(took)]++
+	all[bucket]++
 	return all
 }
 
@@ -123,6 +117,9 @@ func (c *Counts) Merge(o Counts) {
 		c.sampleClient(client, true)
 	}
 	c.Buckets, c.Abandoned = merged(c.Buckets, o.Buckets), merged(c.Abandoned, o.Abandoned)
+	if len(o.Fine) > 0 {
+		c.Fine = slices.Clone(c.Fine)
+	}
 	o.Clients, o.Buckets, o.Abandoned = nil, nil, nil
 	c.Absorb(o)
 }
@@ -140,6 +137,7 @@ func (c *Counts) Absorb(o Counts) {
 		c.sampleClient(client, false)
 	}
 	c.Buckets, c.Abandoned = addBuckets(c.Buckets, o.Buckets), addBuckets(c.Abandoned, o.Abandoned)
+	c.Fine.Absorb(o.Fine)
 }
 
 // merged returns the sum of two bucket lists without modifying either.
@@ -171,7 +169,7 @@ func (c Counts) Waited(share float64) time.Duration {
 	if len(c.Abandoned) == 0 {
 		return c.Percentile(share)
 	}
-	return max(c.Percentile(share), Counts{Buckets: merged(c.Buckets, c.Abandoned)}.Percentile(share))
+	return max(c.Percentile(share), Counts{Buckets: merged(c.Buckets, c.Abandoned), Fine: c.Fine}.Percentile(share))
 }
 
 // ErrorRate returns the fraction of attempts that failed, or 0 if there are
@@ -207,26 +205,22 @@ func (c Counts) Quantile(share float64) (within time.Duration, n int) {
 }
 
 // Percentile returns the duration within which the given fraction of attempts
-// completed, interpolating linearly within a bucket. It returns 0 if there are
-// no attempts.
+// completed. It interpolates linearly within a part of a bucket, or within the
+// bucket for attempts that Fine does not cover. It returns 0 if there are no
+// attempts.
 func (c Counts) Percentile(share float64) time.Duration {
 	_, n := c.Quantile(share)
 	if n < 0 {
 		return 0
 	}
+	if n >= buckets-1 {
+		return Bound(buckets - 2)
+	}
 	var before uint64
 	for _, k := range c.Buckets[:n] {
 		before += k
 	}
-	from, to := time.Duration(0), Bound(n)
-	if n > 0 {
-		from = Bound(n - 1)
-	}
-	if n == buckets-1 {
-		return from
-	}
-	part := (share*float64(c.Timed()) - float64(before)) / float64(c.Buckets[n])
-	return from + time.Duration(min(1, max(0, part))*float64(to-from))
+	return c.within(n, share*float64(c.Timed())-float64(before))
 }
 
 // Slower returns the number of attempts in buckets above the given index.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"math"
 	"net/http"
 	"runtime"
 	"slices"
@@ -442,11 +441,6 @@ func (m metrics) traffic(service string, c accesslog.Counts) {
 func histogram(c accesslog.Counts) (upTo map[float64]uint64, sum float64, all uint64) {
 	upTo, at := map[float64]uint64{}, 0
 	for n, k := range c.Buckets {
-		// Approximate each duration by the middle of its bucket. The last
-		// bucket has no middle.
-		if bound := accesslog.Bound(n); bound < math.MaxInt64 {
-			sum += float64(k) * (bound - bound/7).Seconds()
-		}
 		all += k
 		if at < len(durations()) && n == durations()[at] {
 			upTo[accesslog.Bound(n).Seconds()] = all
@@ -456,7 +450,7 @@ func histogram(c accesslog.Counts) (upTo map[float64]uint64, sum float64, all ui
 	for ; at < len(durations()); at++ {
 		upTo[accesslog.Bound(durations()[at]).Seconds()] = all
 	}
-	return upTo, sum, all
+	return upTo, c.Seconds(), all
 }
 
 // machine emits this host's resource usage.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/capacity"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -120,6 +121,19 @@ type Recording struct {
 	// Buckets holds a latency histogram for each step, as in accesslog.Counts.
 	// It is nil for steps without requests.
 	Buckets [][]uint64 `json:"buckets,omitempty"`
+	// Fine refines Buckets for each step. Earlier versions do not send it.
+	Fine []accesslog.Fine `json:"fine,omitempty"`
+}
+
+// Latency returns the latency histogram of a step, which is empty if the step is unknown.
+func (r Recording) Latency(step int) (c accesslog.Counts) {
+	if step < len(r.Buckets) {
+		c.Buckets = r.Buckets[step]
+	}
+	if step < len(r.Fine) {
+		c.Fine = r.Fine[step]
+	}
+	return c
 }
 
 // DecidedQuery requests the recorded decisions for a service in a time range

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/capacity"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/internal/served"
@@ -33,10 +32,8 @@ func loadOf(r exchange.Recording, step time.Duration, steps int) capacity.Load {
 		}
 		m.CPU = column(exchange.ColumnCPU, n) / measured * m.Instances
 		l.Moments[n] = m
-		if n < len(r.Buckets) {
-			if counts := (accesslog.Counts{Buckets: r.Buckets[n]}); counts.Timed() > 0 {
-				latencies = append(latencies, counts.Percentile(.5).Seconds())
-			}
+		if counts := r.Latency(n); counts.Timed() > 0 {
+			latencies = append(latencies, counts.Percentile(.5).Seconds())
 		}
 	}
 	if slices.Sort(latencies); len(latencies) > 0 {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/internal/served"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -181,7 +182,12 @@ func merge(sum *exchange.Recording, share exchange.Recording, steps int) {
 	if sum.Buckets == nil {
 		sum.Buckets = make([][]uint64, steps)
 	}
-	for n, counts := range share.Buckets {
-		sum.Buckets[n] = addBuckets(sum.Buckets[n], counts)
+	if len(sum.Fine) != steps {
+		sum.Fine = make([]accesslog.Fine, steps)
+	}
+	for n := range steps {
+		counts := share.Latency(n)
+		sum.Buckets[n] = addBuckets(sum.Buckets[n], counts.Buckets)
+		sum.Fine[n].Absorb(counts.Fine)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 )
 
@@ -140,9 +141,9 @@ func (b *bins) recording() exchange.Recording {
 			continue
 		}
 		if out.Buckets == nil {
-			out.Buckets = make([][]uint64, len(b.rows))
+			out.Buckets, out.Fine = make([][]uint64, len(b.rows)), make([]accesslog.Fine, len(b.rows))
 		}
-		out.Buckets[n] = b.rows[n].buckets
+		out.Buckets[n], out.Fine[n] = b.rows[n].buckets, b.rows[n].fine
 	}
 	return out
 }

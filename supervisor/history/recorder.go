@@ -289,6 +289,7 @@ func (t *tally) answered(one *row, counts accesslog.Counts) {
 		add(answers2xx+class, n)
 	}
 	one.buckets = addBuckets(one.buckets, counts.Buckets)
+	one.fine.Absorb(counts.Fine)
 }
 
 // Recorded returns the data that this host has recorded.

@@ -111,9 +111,8 @@ func TestRecordingsOfHostsAreSummed(t *testing.T) {
 			}
 		}
 	}
-	timed := accesslog.Counts{Buckets: got.Subjects[0].Buckets[0]}
-	if p := timed.Percentile(.5); p < 85*time.Millisecond || p > 130*time.Millisecond {
-		t.Errorf("half of them took up to %s", p)
+	if p := got.Subjects[0].Latency(0).Percentile(.99); p < 96*time.Millisecond || p > 104*time.Millisecond {
+		t.Errorf("p99 is %s, want 100ms", p)
 	}
 	got, err = history.All{Recorder: alpha, Peers: share{err: errors.New("no answer")}}.Recorded(t.Context(), q)
 	if err != nil || got.Missing["beta"] != "no answer" {

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/internal/served"
 )
@@ -62,6 +63,7 @@ type row struct {
 	sum     [len(columns)]float64
 	weight  [len(columns)]uint32
 	buckets []uint64
+	fine    accesslog.Fine
 }
 
 func (r *row) set(column int, value float64) {
@@ -86,11 +88,12 @@ func (r *row) add(o *row) {
 		}
 	}
 	r.buckets = addBuckets(r.buckets, o.buckets)
+	r.fine.Absorb(o.fine)
 }
 
 func (r *row) clone() row {
 	c := *r
-	c.buckets = slices.Clone(r.buckets)
+	c.buckets, c.fine = slices.Clone(r.buckets), slices.Clone(r.fine)
 	return c
 }
 
@@ -126,22 +129,31 @@ func (r *row) encode(data []byte, before int64) []byte {
 			data = binary.LittleEndian.AppendUint32(data, math.Float32bits(float32(r.mean(n))))
 		}
 	}
-	filled := 0
-	for _, k := range r.buckets {
-		if k > 0 {
-			filled++
-		}
+	return r.encodeBuckets(data)
+}
+
+// encodeBuckets appends the histogram: the number of entries, and for each entry its
+// bucket, relative to the previous entry's, and a value. The last entry of a bucket holds
+// the bucket's count. Entries before it hold its parts, as count*accesslog.Parts + part.
+// A version that does not know parts overwrites each with the next entry, so it still
+// reads the count.
+func (r *row) encodeBuckets(data []byte) []byte {
+	var entries []byte
+	filled, last := 0, 0
+	entry := func(bucket int, value uint64) {
+		entries = binary.AppendUvarint(binary.AppendUvarint(entries, uint64(bucket-last)), value)
+		filled, last = filled+1, bucket
 	}
-	data = binary.AppendUvarint(data, uint64(filled))
-	last := 0
 	for n, k := range r.buckets {
-		if k > 0 {
-			data = binary.AppendUvarint(data, uint64(n-last))
-			data = binary.AppendUvarint(data, k)
-			last = n
+		if k == 0 {
+			continue
 		}
+		for part, count := range r.fine.Of(n) {
+			entry(n, count*accesslog.Parts+uint64(part))
+		}
+		entry(n, k)
 	}
-	return data
+	return append(binary.AppendUvarint(data, uint64(filled)), entries...)
 }
 
 var errRow = errors.New("a row cannot be read; another version may have written it")
@@ -166,7 +178,7 @@ func (r *row) decode(data []byte, before int64) (rest []byte, err error) {
 		return nil, errRow
 	}
 	data = data[n:]
-	*r = row{at: before + since, buckets: r.buckets[:0]}
+	*r = row{at: before + since, buckets: r.buckets[:0], fine: r.fine[:0]}
 	known, some := uvarint(), uvarint()
 	for n := range 64 {
 		if known&(1<<n) == 0 {
@@ -194,6 +206,9 @@ func (r *row) decode(data []byte, before int64) (rest []byte, err error) {
 		for uint64(len(r.buckets)) <= at {
 			r.buckets = append(r.buckets, 0)
 		}
+		// If the bucket already has a value, that value was a part.
+		part := r.buckets[at]
+		r.fine.Add(int(at), int(part%accesslog.Parts), part/accesslog.Parts)
 		r.buckets[at] = k
 	}
 	return data, err

@@ -103,7 +103,7 @@ func (s *Series) pass(subject exchange.Subject, making *[len(tiers)]row, n int, 
 	begin := at - mod(at, int64(tiers[n].step/time.Second))
 	if making[n].at != begin {
 		s.finish(subject, making, n)
-		making[n] = row{at: begin, buckets: making[n].buckets[:0]}
+		making[n] = row{at: begin, buckets: making[n].buckets[:0], fine: making[n].fine[:0]}
 	}
 	making[n].add(r)
 }

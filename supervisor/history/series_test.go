@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
+	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 )
 
@@ -177,6 +178,11 @@ func TestRowsAreReadAsWritten(t *testing.T) {
 			if counts := rapid.SliceOfN(rapid.Uint64Range(0, 1e9), 0, 40).Draw(t, "buckets"); len(counts) > 0 {
 				r.buckets = append(counts, 1)
 			}
+			for bucket, count := range r.buckets {
+				for range rapid.IntRange(0, 3).Draw(t, "parts") {
+					r.fine.Add(bucket, rapid.IntRange(0, accesslog.Parts-1).Draw(t, "part"), count/3)
+				}
+			}
 			data = r.encode(data, before)
 			before = r.at
 			want = append(want, r)
@@ -188,6 +194,9 @@ func TestRowsAreReadAsWritten(t *testing.T) {
 		for n := range got {
 			if len(got[n].buckets) == 0 {
 				got[n].buckets = nil
+			}
+			if len(got[n].fine) == 0 {
+				got[n].fine = nil
 			}
 		}
 		if diff := cmp.Diff(want, got, cmp.AllowUnexported(row{})); diff != "" {

@@ -23,6 +23,7 @@ func packTraffic(traffic map[string]accesslog.Counts) []byte {
 			entry = binary.AppendUvarint(entry, n)
 		}
 		entry = packList(packList(packList(entry, c.Clients), c.Buckets), c.Abandoned)
+		entry = packList(entry, c.Fine)
 		out = append(binary.AppendUvarint(out, uint64(len(id))), id...)
 		out = append(binary.AppendUvarint(out, uint64(len(entry))), entry...)
 	}
@@ -56,6 +57,7 @@ func unpackTraffic(data []byte) (map[string]accesslog.Counts, error) {
 			c.Classes[class] = u.number()
 		}
 		c.Clients, c.Buckets, c.Abandoned = unpackList(&u, &clients), unpackList(&u, &buckets), unpackList(&u, &buckets)
+		c.Fine = unpackList(&u, &buckets)
 		if all.bad = all.bad || u.bad; all.bad {
 			break
 		}

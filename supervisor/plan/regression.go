@@ -77,7 +77,7 @@ func errorSymptom() symptom {
 func slowSymptom(old []Second, slowStart time.Duration) symptom {
 	var all accesslog.Counts
 	for _, s := range old {
-		all.Absorb(accesslog.Counts{Buckets: s.Buckets, Abandoned: s.Abandoned})
+		all.Absorb(accesslog.Counts{Buckets: s.Buckets, Fine: s.Fine, Abandoned: s.Abandoned})
 	}
 	usual, bucket := all.Waited(judgeQuantile), 0
 	for accesslog.Bound(bucket) < max(slowFactor*usual, usual+slowExcess) {

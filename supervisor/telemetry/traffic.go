@@ -46,7 +46,7 @@ func (t *traffic) look(c state.Cluster, now time.Time) (map[string]accesslog.Cou
 	t.updateTrials(c)
 	for _, r := range t.recent {
 		for id, counts := range r.by {
-			counts.Buckets, counts.Abandoned = nil, nil
+			counts.Buckets, counts.Fine, counts.Abandoned = nil, nil, nil
 			t.window.of(id, r.at).add(r.at, counts)
 		}
 	}
@@ -86,7 +86,7 @@ func (t *traffic) updateTrials(c state.Cluster) {
 			for i := range c.Of(name) {
 				counts := r.by[i.ID]
 				if r.at.Before(warm) {
-					counts.Buckets, counts.Abandoned = nil, nil
+					counts.Buckets, counts.Fine, counts.Abandoned = nil, nil, nil
 				}
 				if i.Role == state.RoleCanary {
 					trial.Canary.Merge(counts)

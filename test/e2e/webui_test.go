@@ -97,8 +97,7 @@ func TestWebUIFollowsTheLoad(t *testing.T) {
 	const row = `[data-row=watched] `
 	showsAbout(tab, row+`[data-column=Requests]`, 12)
 	showsAbout(tab, row+`[data-column=Errors]`, 25)
-	// A percentile is interpolated in its histogram bucket, here from 724 to 1024 ms.
-	showsAbout(tab, row+`[data-column=p95]`, 892)
+	showsAbout(tab, row+`[data-column=p95]`, 760)
 
 	tab.Click(row, "watched")
 	const legend = `[data-chart=Requests] [data-line=All] b`

@@ -3,7 +3,6 @@ package series
 import (
 	"slices"
 
-	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/internal/served"
 )
@@ -101,10 +100,7 @@ func mean(c exchange.Column) func(exchange.Recording, int) exchange.Figure {
 
 func quantile(share float64) func(exchange.Recording, int) exchange.Figure {
 	return func(r exchange.Recording, step int) exchange.Figure {
-		if step >= len(r.Buckets) {
-			return exchange.Unknown()
-		}
-		counts := accesslog.Counts{Buckets: r.Buckets[step]}
+		counts := r.Latency(step)
 		if counts.Timed() == 0 {
 			return exchange.Unknown()
 		}
