@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 func oldFiles() map[string]string { return map[string]string{"both": "old", "dir/only old": "o"} }
@@ -22,7 +24,7 @@ func staged(t *testing.T, inside bool) Swap {
 		w = succeed(t, Request{Op: OpStage, Swaps: []Swap{w}}, nil, nil).Swaps[0]
 	}
 	if w.Inside != inside {
-		t.Skip("the file system cannot exchange directories")
+		testenv.Missing(t, "a temporary directory on a file system that can exchange directories")
 	}
 	write(t, w.Staged, newFiles())
 	must(t, os.Chmod(w.Staged, 0o750))

@@ -18,6 +18,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
+
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 func must(t testing.TB, errs ...error) {
@@ -168,7 +170,7 @@ func TestFilesSurviveWithTheirMetadata(t *testing.T) {
 
 func TestGNUTarExtractsAnArchive(t *testing.T) {
 	if out, err := exec.Command("tar", "--version").Output(); err != nil || !bytes.Contains(out, []byte("GNU")) {
-		t.Skip("needs GNU tar")
+		testenv.Missing(t, "GNU tar")
 	}
 	dir, into := awkwardTree(t), t.TempDir()
 	var archive bytes.Buffer
