@@ -14,7 +14,7 @@ export const Standby = ({ standby: s }) => html`
   <${Panel} title="Standby" padded>
     <${Facts} of=${[
       ["State", html`<${State} state=${s.state} tone=${standbyTones[s.state] ?? "bad"} />`],
-      ["Replication lag", format.duration(s.lag_seconds)],
+      ["Replication lag", format.known(s.lag_seconds) && format.duration(s.lag_seconds)],
       ["Primary host", s.primary && html`<${Link} to=${["hosts", s.primary]} />`],
       ["Standby host", s.host && html`<${Link} to=${["hosts", s.host]} />`],
       ["Last error", s.error],
@@ -24,16 +24,16 @@ export const Standby = ({ standby: s }) => html`
 
 function ArchiveState({ archive: a }) {
   if (!a.enabled) return html`<${State} tone="idle">Turned off<//>`;
-  if (a.problem) return html`<${State} tone="warn">${format.capitalize(a.problem)}<//>`;
-  return a.streaming ? html`<${State} tone="good">Streaming to ${a.receiver}<//>` : html`<${State} tone="warn">Not streaming<//>`;
+  return a.streaming ? html`<${State} tone=${a.problem ? "warn" : "good"}>Streaming to ${a.receiver}<//>` : html`<${State} tone="warn">Not streaming<//>`;
 }
 
 export const Archive = ({ archive: a }) => html`
   <${Panel} title="Continuous backup" padded>
     <${Facts} of=${[
       ["State", html`<${ArchiveState} archive=${a} />`],
+      ["Problem", a.problem],
       ["Recoverable window", a.windows?.length > 0 ? a.windows.map((w) => html`<div><${Time} at=${w.from} /> to <${Time} at=${w.to} /></div>`) : "None yet"],
-      ["Not yet in the targets", format.known(a.exposure_seconds) && "The last " + format.duration(a.exposure_seconds)],
+      ["Not yet uploaded", format.known(a.exposure_seconds) && "The last " + format.duration(a.exposure_seconds)],
       ["Last base backup", a.last_base_backup && html`<${Ago} at=${a.last_base_backup} />`],
       ["Last restore test", a.tested ? html`<${Ago} at=${a.tested} />` : "Never"],
     ]} />
