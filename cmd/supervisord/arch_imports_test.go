@@ -29,7 +29,7 @@ func mayImport() map[string][]string {
 		"supervisor/plan":          {"autoscale", "backup", "lbconfig/accesslog", "supervisor/capacity", "supervisor/state"},
 		"supervisor/capacity":      {"autoscale"},
 		"supervisor/history":       {"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/served", "supervisor/state"},
-		"supervisor/forecast":      {"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/served", "supervisor/state"},
+		"supervisor/forecast":      {"autoscale", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/served", "supervisor/state"},
 		"supervisor/notify":        {"internal/quote", "supervisor/exchange", "supervisor/internal/redact", "supervisor/problems", "supervisor/state", "supervisor/tick", "supervisor/wording"},
 		"supervisor/wording":       {"supervisor/state"},
 		"supervisor/problems":      {"autoscale", "supervisor/capacity", "supervisor/internal/served", "supervisor/state"},
@@ -72,7 +72,7 @@ func mayImport() map[string][]string {
 		"docs":                        nil,
 		"supervisor/api":              {"autoscale", "internal/ctxtime", "internal/imagestream", "internal/logfilter", "lbconfig", "lbconfig/accesslog", "supervisor/api/page", "supervisor/api/runbook", "supervisor/api/series", "supervisor/api/signin", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/audit", "supervisor/internal/diff", "supervisor/internal/openapi", "supervisor/internal/peercred", "supervisor/internal/redact", "supervisor/internal/scalekeys", "supervisor/internal/served", "supervisor/internal/symptoms", "supervisor/plan", "supervisor/problems", "supervisor/session", "supervisor/state", "supervisor/wording"},
 		"supervisor/listen":           {"raftstore/pki", "supervisor/api", "supervisor/api/signin", "supervisor/internal/audit"},
-		"supervisor/api/series":       {"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/served", "supervisor/internal/scalekeys", "supervisor/state", "supervisor/wording"},
+		"supervisor/api/series":       {"autoscale", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/served", "supervisor/internal/scalekeys", "supervisor/state", "supervisor/wording"},
 
 		"supervisor/internal/scalekeys": {"autoscale"},
 		"internal/logfilter":            nil,
