@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -65,7 +66,6 @@ func (p *parser) collect(overrides []string) (c Collection, err error) {
 	for _, name := range overrides {
 		c.Bundle.Overrides = append(c.Bundle.Overrides, p.clientName(name))
 	}
-	lacks := false
 	for _, name := range p.files.list() {
 		_, err := p.files.load(name)
 		switch {
@@ -75,13 +75,22 @@ func (p *parser) collect(overrides []string) (c Collection, err error) {
 			return c, fmt.Errorf("read %s: %s", p.clientName(name), reason(err))
 		}
 		c.Bundle.Missing = append(c.Bundle.Missing, p.clientName(name))
-		lacks = lacks || name != filepath.Join(p.dir, ".env")
 	}
-	c.Bundle.Incomplete = len(p.errs) > 0 && (lacks || p.usage.unset)
+	c.Bundle.Incomplete = p.incomplete()
 	for _, f := range p.left {
 		c.Warnings = append(c.Warnings, p.clientName(f.name)+" is not sent because "+f.why)
 	}
 	return c, nil
+}
+
+// incomplete reports whether the project has problems, and lacks files or variables that
+// might solve them.
+func (p *parser) incomplete() bool {
+	lacks := func(name string) bool {
+		_, err := p.files.load(name)
+		return err != nil && !errors.Is(err, errTooLarge) && !errors.Is(err, errNotRegular) && name != filepath.Join(p.dir, ".env")
+	}
+	return len(p.errs) > 0 && (p.usage.unset || slices.ContainsFunc(p.files.list(), lacks))
 }
 
 // clientName returns a file's name in a bundle.

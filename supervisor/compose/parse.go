@@ -66,24 +66,33 @@ func Load(ctx context.Context, file string, opts Options) (*Project, error) {
 
 // load is like Load but also returns the other files consulted, even on error.
 func load(ctx context.Context, file string, opts Options) (*Project, []string, error) {
+	data, opts, err := onDisk(file, opts)
+	if err != nil {
+		return nil, nil, err
+	}
+	return parse(ctx, file, data, opts)
+}
+
+// onDisk reads a compose file, and returns the options for parsing it in its directory.
+func onDisk(file string, opts Options) ([]byte, Options, error) {
 	dir, err := filepath.Abs(filepath.Dir(file))
 	if err != nil {
-		return nil, nil, fmt.Errorf("read compose file: %w", err)
+		return nil, opts, fmt.Errorf("read compose file: %w", err)
 	}
 	data, err := ReadFile(file)
 	if problem, ok := errors.AsType[*Error](err); ok {
-		return nil, nil, errors.Join(problem)
+		return nil, opts, errors.Join(problem)
 	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("read compose file: %w", err)
+		return nil, opts, fmt.Errorf("read compose file: %w", err)
 	}
 	overrides := slices.Clone(opts.Overrides)
 	for i, name := range overrides {
 		if overrides[i], err = filepath.Abs(name); err != nil {
-			return nil, nil, fmt.Errorf("read compose file: %w", err)
+			return nil, opts, fmt.Errorf("read compose file: %w", err)
 		}
 	}
-	return parse(ctx, file, data, Options{Environ: opts.Environ, Overrides: overrides, Dir: dir, FS: os.DirFS("/"), CannotWrite: opts.CannotWrite})
+	return data, Options{Environ: opts.Environ, Overrides: overrides, Dir: dir, FS: os.DirFS("/"), CannotWrite: opts.CannotWrite}, nil
 }
 
 // Parse converts the text of a compose file to a Project. It is deterministic

@@ -35,15 +35,15 @@ type buildOptions struct {
 // prefix of the image ID, so a rebuild gets a new name and the earlier image
 // remains available for a rollback.
 func buildAll(ctx context.Context, o buildOptions) (map[string]string, error) {
-	p, err := compose.Load(ctx, o.File, compose.Options{Environ: o.Environ, Overrides: o.Overrides})
+	builds, err := compose.LoadBuilds(ctx, o.File, compose.Options{Environ: o.Environ, Overrides: o.Overrides})
 	if err != nil {
 		return nil, err
 	}
-	if len(p.Builds) == 0 {
+	if len(builds) == 0 {
 		return nil, fmt.Errorf("%s has no service with a build key", o.File)
 	}
 	images := map[string]string{}
-	for _, b := range p.Builds {
+	for _, b := range builds {
 		if len(b.Unknown) > 0 {
 			return nil, fmt.Errorf("%s: services.%s.build: %s: not supported here; build the image with docker build and deploy it by name", o.File, b.Service, strings.Join(b.Unknown, ", "))
 		}
