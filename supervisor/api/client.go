@@ -98,6 +98,10 @@ func tlsConfigForCA(ca string) (*tls.Config, error) {
 	return &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: pool}, nil
 }
 
+// Redial makes the next request open a new connection, for which a dialer may select
+// another host.
+func (c *Client) Redial() { c.http.CloseIdleConnections() }
+
 // Close releases idle connections.
 func (c *Client) Close() {
 	c.http.CloseIdleConnections()

@@ -39,7 +39,7 @@ func NoContext(name string) error {
 
 // Dialer returns a dialer for the hosts of a context, which the caller must close.
 func (e Env) Dialer(c remote.Context) (*remote.Dialer, error) {
-	d, err := remote.NewDialer(c, e.Environ, func(err error) { fmt.Fprintln(e.Err, "warning: skipped", err) })
+	d, err := remote.NewDialer(c, e.Environ, e.Err, func(err error) { fmt.Fprintln(e.Err, "warning: skipped", err) })
 	if err != nil {
 		return nil, Usage(err)
 	}

@@ -26,6 +26,8 @@ const (
 	defaultTimeout = 30 * time.Minute
 	// pollInterval is the interval between progress polls.
 	pollInterval = 300 * time.Millisecond
+	// leaderCheckInterval is the interval between checks that the host has a leader.
+	leaderCheckInterval = 5 * time.Second
 	// maxEvents is the maximum number of events per request.
 	maxEvents = 200
 )
@@ -72,7 +74,12 @@ func (p *events) print(ctx context.Context) error {
 // including all events up to completion. It retries if the daemon is
 // unreachable or has no leader.
 func (p *events) until(ctx context.Context, look func() (done bool, err error)) error {
+	checked := time.Now()
 	for {
+		if time.Since(checked) >= leaderCheckInterval {
+			p.leaveIfPartitioned(ctx)
+			checked = time.Now()
+		}
 		done, err := look()
 		if err == nil {
 			err = p.print(ctx)
@@ -89,6 +96,14 @@ func (p *events) until(ctx context.Context, look func() (done bool, err error)) 
 			return ctx.Err()
 		case <-time.After(pollInterval):
 		}
+	}
+}
+
+// leaveIfPartitioned gives up the connection to a host that has no leader, whose state
+// no longer advances. The next poll reports a host that does not respond.
+func (p *events) leaveIfPartitioned(ctx context.Context) {
+	if status, err := p.client.Status(ctx); err == nil && !status.Connected {
+		p.client.Redial()
 	}
 }
 

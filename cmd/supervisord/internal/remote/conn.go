@@ -19,6 +19,8 @@ const (
 	loginTimeout = 2 * time.Minute
 	// exitTimeout is how long ssh has to exit after its output has closed.
 	exitTimeout = time.Second
+	// noticeDelay is how long ssh must wait after a message before the message is shown.
+	noticeDelay = 500 * time.Millisecond
 	// maxMessages is the number of bytes retained from the end of ssh's standard error.
 	maxMessages = 2 << 10
 )
@@ -67,9 +69,12 @@ func start(ctx context.Context, a Address, control string, environ []string) (*c
 
 // greet waits for the greeting. If there is none, it closes the connection and returns
 // the reason.
-func (c *conn) greet(ctx context.Context) (Greeting, error) {
+func (c *conn) greet(ctx context.Context, notices io.Writer) (Greeting, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, loginTimeout, fmt.Errorf("no response within %s", loginTimeout))
+	var showing sync.WaitGroup
+	defer showing.Wait()
 	defer cancel()
+	showing.Go(func() { c.showMessages(ctx, notices) })
 	stop := context.AfterFunc(ctx, func() { _ = c.Close() })
 	g, err := readGreeting(c.reader)
 	switch {
@@ -82,6 +87,30 @@ func (c *conn) greet(ctx context.Context) (Greeting, error) {
 		_ = c.Close()
 	}
 	return g, err
+}
+
+// showMessages copies ssh's messages to out if ssh keeps waiting after them, because
+// they may ask the user to touch a key or visit a URL. A message with which ssh exits
+// becomes the error instead.
+func (c *conn) showMessages(ctx context.Context, out io.Writer) {
+	tick := time.NewTicker(noticeDelay)
+	defer tick.Stop()
+	var shown, before string
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-c.exited:
+			return
+		case <-tick.C:
+		}
+		if text := c.messages.String(); text != before {
+			before = text
+		} else if text != shown {
+			fmt.Fprint(out, strings.TrimPrefix(text, shown))
+			shown = text
+		}
+	}
 }
 
 // failure returns the reason why ssh exited before the greeting.

@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strconv"
 	"sync"
+	"time"
 )
 
 // Dialer connects to one of a cluster's hosts. It stays with a host until a connection
@@ -18,6 +21,8 @@ type Dialer struct {
 	environ []string
 	// skipped receives the reason why a host was passed over for another.
 	skipped func(error)
+	// notices receives what ssh prints while a login is waiting.
+	notices io.Writer
 	// controls is the directory of ssh's control sockets, or empty if sessions are not shared.
 	controls string
 	// alive is canceled by Close, which kills all processes.
@@ -28,19 +33,23 @@ type Dialer struct {
 	mu      sync.Mutex
 	current int
 	cluster string
-	// settled is set while no host has a leader, so that each dial does not try them all.
-	settled bool
+	// settled is when no host had a leader, or zero if the current one had.
+	settled time.Time
 	open    []*conn
 }
 
+// settleTime is how long a Dialer stays with a host after it has found that none has a
+// leader, so that each dial does not try them all.
+const settleTime = 15 * time.Second
+
 // NewDialer returns a Dialer for the hosts of a context. ssh runs with the given
 // environment. The caller must close the Dialer.
-func NewDialer(c Context, environ []string, skipped func(error)) (*Dialer, error) {
+func NewDialer(c Context, environ []string, notices io.Writer, skipped func(error)) (*Dialer, error) {
 	hosts, err := c.addresses()
 	if err != nil {
 		return nil, err
 	}
-	d := &Dialer{hosts: hosts, environ: environ, skipped: skipped, cluster: c.Cluster, controls: controlDir()}
+	d := &Dialer{hosts: hosts, environ: environ, notices: notices, skipped: skipped, cluster: c.Cluster, controls: controlDir()}
 	d.alive, d.stop = context.WithCancel(context.Background())
 	return d, nil
 }
@@ -73,7 +82,7 @@ func (d *Dialer) Dial(ctx context.Context) (net.Conn, error) {
 	for n := range d.hosts {
 		at := (d.current + n) % len(d.hosts)
 		c, g, err := d.dial(ctx, at)
-		if err == nil && !g.Connected && !d.settled && len(d.hosts) > 1 {
+		if err == nil && !g.Connected && time.Since(d.settled) > settleTime && len(d.hosts) > 1 {
 			if leaderless < 0 {
 				leaderless = at
 			}
@@ -103,21 +112,30 @@ func (d *Dialer) Dial(ctx context.Context) (net.Conn, error) {
 
 // use makes a host the current one. Further hosts must belong to its cluster.
 func (d *Dialer) use(at int, c *conn, g Greeting) net.Conn {
-	d.current, d.cluster, d.settled = at, g.Cluster, !g.Connected
+	d.current, d.cluster = at, g.Cluster
+	if g.Connected {
+		d.settled = time.Time{}
+	} else if time.Since(d.settled) > settleTime {
+		d.settled = time.Now()
+	}
 	d.open = append(d.open, c)
 	return c
 }
 
-func (d *Dialer) dial(ctx context.Context, at int) (*conn, Greeting, error) {
-	control := ""
-	if d.controls != "" {
-		control = filepath.Join(d.controls, strconv.Itoa(at))
+// control returns the path of a host's control socket, or "" if sessions are not shared.
+func (d *Dialer) control(at int) string {
+	if d.controls == "" {
+		return ""
 	}
-	c, err := start(d.alive, d.hosts[at], control, d.environ)
+	return filepath.Join(d.controls, strconv.Itoa(at))
+}
+
+func (d *Dialer) dial(ctx context.Context, at int) (*conn, Greeting, error) {
+	c, err := start(d.alive, d.hosts[at], d.control(at), d.environ)
 	if err != nil {
 		return nil, Greeting{}, err
 	}
-	g, err := c.greet(ctx)
+	g, err := c.greet(ctx, d.notices)
 	if err == nil && d.cluster != "" && g.Cluster != d.cluster {
 		wrong := fmt.Errorf("it belongs to cluster %q, not to cluster %q", g.Cluster, d.cluster)
 		err = errors.Join(&hintedError{wrong, "if the cluster was rebuilt, create the context again"}, c.Close())
@@ -136,7 +154,7 @@ func (d *Dialer) Cluster(ctx context.Context) (string, error) {
 	return d.cluster, c.Close()
 }
 
-// Close stops the ssh processes. A shared session ends a few seconds later.
+// Close stops the ssh processes and ends the shared sessions.
 func (d *Dialer) Close() error {
 	d.stop()
 	d.mu.Lock()
@@ -146,5 +164,22 @@ func (d *Dialer) Close() error {
 		_ = c.Close()
 	}
 	d.open = nil
+	for at := range d.hosts {
+		d.endSession(at)
+	}
 	return os.RemoveAll(d.controls)
+}
+
+// endSession ends the shared session with a host, if there is one.
+func (d *Dialer) endSession(at int) {
+	if _, err := os.Stat(d.control(at)); err != nil {
+		return
+	}
+	const timeout = 5 * time.Second
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "ssh", "-O", "exit", "-o", "ControlPath="+d.control(at), "--", d.hosts[at].Host)
+	cmd.Env = d.environ
+	// If this fails, the session has ended already or will when it has been idle.
+	_ = cmd.Run()
 }

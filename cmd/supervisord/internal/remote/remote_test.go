@@ -4,7 +4,9 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
+	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -44,6 +46,8 @@ case $2 in
 dead) echo "ssh: connect to host dead port 22: No route to host" >&2; exit 255;;
 bare) echo "sh: supervisord: not found" >&2; exit 127;;
 denied) printf 'supervisord: dial-stdio: permission denied\nhint: join the group\n' >&2; exit 1;;
+key) echo "Confirm user presence" >&2; while [ ! -e "$0.touched" ]; do sleep 0.05; done;;
+healing*) [ "$2" = healing2 ] && [ -e "$0.healed" ] || connected=false;;
 foreign) cluster=c2;;
 alone*) connected=false;;
 dying) [ ! -e "$0.died" ] || exit 255; : >"$0.died";;
@@ -67,7 +71,7 @@ func dialer(t *testing.T, hosts ...string) (*Dialer, *[]string) {
 		c.Hosts = append(c.Hosts, "ssh://"+h)
 	}
 	var skipped []string
-	d, err := NewDialer(c, nil, func(err error) { skipped = append(skipped, err.Error()) })
+	d, err := NewDialer(c, nil, io.Discard, func(err error) { skipped = append(skipped, err.Error()) })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -115,6 +119,43 @@ func TestDialUsesAHostWithoutALeaderAsTheLastResort(t *testing.T) {
 	d, _ := dialer(t, "dead", "alone1", "alone2")
 	if host := reached(t, d); host != "alone1" {
 		t.Errorf("reached %s", host)
+	}
+}
+
+func TestDialMovesOnOnceAHostHasALeaderAgain(t *testing.T) {
+	d, _ := dialer(t, "healing1", "healing2")
+	if host := reached(t, d); host != "healing1" {
+		t.Errorf("reached %s", host)
+	}
+	mark(t, "healed")
+	d.settled = d.settled.Add(-settleTime)
+	if host := reached(t, d); host != "healing2" {
+		t.Errorf("after the election, reached %s", host)
+	}
+}
+
+// mark creates a file that the fake ssh checks.
+func mark(t *testing.T, name string) {
+	ssh, err := exec.LookPath("ssh")
+	if err = errors.Join(err, os.WriteFile(ssh+"."+name, nil, 0o600)); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestLoginPromptsAreShown(t *testing.T) {
+	d, _ := dialer(t, "key")
+	screen, out := io.Pipe()
+	d.notices = out
+	shown := make(chan string, 1)
+	go func() {
+		// If the prompt never comes, the dial fails.
+		line, _ := bufio.NewReader(screen).ReadString('\n')
+		mark(t, "touched")
+		shown <- line
+	}()
+	reached(t, d)
+	if line := <-shown; line != "Confirm user presence\n" {
+		t.Errorf("shown: %q", line)
 	}
 }
 
