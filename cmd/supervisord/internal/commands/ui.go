@@ -33,7 +33,7 @@ the daemon restarts. The link works once and expires after 10 minutes.`,
 		return api.SignInCodeFrom(ctx, client)
 	}, func(s console.Screen, code api.SignInCode) {
 		if signOut {
-			s.Printf("all browsers are signed out\n")
+			s.Printf("all browsers that used a link are signed out; to lock out a browser that has a token, revoke the token\n")
 			return
 		}
 		s.Printf("%s#sign-in=%s\n", code.Page, code.Code)
