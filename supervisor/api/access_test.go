@@ -3,6 +3,7 @@ package api_test
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -208,6 +209,20 @@ func TestStreamsEndWithTheirCredential(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+func TestFollowingALogFailsIfTheTokenIsRevoked(t *testing.T) {
+	d := newDaemon(t, upgraded())
+	c := client(t, api.Target{URL: serve(t, d.tcp).URL, Token: d.token("a", state.APIRead)})
+	lines, out := io.Pipe()
+	go func() { out.CloseWithError(c.Logs(t.Context(), "backend", api.LogsQuery{Follow: true}, out)) }()
+	if _, err := lines.Read(make([]byte, 1)); err != nil {
+		t.Fatal(err)
+	}
+	d.Must(state.RevokeAPIToken{Name: "a"})
+	if rest, err := io.ReadAll(lines); err == nil || !strings.Contains(err.Error(), "incomplete") || !strings.Contains(string(rest), "was revoked") {
+		t.Errorf("the log ended with %v:\n%s", err, rest)
 	}
 }
 

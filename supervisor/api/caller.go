@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"net"
 	"net/http"
 	"strings"
@@ -234,13 +235,16 @@ func (s *server) awaitCluster(ctx context.Context) bool {
 	return true
 }
 
-// untilRevoked returns a context that is canceled when the caller's token or session
-// stops being valid. The returned function must be called when the request has ended.
+var errRevoked = errors.New("the token or session has expired, was revoked, or cannot be checked without the cluster")
+
+// untilRevoked returns a context that is canceled with errRevoked when the caller's token
+// or session stops being valid. The returned function must be called when the request has
+// ended.
 func (s *server) untilRevoked(r *http.Request, c *caller) (context.Context, func()) {
 	if c.kind != kindToken && c.kind != kindSession {
 		return r.Context(), func() {}
 	}
-	ctx, cancel := context.WithCancel(r.Context())
+	ctx, cancel := context.WithCancelCause(r.Context())
 	kind, hash, key := c.kind, c.tokenHash, bearer(r)
 	valid := func(cluster state.Cluster) bool {
 		if kind == kindToken {
@@ -252,11 +256,11 @@ func (s *server) untilRevoked(r *http.Request, c *caller) (context.Context, func
 	}
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
-		defer cancel()
+		defer cancel(errRevoked)
 		s.watchCredential(ctx, valid, hash != "")
 	})
 	return ctx, func() {
-		cancel()
+		cancel(nil)
 		watcher.Wait()
 	}
 }

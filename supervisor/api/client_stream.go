@@ -141,5 +141,8 @@ func (c *Client) Logs(ctx context.Context, service string, q LogsQuery, out io.W
 		}
 		return fmt.Errorf("read the log of %s: %w", service, err)
 	}
+	if response.Trailer.Get(incompleteTrailer) != "" {
+		return errors.New("the log is incomplete; its last line has the reason")
+	}
 	return nil
 }

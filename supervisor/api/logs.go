@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"errors"
 	"io"
 	"iter"
 	"net/http"
@@ -56,13 +57,20 @@ func (s *server) logs(w http.ResponseWriter, r *http.Request) {
 	if err == nil && q.Follow {
 		err = s.followLogs(ctx, parts, read, q, out)
 	}
-	if err != nil && ctx.Err() == nil {
-		// The status has been sent, so the error can only be reported as a log
-		// line.
+	revoked := errors.Is(context.Cause(ctx), errRevoked)
+	if revoked {
+		err = errRevoked
+	}
+	if revoked || err != nil && ctx.Err() == nil {
+		// The status has been sent, so the error is reported as a log line and a trailer.
+		w.Header().Set(http.TrailerPrefix+incompleteTrailer, "true")
 		out.line(logLine{notice: true, text: "log stream ended: " + err.Error()})
 		s.Log.WarnContext(ctx, "log stream ended early", "service", name, "err", err)
 	}
 }
+
+// incompleteTrailer is set if a log ends because of an error.
+const incompleteTrailer = "Supervisord-Incomplete"
 
 // untilStopped returns a context that is also canceled when the server stops.
 func untilStopped(ctx context.Context, stopping <-chan struct{}) (context.Context, context.CancelFunc) {
