@@ -122,8 +122,9 @@ func (w *auditWriter) FlushError() error {
 // Unwrap is called by http.ResponseController.
 func (w *auditWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// maxAuditText limits the length of an entry's action and of its detail.
-const maxAuditText = 300
+// maxAuditText limits the length of an entry's action and of its detail, and maxAuditValue
+// the length of one value in the detail, so that it does not crowd out the others.
+const maxAuditText, maxAuditValue = 300, 180
 
 // record adds a request to the audit trail. Anonymous callers are omitted, because they
 // can change nothing and could fill the trail.
@@ -150,7 +151,7 @@ var plainValue = regexp.MustCompile(`^[\w.,:/@=+-]+$`)
 
 // note adds a parameter to the request's audit entry. It must not be secret.
 func (c *caller) note(name, value string) {
-	if !plainValue.MatchString(value) {
+	if value = shorten(value, maxAuditValue); !plainValue.MatchString(value) {
 		value = strconv.Quote(value)
 	}
 	c.details = append(c.details, name+"="+value)
@@ -160,7 +161,7 @@ func (c *caller) note(name, value string) {
 // it is text. Other text, such as files, keys and arguments, may be secret.
 func auditedText(name string) bool {
 	switch name {
-	case "service", "services", "images", "image", "host", "backup", "to", "name", "names", "role", "subject", "receiver", "path":
+	case "service", "services", "images", "image", "host", "backup", "to", "name", "names", "role", "subject", "receiver", "path", "values":
 		return true
 	}
 	return false
@@ -195,6 +196,10 @@ func textOf(value reflect.Value) string {
 	case map[string]string:
 		for _, key := range slices.Sorted(maps.Keys(v)) {
 			parts = append(parts, key+"="+v[key])
+		}
+	case map[string]float64:
+		for _, key := range slices.Sorted(maps.Keys(v)) {
+			parts = append(parts, fmt.Sprint(key, "=", v[key]))
 		}
 	default:
 		if value.Kind() == reflect.String {
@@ -250,8 +255,14 @@ func (c *caller) admitBody(body any) error {
 	if !ok {
 		return nil
 	}
-	if !changesOnlyImages(*d) {
+	if d.Text != "" || d.Project != nil {
 		c.note("project", "true")
+	}
+	if d.Confirm != nil && len(d.Confirm.Storage) > 0 {
+		c.note("change_storage", strings.Join(d.Confirm.Storage, ","))
+	}
+	if d.Confirm != nil && d.Confirm.Project != "" {
+		c.note("replace_project", d.Confirm.Project)
 	}
 	return c.mayDeploy(*d)
 }

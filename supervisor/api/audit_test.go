@@ -70,6 +70,23 @@ func TestAuditRecordsAuthenticatedIdentity(t *testing.T) {
 	}
 }
 
+func TestAuditRecordsWhatChanged(t *testing.T) {
+	long := strings.Repeat("a", 400)
+	for _, tc := range []struct{ path, body, want string }{
+		{"/v1/images?name=acme/backend:2", "", " image=acme/backend:2"},
+		{"/v1/services/backend/autoscale", `{"values": {"min": 3, "max": 8}}`, " values=max=8,min=3"},
+		{"/v1/deploy", `{"images": {"backend": "acme/backend:2"}, "no_backup": true}`, ":2 no_backup=true new_revision=2"},
+		{"/v1/deploy", `{"images": {"backend": "` + long + `"}, "no_backup": true}`, `…" no_backup=true`},
+		{"/v1/deploy", `{"text": "name: x", "confirm": {"storage": ["db"], "project": "acme"}}`, " project=true change_storage=db replace_project=acme"},
+	} {
+		d := newDaemon(t, upgraded())
+		respond(d.tcp, request(t, http.MethodPost, tc.path, tc.body, fileToken, false))
+		if lines := auditLines(t, d.socket, ""); len(lines) != 1 || !strings.Contains(lines[0], tc.want) {
+			t.Errorf("%s %s: got %q, want %q", tc.path, tc.body, lines, tc.want)
+		}
+	}
+}
+
 func TestEveryChangeIsAudited(t *testing.T) {
 	readOnly := map[string]bool{"POST /v1/sign-in": true, "POST /v1/deploy/dry-run": true, "POST /v1/images/check": true}
 	d := newDaemon(t, upgraded())

@@ -96,6 +96,7 @@ func (s *server) checkImage(r *http.Request) (any, error) {
 
 func (s *server) uploadImage(w http.ResponseWriter, r *http.Request) {
 	name := r.URL.Query().Get("name")
+	callerOf(r).note("image", name)
 	if err := s.acceptsUpload(name); err != nil {
 		s.fail(w, r, err)
 		return
