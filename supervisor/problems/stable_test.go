@@ -91,6 +91,22 @@ func TestFirstStartThatNeverEndsRaisesAnAlert(t *testing.T) {
 	o.wants(6*time.Minute, "300 raised service_down service web")
 }
 
+func TestEndOfAHoldAtZeroIsAStart(t *testing.T) {
+	for name, count := range map[string]*int{"released": nil, "raised": new(1)} {
+		t.Run(name, func(t *testing.T) {
+			o := running(t)
+			o.commit(state.Hold{Service: "web", Count: new(0)})
+			for i := range o.view.Cluster.Of("web") {
+				o.commit(state.Drain{ID: i.ID}, state.Gone{ID: i.ID})
+			}
+			o.wants(10*time.Minute, "")
+			o.commit(state.Hold{Service: "web", Count: count})
+			o.place("web")
+			o.wants(time.Minute, "")
+		})
+	}
+}
+
 func TestCrashLoopIsOneOutage(t *testing.T) {
 	for name, readyFor := range map[string]time.Duration{"never ready": 0, "briefly ready": 30 * time.Second} {
 		t.Run(name, func(t *testing.T) {

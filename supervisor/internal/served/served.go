@@ -90,12 +90,17 @@ func RatesOf(c state.Cluster, samples map[string]autoscale.Sample, service strin
 // FirstStart reports whether no instance of a service has become ready since the service
 // was added or started. It returns false if the state no longer has that event.
 func FirstStart(c state.Cluster, service string) (first bool) {
+	heldAtZero := false
 	for e := range c.Events.Values() {
 		switch {
 		case e.Change != nil && e.Kind != state.EventCanaryStarted:
 			first = first || slices.Contains(e.Change.Added, service)
 		case e.Service != service:
-		case e.Kind == state.EventServiceStarted, e.Kind == state.EventHeld && e.Was == 0, e.Kind == state.EventScaledOut && e.Decision != nil && e.Decision.From == 0:
+		case e.Kind == state.EventHeld:
+			first, heldAtZero = first || e.Was == 0, e.Count == 0
+		case e.Kind == state.EventReleased:
+			first, heldAtZero = first || heldAtZero, false
+		case e.Kind == state.EventServiceStarted, e.Kind == state.EventScaledOut && e.Decision != nil && e.Decision.From == 0:
 			first = true
 		case e.Kind == state.EventInstanceReady, e.Kind == state.EventContainerAdopted:
 			first = false
