@@ -30,6 +30,10 @@ func (s *Sender) serve(ctx context.Context, name string, refresh bool) {
 	defer s.update(name, func(st *standing) { st.busy = false })
 	for ctx.Err() == nil {
 		attempted, err := s.deliver(finish, name)
+		if refresh && len(attempted) == 0 && err == nil {
+			// Only the refresh can show that a failing receiver works again.
+			break
+		}
 		if !s.settle(ctx, name, attempted, err) {
 			return
 		}

@@ -170,3 +170,12 @@ func TestSymptomsFollowTheirCause(t *testing.T) {
 		t.Errorf("%s\n%s", m.title(), m.text(1000))
 	}
 }
+
+func TestLateSymptomNamesItsCause(t *testing.T) {
+	m := newMessage(state.Cluster{ID: "c1"}, "a", "ops", epoch, []state.Event{
+		{Seq: 9, At: epoch, Kind: state.EventProblemRaised, Alert: &state.Alert{Key: "service_down", Subject: "service web", Summary: "web is down", Cause: "host_lost host b"}},
+	})
+	if want := "2026-01-02T12:00:00Z warning: web is down\n    likely cause: host b (host_lost)"; m.text(1000) != want {
+		t.Errorf("got %q, want %q", m.text(1000), want)
+	}
+}

@@ -141,6 +141,16 @@ func TestASilenceKeepsWhatLastsUntilItsEnd(t *testing.T) {
 	c.wants(time.Minute, "problem_cleared down")
 }
 
+// The outage of another service is news even during maintenance.
+func TestSilencingAServiceCoversItsDatabaseButNoOtherService(t *testing.T) {
+	c := notifying(t, state.Receiver{Type: state.ReceiverSlack})
+	c.commit(state.SilenceAlerts{Subject: "service db", For: time.Hour, By: "ann"})
+	for _, a := range [][2]string{{"own", "database db-1"}, {"similar", "database db-logs-1"}, {"dependent", "service web"}} {
+		c.commit(state.RaiseAlert{Alert: state.Alert{Key: a[0], Subject: a[1], Severity: state.SeverityError, Since: c.now, Summary: a[0]}})
+	}
+	c.wants(time.Minute, "problem_raised similar", "problem_raised dependent")
+}
+
 // TestOpenAlertIsSentAfterItsEventIsDropped keeps a receiver unreachable for
 // more events than the state retains.
 func TestOpenAlertIsSentAfterItsEventIsDropped(t *testing.T) {

@@ -47,6 +47,9 @@ func (s *Sender) heartbeat(ctx context.Context) {
 		next := tick.C
 		if n.HeartbeatFile == "" {
 			next = nil
+			s.mu.Lock()
+			delete(s.standing, heartbeatName)
+			s.mu.Unlock()
 		}
 		select {
 		case <-ctx.Done():

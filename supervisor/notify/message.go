@@ -88,6 +88,10 @@ func (m message) lines() (all []string) {
 			line += string(e.Severity) + ": "
 		}
 		line += clean(e.Message, 600)
+		if e.Alert != nil && e.Kind == state.EventProblemRaised && e.Alert.Cause != "" {
+			key, subject, _ := strings.Cut(e.Alert.Cause, " ")
+			line += indent + clean("likely cause: "+subject+" ("+key+")", 300)
+		}
 		if e.Alert != nil && e.Kind == state.EventProblemRaised && e.Alert.Hint != "" {
 			line += indent + clean(e.Alert.Hint, 300)
 		}

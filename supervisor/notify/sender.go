@@ -122,6 +122,8 @@ func (s *Sender) Receivers() []exchange.Receiver {
 // Lead sends due notifications until ctx is canceled, which happens when
 // leadership is lost.
 func (s *Sender) Lead(ctx context.Context) error {
+	// A message in flight can still fail, so its end comes first.
+	defer s.forget()
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	s.mu.Lock()
@@ -130,7 +132,6 @@ func (s *Sender) Lead(ctx context.Context) error {
 		st.retry, st.tries = time.Time{}, 0
 	}
 	s.mu.Unlock()
-	defer s.forget()
 	sending.Go(func() { s.heartbeat(ctx) })
 	for {
 		c, changed := s.Cluster.Current()

@@ -285,3 +285,57 @@ func TestTheHeartbeatStopsWhenTheDaemonIsStuck(t *testing.T) {
 		t.Error("a daemon that is stuck sends heartbeats")
 	}
 }
+
+func TestFailingAlertmanagerStaysFailingBetweenRefreshes(t *testing.T) {
+	to := newSink(t)
+	c := shared(t, state.Receiver{Type: state.ReceiverAlertmanager, URL: to.URL})
+	if err := c.Propose(t.Context(), down()); err != nil {
+		t.Fatal(err)
+	}
+	s := host("a", c)
+	s.standing["ops"] = &standing{}
+	s.serve(t.Context(), "ops", true)
+	to.answer(http.StatusServiceUnavailable)
+	s.serve(t.Context(), "ops", true)
+	since := s.Receivers()[0].FailingSince
+	s.serve(t.Context(), "ops", true)
+	if st := s.standing["ops"]; since.IsZero() || !st.FailingSince.Equal(since) || st.tries != 2 {
+		t.Errorf("failing since %s after %d tries, want %s after 2", st.FailingSince, st.tries, since)
+	}
+	to.answer(http.StatusOK)
+	if s.serve(t.Context(), "ops", true); s.Receivers()[0].Error != "" {
+		t.Errorf("still failing: %s", s.Receivers()[0].Error)
+	}
+}
+
+func TestFormerLeaderHasNoFailingReceiver(t *testing.T) {
+	to := newSink(t)
+	to.status, to.entered, to.goOn = http.StatusServiceUnavailable, make(chan struct{}), make(chan struct{})
+	defer close(to.goOn)
+	c := shared(t, state.Receiver{Type: state.ReceiverWebhook, URL: to.URL})
+	s := host("a", c)
+	end := leads(t, s)
+	if err := c.Propose(t.Context(), down()); err != nil {
+		t.Fatal(err)
+	}
+	<-to.entered
+	if end(); s.Receivers()[0].Error != "" {
+		t.Errorf("a follower reports %+v", s.Receivers())
+	}
+}
+
+func TestRemovedHeartbeatStopsFailing(t *testing.T) {
+	to := newSink(t)
+	to.answer(http.StatusServiceUnavailable)
+	c := &replicated{c: state.New(), changed: make(chan struct{})}
+	if err := c.Propose(t.Context(), state.CreateCluster{ID: "c1"}, state.SetSpec{Spec: state.Spec{Hash: "1", Notify: state.Notify{HeartbeatFile: secretFile(t, to.URL), HeartbeatEvery: time.Minute}}}); err != nil {
+		t.Fatal(err)
+	}
+	s := host("a", c)
+	leads(t, s)
+	wait(t, "the heartbeat fails", func() bool { return len(s.Receivers()) > 0 })
+	if err := c.Propose(t.Context(), state.SetSpec{Base: 1, Spec: state.Spec{Hash: "2"}}); err != nil {
+		t.Fatal(err)
+	}
+	wait(t, "the heartbeat is forgotten", func() bool { return len(s.Receivers()) == 0 })
+}

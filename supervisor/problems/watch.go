@@ -201,9 +201,18 @@ func Renewed(a state.Alert, now []Problem) state.Alert {
 // problem at the given time, or the zero time if there is none.
 func Silenced(c state.Cluster, at time.Time, names ...string) (until time.Time) {
 	for s := range c.Silences.Values() {
-		if s.Covers(at) && slices.Contains(names, s.Subject) && s.Until.After(until) {
+		includes := func(name string) bool { return name == s.Subject || isDatabaseOf(name, s.Subject) }
+		if s.Covers(at) && slices.ContainsFunc(names, includes) && s.Until.After(until) {
 			until = s.Until
 		}
 	}
 	return until
+}
+
+// isDatabaseOf reports whether a subject such as "database db-1" is an instance of a
+// subject such as "service db".
+func isDatabaseOf(database, service string) bool {
+	name, isService := strings.CutPrefix(service, "service ")
+	slot, isInstance := strings.CutPrefix(database, "database "+name+"-")
+	return isService && isInstance && slot != "" && strings.Trim(slot, "0123456789") == ""
 }
