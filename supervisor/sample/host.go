@@ -33,7 +33,7 @@ type HostStats struct {
 	Load5       float64
 	Load15      float64
 	// DiskTotal and DiskUsed describe the file system that holds the requested
-	// path.
+	// path. DiskTotal omits the blocks that are reserved for root.
 	DiskTotal uint64
 	DiskUsed  uint64
 	Uptime    time.Duration
@@ -125,7 +125,8 @@ func (h *HostStats) readDisk(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	h.DiskTotal, h.DiskUsed = d.Total, d.Used
+	// A database does not run as root, so its disk is full when df says so.
+	h.DiskTotal, h.DiskUsed = d.Used+d.Free, d.Used
 	return nil
 }
 

@@ -1,6 +1,9 @@
 package sample
 
 import (
+	"fmt"
+	"math"
+	"os/exec"
 	"testing"
 	"time"
 )
@@ -46,5 +49,20 @@ func TestCPUSince(t *testing.T) {
 		if got := tc.now.CPUSince(tc.before); got != tc.want {
 			t.Errorf("%s: got %v, want %v", tc.name, got, tc.want)
 		}
+	}
+}
+
+func TestDiskSizeOmitsReservedBlocks(t *testing.T) {
+	dir := t.TempDir()
+	out, err := exec.CommandContext(t.Context(), "df", "-B1", "--output=used,avail", dir).Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var used, available float64
+	if _, err := fmt.Sscan(string(out), new(string), new(string), &used, &available); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	if h, err := Host(t.Context(), dir); err != nil || math.Abs(float64(h.DiskTotal)/(used+available)-1) > .02 {
+		t.Errorf("the size is %d, %v; df reports:\n%s", h.DiskTotal, err, out)
 	}
 }
