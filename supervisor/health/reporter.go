@@ -160,7 +160,7 @@ func (p *Reporter) MachineUse() exchange.Machine {
 func (p *Reporter) runChecks(ctx context.Context) exchange.HealthReport {
 	checks := append([]check{
 		{"system", p.system},
-		{"engine", func(ctx context.Context) (string, string) { return answer(p.Engine(ctx), "answers") }},
+		{"engine", func(ctx context.Context) (string, string) { return answer(p.Engine(ctx), "responds") }},
 		{"nginx", p.nginx},
 		{"raft", p.quorum},
 	}, p.databases()...)
@@ -237,7 +237,7 @@ func (p *Reporter) nginx(ctx context.Context) (status, detail string) {
 	if why := p.Uncounted(); why != "" {
 		return exchange.Degraded, why
 	}
-	return exchange.Healthy, "answers; " + p.Routing()
+	return exchange.Healthy, "responds; " + p.Routing()
 }
 
 // nginxLimits is a separate check, because an nginx at its limit may or may not

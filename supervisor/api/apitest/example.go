@@ -155,7 +155,7 @@ func (b *Backend) measure() {
 	for _, at := range []time.Time{now.Add(-10 * time.Second), now} {
 		b.Report(api.HealthReport{At: at, Overall: api.Degraded, Components: []api.Component{
 			{Name: "system", Status: api.Healthy, Detail: "cpu 25%, memory 25%, disk 25%, load 1.50", Milliseconds: 1.5},
-			{Name: "engine", Status: api.Healthy, Detail: "answers", Milliseconds: 3},
+			{Name: "engine", Status: api.Healthy, Detail: "responds", Milliseconds: 3},
 			{Name: "nginx", Status: api.Degraded, Detail: "responding; rejected sites: 1, their previous configuration stays active", Milliseconds: 0.5},
 			{Name: "raft", Status: api.Healthy, Detail: "alpha is the leader in term 2", Milliseconds: 0},
 			{Name: "database:postgres-1", Status: api.Healthy, Detail: "accepts connections", Milliseconds: 2},
