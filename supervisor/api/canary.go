@@ -41,6 +41,15 @@ type EndCanary struct {
 	By string `json:"by,omitempty"`
 	// Force promotes a canary that has not had enough requests for a verdict.
 	Force bool `json:"force,omitempty"`
+	// Canary, if not 0, is the ID that the active canary must have.
+	Canary uint64 `json:"canary,omitempty"`
+}
+
+// means reports whether the request applies to a canary.
+func (e EndCanary) means(k *Canary) bool { return e.Canary == 0 || e.Canary == k.ID }
+
+func replacedCanary() error {
+	return &Error{Status: http.StatusConflict, Message: "that canary has ended, and another one is active", Hint: "review the active canary"}
 }
 
 // canary returns the current or most recent canary, or nil if there has been
@@ -103,6 +112,8 @@ func (s *server) promote(r *http.Request) (any, error) {
 	switch {
 	case k == nil || k.State != state.CanaryServing:
 		return nil, noCanary()
+	case !body.means(k):
+		return nil, replacedCanary()
 	case k.Ready == 0 && !body.Force:
 		return nil, &Error{Status: http.StatusConflict, Message: "no canary instance is serving yet", Hint: "wait, or pass --force to promote it anyway"}
 	case !k.Judged && !body.Force:
@@ -138,6 +149,9 @@ func (s *server) abort(r *http.Request) (any, error) {
 	k := s.view().canary()
 	if k == nil || k.State != state.CanaryServing {
 		return nil, noCanary()
+	}
+	if !body.means(k) {
+		return nil, replacedCanary()
 	}
 	s.Log.InfoContext(r.Context(), "canary abort requested", "by", body.By)
 	if err := s.propose(r, state.EndCanary{Canary: k.ID, Why: "by " + body.By}); err != nil {

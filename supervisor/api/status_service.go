@@ -87,13 +87,25 @@ func (v view) usage(h state.Host) *HostUsage {
 	return &HostUsage{CPU: use.CPU, Memory: use.Memory, Disk: use.Disk}
 }
 
+// countsTraffic returns false if no host that has reported can count its requests.
+func (v view) countsTraffic() bool {
+	for _, f := range v.local.Facts {
+		if !f.TrafficUnknown {
+			return true
+		}
+	}
+	return len(v.local.Facts) == 0
+}
+
 // summarize fills in a service's overall state and what its clients get.
 func (v view) summarize(out *Service, s state.Service) {
 	out.Serving = v.Working(s.Name)
 	if in := s.Ingress; in != nil {
 		r := served.RatesOf(v.Cluster, v.local.Samples, s.Name)
 		out.Hostnames, out.TLS = in.Hosts, in.TLS == lbconfig.TLSAuto || in.TLS == lbconfig.TLSManual
-		out.Traffic = &Traffic{Requests: r.Requests, Errors: r.Errors, LatencyP95: r.P95}
+		if v.countsTraffic() {
+			out.Traffic = &Traffic{Requests: r.Requests, Errors: r.Errors, LatencyP95: r.P95}
+		}
 	}
 	run, _ := v.Jobs.Get(s.Name)
 	if s.Scheduled() {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/api/apitest"
+	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -56,5 +57,16 @@ func TestServiceStates(t *testing.T) {
 	b.Must(state.Complete{ID: run})
 	if last := want("report", api.ServiceCompleted, 0).LastRun; last == nil || last.Ended.Sub(last.Started) != time.Minute {
 		t.Errorf("the last run is %+v", last)
+	}
+}
+
+func TestUnknownTrafficIsNotZero(t *testing.T) {
+	b := apitest.Example()
+	c := client(t, api.Target{URL: serve(t, handler(b)).URL})
+	for _, unknown := range []bool{false, true} {
+		b.SetLocal(func(l *api.Local) { l.Facts = map[string]problems.Facts{"alpha": {TrafficUnknown: unknown}} })
+		if s, err := c.Service(t.Context(), "backend"); err != nil || (s.Traffic == nil) != unknown {
+			t.Errorf("unknown %t: got %+v, %v", unknown, s.Traffic, err)
+		}
 	}
 }

@@ -203,7 +203,8 @@ type Service struct {
 	// Serving counts the instances that are ready, pass their health check and run on a
 	// host that is not lost.
 	Serving int `json:"serving"`
-	// Hostnames, TLS and Traffic are omitted if the service has no ingress.
+	// Hostnames, TLS and Traffic are omitted if the service has no ingress. Traffic is also
+	// omitted if no host can read its access log.
 	Hostnames []string `json:"hostnames,omitempty"`
 	TLS       bool     `json:"tls,omitzero"`
 	Traffic   *Traffic `json:"traffic,omitempty"`

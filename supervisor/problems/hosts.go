@@ -57,6 +57,8 @@ type Facts struct {
 	// Stalled is the reason the daemon's loop counts as stalled, or empty if it
 	// is not.
 	Stalled string `json:"stalled,omitempty"`
+	// TrafficUnknown is set if the host cannot count the requests to its nginx.
+	TrafficUnknown bool `json:"traffic_unknown,omitempty"`
 }
 
 // NginxFull reports whether the host's nginx is refusing requests because it

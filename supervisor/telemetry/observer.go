@@ -155,6 +155,7 @@ func (o *Observer) observe(ctx context.Context, now time.Time, c state.Cluster) 
 	if o.Facts != nil {
 		r.Facts = o.Facts()
 	}
+	r.Facts.TrafficUnknown = r.Traffic == nil
 	if o.NoEngine != nil {
 		r.NoEngine = o.NoEngine()
 	}
