@@ -88,6 +88,7 @@ func TestPureModules(t *testing.T) {
 		{"core/format", `[0, 1023, 1536, 2 ** 30].map(m.bytes)`, `["0 B","1023 B","1.5 KiB","1 GiB"]`},
 		{"core/format", `[59.6, 61, 7200, 90000].map(m.duration)`, `["1m","1m 1s","2h","1d 1h"]`},
 		{"core/format", `["r:5000/a", "r:5000/a:1.2", "a@sha256:0123456789abcdef"].map(m.version)`, `["latest","1.2","0123456789ab"]`},
+		{"core/format", `m.localTimes("at 2026-03-01T12:00:30Z: exit") === "at " + m.time("2026-03-01T12:00:30Z") + ": exit"`, `true`},
 		{"parts/ansi", `m.spans("a\x1b[1;31mb\x1b[39mc\x1b[0md").map((s) => s.text + ":" + s.classes)`, `["a:","b:ansi-1 ansi-bold","c:ansi-bold","d:"]`},
 		{"parts/ansi", `m.spans("\x1b[48;5;1;38;2;0;200;0mx\x1b[38;5;21my").map((s) => s.classes)`, `["ansi-2","ansi-4"]`},
 		{"parts/ansi", `m.stripEscapes("\x1b[2J\x1b]8;;javascript:x\x07link\x1b]8;;\x1b\\\b\u202e")`, "\"link\ufffd\ufffd\""},

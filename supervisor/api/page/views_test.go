@@ -30,7 +30,7 @@ func TestWebUIShowsCluster(t *testing.T) {
 		{"services/backend/configuration", "2 cores", "DATABASE_URL"},
 		{"services/worker/events", "cannot connect to queue"},
 		{"services/nothing", "not in the active revision"},
-		{"instances?q=postgres", "1 of 5"},
+		{"instances?q=postgres", "worker is down", "1 of 5"},
 		{"instances/backend-1", "Throttled 13%", "512 MiB"},
 		{"instances/backend-9", "No instance has this name"},
 		{"hosts", "orders Healthy 3 1 5 MiB 9 MiB 2.1 ms", "Inbound from other hosts Down"},

@@ -39,12 +39,12 @@ export const rollBack = (revision, active) => ({
 export const promote = (canary) => ({
   label: "Promote", title: "Promote the canary", text: `The canary becomes a new revision and replaces all instances: ${canary.change}.`,
   fields: canary.judged ? [] : [{ name: "force", type: "checkbox", required: true, label: "Promote although there are too few requests for a verdict" }],
-  run: async ({ force }) => checks.release(await post("v1/canary/promote", { force: Boolean(force), by })),
+  run: async ({ force }) => checks.release(await post("v1/canary/promote", { canary: canary.id, force: Boolean(force), by })),
 });
 
 export const abort = (canary) => ({
   label: "Abort", danger: true, title: "Abort the canary", text: `The canary's instances are removed, and revision ${canary.base} serves all requests.`,
-  run: async () => checks.canaryEnd(await post("v1/canary/abort", { by })),
+  run: async () => checks.canaryEnd(await post("v1/canary/abort", { canary: canary.id, by })),
 });
 
 export const scale = (s) => ({
@@ -142,7 +142,8 @@ export const renew = (cert) => ({
 
 // silence asks for the subject if it is not given.
 export const silence = (subject) => ({
-  label: "Silence", title: subject ? `Silence ${subject}` : "Silence notifications", text: "No notifications are sent during this time. Problems remain visible here.",
+  label: "Silence", title: subject ? `Silence ${subject}` : "Silence notifications",
+  text: "No notifications about it are sent during this time, but its effects on other services are still reported. Problems remain visible here.",
   fields: [
     !subject && { name: "subject", label: "Service, host or kind of problem" },
     { name: "seconds", label: "Duration", value: "7200", options: [1800, 7200, 8 * 3600, 86400, 7 * 86400].map((seconds) => [String(seconds), format.duration(seconds)]) },

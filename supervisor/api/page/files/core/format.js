@@ -78,6 +78,9 @@ export function day(at) {
 // time is the format of all points in time, in the browser's time zone.
 export const time = (at) => `${day(at)}, ${clock(at)}`;
 
+// localTimes shows the RFC 3339 times in a text from the daemon like all other times.
+export const localTimes = (text) => text?.replace(/\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)/g, (at) => time(at));
+
 export const preciseTime = (at) => `${time(at)}.${pad(new Date(at).getMilliseconds(), 3)}`;
 
 // inputTime returns the value of a datetime-local input.

@@ -92,6 +92,10 @@ export const Loaded = ({ result: { data, error }, children }) => html`
   ${error && html`<${Notice} tone="bad">${format.errorText(error)}${data && " The data below may be out of date."}<//>`}
   ${data ? children(data) : !error && html`<div class="loading" role="status">Loading…</div>`}`;
 
+// Stale warns that the parts which its children name were not updated. The page already
+// has a notice if the daemon is unreachable.
+export const Stale = ({ error, children }) => error?.status > 0 && html`<${Notice} tone="warn">${children} may be out of date: ${error.message}.<//>`;
+
 export const NotFound = ({ title, parent, children }) => html`
   <${Header} title=${title} parent=${parent} />
   <${Panel}><${Empty} title="Not found">${children}<//><//>`;

@@ -21,15 +21,15 @@ function Problem({ problem: p }) {
     <details class=${"problem " + tone}>
       <summary>
         <${Icon} name=${tone} /><span class="hidden">${p.severity}: </span>
-        <span class="summary">${p.summary}</span>
+        <span class="summary">${format.localTimes(p.summary)}</span>
         ${p.symptoms.length > 0 && html`<${Tag}>${p.symptoms.length} related<//>`}
-        ${p.silenced_until && html`<${Tag} title=${"Until " + format.time(p.silenced_until)}>Silenced<//>`}
+        ${p.silenced_until && html`<${Tag} title=${"Until " + format.time(p.silenced_until)}>${p.symptoms.every((s) => s.silenced_until) ? "Silenced" : "Partly silenced"}<//>`}
         ${p.since && html`<span class="muted since" title=${"Since " + format.time(p.since)}>${format.age(p.since)}</span>`}
         <${Icon} name="right" />
       </summary>
       <div class="problem-body">
         ${p.hint && html`<p>${format.capitalize(p.hint)}</p>`}
-        ${p.symptoms.length > 0 && html`<ul>${p.symptoms.map((s) => html`<li key=${s.id}>${s.summary} · <${Runbook} problem=${s} /></li>`)}</ul>`}
+        ${p.symptoms.length > 0 && html`<ul>${p.symptoms.map((s) => html`<li key=${s.id}>${format.localTimes(s.summary)} · <${Runbook} problem=${s} />${s.silenced_until && " · Silenced"}</li>`)}</ul>`}
         <div class="buttons"><${Subject} problem=${p} /><${Runbook} problem=${p} />${!p.silenced_until && html`<${ActionButton} action=${silence(p.subject)} small />`}</div>
       </div>
     </details>`;

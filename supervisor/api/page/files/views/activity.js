@@ -60,7 +60,7 @@ const auditColumns = [
   { title: "Who", class: "lead", cell: (e) => e.who },
   { title: "From", class: "wide muted", cell: (e) => e.from },
   { title: "Request", class: "grow prose", cell: (e) => html`<code>${e.action}</code> <span class="muted">${e.detail}</span>` },
-  { title: "Result", class: "lead", cell: (e) => (e.status ? html`<${State} tone=${e.status < 400 ? "good" : "bad"}>${e.status}<//>` : format.none) },
+  { title: "Result", class: "lead", cell: (e) => (e.status && e.from !== "file" ? html`<${State} tone=${e.status < 400 ? "good" : "bad"}>${e.status}<//>` : format.none) },
 ];
 
 const AuditTable = () => {

@@ -12,12 +12,14 @@ import { Table } from "../parts/table.js";
 const alertColumns = [
   { title: "Severity", class: "lead", cell: (a) => html`<${State} state=${a.severity} />` },
   { title: "Since", class: "muted lead", cell: (a) => html`<${Time} at=${a.since} />` },
-  { title: "Problem", class: "grow prose", cell: (a) => a.summary },
+  { title: "Problem", class: "grow prose", cell: (a) => format.localTimes(a.summary) },
   {
     title: "", class: "tools",
     cell: (a) => (a.silenced_until ? html`<${Tag} title=${"Until " + format.time(a.silenced_until)}>Silenced<//>` : html`<${ActionButton} action=${silence(a.subject)} small />`),
   },
 ];
+
+const worstFirst = (alerts) => ["error", "warning", "info"].flatMap((severity) => alerts.filter((a) => a.severity === severity));
 
 const silenceColumns = [
   { title: "Subject", class: "name lead", cell: (s) => s.subject },
@@ -51,7 +53,7 @@ export function Alerts() {
     <${Problems} problems=${problems} limit=${20} />
     <${Loaded} result=${useGet("v1/alerts")}>
       ${({ alerts, silences, receivers }) => html`
-        <${List} title="Active alerts" columns=${alertColumns} rows=${alerts} rowKey=${(a) => `${a.key} ${a.subject}`} empty="No active alerts" />
+        <${List} title="Active alerts" columns=${alertColumns} rows=${worstFirst(alerts)} rowKey=${(a) => `${a.key} ${a.subject}`} empty="No active alerts" />
         <${List} title="Silences" columns=${silenceColumns} rows=${silences} rowKey=${(s) => s.subject} empty="Nothing is silenced" />
         <${List} title="Receivers" columns=${receiverColumns(raft.is_leader)} rows=${receivers} rowKey=${(r) => r.name} empty="No receivers"
           hint=${html`Set <code>x-supervisor.notify</code> to get alerts by email, Slack, PagerDuty or webhook.`} />`}

@@ -53,7 +53,7 @@ function Account() {
   const signedIn = who && who.role !== "none";
   return html`
     <div class="account">
-      <p title=${who?.expires && "Until " + format.time(who.expires)}>${signedIn ? who.name : "Not signed in"}<span class="muted">${signedIn ? `Role: ${who.role}` : who?.require_token ? "No access" : "View only"}</span></p>
+      <p title=${who?.expires && "Until " + format.time(who.expires)}>${signedIn ? who.name?.replace(/ via the web UI$/, "") : "Not signed in"}<span class="muted">${signedIn ? `Role: ${who.role}` : who?.require_token ? "No access" : "View only"}</span></p>
       <div class="buttons">
         <${ActionButton} action=${signedIn ? signOut() : signIn()} />
         <${IconButton} icon="theme" label=${`Theme: ${choice}. Switch to ${next}`} onClick=${() => setTheme(next)} />

@@ -5,7 +5,7 @@ import { useStatus } from "../core/cluster.js";
 import * as format from "../core/format.js";
 import { html } from "../core/html.js";
 import { useGet } from "../core/poll.js";
-import { Ago, Empty, Header, Link, Loaded, Meter, NotFound, Notice, Panel, Stat, State, Stats, Time } from "../parts/basics.js";
+import { Ago, Empty, Header, Link, Loaded, Meter, NotFound, Notice, Panel, Stale, Stat, State, Stats, Time } from "../parts/basics.js";
 import { Problems } from "../parts/problems.js";
 import { Table } from "../parts/table.js";
 import { Archive, Standby } from "./protection.js";
@@ -112,10 +112,11 @@ const replicaColumns = [
 ];
 
 function Activity({ name }) {
-  const { data } = useGet("v1/databases");
+  const { data, error } = useGet("v1/databases");
   const load = data?.databases.find((d) => d.name === name);
   const standby = data?.standbys?.find((s) => s.service === name);
   return html`
+    <${Stale} error=${error}>The standby, replicas and clients<//>
     ${standby && html`<${Standby} standby=${standby} />`}
     ${load?.replicas && html`<${Panel} title="Replicas"><${Table} label="Replicas" columns=${replicaColumns} rows=${load.replicas} rowKey=${(r) => r.address} /><//>`}
     ${load?.clients && html`<${Panel} title="Clients"><${Table} label="Clients" columns=${clientColumns} rows=${load.clients} limit=${15} rowKey=${(c) => clientName(c) + c.address} /><//>`}`;

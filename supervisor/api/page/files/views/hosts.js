@@ -85,8 +85,8 @@ export function Host({ name, tab }) {
     details: html`<${Details} host=${h} />`,
   }[tab] ?? html`
     <${Stats}>
-      <${Stat} label="CPU" note=${`${format.number(h.reserved_cpus)} of ${format.cores(h.cpus)} reserved`}>${format.percent(h.usage?.cpu)}<//>
-      <${Stat} label="Memory" note=${`${format.bytes(h.reserved_memory_bytes)} of ${format.bytes(h.memory_bytes)} reserved`}>${format.percent(h.usage?.memory)}<//>
+      <${Stat} label="CPU" note=${`of ${format.cores(h.cpus)}, ${format.number(h.reserved_cpus)} reserved`}>${format.percent(h.usage?.cpu)}<//>
+      <${Stat} label="Memory" note=${`of ${format.bytes(h.memory_bytes)}, ${format.bytes(h.reserved_memory_bytes)} reserved`}>${format.percent(h.usage?.memory)}<//>
       <${Stat} label="Disk" note="used">${format.percent(h.usage?.disk)}<//>
       <${Stat} label="Instances" note=${`${h.phases.ready} ready`}>${h.instances}<//>
     <//>

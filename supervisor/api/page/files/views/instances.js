@@ -9,6 +9,7 @@ import { Empty, Header, Link, Loaded, Meter, Notice, Panel, Search, Stat, State,
 import { Events } from "../parts/events.js";
 import { Logs } from "../parts/logs.js";
 import { Metrics } from "../parts/metrics.js";
+import { Problems } from "../parts/problems.js";
 import { Table } from "../parts/table.js";
 
 function stateOf(i) {
@@ -27,7 +28,7 @@ const Status = ({ instance: i, pill }) => html`
 const columns = [
   { title: "Instance", class: "name", sort: (i) => i.name, cell: (i) => html`<${Link} to=${["instances", i.name]} />` },
   { title: "State", sort: (i) => ["bad", "warn", "busy", "good", "idle"].indexOf(toneOf(stateOf(i))), cell: (i) => html`<${Status} instance=${i} />` },
-  { title: "Details", class: "wide grow clip muted", cell: (i) => html`<span title=${reasonOf(i)}>${reasonOf(i)}</span>` },
+  { title: "", class: "wide grow clip muted", cell: (i) => html`<span title=${reasonOf(i)}>${reasonOf(i)}</span>` },
   { title: "Host", class: "medium", sort: (i) => i.host, cell: (i) => html`<${Link} class="quiet-link" to=${["hosts", i.host]} />` },
   { title: "Age", numeric: true, class: "medium", sort: (i) => -Date.parse(i.placed_at), cell: (i) => format.age(i.placed_at) },
   { title: "CPU", numeric: true, class: "metered", sort: (i) => i.sample?.cpu, cell: (i) => html`<${Meter} share=${i.sample?.cpu} />` },
@@ -37,10 +38,12 @@ const columns = [
 export const InstanceTable = ({ instances, empty = "No instances" }) => html`
   <${Table} label="Instances" columns=${columns} rows=${instances} sortBy="Instance" rowKey=${(i) => i.id} rowClass=${(i) => "row-" + toneOf(stateOf(i))} empty=${html`<${Empty} title=${empty} />`} />`;
 
+// A service that is down has no row, so its problem is shown above the list.
 export function Instances() {
   const { q } = useQuery();
   return html`
     <${Header} title="Instances" />
+    <${Problems} problems=${useStatus().problems.filter((p) => p.service && p.severity === "error")} />
     <${Loaded} result=${useGet("v1/instances")}>
       ${({ instances }) => {
         const found = instances.filter((i) => format.matches(q, [i.name, i.host, stateOf(i), i.role]));
@@ -68,13 +71,15 @@ export function Instance({ name, tab }) {
   const query = useQuery();
   const i = result.data?.instances.findLast((one) => one.name === name);
   const service = i?.service ?? name.replace(/-\d+$/, "");
-  const parent = useStatus().services.some((s) => s.name === service) ? [["services", service], service] : [["instances"], "Instances"];
+  const { services, problems } = useStatus();
+  const parent = services.some((s) => s.name === service) ? [["services", service], service] : [["instances"], "Instances"];
   const detail = i && html`
     <span>Host <${Link} to=${["hosts", i.host]} /></span>
     ${i.address && html`<code>${i.address}</code>`}
     ${i.container && html`<span>Container <code>${i.container.slice(0, 12)}</code></span>`}`;
   return html`
     <${Header} title=${name} parent=${parent} detail=${detail} state=${i && html`<${Status} instance=${i} pill />`} />
+    <${Problems} problems=${problems.filter((p) => p.service === service && p.severity === "error")} limit=${1} />
     <${Loaded} result=${result}>
       ${() => html`
         ${!i && html`<${Notice}>No instance has this name at the moment. The data below is from earlier instances of this name.<//>`}

@@ -60,7 +60,7 @@ export function Job({ name, tab }) {
       <${Run} job=${job} primary />
     <//>
     <${Problems} problems=${status.problems.filter((p) => p.service === name)} limit=${1} />
-    ${job.pending && html`<${Notice}>Waiting: ${job.pending}<//>`}
+    ${job.pending && html`<${Notice}>Waiting: ${format.localTimes(job.pending)}<//>`}
     <${Tabs} base=${["jobs", name]} tabs=${tabs} current=${tab} />
     ${body}`;
 }

@@ -8,7 +8,7 @@ import { useLoad } from "../core/poll.js";
 import { divide, seriesOf } from "../core/range.js";
 import { useQuery } from "../core/router.js";
 import { useStore } from "../core/store.js";
-import { Empty, Link, Meter, Panel, Search, Select, State, Tag, toneOf, useTitle } from "../parts/basics.js";
+import { Empty, Link, Meter, Panel, Search, Select, Stale, State, Tag, toneOf, useTitle } from "../parts/basics.js";
 import { Events } from "../parts/events.js";
 import { Icon } from "../parts/icon.js";
 import { Problems } from "../parts/problems.js";
@@ -22,10 +22,11 @@ const trendSpan = 15 * 60_000;
 // trendBatch is the number of services in one request.
 const trendBatch = 50;
 
-// useTrends returns a function from a service to its sparklines' points.
+// useTrends returns a function from a service to its sparklines' points, and the error of
+// the last update.
 function useTrends(services) {
   const names = services.filter((s) => s.hostnames).map((s) => s.name).sort();
-  const { data } = useLoad(names.join(), async () => {
+  const { data, error } = useLoad(names.join(), async () => {
     const to = now();
     const period = { from: format.iso(to - trendSpan), to: format.iso(to), step: "10s", metric: "requests,errors,latency_p95" };
     const all = new Map();
@@ -41,7 +42,7 @@ function useTrends(services) {
     const start = Math.min(...[...all.values()].map((t) => t.requests.findIndex((value) => value !== null)).filter((n) => n >= 0));
     return new Map([...all].map(([name, t]) => [name, { requests: t.requests.slice(start), errors: t.errors.slice(start), p95: t.p95.slice(start) }]));
   }, { every: names.length > trendBatch ? 30_000 : 10_000, keep: true });
-  return (service) => data?.get(service.name) ?? {};
+  return [(service) => data?.get(service.name) ?? {}, error];
 }
 
 const Trend = ({ service, value, points, least, tone }) => (service.hostnames
@@ -84,13 +85,14 @@ function Services({ services }) {
   const rows = services.filter((s) => (!query.state || s.state === query.state) && format.matches(query.q, [s.name, s.state, s.image, s.hostnames]));
   // Sorting needs no trends, and only the visible rows get them.
   const view = useRows(columnsWith(), rows, { sortBy: "State", limit: 30 });
-  const trend = useTrends(view.shown);
+  const [trend, error] = useTrends(view.shown);
   const states = [...new Set(services.map((s) => s.state))].sort().map((state) => [state, format.capitalize(state)]);
   const empty = services.length === 0
     ? html`<${Empty} title="No services yet">Write a compose file with <code>supervisord new</code>, and deploy it with <code>supervisord deploy</code>.<//>`
     : html`<${Empty} title="No service matches"><a href="#/">Clear the filters</a><//>`;
   const tools = html`<${Select} name="state" label="State" options=${[["", "All states"], ...states]} /><${Search} label="Filter services" />`;
   return html`
+    <${Stale} error=${error}>The sparklines<//>
     <${Panel} title="Services" note=${rows.length === services.length ? rows.length : `${rows.length} of ${services.length}`} tools=${tools}>
       <div class="services">
         <${Grid} label="Services" columns=${columnsWith(trend)} view=${view} rowKey=${(s) => s.name} rowClass=${(s) => "row-" + toneOf(s.state)} empty=${empty} />

@@ -26,7 +26,7 @@ function Decision({ title, sentence, decision: d, pending, turns = [], tools }) 
       <${Facts} of=${[
         ["Calculation", d?.formula && html`<code>${d.formula}</code>`],
         ["Time to serve", d?.time_to_serve ? format.latency(d.time_to_serve / 1e9) : null],
-        ["Waiting", pending],
+        ["Waiting", format.localTimes(pending)],
         ...turns.map(turn),
       ]} />
     <//>`;

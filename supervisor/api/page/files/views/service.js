@@ -119,7 +119,7 @@ export function Service({ name, tab }) {
     <//>
     <${Problems} problems=${status.problems.filter((p) => p.service === name)} limit=${1} />
     ${s.stopped && html`<${Notice}>Stopped by ${s.stopped.by}, <${Ago} at=${s.stopped.since} />.<//>`}
-    ${s.pending && s.state !== "down" && html`<${Notice}>Waiting: ${s.pending}<//>`}
+    ${s.pending && s.state !== "down" && html`<${Notice}>Waiting: ${format.localTimes(s.pending)}<//>`}
     <${Tabs} base=${["services", name]} tabs=${tabs} current=${tab} query=${rangeQuery(query)} />
     <${Tab} service=${s} tab=${tab} />`;
 }
