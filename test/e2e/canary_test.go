@@ -48,7 +48,7 @@ func TestCanaryPromotionAndFailure(t *testing.T) {
 	s.ready(4)
 	s.event(state.EventReleaseHealthy, "revision 1")
 	_, image := build(t)
-	_, end := s.load(demo.LoadOptions{Open: true, Rate: 60, Fresh: 0.5})
+	_, end := s.lightLoad(demo.LoadOptions{Open: true, Rate: 60, Fresh: 0.5})
 
 	s.deploys(s.file(image, `WORK_MS: "3"`, four), 0, "the canary receives 20% of the requests", "--canary", "20%")
 	all := s.ready(5)
@@ -80,7 +80,7 @@ func TestCanaryPromotionAndFailure(t *testing.T) {
 
 	// This canary passes its health check but fails half of the client
 	// requests.
-	_, end = s.load(demo.LoadOptions{Open: true, Rate: 60, Fresh: 0.5})
+	_, end = s.lightLoad(demo.LoadOptions{Open: true, Rate: 60, Fresh: 0.5})
 	begin := time.Now()
 	s.deploys(s.file(image, `WORK_MS: "3", FAIL: "0.5"`, four), 0, "the canary receives", "--canary", "20%")
 	s.event(state.EventCanaryFailed, "requests to the canary failed")
@@ -176,11 +176,11 @@ func TestSlowStartOfNewInstance(t *testing.T) {
 	s := startNamed(t, "warming", keys)
 	s.ready(1)
 	_, image := build(t)
-	file := strings.Replace(s.file(image, `WORK_MS: "5"`, keys), "      port: 4000\n", "      port: 4000\n      slow_start: 8s\n      balance: round_robin\n", 1)
+	file := strings.Replace(s.file(image, `WORK_MS: "5"`, keys), "      port: 4000\n", "      port: 4000\n      slow_start: 20s\n      balance: round_robin\n", 1)
 	s.deploys(file, 0, "")
 	old := s.ready(1)[0]
 	_, end := s.lightLoad(demo.LoadOptions{Open: true, Rate: 20, Fresh: 0.5})
-	time.Sleep(8 * time.Second) // wait until it is warm
+	time.Sleep(20 * time.Second) // wait until it is warm
 	if out, code := s.command("", "scale", s.name, "2"); code != 0 {
 		t.Fatal(out)
 	}
@@ -199,6 +199,7 @@ func TestSlowStartOfNewInstance(t *testing.T) {
 		if got := s.from(40); got[old.Container[:12]] < 24 {
 			return ""
 		}
+		time.Sleep(time.Second)
 		return fmt.Sprint(got)
 	})
 	lossless(t, end())

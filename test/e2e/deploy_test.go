@@ -15,6 +15,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/demo"
 	"github.com/supervisord/supervisord/internal/rig"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -62,30 +63,41 @@ func (s *site) serves(n int, environment string) {
 const rolling = `    deploy: {replicas: 6, resources: {limits: {cpus: "0.2", memory: 64M}}, update_config: {monitor: 1s}}
 `
 
+// replicated returns the number of instances and the keys of a service that is rolled out
+// many times. Starting containers takes most of the end-to-end tests' CPU time, so only the
+// full tier uses six.
+func replicated() (n int, keys string) {
+	if testenv.IsFull() {
+		return 6, rolling
+	}
+	return 3, strings.Replace(rolling, "replicas: 6", "replicas: 3", 1)
+}
+
 // TestDeploysUnderLoad runs healthy, failing and interrupted releases, and
 // checks that no request is lost.
 func TestDeploysUnderLoad(t *testing.T) {
 	t.Parallel()
-	s := startNamed(t, "deployed", rolling)
-	s.ready(6)
+	n, keys := replicated()
+	s := startNamed(t, "deployed", keys)
+	s.ready(n)
 	_, image := build(t)
 	_, end := s.lightLoad(demo.LoadOptions{Open: true, Rate: 40, Fresh: 0.5})
 
-	good := s.file(image, `WORK_MS: "6"`, rolling)
+	good := s.file(image, `WORK_MS: "6"`, keys)
 	s.deploys(good, 0, "revision 2 is healthy")
-	s.serves(6, "WORK_MS=6")
+	s.serves(n, "WORK_MS=6")
 	s.deploys(good, 0, "is up to date")
 
 	// This release exits immediately and logs the reason.
-	s.deploys(s.file(image, `WORK_MS: "many"`, rolling), 1, "revision 3 failed and was rolled back")
-	s.serves(6, "WORK_MS=6")
+	s.deploys(s.file(image, `WORK_MS: "many"`, keys), 1, "revision 3 failed and was rolled back")
+	s.serves(n, "WORK_MS=6")
 	s.event(state.EventInstanceLog, "WORK_MS")
 	if text, err := os.ReadFile(s.Compose()); err != nil || string(text) != good {
 		t.Errorf("the file does not follow the way back: %v\n%s", err, text)
 	}
 	// This release runs but listens on the wrong port.
-	s.deploys(s.file(image, `WORK_MS: "6", PORT: "5000"`, rolling+"    x-deploy: {ready_within: 3s}\n"), 1, "not ready within 3s")
-	s.serves(6, "WORK_MS=6")
+	s.deploys(s.file(image, `WORK_MS: "6", PORT: "5000"`, keys+"    x-deploy: {ready_within: 3s}\n"), 1, "not ready within 3s")
+	s.serves(n, "WORK_MS=6")
 
 	// Deploys that cannot work are rejected up front.
 	s.deploys("services: {backend: {imaeg: x}}", 2, "imaeg")
@@ -113,7 +125,7 @@ func TestDeploysUnderLoad(t *testing.T) {
 	if out, code := s.command("", "rollback"); code != 0 || !strings.Contains(out, "is healthy") {
 		t.Errorf("rollback ended with %d: %s", code, out)
 	}
-	s.serves(6, "WORK_MS=6")
+	s.serves(n, "WORK_MS=6")
 
 	// Build an image as part of the deploy.
 	dir := t.TempDir()
@@ -130,7 +142,7 @@ func TestDeploysUnderLoad(t *testing.T) {
 	if code != 0 || !strings.Contains(out, "deployed | #1 ") || !strings.Contains(out, "revision 9 is healthy") {
 		t.Errorf("deploy --build ended with %d: %s", code, out)
 	}
-	for _, i := range s.ready(6) {
+	for _, i := range s.ready(n) {
 		got, err := rig.Docker(s.ctx, "inspect", "-f", "{{.Config.Image}} {{.Config.Labels.release}}", i.Name)
 		if err != nil || !strings.HasPrefix(got, mine+"-") || !strings.Contains(got, "built") {
 			t.Errorf("%s runs %s (%v)", i.Name, got, err)
@@ -145,7 +157,7 @@ func TestDeploysUnderLoad(t *testing.T) {
 	// The daemon is killed during the deploy and resumes it.
 	done := make(chan string, 1)
 	go func() {
-		out, code := s.command(s.file(image, `WORK_MS: "7"`, rolling), "deploy", "-f", "-")
+		out, code := s.command(s.file(image, `WORK_MS: "7"`, keys), "deploy", "-f", "-")
 		if code != 0 {
 			out = "it failed: " + out
 		}
@@ -162,7 +174,7 @@ func TestDeploysUnderLoad(t *testing.T) {
 	if out := <-done; !strings.Contains(out, "revision 10 is healthy") {
 		t.Errorf("the deploy during which the daemon was killed: %s", out)
 	}
-	s.serves(6, "WORK_MS=7")
+	s.serves(n, "WORK_MS=7")
 	out, _ = s.command("", "revisions")
 	t.Logf("revisions:\n%s", out)
 	lossless(t, end())

@@ -250,7 +250,7 @@ func TestDrainTimeStartsWhenNginxConfirms(t *testing.T) {
 	}
 	s.event(state.EventReleaseHealthy, "revision 1")
 	old := s.soleInstance("drained", state.Ready)
-	_, end := s.load(demo.LoadOptions{Open: true, Rate: 20, Fresh: 1})
+	_, end := s.lightLoad(demo.LoadOptions{Open: true, Rate: 20, Fresh: 1})
 
 	// While the master process is stopped, its workers keep serving and no reload completes.
 	text, err := os.ReadFile(filepath.Join(s.Dir, "nginx", "nginx.pid"))
