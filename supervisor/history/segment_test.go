@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 func records(t *testing.T, path string) []string {
@@ -74,11 +76,15 @@ func TestKilledWriter(t *testing.T) {
 		}
 	}
 	if testing.Short() {
-		t.Skip("kills 100 processes")
+		t.Skip("kills many processes")
 	}
 	path := filepath.Join(t.TempDir(), "log")
 	next := 0
-	for range 100 {
+	kills := 20
+	if testenv.IsFull() {
+		kills = 100
+	}
+	for range kills {
 		c := exec.Command(os.Args[0], "-test.run=^TestKilledWriter$")
 		c.Env = append(os.Environ(), "HISTORY_TEST_WRITE_TO="+path, "HISTORY_TEST_FROM="+strconv.Itoa(next))
 		out, err := c.StdoutPipe()

@@ -2,7 +2,6 @@ package upgrade_test
 
 import (
 	"fmt"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -16,8 +15,7 @@ func TestUpgradeKeepsAnonymousVolume(t *testing.T) {
 		t.Skip("needs Docker and nginx")
 	}
 	t.Parallel()
-	current := filepath.Join(t.TempDir(), "supervisord")
-	releases.Build(t, releases.Root(t), current, "current")
+	current := currentBinary(t)
 	s := newStack(t, releases.Binary(t, releases.Baseline))
 	s.services = fmt.Sprintf(`  uploads: {image: %s, command: [sleep, "1000"], init: true, restart: always, deploy: {update_config: {monitor: 1s}}}`+"\n", dbtest.Image(t))
 	s.start()

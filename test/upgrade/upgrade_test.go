@@ -35,8 +35,7 @@ func testUpgrade(t *testing.T, release, topLevelKeys string) {
 	}
 	t.Parallel()
 	const db = "postgres"
-	current := filepath.Join(t.TempDir(), "supervisord")
-	releases.Build(t, releases.Root(t), current, "current")
+	current := currentBinary(t)
 	s := newStack(t, releases.Binary(t, release))
 	s.top = topLevelKeys
 	s.addSite()
