@@ -54,6 +54,7 @@ func fixtures() []fixture {
 		{5, "c7aaaa7", 6, 3, true, "c291a993c9cd8516"},
 		{6, "fa05b27", 6, 3, true, "06bef367cbaa2586"},
 		{7, "b5e9cb1", 6, 3, true, "6a1414079c12bcf3"},
+		{8, "308ea91", 6, 3, true, "60ab33dfe45283fc"},
 	}
 }
 
@@ -148,7 +149,11 @@ func TestStoredStateOpens(t *testing.T) {
 			t.Errorf("%d instances are ready of %+v", ready, web)
 		}
 		synced, err := specsync.NewDiskFile("", o.stateDir()).Synced()
-		if err != nil || synced.Revision != 4 || synced.Text != o.Spec.Source {
+		text := o.Spec.Source
+		if f.format >= 8 {
+			text = "sha256:" + checksum([]byte(text))
+		}
+		if err != nil || synced.Revision != 4 || synced.Text != text {
 			t.Errorf("the compose file's record is %+v, %v", synced, err)
 		}
 		if f.format > 1 {
