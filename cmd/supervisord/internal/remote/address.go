@@ -75,8 +75,7 @@ func (a Address) arguments(control string) []string {
 		"-o", "ConnectTimeout=10", "-o", "ServerAliveInterval=10", "-o", "ServerAliveCountMax=3",
 	}
 	if control != "" {
-		// The session must outlast a build, during which there may be no connection.
-		args = append(args, "-o", "ControlMaster=auto", "-o", "ControlPersist=15m", "-o", "ControlPath="+control)
+		args = append(args, "-o", "ControlMaster=auto", "-o", "ControlPersist=5", "-o", "ControlPath="+control)
 	}
 	if a.User != "" {
 		args = append(args, "-l", a.User)

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"sync"
@@ -122,16 +121,12 @@ func (d *Dialer) use(at int, c *conn, g Greeting) net.Conn {
 	return c
 }
 
-// control returns the path of a host's control socket, or "" if sessions are not shared.
-func (d *Dialer) control(at int) string {
-	if d.controls == "" {
-		return ""
-	}
-	return filepath.Join(d.controls, strconv.Itoa(at))
-}
-
 func (d *Dialer) dial(ctx context.Context, at int) (*conn, Greeting, error) {
-	c, err := start(d.alive, d.hosts[at], d.control(at), d.environ)
+	control := ""
+	if d.controls != "" {
+		control = filepath.Join(d.controls, strconv.Itoa(at))
+	}
+	c, err := start(d.alive, d.hosts[at], control, d.environ)
 	if err != nil {
 		return nil, Greeting{}, err
 	}
@@ -154,7 +149,7 @@ func (d *Dialer) Cluster(ctx context.Context) (string, error) {
 	return d.cluster, c.Close()
 }
 
-// Close stops the ssh processes and ends the shared sessions.
+// Close stops the ssh processes. A shared session ends a few seconds later.
 func (d *Dialer) Close() error {
 	d.stop()
 	d.mu.Lock()
@@ -164,22 +159,5 @@ func (d *Dialer) Close() error {
 		_ = c.Close()
 	}
 	d.open = nil
-	for at := range d.hosts {
-		d.endSession(at)
-	}
 	return os.RemoveAll(d.controls)
-}
-
-// endSession ends the shared session with a host, if there is one.
-func (d *Dialer) endSession(at int) {
-	if _, err := os.Stat(d.control(at)); err != nil {
-		return
-	}
-	const timeout = 5 * time.Second
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, "ssh", "-O", "exit", "-o", "ControlPath="+d.control(at), "--", d.hosts[at].Host)
-	cmd.Env = d.environ
-	// If this fails, the session has ended already or will when it has been idle.
-	_ = cmd.Run()
 }
