@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -17,6 +18,7 @@ func LoadBuilds(ctx context.Context, file string, opts Options) ([]Build, error)
 	if err != nil {
 		return nil, err
 	}
+	p.usage.gathering = false
 	p.run(ctx)
 	if len(p.builds) == 0 || !p.incomplete() || slices.ContainsFunc(p.errs, p.affectsBuilds) {
 		if err := p.err(); err != nil {
@@ -28,13 +30,21 @@ func LoadBuilds(ctx context.Context, file string, opts Options) ([]Build, error)
 
 // affectsBuilds reports whether a problem may change what is built, or its name.
 func (p *parser) affectsBuilds(e *Error) bool {
-	within := func(key string) bool {
-		return e.Key == key || strings.HasPrefix(e.Key, key+".") || strings.HasPrefix(e.Key, key+"[")
-	}
+	keys := []place{{"name"}}
 	services := p.root.get("services")
-	return e.Key == "name" || slices.ContainsFunc(services.names, func(name string) bool {
-		at := place{"services", name}
-		return within(at.child("extends").String()) ||
-			services.get(name).get("build") != nil && (within(at.child("build").String()) || within(at.child("image").String()))
+	for _, name := range services.names {
+		keys = append(keys, place{"services", name, "extends"})
+		build := services.get(name).get("build")
+		if build == nil {
+			continue
+		}
+		keys = append(keys, place{"services", name, "build"}, place{"services", name, "image"})
+		for _, secret := range build.get("secrets").list() {
+			keys = append(keys, place{"secrets", cmp.Or(secret.get("source"), secret).text})
+		}
+	}
+	return slices.ContainsFunc(keys, func(key place) bool {
+		rest, ok := strings.CutPrefix(e.Key, key.String())
+		return ok && (rest == "" || rest[0] == '.' || rest[0] == '[')
 	})
 }

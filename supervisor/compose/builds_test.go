@@ -19,6 +19,7 @@ func TestBuildsDoNotNeedTheClustersFilesAndVariables(t *testing.T) {
 		"required variable":       {"services: {" + web + `, environment: {KEY: "${KEY:?}"}}}`, ""},
 		"another service's image": {"services: {" + web + `}, db: {image: "postgres:${PG:?}"}}`, ""},
 		"build argument":          {`services: {web: {build: {context: ., args: {KEY: "${KEY:?}"}}}}`, "services.web.build.args.KEY"},
+		"build secret":            {"services: {web: {build: {context: ., secrets: [npm]}}}\nsecrets: {npm: {file: ./npmrc}}", "secrets.npm.file"},
 		"built image":             {"services: {" + web + `}, api: {image: "acme/api:${TAG:?}", build: .}}`, "services.api.image"},
 		"project name":            {"name: ${NAME:?}\nservices: {" + web + "}}", "name"},
 		"mistake":                 {"services: {" + web + ", x-ingres: {}}}", "x-ingres"},
