@@ -35,6 +35,10 @@ func (b *bins) add(r *row, span, from, to int64) {
 
 func floorDiv(a, b int64) int64 { return (a - mod(a, b)) / b }
 
+// maxFineSteps is the number of steps, summed over a query's subjects, above which the
+// result omits the parts of buckets. They would triple its size.
+const maxFineSteps = 10_000
+
 // Read returns the recorded data of the query's subjects. Each step comes from
 // the coarsest tier that is fine enough or, if that tier no longer has the
 // data, from the finest tier that does.
@@ -66,7 +70,11 @@ func (s *Series) Read(q exchange.RecordedQuery) ([]exchange.Recording, error) {
 				to = min(to, from)
 			}
 		}
-		out = append(out, b.recording())
+		r := b.recording()
+		if len(q.Subjects)*q.Steps > maxFineSteps {
+			r.Fine = nil
+		}
+		out = append(out, r)
 	}
 	return out, nil
 }

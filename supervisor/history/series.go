@@ -194,8 +194,8 @@ func (s *Series) prune(now time.Time) error {
 }
 
 const (
-	// sizeLimit is the maximum disk space for all metrics. Forty instances take
-	// about 150 MB.
+	// sizeLimit is the maximum disk space for all metrics. An instance or service
+	// takes about 12 MB at 10 requests per second, and 18 MB at 100.
 	sizeLimit = 1 << 30
 	// boundEvery is the interval between checks of the size limit.
 	boundEvery = time.Hour

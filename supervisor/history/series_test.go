@@ -213,3 +213,15 @@ func FuzzRows(f *testing.F) {
 		}
 	})
 }
+
+func TestLargeQueriesOmitThePartsOfBuckets(t *testing.T) {
+	s := NewSeries(t.TempDir())
+	r := load(noon)
+	r.fine.Add(1, 3, 1)
+	s.add(noon, web, r)
+	for steps, want := range map[int]int{maxFineSteps: 1, maxFineSteps + 1: 0} {
+		if c := read(t, s, noon, time.Second, steps).Latency(0); c.Timed() == 0 || len(c.Fine) != want {
+			t.Errorf("%d steps: got %+v, want %d parts", steps, c, want)
+		}
+	}
+}
