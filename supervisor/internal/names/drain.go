@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -30,6 +31,7 @@ func (n *Names) Leave(ctx context.Context, instance string, end time.Time) error
 	if !known || !runs {
 		return nil
 	}
+	defer n.markLeft(i)
 	if len(n.snapshots(i.Service)) == 0 && (l.Balanced || plan.Balanced(v.Spec, i.Service)) {
 		// The load balancer may be starting, or the daemon has not found it yet. Run reports
 		// the errors of this step and repeats it.
@@ -43,6 +45,9 @@ func (n *Names) Leave(ctx context.Context, instance string, end time.Time) error
 		idle++
 		if n.inUse(ctx, i) {
 			idle = 0
+		} else {
+			// The next check finds any connection that was routed before this mark.
+			n.markLeft(i)
 		}
 		c, _ := n.Cluster.Current()
 		if idle >= enough || !time.Now().Before(end) || !hasSuccessor(c, i) && time.Since(began) >= lastDrain {
@@ -52,6 +57,27 @@ func (n *Names) Leave(ctx context.Context, instance string, end time.Time) error
 			return err
 		}
 	}
+}
+
+// markLeft keeps a draining instance from becoming a target again. It would otherwise get a port
+// back, just before it is stopped, if the last ready instance on that port starts draining too.
+func (n *Names) markLeft(i state.Instance) {
+	c, _ := n.Cluster.Current()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	maps.DeleteFunc(n.left, func(id string, _ uint64) bool {
+		_, known := c.Instances.Get(id)
+		return !known
+	})
+	n.left[i.ID] = i.PhaseIndex
+}
+
+// hasLeft reports whether an instance has finished its current drain. A spare drains repeatedly.
+func (n *Names) hasLeft(i state.Instance) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	index, marked := n.left[i.ID]
+	return marked && i.Phase == state.Draining && index == i.PhaseIndex
 }
 
 func hasSuccessor(c state.Cluster, old state.Instance) bool {

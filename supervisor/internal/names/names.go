@@ -125,6 +125,8 @@ type Names struct {
 	balancers map[string]*balancer
 	// trouble maps a service to the failure of its load balancer.
 	trouble map[string]failure
+	// left maps the instances that have finished draining to the PhaseIndex of that drain.
+	left map[string]uint64
 }
 
 // balancer is a load balancer that has a container.
@@ -152,7 +154,7 @@ type status struct {
 func New(o Options) *Names {
 	return &Names{
 		Options: o, reconciling: make(chan struct{}, 1), retries: map[string]retry{}, unused: map[string]time.Time{},
-		balancers: map[string]*balancer{}, trouble: map[string]failure{},
+		balancers: map[string]*balancer{}, trouble: map[string]failure{}, left: map[string]uint64{},
 		redirects: redirects{turn: make(chan struct{}, 1), retries: map[string]retry{}},
 	}
 }

@@ -75,10 +75,12 @@ type host struct {
 	unlisted    bool
 	containers  []Local
 	inbound     int
-	noRules     bool
-	started     int
-	running     map[string]*fakeBalancer
-	redirected  map[string][]vip.Redirect
+	// warming is the PID of a container that does not listen yet.
+	warming    int
+	noRules    bool
+	started    int
+	running    map[string]*fakeBalancer
+	redirected map[string][]vip.Redirect
 }
 
 type fakeBalancer struct {
@@ -103,7 +105,7 @@ func (h *host) restart(file string) {
 		Host: "a", Cluster: h, Engine: h, File: file, Log: slog.New(slog.DiscardHandler),
 		Prepare:    func(context.Context, state.Spec) error { return nil },
 		Containers: func() ([]Local, bool) { return h.containers, !h.unlisted },
-		Ports:      func(int) ([]int, error) { return []int{80}, nil },
+		Ports:      h.listening,
 		Inbound:    func(int, []netip.Addr) (int, error) { h.inbound = max(0, h.inbound-1); return h.inbound, nil },
 		Proxy:      func(context.Context, string) (Proxy, bool) { return Proxy{}, false },
 		Relays:     func() []netip.Addr { return nil },
@@ -112,6 +114,13 @@ func (h *host) restart(file string) {
 
 func (h *host) Current() (state.Cluster, <-chan struct{}) { return h.state, nil }
 func (h *host) Connected() bool                           { return !h.partitioned }
+
+func (h *host) listening(pid int) ([]int, error) {
+	if pid == h.warming {
+		return nil, nil
+	}
+	return []int{80}, nil
+}
 
 func (h *host) List(context.Context) (all []Container, err error) {
 	for _, b := range h.running {
@@ -295,5 +304,27 @@ func TestLeaveWaitsForOpenConnections(t *testing.T) {
 	}
 	if got := summary(h.running["web"].config); got != "tcp[3] other[3]" {
 		t.Errorf("the targets are %s", got)
+	}
+}
+
+// An instance is stopped some time after it has left. If the next one starts draining in
+// between, only that one may keep the port for a successor that does not listen yet.
+func TestInstanceThatLeftGetsNoMoreConnections(t *testing.T) {
+	for name, drain := range map[string]time.Duration{"idle": time.Hour, "out of time": 0} {
+		t.Run(name, func(t *testing.T) {
+			h := upgraded(t)
+			h.remove("web-1")
+			h.remove("proxy-2")
+			h.warming = 5
+			h.put("web", 4, state.Ready, true)
+			h.put("web", 5, state.Ready, true)
+			h.put("web", 3, state.Draining, true)
+			if err := h.Leave(t.Context(), "web-3", time.Now().Add(drain)); err != nil {
+				t.Fatal(err)
+			}
+			h.expect("after the first has left", "web tcp[4 5] other[4 5] 80[4]")
+			h.put("web", 4, state.Draining, true)
+			h.expect("while the second drains", "web tcp[5] other[5] 80[4]")
+		})
 	}
 }
