@@ -296,6 +296,22 @@ func TestServiceNameIsStableAndBalanced(t *testing.T) {
 	}
 }
 
+// The old instances drain in turn before any successor listens, and keep running for a while
+// after their stop signal.
+func TestSlowSuccessorsLoseNoRequests(t *testing.T) {
+	testenv.Full(t)
+	t.Parallel()
+	p := newProxied(t, "warm")
+	stack := func(version int) string {
+		const keys = "deploy: {replicas: 3, update_config: {monitor: 100ms, parallelism: 3}}\n    stop_signal: SIGWINCH\n    stop_grace_period: 2s"
+		return strings.Replace(p.stack(version, keys, ""), `WARM_MS: "700"`, `WARM_MS: "4000"`, 1)
+	}
+	p.run(stack(1))
+	proxy := p.url(p.proxy, "8080")
+	p.reaches(proxy, 3)
+	p.losesNothing("deploy", 4, []string{proxy}, func() { p.deploys(stack(2), 0, ""); p.only(3); p.reaches(proxy, 3) })
+}
+
 // The proxy keeps the address of a load balancer that comes back with another one.
 func TestServiceNameSurvivesItsLoadBalancer(t *testing.T) {
 	testenv.Full(t)

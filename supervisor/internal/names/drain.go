@@ -31,7 +31,11 @@ func (n *Names) Leave(ctx context.Context, instance string, end time.Time) error
 	if !known || !runs {
 		return nil
 	}
-	defer n.markLeft(i)
+	defer func() {
+		n.markLeft(i)
+		// An instance that ran out of time may still be a target. Run reports errors.
+		_ = n.routeService(ctx, i.Service)
+	}()
 	if len(n.snapshots(i.Service)) == 0 && (l.Balanced || plan.Balanced(v.Spec, i.Service)) {
 		// The load balancer may be starting, or the daemon has not found it yet. Run reports
 		// the errors of this step and repeats it.

@@ -76,11 +76,12 @@ type host struct {
 	containers  []Local
 	inbound     int
 	// warming is the PID of a container that does not listen yet.
-	warming    int
-	noRules    bool
-	started    int
-	running    map[string]*fakeBalancer
-	redirected map[string][]vip.Redirect
+	warming     int
+	noRedirects bool
+	noRules     bool
+	started     int
+	running     map[string]*fakeBalancer
+	redirected  map[string][]vip.Redirect
 }
 
 type fakeBalancer struct {
@@ -161,6 +162,9 @@ func (h *host) Apply(_ context.Context, b Balancer, c vip.Config) ([]netip.Prefi
 func (h *host) Redirect(_ context.Context, container string, all []vip.Redirect) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if h.noRedirects {
+		return vip.ErrRules
+	}
 	h.redirected[container] = all
 	return nil
 }
@@ -325,6 +329,31 @@ func TestInstanceThatLeftGetsNoMoreConnections(t *testing.T) {
 			h.expect("after the first has left", "web tcp[4 5] other[4 5] 80[4]")
 			h.put("web", 4, state.Draining, true)
 			h.expect("while the second drains", "web tcp[5] other[5] 80[4]")
+			if err := h.Leave(t.Context(), "web-4", time.Now()); err != nil || len(h.running["web"].config.Ports) > 0 {
+				t.Errorf("after the second ran out of time: %s, %v", summary(h.running["web"].config), err)
+			}
 		})
+	}
+}
+
+func TestLeaveWaitsWhileClientsAreNotRedirected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost(t)
+		h.noRedirects = true
+		h.put("proxy", 2, state.Ready, false)
+		h.put("web", 1, state.Draining, false)
+		h.put("web", 3, state.Ready, true)
+		end := time.Now().Add(30 * time.Second)
+		if err := h.Leave(t.Context(), "web-1", end); err != nil || time.Now().Before(end) {
+			t.Errorf("got %v, %s before the end of the drain", err, time.Until(end))
+		}
+	})
+}
+
+func TestRestartedDaemonFindsWorkingLoadBalancerAtOnce(t *testing.T) {
+	h := upgraded(t)
+	h.restart(h.File)
+	if balanced, err := h.Await(t.Context(), "web", h.state.Spec.Services["web"].Container.Networks); !balanced || err != nil {
+		t.Errorf("got %t, %v", balanced, err)
 	}
 }

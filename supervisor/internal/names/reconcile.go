@@ -125,6 +125,7 @@ func (v view) returns(service string) bool {
 type retry struct {
 	at       time.Time
 	failures int
+	err      error
 }
 
 const (
@@ -239,7 +240,7 @@ func (n *Names) startAll(ctx context.Context, v view, missing []Balancer) error 
 			// The instances have the names, and every attempt adds an address that does not work.
 			wait *= 60
 		}
-		n.retries[b.Definition] = retry{time.Now().Add(wait), failures}
+		n.retries[b.Definition] = retry{time.Now().Add(wait), failures, errs[k]}
 		errs[k] = fmt.Errorf("%s: %w", b.Service, errs[k])
 	}
 	return errors.Join(errs...)
@@ -321,6 +322,10 @@ func (n *Names) carries(v view, s snapshot) bool {
 // given networks. If not, the service's container must take the names itself.
 func (n *Names) Await(ctx context.Context, service string, networks []state.Attachment) (bool, error) {
 	err := n.reconcile(ctx)
+	if slices.ContainsFunc(n.snapshots(service), func(s snapshot) bool { return s.confirmed.IsZero() }) {
+		// The daemon has just started, and has not contacted the load balancer yet.
+		err = errors.Join(err, n.routeService(ctx, service))
+	}
 	c, _ := n.Cluster.Current()
 	definition := describe(c.ID, service, networks).Definition
 	has := slices.ContainsFunc(n.snapshots(service), func(s snapshot) bool { return s.Definition == definition && s.wanted && s.works() })

@@ -243,10 +243,17 @@ func (n *Names) applyRedirects(ctx context.Context, v view, wanted map[string][]
 	applied.Wait()
 	for k, key := range keys {
 		if failures := r.retries[key].failures + 1; errs[k] != nil {
-			r.retries[key] = retry{time.Now().Add(state.Backoff(failures)), failures}
+			r.retries[key] = retry{time.Now().Add(state.Backoff(failures)), failures, errs[k]}
+		} else {
+			delete(r.retries, key)
 		}
 	}
-	return errors.Join(errs...)
+	// A redirect that waits for its retry has failed too, and its client still uses the old address.
+	var failed []error
+	for _, key := range slices.Sorted(maps.Keys(r.retries)) {
+		failed = append(failed, r.retries[key].err)
+	}
+	return errors.Join(failed...)
 }
 
 func (r *redirects) setApplied(key string, all []vip.Redirect) {
