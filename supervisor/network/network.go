@@ -129,6 +129,10 @@ type Network struct {
 	// gateways holds the addresses of this host's gateway, and relays holds all relays.
 	gateways []string
 	relays   []Container
+	// listed is set once Docker has listed the relays.
+	listed bool
+	// statuses holds the last status of each local proxy, by container ID.
+	statuses map[string]relay.Status
 	// trouble maps each unreachable remote service to the time it became
 	// unreachable.
 	trouble map[string]time.Time
@@ -162,7 +166,7 @@ func (l *linkCache) of(c state.Cluster) map[string][]plan.Link {
 
 // New returns a Network. Call Run to start it.
 func New(o Options) *Network {
-	return &Network{Options: o, awaited: map[string]bool{}, unused: map[string]time.Time{}}
+	return &Network{Options: o, awaited: map[string]bool{}, unused: map[string]time.Time{}, statuses: map[string]relay.Status{}}
 }
 
 // Run manages the relays until ctx is canceled. The relays keep running

@@ -349,3 +349,35 @@ func (e *engine) definition() string {
 	}
 	return ""
 }
+
+// busyControl is a Control whose queries time out while busy is set.
+type busyControl struct {
+	network.Control
+	busy bool
+}
+
+func (c *busyControl) Ask(context.Context, string) (relay.Status, error) {
+	if c.busy {
+		return relay.Status{}, fmt.Errorf("query a relay: %w", os.ErrDeadlineExceeded)
+	}
+	return relay.Status{Ports: []int{5432}, Endpoints: []relay.EndpointStatus{{Instance: "db-a"}}}, nil
+}
+
+func TestWorkingProxyIsReportedAfterRestartAndWhileBusy(t *testing.T) {
+	c, hosts := world(t)
+	stop := run(t, hosts)
+	defer stop()
+	c.put("db", "a", state.Ready)
+	c.put("web", "b", state.Assigned)
+	hosts["b"].eventually("db on data")
+	stop()
+
+	options, control := hosts["b"].Options, &busyControl{}
+	options.Control = control
+	restarted := network.New(options)
+	for _, control.busy = range []bool{false, true} {
+		if p, _ := restarted.Proxy(t.Context(), "db"); !p.Running || p.Reachable != 1 {
+			t.Errorf("busy %t: got %+v", control.busy, p)
+		}
+	}
+}

@@ -2,9 +2,13 @@ package network
 
 import (
 	"context"
+	"errors"
+	"maps"
+	"os"
 	"slices"
 
 	"github.com/supervisord/supervisord/supervisor/plan"
+	"github.com/supervisord/supervisord/supervisor/relay"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -27,11 +31,12 @@ func (n *Network) Proxy(ctx context.Context, service string) (Proxy, bool) {
 		return Proxy{}, false
 	}
 	p, definition := Proxy{Instances: len(links[k].Instances)}, n.localProxy(c, links[k]).Definition
+	n.listOnce(ctx)
 	container, runs := n.running(definition)
 	if !runs {
 		return p, true
 	}
-	s, err := n.Control.Ask(ctx, definition)
+	s, err := n.statusOf(ctx, container)
 	if err != nil {
 		// Traffic reports a proxy that does not respond.
 		return p, true
@@ -44,6 +49,42 @@ func (n *Network) Proxy(ctx context.Context, service string) (Proxy, bool) {
 		}
 	}
 	return p, true
+}
+
+// listOnce lists the relays unless they have been listed. A daemon that has just started would
+// otherwise remove working proxies from the load balancers.
+func (n *Network) listOnce(ctx context.Context) {
+	n.mu.Lock()
+	listed := n.listed
+	n.mu.Unlock()
+	if listed {
+		return
+	}
+	// Run repeats the query and reports its errors.
+	there, err := n.Engine.List(ctx)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if err == nil && !n.listed {
+		n.relays, n.listed = there, true
+	}
+}
+
+// statusOf returns the status of a local proxy. If the query times out, it returns the previous
+// status, because a busy proxy still serves.
+func (n *Network) statusOf(ctx context.Context, k Container) (relay.Status, error) {
+	s, err := n.Control.Ask(ctx, k.Definition)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if last, ok := n.statuses[k.ID]; ok && errors.Is(err, os.ErrDeadlineExceeded) {
+		return last, nil
+	}
+	maps.DeleteFunc(n.statuses, func(id string, _ relay.Status) bool {
+		return !slices.ContainsFunc(n.relays, func(k Container) bool { return k.ID == id })
+	})
+	if err == nil {
+		n.statuses[k.ID] = s
+	}
+	return s, err
 }
 
 // running returns a relay that was running at the last Docker query.

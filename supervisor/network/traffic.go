@@ -104,5 +104,5 @@ func (n *Network) noteRelays(there []Container) {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.gateways, n.relays = all, there
+	n.gateways, n.relays, n.listed = all, there, true
 }
