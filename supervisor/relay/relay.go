@@ -72,7 +72,9 @@ func (s *standIn) status() Status {
 	out := s.stats.status()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out.Ports = slices.Sorted(maps.Keys(s.listeners))
+	if !s.warming {
+		out.Ports = slices.Sorted(maps.Keys(s.listeners))
+	}
 	for _, id := range slices.Sorted(maps.Keys(s.endpoints)) {
 		e := s.endpoints[id]
 		out.Endpoints = append(out.Endpoints, EndpointStatus{Instance: id, Open: e.open, Problem: e.why})

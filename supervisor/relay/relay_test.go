@@ -231,6 +231,45 @@ func TestAServiceOfAnotherHostIsReachedAtItsOwnPorts(t *testing.T) {
 	}
 }
 
+// An instance without a health check replaces another before it listens.
+func TestClientsWaitForSuccessorToListen(t *testing.T) {
+	w := newWorld(t)
+	port, gate := w.free(), w.free()
+	w.service("old", "127.0.7.2", port)
+	o := gatewayAt("127.0.7.3", gate)
+	o.Identity = w.identity(w.authority, "h1")
+	instances := []relay.Instance{{ID: "old", IP: "127.0.7.2", Ports: []int{port}}, {ID: "new", IP: "127.0.7.5"}}
+	gateway, _ := w.run(o, relay.Config{Instances: instances})
+	to := func(instance string) relay.Config {
+		return relay.Config{Hold: time.Minute, Endpoints: []relay.Endpoint{{Instance: instance, Gateway: o.Listen, Server: "h1"}}}
+	}
+	proxy, _ := w.run(relay.Options{Identity: w.identity(w.authority, "h2"), Bind: standInIP}, to("old"))
+	w.eventually("the old instance", answers(port, "old"))
+
+	w.configure(proxy, to("new"))
+	w.eventually("the proxy reports no port", func() error {
+		s, err := relay.Ask(t.Context(), proxy)
+		if err == nil && len(s.Ports) > 0 {
+			err = fmt.Errorf("its status is %+v", s)
+		}
+		return err
+	})
+	client, err := dial(standInIP, port)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	w.service("new", "127.0.7.5", port)
+	instances[1].Ports = []int{port}
+	w.configure(gateway, relay.Config{Instances: instances})
+	if err := errors.Join(client.CloseWrite(), client.SetDeadline(time.Now().Add(time.Minute))); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := io.ReadAll(client); string(got) != "new:" {
+		t.Errorf("got %q, %v", got, err)
+	}
+}
+
 func TestUnauthenticatedPeersAreRejected(t *testing.T) {
 	w := newWorld(t)
 	port, gate := w.free(), w.free()

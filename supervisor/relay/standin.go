@@ -51,8 +51,10 @@ type standIn struct {
 	mu        sync.Mutex
 	endpoints map[string]*endpoint
 	listeners map[int]net.Listener
-	turn      int
-	hold      time.Duration
+	// warming is set while the listeners are open for instances that do not listen yet.
+	warming bool
+	turn    int
+	hold    time.Duration
 	// remoteFirst is Config.RemoteFirst.
 	remoteFirst bool
 	// fallback is Config.Fallback.
@@ -207,8 +209,8 @@ func (s *standIn) reach(ctx context.Context, e *endpoint, r request) (*tls.Conn,
 	return private, nil
 }
 
-// listen opens the ports that any endpoint has and closes the others. If there
-// are no endpoints, all ports stay open so that clients can wait briefly.
+// listen opens the ports that any endpoint has and closes the others. If no
+// endpoint has a port, all ports stay open so that clients can wait briefly.
 func (s *standIn) listen(ctx context.Context) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -217,6 +219,9 @@ func (s *standIn) listen(ctx context.Context) {
 		for _, p := range e.ports {
 			wanted[p] = true
 		}
+	}
+	if s.warming = len(wanted) == 0; s.warming {
+		return
 	}
 	for port, l := range s.listeners {
 		if !wanted[port] {

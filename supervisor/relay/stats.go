@@ -22,7 +22,8 @@ type Status struct {
 	// ConnectP95 is the 95th percentile of the time that recent connections
 	// took to reach an instance. It is 0 for a gateway.
 	ConnectP95 time.Duration `json:"connect_p95,omitempty"`
-	// Ports lists the ports that a local proxy listens on.
+	// Ports lists the ports that a local proxy listens on. It is empty while the
+	// proxy waits for its instances to open their first port.
 	Ports []int `json:"ports,omitempty"`
 	// Endpoints lists a local proxy's instances.
 	Endpoints []EndpointStatus `json:"endpoints,omitempty"`
