@@ -53,7 +53,7 @@ func mayImport() map[string][]string {
 		"supervisor/appmetric":        {"internal/quote", "supervisor/internal/redact", "supervisor/state"},
 		"supervisor/statuspage":       {"supervisor/exchange", "supervisor/problems", "supervisor/internal/served", "supervisor/state"},
 		"supervisor/databases":        {"backup/dump", "supervisor/exchange", "supervisor/plan", "supervisor/state"},
-		"supervisor/certs":            {"lbconfig", "supervisor/exchange", "supervisor/internal/dnszone", "supervisor/plan", "supervisor/seal", "supervisor/state"},
+		"supervisor/certs":            {"lbconfig", "supervisor/exchange", "supervisor/internal/dnszone", "supervisor/internal/hook", "supervisor/plan", "supervisor/seal", "supervisor/state"},
 		"supervisor/adoption":         {"supervisor/exchange", "supervisor/state"},
 		"supervisor/balance":          {"lbconfig", "lbconfig/accesslog", "lbconfig/logfile", "lbconfig/nginx", "supervisor/exchange", "supervisor/state"},
 		"supervisor/instances":        {"supervisor/exchange", "supervisor/session", "supervisor/state"},
@@ -81,7 +81,8 @@ func mayImport() map[string][]string {
 		"supervisor/internal/sidecar": nil,
 		"supervisor/internal/tunnel":  {"supervisor/internal/sidecar", "supervisor/plan", "supervisor/relay", "supervisor/state", "supervisor/tick"},
 		"supervisor/internal/dnszone": {"backup/sink", "supervisor/state"},
-		"supervisor/internal/publish": {"supervisor/internal/dnszone", "supervisor/problems", "supervisor/state", "supervisor/tick"},
+		"supervisor/internal/hook":    nil,
+		"supervisor/internal/publish": {"supervisor/internal/dnszone", "supervisor/internal/hook", "supervisor/problems", "supervisor/state", "supervisor/tick"},
 
 		"supervisor/internal/project":  {"supervisor/compose", "supervisor/exchange", "supervisor/seal", "supervisor/state"},
 		"internal/lease":               {"internal/ctxtime"},

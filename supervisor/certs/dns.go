@@ -3,15 +3,15 @@ package certs
 import (
 	"context"
 	"fmt"
-	"os/exec"
 	"slices"
-	"strings"
+	"sync"
 	"time"
 
 	"github.com/mholt/acmez/v3"
 	"github.com/mholt/acmez/v3/acme"
 
 	"github.com/supervisord/supervisord/supervisor/internal/dnszone"
+	"github.com/supervisord/supervisord/supervisor/internal/hook"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -31,15 +31,17 @@ type DNS struct {
 }
 
 // dnsSolver solves DNS challenges with TXT records.
-type dnsSolver struct{ DNS }
+type dnsSolver struct {
+	DNS
+	// updating serializes the updates. A domain and its wildcard share a record name, and an
+	// update at Route 53 reads and rewrites all values of a name.
+	updating *sync.Mutex
+}
 
 var (
 	_ acmez.Solver = dnsSolver{}
 	_ acmez.Waiter = dnsSolver{}
 )
-
-// dnsHookTimeout is the timeout for one run of the Exec program.
-const dnsHookTimeout = time.Minute
 
 // Present implements acmez.Solver.
 func (d dnsSolver) Present(ctx context.Context, c acme.Challenge) error {
@@ -69,14 +71,9 @@ func (d dnsSolver) Wait(ctx context.Context, _ acme.Challenge) error {
 
 // run runs the Exec program and includes its output in any error.
 func (d dnsSolver) run(ctx context.Context, what string, c acme.Challenge) error {
-	ctx, cancel := context.WithTimeout(ctx, dnsHookTimeout)
-	defer cancel()
-	args := append(slices.Clone(d.Exec[1:]), what, c.DNS01TXTRecordName(), c.DNS01KeyAuthorization())
-	cmd := exec.CommandContext(ctx, d.Exec[0], args...)
-	cmd.WaitDelay = time.Second
-	out, err := cmd.CombinedOutput()
+	out, err := hook.Run(ctx, slices.Concat(d.Exec, []string{what, c.DNS01TXTRecordName(), c.DNS01KeyAuthorization()}))
 	if err != nil {
-		return fmt.Errorf("%s %s %s: %w: %.500s", d.Exec[0], what, c.DNS01TXTRecordName(), err, strings.TrimSpace(string(out)))
+		return fmt.Errorf("%s %s %s: %w: %.500s", d.Exec[0], what, c.DNS01TXTRecordName(), err, out)
 	}
 	return nil
 }
@@ -87,6 +84,8 @@ func (d dnsSolver) update(ctx context.Context, c acme.Challenge, do func(*dnszon
 	if d.Server != "" {
 		provider.RFC2136 = &state.RFC2136{Server: d.Server, Zone: d.Zone, KeyName: d.KeyName, Algorithm: d.Algorithm, KeyFile: d.KeyFile}
 	}
+	d.updating.Lock()
+	defer d.updating.Unlock()
 	zone, err := dnszone.Open(ctx, provider, nil)
 	if err != nil {
 		return err

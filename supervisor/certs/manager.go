@@ -20,6 +20,8 @@ import (
 	"github.com/mholt/acmez/v3"
 	"github.com/mholt/acmez/v3/acme"
 	"go.uber.org/zap"
+
+	"github.com/supervisord/supervisord/supervisor/internal/hook"
 )
 
 // Settings selects the CA and the challenge type.
@@ -55,7 +57,7 @@ func orderTimeout(s Settings) time.Duration {
 	if s.DNS == nil {
 		return orderWithin
 	}
-	return orderWithin + dnsHookTimeout + s.DNS.Wait
+	return orderWithin + hook.Timeout + s.DNS.Wait
 }
 
 // Manager orders certificates. It is safe for concurrent use.
@@ -66,6 +68,8 @@ type Manager struct {
 
 	// waiting counts the challenge requests that are waiting for a response.
 	waiting atomic.Int32
+	// dnsUpdates is shared by all DNS solvers.
+	dnsUpdates sync.Mutex
 
 	mu sync.Mutex
 	// clients caches the clients for the latest settings, so that connections
@@ -210,7 +214,7 @@ func (m *Manager) newClient(s Settings, eab acme.EAB, rehearsal bool) (client, e
 	}
 	var dns acmez.Solver
 	if s.DNS != nil {
-		dns = dnsSolver{*s.DNS}
+		dns = dnsSolver{*s.DNS, &m.dnsUpdates}
 	}
 	// Set every field, because unset fields fall back to certmagic's
 	// process-wide defaults.

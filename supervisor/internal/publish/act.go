@@ -5,26 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os/exec"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/internal/dnszone"
+	"github.com/supervisord/supervisord/supervisor/internal/hook"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// hookTimeout is the timeout for one run of the program that moves a floating IP.
-const hookTimeout = time.Minute
-
 // moveIP runs the operator's program.
 func moveIP(ctx context.Context, program []string, to state.Host) error {
-	ctx, cancel := context.WithTimeout(ctx, hookTimeout)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, program[0], slices.Concat(program[1:], []string{to.Name, to.Address})...)
-	cmd.WaitDelay = time.Second
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return &hookError{fmt.Errorf("%s could not move the address to %s: %w", program[0], to.Name, errors.Join(err, ctx.Err())), strings.TrimSpace(string(out))}
+	if out, err := hook.Run(ctx, slices.Concat(program, []string{to.Name, to.Address})); err != nil {
+		return &hookError{fmt.Errorf("%s could not move the address to %s: %w", program[0], to.Name, err), out}
 	}
 	return nil
 }
