@@ -22,33 +22,32 @@ import (
 
 const module = "github.com/supervisord/supervisord"
 
-// ownedBy maps each restricted dependency to the only package tree that may
+// ownedBy maps each restricted dependency to the only package trees that may
 // import it. The longest match applies.
-func ownedBy() map[string]string {
-	return map[string]string{
-		"github.com/docker/docker":            "supervisor/engine",
-		"github.com/cpuguy83/dockercfg":       "supervisor/engine",
-		"github.com/docker/go-connections":    "supervisor/engine",
-		"github.com/shirou/gopsutil":          "supervisor/sample",
-		"github.com/compose-spec":             "supervisor/compose",
-		"github.com/fsnotify":                 "supervisor/compose/watch",
-		"go.yaml.in/yaml":                     "supervisor/compose",
-		"github.com/prometheus/client_golang": "supervisor/api",
-		"github.com/prometheus/client_model":  "supervisor/appmetric",
-		"github.com/prometheus/common":        "supervisor/appmetric",
-		"github.com/hashicorp/raft":           "raftstore",
-		"github.com/hashicorp/raft-wal":       "raftstore",
-		"github.com/caddyserver/certmagic":    "supervisor/certs",
-		"github.com/mholt/acmez":              "supervisor/certs",
-		"github.com/libdns":                   "supervisor/internal/dnszone",
-		"go.uber.org/zap":                     "supervisor/certs",
-		"github.com/netresearch/go-cron":      "backup",
-		"filippo.io/age":                      "backup",
-		"github.com/klauspost/compress":       "backup",
-		"github.com/fxamacker/cbor":           "supervisor/peer",
-		"github.com/aws":                      "backup/sink",
-		"github.com/aws/aws-sdk-go-v2/config": "supervisor/internal/dnszone",
-		"github.com/spf13/cobra":              "cmd/supervisord",
+func ownedBy() map[string][]string {
+	return map[string][]string{
+		"github.com/docker/docker":            {"supervisor/engine"},
+		"github.com/cpuguy83/dockercfg":       {"supervisor/engine"},
+		"github.com/docker/go-connections":    {"supervisor/engine"},
+		"github.com/shirou/gopsutil":          {"supervisor/sample"},
+		"github.com/compose-spec":             {"supervisor/compose"},
+		"github.com/fsnotify":                 {"supervisor/compose/watch"},
+		"go.yaml.in/yaml":                     {"supervisor/compose"},
+		"github.com/prometheus/client_golang": {"supervisor/api"},
+		"github.com/prometheus/client_model":  {"supervisor/appmetric"},
+		"github.com/prometheus/common":        {"supervisor/appmetric"},
+		"github.com/hashicorp/raft":           {"raftstore"},
+		"github.com/hashicorp/raft-wal":       {"raftstore"},
+		"github.com/caddyserver/certmagic":    {"supervisor/certs"},
+		"github.com/mholt/acmez":              {"supervisor/certs"},
+		"github.com/libdns":                   {"supervisor/internal/dnszone"},
+		"go.uber.org/zap":                     {"supervisor/certs"},
+		"github.com/netresearch/go-cron":      {"backup"},
+		"filippo.io/age":                      {"backup"},
+		"github.com/klauspost/compress":       {"backup"},
+		"github.com/fxamacker/cbor":           {"supervisor/peer"},
+		"github.com/aws":                      {"backup/sink", "supervisor/internal/dnszone"},
+		"github.com/spf13/cobra":              {"cmd/supervisord"},
 	}
 }
 
@@ -191,8 +190,8 @@ func dependencyRule(s source) []string {
 				match = dependency
 			}
 		}
-		if owner, ok := ownedBy()[match]; ok && !under(s.pkg, owner) {
-			found = append(found, s.whole("only %s may import %s", owner, p))
+		if owners, ok := ownedBy()[match]; ok && !slices.ContainsFunc(owners, func(owner string) bool { return under(s.pkg, owner) }) {
+			found = append(found, s.whole("only %s may import %s", strings.Join(owners, " and "), p))
 		}
 	}
 	return found

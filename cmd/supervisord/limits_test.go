@@ -93,7 +93,7 @@ func TestArchLimitsCanFail(t *testing.T) {
 }
 
 // unused returns the rule entries that allow an import that no package uses.
-func unused(all []source, arrows map[string][]string, owners map[string]string) []string {
+func unused(all []source, arrows, owners map[string][]string) []string {
 	imported := map[string][]string{}
 	for _, s := range all {
 		if !s.test() {
@@ -109,12 +109,14 @@ func unused(all []source, arrows map[string][]string, owners map[string]string) 
 		}
 	}
 	for _, dependency := range slices.Sorted(maps.Keys(owners)) {
-		used := false
-		for pkg, paths := range imported {
-			used = used || under(pkg, owners[dependency]) && slices.ContainsFunc(paths, func(p string) bool { return under(p, dependency) })
-		}
-		if !used {
-			rows = append(rows, fmt.Sprintf("ownedBy: %s does not import %s", owners[dependency], dependency))
+		for _, owner := range owners[dependency] {
+			used := false
+			for pkg, paths := range imported {
+				used = used || under(pkg, owner) && slices.ContainsFunc(paths, func(p string) bool { return under(p, dependency) })
+			}
+			if !used {
+				rows = append(rows, fmt.Sprintf("ownedBy: %s does not import %s", owner, dependency))
+			}
 		}
 	}
 	return rows
@@ -125,7 +127,7 @@ func TestArchUnusedRowsAreFound(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := unused([]source{s}, map[string][]string{"supervisor": {"raftstore", "systemd"}}, map[string]string{"github.com/a/b": "supervisor", "github.com/a": "backup"})
+	got := unused([]source{s}, map[string][]string{"supervisor": {"raftstore", "systemd"}}, map[string][]string{"github.com/a/b": {"supervisor"}, "github.com/a": {"backup"}})
 	want := []string{"mayImport: supervisor does not import systemd", "ownedBy: backup does not import github.com/a"}
 	if !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)

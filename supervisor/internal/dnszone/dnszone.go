@@ -12,13 +12,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/libdns/cloudflare"
 	"github.com/libdns/libdns"
 	"github.com/libdns/rfc2136"
-	"github.com/libdns/route53"
 
-	"github.com/supervisord/supervisord/backup/sink"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -33,10 +30,12 @@ type provider interface {
 	libdns.RecordDeleter
 }
 
-// Zone is a DNS zone at a provider.
+// Zone is a DNS zone at a provider. It is not safe for concurrent use.
 type Zone struct {
 	name     string
 	provider provider
+	// locate, if set, finds the zone at the provider before the first call.
+	locate func(context.Context) error
 	// at describes the provider in errors.
 	at string
 }
@@ -59,7 +58,7 @@ func Open(ctx context.Context, p state.DNSProvider, client *http.Client) (*Zone,
 		c.APIToken, err = readKey(p.Cloudflare.TokenFile)
 		z.provider, z.at = c, "Cloudflare"
 	case p.Route53 != nil:
-		z.provider, err = openRoute53(ctx, *p.Route53)
+		z.provider, z.locate, err = openRoute53(ctx, *p.Route53)
 		z.at = "Route 53"
 	default:
 		return nil, errors.New("no DNS provider is configured")
@@ -80,21 +79,6 @@ func readKey(file string) (string, error) {
 		return "", fmt.Errorf("%s must contain the key and nothing else", file)
 	}
 	return words[0], nil
-}
-
-func openRoute53(ctx context.Context, r state.Route53) (provider, error) {
-	// The provider exits the process if this configuration does not load.
-	if _, err := config.LoadDefaultConfig(ctx); err != nil {
-		return nil, fmt.Errorf("load the AWS configuration: %w", err)
-	}
-	// Route 53 is a global service whose requests are signed for this region.
-	p := &route53.Provider{Region: "us-east-1", HostedZoneID: r.HostedZoneID, MaxRetries: 2}
-	if r.CredentialsFile == "" {
-		return p, nil
-	}
-	c, err := sink.ReadCredentials(r.CredentialsFile)
-	p.AccessKeyId, p.SecretAccessKey, p.SessionToken = c.AccessKey, c.SecretKey, c.SessionToken
-	return p, err
 }
 
 // Record is an A or AAAA record if IP is set, and otherwise a TXT record.
@@ -164,5 +148,11 @@ func (z *Zone) call(ctx context.Context, verb string, do func(context.Context, s
 			err = fmt.Errorf("%s zone %s at %s: %w", verb, z.name, z.at, err)
 		}
 	}()
+	if z.locate != nil {
+		if err := z.locate(ctx); err != nil {
+			return nil, err
+		}
+		z.locate = nil
+	}
 	return do(ctx, z.name+".")
 }

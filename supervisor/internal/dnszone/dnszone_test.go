@@ -132,6 +132,16 @@ func TestRoute53(t *testing.T) {
 	checkChallenges(t, open(t, with(token), nil), mock.texts)
 	checkRejected(t, open(t, with("wrong"), nil), "the-secret")
 
+	// The mock rejects requests for the records of Z0.
+	for private, want := range map[bool]string{true: "<nil>", false: "set hosted_zone_id"} {
+		mock.mu.Lock()
+		mock.before = fmt.Sprintf(`<HostedZone><Id>/hostedzone/Z0</Id><Name>example.test.</Name><Config><PrivateZone>%t</PrivateZone></Config></HostedZone>`, private)
+		mock.mu.Unlock()
+		if _, err := open(t, with(token), nil).Addresses(t.Context()); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("with a second zone (private: %t): got %v, want %s", private, err, want)
+		}
+	}
+
 	t.Setenv("AWS_PROFILE", "missing")
 	if _, err := dnszone.Open(t.Context(), with(token), nil); err == nil {
 		t.Error("a broken AWS configuration was accepted")

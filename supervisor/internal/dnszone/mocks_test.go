@@ -110,6 +110,8 @@ type route53Mock struct {
 	t    *testing.T
 	mu   sync.Mutex
 	sets map[string]recordSet
+	// before lists the zones that precede the public zone Z1.
+	before string
 }
 
 func (m *route53Mock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -119,7 +121,7 @@ func (m *route53Mock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case !strings.Contains(r.Header.Get("Authorization"), "Credential="+token+"/"):
 		http.Error(w, `<ErrorResponse><Error><Code>InvalidClientTokenId</Code></Error></ErrorResponse>`, http.StatusForbidden)
 	case path == "/2013-04-01/hostedzonesbyname":
-		fmt.Fprint(w, `<ListHostedZonesByNameResponse><HostedZones><HostedZone><Id>/hostedzone/Z1</Id><Name>example.test.</Name></HostedZone></HostedZones></ListHostedZonesByNameResponse>`)
+		fmt.Fprint(w, `<ListHostedZonesByNameResponse><HostedZones>`+m.before+`<HostedZone><Id>/hostedzone/Z1</Id><Name>example.test.</Name></HostedZone></HostedZones></ListHostedZonesByNameResponse>`)
 	case path == "/2013-04-01/hostedzone/Z1/rrset" && r.Method == http.MethodGet:
 		list := struct {
 			XMLName xml.Name    `xml:"ListResourceRecordSetsResponse"`
