@@ -24,6 +24,8 @@ const (
 type health struct {
 	serves bool
 	since  time.Time
+	// outdated is set if the host's nginx runs but cannot load a new configuration.
+	outdated bool
 }
 
 // observe returns the health of every host, given the previous result.
@@ -33,9 +35,10 @@ func observe(v problems.View, was map[string]health) map[string]health {
 		facts, reported := v.Facts[h.Name]
 		// A new leader has no reports yet, which says nothing against a published host.
 		known := reported || slices.Contains(v.Cluster.Publication.Hosts, h.Name)
-		now := health{serves: known && !h.IsLost() && h.NginxError == "" && !facts.NginxDown(), since: v.Now}
+		runs := known && !h.IsLost() && !facts.NginxDown()
+		now := health{serves: runs && h.NginxError == "", since: v.Now, outdated: runs && h.NginxError != ""}
 		if before, ok := was[h.Name]; ok && before.serves == now.serves {
-			now = before
+			now.since = before.since
 		}
 		all[h.Name] = now
 	}
@@ -55,18 +58,21 @@ func candidates(c state.Cluster) []state.Host {
 }
 
 // decide returns the hosts that the address should point to. There are none if no
-// candidate serves, and the address is then left as it is.
+// candidate's nginx runs, and the address is then left as it is.
 func decide(c state.Cluster, healths map[string]health, now time.Time) state.PlanPublication {
 	a := c.Spec.PublicAddress
 	if a == nil {
 		return state.PlanPublication{}
 	}
-	var staying, stable, fresh, draining []string
+	var staying, stable, fresh, draining, outdated []string
 	for _, h := range candidates(c) {
 		health, published := healths[h.Name], slices.Contains(c.Publication.Hosts, h.Name)
 		age := now.Sub(health.since)
 		switch {
 		case !health.serves && (!published || h.IsLost() || age >= withdrawAfter):
+			if health.outdated {
+				outdated = append(outdated, h.Name)
+			}
 		case h.Draining:
 			draining = append(draining, h.Name)
 		case published:
@@ -77,13 +83,16 @@ func decide(c state.Cluster, healths map[string]health, now time.Time) state.Pla
 			fresh = append(fresh, h.Name)
 		}
 	}
-	// A new or draining host is better than none.
+	// A new, draining or outdated host is better than none.
 	hosts := slices.Concat(staying, stable)
 	if len(hosts) == 0 {
 		hosts = fresh
 	}
 	if len(hosts) == 0 {
 		hosts = draining
+	}
+	if len(hosts) == 0 {
+		hosts = outdated
 	}
 	if len(a.Exec) > 0 {
 		return state.PlanPublication{Hosts: holder(hosts, c.Publication.Hosts)}

@@ -132,6 +132,21 @@ func TestRecordsFollowHealthyHosts(t *testing.T) {
 	w.wantProblem("no eligible host is healthy")
 }
 
+// A broken include makes nginx reject every reload on every host, but nginx keeps serving.
+func TestLostHostIsWithdrawnIfAllHostsAreOutdated(t *testing.T) {
+	w := withDNS(t)
+	w.run(time.Second)
+	outdate := func(host string) { w.do(state.ConfirmRoutes{Host: host, Error: "unknown directive"}) }
+	outdate("h1")
+	outdate("h2")
+	w.run(withdrawAfter + time.Second)
+	w.wantRecords("192.0.2.3")
+	outdate("h3")
+	w.do(state.LoseHost{Name: "h3"})
+	w.run(time.Second)
+	w.wantRecords("192.0.2.1 192.0.2.2")
+}
+
 func TestOnlyOwnedRecordsAreDeleted(t *testing.T) {
 	w := withDNS(t, "www A 198.51.100.7", "www A 192.0.2.1", "www AAAA 2001:db8::7", "mail A 192.0.2.1")
 	w.do(state.LoseHost{Name: "h1"})
