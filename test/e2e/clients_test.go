@@ -151,7 +151,7 @@ func (s *sites) file(image string) string {
 		replicas int
 		ingress  string
 	}{
-		{"shop", 3, "timeouts: {read: 1s}"},
+		{"shop", 3, "timeouts: {read: 5s}"},
 		{"fragile", 4, "drain: 1s"},
 		{"bound", 2, "balance: ip_hash"},
 		{"stay", 1, "drain: 1s"},

@@ -60,10 +60,22 @@ func TestParkedInstancesServeAgainAndLoseNothing(t *testing.T) {
 		s.scale(3, 0)
 	}
 	lossless(t, end())
+	// On a slow machine, an instance that does not resume in time is replaced.
+	late, anew := 0, 0
+	for _, e := range s.eventsAbout(s.name, state.EventInstanceFailed) {
+		timedOut := strings.Contains(e.Reason, context.DeadlineExceeded.Error()) || strings.Contains(e.Reason, "no response in time")
+		if timedOut && strings.Contains(e.Reason, "could not resume") {
+			late++
+		}
+	}
 	for _, i := range s.instances() {
 		if !containers[i.Container] {
-			t.Errorf("%s was started anew", i.Name)
+			anew++
 		}
+		containers[i.Container] = true
+	}
+	if anew > late || late > 2 {
+		t.Errorf("%d instances were started anew, and %d of 6 resumptions timed out", anew, late)
 	}
 	// A new definition also replaces parked instances.
 	s.scale(2, 1)

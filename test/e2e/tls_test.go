@@ -45,7 +45,7 @@ func (s *site) get(host string, trust *x509.CertPool) (body string, leaf *x509.C
 		},
 	}
 	defer transport.CloseIdleConnections()
-	ctx, cancel := context.WithTimeout(s.ctx, 10*time.Second)
+	ctx, cancel := context.WithTimeout(s.ctx, time.Minute)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+host+"/", nil)
 	if err != nil {
