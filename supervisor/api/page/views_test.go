@@ -58,6 +58,13 @@ func TestWebUIShowsCluster(t *testing.T) {
 	}
 }
 
+func TestOverviewReportsMissingHistory(t *testing.T) {
+	b := apitest.Example()
+	b.Must(state.RegisterHost{Name: "gamma", Address: "10.0.0.9", Format: state.Format})
+	b.Must(state.LoseHost{Name: "gamma"})
+	browsertest.Open(t, serve(t, b, "").link("read")).Shows("main", "The charts are incomplete", "the host is lost")
+}
+
 func TestMetersAndChartsStayLive(t *testing.T) {
 	d := serve(t, apitest.Example(), "")
 	tab := browsertest.Open(t, d.url)

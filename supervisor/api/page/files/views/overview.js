@@ -11,6 +11,7 @@ import { useStore } from "../core/store.js";
 import { Empty, Link, Meter, Panel, Search, Select, Stale, State, Tag, toneOf, useTitle } from "../parts/basics.js";
 import { Events } from "../parts/events.js";
 import { Icon } from "../parts/icon.js";
+import { Incomplete } from "../parts/metrics.js";
 import { Problems } from "../parts/problems.js";
 import { Sparkline } from "../parts/sparkline.js";
 import { Grid, useRows } from "../parts/table.js";
@@ -22,17 +23,19 @@ const trendSpan = 15 * 60_000;
 // trendBatch is the number of services in one request.
 const trendBatch = 50;
 
-// useTrends returns a function from a service to its sparklines' points, and the error of
-// the last update.
+// useTrends returns a function from a service to its sparklines' points, the error of the
+// last update, and the reasons why the points are incomplete.
 function useTrends(services) {
   const names = services.filter((s) => s.hostnames).map((s) => s.name).sort();
   const { data, error } = useLoad(names.join(), async () => {
     const to = now();
     const period = { from: format.iso(to - trendSpan), to: format.iso(to), step: "10s", metric: "requests,errors,latency_p95" };
     const all = new Map();
+    let incomplete = [];
     for (let n = 0; n < names.length; n += trendBatch) {
       const batch = names.slice(n, n + trendBatch);
       const series = seriesOf(await get(withQuery("v1/series", { ...period, service: batch.join(",") })));
+      if (series.incomplete.length > 0) incomplete = series.incomplete;
       for (const name of batch) {
         const requests = series.of("requests", name);
         all.set(name, { requests, errors: divide(series.of("errors", name), requests), p95: series.of("latency_p95", name) });
@@ -40,9 +43,10 @@ function useTrends(services) {
     }
     // A cluster younger than the span uses the sparklines' entire width.
     const start = Math.min(...[...all.values()].map((t) => t.requests.findIndex((value) => value !== null)).filter((n) => n >= 0));
-    return new Map([...all].map(([name, t]) => [name, { requests: t.requests.slice(start), errors: t.errors.slice(start), p95: t.p95.slice(start) }]));
+    const trends = new Map([...all].map(([name, t]) => [name, { requests: t.requests.slice(start), errors: t.errors.slice(start), p95: t.p95.slice(start) }]));
+    return { trends, incomplete };
   }, { every: names.length > trendBatch ? 30_000 : 10_000, keep: true });
-  return [(service) => data?.get(service.name) ?? {}, error];
+  return [(service) => data?.trends.get(service.name) ?? {}, error, data?.incomplete];
 }
 
 const Trend = ({ service, value, points, least, tone }) => (service.hostnames
@@ -85,7 +89,7 @@ function Services({ services }) {
   const rows = services.filter((s) => (!query.state || s.state === query.state) && format.matches(query.q, [s.name, s.state, s.image, s.hostnames]));
   // Sorting needs no trends, and only the visible rows get them.
   const view = useRows(columnsWith(), rows, { sortBy: "State", limit: 30 });
-  const [trend, error] = useTrends(view.shown);
+  const [trend, error, incomplete] = useTrends(view.shown);
   const states = [...new Set(services.map((s) => s.state))].sort().map((state) => [state, format.capitalize(state)]);
   const empty = services.length === 0
     ? html`<${Empty} title="No services yet">Write a compose file with <code>supervisord new</code>, and deploy it with <code>supervisord deploy</code>.<//>`
@@ -93,6 +97,7 @@ function Services({ services }) {
   const tools = html`<${Select} name="state" label="State" options=${[["", "All states"], ...states]} /><${Search} label="Filter services" />`;
   return html`
     <${Stale} error=${error}>The sparklines<//>
+    <${Incomplete} reasons=${incomplete} />
     <${Panel} title="Services" note=${rows.length === services.length ? rows.length : `${rows.length} of ${services.length}`} tools=${tools}>
       <div class="services">
         <${Grid} label="Services" columns=${columnsWith(trend)} view=${view} rowKey=${(s) => s.name} rowClass=${(s) => "row-" + toneOf(s.state)} empty=${empty} />
