@@ -132,7 +132,7 @@ type Network struct {
 	// listed is set once Docker has listed the relays.
 	listed bool
 	// statuses holds the last status of each local proxy, by container ID.
-	statuses map[string]relay.Status
+	statuses map[string]lastStatus
 	// trouble maps each unreachable remote service to the time it became
 	// unreachable.
 	trouble map[string]time.Time
@@ -166,7 +166,7 @@ func (l *linkCache) of(c state.Cluster) map[string][]plan.Link {
 
 // New returns a Network. Call Run to start it.
 func New(o Options) *Network {
-	return &Network{Options: o, awaited: map[string]bool{}, unused: map[string]time.Time{}, statuses: map[string]relay.Status{}}
+	return &Network{Options: o, awaited: map[string]bool{}, unused: map[string]time.Time{}, statuses: map[string]lastStatus{}}
 }
 
 // Run manages the relays until ctx is canceled. The relays keep running

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/supervisord/supervisord/raftstore/pki"
@@ -375,9 +376,15 @@ func TestWorkingProxyIsReportedAfterRestartAndWhileBusy(t *testing.T) {
 	options, control := hosts["b"].Options, &busyControl{}
 	options.Control = control
 	restarted := network.New(options)
-	for _, control.busy = range []bool{false, true} {
-		if p, _ := restarted.Proxy(t.Context(), "db"); !p.Running || p.Reachable != 1 {
-			t.Errorf("busy %t: got %+v", control.busy, p)
+	synctest.Test(t, func(t *testing.T) {
+		for _, control.busy = range []bool{false, true} {
+			if p, _ := restarted.Proxy(t.Context(), "db"); !p.Running || p.Reachable != 1 {
+				t.Errorf("busy %t: got %+v", control.busy, p)
+			}
 		}
-	}
+		time.Sleep(time.Minute)
+		if p, _ := restarted.Proxy(t.Context(), "db"); p.Running {
+			t.Errorf("a frozen proxy: got %+v", p)
+		}
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/relay"
@@ -51,6 +52,19 @@ func (n *Network) Proxy(ctx context.Context, service string) (Proxy, bool) {
 	return p, true
 }
 
+const (
+	// listTimeout is short because updates of the load balancers wait for the listing.
+	listTimeout = 10 * time.Second
+	// busyFor is how long a proxy whose status queries time out is assumed to serve.
+	busyFor = 10 * time.Second
+)
+
+// lastStatus is the last response of a local proxy.
+type lastStatus struct {
+	relay.Status
+	at time.Time
+}
+
 // listOnce lists the relays unless they have been listed. A daemon that has just started would
 // otherwise remove working proxies from the load balancers.
 func (n *Network) listOnce(ctx context.Context) {
@@ -60,6 +74,8 @@ func (n *Network) listOnce(ctx context.Context) {
 	if listed {
 		return
 	}
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
 	// Run repeats the query and reports its errors.
 	there, err := n.Engine.List(ctx)
 	n.mu.Lock()
@@ -69,20 +85,20 @@ func (n *Network) listOnce(ctx context.Context) {
 	}
 }
 
-// statusOf returns the status of a local proxy. If the query times out, it returns the previous
+// statusOf returns the status of a local proxy. If the query times out, it returns a recent
 // status, because a busy proxy still serves.
 func (n *Network) statusOf(ctx context.Context, k Container) (relay.Status, error) {
 	s, err := n.Control.Ask(ctx, k.Definition)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if last, ok := n.statuses[k.ID]; ok && errors.Is(err, os.ErrDeadlineExceeded) {
-		return last, nil
+	if last := n.statuses[k.ID]; time.Since(last.at) < busyFor && errors.Is(err, os.ErrDeadlineExceeded) {
+		return last.Status, nil
 	}
-	maps.DeleteFunc(n.statuses, func(id string, _ relay.Status) bool {
+	maps.DeleteFunc(n.statuses, func(id string, _ lastStatus) bool {
 		return !slices.ContainsFunc(n.relays, func(k Container) bool { return k.ID == id })
 	})
 	if err == nil {
-		n.statuses[k.ID] = s
+		n.statuses[k.ID] = lastStatus{s, time.Now()}
 	}
 	return s, err
 }

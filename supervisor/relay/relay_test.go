@@ -259,13 +259,26 @@ func TestClientsWaitForSuccessorToListen(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
+	if err := client.SetDeadline(time.Time{}); err != nil {
+		t.Fatal(err)
+	}
 	w.service("new", "127.0.7.5", port)
 	instances[1].Ports = []int{port}
 	w.configure(gateway, relay.Config{Instances: instances})
-	if err := errors.Join(client.CloseWrite(), client.SetDeadline(time.Now().Add(time.Minute))); err != nil {
+	if _, err := io.WriteString(client, "x"); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := io.ReadAll(client); string(got) != "new:" {
+	// The proxy drops a waiting client that has closed its side.
+	w.eventually("the new instance reads", func() error {
+		if w.reading.Load() != 1 {
+			return errors.New("it has no data")
+		}
+		return nil
+	})
+	if err := errors.Join(client.SetDeadline(time.Now().Add(time.Minute)), client.CloseWrite()); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := io.ReadAll(client); string(got) != "new:x" {
 		t.Errorf("got %q, %v", got, err)
 	}
 }

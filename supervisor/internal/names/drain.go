@@ -100,7 +100,7 @@ func (n *Names) inUse(ctx context.Context, i state.Instance) bool {
 	if !runs {
 		return false
 	}
-	if n.routeService(ctx, i.Service) != nil || !l.Balanced && n.redirect(ctx) != nil {
+	if n.routeService(ctx, i.Service) != nil || !l.Balanced && (n.redirect(ctx) != nil || n.redirects.lag(ctx, i.Service)) {
 		return true
 	}
 	all := n.snapshots(i.Service)

@@ -125,7 +125,6 @@ func (v view) returns(service string) bool {
 type retry struct {
 	at       time.Time
 	failures int
-	err      error
 }
 
 const (
@@ -240,7 +239,7 @@ func (n *Names) startAll(ctx context.Context, v view, missing []Balancer) error 
 			// The instances have the names, and every attempt adds an address that does not work.
 			wait *= 60
 		}
-		n.retries[b.Definition] = retry{time.Now().Add(wait), failures, errs[k]}
+		n.retries[b.Definition] = retry{time.Now().Add(wait), failures}
 		errs[k] = fmt.Errorf("%s: %w", b.Service, errs[k])
 	}
 	return errors.Join(errs...)

@@ -243,17 +243,24 @@ func (n *Names) applyRedirects(ctx context.Context, v view, wanted map[string][]
 	applied.Wait()
 	for k, key := range keys {
 		if failures := r.retries[key].failures + 1; errs[k] != nil {
-			r.retries[key] = retry{time.Now().Add(state.Backoff(failures)), failures, errs[k]}
+			r.retries[key] = retry{time.Now().Add(state.Backoff(failures)), failures}
 		} else {
 			delete(r.retries, key)
 		}
 	}
-	// A redirect that waits for its retry has failed too, and its client still uses the old address.
-	var failed []error
-	for _, key := range slices.Sorted(maps.Keys(r.retries)) {
-		failed = append(failed, r.retries[key].err)
+	return errors.Join(errs...)
+}
+
+// lag reports whether a client of a service waits for the retry of its redirects.
+func (r *redirects) lag(ctx context.Context, service string) bool {
+	unlock, err := lock(ctx, r.turn)
+	if err != nil {
+		return true
 	}
-	return errors.Join(failed...)
+	defer unlock()
+	return slices.ContainsFunc(r.Leases, func(l lease) bool {
+		return l.Service == service && slices.ContainsFunc(l.Clients, func(key string) bool { return r.retries[key].failures > 0 })
+	})
 }
 
 func (r *redirects) setApplied(key string, all []vip.Redirect) {

@@ -70,7 +70,7 @@ func decide(c state.Cluster, healths map[string]health, now time.Time) state.Pla
 		age := now.Sub(health.since)
 		switch {
 		case !health.serves && (!published || h.IsLost() || age >= withdrawAfter):
-			if health.outdated {
+			if health.outdated && !h.Draining {
 				outdated = append(outdated, h.Name)
 			}
 		case h.Draining:

@@ -145,6 +145,9 @@ func TestLostHostIsWithdrawnIfAllHostsAreOutdated(t *testing.T) {
 	w.do(state.LoseHost{Name: "h3"})
 	w.run(time.Second)
 	w.wantRecords("192.0.2.1 192.0.2.2")
+	w.do(state.DrainHost{Name: "h2"})
+	w.run(withdrawAfter + time.Second)
+	w.wantRecords("192.0.2.1")
 }
 
 func TestOnlyOwnedRecordsAreDeleted(t *testing.T) {
