@@ -45,7 +45,7 @@ func mayImport() map[string][]string {
 		// uses the types of its callers.
 		"supervisor/replica":          {"raftstore", "supervisor/exchange", "supervisor/internal/redact", "supervisor/state"},
 		"supervisor/lead":             {"autoscale", "supervisor/capacity", "supervisor/exchange", "supervisor/plan", "supervisor/state", "supervisor/tick"},
-		"supervisor/membership":       {"raftstore", "raftstore/pki", "raftstore/wire", "supervisor/exchange", "supervisor/seal", "supervisor/state", "supervisor/tick"},
+		"supervisor/membership":       {"internal/ctxtime", "raftstore", "raftstore/pki", "raftstore/wire", "supervisor/exchange", "supervisor/seal", "supervisor/state", "supervisor/tick"},
 		"supervisor/internal/volumes": {"supervisor/state"},
 		"supervisor/specsync":         {"supervisor/internal/redact", "supervisor/state"},
 		"supervisor/telemetry":        {"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/exchange", "supervisor/history", "supervisor/plan", "supervisor/problems", "supervisor/internal/served", "supervisor/state", "supervisor/tick"},

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/raftstore"
 	"github.com/supervisord/supervisord/raftstore/pki"
 	"github.com/supervisord/supervisord/supervisor/exchange"
@@ -62,6 +63,9 @@ func (h JoinHandler) admit(ctx context.Context, b admitBody) (admitAnswer, error
 	if err != nil {
 		return admitAnswer{}, errInvalidToken
 	}
+	if err := h.catchUp(ctx); err != nil {
+		return admitAnswer{}, err
+	}
 	c, _ := h.cluster.Current()
 	known, ok := c.Tokens.Get(token.ID)
 	if !ok || !pki.HashMatches(known.Hash, token) {
@@ -99,6 +103,21 @@ func (h JoinHandler) admit(ctx context.Context, b admitBody) (admitAnswer, error
 		}
 	}
 	return a, nil
+}
+
+// catchUp waits until a daemon that has just started has the current state. Its state may
+// otherwise be older than a valid token.
+func (h JoinHandler) catchUp(ctx context.Context) error {
+	const within, every = 10 * time.Second, 50 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	replica, ok := h.cluster.(interface{ Settled() bool })
+	for ok && !replica.Settled() {
+		if ctxtime.Sleep(ctx, every) != nil {
+			return errors.New("the daemon has just started and has not caught up with the cluster; retry, or join through another host")
+		}
+	}
+	return nil
 }
 
 // serialAndExpiry returns the serial number and expiry of a certificate, which the

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/supervisord/supervisord/raftstore"
@@ -145,4 +146,32 @@ func TestAdvertisedAddress(t *testing.T) {
 			t.Errorf("advertised(%q) = %q, %v; want %q", text, got, err, want)
 		}
 	}
+}
+
+// restartedHost has an empty state until a given time.
+type restartedHost struct {
+	*firstHost
+	settles time.Time
+}
+
+func (h restartedHost) Settled() bool { return !time.Now().Before(h.settles) }
+
+func (h restartedHost) Current() (state.Cluster, <-chan struct{}) {
+	if !h.Settled() {
+		return state.New(), nil
+	}
+	return h.firstHost.Current()
+}
+
+func TestRestartedHostCatchesUpBeforeItChecksAToken(t *testing.T) {
+	first := startFirstHost(t)
+	synctest.Test(t, func(t *testing.T) {
+		h := NewJoinHandler(restartedHost{first, time.Now().Add(15 * time.Second)}, nil, slog.New(slog.DiscardHandler))
+		// The second request passes the check of the token, and fails the next one.
+		for _, want := range []string{"has not caught up", "missing a server ID"} {
+			if _, err := h.admit(t.Context(), admitBody{Token: first.token}); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("got %v, want %q", err, want)
+			}
+		}
+	})
 }
