@@ -64,6 +64,10 @@ func (a *Agent) storageBusy(c state.Cluster, s state.Service) error {
 		if known && other.Service == s.Name && needsRecord(c, i, other) {
 			return fmt.Errorf("waiting until the storage of %s is recorded", other.Name)
 		}
+		if p, _ := c.Pairs.Get(s.Name); p.Switch.Canceled && !known && other.Running && other.Service == s.Name {
+			// After a canceled failover, this host may still run the primary that was replaced.
+			return fmt.Errorf("waiting for the earlier container %s to stop", other.Name)
+		}
 		if _, wanted := c.Spec.Services[other.Service]; wanted || !other.Running || !s.Stateful {
 			continue
 		}

@@ -46,8 +46,10 @@ type PrimarySwitch struct {
 // SwitchOrder is the body of POST /v1/services/{name}/switch.
 type SwitchOrder struct {
 	// Force promotes a standby that may lack acknowledged commits if the primary is down.
-	Force bool   `json:"force,omitempty"`
-	By    string `json:"by,omitempty"`
+	Force bool `json:"force,omitempty"`
+	// Cancel instead gives up a failed promotion, and returns to the old primary's data.
+	Cancel bool   `json:"cancel,omitempty"`
+	By     string `json:"by,omitempty"`
 }
 
 // Switch starts making a service's standby its primary.
@@ -71,7 +73,7 @@ func (s *server) switchPrimary(r *http.Request) (any, error) {
 	if _, ok := s.view().Spec.Services[name]; !ok {
 		return nil, &Error{Status: http.StatusNotFound, Message: fmt.Sprintf("service %q not found", name)}
 	}
-	if err := s.propose(r, state.SwitchPrimary{Service: name, By: cmp.Or(body.By, "an operator"), Force: body.Force}); err != nil {
+	if err := s.propose(r, state.SwitchPrimary{Service: name, By: cmp.Or(body.By, "an operator"), Force: body.Force, Cancel: body.Cancel}); err != nil {
 		return nil, err
 	}
 	return s.view().standby(name), nil

@@ -34,6 +34,9 @@ func (v View) standbys() (all []Problem) {
 		if why := v.standbyUnready(p); why != "" {
 			problem.Key, problem.Summary = StandbyNotReady, fmt.Sprintf("%s has no standby that can take over: %s", name, why)
 			problem.Hint = cmp.Or(p.Error, "run supervisord databases to follow its progress")
+			if p.PromotionFailed(c) {
+				problem.Severity, problem.Hint = state.SeverityError, p.Error+"; "+cancelHint(p)
+			}
 			all = append(all, problem)
 		}
 		if p.Standby.Lag.Seconds() > RuleOf(c.Spec, StandbyLag).Above {
@@ -45,11 +48,18 @@ func (v View) standbys() (all []Problem) {
 	return all
 }
 
+// cancelHint returns the way out of a promotion that cannot finish.
+func cancelHint(p state.Pair) string {
+	return fmt.Sprintf("restore the files on %s, or return to the data on %s: supervisord data switch %s --cancel", p.Switch.To, p.Switch.From, p.Service)
+}
+
 // standbyUnready returns why a standby is not as ready as the cluster's size allows, or "".
 func (v View) standbyUnready(p state.Pair) string {
 	c := v.Cluster
 	h, assigned := c.Hosts.Get(p.Standby.Host)
 	switch {
+	case p.PromotionFailed(c):
+		return "the standby on " + h.Name + " cannot be promoted"
 	case p.Switch.Phase == state.SwitchPromoting:
 		return "the standby on " + h.Name + " is being promoted"
 	case !assigned && c.Hosts.Len() == 1:

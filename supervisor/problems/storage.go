@@ -21,10 +21,14 @@ func (v View) storage() (all []Problem) {
 		if s.Missing == state.StorageEmpty {
 			what = "is empty"
 		}
+		hint := fmt.Sprintf("restore the files, or start without them and restore a backup: supervisord volumes forget %s --host %s", s.Source, s.Host)
+		if p, _ := v.Cluster.Pairs.Get(s.Service); p.Switch.Phase == state.SwitchPromoting {
+			hint = cancelHint(p)
+		}
 		all = append(all, Problem{
 			Key: StorageMissing, Severity: state.SeverityError, Subject: "service " + s.Service,
 			Summary: fmt.Sprintf("%s cannot start: its %s on %s %s", s.Service, s.Mount().Place(), s.Host, what),
-			Hint:    fmt.Sprintf("restore the files, or start without them and restore a backup: supervisord volumes forget %s --host %s", s.Source, s.Host),
+			Hint:    hint,
 		})
 	}
 	return all

@@ -128,6 +128,8 @@ type Switch struct {
 	// Checkpoint is the position of the old primary's shutdown checkpoint. It is zero in a
 	// failover, in which the old primary may still be running.
 	Checkpoint uint64 `json:"checkpoint,omitempty"`
+	// Canceled is set once an operator has given up a failed promotion.
+	Canceled bool `json:"canceled,omitempty"`
 	// Error is the reason why the change was abandoned.
 	Error string `json:"error,omitempty"`
 }
@@ -141,7 +143,8 @@ const (
 	SwitchPreparing SwitchPhase = "preparing"
 	// SwitchStopping means that the primary shuts down and does not restart.
 	SwitchStopping SwitchPhase = "stopping"
-	// SwitchPromoting means that the standby's data is the service's data. It is irrevocable.
+	// SwitchPromoting means that the standby's data is the service's data. Only an operator
+	// can undo that, and only if the promotion has failed.
 	SwitchPromoting SwitchPhase = "promoting"
 )
 
@@ -374,6 +377,8 @@ func (ch *change) followPrimary(p *Pair, cmd Command) {
 	primary, _ := ch.Hosts.Get(p.Primary)
 	standby, _ := ch.Hosts.Get(p.Standby.Host)
 	switch phase := p.Switch.Phase; {
+	case phase == SwitchPromoting && p.Switch.Canceled:
+		ch.revertPromotion(p)
 	case phase == "" || phase == SwitchPromoting:
 	case primary.IsLost():
 		ch.abandonSwitch(p, "host "+primary.Name+" is lost")

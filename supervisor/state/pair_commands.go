@@ -63,6 +63,8 @@ func (cmd PlaceStandby) apply(ch *change) error {
 		return refuse("%s has a newer definition", cmd.Service)
 	case p.Standby.Stage != StandbyBuilt:
 		return refuse("the standby of %s has no data yet", cmd.Service)
+	case p.Switch.Phase == SwitchPromoting && p.Switch.Canceled:
+		return refuse("the promotion of the standby of %s is being canceled", cmd.Service)
 	case h.IsLost():
 		return refuse("host %s is lost", h.Name)
 	case exists:
@@ -90,6 +92,8 @@ type SwitchPrimary struct {
 	By      string `json:"by"`
 	// Force promotes a standby that may lack acknowledged commits if the primary is down.
 	Force bool `json:"force,omitempty"`
+	// Cancel instead gives up a failed promotion, and returns to the old primary's data.
+	Cancel bool `json:"cancel,omitempty"`
 }
 
 func (cmd SwitchPrimary) apply(ch *change) error {
@@ -101,10 +105,15 @@ func (cmd SwitchPrimary) apply(ch *change) error {
 	standby, _ := ch.StandbyOf(cmd.Service)
 	primary, _ := ch.PrimaryOf(cmd.Service)
 	switch t, vacant := Vacated(ch.Cluster, cmd.Service); {
-	case !ch.Spec.Services[cmd.Service].HasStandby():
+	case !ch.Spec.Services[cmd.Service].HasStandby() && p.Switch.Phase != SwitchPromoting:
 		return refuse("%s has no standby; set x-database.standby", cmd.Service)
 	case vacant && t.Kind.Relocates():
 		return refuse("a %s of %s is in progress (%s)", t.Kind, t.Service, t.ID)
+	case cmd.Cancel:
+		p.Service = cmd.Service
+		return ch.cancelPromotion(p)
+	case p.PromotionFailed(ch.Cluster):
+		return refuse("the standby of %s cannot be promoted; to return to the data on %s, add --cancel", cmd.Service, p.Switch.From)
 	case p.Switch.Phase != "":
 		return refuse("the primary of %s is already being switched to %s", cmd.Service, p.Switch.To)
 	case scale.Wanted() == 0:

@@ -166,6 +166,48 @@ func TestOnlyAnOperatorPromotesAStandbyThatMayBeBehind(t *testing.T) {
 	}
 }
 
+func TestCancelingAFailedPromotion(t *testing.T) {
+	again := state.PlaceStandby{Service: "db", Slot: 2, Revision: "db+"}
+	for name, fail := range map[string]func(*pairLog){
+		"no data": func(l *pairLog) {
+			for !l.pair().Broken() {
+				l.commit(state.Fail{ID: l.standby().ID, Reason: "its volume is empty"})
+				l.commit(state.Gone{ID: l.standby().ID})
+				l.commit(again)
+			}
+		},
+		"another database": func(l *pairLog) {
+			report := l.step(state.StepError)
+			report.Reason = state.OtherDatabase
+			l.commit(report)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l, cancel := newPair(t), state.SwitchPrimary{Service: "db", Cancel: true}
+			l.rejects(cancel, "no standby of db is being promoted")
+			l.commit(state.LoseHost{Name: "a"})
+			l.steps(state.StepFailOver)
+			l.commit(state.HostReturned{Name: "a"})
+			l.rejects(cancel, "has not failed")
+			fail(l)
+			l.rejects(state.SwitchPrimary{Service: "db", Force: true}, "--cancel")
+			lineage := l.pair().Lineage
+			l.commit(cancel)
+
+			// Neither server may serve until the standby's container is gone.
+			place := state.Place{Service: "db", Slot: 1, Host: "a", Revision: "db+"}
+			l.rejects(place, "being switched")
+			l.rejects(again, "being canceled")
+			l.rejects(l.step(state.StepPromoted), "cannot take the step")
+			l.commit(state.Gone{ID: l.standby().ID})
+			if p := l.pair(); l.HomeOf(l.Spec.Services["db"]) != "a" || p.Primary != "a" || p.Standby.Host != "" || p.Lineage == lineage {
+				t.Fatalf("after the cancellation: %+v", p)
+			}
+			l.commit(place)
+		})
+	}
+}
+
 func TestAbandoningThePrimaryPromotesTheStandby(t *testing.T) {
 	l := newPair(t)
 	l.commit(state.LoseHost{Name: "a"})

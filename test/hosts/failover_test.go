@@ -37,6 +37,8 @@ func TestFailover(t *testing.T) {
 		{"daemons", stopDaemons},
 		{"both", killStandbyThenPrimary},
 		{"drain", drainPrimary},
+		// A drain would wait for five minutes after this failed switch.
+		{"cancel", cancelPromotion},
 		{"lifecycle", restartAndStop},
 		{"pgbench", measureThroughput},
 		{"removal", removeStandbyKey},
@@ -227,6 +229,26 @@ func killStandbyThenPrimary(p *pairScene, primary, standby, third *hosts.Host) {
 	p.must(primary.PowerOn(p.Context()))
 	if now, _, _ := p.settle(); now != primary {
 		p.Errorf("the primary moved to %s", now.Name)
+	}
+}
+
+// cancelPromotion empties the standby's volume while its promotion waits for the old primary's
+// lease to expire. The old primary is partitioned, and still runs when it gets the service back.
+func cancelPromotion(p *pairScene, primary, standby, third *hosts.Host) {
+	const empty = `until supervisord databases --json | grep -q '"promoting"'; do sleep 0.2; done
+		db=$(docker ps -q -f label=io.supervisord.service=db)
+		docker pause $db; rm -rf /var/lib/docker/volumes/*_db/_data/*; docker kill $db`
+	p.exec(primary, "systemctl", "stop", "supervisord")
+	p.must(primary.CutOff(p.Context()))
+	p.exec(standby, "timeout", "300", "sh", "-ec", empty)
+	p.awaitProblem(third, func(found problems.Problem) bool {
+		return strings.Contains(found.Summary, "cannot be promoted") && strings.Contains(found.Hint, "data switch db --cancel")
+	})
+	p.Log(p.exec(third, "supervisord", "data", "switch", "db", "--cancel"))
+	p.must(primary.Heal(p.Context()))
+	p.exec(primary, "systemctl", "start", "supervisord")
+	if now, _, _ := p.settle(); now != primary {
+		p.Errorf("the primary is on %s", now.Name)
 	}
 }
 

@@ -30,7 +30,7 @@ func (t turn) standby() Action {
 	case p.Switch.Phase == state.SwitchPromoting && genuine:
 		return t.promote()
 	case p.Switch.Phase == state.SwitchPromoting && t.up:
-		return t.complain("the standby's storage has another database")
+		return t.complain(state.OtherDatabase)
 	case t.up && (!genuine || !t.Server.Recovery):
 		return t.step(state.StepDrop, "the server on "+t.Host+" is not a standby of the primary")
 	case p.Switch.Phase == state.SwitchStopping:

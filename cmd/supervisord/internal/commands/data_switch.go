@@ -26,12 +26,17 @@ that the standby has all its data, and promotes the standby. Open connections ar
 closed, and new connections wait. The old primary becomes the standby.
 
 If the primary is down, switch promotes a synchronous standby. Any other standby
-may lack the last commits, and is promoted only with --force.`,
+may lack the last commits, and is promoted only with --force.
+
+If a promotion fails because the standby's data is missing or damaged, --cancel
+returns the service to the old primary's data.`,
 		Example:           `  supervisord data switch db`,
 		Args:              cli.Want("SERVICE"),
 		ValidArgsFunction: cli.Names(e, cli.Services),
 	}
 	c.Flags().BoolVar(&order.Force, "force", false, "if the primary is down or unhealthy, promote the standby even if commits may be lost")
+	c.Flags().BoolVar(&order.Cancel, "cancel", false, "give up a failed promotion, and use the old primary's data again")
+	c.MarkFlagsMutuallyExclusive("force", "cancel")
 	c.Flags().DurationVar(&timeout, "timeout", 10*time.Minute, "how long to wait")
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, args []string) (api.Standby, error) {
 		order.By = e.User()
@@ -41,14 +46,19 @@ may lack the last commits, and is promoted only with --force.`,
 		}
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		return awaitSwitch(ctx, client, begun)
+		return awaitSwitch(ctx, client, begun, order.Cancel)
 	}, func(s console.Screen, status api.Standby) {
+		if order.Cancel {
+			s.Printf("the promotion is canceled; %s uses its data on %s again\n", status.Service, status.Primary)
+			return
+		}
 		s.Printf("the primary of %s is on %s; the change took %.1fs\n", status.Service, status.Primary, status.Switch.Seconds)
 	})
 }
 
-// awaitSwitch waits until a switch has ended, and fails unless the primary has changed.
-func awaitSwitch(ctx context.Context, client *api.Client, begun api.Standby) (api.Standby, error) {
+// awaitSwitch waits until a switch has ended, and fails unless the primary has changed. If
+// the switch was canceled, it fails unless the old primary has the data again.
+func awaitSwitch(ctx context.Context, client *api.Client, begun api.Standby, canceled bool) (api.Standby, error) {
 	if begun.Switch == nil {
 		return begun, errors.New("the switch has started, but this host has not seen it yet; run supervisord databases")
 	}
@@ -56,6 +66,11 @@ func awaitSwitch(ctx context.Context, client *api.Client, begun api.Standby) (ap
 		switch s := now.Switch; {
 		case s == nil || s.ID != begun.Switch.ID:
 			return now, fmt.Errorf("the switch of %s was superseded; run supervisord events", begun.Service)
+		case canceled && !s.Ended.IsZero():
+			if now.Primary != s.From {
+				return now, fmt.Errorf("the promotion ended before it was canceled, and the data of %s is on %s", begun.Service, now.Primary)
+			}
+			return now, nil
 		case s.Error != "":
 			return now, fmt.Errorf("the primary of %s was not switched: %s", begun.Service, s.Error)
 		case !s.Ended.IsZero():
