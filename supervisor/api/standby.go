@@ -82,7 +82,8 @@ func (s *server) switchPrimary(r *http.Request) (any, error) {
 // standbys returns the status of the services that set x-database.standby, sorted by name.
 func (v view) standbys() (all []Standby) {
 	for _, name := range v.names() {
-		if v.Spec.Services[name].HasStandby() {
+		// A promotion outlasts the removal of the key.
+		if p, _ := v.Pairs.Get(name); v.Spec.Services[name].HasStandby() || p.Switch.Phase == state.SwitchPromoting || p.Switch.Canceled {
 			all = append(all, v.standby(name))
 		}
 	}

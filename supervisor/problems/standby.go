@@ -35,7 +35,7 @@ func (v View) standbys() (all []Problem) {
 			problem.Key, problem.Summary = StandbyNotReady, fmt.Sprintf("%s has no standby that can take over: %s", name, why)
 			problem.Hint = cmp.Or(p.Error, "run supervisord databases to follow its progress")
 			if p.PromotionFailed(c) {
-				problem.Severity, problem.Hint = state.SeverityError, p.Error+"; "+cancelHint(p)
+				problem.Severity, problem.Hint = state.SeverityError, p.Error+"; "+cancelHint(c, p)
 			}
 			all = append(all, problem)
 		}
@@ -49,8 +49,12 @@ func (v View) standbys() (all []Problem) {
 }
 
 // cancelHint returns the way out of a promotion that cannot finish.
-func cancelHint(p state.Pair) string {
-	return fmt.Sprintf("restore the files on %s, or return to the data on %s: supervisord data switch %s --cancel", p.Switch.To, p.Switch.From, p.Service)
+func cancelHint(c state.Cluster, p state.Pair) string {
+	then := "return to the data on " + p.Switch.From
+	if _, known := c.Hosts.Get(p.Switch.From); !known {
+		then = "cancel the promotion and then restore a backup"
+	}
+	return fmt.Sprintf("restore the files on %s, or %s: supervisord data switch %s --cancel", p.Switch.To, then, p.Service)
 }
 
 // standbyUnready returns why a standby is not as ready as the cluster's size allows, or "".

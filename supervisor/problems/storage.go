@@ -23,7 +23,7 @@ func (v View) storage() (all []Problem) {
 		}
 		hint := fmt.Sprintf("restore the files, or start without them and restore a backup: supervisord volumes forget %s --host %s", s.Source, s.Host)
 		if p, _ := v.Cluster.Pairs.Get(s.Service); p.Switch.Phase == state.SwitchPromoting {
-			hint = cancelHint(p)
+			hint = cancelHint(v.Cluster, p)
 		}
 		all = append(all, Problem{
 			Key: StorageMissing, Severity: state.SeverityError, Subject: "service " + s.Service,

@@ -291,6 +291,8 @@ func (cmd RemoveHost) apply(ch *change) error {
 		return refuse("host %s holds the data of %s; recover it first (%s), or give it up with --abandon-data", h.Name, strings.Join(data, ", "), ch.RecoverCommand(h.Name))
 	case len(data) > 0 && !cmd.AbandonData:
 		return refuse("host %s holds the data of %s; move it first (supervisord data move), or give it up with --abandon-data", h.Name, strings.Join(data, ", "))
+	case ch.promotedFrom(h.Name) != "" && !cmd.AbandonData:
+		return refuse("host %s holds the data of %s until its standby is promoted; wait for that, or give it up with --abandon-data", h.Name, ch.promotedFrom(h.Name))
 	case len(here) > 0 && !h.IsLost() && !cmd.Force:
 		return refuse("host %s still has instances (%d); drain it first", h.Name, len(here))
 	case ch.Hosts.Len() == 1:

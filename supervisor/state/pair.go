@@ -275,15 +275,22 @@ func (ch *change) takeOver(p *Pair) {
 	for i := range ch.Of(p.Service) {
 		ch.Instances = ch.Instances.Delete(i.ID)
 	}
-	if t, busy := ch.Tasks.Get(p.Service); busy && t.Kind == TaskRestore && t.Host == p.Primary {
-		// The restore would continue on the old primary's data. FinishTask accepts any current task.
-		_ = FinishTask{ID: t.ID, Service: t.Service, Error: "the standby on " + p.Standby.Host + " has taken over"}.apply(ch)
-	}
+	ch.failRestore(*p, "the standby on "+p.Standby.Host+" has taken over")
 	p.Primary, p.Sync, p.Fenced = p.Standby.Host, SyncOff, ""
+	// Earlier failures of the standby say nothing about its promotion.
+	p.Error, p.Failures, p.Retry = "", 0, time.Time{}
 	p.Switch.Phase, p.Switch.Since = SwitchPromoting, ch.now
 	ch.Failures = ch.Failures.Delete(p.Service)
 	ch.Homes = ch.Homes.Put(p.Service, Home{Service: p.Service, Host: p.Primary})
 	ch.moveStorage(p.Service, p.Primary, false)
+}
+
+// failRestore ends a restore on the primary's host, whose data the service is about to leave.
+func (ch *change) failRestore(p Pair, why string) {
+	if t, busy := ch.Tasks.Get(p.Service); busy && t.Kind == TaskRestore && t.Host == p.Primary {
+		// FinishTask accepts any current task.
+		_ = FinishTask{ID: t.ID, Service: t.Service, Error: why}.apply(ch)
+	}
 }
 
 // failOver promotes the standby without the primary's help.
@@ -332,7 +339,11 @@ func (ch *change) followPairs(cmd Command) {
 // service has no data left.
 func (ch *change) followHome(p *Pair) bool {
 	standby, known := ch.Hosts.Get(p.Standby.Host)
-	if !known {
+	if _, hasOld := ch.Hosts.Get(p.Switch.From); !known && hasOld && p.Switch.Phase == SwitchPromoting {
+		// The old primary has the only copy of the data.
+		p.Switch.Canceled = true
+		ch.revertPromotion(p)
+	} else if !known {
 		ch.dropStandby(p, "its host was removed")
 	}
 	home, hasHome := ch.Homes.Get(p.Service)

@@ -81,6 +81,10 @@ func (cmd PlaceStandby) apply(ch *change) error {
 	}
 	ch.enter(i, Assigned, "it holds the standby of "+s.Name)
 	p.Standby.Streaming = false
+	if p.Error == OtherDatabase {
+		// The files may have been repaired.
+		p.Error = ""
+	}
 	ch.putPair(p)
 	return nil
 }
@@ -113,7 +117,7 @@ func (cmd SwitchPrimary) apply(ch *change) error {
 		p.Service = cmd.Service
 		return ch.cancelPromotion(p)
 	case p.PromotionFailed(ch.Cluster):
-		return refuse("the standby of %s cannot be promoted; to return to the data on %s, add --cancel", cmd.Service, p.Switch.From)
+		return refuse("the standby of %s cannot be promoted; to give it up, add --cancel", cmd.Service)
 	case p.Switch.Phase != "":
 		return refuse("the primary of %s is already being switched to %s", cmd.Service, p.Switch.To)
 	case scale.Wanted() == 0:

@@ -208,6 +208,26 @@ func TestCancelingAFailedPromotion(t *testing.T) {
 	}
 }
 
+func TestRemovingHostsDuringAPromotion(t *testing.T) {
+	for removed, want := range map[string]string{"a": "b", "b": "a"} {
+		l := newPair(t)
+		l.commit(state.LoseHost{Name: "a"})
+		l.steps(state.StepFailOver)
+		report := l.step(state.StepError)
+		report.Reason = state.OtherDatabase
+		l.commit(report)
+		l.commit(state.SwitchPrimary{Service: "db", Cancel: true})
+		l.rejects(state.RemoveHost{Name: removed, Force: true}, "--abandon-data")
+		l.commit(state.RemoveHost{Name: removed, Force: true, AbandonData: true})
+		if standby, exists := l.StandbyOf("db"); exists {
+			l.commit(state.Gone{ID: standby.ID})
+		}
+		if home := l.HomeOf(l.Spec.Services["db"]); home != want || l.pair().Primary != want || l.pair().Switch.Phase != "" {
+			t.Errorf("without %s, the data is on %q: %+v", removed, home, l.pair())
+		}
+	}
+}
+
 func TestAbandoningThePrimaryPromotesTheStandby(t *testing.T) {
 	l := newPair(t)
 	l.commit(state.LoseHost{Name: "a"})

@@ -25,7 +25,7 @@ func (t turn) standby() Action {
 	switch {
 	case p.Standby.Stage == state.StandbyOffered:
 		return t.build()
-	case p.Standby.Stage != state.StandbyBuilt:
+	case p.Standby.Stage != state.StandbyBuilt, p.Switch.Phase == state.SwitchPromoting && p.Switch.Canceled:
 		return Action{}
 	case p.Switch.Phase == state.SwitchPromoting && genuine:
 		return t.promote()

@@ -49,15 +49,15 @@ returns the service to the old primary's data.`,
 		return awaitSwitch(ctx, client, begun, order.Cancel)
 	}, func(s console.Screen, status api.Standby) {
 		if order.Cancel {
-			s.Printf("the promotion is canceled; %s uses its data on %s again\n", status.Service, status.Primary)
+			s.Printf("the promotion is canceled; %s uses its data on %s\n", status.Service, status.Primary)
 			return
 		}
 		s.Printf("the primary of %s is on %s; the change took %.1fs\n", status.Service, status.Primary, status.Switch.Seconds)
 	})
 }
 
-// awaitSwitch waits until a switch has ended, and fails unless the primary has changed. If
-// the switch was canceled, it fails unless the old primary has the data again.
+// awaitSwitch waits until a switch has ended, and fails if it was abandoned without having
+// been canceled.
 func awaitSwitch(ctx context.Context, client *api.Client, begun api.Standby, canceled bool) (api.Standby, error) {
 	if begun.Switch == nil {
 		return begun, errors.New("the switch has started, but this host has not seen it yet; run supervisord databases")
@@ -67,9 +67,6 @@ func awaitSwitch(ctx context.Context, client *api.Client, begun api.Standby, can
 		case s == nil || s.ID != begun.Switch.ID:
 			return now, fmt.Errorf("the switch of %s was superseded; run supervisord events", begun.Service)
 		case canceled && !s.Ended.IsZero():
-			if now.Primary != s.From {
-				return now, fmt.Errorf("the promotion ended before it was canceled, and the data of %s is on %s", begun.Service, now.Primary)
-			}
 			return now, nil
 		case s.Error != "":
 			return now, fmt.Errorf("the primary of %s was not switched: %s", begun.Service, s.Error)
