@@ -113,6 +113,8 @@ func (cmd SwitchPrimary) apply(ch *change) error {
 		return refuse("%s has no standby; set x-database.standby", cmd.Service)
 	case vacant && t.Kind.Relocates():
 		return refuse("a %s of %s is in progress (%s)", t.Kind, t.Service, t.ID)
+	case cmd.Cancel && cmd.Force:
+		return refuse("a switch cannot be both forced and canceled")
 	case cmd.Cancel:
 		p.Service = cmd.Service
 		return ch.cancelPromotion(p)

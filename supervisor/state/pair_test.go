@@ -191,6 +191,7 @@ func TestCancelingAFailedPromotion(t *testing.T) {
 			l.rejects(cancel, "has not failed")
 			fail(l)
 			l.rejects(state.SwitchPrimary{Service: "db", Force: true}, "--cancel")
+			l.rejects(state.SwitchPrimary{Service: "db", Force: true, Cancel: true}, "both forced and canceled")
 			lineage := l.pair().Lineage
 			l.commit(cancel)
 

@@ -36,7 +36,6 @@ returns the service to the old primary's data.`,
 	}
 	c.Flags().BoolVar(&order.Force, "force", false, "if the primary is down or unhealthy, promote the standby even if commits may be lost")
 	c.Flags().BoolVar(&order.Cancel, "cancel", false, "give up a failed promotion, and use the old primary's data again")
-	c.MarkFlagsMutuallyExclusive("force", "cancel")
 	c.Flags().DurationVar(&timeout, "timeout", 10*time.Minute, "how long to wait")
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, args []string) (api.Standby, error) {
 		order.By = e.User()
