@@ -52,6 +52,9 @@ type Site struct {
 	Ingress Ingress
 	// Servers may be empty, in which case the site responds with 503.
 	Servers []Server
+	// Leaving lists servers that get only requests for assets, because pages that
+	// they have just served may still need those. See Server.Definition.
+	Leaving []Server
 	// Certificates holds exactly one certificate for each hostname if
 	// Ingress.TLS is set.
 	Certificates []Certificate
@@ -75,6 +78,10 @@ type Server struct {
 	// Near marks a server in this host's zone, which is preferred up to
 	// Ingress.ZoneLimit. It has no effect without Config.Instances.
 	Near bool
+	// Definition identifies what the server runs. If the servers of a site differ in
+	// it, a GET or HEAD of a script, style sheet, font or image that gets a 404 is
+	// retried on a server of each other definition.
+	Definition string
 }
 
 // Ingress is the operator's configuration of a site: the value of x-ingress in

@@ -154,6 +154,20 @@ func TestRenderGoldenLua(t *testing.T) {
 	rendered(t, "lua", c)
 }
 
+// A site has instances of two definitions, and one of a third is leaving.
+func TestRenderGoldenRollout(t *testing.T) {
+	c := rich()
+	c.Sites = slices.DeleteFunc(c.Sites, func(s lbconfig.Site) bool { return s.Service != "backend" })
+	c.Sites[0].Servers[0].Definition = "new"
+	c.Sites[0].Leaving = []lbconfig.Server{{Instance: "backend-3", Address: "10.0.0.3:4000", Definition: "older"}}
+	files, err := lbconfig.Render(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	golden(t, filepath.Join("testdata", "rollout.conf"), files[1].Data)
+	golden(t, filepath.Join("testdata", "rollout.instances"), lbconfig.Instances(c))
+}
+
 func rendered(t *testing.T, dir string, c lbconfig.Config) {
 	t.Helper()
 	files, err := lbconfig.Render(c)

@@ -44,6 +44,10 @@ func Instances(c Config) []byte {
 			// an earlier version reads the list until nginx is reloaded.
 			list(fmt.Sprintf("_%d.%s", limit, site.Service), near)
 		}
+		// The definitions have that form for the same reason.
+		for n, servers := range definitions(site) {
+			list(fmt.Sprintf("_d%d.%s", n, site.Service), servers)
+		}
 	}
 	fmt.Fprintf(&b, "end %d\n", lines)
 	return []byte(b.String())

@@ -101,7 +101,8 @@ func (c Config) Validate() error {
 			hosts[h] = site.Service
 		}
 		site.Ingress.validate(&p)
-		validateServers(site.Servers, &p)
+		validateServers("servers", site.Servers, &p)
+		validateServers("leaving", site.Leaving, &p)
 		site.validateCertificates(&p)
 		errs = append(errs, p.errs...)
 	}
@@ -155,9 +156,9 @@ func parseListen(s string) (string, error) {
 
 const maxWeight = 10_000
 
-func validateServers(servers []Server, p *problems) {
+func validateServers(field string, servers []Server, p *problems) {
 	for i, s := range servers {
-		at := index("servers", i)
+		at := index(field, i)
 		if s.Instance != "" && !nameForm.MatchString(s.Instance) {
 			p.add(at+".instance", "%q is not an instance name", s.Instance)
 		}

@@ -61,7 +61,7 @@ type siteView struct {
 	Zone    int // upstream shared memory in KiB
 	Servers []Server
 	// Next gives the server to retry on after each server fails to accept a
-	// request. It is empty if there is only one server.
+	// request. It is empty if there is only one server and none is leaving.
 	Next       []next
 	Idempotent bool // RetryIdempotent
 	// Dynamic is set if nginx reads the servers from Config.Instances.
@@ -105,6 +105,11 @@ type siteView struct {
 	// Repeat is set in the view for retrying a request that an instance did not
 	// receive.
 	Repeat bool
+	// RetriesMissing is set if nginx retries a 404 while the upstream has a try left.
+	// The Lua balancer grants such tries only for assets.
+	RetriesMissing bool
+	// Assets is nil if the site has one definition or is Dynamic.
+	Assets *assetsView
 }
 
 type corsView struct {
@@ -148,8 +153,9 @@ func viewOf(site Site, l listeners, c Config) siteView {
 	}
 	v.ownView = viewOfOwn(site, v.ID, c)
 	if v.Dynamic = c.Instances != ""; !v.Dynamic {
-		v.Next = ring(v.Servers)
+		v.Next, v.Assets = ring(v.Servers, sortedServers(site.Leaving)), viewOfAssets(site)
 	}
+	v.RetriesMissing = v.Dynamic && !v.GRPC
 	if r := ingress.RateLimit; r != nil {
 		v.Rate, v.Burst = rate(r.PerSecond), r.Burst
 	}
@@ -198,11 +204,22 @@ func sortedServers(servers []Server) []Server {
 // next maps a server's address to that of the following server.
 type next struct{ After, Address string }
 
-func ring(servers []Server) []next {
+// ring links the servers in a circle. The leaving servers lead into it, and nothing leads
+// to them.
+func ring(servers, leaving []Server) []next {
+	if len(servers) == 0 {
+		return nil
+	}
 	var all []next
 	for n, s := range servers {
 		if to := servers[(n+1)%len(servers)].Address; to != s.Address {
 			all = append(all, next{After: s.Address, Address: to})
+		}
+	}
+	for n, s := range leaving {
+		// nginx rejects a map that has a key twice.
+		if !slices.ContainsFunc(all, func(known next) bool { return known.After == s.Address }) {
+			all = append(all, next{After: s.Address, Address: servers[n%len(servers)].Address})
 		}
 	}
 	return all

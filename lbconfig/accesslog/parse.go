@@ -62,6 +62,10 @@ var (
 
 // Parse yields the attempts in a log line, in order. It yields none if nginx
 // responded itself or the line has another format.
+//
+// During a rollout, nginx retries a 404 for an asset on other instances. Those extra
+// attempts would inflate request rates and dilute error rates, so a 404 is omitted,
+// except for the first one of a request that ended with 404.
 func Parse(line []byte) iter.Seq[Attempt] {
 	return func(yield func(Attempt) bool) {
 		address, rest, ok := value(line, keyUpstream)
@@ -78,6 +82,7 @@ func Parse(line []byte) iter.Seq[Attempt] {
 		}
 		from, _, _ := value(line, keyClient)
 		client := ClientOf(from)
+		missing := bytes.HasSuffix(status, []byte("404"))
 		for len(address) > 0 {
 			var at, code, seconds []byte
 			at, address = next(address)
@@ -85,6 +90,9 @@ func Parse(line []byte) iter.Seq[Attempt] {
 			seconds, took = next(took)
 			a, ok := attempt(at, code, seconds)
 			a.Client = client
+			if a.Status == 404 {
+				ok, missing = missing, false
+			}
 			if ok && !yield(a) {
 				return
 			}

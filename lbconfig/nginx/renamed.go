@@ -22,7 +22,7 @@ func withRenamedSites(cfg lbconfig.Config, last []byte) lbconfig.Config {
 	cfg.Sites = slices.Clone(cfg.Sites)
 	for _, section := range strings.Split("\n"+string(last), "\nsite ")[1:] {
 		name, servers, _ := strings.Cut(section, "\n")
-		if names[name] || strings.HasPrefix(name, "_") { // "_" starts a list of near servers
+		if names[name] || strings.HasPrefix(name, "_") { // "_" starts a list of some servers of a site
 			continue
 		}
 		site := lbconfig.Site{Service: name}

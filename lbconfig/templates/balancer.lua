@@ -65,6 +65,15 @@ local function parse(text)
             end
         end
     end
+    -- The site "_dN.NAME" lists the instances of one of several definitions of NAME,
+    -- including those that are leaving.
+    for name, definition in pairs(all) do
+        local whole = all[name:match("^_d%d+%.(.+)$") or ""]
+        if whole then
+            whole.definitions = whole.definitions or {}
+            table.insert(whole.definitions, definition)
+        end
+    end
     return all
 end
 
@@ -266,7 +275,11 @@ function choose.hash(site, key)
 end
 
 local function send(s)
-    shared:incr(s.address, 1, 0)
+    -- A subrequest, such as a background update of the cache, has no log phase that
+    -- would remove it from the count.
+    if not ngx.is_subrequest then
+        shared:incr(s.address, 1, 0)
+    end
     local ok, err = balancer.set_current_peer(s.host, s.port)
     if not ok then
         ngx.log(ngx.ERR, "cannot send to ", s.address, ": ", err)
@@ -274,11 +287,72 @@ local function send(s)
     end
 end
 
--- pick chooses the instance that a request is sent to first.
+-- attempts maps the address of each instance that was tried to its status. It also
+-- returns the last address.
+local function attempts()
+    local tried, last = {}, nil
+    local statuses = (ngx.var.upstream_status or ""):gmatch("[%d-]+")
+    for address in (ngx.var.upstream_addr or ""):gmatch("[%[%]%x:.]+:%d+") do
+        tried[address], last = statuses() or "-", address
+    end
+    return tried, last
+end
+
+-- candidate returns an untried instance of a definition, or nil if there is none or
+-- the definition has responded with 404.
+local function candidate(definition, tried)
+    for address, status in pairs(tried) do
+        if status == "404" and definition.by_address[address] then
+            return nil
+        end
+    end
+    local servers = definition.servers
+    local from = math.random(#servers)
+    for n = 1, #servers do
+        local s = servers[(from + n) % #servers + 1]
+        if not tried[s.address] then
+            return s
+        end
+    end
+end
+
+-- for_asset returns the instance to request an asset from. That is s, unless s is nil or
+-- its definition lacks the asset. nginx retries a 404 only if it has a try left, so one
+-- is granted while another definition may have the asset.
+local function for_asset(site, s)
+    local tried, others, viable = attempts(), {}, false
+    for _, definition in ipairs(site.definitions) do
+        local other = candidate(definition, tried)
+        if other and s and definition.by_address[s.address] and not tried[s.address] then
+            viable = true
+        elseif other then
+            others[#others + 1] = other
+        end
+    end
+    if not viable then
+        s = table.remove(others) or s
+    end
+    if #others > 0 then
+        balancer.set_more_tries(1)
+    end
+    return s
+end
+
+local function wants_asset(site)
+    return site.definitions and ngx.var.supervisord_asset == "1"
+end
+
+-- pick chooses the instance that a request is sent to first. nginx calls it again
+-- after a 404 for an asset.
 function M.pick(name, method, key)
     local site = find(name)
     if not site or #site.servers == 0 then
         return ngx.exit(ngx.DECLINED)
+    end
+    if wants_asset(site) then
+        -- A retry does not advance the rotation, which would skew the shares.
+        local first = not balancer.get_last_failure() and choose[method](site, key) or nil
+        return send(for_asset(site, first) or choose[method](site, key))
     end
     return send(choose[method](site, key))
 end
@@ -292,23 +366,30 @@ function M.call(name, method, key)
     return M.pick(name, method, key)
 end
 
--- again chooses the instance after the one that was tried last, of those that
--- were not tried.
+-- again chooses the instance after the one that was tried last, of those that have not
+-- failed. An instance that has responded with 404 qualifies, so that the client gets
+-- the application's page if the other definitions are down.
 function M.again(name)
     local site = find(name)
-    local tried, last = {}, nil
-    for address in (ngx.var.upstream_addr or ""):gmatch("[%[%]%x:.]+:%d+") do
-        tried[address], last = true, address
+    if not site then
+        return ngx.exit(ngx.DECLINED)
     end
-    local servers = site and site.servers or {}
-    local from = site and last and site.by_address[last]
+    local tried, last = attempts()
+    local servers, from, chosen = site.servers, last and site.by_address[last], nil
     for n = 1, #servers do
         local s = servers[((from and from.at or 0) + n - 1) % #servers + 1]
-        if not tried[s.address] then
-            return send(s)
+        if not tried[s.address] or tried[s.address] == "404" then
+            chosen = s
+            break
         end
     end
-    return ngx.exit(ngx.DECLINED)
+    if wants_asset(site) then
+        chosen = for_asset(site, chosen)
+    end
+    if not chosen then
+        return ngx.exit(ngx.DECLINED)
+    end
+    return send(chosen)
 end
 
 local function leave(address)
@@ -321,7 +402,7 @@ end
 -- done removes a finished request from the in-flight count.
 function M.done()
     local addresses = ngx.var.upstream_addr
-    if not addresses or addresses == "" then
+    if not addresses or addresses == "" or ngx.is_subrequest then
         return
     end
     -- LuaJIT does not compile patterns, and hardly any request has two addresses.
