@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -246,7 +247,8 @@ func (j Job) stream(ctx context.Context, m *Manifest, keys []age.Recipient, ends
 	m.Content, err = j.dump(ctx, counted)
 	err = errors.Join(err, squeezed.Close())
 	if err != nil {
-		return err
+		// If all targets have failed, the error of the dump is only a consequence.
+		return cmp.Or(out.alive(), err)
 	}
 	if err := errors.Join(sealed.Close(), buffered.Flush()); err != nil {
 		return err

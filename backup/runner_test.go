@@ -253,6 +253,26 @@ func TestBackupToFullDisk(t *testing.T) {
 	if got := files(t, small); len(got) != 0 {
 		t.Errorf("left behind: %v", got)
 	}
+	// This file would fit, but not in addition to the reserve.
+	if err := sink.NewDir(small).Put(t.Context(), "piece", noise(1000<<10)); !errors.Is(err, syscall.ENOSPC) {
+		t.Errorf("a write into the reserve: %v", err)
+	}
+}
+
+// full is a target that rejects writes.
+type full struct{ backup.Target }
+
+func (full) Put(context.Context, string, []byte) error { return syscall.ENOSPC }
+
+func TestRemoveFromFullTarget(t *testing.T) {
+	dir := t.TempDir()
+	m, _, err := job(dumper{text: noise(100)}, sink.NewDir(dir)).Run(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := backup.Remove(t.Context(), full{sink.NewDir(dir)}, place, m.ID); err != nil || len(files(t, dir)) > 0 {
+		t.Errorf("the removal left %v, error %v", files(t, dir), err)
+	}
 }
 
 // A flipped bit anywhere in the archive or the manifest is detected.

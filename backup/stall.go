@@ -118,6 +118,12 @@ func (t *limitedTarget) Names(ctx context.Context, dir string) ([]string, error)
 	return await(ctx, t, "listing", func() ([]string, error) { return t.target.Names(ctx, dir) })
 }
 
+func (t *limitedTarget) NamesWithPrefix(ctx context.Context, dir, prefix string) ([]string, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	return await(ctx, t, "listing", func() ([]string, error) { return NamesWithPrefix(ctx, t.target, dir, prefix) })
+}
+
 func (t *limitedTarget) Create(ctx context.Context, name string) (Upload, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

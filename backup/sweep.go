@@ -14,19 +14,19 @@ import (
 // returns false. It returns the IDs it cleaned up. No job for the place may be
 // running.
 func Sweep(ctx context.Context, t Target, p Place, known func(id string) bool) ([]string, error) {
-	if err := p.validate(); err != nil {
+	l, err := List(ctx, t, p)
+	if err != nil {
 		return nil, err
 	}
-	names, err := t.Names(ctx, p.dir())
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("list incomplete backups in %s: %w", t, err)
-	}
+	return l.Sweep(ctx, known)
+}
+
+// Sweep is like the function Sweep, but touches only the backups in the listing.
+func (l Listing) Sweep(ctx context.Context, known func(id string) bool) ([]string, error) {
+	t, p := l.target, l.place
 	var swept []string
 	var errs []error
-	for _, name := range names {
+	for _, name := range l.names {
 		id, isNote := strings.CutSuffix(name, noteExt)
 		if !isNote {
 			continue
@@ -117,6 +117,11 @@ func Remove(ctx context.Context, t Target, p Place, id string) error {
 	note, err := m.seal()
 	if err == nil {
 		err = t.Put(ctx, p.note(id), note)
+	}
+	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrStalled) {
+		// The target may be full. If the archive goes first, the manifest lets the
+		// next attempt find the remains.
+		err = t.Remove(ctx, path.Join(p.dir(), m.File))
 	}
 	if err != nil {
 		return fmt.Errorf("remove backup %s from %s: %w", id, t, err)

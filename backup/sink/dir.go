@@ -14,7 +14,8 @@ import (
 )
 
 // Dir is a local or mounted directory on this host. Its files are accessible
-// only to their owner.
+// only to their owner. Writes leave a reserve of 5% or 1 GiB free, whichever is
+// less, because the file system may also hold a database.
 type Dir struct{ path string }
 
 // NewDir returns a target for an absolute directory path. The directory is
@@ -69,6 +70,8 @@ type file struct {
 	unsynced int
 	syncing  chan error
 	ended    bool
+	// allowed is the number of bytes that may be written before the free space is checked again.
+	allowed int64
 }
 
 // syncEvery is the number of bytes between syncs. At most twice this much is
@@ -77,6 +80,9 @@ const syncEvery = 64 << 20
 
 // Append writes p while earlier data is synced in the background.
 func (f *file) Append(_ context.Context, p []byte) error {
+	if err := f.claim(len(p)); err != nil {
+		return err
+	}
 	n, err := f.Write(p)
 	if f.unsynced += n; err != nil || f.unsynced < syncEvery {
 		return err

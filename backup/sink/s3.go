@@ -265,9 +265,14 @@ func (s *S3) Open(ctx context.Context, name string) (io.ReadCloser, error) {
 
 // Names implements backup.Target.
 func (s *S3) Names(ctx context.Context, dir string) ([]string, error) {
+	return s.NamesWithPrefix(ctx, dir, "")
+}
+
+// NamesWithPrefix returns the results of Names that begin with start.
+func (s *S3) NamesWithPrefix(ctx context.Context, dir, start string) ([]string, error) {
 	prefix := *s.key(dir) + "/"
 	var names []string
-	pages := s3.NewListObjectsV2Paginator(s.client, &s3.ListObjectsV2Input{Bucket: &s.bucket, Prefix: &prefix, Delimiter: aws.String("/")})
+	pages := s3.NewListObjectsV2Paginator(s.client, &s3.ListObjectsV2Input{Bucket: &s.bucket, Prefix: aws.String(prefix + start), Delimiter: aws.String("/")})
 	for pages.HasMorePages() {
 		page, err := pages.NextPage(ctx)
 		if err != nil {
