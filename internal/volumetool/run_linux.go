@@ -26,6 +26,12 @@ func (s *session) run(ctx context.Context) (r Result, err error) {
 		for _, root := range s.Roots {
 			err = errors.Join(err, s.empty(root.Dir))
 		}
+	case OpOmit:
+		for _, root := range s.Roots {
+			err = errors.Join(err, s.omit(root.Dir))
+		}
+	case OpConfirm:
+		_, err = s.eachSwap(confirm)
 	case OpSync:
 		for _, root := range s.Roots {
 			err = errors.Join(err, syncFS(root.Dir))

@@ -177,6 +177,25 @@ func (s *session) swap() (remarks []string, err error) {
 	return remarks, nil
 }
 
+func confirm(w *Swap) error {
+	live, err := inodeOf(w.Live)
+	if err == nil && live != w.Inode {
+		err = errors.New("a container that mounts the storage does not get the restored data")
+	}
+	return err
+}
+
+// omit empties a directory, unless it is missing or its path has a symbolic link.
+func (s *session) omit(dir string) error {
+	switch resolved, err := filepath.EvalSymlinks(dir); {
+	case errors.Is(err, fs.ErrNotExist), err == nil && resolved != dir:
+		return nil
+	case err != nil:
+		return err
+	}
+	return s.empty(dir)
+}
+
 func (s *session) forward(w Swap) error {
 	if w.Inside {
 		return s.moveIn(w)

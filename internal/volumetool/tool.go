@@ -46,6 +46,8 @@ const (
 	OpCount Op = "count"
 	// OpEmpty deletes the contents of Roots.
 	OpEmpty Op = "empty"
+	// OpOmit is OpEmpty, but skips the Roots that are missing or behind a symbolic link.
+	OpOmit Op = "omit"
 	// OpSync flushes the file systems of Roots to disk.
 	OpSync Op = "sync"
 	// OpStage prepares the staged directories of Swaps, and returns the completed Swaps.
@@ -54,6 +56,8 @@ const (
 	OpSettle Op = "settle"
 	// OpSwap puts the staged data of all Swaps in place, or of none. It can be repeated.
 	OpSwap Op = "swap"
+	// OpConfirm fails unless the live directory of each of Swaps is the one that was staged.
+	OpConfirm Op = "confirm"
 	// OpDiscard deletes the staged data of Swaps that is not in place.
 	OpDiscard Op = "discard"
 	// OpGuard unpauses Guard.Containers once its input closes or Guard.Limit has passed.
