@@ -308,13 +308,13 @@ func TopicOf(k EventKind) Topic {
 	switch k {
 	case EventProblemRaised, EventProblemCleared:
 		return TopicProblems
-	case EventSpecAccepted, EventReleaseHealthy, EventReleaseFailed, EventReleasePaused, EventRolledBack,
+	case EventSpecAccepted, EventReleaseHealthy, EventReleaseFailed, EventReleasePaused, EventReleaseResumed, EventRolledBack,
 		EventCanaryStarted, EventCanaryPromoted, EventCanaryAborted, EventCanaryFailed:
 		return TopicDeploys
 	case EventScaledOut, EventScaledIn, EventHeld, EventReleased:
 		return TopicScaling
 	case EventBackupDone, EventBackupPartial, EventBackupFailed, EventDrillPassed, EventDrillFailed, EventPruneFailed,
-		EventRestoreBegun, EventRestored, EventRestoreFailed:
+		EventBackupSkipped, EventRestoreBegun, EventRestored, EventRestoreFailed:
 		return TopicBackups
 	}
 	return ""

@@ -63,6 +63,7 @@ func (cmd CorrectTime) apply(ch *change) error {
 	if cmd.By < 0 {
 		ch.Cluster = setBack(ch.Cluster, was)
 	}
+	ch.followCorrection(cmd.By)
 	ch.event(Event{Kind: EventTimeCorrected, Duration: cmd.By})
 	return nil
 }
@@ -82,11 +83,20 @@ func setBack(c Cluster, was time.Time) Cluster {
 	if c.Onsets.Len() > 0 {
 		c.Onsets = shifted(s, c.Onsets)
 	}
+	if c.Progress.Len() > 0 {
+		c.Progress = shifted(s, c.Progress)
+	}
 	if c.Pairs.Len() > 0 {
 		c.Pairs = shifted(s, c.Pairs)
 	}
 	if c.Storage.Len() > 0 {
 		c.Storage = shifted(s, c.Storage)
+	}
+	if c.Pruning.Len() > 0 {
+		c.Pruning = shifted(s, c.Pruning)
+	}
+	if c.Ledgers.Len() > 0 {
+		c.Ledgers = convert(c.Ledgers, func(l Ledger) Ledger { return l.setBack(s) })
 	}
 	c.Access = c.Access.setBack(s)
 	if c.Archives.Len() > 0 {
@@ -161,6 +171,9 @@ func (cmd SetSpec) apply(ch *change) error {
 	// release.
 	if cmd.By != "" {
 		ch.beginRelease(old, Release{By: cmd.By})
+	}
+	if cmd.By != "" && !cmd.BackedUp {
+		ch.awaitBackups(old)
 	}
 	changed := difference(old, ch.Spec)
 	ch.event(Event{Kind: EventSpecAccepted, Host: cmd.Host, Revision: ch.Spec.Revision, Change: &changed})

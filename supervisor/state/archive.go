@@ -86,6 +86,9 @@ type Chain struct {
 	Began  time.Time `json:"began"`
 	// Closed is zero while the chain has a replication slot.
 	Closed time.Time `json:"closed,omitzero"`
+	// Forked means that another copy of the state has continued the chain. Its files are never
+	// changed or deleted again. It requires format 9.
+	Forked bool `json:"forked,omitempty"`
 	// Copies has one entry for each target. The targets are all buckets, or all
 	// directories on Receiver.
 	Copies []ChainCopy `json:"copies"`

@@ -166,6 +166,9 @@ func (cmd RecordWAL) apply(ch *change) error {
 		if k < 0 || cmd.Copy.End < h.Copies[k].End {
 			return refuse("WAL chain %s has no such target, or has progressed further", h.ID)
 		}
+		if h.Forked {
+			return refuse("WAL chain %s is forked", h.ID)
+		}
 		if head := h.Head(); head.End != 0 && cmd.Copy.Start > head.End {
 			ch.addGap(cmd.Service, h, WALGap{From: head.End, To: cmd.Copy.Start, After: head.Until})
 		}

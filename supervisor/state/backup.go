@@ -277,7 +277,8 @@ func (cmd PostponeRestoreTest) apply(ch *change) error {
 }
 
 // recordBackup adds a backup, and forgets the oldest where there are too many: never
-// one that is known to restore, or one on either side of an unacknowledged drop.
+// one that is known to restore, one that a rollback needs, or one on either side of an
+// unacknowledged drop.
 func (ch *change) recordBackup(r BackupRecord) {
 	ch.Backups = ch.Backups.Put(BackupKey(r.Service, r.ID), r)
 	n, held := 0, map[string]bool{}
@@ -285,6 +286,11 @@ func (ch *change) recordBackup(r BackupRecord) {
 		n++
 		if b.HoldsPruning() {
 			held[b.ID], held[b.Drop.Previous] = true, true
+		}
+	}
+	if n > maxBackups && ch.Supports(StageFormat) {
+		for _, id := range ch.rollbackBackups(r.Service) {
+			held[id] = true
 		}
 	}
 	good, _ := ch.KnownToRestore(r.Service)

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"maps"
 	"path"
 	"slices"
 	"time"
@@ -76,12 +75,6 @@ func (m Mount) Contains(inner Mount) bool {
 	return sameSource(m, inner) || m.Type == "bind" && inner.Type == "bind" && within(inner.Source, m.Source)
 }
 
-// Touches reports whether a container with mount m can write to the storage, or would
-// still see the old files after the storage has been replaced.
-func (m Mount) Touches(storage Mount) bool {
-	return storage.Contains(m) || !m.ReadOnly && m.Contains(storage)
-}
-
 // BackedUpStorage returns the mounts that a service's backups restore, in the order of
 // the compose file. It omits directories inside other selected directories, and returns
 // nil unless the service's backups swap storage.
@@ -98,14 +91,7 @@ func (s Spec) BackedUpStorage(service string) []Mount {
 	} else {
 		selected = slices.DeleteFunc(s.lastingData(service), func(m Mount) bool { return def.Backup.OfDatabase() && isSettings(m) })
 	}
-	var all []Mount
-	for n, m := range selected {
-		nested := slices.ContainsFunc(selected, func(o Mount) bool { return o.Contains(m) && !m.Contains(o) })
-		if !nested && !slices.ContainsFunc(selected[:n], m.containedIn) {
-			all = append(all, m)
-		}
-	}
-	return all
+	return outermost(selected)
 }
 
 func (m Mount) containedIn(outer Mount) bool { return outer.Contains(m) }
@@ -120,91 +106,6 @@ func (s Spec) lastingData(service string) []Mount {
 func isSettings(m Mount) bool {
 	dirs := []string{"/etc", "/usr/local/etc", "/docker-entrypoint-initdb.d"}
 	return m.Type == "bind" && slices.ContainsFunc(dirs, func(dir string) bool { return within(m.Target, dir) })
-}
-
-// BackupOwner returns the first service by name whose file backups include the storage,
-// or "" if there is none.
-func (s Spec) BackupOwner(storage Mount) string {
-	for _, name := range slices.Sorted(maps.Keys(s.Services)) {
-		if s.Services[name].Backup.OfFiles() && slices.ContainsFunc(s.BackedUpStorage(name), storage.containedIn) {
-			return name
-		}
-	}
-	return ""
-}
-
-// Unprotected names the volumes and directories of a service that are in no backup. A
-// dump is taken to cover all storage of its database.
-func (s Spec) Unprotected(service string) (places []string) {
-	if def := s.Services[service]; def.Backup.OfDatabase() || !def.Stateful && !def.OneHost {
-		return nil
-	}
-	for _, m := range s.lastingData(service) {
-		if s.BackupOwner(m) == "" {
-			places = append(places, m.Place())
-		}
-	}
-	return places
-}
-
-// SharesBackups reports whether a service has no backups because all of its data is in
-// the backups of other services.
-func (s Spec) SharesBackups(service string) bool {
-	data := s.lastingData(service)
-	return s.Services[service].Backup == nil && len(data) > 0 && !slices.ContainsFunc(data, func(m Mount) bool { return s.BackupOwner(m) == "" })
-}
-
-// BackupOwners returns the other services whose backups hold data of a service.
-func (s Spec) BackupOwners(service string) (owners []string) {
-	for _, m := range s.DataOf(service) {
-		if owner := s.BackupOwner(m); owner != "" && owner != service && !slices.Contains(owners, owner) {
-			owners = append(owners, owner)
-		}
-	}
-	return owners
-}
-
-// sharedExposure returns the exposure of a service whose data is in other services' backups.
-func (s Spec) sharedExposure(service string) Exposure {
-	for _, owner := range s.BackupOwners(service) {
-		if e := s.targetExposure(s.Services[owner].Backup); e != "" {
-			return e
-		}
-	}
-	return ""
-}
-
-// RecoversAfter returns the services of a lost host that must be recovered before the
-// given one, because their backups hold storage that it mounts. Services that would wait
-// for each other do not wait.
-func (c Cluster) RecoversAfter(service string) []string {
-	return slices.DeleteFunc(c.Spec.BackupOwners(service), func(owner string) bool {
-		home, _ := c.Hosts.Get(c.HomeOf(c.Spec.Services[owner]))
-		return !home.IsLost() || !c.Recoverable(owner) || c.Spec.needsBackupOf(owner, service)
-	})
-}
-
-// needsBackupOf reports whether a service depends on the backups of owner, directly or
-// through other services.
-func (s Spec) needsBackupOf(service, owner string) bool {
-	found := []string{service}
-	for n := 0; n < len(found); n++ {
-		for _, next := range s.BackupOwners(found[n]) {
-			if !slices.Contains(found, next) {
-				found = append(found, next)
-			}
-		}
-	}
-	return slices.Contains(found[1:], owner)
-}
-
-// RecoverableByOwners reports whether all data of a service comes back with the recovery
-// of other services.
-func (c Cluster) RecoverableByOwners(service string) bool {
-	return c.Spec.SharesBackups(service) && !slices.ContainsFunc(c.Spec.BackupOwners(service), func(owner string) bool {
-		home, known := c.Hosts.Get(c.HomeOf(c.Spec.Services[owner]))
-		return !known || home.IsLost() && !c.Recoverable(owner)
-	})
 }
 
 // Unit returns the singular of what r.Rows counts.

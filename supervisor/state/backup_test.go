@@ -44,6 +44,10 @@ func TestTasksThatDoNotFitAreRefused(t *testing.T) {
 		{"another schedule", nil, state.ArmBackup{Service: "web", Schedule: "@daily"}, "another schedule"},
 		{"no such backup", nil, state.BeginTask{Kind: state.TaskRestore, Service: "web", Host: "a", Backup: "web-1"}, "backup web-1 not found"},
 		{"nothing to prune", nil, state.BeginTask{Kind: state.TaskPrune, Service: "web", Host: "a"}, "nothing to remove"},
+		{
+			"a prune under a replaced retention", nil,
+			state.BeginTask{Kind: state.TaskPrune, Service: "web", Host: "a", Backups: []string{"old"}, Policy: 99}, "has replaced the retention",
+		},
 		{"a result of nothing", nil, state.FinishTask{ID: "web.9", Service: "web"}, "was canceled"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -181,6 +181,7 @@ func (cmd Promote) apply(ch *change) error {
 	ch.end(ReleaseSuperseded, "")
 	ch.install(next)
 	ch.beginRelease(old, Release{By: cmd.By})
+	ch.awaitBackups(old)
 	changed := difference(old, ch.Spec)
 	ch.event(Event{Kind: EventCanaryPromoted, Revision: ch.Spec.Revision, By: cmd.By, Change: &changed})
 	return nil
@@ -221,6 +222,9 @@ func (ch *change) endCanary(as CanaryState, why string) {
 		return
 	case CanaryFailed:
 		kind = EventCanaryFailed
+	}
+	if ch.Supports(StageFormat) {
+		ch.retire(ch.Canary.Spec)
 	}
 	ch.event(Event{Kind: kind, Reason: why})
 }

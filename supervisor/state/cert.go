@@ -22,16 +22,34 @@ type Certificate struct {
 	NotBefore   time.Time `json:"not_before"`
 	NotAfter    time.Time `json:"not_after"`
 	// CA is the ACME directory that issued the certificate. It is empty for an
-	// imported certificate, which is not renewed. Meta is the ACME client's
-	// metadata.
+	// imported certificate. Meta is the ACME client's metadata.
 	CA   string `json:"ca,omitempty"`
 	Meta []byte `json:"meta,omitempty"`
 	// RenewAt is the planned renewal time, and Looked is when the CA was last
-	// queried for it.
+	// queried for it. Both are zero for an imported certificate; see RenewalDue.
 	RenewAt time.Time `json:"renew_at,omitzero"`
 	Looked  time.Time `json:"looked,omitzero"`
 	// Since is when the certificate was added to the state.
 	Since time.Time `json:"since"`
+}
+
+// RenewalDue returns when the certificate is replaced if its host name has tls: auto.
+// For an imported certificate, that is after two thirds of its lifetime.
+func (c Certificate) RenewalDue() time.Time {
+	if c.RenewAt.IsZero() {
+		return c.NotBefore.Add(c.NotAfter.Sub(c.NotBefore) / 3 * 2)
+	}
+	return c.RenewAt
+}
+
+// CertificateOf returns the certificate that serves a host name. A name with manual TLS
+// can also be served by a wildcard certificate.
+func (c Cluster) CertificateOf(h SecureHost) (Certificate, bool) {
+	if cert, ok := c.Certificates.Get(h.Name); ok || h.Ordered() {
+		return cert, ok
+	}
+	_, parent, _ := strings.Cut(h.Name, ".")
+	return c.Certificates.Get("*." + parent)
 }
 
 // CertOrder is the order status of a host name's certificate.

@@ -56,6 +56,9 @@ type Cluster struct {
 	// Rollout is the rollout in progress.
 	Releases Table[Release] `json:"releases,omitzero"`
 	Rollout  Rollout        `json:"rollout,omitzero"`
+	// Progress holds the stage of each service that a release or restart is updating. It
+	// requires format 9.
+	Progress Table[Progress] `json:"progress,omitzero"`
 	// Retired lists the images used only by releases that are no longer
 	// retained, oldest first. Every host removes its copies.
 	Retired []string `json:"retired,omitempty"`
@@ -91,6 +94,10 @@ type Cluster struct {
 	TaskResults Table[TaskResult]   `json:"task_results,omitzero"`
 	// Archives holds the continuous backups by service. It requires format 8.
 	Archives Table[Archive] `json:"archives,omitzero"`
+	// Pruning holds the delays of deletions by service. It requires format 9.
+	Pruning Table[Pruning] `json:"pruning,omitzero"`
+	// Ledgers holds the backups that this state has started, by service. It requires format 9.
+	Ledgers Table[Ledger] `json:"ledgers,omitzero"`
 	// LastEvent is the sequence number of the newest event.
 	LastEvent uint64 `json:"last_event"`
 	// Alerts holds the raised alerts by ID. Silences is keyed by subject and
@@ -131,6 +138,9 @@ type FailureStreak struct {
 	// Reason and Host describe the last failure.
 	Reason string `json:"reason"`
 	Host   string `json:"host,omitempty"`
+	// Unstartable is the hash of an earlier definition whose container could not be
+	// started, if that was the last failure. It requires format 9.
+	Unstartable string `json:"unstartable,omitempty"`
 	// TakenSlots lists the slots whose names are used by unmanaged containers.
 	TakenSlots []int `json:"taken_slots,omitempty"`
 }

@@ -68,6 +68,9 @@ type SetSpec struct {
 	// Confirm lists the services that may leave their storage behind. A host without
 	// format 6 has no storage records and ignores it.
 	Confirm *Confirmation `json:"confirm,omitempty"`
+	// BackedUp reports that the backups required before a release were taken or waived, so
+	// that the rollout does not take them. A host without format 9 never takes them.
+	BackedUp bool `json:"backed_up,omitempty"`
 }
 
 // ReportSpecError records why a host's compose file was not applied. An empty
@@ -105,6 +108,9 @@ type Place struct {
 	// Desired is the desired count that the placement was planned for. The
 	// command is rejected if the count has since dropped. It requires format 5.
 	Desired int `json:"desired,omitempty"`
+	// Fallback means that Revision is the service's Cluster.Fallback instead. It requires
+	// format 9.
+	Fallback bool `json:"fallback,omitempty"`
 }
 
 // Observe advances an instance to Starting or Ready, as observed by its host.

@@ -61,6 +61,7 @@ var definitions = []definition{
 	define[StartService]("start_service", 3),
 	define[RestartService]("restart_service", 3),
 	define[FinishRestart]("finish_restart", 3),
+	define[FailRestart]("fail_restart", StageFormat),
 	define[Place]("place", 1),
 	define[Observe]("observe", 1),
 	define[Fail]("fail", 1),
@@ -81,6 +82,10 @@ var definitions = []definition{
 
 	define[FinishRollout]("finish_rollout", 1),
 	define[PauseRollout]("pause_rollout", 1),
+	define[AdvanceStage]("advance_stage", StageFormat),
+	define[StallRollout]("stall_rollout", StageFormat),
+	define[ResumeRollout]("resume_rollout", StageFormat),
+	define[SkipReleaseBackup]("skip_release_backup", StageFormat),
 	define[RollBack]("roll_back", 1),
 	define[StartCanary]("start_canary", 2),
 	define[PlaceCanary]("place_canary", 2),
@@ -111,6 +116,7 @@ var definitions = []definition{
 	define[BeginTask]("begin_task", 2),
 	define[FinishTask]("finish_task", 2),
 	define[AcknowledgeDrop]("acknowledge_drop", 6),
+	define[PruneNow]("prune_now", StageFormat),
 	define[PostponeRestoreTest]("postpone_restore_test", 6),
 	define[VacateService]("vacate_service", 3),
 	define[VacateStorage]("vacate_storage", 8),
@@ -123,6 +129,10 @@ var definitions = []definition{
 	define[RecordReplay]("record_replay", archiveFormat),
 	define[ExpireBases]("expire_bases", archiveFormat),
 	define[ForgetBases]("forget_bases", archiveFormat),
+
+	define[ClaimBackup]("claim_backup", StageFormat),
+	define[ReportUnknownFiles]("report_unknown_files", StageFormat),
+	define[ReconcileBackups]("reconcile_backups", StageFormat),
 
 	define[AssignStandby]("assign_standby", pairFormat),
 	define[PlaceStandby]("place_standby", pairFormat),

@@ -185,6 +185,15 @@ const (
 	EventJobWaiting EventKind = "job_waiting"
 )
 
+// Event kinds for the stages of a release.
+const (
+	// EventReleaseResumed reports that a paused release continues. By is empty if no
+	// operator acted.
+	EventReleaseResumed EventKind = "release_resumed"
+	// EventBackupSkipped reports that a release proceeds without a backup of Service.
+	EventBackupSkipped EventKind = "backup_skipped"
+)
+
 // Certificate events.
 const (
 	EventCertIssued   EventKind = "cert_issued"
@@ -276,7 +285,7 @@ func SeverityOf(k EventKind) Severity {
 		EventCanaryFailed, EventCertFailed, EventBackupFailed, EventDrillFailed, EventRestoreFailed, EventWALGap, EventDataStays:
 		return SeverityError
 	case EventClockSkew, EventTimeCorrected, EventSpecConflict, EventInstanceUnhealthy, EventCheckSuspected, EventReleasePaused,
-		EventRolledBack, EventBackupPartial, EventPruneFailed, EventChainClosed, EventDataSuperseded, EventAdoptionPending, EventProblemRaised:
+		EventRolledBack, EventBackupSkipped, EventBackupPartial, EventPruneFailed, EventChainClosed, EventDataSuperseded, EventAdoptionPending, EventProblemRaised:
 		return SeverityWarning
 	}
 	return SeverityInfo

@@ -10,7 +10,7 @@ import (
 // cannot apply a command that it does not support, so a command is proposed
 // only once every host in the cluster supports it. During a rolling upgrade,
 // new features wait for the last host.
-const Format = 8
+const Format = 9
 
 // Supports reports whether every host supports a format. Fields that require
 // the format take effect only then.
@@ -63,6 +63,9 @@ func (c Cluster) CanPropose(cmd Command) error {
 func (cmd Fail) format() int { return formatIf(cmd.Stopped) }
 
 func (cmd Place) format() int {
+	if cmd.Fallback {
+		return StageFormat
+	}
 	if cmd.Desired > 0 {
 		return 5
 	}

@@ -217,7 +217,7 @@ func (cmd LoseHost) apply(ch *change) error {
 	for _, i := range ch.OnHost(h.Name) {
 		switch {
 		case !i.Active():
-		case ch.ownsData(i.Service):
+		case ch.ownsData(i):
 			stay = append(stay, i.Name)
 		default:
 			why := "its host " + h.Name + " is lost"
@@ -233,11 +233,16 @@ func (cmd LoseHost) apply(ch *change) error {
 	return nil
 }
 
-// ownsData reports whether a service is stateful, either in the current spec or
-// when its instances were placed.
-func (ch *change) ownsData(service string) bool {
-	_, home := ch.Homes.Get(service)
-	return home && !ch.Spec.Services[service].Global || ch.Spec.Services[service].Stateful
+// ownsData reports whether an instance is tied to its host by data: it is stateful, or it is
+// on the home of a definition that has one. A home can outlive the mounts that caused it.
+func (ch *change) ownsData(i Instance) bool {
+	s := ch.Spec.Services[i.Service]
+	home, has := ch.Homes.Get(i.Service)
+	own, known := ch.OwnDefinition(i)
+	if !ch.Supports(StageFormat) {
+		return has && !s.Global || s.Stateful
+	}
+	return own.Stateful || !known && s.Stateful || has && home.Host == i.Host && !s.Global && (s.HasHome() || own.HasHome() || !known)
 }
 
 func (cmd HostReturned) apply(ch *change) error {
@@ -251,6 +256,7 @@ func (cmd HostReturned) apply(ch *change) error {
 	away := ch.now.Sub(h.Lost)
 	ch.event(Event{Kind: EventHostBack, Host: h.Name, Duration: away})
 	ch.reportSuperseded(h)
+	ch.followRecoveries(h)
 	h.Lost, h.Superseded = time.Time{}, nil
 	ch.Hosts = ch.Hosts.Put(h.Name, h)
 	return nil

@@ -152,7 +152,17 @@ func (in *Inputs) orZero() Inputs {
 func (s Spec) Same(other Spec) bool {
 	a, b := s.Inputs.orZero(), other.Inputs.orZero()
 	return s.Hash == other.Hash && s.Source == other.Source && slices.Equal(a.Overrides, b.Overrides) &&
-		maps.Equal(fileIDs(a), fileIDs(b)) && maps.Equal(variableIDs(a), variableIDs(b))
+		maps.Equal(fileIDs(a), fileIDs(b)) && maps.Equal(variableIDs(a), variableIDs(b)) && s.sameSharedMounts(other)
+}
+
+// sameSharedMounts distinguishes a file from its resolution before format 9.
+func (s Spec) sameSharedMounts(other Spec) bool {
+	for name, service := range s.Services {
+		if !slices.Equal(service.SharedMounts, other.Services[name].SharedMounts) {
+			return false
+		}
+	}
+	return true
 }
 
 func fileIDs(in Inputs) map[string]string {

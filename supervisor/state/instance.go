@@ -23,7 +23,10 @@ func (cmd Place) apply(ch *change) error {
 	if !ok {
 		return refuse("service %q not found", cmd.Service)
 	}
-	if cmd.Revision != s.Hash {
+	if cmd.Fallback {
+		s, ok = ch.Fallback(cmd.Service)
+	}
+	if !ok || cmd.Revision != s.Hash {
 		return refuse("%s has a newer definition", cmd.Service)
 	}
 	if scale, _ := ch.Scales.Get(cmd.Service); scale.Wanted() < cmd.Desired {
@@ -40,6 +43,7 @@ func (cmd Place) apply(ch *change) error {
 		i.Role = RoleSpare
 	}
 	ch.Instances = ch.Instances.Put(i.ID, i)
+	ch.rememberRan(s)
 	if s.HasHome() {
 		ch.Homes = ch.Homes.Put(s.Name, Home{Service: s.Name, Host: i.Host})
 	}
@@ -50,7 +54,11 @@ func (cmd Place) apply(ch *change) error {
 func (ch *change) place(s Service, cmd Place) (Instance, error) {
 	h, err := ch.host(cmd.Host)
 	t, vacated := Vacated(ch.Cluster, cmd.Service)
-	switch home, has := ch.Homes.Get(cmd.Service); {
+	home := ch.HomeOf(s)
+	if ch.Supports(groupFormat) {
+		home = ch.HostFor(s)
+	}
+	switch {
 	case err != nil:
 		return Instance{}, err
 	case vacated && t.Swapping():
@@ -61,10 +69,10 @@ func (ch *change) place(s Service, cmd Place) (Instance, error) {
 		return Instance{}, refuse("the primary of %s is being switched", cmd.Service)
 	case h.IsLost():
 		return Instance{}, refuse("host %s is lost", h.Name)
-	case h.Draining && !(s.HasHome() && has):
+	case h.Draining && home == "":
 		return Instance{}, refuse("host %s is being drained", h.Name)
-	case s.HasHome() && has && home.Host != h.Name:
-		return Instance{}, refuse("the data of %s is on %s", cmd.Service, home.Host)
+	case home != "" && home != h.Name:
+		return Instance{}, refuse("the data of %s is on %s", cmd.Service, home)
 	}
 	if i, exists := ch.StandbyOf(cmd.Service); exists && i.Slot == cmd.Slot {
 		return Instance{}, refuse("%s still exists (%s)", i.Name, i.Phase)
@@ -76,7 +84,7 @@ func (ch *change) place(s Service, cmd Place) (Instance, error) {
 		if s.Global && s.Update.StopFirst && i.Host == cmd.Host {
 			return Instance{}, refuse("%s still exists on %s (%s)", i.Name, i.Host, i.Phase)
 		}
-		if s.Stateful {
+		if s.Stateful && !ch.strandedWithoutData(i, s) {
 			return Instance{}, refuse("%s is stateful and %s still exists (%s)", cmd.Service, i.Name, i.Phase)
 		}
 	}
@@ -95,6 +103,14 @@ func (ch *change) place(s Service, cmd Place) (Instance, error) {
 	}
 	ch.Instances = ch.Instances.Put(i.ID, i)
 	return i, nil
+}
+
+// strandedWithoutData reports whether an instance is left on a lost host from before its service
+// became stateful. It stays in the state until the host returns, but cannot harm the data of s.
+func (ch *change) strandedWithoutData(i Instance, s Service) bool {
+	own, known := ch.OwnDefinition(i)
+	return known && !i.Active() && ch.OnLostHost(i) && !own.HasHome() && s.Declared == nil && !s.HasStandby() &&
+		ch.Supports(StageFormat)
 }
 
 func (cmd Observe) apply(ch *change) error {
@@ -159,19 +175,7 @@ func (cmd Fail) apply(ch *change) error {
 		ch.returnAdopted(i, cmd.Reason)
 		return nil
 	}
-	f, _ := ch.Failures.Get(i.Service)
-	served := i.Phase == Ready && ch.now.Sub(i.PhaseAt) >= streakEnds
-	if served || ch.now.Sub(f.Last) >= streakExpiry {
-		f.Count = 0
-	}
-	f = FailureStreak{Service: i.Service, Count: f.Count + 1, Last: ch.now, Reason: cmd.Reason, Host: i.Host, TakenSlots: f.TakenSlots}
-	if cmd.NameTaken && !slices.Contains(f.TakenSlots, i.Slot) {
-		// The next instance gets another name and needs no backoff.
-		f.Count--
-		f.TakenSlots = append(slices.Clone(f.TakenSlots), i.Slot)
-	}
-	f.Retry = ch.now.Add(Backoff(f.Count))
-	ch.Failures = ch.Failures.Put(i.Service, f)
+	f := ch.extendStreak(i, cmd)
 	// A failure that was not the instance's fault does not count as a run.
 	if cmd.NameTaken || cmd.Blameless || !(jobs{ch}).fail(i, cmd.Reason) {
 		ch.countAgainstRelease(i, cmd)
@@ -184,6 +188,28 @@ func (cmd Fail) apply(ch *change) error {
 	failed.Reason, failed.Failures, failed.RetryIn = cmd.Reason, f.Count, f.Retry.Sub(ch.now)
 	ch.event(failed)
 	return nil
+}
+
+// extendStreak adds a failure to the streak of its service, and returns the streak.
+func (ch *change) extendStreak(i Instance, cmd Fail) FailureStreak {
+	f, _ := ch.Failures.Get(i.Service)
+	served := i.Phase == Ready && ch.now.Sub(i.PhaseAt) >= streakEnds
+	if served || ch.now.Sub(f.Last) >= streakExpiry {
+		f.Count = 0
+	}
+	f = FailureStreak{Service: i.Service, Count: f.Count + 1, Last: ch.now, Reason: cmd.Reason, Host: i.Host, TakenSlots: f.TakenSlots}
+	if cmd.NameTaken && !slices.Contains(f.TakenSlots, i.Slot) {
+		// The next instance gets another name and needs no backoff.
+		f.Count--
+		f.TakenSlots = append(slices.Clone(f.TakenSlots), i.Slot)
+	}
+	unstartable := i.Phase == Assigned && !cmd.Blameless && !cmd.NameTaken
+	if unstartable && i.Revision != ch.Spec.Services[i.Service].Hash && ch.Supports(StageFormat) {
+		f.Unstartable = i.Revision
+	}
+	f.Retry = ch.now.Add(Backoff(f.Count))
+	ch.Failures = ch.Failures.Put(i.Service, f)
+	return f
 }
 
 // replacementDelay is the time allowed for the leader to notice a failure and

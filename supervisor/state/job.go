@@ -116,7 +116,7 @@ type jobs struct{ *change }
 // markDue makes the jobs of a spec due that has come into force. After a rollback
 // they do not run: they have run for that spec, and running them again does not
 // undo what was done since. Workers do run; see demandWorker.
-func (ch jobs) markDue(back bool) {
+func (ch jobs) markDue(old Spec, back bool) {
 	for _, name := range slices.Sorted(maps.Keys(ch.Spec.Services)) {
 		s := ch.Spec.Services[name]
 		if s.Job == nil {
@@ -136,6 +136,8 @@ func (ch jobs) markDue(back bool) {
 		run := JobRun{Service: name, Revision: ch.Spec.Revision, Due: ch.now}
 		if back {
 			run.State, run.Ended = JobCompleted, ch.now
+		} else if running, ok := ch.reusableRun(s, old); ok {
+			run.Due, run.Failures = running.Due, running.Failures
 		}
 		ch.Jobs = ch.Jobs.Put(name, run)
 		if s.Once() && !back && !ch.Rollout.Of(name) {
@@ -143,6 +145,43 @@ func (ch jobs) markDue(back bool) {
 			slices.Sort(ch.Rollout.Services)
 		}
 	}
+}
+
+// reusableRun returns the run in progress, if its result also holds for the new spec: neither
+// the job nor anything that it works on has changed.
+func (ch jobs) reusableRun(s Service, old Spec) (JobRun, bool) {
+	run, _ := ch.Jobs.Get(s.Name)
+	if !ch.Supports(StageFormat) || run.State != "" || len(run.Args) > 0 {
+		return run, false
+	}
+	for name, other := range ch.Spec.Services {
+		used := other.Database != nil || slices.ContainsFunc(s.DependsOn, func(d Dependency) bool { return d.Service == name })
+		if used && other.Hash != old.Services[name].Hash {
+			return run, false
+		}
+	}
+	for i := range ch.InRole(s.Name, RoleJob) {
+		if i.Active() && run.belongs(i, s) {
+			return run, true
+		}
+	}
+	return run, false
+}
+
+// retry makes a job or worker due again if its last run has failed the release.
+func (ch jobs) retry(service string) {
+	if exit, _ := ch.ExitOf(service); exit.Regressed {
+		ch.resumeWorker(service)
+	}
+	if run, _ := ch.Jobs.Get(service); run.State == JobFailed && !run.Again && !ch.Spec.Services[service].Scheduled() {
+		ch.Jobs = ch.Jobs.Put(service, JobRun{Service: service, Revision: ch.Spec.Revision, Due: ch.now})
+	}
+}
+
+// MayComplete reports whether a clean exit completes an instance. The run of a job does,
+// even if a later revision has removed the job.
+func (c Cluster) MayComplete(i Instance) bool {
+	return c.MayExit(i.Service) || i.Role == RoleJob && c.Supports(StageFormat)
 }
 
 func (cmd Complete) apply(ch *change) error {
@@ -153,7 +192,7 @@ func (cmd Complete) apply(ch *change) error {
 		return refuse("instance %q not found", cmd.ID)
 	case !i.Active():
 		return refuse("%s is %s and cannot complete", i.Name, i.Phase)
-	case s.Job == nil:
+	case s.Job == nil && !ch.MayComplete(i):
 		return refuse("%s is not a job", i.Service)
 	}
 	completed := instanceEvent(EventJobCompleted, i)

@@ -86,11 +86,15 @@ func (c Cluster) Working(service string) int {
 }
 
 // incompleteInRollout returns a long-running service of the rollout that has fewer
-// working instances than desired, or "" if there is none.
-func (c Cluster) incompleteInRollout() string {
+// working instances than desired, or "" if there is none. full is as in FinishRollout.
+func (c Cluster) incompleteInRollout(full bool) string {
 	for _, name := range c.Rollout.Services {
 		scale, _ := c.Scales.Get(name)
-		if !c.Spec.Services[name].Once() && !c.Completed(name) && c.Working(name) < scale.Wanted() {
+		s, want := c.Spec.Services[name], scale.Wanted()
+		if full && s.Autoscale != nil {
+			want = min(want, s.Autoscale.Min)
+		}
+		if !s.Once() && !c.Completed(name) && c.Working(name) < want {
 			return name
 		}
 	}
@@ -98,6 +102,9 @@ func (c Cluster) incompleteInRollout() string {
 }
 
 func (cmd FinishRollout) format() int {
+	if cmd.Full {
+		return StageFormat
+	}
 	if cmd.Verify {
 		return 6
 	}

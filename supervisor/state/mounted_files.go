@@ -3,18 +3,19 @@ package state
 import "maps"
 
 // Compatible returns spec in a form that all hosts support, if only its
-// MountedFiles prevent that. Before format 7, such a file made a service stateful,
+// SharedMounts or MountedFiles prevent that. Before format 7, such a file made a service stateful,
 // and a compose file that worked must stay deployable during an upgrade.
 func (c Cluster) Compatible(spec Spec) Spec {
-	if c.Supports(7) {
+	if c.Supports(groupFormat) {
 		return spec
 	}
 	spec.Services = maps.Clone(spec.Services)
 	for name, s := range spec.Services {
-		if len(s.MountedFiles) > 0 && s.Autoscale == nil && s.Replicas <= 1 {
+		s.SharedMounts = nil
+		if len(s.MountedFiles) > 0 && !c.Supports(7) && s.Autoscale == nil && s.Replicas <= 1 {
 			s.Stateful, s.MountedFiles = true, nil
-			spec.Services[name] = s
 		}
+		spec.Services[name] = s
 	}
 	return spec
 }

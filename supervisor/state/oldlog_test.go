@@ -25,7 +25,7 @@ var writeOldLog = flag.Bool("write-old-log", false, "write the log of this versi
 // new one instead.
 func TestOldLogsGiveTheStateTheyGave(t *testing.T) {
 	if *writeOldLog {
-		keepOldLog(t, filepath.Join("testdata", "v5-placements"))
+		keepOldLog(t, filepath.Join("testdata", "v9-stages"))
 	}
 	logs, err := filepath.Glob("testdata/v*.log")
 	if err != nil || len(logs) == 0 {
@@ -115,13 +115,35 @@ func keepOldLog(t *testing.T, path string) {
 			t.Fatal(errs)
 		}
 	}
-	commit(state.CreateCluster{ID: "c1"}, state.RegisterHost{Name: "a", Address: "127.0.0.1", CPUs: 2, Memory: 4 << 30, Format: 5})
-	commit(state.SetSpec{By: "a deploy", Spec: state.Spec{Hash: "1", Services: map[string]state.Service{"web": {Name: "web", Hash: "1", Replicas: 1}}}})
-	commit(state.Place{Service: "web", Slot: 1, Host: "a", Revision: "1", Why: "wanted", Desired: 1})
+	commitStages(commit)
 	if err := os.WriteFile(path+".log", log.Bytes(), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(path+".state.json", []byte(indented(t, bytesOf(t, c))+"\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// commitStages commits a release that passes through every command of format 9.
+func commitStages(commit func(...state.Command)) {
+	spec := func(hash string) state.Spec {
+		return state.Spec{Hash: hash, Services: map[string]state.Service{
+			"web": {Name: "web", Hash: hash, Replicas: 1, Container: state.Container{Image: "web:" + hash}},
+			"db":  {Name: "db", Hash: hash, Replicas: 1, Stateful: true, Backup: &state.Backup{Engine: "postgres", BeforeDeploy: true}},
+		}}
+	}
+	commit(state.CreateCluster{ID: "c1"}, state.RegisterHost{Name: "a", Address: "127.0.0.1", CPUs: 2, Memory: 4 << 30, Format: 9})
+	commit(state.SetSpec{By: "a deploy", Spec: spec("1"), BackedUp: true})
+	commit(state.Place{Service: "db", Slot: 1, Host: "a", Revision: "1", Why: "wanted", Desired: 1})
+	commit(state.FinishRollout{Revision: 1, Full: true})
+	commit(state.RestartService{Service: "web", By: "root"}, state.FailRestart{Service: "web", Why: "no progress"})
+	commit(state.SetSpec{By: "an edit", Spec: spec("2"), Base: 1})
+	commit(state.AdvanceStage{Service: "web", Revision: 2, Stage: state.StageBackups})
+	commit(state.Place{Service: "web", Slot: 1, Host: "a", Revision: "1", Why: "wanted", Fallback: true})
+	commit(state.Fail{ID: "web-1.8", Reason: "no such image"})
+	commit(state.Drain{ID: "db-1.3", Why: "outdated"}, state.Gone{ID: "db-1.3"})
+	commit(state.PauseRollout{Revision: 2, Why: "failed"})
+	commit(state.ResumeRollout{Revision: 2, By: "root"}, state.SkipReleaseBackup{Revision: 2, Service: "db", Why: "waived"})
+	commit(state.AdvanceStage{Service: "web", Revision: 2, Stage: state.StageReplacement, Left: 1})
+	commit(state.StallRollout{Revision: 2, Why: "no progress"})
 }

@@ -58,6 +58,9 @@ func (cmd PlaceStandby) apply(ch *change) error {
 	s, defined := ch.Spec.Services[cmd.Service]
 	h, _ := ch.Hosts.Get(p.Standby.Host)
 	other, exists := ch.StandbyOf(cmd.Service)
+	if old, ok := ch.Fallback(cmd.Service); ok && old.Hash == cmd.Revision {
+		s = old
+	}
 	switch {
 	case !defined || s.Hash != cmd.Revision:
 		return refuse("%s has a newer definition", cmd.Service)

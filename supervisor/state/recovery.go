@@ -154,25 +154,6 @@ const (
 	ExposurePartialBackup Exposure = "partial_backup"
 )
 
-// ExposureOf returns why the data of a service could not be recovered after the
-// loss of its host. It returns "" if it could, or if the service has no data.
-func (s Spec) ExposureOf(service string) Exposure {
-	switch def := s.Services[service]; {
-	case !def.HasHome() || len(s.DataOf(service)) == 0:
-		return ""
-	case !def.Stateful && !def.OneHost:
-		return ExposureWritableFile
-	case s.SharesBackups(service):
-		return s.sharedExposure(service)
-	case def.Backup == nil:
-		return ExposureNoBackup
-	case len(s.Unprotected(service)) > 0:
-		return ExposurePartialBackup
-	default:
-		return s.targetExposure(def.Backup)
-	}
-}
-
 // targetExposure returns why no other host could read the backups, or "" if one could.
 func (s Spec) targetExposure(b *Backup) Exposure {
 	switch {

@@ -38,8 +38,8 @@ const (
 	// ReleaseFailed means that instances failed and the release was rolled
 	// back.
 	ReleaseFailed ReleaseState = "failed"
-	// ReleasePaused means that instances failed and the release is waiting for
-	// an operator.
+	// ReleasePaused means that the release failed and is waiting for an operator,
+	// or that it has missed its deadline.
 	ReleasePaused ReleaseState = "paused"
 	// ReleaseSuperseded means that another release arrived before this one
 	// finished.
@@ -66,6 +66,17 @@ type Rollout struct {
 	// Routes is the Raft log index that every host's nginx must have applied, or 0 if the
 	// release changes no site. It requires format 7.
 	Routes uint64 `json:"routes,omitempty"`
+
+	// The remaining fields require format 9.
+
+	// Stalled reports whether the rollout has missed its deadline. It is still active.
+	Stalled bool `json:"stalled,omitempty"`
+	// Resumed is when the rollout last continued after a pause or a stall.
+	Resumed time.Time `json:"resumed,omitzero"`
+	// Backups lists the services whose backup must finish before anything is replaced.
+	Backups []string `json:"backups,omitempty"`
+	// Ran maps a stateful service to the definition that was last placed on its data.
+	Ran map[string]string `json:"ran,omitempty"`
 }
 
 // Active reports whether a rollout is in progress and not paused.
@@ -84,10 +95,13 @@ type FinishRollout struct {
 	// Verify rejects the command if a service of the rollout has lost an instance since
 	// the command was planned. It requires format 6.
 	Verify bool `json:"verify,omitempty"`
+	// Full reports that an autoscaler wants more instances than fit. Verify then expects only
+	// the minimum of autoscaled services. It requires format 9.
+	Full bool `json:"full,omitempty"`
 }
 
-// PauseRollout pauses a rollout until an operator continues with another edit
-// or a rollback.
+// PauseRollout pauses a failed rollout until an operator resumes it, deploys
+// another revision or rolls back.
 type PauseRollout struct {
 	Revision uint64 `json:"revision"`
 	Why      string `json:"why"`
@@ -127,7 +141,12 @@ func (ch *change) beginRelease(old Spec, r Release) {
 	}
 	r.Revision, r.At, r.Spec, r.State = ch.Spec.Revision, ch.now, ch.Spec, ReleaseRolling
 	r.Change = difference(old, ch.Spec).String()
-	ch.Rollout = Rollout{Revision: r.Revision, Began: ch.now, Good: good}
+	ch.Rollout = Rollout{Revision: r.Revision, Began: ch.now, Good: good, Ran: before.Ran}
+	if before.Revision == 0 {
+		for _, s := range old.Services {
+			ch.rememberRan(s)
+		}
+	}
 	if r.Back != 0 {
 		ch.Rollout.Good, ch.Rollout.Back = r.Back, true
 	}
@@ -139,9 +158,11 @@ func (ch *change) beginRelease(old Spec, r Release) {
 		}
 	}
 	if len(ch.Rollout.Services) > 0 {
-		jobs{ch}.markDue(r.Back != 0)
+		jobs{ch}.markDue(old, r.Back != 0)
 	}
 	ch.awaitAddedReplicas(old)
+	ch.forgetProgress(before.Services...)
+	ch.forgetProgress(ch.Rollout.Services...)
 	ch.awaitSites(old, before.Routes != 0)
 	if len(ch.Rollout.Services) == 0 && ch.Rollout.Routes == 0 {
 		r.State, r.Ended, ch.Rollout = ReleaseHealthy, ch.now, Rollout{}
@@ -156,20 +177,39 @@ func (ch *change) keep(r Release) {
 		if ch.Releases.Len() <= maxReleases {
 			return
 		}
-		if old.Revision != ch.Rollout.Good && old.Revision != ch.Spec.Revision {
+		if old.Revision != ch.Rollout.Good && old.Revision != ch.Spec.Revision && !ch.definesRunningJob(old.Revision) {
 			ch.Releases = ch.Releases.Delete(key)
-			ch.retire(old)
+			ch.retire(old.Spec)
 		}
 	}
+}
+
+// definesRunningJob reports whether a revision is the newest one with the definition of a running job.
+func (c Cluster) definesRunningJob(revision uint64) bool {
+	for i := range c.Instances.Values() {
+		if i.Role != RoleJob || !i.Active() {
+			continue
+		}
+		var newest uint64
+		for r := range c.Releases.Values() {
+			if r.Spec.Services[i.Service].Hash == i.Revision {
+				newest = r.Revision
+			}
+		}
+		if newest == revision {
+			return c.Supports(StageFormat)
+		}
+	}
+	return false
 }
 
 // maxRetired is the maximum number of images listed for removal.
 const maxRetired = 50
 
-// retire lists for removal the images that only the dropped release r used.
-func (ch *change) retire(r Release) {
-	for _, name := range slices.Sorted(maps.Keys(r.Spec.Services)) {
-		for _, image := range r.Spec.Services[name].Container.Calls() {
+// retire lists for removal the images that only a dropped release or canary used.
+func (ch *change) retire(dropped Spec) {
+	for _, name := range slices.Sorted(maps.Keys(dropped.Services)) {
+		for _, image := range dropped.Services[name].Container.Calls() {
 			if image != "" && !ch.Keeps(image) && !slices.Contains(ch.Retired, image) {
 				retired := append(slices.Clone(ch.Retired), image)
 				ch.Retired = retired[max(0, len(retired)-maxRetired):]
@@ -178,7 +218,7 @@ func (ch *change) retire(r Release) {
 	}
 }
 
-// Keeps reports whether the active spec or a retained release uses an image.
+// Keeps reports whether the active spec, a running canary or a retained release uses an image.
 func (c Cluster) Keeps(image string) bool {
 	has := func(s Spec) bool {
 		for _, service := range s.Services {
@@ -193,7 +233,7 @@ func (c Cluster) Keeps(image string) bool {
 			return true
 		}
 	}
-	return has(c.Spec)
+	return has(c.Spec) || c.Canary.Active() && has(c.Canary.Spec)
 }
 
 // end closes the active release if it is still open.
@@ -211,6 +251,7 @@ func (ch *change) install(s Spec) {
 	old := ch.Spec
 	ch.Spec = ch.WithStorage(s)
 	ch.Spec.Revision = old.Revision + 1
+	ch.followGroups(old)
 	ch.followStorage(old)
 	for _, name := range slices.Sorted(maps.Keys(ch.Spec.Services)) {
 		_, known := old.Services[name]
@@ -229,9 +270,11 @@ func (ch *change) install(s Spec) {
 			ch.Suspicions = ch.Suspicions.Delete(name)
 			ch.Takeovers = ch.Takeovers.Delete(name)
 			ch.Jobs = ch.Jobs.Delete(name)
+			ch.forgetProgress(name)
 		}
 	}
 	ch.followReceivers()
+	ch.followRetention(old)
 }
 
 func (ch *change) rolling(revision uint64) error {
@@ -245,13 +288,14 @@ func (cmd FinishRollout) apply(ch *change) error {
 	if err := ch.rolling(cmd.Revision); err != nil {
 		return err
 	}
-	if name := ch.incompleteInRollout(); cmd.Verify && name != "" {
+	if name := ch.incompleteInRollout(cmd.Full); cmd.Verify && name != "" {
 		return refuse("%s has fewer working instances than desired", name)
 	}
 	took := ch.now.Sub(ch.Rollout.Began)
 	ch.end(ReleaseHealthy, "")
 	replaced := ch.Rollout.Services
 	ch.Rollout = Rollout{}
+	ch.forgetProgress(replaced...)
 	ch.event(Event{Kind: EventReleaseHealthy, Revision: cmd.Revision, Duration: took})
 	ch.restartDependents(replaced)
 	return nil
@@ -264,10 +308,14 @@ func (cmd PauseRollout) apply(ch *change) error {
 	if ch.Rollout.Paused {
 		return refuse("revision %d is already paused", cmd.Revision)
 	}
-	ch.Rollout.Paused = true
-	ch.end(ReleasePaused, cmd.Why)
-	ch.event(Event{Kind: EventReleasePaused, Revision: cmd.Revision, Reason: cmd.Why})
+	ch.pause(cmd.Why)
 	return nil
+}
+
+func (ch *change) pause(why string) {
+	ch.Rollout.Paused, ch.Rollout.Stalled = true, false
+	ch.end(ReleasePaused, why)
+	ch.event(Event{Kind: EventReleasePaused, Revision: ch.Rollout.Revision, Reason: why})
 }
 
 func (cmd RollBack) apply(ch *change) error {

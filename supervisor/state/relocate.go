@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"fmt"
+	"slices"
 )
 
 // Relocates reports whether a task of this kind moves a service's data to
@@ -29,11 +30,19 @@ func (cmd VacateService) apply(ch *change) error {
 // Vacated returns the task during which no instance of a service may run, if
 // there is one.
 func Vacated(c Cluster, service string) (Task, bool) {
-	t, ok := c.Tasks.Get(service)
+	t, ok := c.taskOn(service)
 	if swap, swapping := c.swapOf(service); swapping && !t.Vacant {
 		return swap, true
 	}
 	return t, ok && t.Vacant
+}
+
+// taskOn returns the task of a service, or the move that takes it along.
+func (c Cluster) taskOn(service string) (Task, bool) {
+	if t, busy := c.Tasks.Get(service); busy {
+		return t, true
+	}
+	return c.MoveOf(service)
 }
 
 // beginRelocation assigns a host the task of taking over a service's data.
@@ -42,8 +51,10 @@ func (ch *change) beginRelocation(t Task) error {
 	home, has := ch.Homes.Get(t.Service)
 	t.Source, t.Vacant = home.Host, t.Kind == TaskRecover
 	_, known := ch.FindBackup(t.Backup)
+	grouped := t.Kind == TaskMove && ch.Supports(groupFormat)
 	switch returned := sourceReturned(ch.Cluster, t); {
-	case !ok || !s.Stateful && !(t.Empty && s.HasHome()) && !(t.Kind == TaskRecover && s.OneHost && s.Backup.SwapsStorage()):
+	case !ok || !s.Stateful && !(t.Empty && s.HasHome()) && !(grouped && s.OneHost) &&
+		!(t.Kind == TaskRecover && s.OneHost && s.Backup.SwapsStorage()):
 		return refuse("%s is not a stateful service", t.Service)
 	case has && home.Host == t.Host:
 		return refuse("the data of %s is already on %s", t.Service, t.Host)
@@ -56,6 +67,11 @@ func (ch *change) beginRelocation(t Task) error {
 	case t.Kind == TaskRecover && !known && !t.Empty:
 		return refuse("backup %s not found", t.Backup)
 	}
+	if grouped {
+		if err := ch.beginTransfer(&t); err != nil {
+			return err
+		}
+	}
 	if swap, busy := ch.Tasks.Get(t.Service); busy {
 		if err := (FinishTask{ID: swap.ID, Service: swap.Service, Error: "its host " + swap.Host + " is lost"}).apply(ch); err != nil {
 			return err
@@ -64,7 +80,7 @@ func (ch *change) beginRelocation(t Task) error {
 	ch.Tasks = ch.Tasks.Put(t.Service, t)
 	e := t.relocationEvent(EventDataLeaving)
 	if t.Empty && ch.RecoverableByOwners(t.Service) {
-		e.Detail = "the storage that it shares with other services"
+		e.Detail = sharedStorageDetail
 	}
 	ch.event(e)
 	return nil
@@ -98,17 +114,29 @@ func (t Task) Obstacle(c Cluster) string {
 		return fmt.Sprintf("the data of %s is on %s by now", t.Service, home.Host)
 	case t.Kind == TaskRecover:
 		return sourceReturned(c, t)
-	case !has || source.IsLost():
+	case !has || source.IsLost() && !c.inFinalCopy(t):
 		return fmt.Sprintf("host %s, which has the data, is lost", t.Source)
+	case c.Supports(groupFormat):
+		return c.transferObstacle(t)
 	}
 	return ""
+}
+
+// inFinalCopy reports whether nothing writes to the data of a move anymore. Only the destination
+// then knows whether its copy is complete, so the loss of the source does not end the move.
+func (c Cluster) inFinalCopy(t Task) bool {
+	return c.Supports(groupFormat) && t.Vacant && len(c.Remaining(t)) == 0
 }
 
 // endRelocation assigns a service's data to its new host if the task succeeded.
 // Otherwise it returns the reason the data stays.
 func (ch *change) endRelocation(t Task, cmd FinishTask) (failed string) {
 	failed = cmp.Or(cmd.Error, t.Obstacle(ch.Cluster))
-	for i := range ch.Of(t.Service) {
+	left := slices.Collect(ch.Of(t.Service))
+	if t.Kind == TaskMove {
+		left = ch.Remaining(t)
+	}
+	for _, i := range left {
 		if t.Kind == TaskMove || i.Host != t.Source {
 			failed = cmp.Or(failed, i.Name+" is still there")
 		}
@@ -124,7 +152,7 @@ func (ch *change) endRelocation(t Task, cmd FinishTask) (failed string) {
 		e.Kind = EventDataRecovered
 		ch.supersede(t)
 	}
-	for i := range ch.Of(t.Service) {
+	for _, i := range left {
 		// The instance is on the lost host, which removes its container when it
 		// returns.
 		ch.Instances = ch.Instances.Delete(i.ID)
@@ -132,6 +160,7 @@ func (ch *change) endRelocation(t Task, cmd FinishTask) (failed string) {
 	ch.Failures = ch.Failures.Delete(t.Service)
 	ch.Homes = ch.Homes.Put(t.Service, Home{Service: t.Service, Host: t.Host})
 	ch.moveStorage(t.Service, t.Host, t.Kind == TaskRecover)
+	ch.endTransfer(t)
 	ch.event(e)
 	return ""
 }

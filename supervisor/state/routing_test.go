@@ -66,7 +66,7 @@ func TestGlobalAndMountedFilesInTheState(t *testing.T) {
 	commit(state.Place{Service: "web", Slot: 1, Host: "b", Revision: "1"})
 	id, volume := state.InstanceID("web", 1, c.Index), state.Mount{Type: "volume", Source: strings.Repeat("a", 64), Target: "/data"}
 	commit(state.Observe{ID: id, Phase: state.Ready, Container: "c"}, state.RecordStorage{ID: id, Mounts: []state.Mount{volume}})
-	if web := c.Spec.Services["web"]; !web.Stateful || !web.Container.MountsSource(volume) || c.HomeOf(web) != "b" {
+	if web := c.Spec.Services["web"]; !web.Stateful || !volume.Within(web.Container.Mounts) || c.HomeOf(web) != "b" {
 		t.Errorf("the anonymous volume is not kept: %+v", web)
 	}
 	if *writeGlobalLog {

@@ -88,6 +88,9 @@ type Service struct {
 	// stateful. The service may have changed them, so it stays on their host. It
 	// requires format 7.
 	MountedFiles []string `json:"mounted_files,omitempty"`
+	// SharedMounts lists the sources with x-shared: any that the service reads, or writes to
+	// although it has a home. It is part of no hash, and requires format 9.
+	SharedMounts []string `json:"shared_mounts,omitempty"`
 	// Global services run one instance on each eligible host, whatever Replicas
 	// is. It requires format 7.
 	Global bool `json:"global,omitempty"`

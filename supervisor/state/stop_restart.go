@@ -31,8 +31,8 @@ const (
 	RestartRolling RestartState = "rolling"
 	// RestartDone means that all instances have been replaced and are serving.
 	RestartDone RestartState = "done"
-	// RestartFailed means that new instances failed and the remaining old ones
-	// were kept.
+	// RestartFailed means that new instances failed or the deadline passed, and
+	// the remaining old instances were kept.
 	RestartFailed RestartState = "failed"
 	// RestartSuperseded means that a release or a stop intervened.
 	RestartSuperseded RestartState = "superseded"
@@ -121,7 +121,7 @@ func (cmd RestartService) apply(ch *change) error {
 	case scale.Restarting():
 		return refuse("%s is already being restarted by %s", cmd.Service, scale.Restart.By)
 	case ch.Rollout.Paused && ch.Rollout.Of(cmd.Service):
-		return refuse("the rollout of revision %d is paused, and a restart would resume it; deploy another revision or roll back first", ch.Rollout.Revision)
+		return refuse("the rollout of revision %d is paused; resume it, deploy another revision or roll back first", ch.Rollout.Revision)
 	case ch.Rollout.Of(cmd.Service):
 		return refuse("revision %d is being rolled out, which replaces the instances of %s", ch.Rollout.Revision, cmd.Service)
 	}
@@ -184,6 +184,9 @@ func (ch *change) endRestart(service string, as RestartState, why string) {
 	r.State, r.Why, r.Ended = as, why, ch.now
 	scale.Restart = &r
 	ch.Scales = ch.Scales.Put(service, scale)
+	if !ch.Rollout.Of(service) {
+		ch.forgetProgress(service)
+	}
 	ch.event(Event{Kind: EventServiceRestarted, Service: service, By: r.By, Reason: why, Duration: ch.now.Sub(r.Began), Severity: severityOfRestart(as)})
 }
 

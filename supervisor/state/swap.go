@@ -46,7 +46,13 @@ func (c Cluster) StoppedBy(t Task, service string) bool {
 	if home := c.HomeOf(s); home != "" && home != t.Host {
 		return false
 	}
-	return slices.ContainsFunc(s.Container.Mounts, func(m Mount) bool { return slices.ContainsFunc(t.Storage, m.Touches) })
+	return slices.ContainsFunc(s.Container.Mounts, func(m Mount) bool { return slices.ContainsFunc(t.Storage, m.affectedBySwap) })
+}
+
+// affectedBySwap reports whether a container with mount m can write to the storage, or would
+// still see the old files after the storage has been replaced.
+func (m Mount) affectedBySwap(storage Mount) bool {
+	return storage.Contains(m) || !m.ReadOnly && m.Contains(storage)
 }
 
 // swapOf returns the restore that is replacing storage of a service.

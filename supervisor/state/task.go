@@ -58,6 +58,8 @@ type Task struct {
 	// Storage lists the volumes and directories that a restore is replacing. No service
 	// that mounts them may run. It requires format 8.
 	Storage []Mount `json:"storage,omitempty"`
+	// Transfer is what a move takes along.
+	Transfer Transfer `json:"transfer,omitzero"`
 }
 
 // RestoreOptions selects what to restore and how to verify it first. It
@@ -75,6 +77,8 @@ type RestoreOptions struct {
 	SignedBy string `json:"signed_by,omitempty"`
 	// Empty makes a recovery start the service without data. It requires format 6.
 	Empty bool `json:"empty,omitempty"`
+	// Join lets a move switch to the destination's copy of shared storage. It requires format 9.
+	Join bool `json:"join,omitempty"`
 }
 
 // TaskResult is the result of a task. The most recent results are retained.
@@ -100,6 +104,9 @@ type BeginTask struct {
 	To      string   `json:"to,omitempty"`
 	By      string   `json:"by"`
 	Before  uint64   `json:"before,omitempty"`
+	// Policy is the revision whose retention has selected the backups of a prune. If it is set,
+	// the command is rejected once another revision is active. It requires format 9.
+	Policy uint64 `json:"policy,omitempty"`
 	RestoreOptions
 	// Due is the due time of a scheduled run, and Next is the following one.
 	// The command is rejected if a run has already started for Due, so each due
@@ -132,6 +139,9 @@ type FinishTask struct {
 }
 
 func (cmd BeginTask) format() int {
+	if cmd.Join || cmd.Policy != 0 {
+		return groupFormat
+	}
 	if isPoint(cmd.Backup) {
 		return archiveFormat
 	}
@@ -172,7 +182,7 @@ func (cmd BeginTask) apply(ch *change) error {
 	if h.IsLost() {
 		return refuse("host %s is lost", h.Name)
 	}
-	if t, busy := ch.Tasks.Get(cmd.Service); busy && !(cmd.Kind == TaskRecover && ch.strandedSwap(t)) {
+	if t, busy := ch.taskOn(cmd.Service); busy && !(cmd.Kind == TaskRecover && ch.strandedSwap(t)) {
 		return refuse("a %s of %s is in progress (%s)", t.Kind, t.Service, t.ID)
 	}
 	t := Task{
@@ -194,13 +204,8 @@ func (cmd BeginTask) apply(ch *change) error {
 		}
 		t.Backup = BackupID(cmd.Service, ch.now, ch.index)
 	case TaskDrill, TaskRestore:
-		_, known := ch.FindBackup(cmd.Backup)
-		switch {
-		case cmd.From != "" && cmd.Kind == TaskRestore && !cmd.Trust:
-			return refuse("the cluster has no record of the backup in %s", cmd.From)
-		case cmd.From != "" && cmd.Kind == TaskRestore:
-		case !known:
-			return refuse("backup %s not found", cmd.Backup)
+		if err := cmd.checkSource(ch); err != nil {
+			return err
 		}
 		if cmd.Kind == TaskDrill && !cmd.Due.IsZero() {
 			if line.VerifyNext.IsZero() || cmd.Due.Before(line.VerifyNext) {
@@ -209,8 +214,8 @@ func (cmd BeginTask) apply(ch *change) error {
 			line.VerifyNext = cmd.Next
 		}
 	case TaskPrune:
-		if len(cmd.Backups) == 0 {
-			return refuse("there is nothing to remove")
+		if err := cmd.checkPrune(ch.Spec.Revision); err != nil {
+			return err
 		}
 	case TaskMove, TaskRecover:
 		return ch.beginRelocation(t)
@@ -221,6 +226,32 @@ func (cmd BeginTask) apply(ch *change) error {
 	ch.Tasks = ch.Tasks.Put(t.Service, t)
 	if t.Kind == TaskRestore && !isRestoreCheck(t.To) {
 		ch.event(ch.withSwapTarget(t.restoreBegun()))
+	}
+	return nil
+}
+
+// checkSource rejects a restore or a restore test of a backup that the cluster has no record of,
+// unless the operator trusts the location that the backup is restored from.
+func (cmd BeginTask) checkSource(ch *change) error {
+	if cmd.From != "" && cmd.Kind == TaskRestore {
+		if !cmd.Trust {
+			return refuse("the cluster has no record of the backup in %s", cmd.From)
+		}
+		return nil
+	}
+	if _, known := ch.FindBackup(cmd.Backup); !known {
+		return refuse("backup %s not found", cmd.Backup)
+	}
+	return nil
+}
+
+// checkPrune rejects a prune that is empty, or that was planned under an earlier revision.
+func (cmd BeginTask) checkPrune(revision uint64) error {
+	if len(cmd.Backups) == 0 {
+		return refuse("there is nothing to remove")
+	}
+	if cmd.Policy != 0 && cmd.Policy != revision {
+		return refuse("revision %d has replaced the retention of revision %d", revision, cmd.Policy)
 	}
 	return nil
 }
@@ -271,6 +302,7 @@ func (cmd FinishTask) apply(ch *change) error {
 	switch t.Kind {
 	case TaskBackup:
 		line = cmd.backup(ch, t, line)
+		ch.endReleaseBackup(t, cmd.Error != "" || cmd.Record == nil, cmd.Error)
 	case TaskDrill:
 		line = cmd.drill(ch, t, line)
 	case TaskRestore:

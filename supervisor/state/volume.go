@@ -83,9 +83,8 @@ func sameSource(a, b Mount) bool {
 	return a.Type == b.Type && a.Source != "" && path.Clean(a.Source) == path.Clean(b.Source)
 }
 
-// MountsSource reports whether the definition mounts m's volume or directory at
-// any target.
-func (c Container) MountsSource(m Mount) bool {
+// mountsExactly reports whether the definition mounts m's volume or directory at any target.
+func (c Container) mountsExactly(m Mount) bool {
 	return slices.ContainsFunc(c.Mounts, func(own Mount) bool { return sameSource(own, m) })
 }
 

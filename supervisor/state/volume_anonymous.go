@@ -49,6 +49,15 @@ func (s Service) keepsAnonymous(target string) bool {
 	return !declared || m.Type == "volume" && m.Source == "" && !m.ReadOnly
 }
 
+// DiscardsVolume reports whether a service loses the files of a volume that its image declares at
+// target with each instance, although neither the compose file nor the path marks them as temporary.
+func (s Service) DiscardsVolume(target string) bool {
+	s = s.unbound()
+	_, mounted := mountAt(s.Container.Mounts, target)
+	single := Service{Container: s.Container}
+	return !mounted && !s.Once() && single.keepsAnonymous(target) && !s.keepsAnonymous(target)
+}
+
 // IsScratchPath reports whether a container path holds temporary files by
 // convention. A volume at node_modules hides a bind mount, and must come from the
 // new image.

@@ -272,10 +272,13 @@ func (c Cluster) successor(s Storage, next Spec) (name string) {
 }
 
 // confirmStorage rejects a spec that takes a service away from recorded storage
-// without confirmation.
+// without confirmation, or that splits a storage group.
 func (ch *change) confirmStorage(next Spec, confirmed *Confirmation) error {
 	if changes := ch.storageChanges(next, confirmed, ch.currentStorage); len(changes) > 0 {
 		return refuse("%v", &UnconfirmedError{Storage: changes})
+	}
+	if err := ch.groupObstacle(next); err != nil {
+		return refuse("%v", err)
 	}
 	return nil
 }
@@ -284,6 +287,9 @@ func (ch *change) confirmStorage(next Spec, confirmed *Confirmation) error {
 // "". It must not swap storage that may hold acknowledged writes. It may drop a
 // mount that the failed release added; the volume stays.
 func (c Cluster) rollbackObstacle(to Spec) string {
+	if err := c.groupObstacle(to); err != nil {
+		return fmt.Sprintf("not rolled back because %v", err)
+	}
 	changes := slices.DeleteFunc(c.storageChanges(to, nil, c.currentStorage), func(change StorageChange) bool {
 		from := change.From
 		dropped := change.To == nil && change.Setting == "" && change.RenamedTo == ""
@@ -341,10 +347,13 @@ func (ch *change) inheritStorage(s Service) {
 		return
 	}
 	for v := range ch.Storage.Values() {
-		if v.Service == s.Name || !v.Current() || !s.Container.MountsSource(v.Mount()) {
+		if v.Service == s.Name || !v.Current() || !s.Container.mountsExactly(v.Mount()) {
 			continue
 		}
-		_, shared := ch.Spec.Services[v.Service]
+		other, shared := ch.Spec.Services[v.Service]
+		if shared && ch.Supports(groupFormat) && !ch.Spec.ShareStorage(s, other) {
+			continue
+		}
 		h, _ := ch.Hosts.Get(v.Host)
 		_, against := s.Placement.Against(h)
 		if _, placed := ch.Homes.Get(s.Name); !placed && !against || !shared && len(ch.currentStorage(s.Name)) == 0 {

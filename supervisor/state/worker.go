@@ -106,10 +106,15 @@ func (ch jobs) demandWorker(s Service, back bool) {
 // completeWorker records the clean exit of a worker's instance. If the worker is known
 // to be long-running, the exit counts as a failure of the release that is rolling out.
 func (ch jobs) completeWorker(s Service, i Instance) {
+	run, _ := ch.Jobs.Get(s.Name)
+	if i.Revision != s.Hash && ch.now.Sub(i.PhaseAt) < DefaultWorkerUptime && ch.MayExit(s.Name) && ch.Supports(StageFormat) {
+		// The earlier definition was a one-shot command, so a held release must not repeat it.
+		run.PriorUptime = 0
+		ch.Jobs = ch.Jobs.Put(s.Name, run)
+	}
 	if i.Revision != s.Hash || i.Restart != "" || !ch.MayExit(s.Name) {
 		return
 	}
-	run, _ := ch.Jobs.Get(s.Name)
 	run.Service, run.State, run.Ended = s.Name, JobCompleted, ch.now
 	run.Uptime = max(time.Millisecond, ch.now.Sub(i.PhaseAt))
 	ch.Jobs = ch.Jobs.Put(s.Name, run)

@@ -262,6 +262,10 @@ func release(e state.Event) string {
 		return fmt.Sprintf("revision %d failed: %s", e.Revision, e.Reason)
 	case state.EventReleasePaused:
 		return fmt.Sprintf("the rollout of revision %d is paused: %s", e.Revision, e.Reason)
+	case state.EventReleaseResumed:
+		return withReason(fmt.Sprintf("the rollout of revision %d continues", e.Revision), e.By)
+	case state.EventBackupSkipped:
+		return fmt.Sprintf("revision %d proceeds without a backup of %s: %s", e.Revision, e.Service, e.Reason)
 	case state.EventRolledBack:
 		return fmt.Sprintf("rolled back to revision %d, as revision %d: %s", e.Previous, e.Revision, change(e))
 	case state.EventCanaryStarted:

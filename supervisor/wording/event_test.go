@@ -115,6 +115,8 @@ func examples() []state.Event {
 		{Kind: state.EventReleaseHealthy, Revision: 4, Duration: 9 * time.Second},
 		{Kind: state.EventReleaseFailed, Revision: 4, Reason: "web-3 on a failed: exit code 1"},
 		{Kind: state.EventReleasePaused, Revision: 4, Reason: "web-3 on a failed: exit code 1"},
+		{Kind: state.EventReleaseResumed, Revision: 4, By: "a deploy by root"},
+		{Kind: state.EventBackupSkipped, Revision: 4, Service: "db", Reason: "it is stopped"},
 		{Kind: state.EventRolledBack, Revision: 5, Previous: 3, Change: change},
 		{Kind: state.EventCanaryStarted, Share: .1, Change: change},
 		{Kind: state.EventCanaryPromoted, Revision: 5, Change: change},
