@@ -107,6 +107,9 @@ func (b *builder) storageBackups(spec state.Spec) {
 		if len(listed) == 0 && len(storage) == 0 {
 			b.warn(p, "the service has no writable volume or directory, so its backups work only if the image declares a volume")
 		}
+		if len(listed) == 0 && len(storage) > 1 && s.Backup.Engine == state.EngineCommand {
+			b.warn(p, "the dump counts as the backup of all of the service's storage, and a restore replaces all of it; list what the dump contains under volumes")
+		}
 		b.checkBackedUp(p, s, storage)
 	}
 }

@@ -130,6 +130,7 @@ func (b *builder) service(name string) state.Service {
 	}
 	s.Container = b.container(p, config)
 	s.Stateful, s.OneHost, s.MountedFiles = b.dataOwnership(p, config, s)
+	s.SharedMounts = b.sharedMounts(p, config, s)
 	s.ExplicitGrace = config.StopGracePeriod != nil && s.Container.StopGrace == state.DefaultStopGrace
 	s.DependsOn, s.PullPolicy = b.dependencies(config), config.PullPolicy
 	if d := v.get("deploy"); d != nil {
@@ -143,16 +144,21 @@ func (b *builder) service(name string) state.Service {
 	if s.Drain = drain; drain == 0 && s.Ingress != nil {
 		s.Drain = state.DefaultDrain
 	}
-	ends := jobs{b.report, b.awaited}
-	s.Job = ends.of(p, s, config)
-	if x := v.get("x-schedule"); x != nil {
-		s.Job = ends.scheduled(p, s, config, readJobSchedule(b.report, p.child("x-schedule"), x))
-	}
-	ends.check(p, s)
+	b.job(p, &s, config, v.get("x-schedule"))
 	b.checkAddresses(p, &s, config)
 	b.checkService(p, s, config)
 	b.advise(p, s, config)
 	return s
+}
+
+// job sets the job of a service that runs to completion. schedule may be nil.
+func (b *builder) job(p place, s *state.Service, config types.ServiceConfig, schedule *value) {
+	ends := jobs{b.report, b.awaited}
+	s.Job = ends.of(p, *s, config)
+	if schedule != nil {
+		s.Job = ends.scheduled(p, *s, config, readJobSchedule(b.report, p.child("x-schedule"), schedule))
+	}
+	ends.check(p, *s)
 }
 
 // ownMetric defaults the port of a service's custom metric to its ingress port.
@@ -277,6 +283,19 @@ func (b *builder) dataOwnership(p place, config types.ServiceConfig, s state.Ser
 		files = nil
 	}
 	return alone, oneHost && !alone, files
+}
+
+// sharedMounts returns state.Service.SharedMounts.
+func (b *builder) sharedMounts(p place, config types.ServiceConfig, s state.Service) (sources []string) {
+	for _, v := range config.Volumes {
+		if shared, said := b.mountSharing(p, v); !said || shared != sharedByAny || !v.ReadOnly && !s.HasHome() {
+			continue
+		}
+		if at := slices.IndexFunc(s.Container.Mounts, func(m state.Mount) bool { return m.Target == v.Target }); at >= 0 {
+			sources = append(sources, s.Container.Mounts[at].Source)
+		}
+	}
+	return sources
 }
 
 // Values of x-shared, which sets the instances that may write to the same data.

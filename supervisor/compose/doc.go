@@ -26,12 +26,15 @@
 //     text after a "$" may be part of a password.
 //   - "~" and ${HOME} are the daemon's home directory, /root, and ${PWD} is the
 //     file's directory, regardless of where docker compose would be run.
-//   - The missing source of a writable bind mount is created. The source of a
-//     read-only bind mount must exist.
 //   - The files of secrets and configs must exist when the compose file is
-//     read. Only their paths become part of the Spec, never their contents.
-//     Secrets and configs given inline or as a variable do become part of it,
-//     as does the environment of services.
+//     read.
+//
+// # Secrets
+//
+// A Spec is secret. It holds the environment of services, and the secrets and
+// configs that are given inline or as a variable. Parse records only the paths
+// of files. Gather also stores their contents in Spec.Inputs, unless a file
+// sets x-local or is too large.
 //
 // The package never contacts Docker and never modifies a file.
 package compose

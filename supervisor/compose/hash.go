@@ -38,7 +38,7 @@ func specHash(s state.Spec) (string, error) {
 	s.Services = maps.Clone(s.Services)
 	for name, service := range s.Services {
 		// Omitted so that an unchanged file keeps its hash across versions.
-		service.ExplicitGrace = false
+		service.ExplicitGrace, service.SharedMounts = false, nil
 		service.Container.Mounts = withoutCopies(service.Container.Mounts)
 		s.Services[name] = service
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -179,16 +180,18 @@ func checkParking(r *report, p place, s state.Service) {
 }
 
 // checkParkedNames rejects parking for a service that others connect to by
-// name. Docker's DNS still resolves to paused containers, which do not respond.
+// name, unless the name is a stable address, which skips parked instances.
+// Docker's DNS still resolves to paused containers, which do not respond.
 func checkParkedNames(b *builder, spec state.Spec) {
 	for _, name := range b.serviceNames() {
-		if spec.Services[name].Parking == nil {
+		if spec.Services[name].Parking == nil || plan.Balanced(spec, name) {
 			continue
 		}
 		for _, other := range b.serviceNames() {
 			if other != name && connects(spec.Services[other], name) {
 				b.path(place{"services", name, "x-autoscale"},
-					"service "+quote(other)+" connects to "+quote(name)+" by name, and that name still resolves to paused instances", "connections through nginx (x-ingress.hosts), or neither park nor spares")
+					"service "+quote(other)+" connects to "+quote(name)+" by name, and without a stable address that name resolves to paused instances",
+					"deploy.endpoint_mode: vip, connections through nginx (x-ingress.hosts), or neither park nor spares")
 				break
 			}
 		}

@@ -13,8 +13,17 @@ func (b *builder) checkStandbys(spec state.Spec) {
 		if !s.HasStandby() || b.project == nil {
 			continue
 		}
+		p := place{"services", name, "x-database", "standby"}
 		if problem, want := standbyObstacle(spec, s, b.serviceNames()); problem != "" {
-			b.path(place{"services", name, "x-database", "standby"}, problem, want)
+			b.path(p, problem, want)
+			continue
+		}
+		// Nested directories get only a warning, because released versions accept them.
+		for _, other := range spec.StorageGroupOf(name) {
+			if other != name && spec.ShareStorage(s, spec.Services[other]) {
+				b.warn(p, "service "+quote(other)+" mounts a directory around or inside the database's storage, "+
+					"and will not follow a change of the primary; give the database a separate directory")
+			}
 		}
 	}
 }
@@ -48,7 +57,10 @@ func standbyObstacle(spec state.Spec, s state.Service, services []string) (probl
 		if name == readOnly || slices.ContainsFunc(other.Container.Networks, named(readOnly)) {
 			return "service " + quote(name) + " has the standby's name " + quote(readOnly), "another name or alias"
 		}
-		if at := slices.IndexFunc(data, other.Container.MountsSource); at >= 0 && name != s.Name {
+		at := slices.IndexFunc(data, func(m state.Mount) bool {
+			return slices.ContainsFunc(other.Container.Mounts, func(o state.Mount) bool { return o.Contains(m) && m.Contains(o) })
+		})
+		if at >= 0 && name != s.Name {
 			return "service " + quote(name) + " also mounts " + data[at].Place() + ", and would not follow a change of the primary", "storage that only the database mounts"
 		}
 	}

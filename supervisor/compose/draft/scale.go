@@ -34,7 +34,8 @@ func (c *conversion) scale(s service) {
 	least := max(s.Replicas, 1)
 	most := max(4, 2*least)
 	c.setOwn(with(with(mapping(), "min", scalar(strconv.Itoa(least))), "max", scalar(strconv.Itoa(most))), s, "x-autoscale")
-	c.notef("%s scales between %d and %d instances with load, so it must not keep sessions in memory: adjust x-autoscale", s.Name, least, most)
+	c.notef("%s scales between %d and %d instances with load, so it must not keep sessions in memory, "+
+		"or files in a volume that only its image declares: adjust x-autoscale", s.Name, least, most)
 	if migrates.MatchString(s.command()) {
 		c.notef("every instance of %s runs migrations when it starts: move them to a service that it depends on with condition: service_completed_successfully", s.Name)
 	}
@@ -81,7 +82,9 @@ func (c *conversion) sharable(s service, m state.Mount) bool {
 	if !sharedPath.MatchString(m.Target) || m.Type == "bind" && c.bindItem(s, m) < 0 {
 		return false
 	}
-	return !slices.ContainsFunc(c.services, func(other service) bool { return other.role == store && other.Container.MountsSource(m) })
+	return !slices.ContainsFunc(c.services, func(other service) bool {
+		return other.role == store && slices.ContainsFunc(other.Container.Mounts, m.Overlaps)
+	})
 }
 
 // volumeKey returns the key that defines the volume of a mount.

@@ -99,7 +99,7 @@ func predict(c state.Cluster, spec state.Spec, cmd state.Command) (Diff, error) 
 			d.Jobs = append(d.Jobs, name)
 		}
 	}
-	d.Warnings = state.PasswordWarnings(c.Spec, next.Spec)
+	d.Warnings = append(state.PasswordWarnings(c.Spec, next.Spec), next.RetentionWarnings(c.Spec, next.Time)...)
 	return d, nil
 }
 

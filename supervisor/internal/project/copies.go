@@ -71,7 +71,7 @@ func (k *Copies) write(c state.Cluster, want state.FileCopy) (string, error) {
 // findFile returns the first matching file of the retained revisions, starting with the
 // active one.
 func findFile(c state.Cluster, matches func(state.Inputs, state.InputFile) bool) (state.InputFile, bool) {
-	for _, spec := range retained(c) {
+	for _, spec := range c.RetainedSpecs() {
 		if spec.Inputs == nil {
 			continue
 		}
@@ -161,7 +161,7 @@ func (k *Copies) tidy(prune bool) error {
 		return errors.Join(errs...)
 	}
 	used := map[string]bool{}
-	for _, spec := range retained(c) {
+	for _, spec := range c.RetainedSpecs() {
 		for _, m := range bindMounts(spec) {
 			used[m.Copy.Name()] = true
 		}

@@ -166,23 +166,24 @@ func (f *follower) aside(path, why string) error {
 }
 
 // retire handles a file that the active revision does not store. The daemon removes a file
-// that it created once no retained revision has it, except for keys.
+// that it created once no retained revision has or mounts it, except for keys.
 func (f *follower) retire(name string, was entry) error {
 	path := f.path(name)
 	ours := was.Created && was.Written && readDisk(path).stamp == was.stamp
-	mounts := func(spec state.Spec) bool {
-		return slices.ContainsFunc(bindMounts(spec), func(m state.Mount) bool { return m.Copy.ID == "" && filepath.Clean(m.Source) == path })
-	}
 	stores := func(spec state.Spec) bool { _, ok := spec.Inputs.File(name); return ok }
+	exposes := func(m state.Mount) bool {
+		// A secret stays private, even if a directory that contains it is mounted.
+		return m.Copy.ID == "" && (filepath.Clean(m.Source) == path || was.Kind == state.InputMount && within(path, m.Source))
+	}
 	switch {
-	case mounts(f.cluster.Spec):
+	case slices.ContainsFunc(bindMounts(f.cluster.Spec), exposes):
 		// The file is data or local from now on, so containers see its real permissions.
 		if ours && was.Given != (permissions{}) {
 			return setPermissions(path, was.Given)
 		}
-	case slices.ContainsFunc(retained(f.cluster), stores):
+	case slices.ContainsFunc(f.cluster.RetainedSpecs(), stores):
 		f.next.Files[name] = was
-	case ours && was.Kind != state.InputKey && !slices.ContainsFunc(retained(f.cluster), mounts):
+	case ours && was.Kind != state.InputKey && f.cluster.HoldOnFile(name, path) == "":
 		return os.Remove(path)
 	}
 	return nil

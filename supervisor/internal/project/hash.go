@@ -50,7 +50,7 @@ func copiesOf(s state.Service) (all string) {
 // conflicts reports whether a retained revision uses a hash for other copies than those of
 // s. A rollback between the two would then replace nothing.
 func conflicts(c state.Cluster, hash string, s state.Service) bool {
-	return slices.ContainsFunc(retained(c), func(spec state.Spec) bool {
+	return slices.ContainsFunc(c.RetainedSpecs(), func(spec state.Spec) bool {
 		other := spec.Services[s.Name]
 		return other.Hash == hash && copiesOf(other) != "" && copiesOf(other) != copiesOf(s)
 	})

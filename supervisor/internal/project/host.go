@@ -246,18 +246,6 @@ func (h *Host) watch(list *[]string, paths []string) {
 	}
 }
 
-// retained returns the active spec and all others that can become active.
-func retained(c state.Cluster) []state.Spec {
-	all := []state.Spec{c.Spec}
-	if c.Canary.Active() {
-		all = append(all, c.Canary.Spec)
-	}
-	for r := range c.Releases.Values() {
-		all = append(all, r.Spec)
-	}
-	return all
-}
-
 // bindMounts returns the bind mounts of a spec's services.
 func bindMounts(spec state.Spec) (all []state.Mount) {
 	for _, name := range slices.Sorted(maps.Keys(spec.Services)) {

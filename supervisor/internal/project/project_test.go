@@ -262,6 +262,21 @@ func TestFilesArePrunedWithTheirRevisions(t *testing.T) {
 	eventually(t, func() bool { _, err := os.Stat(copyOfConf); return err != nil }, func() string { return "the copy is still there" })
 }
 
+func TestFileInMountedDirectoryIsNotPruned(t *testing.T) {
+	t.Parallel()
+	a, client, _ := deployed(t)
+	a.await("conf/my.conf", "level 1")
+	client.write(composeFile, strings.Replace(shopFile, `["./conf/my.conf:/conf:ro"]`, `["./conf:/conf:ro"]`, 1))
+	for n := range 12 {
+		a.cluster.Must(t, state.FinishRollout{Revision: a.spec().Revision})
+		a.deploy(client.request("TAG=x" + strings.Repeat("x", n)))
+	}
+	c, _ := a.cluster.Current()
+	if _, err := a.project.Follow(c); err != nil || a.read("conf/my.conf") != "level 1" {
+		t.Errorf("the mounted directory has %q, error %v", a.read("conf/my.conf"), err)
+	}
+}
+
 func TestFirstContentDoesNotRecreateLostStorage(t *testing.T) {
 	t.Parallel()
 	a := newHost(t, replicatest.New(t, "a"), "a", nil).start()
