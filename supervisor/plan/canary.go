@@ -49,7 +49,7 @@ func (r *round) canaryDrainReason(i state.Instance) string {
 		return "the canary has ended: " + k.Why
 	case stopped(r.Cluster, i.Service) != "":
 		return stopped(r.Cluster, i.Service)
-	case ok && h.Draining:
+	case ok && h.Draining && r.follows(k.Spec.Services[i.Service]) == "":
 		return "its host " + h.Name + " is being drained"
 	}
 	return ""
@@ -66,11 +66,9 @@ func (r *round) placeCanariesOf(k state.Canary, s state.Service) {
 			have = append(have, i)
 		}
 	}
-	// Use at least one instance, and more if the canary's fraction of requests
-	// needs them.
-	want := max(1, int(math.Round(k.Share*float64(scale.Desired))))
+	want := canariesFor(k.Share, scale.Desired)
 	for n := len(have); n < want; n++ {
-		host, why := r.free.Choose(s, r.Cluster.HomeOf(s), avoided(r.Cluster, s.Name, r.Now))
+		host, why := r.free.Choose(s, r.Cluster.HostFor(s), avoided(r.Cluster, s.Name, r.Now))
 		if host == "" {
 			r.Pending[s.Name] = "the canary is waiting: " + why
 			return
@@ -85,6 +83,13 @@ func (r *round) placeCanariesOf(k state.Canary, s state.Service) {
 	for _, i := range have[:max(0, len(have)-want)] {
 		r.do(state.Drain{ID: i.ID, Why: "the canary needs fewer instances"}, "canary")
 	}
+}
+
+// canariesFor returns the number of canary instances that get a fraction of the requests with
+// no more load each than the stable instances, which serve the rest.
+func canariesFor(share float64, stable int) int {
+	const roundingError = 1e-9
+	return max(1, int(math.Ceil(share/(1-share)*float64(stable)-roundingError)))
 }
 
 // failUnhealthy fails a canary's unhealthy instances, which aborts the canary.

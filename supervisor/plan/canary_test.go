@@ -48,14 +48,15 @@ func (w *world) steps(v plan.View) []string {
 func TestCanaryRunsAlongsideStableInstances(t *testing.T) {
 	w := healthy(t, public("v1", 10))
 	w.startCanary(.1, public("v2", 10))
-	w.wants(w.round(), "place canary web-11 v2 on a")
+	// One canary would get 10% of the requests, and each stable instance only 9%.
+	w.wants(w.round(), "place canary web-11 v2 on a", "place canary web-12 v2 on a")
 	w.wants(w.round())
 	w.ready()
 	w.wants(w.round())
 	// The active revision is planned as if there were no canary.
 	w.must(state.Hold{Service: "web", Count: ptr(20)})
 	said := w.round()
-	if len(said) != 11 || said[9] != "place web-21 v1 on a" || said[10] != "place canary web-22 v2 on a" {
+	if len(said) != 11 || said[9] != "place web-22 v1 on a" || said[10] != "place canary web-23 v2 on a" {
 		t.Errorf("it grows by %q", said)
 	}
 }

@@ -29,7 +29,7 @@ const siteTimeout = 3 * time.Second
 // if the result of its last order was never recorded, because the ordering host
 // crashed or lost leadership. An order waits for the backoff after a failure,
 // unless an operator requested it, and a first order waits a few seconds after
-// the compose file changes.
+// the compose file changes. An imported certificate is replaced when it needs renewal.
 //
 // Certificates that expire soonest come first, then names without a
 // certificate, fewest failures first. That keeps working sites working, and
@@ -48,12 +48,9 @@ func Certificates(c state.Cluster, now time.Time) (due []CertOrder, next time.Ti
 		if !h.Ordered() {
 			continue
 		}
-		o, at, ok := orderOf(c, h.Name)
-		switch {
-		case !ok:
-		case now.Before(at):
+		if o, at := orderOf(c, h.Name); now.Before(at) {
 			look(at)
-		default:
+		} else {
 			all = append(all, o)
 		}
 	}
@@ -80,24 +77,27 @@ type wanted struct {
 }
 
 // orderOf returns the next order for a name and when it is due, with zero
-// meaning now. It returns false for an imported certificate, which the operator
-// must renew.
-func orderOf(c state.Cluster, name string) (o wanted, at time.Time, ok bool) {
+// meaning now.
+func orderOf(c state.Cluster, name string) (o wanted, at time.Time) {
 	cert, has := c.Certificates.Get(name)
 	order, _ := c.CertOrders.Get(name)
 	o = wanted{CertOrder: CertOrder{Name: name, Renew: has}, expires: cert.NotAfter, failures: order.Failures}
+	firstAttempt := order.Next
+	if r, ok := c.Releases.Get(state.ReleaseKey(c.Spec.Revision)); ok && order.Next.IsZero() {
+		firstAttempt = r.At.Add(siteTimeout)
+	}
 	switch {
 	case order.Demanded:
 		o.Why = "an operator requested it"
 	case !has:
-		o.Why, at = "there is no certificate yet", order.Next
-		if r, ok := c.Releases.Get(state.ReleaseKey(c.Spec.Revision)); ok && order.Next.IsZero() {
-			at = r.At.Add(siteTimeout)
-		}
-	case cert.CA == "":
-		return wanted{}, time.Time{}, false
+		o.Why, at = "there is no certificate yet", firstAttempt
 	case !order.Began.IsZero() && order.Ended.IsZero():
 		o.Why, at = "its last order did not complete", order.Next
+	case cert.CA == "":
+		o.Why, at = "the imported certificate is due for renewal", cert.RenewalDue()
+		if firstAttempt.After(at) {
+			at = firstAttempt
+		}
 	case cert.CA != c.Spec.TLS.CA:
 		o.Why, at = "the compose file specifies a different CA", order.Next
 	default:
@@ -106,7 +106,7 @@ func orderOf(c state.Cluster, name string) (o wanted, at time.Time, ok bool) {
 			at = order.Next
 		}
 	}
-	return o, at, true
+	return o, at
 }
 
 func rank(first bool) int {

@@ -51,6 +51,9 @@ func TestCertificates(t *testing.T) {
 	cert := func(c *state.Cluster, name string, renewAt, notAfter time.Duration) {
 		c.Certificates = c.Certificates.Put(name, state.Certificate{Name: name, CA: testCA, RenewAt: now.Add(renewAt), NotAfter: now.Add(notAfter)})
 	}
+	imported := func(c *state.Cluster, name string, left time.Duration) {
+		c.Certificates = c.Certificates.Put(name, state.Certificate{Name: name, NotBefore: now.Add(left - 90*day), NotAfter: now.Add(left)})
+	}
 	failed := func(c *state.Cluster, name string, n int, next time.Duration) {
 		c.CertOrders = c.CertOrders.Put(name, state.CertOrder{Name: name, Failures: n, Next: now.Add(next)})
 	}
@@ -95,9 +98,24 @@ func TestCertificates(t *testing.T) {
 			c.CertOrders = c.CertOrders.Put("a.test", state.CertOrder{Name: "a.test", Began: now.Add(-time.Minute), Ended: now, Host: "a"})
 		}, "", 5 * day},
 		"specifies a different CA": {[]string{"a.test"}, func(c *state.Cluster) { cert(c, "a.test", 5*day, 30*day); c.Spec.TLS.CA += "2" }, "renew a.test (the compose file specifies a different CA)", 0},
-		"what was brought is left": {[]string{"a.test"}, func(c *state.Cluster) {
-			c.Certificates = c.Certificates.Put("a.test", state.Certificate{Name: "a.test"})
-		}, "", 0},
+		"an imported certificate serves two thirds of its lifetime": {[]string{"a.test"}, func(c *state.Cluster) { imported(c, "a.test", 40*day) },
+			"", 10 * day},
+		"an imported certificate is replaced": {[]string{"a.test"}, func(c *state.Cluster) { imported(c, "a.test", 30*day) },
+			"renew a.test (the imported certificate is due for renewal)", 0},
+		"an imported certificate waits for nginx after a switch to auto": {[]string{"a.test"}, func(c *state.Cluster) {
+			imported(c, "a.test", -day)
+			came(c, now)
+		}, "", 3 * time.Second},
+		"a failed replacement of an imported certificate backs off": {[]string{"a.test"}, func(c *state.Cluster) {
+			imported(c, "a.test", day)
+			failed(c, "a.test", 1, time.Minute)
+		}, "", time.Minute},
+		"an unfinished replacement of an imported certificate resumes": {[]string{"a.test"}, func(c *state.Cluster) {
+			imported(c, "a.test", 80*day)
+			c.CertOrders = c.CertOrders.Put("a.test", state.CertOrder{Name: "a.test", Began: now.Add(-time.Minute), Host: "dead"})
+		}, "renew a.test (its last order did not complete)", 0},
+		"manual never replaces an imported certificate": {nil, func(c *state.Cluster) { imported(c, "own.test", -day) }, "", 0},
+		"manual never renews an ordered certificate":    {nil, func(c *state.Cluster) { cert(c, "own.test", -day, day) }, "", 0},
 		"the soonest to expire first": {[]string{"n.test", "b.test", "a.test"}, func(c *state.Cluster) { cert(c, "a.test", -1, 20*day); cert(c, "b.test", -1, 10*day) },
 			"renew b.test (it is due for renewal), renew a.test (it is due for renewal), n.test (there is no certificate yet)", 0},
 		"the fewest failures first": {[]string{"a.test", "b.test"}, func(c *state.Cluster) { failed(c, "a.test", 2, 0) }, "b.test (there is no certificate yet), a.test (there is no certificate yet)", 0},

@@ -106,8 +106,7 @@ func (r *round) try(t releaseTrial) string {
 	if len(t.suspects) == 0 || len(t.old) == 0 || len(t.fresh) == 0 {
 		return ""
 	}
-	paused := r.Cluster.Rollout.Paused
-	if !paused && r.Now.Sub(t.fresh[len(t.fresh)-1].At) > TrafficWindow {
+	if r.Now.Sub(t.fresh[len(t.fresh)-1].At) > TrafficWindow {
 		return ""
 	}
 	newest, monitor := r.Cluster.Rollout.Began, time.Duration(0)
@@ -132,14 +131,13 @@ func (r *round) try(t releaseTrial) string {
 		if doubt == "" {
 			continue
 		}
-		// A paused release does not become healthy while clients are affected.
-		if paused || r.Now.Before(newest.Add(monitor+doubtFactor*test.persists)) {
+		if r.Now.Before(newest.Add(monitor + doubtFactor*test.persists)) {
 			for _, s := range t.suspects {
 				r.doubts[s.Name] = t.site.Name + ": " + doubt
 			}
 		}
 		// A series of cold starts must not add up to a persistent regression.
-		if proof := test.proof(t.old, from(fresh, newest)); proof != "" && !paused {
+		if proof := test.proof(t.old, from(fresh, newest)); proof != "" {
 			return t.site.Name + ": " + proof
 		}
 	}

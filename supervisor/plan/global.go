@@ -27,6 +27,7 @@ func (r *round) byHost(s state.Service) map[string][]state.Instance {
 				cmpBool(r.unwanted(s, a) == "", r.unwanted(s, b) == ""),
 				cmpBool(a.Unhealthy == "", b.Unhealthy == ""),
 				cmpBool(a.Phase == state.Ready, b.Phase == state.Ready),
+				cmpBool(a.Revision == s.Hash, b.Revision == s.Hash),
 				a.PlacedAt.Compare(b.PlacedAt),
 				cmp.Compare(a.ID, b.ID),
 			)
@@ -55,9 +56,7 @@ func (r *round) retireSurplus(s state.Service, want int) {
 				}
 			case n == 0 || best.Phase != state.Ready || best.Unhealthy != "" || r.unwanted(s, best) != "":
 			case why != "":
-				if !r.rolloutPaused(s) {
-					r.do(state.Drain{ID: i.ID, Why: why}, "replaced")
-				}
+				r.do(state.Drain{ID: i.ID, Why: why}, "replaced")
 			default:
 				r.retireDuplicate(s, i, all, want)
 			}
@@ -107,7 +106,7 @@ func (r *round) dueHosts(s state.Service) []string {
 			replacing++
 		}
 	}
-	if s.Update.StopFirst || r.rolloutPaused(s) || r.inUpdateDelay(s) || replacing >= r.parallelism(s) {
+	if s.Update.StopFirst || r.inUpdateDelay(s) || replacing >= r.parallelism(s) {
 		outdated = nil
 	}
 	// A host on which instances fail must not use up every attempt.

@@ -42,7 +42,7 @@ func (w *world) runToRest() {
 
 func (w *world) goneFromLiveHosts() {
 	for id, i := range w.Instances.All() {
-		if !i.Active() && !w.OnLostHost(i) {
+		if !i.Active() && i.Phase != state.Done && !w.OnLostHost(i) {
 			w.must(state.Gone{ID: id})
 		}
 	}

@@ -37,7 +37,8 @@ func (r *round) blocksSuccessor(old, next state.Service) bool {
 	// A stateful service does not start while a removed service uses its storage.
 	if _, remains := r.Cluster.Spec.Services[old.Name]; !remains {
 		for _, name := range append(dependencies(r.Cluster.Spec, next.Name), next.Name) {
-			if s := r.Cluster.Spec.Services[name]; s.Stateful && slices.ContainsFunc(old.Container.Mounts, s.Container.MountsSource) {
+			s := r.Cluster.Spec.Services[name]
+			if s.Stateful && slices.ContainsFunc(old.Container.Mounts, func(m state.Mount) bool { return r.Cluster.Spec.Needs(s, m) }) {
 				return true
 			}
 		}

@@ -75,6 +75,7 @@ func TestSiteOnlyReleaseWaitsForNginx(t *testing.T) {
 	}
 	w.wants(w.round())
 	w.must(w.routes(w.Index)...)
+	w.resume()
 	w.wants(w.round(), "state.FinishRollout")
 }
 
@@ -91,6 +92,7 @@ func TestSiteOnlyReleasePausesWhileNginxCannotBeUpdated(t *testing.T) {
 		t.Errorf("the reason is %q", why)
 	}
 	w.must(w.routes(w.Index)...)
+	w.resume()
 	w.wants(w.round(), "state.FinishRollout")
 }
 

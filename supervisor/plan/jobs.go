@@ -1,9 +1,9 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -37,18 +37,54 @@ func (r *round) runJob(s state.Service) {
 		return
 	}
 	for i := range r.Cluster.InRole(s.Name, state.RoleJob) {
-		if h, _ := r.Cluster.Hosts.Get(i.Host); i.Active() {
+		switch {
+		case i.Active() && !s.Scheduled() && r.earlierRun(i):
+			r.Pending[s.Name] = waitingForEarlierRun(i)
 			return
-		} else if !h.IsLost() {
+		case i.Active():
+			return
+		case !r.Cluster.OnLostHost(i):
 			r.Pending[s.Name] = "waiting for " + i.Name + " to be removed"
 			return
 		}
+	}
+	// An operator's run is not held, so that it can repair what made the release fail.
+	if requested := !s.Scheduled() && run.Due.After(r.Cluster.Rollout.Began); r.held(s) && !requested {
+		old, ok := r.fallback(s)
+		if !s.Scheduled() || !ok {
+			r.Pending[s.Name] = cmp.Or(r.undecided(s), r.waits[s.Name], releasePaused)
+			return
+		}
+		s = old
 	}
 	if why := r.jobNotYet(s); why != "" {
 		r.Pending[s.Name] = why
 		return
 	}
 	r.place(s)
+}
+
+// runningJobs returns the active runs of jobs that run with releases, such as migrations. The
+// job may since have been changed or removed.
+func runningJobs(c state.Cluster) (all []state.Instance) {
+	for i := range c.Instances.Values() {
+		if i.Role == state.RoleJob && i.Active() && !c.OnLostHost(i) && !definitionOf(c, i).Scheduled() {
+			all = append(all, i)
+		}
+	}
+	return all
+}
+
+// Migrating reports whether a job that runs with releases is running. A backup would block it.
+func Migrating(c state.Cluster) bool { return len(runningJobs(c)) > 0 }
+
+// earlierRun reports whether a run of a job started before the open release.
+func (r *round) earlierRun(i state.Instance) bool {
+	return i.PlacedAt.Before(r.Cluster.Rollout.Began) || i.Revision != r.Cluster.Spec.Services[i.Service].Hash
+}
+
+func waitingForEarlierRun(i state.Instance) string {
+	return "waiting for " + i.Name + " to finish, which started before this release"
 }
 
 // enforceTimeout fails a run that has exceeded x-schedule.timeout. Its host then stops
@@ -96,52 +132,53 @@ func (r *round) scheduleJob(s state.Service) {
 	r.do(state.RunJob{Service: s.Name, By: "schedule", Again: true, At: at, Next: then}, "due")
 }
 
-// clearJob removes the containers of earlier runs once a job is due again, and
-// runs of an earlier release. The last run is kept for its log.
+// clearJob removes the containers of earlier runs once a job is due again. The last run is kept
+// for its log, and a run in progress finishes.
 func (r *round) clearJob(s state.Service, run state.JobRun) {
 	for i := range r.Cluster.Of(s.Name) {
-		outdated := !s.Scheduled() && (i.Revision != s.Hash || i.PlacedAt.Before(run.Due))
 		h, _ := r.Cluster.Hosts.Get(i.Host)
 		switch {
 		case i.Phase == state.Done && (run.State == "" || s.Worker() && !r.Cluster.Completed(s.Name) || h.Draining):
 			r.do(state.Drain{ID: i.ID, Why: "it belongs to a finished run"}, "an earlier run")
-		case r.mustFinishRunning(i):
-		case i.Active() && i.Role == state.RoleJob && outdated:
+		case !i.Active() || r.mustFinishRunning(i):
+		case i.Role == state.RoleJob && i.Phase == state.Assigned && h.Format < state.StageFormat && !r.startable(i):
+			// An older host neither starts such a run nor reports that.
 			r.do(state.Drain{ID: i.ID, Why: "it belongs to an earlier release"}, "an earlier run")
-		case i.Active() && i.Role != state.RoleJob && s.Once():
+		case i.Role != state.RoleJob && s.Once():
 			r.do(state.Drain{ID: i.ID, Why: "the service has become a job"}, "an earlier run")
 		}
 	}
 }
 
-// mustFinishRunning reports whether a job's instance is running and must be allowed to
-// finish: an automatic rollback never interrupts a migration.
+// mustFinishRunning reports whether a job's run must be allowed to finish although the job has
+// changed: no revision interrupts a migration. That includes a job that has become a worker by
+// losing its last dependent. If an operator has declared the job a long-running service, the
+// run is not expected to finish.
 func (r *round) mustFinishRunning(i state.Instance) bool {
-	return i.Role == state.RoleJob && (i.Phase == state.Starting || i.Phase == state.Ready) && r.Cluster.RolledBackAutomatically()
+	if i.Role != state.RoleJob || !i.Active() {
+		return false
+	}
+	h, _ := r.Cluster.Hosts.Get(i.Host)
+	if i.Phase == state.Assigned && h.Format < state.StageFormat {
+		return false
+	}
+	s, defined := r.Cluster.Spec.Services[i.Service]
+	return r.Cluster.RolledBackAutomatically() || s.Job != nil || !defined && !definitionOf(r.Cluster, i).Scheduled()
 }
 
 // jobNotYet returns the reason no instance of a job may be placed now, or "" if
 // one may.
 func (r *round) jobNotYet(s state.Service) string {
-	if f, failing := r.Cluster.Failures.Get(s.Name); failing && r.Now.Before(f.Retry) {
-		r.wake(f.Retry)
-		return fmt.Sprintf("failure %d in a row, next attempt at %s: %s", f.Count, f.Retry.UTC().Format(time.RFC3339), f.Reason)
+	swapped := func(s state.Service) string { return whySwapped(r.Cluster, s.Name) }
+	checks := []func(state.Service) string{
+		r.backoff, swapped, r.undecided, r.jobOfCompose, r.jobBeforeReplaced, r.awaitsStart, r.awaitsAdoptedDependencies, r.waitForBackups,
 	}
-	if why := whySwapped(r.Cluster, s.Name); why != "" {
-		return why
-	}
-	for _, check := range []func(state.Service) string{r.undecided, r.jobOfCompose, r.jobBeforeReplaced} {
+	for _, check := range checks {
 		if why := check(s); why != "" {
 			return why
 		}
 	}
-	if why := waitsFor(r.Cluster, s); why != "" {
-		return why
-	}
-	if why := r.awaitsDependencies(s); why != "" {
-		return why
-	}
-	return r.waitForBackups(s)
+	return ""
 }
 
 // jobOfCompose returns the reason a job waits for a dependent service whose
@@ -185,7 +222,7 @@ func dependents(spec state.Spec, job string) []string {
 func (r *round) jobBeforeReplaced(s state.Service) string {
 	for _, d := range s.DependsOn {
 		other := r.Cluster.Spec.Services[d.Service]
-		if !other.Stateful && !other.Update.StopFirst || r.rolloutPaused(other) {
+		if !other.Stateful && !other.Update.StopFirst || r.held(other) {
 			continue
 		}
 		for i := range r.Cluster.Replicas(other.Name) {
@@ -195,18 +232,6 @@ func (r *round) jobBeforeReplaced(s state.Service) string {
 		}
 	}
 	return ""
-}
-
-// waitsForJobs describes the job that must complete before a service's current
-// definition may run, or returns "" if there is none. A service that already
-// has an instance of that definition does not wait again.
-func waitsForJobs(c state.Cluster, s state.Service) string {
-	for i := range c.Replicas(s.Name) {
-		if i.Active() && i.Revision == s.Hash {
-			return ""
-		}
-	}
-	return openJobOf(c, s)
 }
 
 // openJobOf describes an incomplete job that a service depends on, or returns

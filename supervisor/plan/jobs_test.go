@@ -159,6 +159,7 @@ func TestAJobIsTriedAsOftenAsItMay(t *testing.T) {
 	w.must(state.RunJob{Service: "migrate", By: "a test"})
 	w.wants(w.round(), "place migrate-1 v1 on a")
 	w.complete("migrate")
+	w.resume()
 	w.wants(w.round(), "state.FinishRollout")
 }
 

@@ -242,7 +242,7 @@ func TestReleaseWaitsForAddedReplicas(t *testing.T) {
 	w.release(web("v1", 2))
 	w.wants(w.round(), "place web-2 v1 on a")
 	w.now = w.now.Add(time.Hour)
-	w.wants(w.round())
+	w.wants(w.round(), "state.StallRollout")
 	finish := state.Proposal{At: w.now, Commands: []state.Command{state.FinishRollout{Revision: 3, Verify: true}}}
 	if _, errs := state.Apply(w.Cluster, w.Index+1, finish); errs[0] == nil {
 		t.Error("the state accepts a healthy release with 1 of 2 instances")
@@ -344,5 +344,5 @@ func TestScheduledBackupWaitsForMigrationUpToAnHour(t *testing.T) {
 	w.at("2026-01-03 03:58")
 	w.wants(w.round(), "pending db: a backup is due and is waiting for migrate to finish")
 	w.at("2026-01-03 03:59")
-	w.wants(w.round(), "state.BeginTask")
+	w.wants(w.round(), "state.BeginTask", "state.StallRollout")
 }

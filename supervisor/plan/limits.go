@@ -9,14 +9,15 @@ import (
 // resize updates instances in place if their new definition differs only in
 // limits. It resizes as many at a time as would be replaced.
 func (r *round) resize(s state.Service) {
-	if r.rolloutPaused(s) || r.inUpdateDelay(s) {
+	if r.held(s) || r.inUpdateDelay(s) {
 		return
 	}
 	var waiting []state.Instance
 	busy := 0
 	for i := range r.Cluster.Replicas(s.Name) {
 		switch {
-		case i.Resizing:
+		case i.Resizing && i.Revision == s.Hash:
+			// The host applies only the active definition, so a superseded resize never finishes.
 			busy++
 		case r.adjustable(s, i):
 			waiting = append(waiting, i)
@@ -24,6 +25,7 @@ func (r *round) resize(s state.Service) {
 	}
 	for n := 0; n < len(waiting) && busy < r.parallelism(s); n++ {
 		if i := waiting[n]; r.do(state.ResizeInstance{ID: i.ID, Was: i.Revision, Revision: s.Hash}, "only limits differ") {
+			r.free[i.Host].Memory -= s.Container.Resources.Memory() - memoryOf(r.Cluster, i)
 			busy++
 		}
 	}
@@ -36,7 +38,7 @@ func (r *round) adjustable(s state.Service, i state.Instance) bool {
 	if i.Revision == s.Hash || i.Phase != state.Ready || i.IsAdopted() || r.Cluster.CanPropose(state.ResizeInstance{}) != nil {
 		return false
 	}
-	if room, ok := r.free[i.Host]; !ok || room.Memory < 0 {
+	if room, ok := r.free[i.Host]; !ok || growth(r.Cluster, s, i.Host) > max(0, room.Memory) {
 		return false
 	}
 	key := [2]string{i.Revision, s.Hash}
@@ -47,6 +49,17 @@ func (r *round) adjustable(s state.Service, i state.Instance) bool {
 		r.fits[key] = fits
 	}
 	return fits
+}
+
+// growth returns how much more memory a service reserves on a host once all of its instances
+// there have the limits of s.
+func growth(c state.Cluster, s state.Service, host string) (more int64) {
+	for i := range c.Replicas(s.Name) {
+		if i.Host == host && i.Active() && i.Revision != s.Hash {
+			more += s.Container.Resources.Memory() - memoryOf(c, i)
+		}
+	}
+	return more
 }
 
 // since returns the time of an instance's last phase change or resize.
@@ -63,10 +76,8 @@ func growInPlace(c state.Cluster, next state.Spec, name string) bool {
 	if !state.OnlyLimits(c.Spec.Services[name], next.Services[name]) {
 		return false
 	}
-	c.Spec = next
-	rooms := RoomsOf(c)
-	for i := range c.Replicas(name) {
-		if room, ok := rooms[i.Host]; ok && room.Memory < 0 {
+	for host, room := range RoomsOf(c) {
+		if growth(c, next.Services[name], host) > max(0, room.Memory) {
 			return false
 		}
 	}

@@ -80,8 +80,8 @@ func Held(c state.Cluster, service string) bool {
 
 // leaves reports whether a service's data is being moved away from a host.
 func leaves(c state.Cluster, service, host string) bool {
-	t, busy := c.Tasks.Get(service)
-	return busy && t.Kind == state.TaskMove && t.Source == host
+	t, moving := c.MoveOf(service)
+	return moving && t.Source == host
 }
 
 // isRestarting reports whether a stateful service is down for a deliberate restart
@@ -125,7 +125,10 @@ func Gated(c state.Cluster, links map[string][]Link, host string) []string {
 	}
 	for other, all := range links {
 		for _, l := range all {
-			t, _ := c.Tasks.Get(l.Service)
+			t, moving := c.MoveOf(l.Service)
+			if !moving {
+				t, _ = c.Tasks.Get(l.Service)
+			}
 			p, _ := c.Pairs.Get(l.Service)
 			comes := t.Kind.Relocates() && t.Host == host || p.Standby.Host == host
 			if other != host && (comes || c.HomeOf(c.Spec.Services[l.Service]) == host) {
@@ -191,7 +194,9 @@ func residents(c state.Cluster) map[string]resident {
 			if hosts[t.Host] == nil {
 				hosts[t.Host] = resident{}
 			}
-			hosts[t.Host][t.Service] = true
+			for _, name := range t.Services() {
+				hosts[t.Host][name] = true
+			}
 		}
 	}
 	return hosts

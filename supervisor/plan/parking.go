@@ -12,7 +12,7 @@ import (
 // mayPark reports whether an instance removed by a scale-in should be parked.
 // Adopted containers are never parked, so that they can be returned unchanged.
 func (p *round) mayPark(s state.Service, i state.Instance) bool {
-	return s.Parking != nil && (s.Parking.For > 0 || p.comingParked(s) < s.Parking.Spares) && !s.Stateful && i.Phase == state.Ready &&
+	return s.Parking != nil && !p.held(s) && (s.Parking.For > 0 || p.comingParked(s) < s.Parking.Spares) && !s.Stateful && i.Phase == state.Ready &&
 		!i.IsAdopted() && i.Unhealthy == "" && p.unwanted(s, i) == "" && p.Cluster.CanPropose(state.Drain{Park: true}) == nil
 }
 
@@ -84,7 +84,9 @@ func (p *round) uselessParked(s state.Service, i state.Instance) string {
 		return "its definition changed"
 	case scale.Restart != nil && i.PlacedAt.Before(scale.Restart.Began):
 		return s.Name + " was restarted"
-	case !known || h.Draining:
+	case p.follows(s) != "" && p.follows(s) != i.Host:
+		return "its storage is on " + p.follows(s)
+	case !known || h.Draining && p.follows(s) == "":
 		return "its host " + i.Host + " is being drained"
 	case against:
 		return "its host " + h.Name + " does not meet " + k.String()
@@ -152,8 +154,8 @@ func (p *round) steadyForSpares(s state.Service, scale state.Scale) bool {
 		p.wake(f.Retry)
 		return false
 	}
-	return n.ready >= scale.Wanted() && n.active == n.ready && n.outdated == 0 && !scale.Restarting() &&
-		!(p.Cluster.Rollout.Active() && p.Cluster.Rollout.Of(s.Name)) && !p.Cluster.Canary.Of(s.Name) && p.undecided(s) == ""
+	return scale.Wanted() > 0 && n.ready >= scale.Wanted() && n.active == n.ready && n.outdated == 0 &&
+		!p.Cluster.Updating(s.Name) && !p.Cluster.Canary.Of(s.Name) && p.undecided(s) == ""
 }
 
 // startSpares places n spares, capacity permitting.
@@ -187,7 +189,7 @@ func (p *round) evictParked(s state.Service) (host string) {
 		}
 		roomy := *p.free[name]
 		roomy.Memory = need
-		if held >= need && roomy.lacks(s, p.Cluster.HomeOf(s)) == "" && (best == "" || n < least) {
+		if held >= need && roomy.lacks(s, p.Cluster.HostFor(s)) == "" && (best == "" || n < least) {
 			best, least = name, n
 		}
 	}
@@ -219,8 +221,7 @@ func (p *round) leavingMemory(host string) (memory int64) {
 }
 
 func memoryOf(c state.Cluster, i state.Instance) int64 {
-	s, _ := c.ServiceOf(i)
-	return s.Container.Resources.Memory()
+	return definitionOf(c, i).Container.Resources.Memory()
 }
 
 // instances returns the number of a service's instances on a host, excluding

@@ -32,6 +32,8 @@ const (
 	// FactDoubts is the set of services whose rollout is held because clients may be
 	// getting worse responses.
 	FactDoubts Fact = "doubts"
+	// FactStages is the stage of each service that a release or restart is updating.
+	FactStages Fact = "stages"
 )
 
 // Pass is one part of a round.
@@ -48,7 +50,10 @@ type Pass struct {
 }
 
 // Passes returns the passes of a round, in order.
-func Passes() []Pass {
+func Passes() []Pass { return append(judgingPasses(), actingPasses()...) }
+
+// judgingPasses returns the passes that decide where hosts, releases and restarts stand.
+func judgingPasses() []Pass {
 	return []Pass{
 		{
 			Name: "time", Reads: []Fact{FactClocks}, Alone: true,
@@ -60,12 +65,8 @@ func Passes() []Pass {
 			run:      (*round).contact,
 		}, {
 			Name: "rollout", Reads: []Fact{FactTraffic}, Writes: []Fact{FactDoubts},
-			Commands: []state.Command{state.FinishRollout{}, state.PauseRollout{}, state.RollBack{}},
+			Commands: []state.Command{state.PauseRollout{}, state.RollBack{}},
 			run:      (*round).rollout,
-		}, {
-			Name:     "restarts",
-			Commands: []state.Command{state.FinishRestart{}},
-			run:      each((*round).finishRestart),
 		}, {
 			Name: "canary verdict", Reads: []Fact{FactTrials}, Writes: []Fact{FactVerdicts},
 			Commands: []state.Command{state.EndCanary{}},
@@ -74,7 +75,30 @@ func Passes() []Pass {
 			Name: "room", Reads: []Fact{FactEngines, FactHosts}, Writes: []Fact{FactRoom},
 			run: func(r *round) { r.free = RoomsOf(r.Cluster).without(r.NoEngine).under(r.Hosts) },
 		}, {
-			Name: "scale", Reads: []Fact{FactFrames, FactDays, FactRoom}, Writes: []Fact{FactDecisions},
+			Name: "release backups", Writes: []Fact{FactPending},
+			Commands: []state.Command{state.BeginTask{}, state.PostponeRestoreTest{}, state.SkipReleaseBackup{}},
+			run:      (*round).backUpBeforeRelease,
+		}, {
+			Name: "stages", Reads: []Fact{FactRoom, FactDoubts}, Writes: []Fact{FactStages},
+			Commands: []state.Command{state.AdvanceStage{}},
+			run:      (*round).advanceStages,
+		}, {
+			Name: "release verdict", Reads: []Fact{FactRoom, FactStages, FactDoubts},
+			Commands: []state.Command{state.FinishRollout{}},
+			run:      (*round).finishRollout,
+		}, {
+			Name: "restarts", Reads: []Fact{FactRoom, FactStages},
+			Commands: []state.Command{state.FinishRestart{}},
+			run:      each((*round).finishRestart),
+		},
+	}
+}
+
+// actingPasses returns the passes that change counts, instances and tasks accordingly.
+func actingPasses() []Pass {
+	return []Pass{
+		{
+			Name: "scale", Reads: []Fact{FactFrames, FactDays, FactRoom, FactStages}, Writes: []Fact{FactDecisions},
 			Commands: []state.Command{state.ScaleTo{}},
 			run:      each((*round).scale),
 		}, {
@@ -86,15 +110,15 @@ func Passes() []Pass {
 			Commands: []state.Command{state.Fail{}, state.Drain{}, state.Suspect{}},
 			run:      each((*round).health),
 		}, {
-			Name: "jobs", Reads: []Fact{FactRoom, FactSuspects}, Writes: []Fact{FactRoom, FactPending},
+			Name: "jobs", Reads: []Fact{FactRoom, FactSuspects, FactStages}, Writes: []Fact{FactRoom, FactPending},
 			Commands: []state.Command{state.Place{}, state.Drain{}, state.RunJob{}, state.ScheduleJob{}, state.ResumeWorker{}, state.Fail{}, state.Note{}},
 			run:      each(func(r *round, s state.Service) { r.runJob(s) }),
 		}, {
-			Name: "replicas", Reads: []Fact{FactDays, FactRoom, FactSuspects, FactDoubts}, Writes: []Fact{FactRoom, FactPending},
+			Name: "replicas", Reads: []Fact{FactDays, FactRoom, FactSuspects, FactDoubts, FactStages}, Writes: []Fact{FactRoom, FactPending},
 			Commands: []state.Command{state.Place{}, state.Unpark{}, state.Drain{}, state.ResizeInstance{}},
-			run:      each((*round).reconcile),
+			run:      (*round).reconcileAll,
 		}, {
-			Name: "standbys", Reads: []Fact{FactRoom}, Writes: []Fact{FactRoom},
+			Name: "standbys", Reads: []Fact{FactRoom}, Writes: []Fact{FactRoom, FactPending},
 			Commands: []state.Command{state.SwitchPrimary{}, state.AssignStandby{}, state.PlaceStandby{}, state.Drain{}},
 			run:      each((*round).standby),
 		}, {
@@ -105,6 +129,10 @@ func Passes() []Pass {
 			Name: "backups", Writes: []Fact{FactPending},
 			Commands: []state.Command{state.ArmBackup{}, state.BeginTask{}, state.FinishTask{}},
 			run:      (*round).backups,
+		}, {
+			Name: "deadlines", Reads: []Fact{FactRoom, FactStages, FactDoubts, FactPending},
+			Commands: []state.Command{state.StallRollout{}, state.FailRestart{}},
+			run:      (*round).enforceDeadlines,
 		},
 	}
 }

@@ -29,6 +29,9 @@ type Room struct {
 	// DiskFull reports whether a launch would probably fail for lack of disk
 	// space.
 	DiskFull bool
+	// standbys maps a service to the memory that is set aside for its standby, which has no
+	// instance while it is built or restarted.
+	standbys map[string]int64
 }
 
 // HostUse is a host's utilization. All values range from 0 to 1.
@@ -81,7 +84,7 @@ func RoomsOf(c state.Cluster) Rooms {
 	for i := range c.Instances.Values() {
 		// Draining and failed instances still hold their memory.
 		room, ok := rooms[i.Host]
-		s, _ := c.ServiceOf(i)
+		s := definitionOf(c, i)
 		switch {
 		case !ok || i.Phase == state.Done:
 		case i.Phase == state.Parked:
@@ -90,7 +93,42 @@ func RoomsOf(c state.Cluster) Rooms {
 			room.take(i.Service, s)
 		}
 	}
+	for p := range c.Pairs.Values() {
+		room, assigned := rooms[p.Standby.Host]
+		scale, _ := c.Scales.Get(p.Service)
+		if _, exists := c.StandbyOf(p.Service); assigned && !exists && scale.Wanted() > 0 {
+			room.setAside(c.Spec.Services[p.Service])
+		}
+	}
 	return rooms
+}
+
+// setAside reserves the memory for a service's standby, if the host has that much.
+func (r *Room) setAside(s state.Service) {
+	_, memory := Need(s)
+	if memory > r.Memory {
+		return
+	}
+	if r.standbys == nil {
+		r.standbys = map[string]int64{}
+	}
+	r.standbys[s.Name] = memory
+	r.Memory -= memory
+}
+
+// release frees the memory that is set aside for a service's standby.
+func (r *Room) release(service string) {
+	r.Memory += r.standbys[service]
+	delete(r.standbys, service)
+}
+
+// definitionOf returns the definition that an instance runs, or else its service's.
+func definitionOf(c state.Cluster, i state.Instance) state.Service {
+	s, known := c.OwnDefinition(i)
+	if !known {
+		s, _ = c.ServiceOf(i)
+	}
+	return s
 }
 
 // without marks the hosts whose Docker is unreachable, with the reason.

@@ -5,20 +5,34 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
+// reconcileAll reconciles every service. Services that are being replaced go first, so that no
+// other service takes the room that they have made.
+func (r *round) reconcileAll() {
+	names := sortedNames(r.Cluster.Spec.Services)
+	slices.SortStableFunc(names, func(a, b string) int {
+		return cmpBool(r.stages[a] == state.StageReplacement, r.stages[b] == state.StageReplacement)
+	})
+	for _, name := range names {
+		r.reconcile(r.Cluster.Spec.Services[name])
+	}
+	// Spares get only the memory that no service needs.
+	for _, name := range names {
+		r.tidyParked(r.Cluster.Spec.Services[name])
+	}
+}
+
 // reconcile brings a service's instances to the desired count and the current
 // definition.
 func (r *round) reconcile(s state.Service) {
-	defer r.tidyParked(s)
 	scale, ok := r.Cluster.Scales.Get(s.Name)
 	if !ok || s.Once() {
 		return
 	}
-	if _, exited := r.Cluster.ExitOf(s.Name); exited && !scale.Stopped() {
+	if exit, exited := r.Cluster.ExitOf(s.Name); exited && !scale.Stopped() && !(exit.Regressed && r.held(s)) {
 		r.retirePredecessors(s)
 		return
 	}
@@ -33,30 +47,40 @@ func (r *round) reconcile(s state.Service) {
 		r.shrink(s, 0)
 		return
 	}
-	if why := waitsForJobs(r.Cluster, s); why != "" {
-		r.Pending[s.Name] = cmp.Or(r.undecided(s), why)
-		return
-	}
-	if t, _ := r.Cluster.Takeovers.Get(s.Name); t.State == state.TakeoverFinishing {
-		if why := openJobOf(r.Cluster, s); why != "" {
-			r.Pending[s.Name] = why
+	for i := range r.Cluster.InRole(s.Name, state.RoleJob) {
+		if i.Active() && s.Worker() {
+			r.Pending[s.Name] = waitingForEarlierRun(i)
+			return
 		}
 	}
-	if why := r.awaitsDependencies(s); why != "" {
+	if r.held(s) {
+		if why := r.undecided(s); why != "" {
+			r.Pending[s.Name] = why
+		}
+		r.maintain(s, scale)
+		return
+	}
+	if why := r.awaitsAdoptionOrder(s); why != "" {
 		r.Pending[s.Name] = cmp.Or(r.undecided(s), why)
 		return
 	}
-	if r.handsOver(s) {
-		return
+	if !r.handsOver(s) {
+		r.converge(s, scale.Desired)
 	}
+}
+
+// converge replaces unwanted instances and places missing ones, from the given definition.
+func (r *round) converge(s state.Service, want int) {
 	r.resize(s)
-	r.spread(s, scale.Desired)
-	r.recycle(s, scale.Desired)
+	if !r.held(s) {
+		r.spread(s, want)
+	}
+	r.recycle(s, want)
 	r.retireOutdated(s)
-	r.retireSurplus(s, scale.Desired)
-	r.stopFirst(s, scale.Desired)
-	r.shrink(s, scale.Desired)
-	r.grow(s, scale.Desired)
+	r.retireSurplus(s, want)
+	r.stopFirst(s, want)
+	r.shrink(s, want)
+	r.grow(s, want)
 }
 
 // count holds a service's instance counts. An active instance counts as
@@ -90,6 +114,8 @@ func (r *round) count(s state.Service) count {
 // has too many instances. A stateful instance stays with its data.
 func (r *round) unwanted(s state.Service, i state.Instance) string {
 	switch {
+	case r.held(s) && (settled(i) || i.Revision == s.Hash || i.Phase == state.Starting && r.worksOnData(i)):
+		// The update may not replace the instance, but the reasons below still apply.
 	case i.Revision == state.RevisionAdopted && openJobOf(r.Cluster, s) != "":
 		// The job must complete first.
 		return ""
@@ -116,6 +142,13 @@ func (r *round) unwanted(s state.Service, i state.Instance) string {
 	}
 	if s.HasHome() {
 		return ""
+	}
+	if home := r.follows(s); home == i.Host {
+		return r.moving[i.ID]
+	} else if home != "" {
+		if why := r.awayFrom(home, s); why != "" {
+			return why
+		}
 	}
 	if h.Draining {
 		return "its host " + h.Name + " is being drained"
@@ -145,7 +178,11 @@ func onlyLocal(c state.Cluster, h state.Host, i state.Instance) bool {
 func (r *round) retireOutdated(s state.Service) {
 	for i := range r.Cluster.Replicas(s.Name) {
 		why := r.unwanted(s, i)
-		if why == "" || !i.Active() || settled(i) && (!s.Stateful || r.rolloutPaused(s)) {
+		if why == "" || !i.Active() || settled(i) && !s.Stateful || r.standsIn(s, i) {
+			continue
+		}
+		if unfit := r.replaceable(s, i); settled(i) && unfit != "" {
+			r.Pending[s.Name] = unfit
 			continue
 		}
 		if r.mustFinishStarting(i) {
@@ -177,7 +214,7 @@ func (r *round) retirePredecessors(s state.Service) {
 // most, because it may be the fix. An operator's restart does not wait.
 func (r *round) mustFinishStarting(i state.Instance) bool {
 	busy := i.Phase == state.Starting || i.Phase == state.Ready && i.Unhealthy != ""
-	if !busy || i.Restart != "" || i.IsAdopted() || !r.Cluster.HoldsData(i) {
+	if !busy || i.Restart != "" || i.IsAdopted() || !r.worksOnData(i) {
 		return false
 	}
 	if r.Cluster.RolledBackAutomatically() || i.Revision == r.Cluster.Spec.Services[i.Service].Hash {
@@ -190,6 +227,15 @@ func (r *round) mustFinishStarting(i state.Instance) bool {
 	}
 	r.wake(until)
 	return true
+}
+
+// worksOnData is state.Cluster.HoldsData, except for a stateless instance that an automatic
+// rollback to a stateful definition has left behind.
+func (r *round) worksOnData(i state.Instance) bool {
+	if own, known := r.Cluster.OwnDefinition(i); known && r.Cluster.RolledBackAutomatically() {
+		return own.Stateful
+	}
+	return r.Cluster.HoldsData(i)
 }
 
 // shrink drains the instances above the desired count, always leaving the
@@ -215,6 +261,9 @@ func (r *round) shrink(s state.Service, want int) {
 		}
 		victim := r.victim(s, n.ready > want)
 		why := cmp.Or(stopped(r.Cluster, s.Name), r.unwanted(s, victim), fmt.Sprintf("%s needs only %d", s.Name, want))
+		if r.held(s) && victim.Revision != s.Hash {
+			why += ", and its release is not ready for the new version"
+		}
 		cmd := state.Drain{ID: victim.ID, Why: why}
 		if victim.Phase == state.Ready {
 			cmd.KeepReady, cmd.Park = want, want > 0 && r.mayPark(s, victim)
@@ -229,8 +278,9 @@ func (r *round) shrink(s state.Service, want int) {
 }
 
 // victim returns the instance to remove first. It prefers unhealthy instances,
-// then unwanted ones, then those not serving, then those on the host with the
-// most instances, then the youngest. There must be a candidate.
+// then unwanted ones, then those of another definition than s, then those not
+// serving, then those on the host with the most instances, then the youngest.
+// There must be a candidate.
 func (r *round) victim(s state.Service, mayServe bool) state.Instance {
 	var candidates []state.Instance
 	perHost := map[string]int{}
@@ -247,6 +297,7 @@ func (r *round) victim(s state.Service, mayServe bool) state.Instance {
 			cmpBool(r.surplus(s, a.Host, perHost[a.Host]), r.surplus(s, b.Host, perHost[b.Host])),
 			cmpBool(a.Unhealthy != "", b.Unhealthy != ""),
 			cmpBool(r.unwanted(s, a) != "", r.unwanted(s, b) != ""),
+			cmpBool(a.Revision != s.Hash, b.Revision != s.Hash),
 			cmpBool(!settled(a), !settled(b)),
 			// Keep adopted containers, which cannot be returned once removed.
 			cmpBool(!a.IsAdopted(), !b.IsAdopted()),
@@ -267,150 +318,4 @@ func cmpBool(a, b bool) int {
 		return -1
 	}
 	return 1
-}
-
-// grow places the missing instances, plus the surge while a stateless service's
-// outdated instances are replaced start-first.
-func (r *round) grow(s state.Service, want int) {
-	n, lacks := r.count(s), want
-	if want > 0 && !r.inUpdateDelay(s) {
-		want += r.surge(s, n.outdated)
-	}
-	if n.active >= want {
-		return
-	}
-	if why := r.undecided(s); why != "" {
-		r.Pending[s.Name] = why
-		return
-	}
-	if f, failing := r.Cluster.Failures.Get(s.Name); failing && r.Now.Before(f.Retry) {
-		r.Pending[s.Name] = fmt.Sprintf("failure %d in a row, next attempt at %s: %s", f.Count, f.Retry.UTC().Format(time.RFC3339), f.Reason)
-		r.wake(f.Retry)
-		return
-	}
-	if n.active == 0 {
-		if why := waitsFor(r.Cluster, s); why != "" {
-			r.Pending[s.Name] = why
-			return
-		}
-	}
-	for ; n.active < want; n.active++ {
-		// Do not unpark for a replacement, which may need to be on another
-		// host.
-		if n.active < lacks && r.unpark(s) {
-			continue
-		}
-		if !r.place(s) {
-			return
-		}
-	}
-}
-
-// stopped returns a message naming who stopped a service, or "" if it is not
-// stopped.
-func stopped(c state.Cluster, service string) string {
-	if scale, _ := c.Scales.Get(service); scale.Stopped() {
-		return service + " was stopped by " + scale.Rest.By
-	}
-	return ""
-}
-
-// waitsFor describes a dependency that is not up yet, or returns "" if all are
-// up.
-func waitsFor(c state.Cluster, s state.Service) string {
-	for _, d := range s.DependsOn {
-		if d.Completed && !c.Completed(d.Service) {
-			return openJob(c, d.Service)
-		}
-		// A completed job counts as having started.
-		up, word := c.Completed(d.Service), "has not started"
-		if d.Healthy {
-			word = "is not ready"
-		}
-		for i := range c.Replicas(d.Service) {
-			up = up || i.Phase == state.Ready || !d.Healthy && i.Phase == state.Starting
-		}
-		if why := stopped(c, d.Service); !up && why != "" {
-			return "waiting for " + d.Service + ": " + why
-		}
-		if !up {
-			return fmt.Sprintf("waiting for %s, which %s", d.Service, word)
-		}
-	}
-	return ""
-}
-
-// place places one instance on the best host.
-func (r *round) place(s state.Service) bool {
-	host, why := r.choose(s)
-	if host == "" {
-		if on := r.evictParked(s); on != "" {
-			why = "parked instances on " + on + " are being removed to free memory"
-		}
-		r.Pending[s.Name] = why
-		return false
-	}
-	cmd := state.Place{Service: s.Name, Slot: r.freeSlot(s), Host: host, Revision: s.Hash, Why: why}
-	if scale, _ := r.Cluster.Scales.Get(s.Name); r.Cluster.Supports(5) {
-		cmd.Desired = scale.Wanted()
-	}
-	if !r.do(cmd, why) {
-		// A stateful predecessor is still leaving.
-		r.Pending[s.Name] = "waiting for the previous instance to stop"
-		return false
-	}
-	r.free[host].take(s.Name, s)
-	return true
-}
-
-// choose returns the host on which a new instance of a service would be placed.
-func (r *round) choose(s state.Service) (host, why string) {
-	if s.Global {
-		return r.chooseGlobal(s)
-	}
-	return r.free.Choose(s, r.Cluster.HomeOf(s), avoided(r.Cluster, s.Name, r.Now))
-}
-
-const (
-	// avoidFor is how long a service avoids a host after one failure there, and
-	// avoidMost is the maximum.
-	avoidFor  = 10 * time.Second
-	avoidMost = 10 * time.Minute
-)
-
-// avoided returns the host on which a service has recently failed, or "" if
-// there is none. The host is retried after a delay that quadruples with each
-// failure, because the service itself may have been at fault or the host may
-// have recovered.
-func avoided(c state.Cluster, service string, now time.Time) string {
-	f, failed := c.Failures.Get(service)
-	wait := avoidFor
-	for n := 1; n < f.Count && wait < avoidMost; n++ {
-		wait *= 4
-	}
-	if !failed || now.Sub(f.Last) >= min(wait, avoidMost) {
-		return ""
-	}
-	return f.Host
-}
-
-// freeSlot returns the smallest slot number that is used by neither an instance
-// of the service nor the name of an unmanaged container.
-func (r *round) freeSlot(s state.Service) int {
-	used := map[int]bool{}
-	for i := range r.Cluster.Of(s.Name) {
-		used[i.Slot] = true
-	}
-	if i, exists := r.Cluster.StandbyOf(s.Name); exists {
-		used[i.Slot] = true
-	}
-	f, _ := r.Cluster.Failures.Get(s.Name)
-	for _, slot := range f.TakenSlots {
-		used[slot] = true
-	}
-	for slot := 1; ; slot++ {
-		if !used[slot] {
-			return slot
-		}
-	}
 }

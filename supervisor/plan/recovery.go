@@ -12,8 +12,8 @@ import (
 )
 
 // RecoveryHosts returns the hosts that can take over a service whose host is lost,
-// best first: those that can read the newest backup, then those not in unready,
-// then by the usual placement rules. If there is none, why has the reasons.
+// best first: those that can read the newest backup, then those that suit its storage
+// group, then those not in unready, then by the usual placement rules. If there is none, why has the reasons.
 func RecoveryHosts(c state.Cluster, service string, unready map[string]bool) (hosts []string, why string) {
 	order := TaskOrder{Kind: state.TaskRecover, Service: service, Empty: !c.Recoverable(service)}
 	rooms := RoomsOf(c)
@@ -43,8 +43,10 @@ func RecoveryHosts(c state.Cluster, service string, unready map[string]bool) (ho
 		}
 		return time.Time{}
 	}
+	group := c.Spec.StorageGroupOf(service)
+	suits := func(host string) bool { return canRunAll(c, group, host) == nil }
 	slices.SortStableFunc(hosts, func(a, b string) int {
-		return cmp.Or(newest(b).Compare(newest(a)), cmpBool(!unready[a], !unready[b]))
+		return cmp.Or(newest(b).Compare(newest(a)), cmpBool(suits(a), suits(b)), cmpBool(!unready[a], !unready[b]))
 	})
 	return hosts, ""
 }
@@ -76,34 +78,47 @@ func canRecover(c state.Cluster, s state.Service, source state.Host, o TaskOrder
 	return joinsSharers(c, s.Name, o)
 }
 
-// joinsSharers checks that a recovery keeps services that share storage on one
-// host, and restores no backup over storage that another service already uses.
+// joinsSharers checks that a recovery keeps a storage group on one host, and restores no backup
+// over storage that another service already uses. Such a backup can be restored on any other
+// host, from which data move --join brings the two copies together.
 func joinsSharers(c state.Cluster, service string, o TaskOrder) error {
-	for _, m := range c.Spec.DataOf(service) {
-		switch user, host := SharedOn(c, service, m); {
-		case user == "":
-		case host != o.To:
-			return unavailable("%s shares %s with %s, which is on host %s", service, m.Place(), user, host)
-		case !o.Empty && RestoresOver(c, service, m, o.To):
-			return unavailable("cannot restore a backup of %s: %s already uses %s on host %s", service, user, m.Place(), host)
+	var apart error
+	together := false
+	for _, other := range c.Spec.StorageGroupOf(service) {
+		host := c.DataHostOf(other)
+		if other == service || host == "" {
+			continue
+		}
+		if move, moving := c.MoveOf(other); moving {
+			return unavailable("%s shares storage with %s, which is moving to %s; try again afterward", service, other, move.Host)
+		}
+		data := c.Spec.WrittenBy(service)
+		over := slices.IndexFunc(data, func(m state.Mount) bool {
+			return !o.Empty && slices.ContainsFunc(c.Spec.WrittenBy(other), m.Overlaps) && RestoresOver(c, service, m, host)
+		})
+		switch {
+		case over >= 0 && host == o.To:
+			return unavailable("cannot restore a backup of %s: %s already uses %s on host %s", service, other, data[over].Place(), host)
+		case over >= 0, host == o.To:
+			together = true
+		default:
+			apart = unavailable("%s shares %s with %s, which is on host %s", service, sharedPlace(c.Spec, service, other), other, host)
 		}
 	}
-	return nil
+	if together {
+		return nil
+	}
+	return apart
 }
 
 // SharedOn returns another service that keeps its data in mount m of a service, and
 // the host that has this data or is recovering it. It ignores lost hosts.
+//
+// Deprecated: Use state.Cluster.SharerOf.
 func SharedOn(c state.Cluster, service string, m state.Mount) (user, host string) {
-	for _, name := range sortedNames(c.Spec.Services) {
-		if name == service || !slices.ContainsFunc(c.Spec.DataOf(name), func(o state.Mount) bool { return o.Source == m.Source || o.Contains(m) }) {
-			continue
-		}
-		host := c.HomeOf(c.Spec.Services[name])
-		if t, _ := c.Tasks.Get(name); t.Kind == state.TaskRecover {
-			host = t.Host
-		}
-		if h, ok := c.Hosts.Get(host); ok && !h.IsLost() {
-			return name, host
+	for h := range c.Hosts.Values() {
+		if user := holderOf(c, service, m, h.Name); user != "" {
+			return user, h.Name
 		}
 	}
 	return "", ""

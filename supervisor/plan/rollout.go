@@ -10,30 +10,53 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// rollout evaluates the rollout in progress. It finishes the rollout once all
-// changed services have served long enough, and pauses it or rolls it back
-// after too many failures or if clients get worse responses. The instances
-// themselves are handled by reconcile.
+// rollout pauses the rollout in progress or rolls it back after too many failures, or if
+// clients get worse responses.
 func (r *round) rollout() {
 	ro := r.Cluster.Rollout
-	if ro.Revision == 0 {
+	if !ro.Active() {
 		return
 	}
 	for _, name := range ro.Services {
 		// A rollback continues despite failures.
 		s, ok := r.Cluster.Spec.Services[name]
-		if ok && ro.Active() && !ro.Back && r.tooManyFailed(s) {
+		if ok && !ro.Back && r.tooManyFailed(s) {
 			r.rollBackOrPause(s, ro.Last)
 			return
 		}
 	}
-	if r.judgeRelease() || len(r.doubts) > 0 || !r.sitesApplied() {
+	if !r.judgeRelease() && len(r.doubts) == 0 {
+		r.judgeSites()
+	}
+}
+
+// finishRollout marks the release as healthy once all of its services have passed their
+// stages and still work.
+func (r *round) finishRollout() {
+	ro := r.Cluster.Rollout
+	// A rollback that this round proposes may still become a pause.
+	proposed := slices.ContainsFunc(r.Steps, func(s Step) bool { _, back := s.Command.(state.RollBack); return back })
+	if !ro.Active() || proposed || len(r.doubts) > 0 || len(ro.Backups) > 0 {
 		return
 	}
-	// A paused rollout can also finish, if what it needed has become available
-	// and there were no old instances to keep.
-	if r.rolledOut() {
-		r.do(state.FinishRollout{Revision: ro.Revision, Verify: r.Cluster.Supports(6)}, "the monitor period has passed")
+	for h := range r.Cluster.Hosts.Values() {
+		if !h.IsLost() && h.Routes < ro.Routes {
+			return
+		}
+	}
+	cmd := state.FinishRollout{Revision: ro.Revision, Verify: r.Cluster.Supports(6)}
+	for _, name := range ro.Services {
+		s, defined := r.Cluster.Spec.Services[name]
+		if defined && (r.stages[name] != state.StageVerdict && stopped(r.Cluster, name) == "" || !r.converged(s)) {
+			return
+		}
+		cmd.Full = cmd.Full || r.unplaced(s) > 0
+	}
+	if r.do(cmd, "the monitor period has passed") {
+		// A restart that the release has caused passes its own stages.
+		for _, name := range ro.Services {
+			delete(r.stages, name)
+		}
 	}
 }
 
@@ -62,12 +85,12 @@ func (r *round) rollBackOrPause(s state.Service, why string) {
 // nginxErrorTolerance is how long a rollout waits for an nginx that cannot be updated.
 const nginxErrorTolerance = time.Minute
 
-// sitesApplied reports whether every host's nginx serves the release's sites. It pauses
-// the rollout if nginx rejects a site that the release changes, or cannot be updated.
-func (r *round) sitesApplied() bool {
+// judgeSites pauses the rollout if nginx rejects a site that the release changes, or cannot be
+// updated.
+func (r *round) judgeSites() {
 	ro := r.Cluster.Rollout
 	if ro.Routes == 0 {
-		return true
+		return
 	}
 	good, _ := r.Cluster.Releases.Get(state.ReleaseKey(ro.Good))
 	for h := range r.Cluster.Hosts.Values() {
@@ -77,49 +100,65 @@ func (r *round) sitesApplied() bool {
 		if h.Routes < ro.Routes {
 			if h.NginxError != "" && r.Now.Sub(h.NginxErrorSince) >= nginxErrorTolerance {
 				r.do(state.PauseRollout{Revision: ro.Revision, Why: "nginx on " + h.Name + " cannot be updated: " + h.NginxError}, "failed")
+				return
 			}
-			return false
+			continue
 		}
 		for _, name := range slices.Sorted(maps.Keys(h.RejectedSites)) {
 			if !reflect.DeepEqual(good.Spec.Services[name].Ingress, r.Cluster.Spec.Services[name].Ingress) {
 				why := "nginx on " + h.Name + " rejected the site of " + name + ": " + h.RejectedSites[name]
 				r.do(state.PauseRollout{Revision: ro.Revision, Why: why}, "failed")
-				return false
+				return
 			}
 		}
 	}
-	return true
 }
 
-// rolledOut reports whether every service that the release changes has
-// converged.
-func (r *round) rolledOut() bool {
-	for _, name := range r.Cluster.Rollout.Services {
-		if s, ok := r.Cluster.Spec.Services[name]; ok && !r.converged(s) {
-			return false
-		}
-	}
-	return true
-}
-
-// converged reports whether every instance of a service runs the current
-// definition, receives requests, and has served for the monitor period.
-func (r *round) converged(s state.Service) bool {
+// complete reports whether a service's update has nothing left to replace or run.
+func (r *round) complete(s state.Service) bool {
 	scale, _ := r.Cluster.Scales.Get(s.Name)
-	if scale.Stopped() {
+	switch exit, exited := r.Cluster.ExitOf(s.Name); {
+	case scale.Stopped():
 		return true
-	}
-	if s.Once() {
+	case s.Scheduled():
+		// An earlier definition may have been a long-running service.
+		return r.count(s).active == 0
+	case s.Once():
 		return r.Cluster.Completed(s.Name) || scale.Desired == 0 || r.jobOfCompose(s) != ""
-	}
-	if exit, exited := r.Cluster.ExitOf(s.Name); exited {
+	case exited:
 		return !exit.Regressed && r.replaced(s)
 	}
-	if !r.replaced(s) {
+	return r.replaced(s) && r.Cluster.Working(s.Name)+r.unplaced(s) >= scale.Desired
+}
+
+// unplaced returns how many instances the autoscaler wants beyond those that fit. A release
+// does not wait for the load to fall, if the service has its minimum.
+func (r *round) unplaced(s state.Service) int {
+	scale, _ := r.Cluster.Scales.Get(s.Name)
+	active := r.count(s).active
+	if s.Autoscale == nil || active >= scale.Wanted() || active < max(1, s.Autoscale.Min) || !r.Cluster.Supports(state.StageFormat) {
+		return 0
+	}
+	if host, _ := r.choose(s); host != "" || r.roomComing(s) != "" {
+		return 0
+	}
+	return scale.Wanted() - active
+}
+
+// converged reports whether a service is complete, and all of its instances are healthy,
+// receive requests, and have served for the monitor period.
+func (r *round) converged(s state.Service) bool {
+	if !r.complete(s) {
 		return false
 	}
+	if stopped(r.Cluster, s.Name) != "" || s.Once() || r.Cluster.Completed(s.Name) {
+		return true
+	}
+	// A scale-out does not start the monitor period again, but a failure does.
+	p, _ := r.Cluster.Progress.Get(s.Name)
+	f, _ := r.Cluster.Failures.Get(s.Name)
+	monitoring := !p.Stage.Before(state.StageMonitoring) && f.Last.Before(p.Since)
 	var newest time.Time
-	ready := 0
 	for i := range r.Cluster.Replicas(s.Name) {
 		if !i.Active() {
 			continue
@@ -127,24 +166,23 @@ func (r *round) converged(s state.Service) bool {
 		if i.Unhealthy != "" || s.Ingress != nil && !i.RoutedIn(r.Cluster) {
 			return false
 		}
-		ready++
-		if at := since(i); at.After(newest) {
-			newest = at
+		if at := since(i); monitoring && at.After(p.Since) {
+			newest = later(newest, p.Since)
+		} else {
+			newest = later(newest, at)
 		}
 	}
-	if r.Cluster.Working(s.Name) < scale.Desired {
-		return false
-	}
-	if until := newest.Add(cmp.Or(s.Update.Monitor, state.DefaultMonitor)); ready > 0 && r.Now.Before(until) {
+	if until := newest.Add(cmp.Or(s.Update.Monitor, state.DefaultMonitor)); r.Now.Before(until) {
 		r.wake(until)
 		return false
 	}
 	return true
 }
 
-// finishRestart completes a service's restart once all its instances are new.
+// finishRestart completes a service's restart once it has passed its stages.
 func (r *round) finishRestart(s state.Service) {
-	if scale, _ := r.Cluster.Scales.Get(s.Name); scale.Restarting() && r.converged(s) {
+	scale, _ := r.Cluster.Scales.Get(s.Name)
+	if scale.Restarting() && r.stages[s.Name] == state.StageVerdict && r.converged(s) {
 		r.do(state.FinishRestart{Service: s.Name}, "the monitor period has passed")
 	}
 }
@@ -153,7 +191,7 @@ func (r *round) finishRestart(s state.Service) {
 // the current definition. The rest of the release may take longer.
 func (r *round) replaced(s state.Service) bool {
 	for i := range r.Cluster.Replicas(s.Name) {
-		if i.Active() && (i.Phase != state.Ready || i.Revision != s.Hash || i.Restart != "" || i.Resizing || i.ResizeError != "") {
+		if i.Active() && (i.Phase != state.Ready || superseded(s, i) || i.Resizing) {
 			return false
 		}
 	}
@@ -163,7 +201,7 @@ func (r *round) replaced(s state.Service) bool {
 // surge returns the number of extra instances allowed while outdated instances
 // are replaced start-first.
 func (r *round) surge(s state.Service, outdated int) int {
-	if outdated == 0 || s.Stateful || s.Update.StopFirst || r.rolloutPaused(s) {
+	if outdated == 0 || s.Stateful || s.Update.StopFirst {
 		return 0
 	}
 	return min(outdated, r.parallelism(s))
@@ -179,15 +217,12 @@ func (r *round) parallelism(s state.Service) int {
 	return max(1, s.Update.Parallelism)
 }
 
-// rolloutPaused reports whether a service's rollout is paused, so that no instance is
-// replaced.
-func (r *round) rolloutPaused(s state.Service) bool {
-	return r.Cluster.Rollout.Paused && r.Cluster.Rollout.Of(s.Name)
-}
-
 // inUpdateDelay reports whether the delay between two replacements is still running. A
 // doubt about the release extends the delay.
 func (r *round) inUpdateDelay(s state.Service) bool {
+	if r.held(s) {
+		return false
+	}
 	if r.doubts[s.Name] != "" {
 		return true
 	}
@@ -209,7 +244,7 @@ func (r *round) inUpdateDelay(s state.Service) bool {
 // stopFirst drains outdated serving instances if the service updates
 // stop-first, up to its parallelism.
 func (r *round) stopFirst(s state.Service, want int) {
-	if !s.Update.StopFirst || s.Stateful || r.rolloutPaused(s) || r.inUpdateDelay(s) {
+	if !s.Update.StopFirst || s.Stateful || r.inUpdateDelay(s) {
 		return
 	}
 	var outdated []state.Instance
@@ -219,40 +254,18 @@ func (r *round) stopFirst(s state.Service, want int) {
 			continue
 		}
 		missing--
-		if r.unwanted(s, i) != "" {
-			outdated = append(outdated, i)
+		if r.unwanted(s, i) == "" {
+			continue
 		}
+		if why := r.replaceable(s, i); why != "" {
+			r.pend(s.Name, why)
+			continue
+		}
+		outdated = append(outdated, i)
 	}
 	n := min(len(outdated), r.parallelism(s)-max(0, missing))
 	slices.SortFunc(outdated, func(a, b state.Instance) int { return cmp.Compare(a.Slot, b.Slot) })
 	for _, i := range outdated[:max(0, n)] {
 		r.do(state.Drain{ID: i.ID, Why: r.unwanted(s, i)}, "outdated")
 	}
-}
-
-// Short maps each service for which a spec cannot be rolled out to the reason:
-// there is no capacity for the first instance of its new definition. Existing
-// instances keep their reservations until the new one serves, unless they are
-// stopped first.
-func Short(c state.Cluster, next state.Spec) map[string]string {
-	short := map[string]string{}
-	// Parked instances would be removed to make room.
-	free := RoomsOf(withoutParked(c))
-	for _, name := range slices.Sorted(maps.Keys(next.Services)) {
-		s, old := next.Services[name], c.Spec.Services[name]
-		scale, known := c.Scales.Get(name)
-		switch {
-		case s.Hash == old.Hash, known && scale.Wanted() == 0, !known && s.Replicas == 0:
-			continue
-		case known && (s.Stateful || s.Update.StopFirst || growInPlace(c, next, name)):
-			continue
-		}
-		host, why := free.Choose(s, c.HomeOf(s), "")
-		if host == "" {
-			short[name] = why
-			continue
-		}
-		free[host].take(name, s)
-	}
-	return short
 }

@@ -47,6 +47,13 @@ func (w *world) failNew(hash, reason string) {
 	}
 }
 
+// resume checks that a failed release stays paused, and then resumes it as an operator would.
+func (w *world) resume() {
+	w.t.Helper()
+	w.wants(w.round())
+	w.must(state.ResumeRollout{Revision: w.Spec.Revision, By: "a test"})
+}
+
 func (w *world) stands(revision uint64) (state.ReleaseState, string) {
 	r, _ := w.Releases.Get(state.ReleaseKey(revision))
 	return r.State, r.Why
@@ -156,13 +163,15 @@ func TestFirstReleaseHasNoRollbackTarget(t *testing.T) {
 	if s, why := w.stands(w.Spec.Revision); s != state.ReleasePaused || !strings.Contains(why, "no such file; there is no healthy revision to roll back to") {
 		t.Errorf("it is %s: %q", s, why)
 	}
-	// The missing dependency appears and the release becomes healthy.
+	// The missing dependency appears, and the release becomes healthy once it is resumed.
 	for range 4 {
 		w.now = w.now.Add(time.Minute)
 		w.gone()
 		w.round()
 		w.ready()
 	}
+	w.resume()
+	w.round()
 	if s, _ := w.stands(w.Spec.Revision); s != state.ReleaseHealthy {
 		t.Errorf("all of it serves, and it is %s", s)
 	}
@@ -176,7 +185,7 @@ func TestRollbackContinuesDespiteFailures(t *testing.T) {
 	w.failNew("v2", "exit 1")
 	w.round()
 	w.failNew("v1", "exit 1")
-	w.now = w.now.Add(time.Hour)
+	w.now = w.now.Add(5 * time.Minute)
 	w.round()
 	if s, _ := w.stands(4); s != state.ReleaseRolling || w.Spec.Revision != 4 {
 		t.Errorf("it is %s, revision %d is in force", s, w.Spec.Revision)
@@ -394,7 +403,7 @@ func TestAPortOfTheHostIsForOneInstance(t *testing.T) {
 		s.Update.StopFirst = true
 		return s
 	}
-	const waits = "pending web: no suitable host: a already has an instance that uses the same port or address"
+	const waits = "pending web: waiting for the previous instance to stop"
 	w := healthy(t, fixed("v1"))
 	w.release(fixed("v2"))
 	w.wants(w.round(), "drain web-1 v1", waits)

@@ -98,17 +98,33 @@ type round struct {
 	doubts map[string]string
 	// keep holds the result of handovers.
 	keep map[string]int
+	// stages maps each service that is being updated to its stage, and waits maps it to what
+	// it is waiting for before its replacement.
+	stages map[string]state.Stage
+	waits  map[string]string
+	// makingRoom is the set of services whose next instance fits once others have stopped.
+	makingRoom map[string]bool
+	// followed caches the results of follows.
+	followed map[string]string
+}
+
+func newRound(v View) *round {
+	return &round{
+		View: v, moving: map[string]string{}, panics: map[string]bool{}, relieved: map[string]bool{}, fits: map[[2]string]bool{},
+		doubts: map[string]string{}, stages: map[string]state.Stage{}, waits: map[string]string{},
+		makingRoom: map[string]bool{}, followed: map[string]string{},
+		Result: Result{
+			Decisions: map[string]autoscale.Decision{},
+			Records:   map[string]autoscale.Record{},
+			Pending:   map[string]string{},
+			Verdicts:  map[string]Verdict{},
+		},
+	}
 }
 
 // Round decides what to do now by running the passes in order.
 func Round(v View) Result {
-	r := &round{View: v, moving: map[string]string{}, panics: map[string]bool{}, relieved: map[string]bool{}, fits: map[[2]string]bool{}, Result: Result{
-		Decisions: map[string]autoscale.Decision{},
-		Records:   map[string]autoscale.Record{},
-		Pending:   map[string]string{},
-		Verdicts:  map[string]Verdict{},
-	}}
-	r.doubts = map[string]string{}
+	r := newRound(v)
 	for _, p := range Passes() {
 		// Keep the cluster as modified by the earlier passes.
 		c := r.Cluster
@@ -164,7 +180,7 @@ func (r *round) scale(s state.Service) {
 		TimeToServe: r.TimeToServe[s.Name],
 		UsableCores: r.UsableCores[s.Name],
 		Foreseen:    r.Foreseen[s.Name],
-		Rolling:     r.Cluster.Rollout.Active() && r.Cluster.Rollout.Of(s.Name) && !r.replaced(s) || r.Cluster.Canary.Of(s.Name) || scale.Restarting(),
+		Rolling:     r.Cluster.Canary.Of(s.Name) || r.holdsCount(s),
 	}
 	in = s.Parks().Allow(in, parkedOf(r.Cluster, s))
 	in.HostsFull = r.crowded(s) && !r.heldByLimit(s, in.Frames)
@@ -185,6 +201,16 @@ func (r *round) scale(s state.Service) {
 	}
 }
 
+// holdsCount reports whether a service's update keeps it from scaling in. An update that lacks
+// room needs the capacity that a scale-in frees, and one that waits may do so for hours.
+func (r *round) holdsCount(s state.Service) bool {
+	if r.stages[s.Name] != state.StageReplacement || r.held(s) || r.Cluster.Rollout.Stalled {
+		return false
+	}
+	host, _ := r.choose(s)
+	return host != ""
+}
+
 // crowded reports whether the CPU is full on every host that could take another
 // instance of a service or has one parked.
 func (r *round) crowded(s state.Service) bool {
@@ -195,7 +221,7 @@ func (r *round) crowded(s state.Service) bool {
 	for i := range r.Cluster.InRole(s.Name, state.RoleSpare) {
 		parked[i.Host] = parked[i.Host] || i.Phase == state.Parked && i.Revision == s.Hash
 	}
-	home, full := r.Cluster.HomeOf(s), false
+	home, full := r.Cluster.HostFor(s), false
 	for name, room := range r.free {
 		if room.lacks(s, home) != "" && !parked[name] {
 			continue
@@ -216,7 +242,7 @@ func (r *round) heldByLimit(s state.Service, frames []autoscale.Frame) bool {
 	if limit == 0 || len(frames) == 0 || !frames[len(frames)-1].AtLimit() {
 		return false
 	}
-	home := r.Cluster.HomeOf(s)
+	home := r.Cluster.HostFor(s)
 	for _, room := range r.free {
 		own := room.Instances[s.Name]
 		if (own > 0 || room.lacks(s, home) == "") && float64(own)*limit < ofInstances*room.Host.CPUs {
@@ -233,7 +259,11 @@ func (r *round) retire() {
 	kept := map[string]int{}
 	release, _ := r.Cluster.Releases.Get(state.ReleaseKey(r.Cluster.Spec.Revision))
 	for i := range r.Cluster.Instances.Values() {
-		if _, wanted := r.Cluster.Spec.Services[i.Service]; wanted || !i.Active() && i.Phase != state.Done && i.Phase != state.Parked {
+		s, wanted := r.Cluster.Spec.Services[i.Service]
+		if wanted && s.Job == nil && i.Role == state.RoleJob && (i.Active() || i.Phase == state.Done) && !r.mustFinishRunning(i) {
+			r.do(state.Drain{ID: i.ID, Why: i.Service + " is no longer a job"}, "an earlier run")
+		}
+		if wanted || !i.Active() && i.Phase != state.Done && i.Phase != state.Parked {
 			continue
 		}
 		if i.Phase == state.Ready && i.Role == state.RoleServing && i.Unhealthy == "" && kept[i.Service] < r.keep[i.Service] {

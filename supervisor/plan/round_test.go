@@ -58,7 +58,10 @@ func (w *world) round() []string {
 	for _, s := range r.Steps {
 		declared(w.t, s)
 		cmds = append(cmds, s.Command)
-		said = append(said, w.say(s.Command))
+		// The tests of stages read them from the state.
+		if _, stage := s.Command.(state.AdvanceStage); !stage {
+			said = append(said, w.say(s.Command))
+		}
 	}
 	if len(cmds) > 0 {
 		w.must(cmds...)

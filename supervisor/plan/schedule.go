@@ -266,14 +266,22 @@ func (r *round) reader(b state.BackupRecord) string { return Reader(r.Cluster, b
 // maxPruned is the maximum number of backups that one task removes.
 const maxPruned = 50
 
-// prune starts removing the backups that the retention policy no longer keeps.
+// prune starts removing the expired backups that have no hold.
 func (r *round) prune(s subject, line state.BackupLine) bool {
 	if line.Prune.Count > 0 && r.Now.Before(line.Prune.Retry) {
 		r.wake(line.Prune.Retry)
 		return false
 	}
 	cmd := state.BeginTask{Kind: state.TaskPrune, Service: s.Name, By: "schedule"}
-	for _, old := range expired(r.Cluster, s) {
+	if r.Cluster.Supports(state.StageFormat) {
+		cmd.Policy = r.Cluster.Spec.Revision
+	}
+	for _, e := range r.Cluster.ExpiredBackups(s.Name, r.Now) {
+		if e.Hold != "" {
+			r.wakeFor(e.Until, state.Streak{})
+			continue
+		}
+		old, _ := r.Cluster.Backups.Get(state.BackupKey(s.Name, e.ID))
 		host := r.reader(old)
 		if host == "" || cmd.Host != "" && host != cmd.Host || len(cmd.Backups) == maxPruned {
 			continue
@@ -285,32 +293,6 @@ func (r *round) prune(s subject, line state.BackupLine) bool {
 		return false
 	}
 	return r.do(cmd, fmt.Sprintf("backups past retention: %d", len(cmd.Backups)))
-}
-
-// expired returns a database's backups that its retention policy does not keep,
-// newest first.
-func expired(c state.Cluster, s subject) []state.BackupRecord {
-	zone, err := time.LoadLocation(s.Backup.Timezone)
-	if err != nil {
-		return nil
-	}
-	if _, held := c.OpenDrop(s.Name); held {
-		return nil
-	}
-	var all []backup.Kept
-	for b := range c.BackupsOf(s.Name) {
-		all = append(all, backup.Kept{ID: b.ID, At: b.Began, Restorable: b.Restorable(), Whole: len(b.Missing) == 0 && b.Damaged == "", HasData: b.HasData()})
-	}
-	if s.Backup.Keep == (backup.Retention{}) || len(all) < 2 {
-		return nil
-	}
-	_, drop := backup.Retain(all, s.Backup.Keep, zone)
-	var out []state.BackupRecord
-	for _, k := range drop {
-		b, _ := c.Backups.Get(state.BackupKey(s.Name, k.ID))
-		out = append(out, b)
-	}
-	return out
 }
 
 // activeBounds returns the scheduled bounds that took effect most recently within

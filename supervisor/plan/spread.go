@@ -17,7 +17,7 @@ const settledFor = 5 * time.Second
 // part, so that losing one host does not take the service down. Instances move
 // one at a time, and only while nothing else is changing.
 func (r *round) spread(s state.Service, want int) {
-	if s.HasHome() || s.Global || r.Cluster.Hosts.Len() < 2 || r.adopted(s.Name) {
+	if s.HasHome() || s.Global || r.Cluster.Hosts.Len() < 2 || r.adopted(s.Name) || r.follows(s) != "" {
 		return
 	}
 	serving := map[string]int{}

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"fmt"
 	"maps"
 	"time"
 
@@ -23,6 +24,10 @@ func (r *round) standby(s state.Service) {
 	}
 	r.leaveDrainingHost(s)
 	r.assignStandby(s)
+	if old, ok := r.fallback(s); ok && r.held(s) {
+		// A failover must not bring in a definition that the release is holding back.
+		s = old
+	}
 	r.runStandby(s)
 }
 
@@ -59,8 +64,13 @@ func (r *round) assignStandby(s state.Service) {
 		_, reachable := Gateway(room.Host)
 		return name == primary.Host || !reachable
 	})
-	if host, _ := rooms.Choose(s, "", p.Standby.Host); host != "" {
-		r.do(state.AssignStandby{Service: s.Name, Version: p.Version, Host: host, Why: why}, "a standby is needed")
+	if room, ok := rooms[p.Standby.Host]; ok {
+		// The standby may be built again in the same place.
+		room.release(s.Name)
+	}
+	host, _ := rooms.Choose(s, "", p.Standby.Host)
+	if host != "" && r.do(state.AssignStandby{Service: s.Name, Version: p.Version, Host: host, Why: why}, "a standby is needed") {
+		rooms[host].setAside(s)
 	}
 }
 
@@ -96,9 +106,7 @@ func (r *round) runStandby(s state.Service) {
 	case !exists && idle == "" && r.Now.Before(p.Retry):
 		r.wake(p.Retry)
 	case !exists && idle == "":
-		if r.do(state.PlaceStandby{Service: s.Name, Slot: r.freeSlot(s), Revision: s.Hash}, "the standby has its data") {
-			r.free[p.Standby.Host].take(s.Name, s)
-		}
+		r.placeStandby(s, p)
 	case !exists || !i.Active():
 	case idle != "" && (!running || primary.Active() && stopped(r.Cluster, s.Name) == ""):
 		// A primary that is stopping sends its last WAL first.
@@ -107,6 +115,23 @@ func (r *round) runStandby(s state.Service) {
 	case i.Phase == state.Assigned, p.Switch.Phase == "" && primary.Phase == state.Ready && primary.Revision == s.Hash && !r.Cluster.Rollout.Of(s.Name):
 		// The standby keeps the old definition until the new one has proven itself.
 		r.do(state.Drain{ID: i.ID, Why: "its definition changed"}, "outdated")
+	}
+}
+
+// placeStandby starts a standby that has its data. A switch does not wait for memory, because
+// the database is down meanwhile.
+func (r *round) placeStandby(s state.Service, p state.Pair) {
+	room, known := r.free[p.Standby.Host]
+	if !known {
+		return
+	}
+	room.release(s.Name)
+	if _, memory := Need(s); p.Switch.Phase == "" && memory > max(0, room.Memory) {
+		r.pend(s.Name, fmt.Sprintf("its standby needs %d MiB of memory on %s", memory>>20, p.Standby.Host))
+		return
+	}
+	if r.do(state.PlaceStandby{Service: s.Name, Slot: r.freeSlot(s), Revision: s.Hash}, "the standby has its data") {
+		room.take(s.Name, s)
 	}
 }
 

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -11,39 +12,63 @@ import (
 // list in depends_on, and so may not use.
 const maxUndeclaredWait = 5 * time.Minute
 
-// awaitsDependencies returns why a service's first new instance must wait for a
-// dependency to be updated, or "" if it need not wait.
+// awaitsDependencies returns why a service's update must wait for that of a dependency, or ""
+// if it need not wait.
 //
-// A dependency that is replaced start-first stays available, so it delays neither
-// repairs, jobs nor a rollback.
+// A dependency that is replaced start-first stays available, so it delays neither jobs,
+// restarts nor a rollback.
 func (r *round) awaitsDependencies(s state.Service) string {
-	_, adopting := r.adoptionFinishing()
-	if r.Cluster.Rollout.Revision == 0 && !adopting {
-		return ""
-	}
-	active := 0
-	for i := range r.Cluster.Replicas(s.Name) {
-		if i.Active() && i.Revision == s.Hash {
-			return ""
-		}
-		if i.Active() {
-			active++
-		}
-	}
-	good, _ := r.Cluster.Releases.Get(state.ReleaseKey(r.Cluster.Rollout.Good))
-	if len(good.Spec.Services) == 0 && !adopting && active == 0 {
+	ro := r.Cluster.Rollout
+	active := r.count(s).active
+	good, _ := r.Cluster.Releases.Get(state.ReleaseKey(ro.Good))
+	if _, adopting := r.adoptionFinishing(); ro.Revision != 0 && len(good.Spec.Services) == 0 && !adopting && active == 0 {
 		// On the first start, depends_on.condition decides.
 		return ""
 	}
 	scale, _ := r.Cluster.Scales.Get(s.Name)
-	urgent := s.Once() || active < scale.Desired || r.Cluster.Rollout.Back
+	_, repairable := r.Cluster.Fallback(s.Name)
+	undoes := ro.Back || !ro.Of(s.Name) && scale.Restarting()
+	// A recorded stage does not close again, so a missing instance must not end the wait of others.
+	missing := active < scale.Desired && (active == 0 || !r.Cluster.Supports(state.StageFormat))
+	urgent := s.Once() || undoes || missing && !repairable
 	for _, name := range append(dependencies(r.Cluster.Spec, s.Name), r.undeclaredDatabases(s)...) {
 		d := r.Cluster.Spec.Services[name]
-		if (!urgent || d.Stateful || d.Update.StopFirst) && r.updating(d) {
+		if urgent && !d.Stateful && !d.Update.StopFirst || undoes && r.waits[name] != "" {
+			continue
+		}
+		if r.updating(d) {
 			return "waiting for " + name + " to be updated first"
 		}
 	}
 	return ""
+}
+
+// awaitsAdoptionOrder returns why the first new instance of a service must wait while adopted
+// containers are replaced, or "". That follows the order of a release.
+func (r *round) awaitsAdoptionOrder(s state.Service) string {
+	if _, adopting := r.adoptionFinishing(); !adopting {
+		return ""
+	}
+	if t, _ := r.Cluster.Takeovers.Get(s.Name); t.State == state.TakeoverFinishing {
+		if why := openJobOf(r.Cluster, s); why != "" {
+			r.Pending[s.Name] = why
+		}
+	}
+	for i := range r.Cluster.Replicas(s.Name) {
+		if i.Active() && i.Revision == s.Hash {
+			return ""
+		}
+	}
+	return cmp.Or(openJobOf(r.Cluster, s), r.awaitsDependencies(s))
+}
+
+// awaitsAdoptedDependencies returns why a job must wait for adopted containers to be replaced,
+// or "".
+func (r *round) awaitsAdoptedDependencies(s state.Service) string {
+	if _, adopting := r.adoptionFinishing(); !adopting {
+		return ""
+	}
+	return r.awaitsDependencies(s)
 }
 
 // adoptionFinishing returns since when adopted containers of any service are being replaced.
@@ -56,29 +81,30 @@ func (r *round) adoptionFinishing() (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// updateBegan returns when the release or the end of an adoption started to replace a
-// service's instances, or false if neither does.
+// updateBegan returns when a release, a restart or the end of an adoption started to update a
+// service, or false if none does.
 func (r *round) updateBegan(service string) (time.Time, bool) {
-	if r.Cluster.Rollout.Of(service) {
-		return r.Cluster.Rollout.Began, !r.Cluster.Rollout.Paused
+	if ro := r.Cluster.Rollout; ro.Of(service) {
+		return later(ro.Began, ro.Resumed), !ro.Paused
+	}
+	if scale, _ := r.Cluster.Scales.Get(service); scale.Restarting() {
+		return scale.Restart.Began, true
 	}
 	// The service's own record ends with its adopted container, before the new one works.
 	return r.adoptionFinishing()
 }
 
-// updating reports whether a service is being updated and still has old instances or no
-// working new instance.
+// updating reports whether a service is being updated and is not ready for its dependents yet.
 func (r *round) updating(s state.Service) bool {
 	scale, _ := r.Cluster.Scales.Get(s.Name)
 	if _, ok := r.updateBegan(s.Name); !ok || s.Once() || scale.Wanted() == 0 || r.Cluster.Completed(s.Name) || r.undecided(s) != "" {
 		return false
 	}
-	for i := range r.Cluster.Replicas(s.Name) {
-		if i.Active() && i.Revision != s.Hash {
-			return true
-		}
+	_, adopting := r.adoptionFinishing()
+	if stage, staged := r.stages[s.Name]; staged && (stage.Before(state.StageMonitoring) || r.doubts[s.Name] != "") {
+		return true
 	}
-	return r.Cluster.Working(s.Name) == 0 || r.doubts[s.Name] != ""
+	return adopting && (!r.replaced(s) || r.Cluster.Working(s.Name) == 0)
 }
 
 // undeclaredDatabases returns the databases that are being replaced, which a service may

@@ -28,14 +28,18 @@ func TestDatabaseIsUpdatedBeforeItsClients(t *testing.T) {
 			w := visit(t, 1, postgres("v1"), app("v1"))
 			w.release(postgres("v2"), app("v2"))
 			w.wants(w.round(), "drain db-1 v1", stops, waits)
-			// The old instance exits without its database. Its replacement would too.
-			w.failNew("v1", "exit 1")
 			w.gone()
 			w.wants(w.round(), "place db-1 v2 on a", waits)
 			w.each(state.Assigned, func(id string) state.Command { return state.Observe{ID: id, Phase: state.Starting} })
 			w.wants(w.round(), waits)
+			// The old instance exits without its database. Its replacement may too, which must
+			// not fail the release.
+			w.failNew("v1", "exit 1")
+			w.gone()
+			w.wants(w.round(), "place web-1 v1 on a", waits)
 			w.each(state.Starting, func(id string) state.Command { return state.Observe{ID: id, Phase: state.Ready} })
-			w.wants(w.round(), "place web-1 v2 on a")
+			w.ready()
+			w.wants(w.round(), "place web-2 v2 on a")
 		})
 	}
 }
@@ -55,12 +59,13 @@ func TestStatelessDependencyIsUpdatedFirst(t *testing.T) {
 	w := visit(t, 1, api("v1"), needing(web("v1", 1), "api"))
 	w.release(api("v2"), needing(web("v2", 1), "api"))
 	w.wants(w.round(), "place api-2 v2 on a", "pending web: waiting for api to be updated first")
-	// api still serves, so a missing instance does not wait.
+	// A missing instance does not wait, and does not lift the wait of the others.
 	repair := *w.world
 	repair.must(state.Hold{Service: "web", Count: ptr(2)})
-	repair.wants(repair.round(), "place web-2 v2 on a", "place web-3 v2 on a")
+	repair.wants(repair.round(), "place web-2 v1 on a", "pending web: waiting for api to be updated first")
 	w.ready()
-	w.wants(w.round(), "drain api-1 v1", "place web-2 v2 on a")
+	w.wants(w.round(), "drain api-1 v1", "pending web: waiting for api to be updated first")
+	w.wants(w.round(), "place web-2 v2 on a")
 }
 
 func TestNewDependencyStartsFirst(t *testing.T) {

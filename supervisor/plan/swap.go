@@ -22,8 +22,14 @@ func DataHost(c state.Cluster, service string) string {
 }
 
 // filesHost returns the host that backs up a service's files, or "" if there is none. It
-// waits for the first instance, which creates the storage.
+// waits for the first instance, which creates the storage. It also waits for missing storage,
+// because the backup of an empty mount point would displace the real ones.
 func filesHost(c state.Cluster, service string) string {
+	for s := range c.Storage.Values() {
+		if s.Service == service && s.Current() && s.Missing != "" {
+			return ""
+		}
+	}
 	for i := range c.Of(service) {
 		if i.Phase == state.Assigned || i.Phase == state.Starting {
 			return readyHost(c, service)
@@ -90,10 +96,11 @@ func CanSwap(c state.Cluster, host string, storage []state.Mount) error {
 }
 
 // Occupants returns the instances that mount the storage of a host and may have a running container.
+// It omits those on lost hosts, which cannot be stopped and have been given up.
 func Occupants(c state.Cluster, host string, storage []state.Mount) (all []state.Instance) {
 	swap := state.Task{Host: host, Storage: storage}
 	for i := range c.Instances.Values() {
-		if i.Phase != state.Done && c.StoppedBy(swap, i.Service) {
+		if i.Phase != state.Done && !c.OnLostHost(i) && c.StoppedBy(swap, i.Service) {
 			all = append(all, i)
 		}
 	}
@@ -102,7 +109,7 @@ func Occupants(c state.Cluster, host string, storage []state.Mount) (all []state
 
 // whySwapped returns the reason why a restore keeps a service stopped, or "" if none does.
 func whySwapped(c state.Cluster, service string) string {
-	if t, _ := state.Vacated(c, service); t.Swapping() {
+	if t, vacated := state.Vacated(c, service); vacated && t.Swapping() {
 		return "its data is being restored from " + t.Backup
 	}
 	return ""
@@ -127,7 +134,7 @@ func (r *round) swapped(s state.Service) bool {
 // RestoresOver reports whether the recovery of a service on a host would write to mount m.
 // It would not if another service has already restored that storage there.
 func RestoresOver(c state.Cluster, service string, m state.Mount, host string) bool {
-	if owner := c.Spec.BackupOwner(m); owner != "" && owner != service && c.HomeOf(c.Spec.Services[owner]) == host {
+	if owner := c.BackedUpBy(service, m); owner != "" && owner != service && c.HomeOf(c.Spec.Services[owner]) == host {
 		return false
 	}
 	return !c.Spec.BackupOf(service).OfFiles() || slices.ContainsFunc(c.Spec.BackedUpStorage(service), func(own state.Mount) bool { return own.Contains(m) })

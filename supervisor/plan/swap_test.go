@@ -96,3 +96,30 @@ func TestFilesAreRestoredWithoutAReadyInstance(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoreIntoAnotherServiceLeavesTheSourceRunning(t *testing.T) {
+	service := func(name string) state.Service {
+		s := state.Service{Name: name, Hash: "v1", Replicas: 1, OneHost: true}
+		s.Container.Mounts = []state.Mount{{Type: "volume", Source: name, Target: "/data"}}
+		s.Backup = &state.Backup{Engine: state.EngineFiles, To: []string{"s3://bucket"}}
+		return s
+	}
+	source, into := service("db"), service("copy")
+	w := newWorld(t, source, into)
+	w.round()
+	w.ready()
+	w.must(state.BeginTask{Kind: state.TaskBackup, Service: "db", Host: "a"})
+	backup := w.task().Backup
+	w.finish("")
+	w.must(state.BeginTask{Kind: state.TaskRestore, Service: "db", Host: "a", Backup: backup, To: "service:copy"})
+	task := w.task()
+	w.must(state.VacateStorage{Task: task.ID, Service: "db", Storage: into.Container.Mounts})
+	w.wants(w.round(), "drain copy-1 v1", "pending copy: its data is being restored from "+backup)
+	w.gone()
+	w.finish("")
+	w.wants(w.round(), "place copy-1 v1 on a")
+	result, _ := w.TaskResultOf(task.ID)
+	if got := strings.Join(plan.RestoredBy(w.Cluster, result), " "); got != "copy" {
+		t.Errorf("the restore waits for %q, want copy", got)
+	}
+}

@@ -26,6 +26,8 @@ type TaskOrder struct {
 	// Empty makes a recovery start Service without data. If it is false and Backup
 	// is empty, the recovery uses the newest backup that restores.
 	Empty bool
+	// Join lets a move switch to the destination's copy of shared storage.
+	Join bool
 }
 
 // Refusal is the error for an order that no host can carry out.
@@ -61,6 +63,9 @@ func unavailable(format string, args ...any) error {
 func TaskHost(c state.Cluster, o TaskOrder) (service, host string, err error) {
 	if o.Empty && o.Kind != state.TaskRecover {
 		return "", "", &Refusal{Reason: RefusalInvalid, Message: fmt.Sprintf("only a recovery can start a service empty, not a %s", o.Kind)}
+	}
+	if o.Join && o.Kind != state.TaskMove {
+		return "", "", &Refusal{Reason: RefusalInvalid, Message: fmt.Sprintf("only a move can join copies of storage, not a %s", o.Kind)}
 	}
 	if p, ok := state.ParsePoint(o.Backup); ok && o.Kind != state.TaskBackup {
 		return replayHost(c, o, p)
@@ -199,14 +204,14 @@ func canRelocate(c state.Cluster, o TaskOrder) error {
 		return &Refusal{Reason: RefusalUnknown, Message: fmt.Sprintf("service %q not found", o.Service)}
 	case !known:
 		return &Refusal{Reason: RefusalUnknown, Message: fmt.Sprintf("host %q is not part of the cluster", o.To), Hint: "run supervisord hosts"}
-	case s.OneHost && !o.Empty && (o.Kind == state.TaskMove || !s.Backup.SwapsStorage()):
-		return unavailable("the instances of %s share their data (x-shared); only the data of a single instance can be moved or restored on another host", s.Name)
+	case s.OneHost && o.Kind == state.TaskRecover && !o.Empty && !s.Backup.SwapsStorage():
+		return unavailable("the instances of %s share their data (x-shared); only a backup of its files can be restored on another host", s.Name)
 	case !s.Stateful && len(s.MountedFiles) > 0 && !o.Empty:
-		return unavailable("only the writable file %s ties %s to its host; copy the file to the other hosts and mount it with :ro or x-shared: any", s.MountedFiles[0], s.Name)
+		return tiedByFile(s)
+	case !s.HasHome() && c.HostFor(s) != "":
+		return unavailable("%s only reads the storage of other services, and follows when their data moves", s.Name)
 	case !s.HasHome():
 		return unavailable("%s is stateless and can run on any host", s.Name)
-	case s.Once() && o.Kind == state.TaskMove:
-		return unavailable("%s is a job, and the data of a job cannot be moved", s.Name)
 	case has && home.Host == o.To:
 		return &Refusal{Reason: RefusalInvalid, Message: fmt.Sprintf("the data of %s is already on %s", s.Name, o.To)}
 	}
@@ -233,40 +238,6 @@ func canRelocate(c state.Cluster, o TaskOrder) error {
 	return nil
 }
 
-// canMove returns nil, or the *Refusal that explains why the data of a service
-// cannot be copied from source.
-func canMove(c state.Cluster, s state.Service, source state.Host, o TaskOrder) error {
-	switch user, m := serviceSharingData(c.Spec, s.Name); {
-	case source.Name == "":
-		return unavailable("%s has no data yet", s.Name)
-	case source.IsLost():
-		return &Refusal{
-			Reason: RefusalUnavailable, Message: fmt.Sprintf("host %s, which has the data of %s, is lost", source.Name, s.Name),
-			Hint: fmt.Sprintf("to restore a backup instead: supervisord data recover %s --on %s", s.Name, o.To),
-		}
-	case user != "":
-		return unavailable("%s also uses %s, and the two services would no longer share it", user, m.Place())
-	case c.Rollout.Active() && c.Rollout.Of(s.Name):
-		return unavailable("revision %d of %s is being rolled out; try again when the rollout is complete", c.Rollout.Revision, s.Name)
-	}
-	return nil
-}
-
-// serviceSharingData returns another service that mounts part of a service's data, and that
-// mount.
-func serviceSharingData(spec state.Spec, service string) (user string, at state.Mount) {
-	for _, own := range spec.DataOf(service) {
-		for _, name := range sortedNames(spec.Services) {
-			for _, m := range spec.Services[name].Container.Mounts {
-				if name != service && m.Source == own.Source {
-					return name, own
-				}
-			}
-		}
-	}
-	return "", state.Mount{}
-}
-
 // vacated keeps a service stopped while its data moves to another host, and
 // reports whether that is the case.
 func (r *round) vacated(s state.Service) bool {
@@ -282,7 +253,8 @@ func (r *round) vacated(s state.Service) bool {
 		why = fmt.Sprintf("its data is being recovered on %s from %s", t.Host, cmp.Or(t.Backup, "empty storage"))
 	} else {
 		for i := range r.Cluster.Of(s.Name) {
-			if i.Active() {
+			// A reader on the destination already has the storage that it will have afterward.
+			if (i.Active() || i.Phase == state.Parked) && i.Host != t.Host {
 				r.do(state.Drain{ID: i.ID, Why: why}, "data is moved")
 			}
 		}

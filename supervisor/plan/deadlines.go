@@ -1,0 +1,106 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+const (
+	// progressDeadline is how long an update may go without advancing, in addition to the
+	// timeouts of its services.
+	progressDeadline = 10 * time.Minute
+	// workDeadline applies instead while the update waits for a job or a backup. Those show
+	// no progress until they finish, and are never interrupted.
+	workDeadline = time.Hour
+)
+
+// enforceDeadlines pauses a release, and fails a restart, that has stopped advancing.
+func (r *round) enforceDeadlines() {
+	ro := r.Cluster.Rollout
+	if ro.Active() && !ro.Stalled {
+		if why := r.overdue(ro.Services, later(ro.Began, ro.Resumed)); why != "" {
+			r.do(state.StallRollout{Revision: ro.Revision, Why: why + "; the release continues when that changes"}, "deadline")
+		}
+	}
+	for scale := range r.Cluster.Scales.Values() {
+		if !scale.Restarting() || ro.Of(scale.Service) {
+			continue
+		}
+		if why := r.overdue([]string{scale.Service}, scale.Restart.Began); why != "" {
+			r.do(state.FailRestart{Service: scale.Service, Why: why}, "deadline")
+		}
+	}
+}
+
+// overdue returns what an update of services is waiting for, or "" if it has time left.
+func (r *round) overdue(services []string, began time.Time) string {
+	last, timeouts := began, time.Duration(0)
+	for _, name := range services {
+		s := r.Cluster.Spec.Services[name]
+		if t, _ := r.Cluster.Takeovers.Get(name); t.State != "" && r.undecided(s) != "" {
+			// An operator's decision has no deadline, and is a problem of its own.
+			return ""
+		}
+		p, _ := r.Cluster.Progress.Get(name)
+		last = later(last, p.Since)
+		timeouts = max(timeouts, s.StartTimeout()+s.Update.Delay+s.Update.Monitor+s.Drain+s.GracePeriod())
+	}
+	limit := progressDeadline + timeouts
+	if len(runningJobs(r.Cluster)) > 0 || len(r.Cluster.Rollout.Backups) > 0 && r.Cluster.Tasks.Len() > 0 {
+		limit = max(limit, workDeadline)
+	}
+	if r.Now.Before(last.Add(limit)) {
+		r.wake(last.Add(limit))
+		return ""
+	}
+	return fmt.Sprintf("no progress for %s: %s", limit.Round(time.Second), r.obstacle(services))
+}
+
+// obstacle describes what holds up an update of services. A service that is being replaced
+// is a more direct cause than one that waits for it.
+func (r *round) obstacle(services []string) string {
+	for _, name := range r.Cluster.Rollout.Backups {
+		if why := r.Pending[name]; why != "" && r.waits[name] != why {
+			return name + ": " + why + " (to skip it, run supervisord deploy --resume --no-backup)"
+		}
+	}
+	cause, latest := "", state.Stage("")
+	for _, name := range services {
+		stage := r.stages[name]
+		if !latest.Before(stage) || stage == state.StageVerdict && r.converged(r.Cluster.Spec.Services[name]) {
+			continue
+		}
+		cause, latest = name+": "+cmp.Or(r.Pending[name], r.doubts[name], r.unfinished(name)), stage
+	}
+	return cmp.Or(cause, "waiting for every host's nginx to apply the release")
+}
+
+// unfinished describes the first instance that keeps a service from converging.
+func (r *round) unfinished(service string) string {
+	for i := range r.Cluster.Of(service) {
+		h, _ := r.Cluster.Hosts.Get(i.Host)
+		switch {
+		case i.Role == state.RoleJob && i.Active():
+			return fmt.Sprintf("%s is still running on %s", i.Name, i.Host)
+		case i.Role != state.RoleServing || i.Phase == state.Done:
+		case h.IsLost() && i.Active():
+			return fmt.Sprintf("%s is on %s, which is lost", i.Name, i.Host)
+		case i.Phase != state.Ready && !h.IsLost():
+			return fmt.Sprintf("%s on %s is still %s", i.Name, i.Host, i.Phase)
+		case i.Unhealthy != "":
+			return fmt.Sprintf("%s is unhealthy: %s", i.Name, i.Unhealthy)
+		case i.Active() && i.Address != "" && !i.RoutedIn(r.Cluster):
+			return "not every host's nginx sends requests to " + i.Name
+		}
+	}
+	if run, _ := r.Cluster.Jobs.Get(service); run.State == state.JobFailed {
+		return "the job has failed: " + run.Why
+	}
+	if f, failing := r.Cluster.Failures.Get(service); failing {
+		return "its instances keep failing: " + f.Reason
+	}
+	return "its instances have not been replaced"
+}

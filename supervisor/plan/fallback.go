@@ -1,0 +1,148 @@
+package plan
+
+import (
+	"cmp"
+	"maps"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// unstartableAfter is the number of consecutive failures after which a fallback whose
+// container cannot be started is given up, as when its image is gone.
+const unstartableAfter = 3
+
+const releasePaused = "the release is paused"
+
+// maintain keeps a service running while its update is held. No instance is replaced for its
+// definition. Missing instances come from the last good revision, and a scale-in removes
+// the instances of other revisions first.
+func (r *round) maintain(s state.Service, scale state.Scale) {
+	if why := r.waits[s.Name]; why != "" {
+		defer r.pend(s.Name, why)
+	}
+	def, ok := r.fallback(s)
+	if !ok {
+		// Without a usable earlier definition, the new one is better than none, once its jobs and
+		// dependencies are done. A release that an older version has paused has no recorded stage.
+		stage := r.stages[s.Name]
+		unrecorded := stage == "" && r.suspended(s) && cmp.Or(r.awaitsBackups(s), openJobOf(r.Cluster, s)) == ""
+		if stage.Before(state.StageReplacement) && !unrecorded {
+			r.pend(s.Name, cmp.Or(r.waits[s.Name], releasePaused))
+			return
+		}
+		def = s
+	}
+	want := scale.Desired
+	fixed := s.Autoscale == nil && scale.Hold == nil && !s.Global
+	if fixed && want > 0 && r.Cluster.Rollout.Of(s.Name) && r.stages[s.Name].Before(state.StageReplacement) {
+		// A lower deploy.replicas is part of the release too.
+		good, _ := r.Cluster.Releases.Get(state.ReleaseKey(r.Cluster.Rollout.Good))
+		if old := good.Spec.Services[s.Name]; old.Autoscale == nil && !old.Global && !def.Stateful {
+			want = max(want, old.Replicas)
+		}
+	}
+	r.converge(def, want)
+}
+
+// fallback returns the definition that stands in for a service's active one, which may be
+// the same.
+func (r *round) fallback(s state.Service) (state.Service, bool) {
+	if !r.Cluster.Rollout.Of(s.Name) {
+		return s, true
+	}
+	def, ok := r.Cluster.Fallback(s.Name)
+	if !ok || r.mayBeOneShot(s) || r.suspended(s) && r.unstartable(def) {
+		return state.Service{}, false
+	}
+	return def, true
+}
+
+// unstartable reports whether the containers of an earlier definition cannot be started.
+func (r *round) unstartable(def state.Service) bool {
+	f, failing := state.Failing(r.Cluster, def.Name, r.Now)
+	ready, _ := readyTimes(r.Cluster, def)
+	return failing && f.Unstartable == def.Hash && f.Count >= unstartableAfter && ready.IsZero()
+}
+
+// mayBeOneShot reports whether a worker was not running when the release made it due. Its
+// next run then belongs to the release, like that of a job.
+func (r *round) mayBeOneShot(s state.Service) bool {
+	run, _ := r.Cluster.Jobs.Get(s.Name)
+	return s.Worker() && r.Cluster.MayExit(s.Name) && run.PriorUptime == 0 && run.Revision == r.Cluster.Rollout.Revision
+}
+
+// isRepair reports whether a definition ran before the open release, so that it needs none of
+// the release's jobs.
+func (r *round) isRepair(def state.Service) bool {
+	old, ok := r.Cluster.Fallback(def.Name)
+	waits := def.Once() && !def.Scheduled()
+	return ok && old.Hash == def.Hash && !waits && !r.mayBeOneShot(r.Cluster.Spec.Services[def.Name])
+}
+
+// repair places instances of the last good revision for the capacity that the new definition
+// does not provide during the replacement: it fits nowhere, keeps failing, or is in doubt.
+// Services that stop first are left out, because they would stop these instances again.
+func (r *round) repair(s state.Service, want int) {
+	if !r.mayReplace(s) || s.Stateful || s.Update.StopFirst || s.Global || r.backoff(s) != "" {
+		return
+	}
+	def, ok := r.fallback(s)
+	if !ok || def.Hash == s.Hash || r.makingRoom[s.Name] {
+		return
+	}
+	if s.Autoscale != nil && r.stages[s.Name] != state.StageReplacement {
+		// An old instance above the minimum would only keep the release from ending.
+		want = min(want, r.floor(s))
+	}
+	failing, have := r.newKeepsFailing(s), 0
+	for i := range r.Cluster.Replicas(s.Name) {
+		if i.Active() && (!failing || i.Revision != s.Hash) {
+			have++
+		}
+	}
+	if host, _ := r.choose(s); host != "" && !failing && r.doubts[s.Name] == "" {
+		return
+	}
+	for ; have < want && r.count(s).active < want+r.parallelism(s); have++ {
+		host, _ := r.choose(def)
+		// The rollout would only make this room again for its next attempt.
+		if host == "" || failing && have >= r.floor(s) && r.takesLastRoom(def, host, s) || !r.place(def) {
+			return
+		}
+	}
+}
+
+// takesLastRoom reports whether an instance of old on a host would leave no room for the next
+// attempt to start s.
+func (r *round) takesLastRoom(old state.Service, host string, s state.Service) bool {
+	for i := range r.Cluster.Replicas(s.Name) {
+		if i.Active() && i.Revision == s.Hash {
+			return false
+		}
+	}
+	rooms := maps.Clone(r.free)
+	rooms[host] = r.roomWithout(host, nil)
+	rooms[host].take(old.Name, old)
+	before, _ := r.choose(s)
+	after, _ := rooms.Choose(s, r.Cluster.HostFor(s), "")
+	return before != "" && after == ""
+}
+
+// newKeepsFailing reports whether instances of the release have failed, and none is ready.
+func (r *round) newKeepsFailing(s state.Service) bool {
+	first, _ := readyTimes(r.Cluster, s)
+	return r.Cluster.Rollout.Failed[s.Name] > 0 && first.IsZero()
+}
+
+// standsIn reports whether an instance was placed by repair or maintain during this release.
+func (r *round) standsIn(s state.Service, i state.Instance) bool {
+	if s.Stateful || s.Update.StopFirst || i.Revision == s.Hash || i.PlacedAt.Before(r.Cluster.Rollout.Began) {
+		return false
+	}
+	return r.startable(i)
+}
+
+func (r *round) startable(i state.Instance) bool {
+	_, ok := r.Cluster.Startable(i)
+	return ok
+}

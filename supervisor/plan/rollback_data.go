@@ -1,0 +1,75 @@
+package plan
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// deployDelay is how long after its backups a deploy may commit, not counting the time that
+// the backups of other services take. An older backup is from an attempt that was abandoned.
+const deployDelay = time.Hour
+
+// RollbackBackups returns the backups that hold the data of a revision, in the order in which
+// to restore them. They were taken for the release that replaced it. If a service with
+// x-backup.before_deploy has no such backup, the error is a *Refusal: any later backup may
+// contain that release's migrations.
+func RollbackBackups(c state.Cluster, target state.Release) (data []state.BackupRecord, err error) {
+	found, last := map[string]state.BackupRecord{}, target.Revision+1
+	for ; ; last++ {
+		next, retained := c.Releases.Get(state.ReleaseKey(last))
+		for service, b := range backupsBefore(c, last, next.At) {
+			if _, earlier := found[service]; !earlier {
+				found[service] = b
+			}
+		}
+		// A release that changes no service runs no migration, and may take no backup.
+		sameCode := func(a, b state.Service) bool { return a.Hash == b.Hash }
+		if !retained || last == c.Spec.Revision || !maps.EqualFunc(target.Spec.Services, next.Spec.Services, sameCode) {
+			break
+		}
+	}
+	var missing, ids []string
+	for _, service := range target.Spec.BackedUp() {
+		if b, ok := found[service]; ok {
+			data, ids = append(data, b), append(ids, b.ID)
+		} else if target.Spec.BackupOf(service).BeforeDeploy {
+			missing = append(missing, service)
+		}
+	}
+	hint := "roll back without --with-data and restore a backup yourself: supervisord backup list"
+	switch {
+	case len(missing) > 0:
+		if len(ids) > 0 {
+			hint += "; the backups of the other services are " + strings.Join(ids, ", ")
+		}
+		return nil, &Refusal{Reason: RefusalUnavailable, Hint: hint, Message: fmt.Sprintf(
+			"%s has no backup from just before revision %d, which replaced revision %d", strings.Join(missing, ", "), last, target.Revision)}
+	case len(data) == 0:
+		return nil, &Refusal{Reason: RefusalUnavailable, Hint: hint, Message: fmt.Sprintf(
+			"no backup was taken before a deploy after revision %d (x-backup.before_deploy)", target.Revision)}
+	}
+	// Files come first, because they may include an older copy of a database.
+	slices.SortStableFunc(data, func(a, b state.BackupRecord) int {
+		return cmpBool(state.IsFilesEngine(a.Engine), state.IsFilesEngine(b.Engine))
+	})
+	return data, nil
+}
+
+// backupsBefore returns each service's last undamaged backup for a revision. committed is when
+// the revision became active, or zero if that is no longer known.
+func backupsBefore(c state.Cluster, revision uint64, committed time.Time) map[string]state.BackupRecord {
+	newest := map[string]state.BackupRecord{}
+	var longest time.Duration
+	for b := range c.Backups.Values() {
+		if old, seen := newest[b.Service]; b.Before == revision && b.Damaged == "" && (!seen || !b.Began.Before(old.Began)) {
+			newest[b.Service], longest = b, max(longest, b.Ended.Sub(b.Began))
+		}
+	}
+	maps.DeleteFunc(newest, func(_ string, b state.BackupRecord) bool { return committed.After(b.Ended.Add(longest + deployDelay)) })
+	return newest
+}

@@ -1,0 +1,236 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// makeRoom frees capacity for an update whose next instance fits on no host, by stopping
+// instances that the update replaces anyway. It returns what the service now waits for, or
+// "" if no room can be made.
+func (r *round) makeRoom(s state.Service) string {
+	if !r.mayReplace(s) || s.Stateful && !s.Once() {
+		return ""
+	}
+	host := r.roomComing(s)
+	// A stop-first service reports the wait for its own predecessor.
+	silent := host != "" && s.Update.StopFirst
+	if host == "" {
+		host = r.drainForRoom(s)
+	}
+	if host == "" {
+		return ""
+	}
+	// Reserve the room, so that no other placement of this round takes it.
+	r.free[host].take(s.Name, s)
+	r.makingRoom[s.Name] = true
+	if silent {
+		return ""
+	}
+	return "waiting for instances on " + host + " to stop, to make room"
+}
+
+// drainForRoom drains the instances in the way of a service's next one. It returns their
+// host, or "" if there are none.
+func (r *round) drainForRoom(s state.Service) (host string) {
+	if n := r.count(s); n.active > n.ready || r.inUpdateDelay(s) {
+		return ""
+	}
+	why := fmt.Sprintf("there is no room for the next instance of %s alongside it", s.Name)
+	for _, i := range r.roomVictims(s) {
+		keep := r.floor(r.Cluster.Spec.Services[i.Service])
+		if !r.do(state.Drain{ID: i.ID, Why: why, KeepReady: keep}, "to make room") {
+			return ""
+		}
+		host = i.Host
+	}
+	return host
+}
+
+// roomComing returns a host that has room for an instance of a service once its leaving
+// instances are gone, or "" if there is none.
+func (r *round) roomComing(s state.Service) string {
+	for _, host := range r.candidateHosts(s) {
+		leaving := slices.DeleteFunc(r.Cluster.OnHost(host), func(i state.Instance) bool {
+			return i.Phase != state.Draining && i.Phase != state.Failed || i.Parking
+		})
+		if len(leaving) > 0 && r.fitsWithout(s, host, leaving) {
+			return host
+		}
+	}
+	return ""
+}
+
+// candidateHosts returns the hosts that the next instance of a service may go to, given room.
+func (r *round) candidateHosts(s state.Service) []string {
+	if s.Global {
+		return r.dueHosts(s)
+	}
+	return slices.Sorted(maps.Keys(r.free))
+}
+
+// roomVictims returns the fewest instances of one host whose removal makes room for an
+// instance of a service. They are the service's own outdated instances or, for a job, those
+// of the services that wait for it.
+func (r *round) roomVictims(s state.Service) (best []state.Instance) {
+	donors := []state.Service{s}
+	if s.Once() {
+		donors = nil
+		for _, name := range dependents(r.Cluster.Spec, s.Name) {
+			donors = append(donors, r.Cluster.Spec.Services[name])
+		}
+	} else if !r.fitsInTheEnd(s) {
+		return nil
+	}
+	for _, host := range r.candidateHosts(s) {
+		spare := r.expendable(donors, host)
+		for n := 1; n <= len(spare) && (best == nil || n < len(best)); n++ {
+			if r.fitsWithout(s, host, spare[:n]) {
+				best = spare[:n]
+			}
+		}
+	}
+	return best
+}
+
+// expendable returns the outdated instances on a host that services can do without, least
+// valuable first.
+func (r *round) expendable(services []state.Service, host string) (all []state.Instance) {
+	for _, s := range services {
+		var here []state.Instance
+		for i := range r.Cluster.Replicas(s.Name) {
+			stays := i.IsAdopted() || s.Stateful || r.mustFinishStarting(i)
+			if i.Host == host && i.Phase == state.Ready && superseded(s, i) && !stays {
+				here = append(here, i)
+			}
+		}
+		slices.SortFunc(here, func(a, b state.Instance) int {
+			return cmp.Or(cmpBool(a.Unhealthy != "", b.Unhealthy != ""), b.PlacedAt.Compare(a.PlacedAt), cmp.Compare(b.Slot, a.Slot))
+		})
+		all = append(all, here[:min(len(here), max(0, r.count(s).ready-r.floor(s)))]...)
+	}
+	return all
+}
+
+// floor returns the number of ready instances that a service keeps while room is made. A
+// rollback gives up even the last one, because that instance is what has to go.
+func (r *round) floor(s state.Service) int {
+	switch {
+	case r.Cluster.Rollout.Back && r.Cluster.Rollout.Of(s.Name), s.Update.StopFirst && s.Job == nil && r.mayReplace(s):
+		return 0
+	case s.Autoscale != nil:
+		return max(1, s.Autoscale.Min)
+	}
+	return 1
+}
+
+// fitsWithout reports whether a host could take an instance of a service if some of its
+// instances, and all its parked ones, were gone.
+func (r *round) fitsWithout(s state.Service, host string, gone []state.Instance) bool {
+	room := r.roomWithout(host, gone)
+	return room != nil && room.lacks(s, r.Cluster.HostFor(s)) == ""
+}
+
+func (r *round) roomWithout(host string, gone []state.Instance) *Room {
+	now, known := r.free[host]
+	if !known {
+		return nil
+	}
+	room := *now
+	room.Instances = maps.Clone(room.Instances)
+	for _, i := range gone {
+		room.Memory += memoryOf(r.Cluster, i)
+		room.Instances[i.Service]--
+	}
+	for _, i := range r.parkedOn(host) {
+		room.Memory += memoryOf(r.Cluster, i)
+	}
+	return &room
+}
+
+// fitsInTheEnd reports whether replacing all outdated instances would leave a service with as
+// many instances as it has and needs. Otherwise, making room would only shrink the service.
+// A rollback proceeds regardless.
+func (r *round) fitsInTheEnd(s state.Service) bool {
+	if s.Global || r.Cluster.Rollout.Back {
+		return true
+	}
+	scale, _ := r.Cluster.Scales.Get(s.Name)
+	missing, outdated := min(scale.Wanted(), r.count(s).active), map[string][]state.Instance{}
+	for i := range r.Cluster.Replicas(s.Name) {
+		switch {
+		case i.Active() && !superseded(s, i):
+			missing--
+		case i.Phase != state.Done:
+			outdated[i.Host] = append(outdated[i.Host], i)
+		}
+	}
+	for host := range r.free {
+		for room := r.roomWithout(host, outdated[host]); missing > 0 && room.lacks(s, r.Cluster.HostFor(s)) == ""; missing-- {
+			room.take(s.Name, s)
+		}
+	}
+	return missing <= 0
+}
+
+// replaceable returns "" if an instance that is stopped first can be replaced afterward, and
+// otherwise the reason to leave it running.
+func (r *round) replaceable(s state.Service, i state.Instance) string {
+	host, why := r.choose(s)
+	if i.Revision == s.Hash || i.IsAdopted() || r.Cluster.Rollout.Back || host != "" && !s.Global || r.fitsWithout(s, i.Host, []state.Instance{i}) {
+		return ""
+	}
+	if h, _ := r.Cluster.Hosts.Get(i.Host); s.Global && !s.Eligible(h) {
+		return ""
+	}
+	if s.Global {
+		why = i.Host + " " + r.roomWithout(i.Host, []state.Instance{i}).lacks(s, "")
+	}
+	return fmt.Sprintf("%s keeps running, because its replacement would not fit: %s", i.Name, why)
+}
+
+// Short maps each service for which a spec cannot be rolled out to the reason:
+// there is no capacity for the first instance of its new definition, and the rollout
+// cannot make room for it.
+func Short(c state.Cluster, next state.Spec) map[string]string {
+	short := map[string]string{}
+	// Parked instances would be removed to make room.
+	r := newRound(View{Now: c.Time, Cluster: withoutParked(c)})
+	r.free = RoomsOf(r.Cluster)
+	r.Cluster = asReleased(r.Cluster, next)
+	for _, name := range sortedNames(next.Services) {
+		s, old := next.Services[name], c.Spec.Services[name]
+		scale, known := c.Scales.Get(name)
+		switch {
+		case s.Hash == old.Hash, known && scale.Wanted() == 0, !known && s.Replicas == 0:
+			continue
+		case known && (s.Stateful || s.Update.StopFirst || growInPlace(c, next, name)):
+			continue
+		}
+		host, why := r.chooseHost(s, "")
+		if host != "" {
+			r.free[host].take(name, s)
+		} else if len(r.roomVictims(s)) == 0 {
+			short[name] = why
+		}
+	}
+	return short
+}
+
+// asReleased returns the cluster with next as its spec and with the counts that next sets.
+// The instances keep their definitions.
+func asReleased(c state.Cluster, next state.Spec) state.Cluster {
+	c.Releases = c.Releases.Put(state.ReleaseKey(c.Spec.Revision), state.Release{Spec: c.Spec})
+	c.Spec, c.Rollout = next, state.Rollout{}
+	for name, s := range next.Services {
+		if scale, known := c.Scales.Get(name); known && s.Autoscale == nil && scale.Hold == nil && !s.Global {
+			scale.Desired = s.Replicas
+			c.Scales = c.Scales.Put(name, scale)
+		}
+	}
+	return c
+}

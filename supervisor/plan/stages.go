@@ -1,0 +1,232 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// advanceStages moves each release and restart through its stages, as far as the state
+// allows. Until all hosts can record the stages, every round passes them from the start.
+func (r *round) advanceStages() {
+	var updating []state.Service
+	for _, name := range sortedNames(r.Cluster.Spec.Services) {
+		if r.Cluster.Updating(name) {
+			recorded, _ := r.Cluster.Progress.Get(name)
+			r.stages[name] = recorded.Stage
+			updating = append(updating, r.Cluster.Spec.Services[name])
+		}
+	}
+	// One service's progress can end the wait of another.
+	for advanced := true; advanced; {
+		advanced = false
+		for _, s := range updating {
+			for r.stages[s.Name] != state.StageVerdict && r.stageComplete(s) {
+				r.stages[s.Name], advanced = r.stages[s.Name].Next(), true
+			}
+		}
+	}
+	for _, s := range updating {
+		cmd := state.AdvanceStage{Service: s.Name, Revision: r.Cluster.Spec.Revision, Stage: r.stages[s.Name]}
+		if cmd.Stage == state.StageReplacement {
+			cmd.Left = r.left(s)
+		}
+		if was, _ := r.Cluster.Progress.Get(s.Name); !r.suspended(s) && (cmd.Stage != was.Stage || cmd.Left < was.Left) {
+			r.do(cmd, "its update has advanced")
+		}
+	}
+}
+
+// stageComplete reports whether a service can leave its current stage. If the service is
+// waiting for something else, it records the reason.
+func (r *round) stageComplete(s state.Service) bool {
+	if r.suspended(s) {
+		return false
+	}
+	why := ""
+	switch r.stages[s.Name] {
+	case state.StageBackups:
+		why = r.awaitsBackups(s)
+	case state.StageJobs:
+		why = r.awaitsJobs(s)
+	case state.StageDependencies:
+		// A job may have started on this service's data while the service was waiting.
+		why = r.awaitsDependencies(s)
+		if why == "" {
+			why = r.usedByRunningJob(s)
+		}
+	case state.StageReplacement:
+		return r.complete(s)
+	case state.StageMonitoring:
+		return r.converged(s)
+	}
+	r.waits[s.Name] = why
+	return why == ""
+}
+
+// suspended reports whether a service belongs to a failed release that is waiting for an
+// operator. A first release has nothing to protect, so its services keep trying.
+func (r *round) suspended(s state.Service) bool {
+	ro := r.Cluster.Rollout
+	return ro.Paused && ro.Good != 0 && ro.Of(s.Name)
+}
+
+// held reports whether a service's update may not replace any instance now.
+func (r *round) held(s state.Service) bool {
+	// A restart that this round has caused has no stage yet.
+	if updating := r.Cluster.Updating(s.Name); !updating || r.stages[s.Name].Before(state.StageReplacement) || r.suspended(s) {
+		return updating
+	}
+	// A failed first release keeps whatever an earlier attempt has left running.
+	if r.Cluster.Rollout.Paused && r.Cluster.Rollout.Of(s.Name) {
+		for i := range r.Cluster.Replicas(s.Name) {
+			if i.Phase == state.Ready && superseded(s, i) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// mayReplace reports whether a service's update may replace its instances. That continues
+// after the replacement stage, because a repair may bring an old instance back.
+func (r *round) mayReplace(s state.Service) bool {
+	return !r.stages[s.Name].Before(state.StageReplacement) && !r.held(s)
+}
+
+// left returns the number of steps that remain in the replacement of a service: old
+// instances to remove, and new ones to get working.
+func (r *round) left(s state.Service) int {
+	scale, _ := r.Cluster.Scales.Get(s.Name)
+	old, missing := 0, scale.Wanted()
+	for i := range r.Cluster.Replicas(s.Name) {
+		switch {
+		case !i.Active():
+		case superseded(s, i) || i.Resizing:
+			old++
+		case i.Phase == state.Ready:
+			missing--
+		}
+	}
+	return old + max(0, missing)
+}
+
+// superseded reports whether an update of a service replaces an instance.
+func superseded(s state.Service, i state.Instance) bool {
+	return i.Revision != s.Hash || i.Restart != "" || i.ResizeError != ""
+}
+
+// awaitsBackups returns why a service must wait for the release's backups, or "".
+func (r *round) awaitsBackups(s state.Service) string {
+	if ro := r.Cluster.Rollout; ro.Of(s.Name) && len(ro.Backups) > 0 {
+		return "waiting for the backup of " + ro.Backups[0] + " before the release"
+	}
+	return ""
+}
+
+// awaitsJobs returns why a service must wait for a job, or "".
+func (r *round) awaitsJobs(s state.Service) string {
+	if ro := r.Cluster.Rollout; !ro.Of(s.Name) || ro.Back {
+		// Restarts and rollbacks run no jobs.
+		return r.usedByRunningJob(s)
+	}
+	for _, i := range runningJobs(r.Cluster) {
+		// Two migrations never run side by side, even if the job has been renamed.
+		run, _ := r.Cluster.Jobs.Get(s.Name)
+		reused := i.Service == s.Name && i.Revision == s.Hash && !i.PlacedAt.Before(run.Due)
+		if s.Once() && !s.Scheduled() && r.earlierRun(i) && !reused {
+			return waitingForEarlierRun(i) + r.abortHint(i)
+		}
+	}
+	for _, d := range s.DependsOn {
+		// docker compose has run the job for the containers that were adopted from it.
+		ranBefore := r.adopted(s.Name) && r.jobOfCompose(r.Cluster.Spec.Services[d.Service]) != ""
+		if d.Completed && !r.Cluster.Completed(d.Service) && !ranBefore {
+			return openJob(r.Cluster, d.Service)
+		}
+	}
+	return r.usedByRunningJob(s)
+}
+
+// usedByRunningJob returns why a service that is down during its replacement must wait for a
+// job, or "". A job that names no database in depends_on may use any.
+func (r *round) usedByRunningJob(s state.Service) string {
+	if s.Once() || !s.Stateful && !s.Update.StopFirst {
+		return ""
+	}
+	if r.count(s).active == 0 {
+		// The update takes nothing away from the job, which may even be waiting for it.
+		return ""
+	}
+	for _, i := range runningJobs(r.Cluster) {
+		job, _ := r.Cluster.OwnDefinition(i)
+		var used []string
+		for _, d := range job.DependsOn {
+			used = append(append(used, d.Service), dependencies(r.Cluster.Spec, d.Service)...)
+		}
+		namesDatabase := slices.ContainsFunc(used, func(name string) bool { return r.Cluster.Spec.Services[name].Database != nil })
+		if slices.Contains(used, s.Name) || s.Database != nil && !namesDatabase {
+			return fmt.Sprintf("waiting for %s to finish, because it uses %s%s", i.Name, s.Name, r.abortHint(i))
+		}
+	}
+	return ""
+}
+
+// abortHint tells how to end the run of a job that is no longer in the compose file, which
+// supervisord stop does not know.
+func (r *round) abortHint(i state.Instance) string {
+	if _, defined := r.Cluster.Spec.Services[i.Service]; defined {
+		return ""
+	}
+	return fmt.Sprintf(" (to abort it, run docker stop %s on %s)", i.Name, i.Host)
+}
+
+// backupPatience is how long a release that changes a database, or a dependency of it, waits
+// for it to be ready for its backup. The release may be the only way to repair it.
+const backupPatience = time.Minute
+
+// backUpBeforeRelease starts the backups that the rollout waits for.
+func (r *round) backUpBeforeRelease() {
+	ro := r.Cluster.Rollout
+	if !ro.Active() {
+		return
+	}
+	release, _ := r.Cluster.Releases.Get(state.ReleaseKey(ro.Revision))
+	previous, _ := r.Cluster.Releases.Get(state.ReleaseKey(ro.Revision - 1))
+	for _, name := range ro.Backups {
+		task, busy := r.Cluster.Tasks.Get(name)
+		if busy && task.IsScheduledRestoreTest() {
+			busy = !r.do(state.PostponeRestoreTest{Service: name}, "a release is waiting")
+		}
+		scale, isService := r.Cluster.Scales.Get(name)
+		host, skip := ServingHost(r.Cluster, name), state.SkipReleaseBackup{Revision: ro.Revision, Service: name}
+		switch job := r.migrating(name); {
+		case busy:
+		case gainsStorage(previous.Spec, r.Cluster.Spec, name):
+			// The backup would read storage that no instance has created yet.
+			skip.Why = "the release changes its storage"
+			r.do(skip, skip.Why)
+		case job != "":
+			r.pend(name, "the backup before the release is waiting for "+job+" to finish")
+		case host != "":
+			r.do(state.BeginTask{Kind: state.TaskBackup, Service: name, Host: host, By: release.By, Before: ro.Revision}, "before the release")
+		case isService && scale.Wanted() == 0:
+			skip.Why = "it is stopped"
+			r.do(skip, skip.Why)
+		case slices.ContainsFunc(append(dependencies(r.Cluster.Spec, name), name), ro.Of) && !r.Now.Before(ro.Began.Add(backupPatience)):
+			skip.Why = "it is down, and the release may be its repair"
+			r.do(skip, skip.Why)
+		default:
+			r.pend(name, "the backup before the release is waiting for "+r.wanted(name))
+		}
+	}
+}
+
+// gainsStorage reports whether a backup of a service under next covers a volume or directory
+// that the service did not mount before.
+func gainsStorage(previous, next state.Spec, service string) bool {
+	mounted := previous.Services[service].Container.Mounts
+	return slices.ContainsFunc(next.BackedUpStorage(service), func(m state.Mount) bool { return !m.Within(mounted) })
+}
