@@ -125,11 +125,12 @@ func (m *Manager) Order(ctx context.Context, s Settings, name string, renew bool
 
 // renew orders a certificate that replaces the current one (RFC 9773). A CA rejects
 // the replacement if another account ordered the current certificate, as happens after
-// a change of email address. renew then places an ordinary order.
+// a change of email address, and some report an internal error if they cannot find that
+// certificate. renew then places an ordinary order.
 func (m *Manager) renew(ctx context.Context, c client, name string) error {
 	err := c.config.RenewCertSync(ctx, name, true)
 	p, ok := errors.AsType[acme.Problem](err)
-	if !ok || p.Status == http.StatusTooManyRequests || p.Status >= http.StatusInternalServerError || !strings.Contains(err.Error(), "creating new order") {
+	if !ok || p.Status == http.StatusTooManyRequests || !strings.Contains(err.Error(), "creating new order") {
 		return err
 	}
 	m.Log.InfoContext(ctx, "the CA rejected a replacement order; placing an ordinary order", "name", name, "err", problemText(p))

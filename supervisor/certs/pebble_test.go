@@ -55,7 +55,7 @@ func due() error { return nil }
 
 // kept checks that the stored certificate for name is trusted by clients and
 // returns its metadata.
-func kept(t *testing.T, s *memStore, p *certstest.Pebble, name string) certs.Info {
+func kept(t *testing.T, s *memStore, name string) certs.Info {
 	t.Helper()
 	b, err := s.Certificate(name)
 	if err != nil {
@@ -77,7 +77,7 @@ func TestCertificateOrdersFromRealCA(t *testing.T) {
 	if err := orders.Order(ctx, settings(p), "www.example.com", false, due); err != nil {
 		t.Fatal(err)
 	}
-	first := kept(t, s, p, "www.example.com")
+	first := findable(t, orders, s, settings(p), "www.example.com")
 	b, _ := s.Certificate("www.example.com")
 	if at, err := orders.RenewalTime(ctx, settings(p), b.Chain); err != nil || at.Before(first.NotBefore) || !at.Before(first.NotAfter) {
 		t.Errorf("to be renewed at %s: %v", at, err)
@@ -85,7 +85,7 @@ func TestCertificateOrdersFromRealCA(t *testing.T) {
 	if err := answers.Order(ctx, settings(p), "www.example.com", true, due); err != nil {
 		t.Fatal(err)
 	}
-	if second := kept(t, s, p, "www.example.com"); second.Fingerprint == first.Fingerprint {
+	if second := kept(t, s, "www.example.com"); second.Fingerprint == first.Fingerprint {
 		t.Error("renewed, it is the same")
 	}
 	renewed, _ := s.Certificate("www.example.com")
@@ -182,7 +182,7 @@ func TestWildcardCertificateWithDNSHook(t *testing.T) {
 	if err := h.Order(t.Context(), set, "*.example.com", false, due); err != nil {
 		t.Fatal(err)
 	}
-	kept(t, s, p, "*.example.com")
+	kept(t, s, "*.example.com")
 
 	set.DNS = &certs.DNS{Exec: []string{"/bin/sh", "-c", "echo no such zone >&2; exit 3"}}
 	if err := h.Order(t.Context(), set, "*.other.example.com", false, due); err == nil || !strings.Contains(err.Error(), "no such zone") {
@@ -276,7 +276,7 @@ func TestWildcardCertificateWithRFC2136(t *testing.T) {
 	if err := h.Order(t.Context(), set, "*.shop.example.com", false, due); err != nil {
 		t.Fatal(err)
 	}
-	kept(t, s, p, "*.shop.example.com")
+	kept(t, s, "*.shop.example.com")
 	z.mu.Lock()
 	if len(z.txt) != 0 || z.refused != 0 {
 		t.Errorf("left are %v, refused were %d", z.txt, z.refused)

@@ -20,16 +20,6 @@ const (
 	CertExpired = "expired"
 )
 
-// Certificate returns the certificate that serves a host name. A name with manual TLS
-// can also be served by a wildcard certificate.
-func Certificate(c state.Cluster, h state.SecureHost) (state.Certificate, bool) {
-	if cert, ok := c.Certificates.Get(h.Name); ok || h.Ordered() {
-		return cert, ok
-	}
-	_, parent, _ := strings.Cut(h.Name, ".")
-	return c.Certificates.Get("*." + parent)
-}
-
 // CertState returns the state of an existing certificate.
 func CertState(c state.Certificate, now time.Time) string {
 	switch {
@@ -56,13 +46,13 @@ func CertsHealth(c state.Cluster, now time.Time, unserved map[string]string) (st
 	firstBad := ""
 	for _, h := range hosts {
 		certState := CertNone
-		if cert, has := Certificate(c, h); has {
+		if cert, has := c.CertificateOf(h); has {
 			certState = CertState(cert, now)
 		}
 		count[certState]++
 		if certState != CertGood && firstBad == "" {
 			firstBad = fmt.Sprintf("; %s: %s", h.Name, certState)
-			if order, _ := c.CertOrders.Get(h.Name); order.Error != "" {
+			if order, _ := c.CertOrders.Get(h.Name); h.Ordered() && order.Error != "" {
 				firstBad += ": " + order.Error
 			}
 		}
