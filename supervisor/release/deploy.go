@@ -8,6 +8,7 @@
 package release
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -65,6 +66,11 @@ type Releases struct {
 	Pull func(ctx context.Context, image string) (state.Pin, error)
 	// Names finds the images that pull_policy forbids to pull. It may be nil.
 	Names Names
+	// ImageEnvironment returns the variables that an image defines, or nil if this host cannot
+	// read them. If it is nil, only the tag shows the version of a database.
+	ImageEnvironment func(ctx context.Context, image string) []string
+	// ImageVolumes returns the paths that an image declares as volumes. It may be nil.
+	ImageVolumes func(ctx context.Context, image string) ([]string, error)
 	// Peers is nil in a single-host cluster.
 	Peers Peers
 	// BackUp takes the backups required before a new revision is applied, and
@@ -78,11 +84,15 @@ type Releases struct {
 // Deploy applies a compose file. It parses the file as this host would parse
 // its own, ensures that the images are on the hosts that may need them, checks
 // that there is capacity for the first new instances, and commits. The leader
-// then performs the rollout, and the hosts update their files.
+// then performs the rollout, and the hosts update their files. A deploy that
+// changes nothing resumes the active release if that is paused.
 func (r *Releases) Deploy(ctx context.Context, d exchange.Deploy) (done exchange.Deployment, err error) {
 	c, _ := r.Cluster.Current()
 	if !r.Cluster.Connected() {
 		return done, &exchange.Error{Status: http.StatusServiceUnavailable, Message: "this host cannot reach the cluster; deploy from another host"}
+	}
+	if paused(c) && d.Text == "" && len(d.Images) == 0 && d.Project == nil && !d.Pull && d.Canary == 0 {
+		return exchange.Deployment{Revision: c.Spec.Revision}, r.resume(ctx, c, d)
 	}
 	d.Images, done.Warnings = r.withSharedImages(ctx, c, d)
 	spec, warnings, err := r.specOf(ctx, c, d)
@@ -100,10 +110,19 @@ func (r *Releases) Deploy(ctx context.Context, d exchange.Deploy) (done exchange
 	if r.Unapplied != nil {
 		done.Warnings = append(done.Warnings, r.Unapplied(ctx, spec)...)
 	}
+	done.Warnings = append(done.Warnings, r.discardedVolumes(ctx, spec)...)
+	if spec.Same(c.Spec) && paused(c) && d.Canary == 0 && c.Supports(state.StageFormat) {
+		return done, r.resume(ctx, c, d)
+	}
 	if spec.Same(c.Spec) || spec.Hash == c.Spec.Hash && d.Canary > 0 {
 		return done, nil
 	}
 	done.Warnings = append(done.Warnings, state.PasswordWarnings(c.Spec, spec)...)
+	if !d.NoVersionCheck {
+		if err := r.CheckVersions(ctx, c, spec); err != nil {
+			return done, err
+		}
+	}
 	if err := confirmed(c, spec, d); err != nil {
 		return done, err
 	}
@@ -113,20 +132,40 @@ func (r *Releases) Deploy(ctx context.Context, d exchange.Deploy) (done exchange
 	if err := checkCapacity(c, spec); err != nil {
 		return done, err
 	}
-	by := d.By
-	if by == "" {
-		by = "a deploy on " + r.Host
-	}
-	if !d.NoBackup {
-		if err := r.BackUp(ctx, c, by); err != nil {
-			return done, err
+	done.Revision, err = r.start(ctx, c, spec, d)
+	return done, err
+}
+
+// start takes the required backups and commits a spec, as a release or as a canary. It returns
+// the active revision.
+func (r *Releases) start(ctx context.Context, c state.Cluster, spec state.Spec, d exchange.Deploy) (uint64, error) {
+	// A backup that fails before the commit changes nothing. But a backup must wait for a running
+	// migration, so the rollout then takes it, unless the storage is about to change.
+	later := !d.NoBackup && plan.Migrating(c) && c.Supports(state.StageFormat) && d.Confirm == nil && d.Canary == 0
+	if !d.NoBackup && !later {
+		if err := r.BackUp(ctx, c, r.author(d)); err != nil {
+			return c.Spec.Revision, err
 		}
 	}
 	if d.Canary > 0 {
-		return done, r.Cluster.Propose(ctx, state.StartCanary{Spec: spec, Base: c.Spec.Revision, Share: d.Canary, By: by})
+		return c.Spec.Revision, r.Cluster.Propose(ctx, state.StartCanary{Spec: spec, Base: c.Spec.Revision, Share: d.Canary, By: r.author(d)})
 	}
-	done.Revision, err = r.commit(ctx, state.SetSpec{Spec: spec, Base: c.Spec.Revision, Host: r.Host, By: by, Confirm: d.Confirm})
-	return done, err
+	return r.commit(ctx, state.SetSpec{Spec: spec, Base: c.Spec.Revision, Host: r.Host, By: r.author(d), Confirm: d.Confirm, BackedUp: !later})
+}
+
+func (r *Releases) author(d exchange.Deploy) string { return cmp.Or(d.By, "a deploy on "+r.Host) }
+
+func paused(c state.Cluster) bool { return c.Rollout.Paused || c.Rollout.Stalled }
+
+// resume continues the paused release, which an operator has deployed again.
+func (r *Releases) resume(ctx context.Context, c state.Cluster, d exchange.Deploy) error {
+	cmds := []state.Command{state.ResumeRollout{Revision: c.Rollout.Revision, By: r.author(d)}}
+	if d.NoBackup {
+		for _, name := range c.Rollout.Backups {
+			cmds = append(cmds, state.SkipReleaseBackup{Revision: c.Rollout.Revision, Service: name, Why: r.author(d) + " passed --no-backup"})
+		}
+	}
+	return r.Cluster.Propose(ctx, cmds...)
 }
 
 // checkCapacity returns an error if a service's first new instance fits on no host.
@@ -140,7 +179,7 @@ func checkCapacity(c state.Cluster, spec state.Spec) error {
 		all = append(all, name+": "+short[name])
 	}
 	return &exchange.Error{Status: http.StatusConflict, Message: "there is no capacity for the first new instance of " + strings.Join(all, "; "),
-		Hint: "add capacity, or stop old instances first with deploy.update_config.order: stop-first"}
+		Hint: "add capacity, lower the count with supervisord scale, or accept downtime with deploy.update_config.order: stop-first"}
 }
 
 // confirmed returns an error if a deploy lacks a confirmation that it needs.
@@ -149,6 +188,9 @@ func confirmed(c state.Cluster, spec state.Spec, d exchange.Deploy) error {
 		if e := c.CheckChange(spec, nil); e != nil {
 			return &exchange.Error{Status: http.StatusConflict, Message: e.Error(), Hint: "a canary cannot change storage or the project; deploy that change first"}
 		}
+	}
+	if err := checkGroups(c, spec); err != nil {
+		return err
 	}
 	if e := c.CheckChange(spec, d.Confirm); e != nil {
 		return e
@@ -255,7 +297,7 @@ func (r *Releases) fetch(ctx context.Context, c state.Cluster, host, image strin
 
 // Reachable ensures that every host has the images of a retained revision, so
 // that a rollback to it is possible. If it is not, the error lists the
-// revisions that can be rolled back to.
+// revisions that can be rolled back to. It then calls CheckVersions.
 func (r *Releases) Reachable(ctx context.Context, revision uint64) error {
 	c, _ := r.Cluster.Current()
 	to, ok := c.Releases.Get(state.ReleaseKey(revision))
@@ -264,7 +306,7 @@ func (r *Releases) Reachable(ctx context.Context, revision uint64) error {
 	}
 	err := r.ensureImages(ctx, c, to.Spec)
 	if err == nil {
-		return nil
+		return r.CheckVersions(ctx, c, to.Spec)
 	}
 	var others []string
 	for other := range c.Releases.Values() {

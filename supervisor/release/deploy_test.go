@@ -165,3 +165,68 @@ func TestDeployWarnsAboutPullThatPolicyForbids(t *testing.T) {
 		t.Errorf("warnings %q", warnings)
 	}
 }
+
+func TestDeployingPausedReleaseAgainResumesIt(t *testing.T) {
+	const text = "services: {web: {image: 'web:1', restart: always}}"
+	for name, again := range map[string]exchange.Deploy{"same file": {Text: text}, "no file": {}} {
+		t.Run(name, func(t *testing.T) {
+			r, _ := deployer(t, "web:1")
+			deploy(t, r, exchange.Deploy{Text: text})
+			if err := r.Cluster.Propose(t.Context(), state.PauseRollout{Revision: 1, Why: "failed"}); err != nil {
+				t.Fatal(err)
+			}
+			deploy(t, r, again)
+			if c, _ := r.Cluster.Current(); c.Spec.Revision != 1 || !c.Rollout.Active() {
+				t.Errorf("revision %d is active, and the rollout is %+v", c.Spec.Revision, c.Rollout)
+			}
+		})
+	}
+}
+
+func TestDatabaseVersionIsCheckedBeforeADeployAndARollback(t *testing.T) {
+	r, _ := deployer(t)
+	r.ImageEnvironment = func(_ context.Context, image string) []string {
+		return map[string][]string{"postgres:latest": {"PG_MAJOR=18"}}[image]
+	}
+	// serve completes the active release.
+	serve := func() {
+		t.Helper()
+		c, _ := r.Cluster.Current()
+		record := state.Storage{Service: "db", Host: "a", Served: true}
+		m := c.Spec.DataOf("db")[0]
+		record.Type, record.Source, record.Target = m.Type, m.Source, m.Target
+		if err := r.Cluster.Propose(t.Context(), state.FinishRollout{Revision: c.Spec.Revision}); err != nil {
+			t.Fatal(err)
+		}
+		if _, wrapped := r.Cluster.(withStorage); !wrapped {
+			r.Cluster = withStorage{r.Cluster, record}
+		}
+	}
+	deploy(t, r, exchange.Deploy{Text: "services:\n  db: {image: 'postgres:17', volumes: ['db:/var/lib/postgresql/data']}\nvolumes: {db: {}}\n"})
+	serve()
+	upgrade := exchange.Deploy{Images: map[string]string{"db": "postgres:latest"}}
+	if _, err := r.Deploy(t.Context(), upgrade); err == nil || !strings.Contains(err.Error(), "PostgreSQL 18 on the data of PostgreSQL 17") {
+		t.Fatalf("the deploy: %v", err)
+	}
+	upgrade.NoVersionCheck = true
+	deploy(t, r, upgrade)
+	if err := r.Reachable(t.Context(), 1); err != nil {
+		t.Errorf("a rollback before the new version has started: %v", err)
+	}
+	serve()
+	if err := r.Reachable(t.Context(), 1); err == nil || !strings.Contains(err.Error(), "PostgreSQL 17 on the data of PostgreSQL 18") {
+		t.Errorf("a rollback after the new version has started: %v", err)
+	}
+}
+
+// withStorage is a cluster with a storage record.
+type withStorage struct {
+	release.Cluster
+	record state.Storage
+}
+
+func (k withStorage) Current() (state.Cluster, <-chan struct{}) {
+	c, changed := k.Cluster.Current()
+	c.Storage = c.Storage.Put(k.record.Key(), k.record)
+	return c, changed
+}

@@ -13,7 +13,8 @@ import (
 
 // Preview returns the spec that Deploy would commit on top of c, and its warnings. It
 // resolves image names with pins, but pulls nothing. It returns the error that Deploy
-// would for an invalid file or a lack of capacity.
+// would for an invalid file, a split storage group, an incompatible database version or a lack of
+// capacity.
 func (r *Releases) Preview(ctx context.Context, c state.Cluster, d exchange.Deploy, pins Pins) (state.Spec, []string, error) {
 	if !r.Cluster.Connected() {
 		return state.Spec{}, nil, &exchange.Error{Status: http.StatusServiceUnavailable, Message: "this host cannot reach the cluster; use another host"}
@@ -48,6 +49,15 @@ func (r *Releases) Preview(ctx context.Context, c state.Cluster, d exchange.Depl
 	}
 	if r.Unapplied != nil {
 		notes = append(notes, r.Unapplied(ctx, spec)...)
+	}
+	notes = append(notes, r.discardedVolumes(ctx, spec)...)
+	if err := checkGroups(c, spec); err != nil {
+		return spec, nil, err
+	}
+	if dry.Images = (withoutFetch{}); !d.NoVersionCheck {
+		if err := dry.CheckVersions(ctx, c, spec); err != nil {
+			return spec, nil, err
+		}
 	}
 	return spec, append(warnings, notes...), checkCapacity(c, spec)
 }

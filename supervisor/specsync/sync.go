@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/dbversion"
 	"github.com/supervisord/supervisord/supervisor/internal/redact"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -49,6 +50,9 @@ type Sync struct {
 	// Pin resolves the image names of an edit to fixed images. If it is nil,
 	// the names are used unchanged.
 	Pin func(ctx context.Context, c state.Cluster, spec state.Spec) state.Spec
+	// CheckVersions rejects an edit that gives a database an image that cannot open its
+	// data. It may be nil.
+	CheckVersions func(ctx context.Context, c state.Cluster, spec state.Spec) error
 	// Project syncs the project's other files once all hosts support format 8. It may be
 	// nil.
 	Project Project
@@ -215,8 +219,8 @@ func (s *Sync) commitEdit(ctx context.Context, c state.Cluster, text string) err
 	for _, w := range slices.Concat(edit.Warnings, state.PasswordWarnings(c.Spec, spec)) {
 		s.log.WarnContext(ctx, "compose file", "warning", w)
 	}
-	if e := c.CheckChange(spec, nil); e != nil {
-		return s.problem(ctx, c, fmt.Errorf("%w; if this is intended, deploy the file with supervisord deploy -f FILE %s", e, e.Flags()))
+	if err := s.checkEdit(ctx, c, spec); err != nil {
+		return s.problem(ctx, c, err)
 	}
 	err = s.cluster.Propose(ctx, state.SetSpec{Spec: spec, Base: c.Spec.Revision, Host: s.host, By: "an edit on " + s.host})
 	if err != nil {
@@ -234,6 +238,25 @@ func (s *Sync) commitEdit(ctx context.Context, c state.Cluster, text string) err
 		}
 	}
 	return s.record(c, Synced{Revision: revision, Text: text, Hash: read, Inputs: encodeInputs(s.last.Inputs)})
+}
+
+// checkEdit returns an error if an edit would separate a service from its data.
+func (s *Sync) checkEdit(ctx context.Context, c state.Cluster, spec state.Spec) error {
+	if s.CheckVersions != nil {
+		err := s.CheckVersions(ctx, c, spec)
+		if e, ok := errors.AsType[*dbversion.Error](err); ok {
+			return fmt.Errorf("%w; %s", e, e.Hint())
+		} else if err != nil {
+			return err
+		}
+	}
+	if err := c.CheckGroups(spec); err != nil {
+		return err
+	}
+	if e := c.CheckChange(spec, nil); e != nil {
+		return fmt.Errorf("%w; if this is intended, deploy the file with supervisord deploy -f FILE %s", e, e.Flags())
+	}
+	return nil
 }
 
 // write writes the cluster's text to the file.

@@ -1,0 +1,35 @@
+package release
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/dbversion"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// identifyTimeout limits inspecting, and if necessary fetching, one image of a database.
+const identifyTimeout = time.Minute
+
+// CheckVersions returns an error if spec gives a database an image that cannot open its data.
+func (r *Releases) CheckVersions(ctx context.Context, c state.Cluster, spec state.Spec) error {
+	return dbversion.Check(c, spec, func(k state.Container) dbversion.Server {
+		return dbversion.Identify(cmp.Or(k.Named, k.Image), r.environmentOf(ctx, k))
+	})
+}
+
+// environmentOf returns the variables of a container's image, which it fetches if necessary: a tag
+// may omit a part of the version, or name something else. It returns nil if this host cannot get
+// the image.
+func (r *Releases) environmentOf(ctx context.Context, k state.Container) []string {
+	if r.ImageEnvironment == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, identifyTimeout)
+	defer cancel()
+	if env := r.ImageEnvironment(ctx, k.Image); env != nil || r.Images.Fetch(ctx, k.Source()) != nil {
+		return env
+	}
+	return r.ImageEnvironment(ctx, k.Image)
+}
