@@ -26,6 +26,9 @@ const (
 	// BackupShrank indicates a sharp drop in rows or size. It is reported in
 	// addition to the worst of the others.
 	BackupShrank Key = "backup_shrank"
+	// PrunePending indicates that more backups are about to be removed than routine
+	// retention would remove. It is also reported in addition.
+	PrunePending Key = "prune_pending"
 )
 
 // backupLateness is how late a backup may start.
@@ -36,11 +39,14 @@ func (v View) backups() (all []Problem) {
 		if p, ok := v.backupShrank(name); ok {
 			all = append(all, p)
 		}
+		if p, ok := v.prunePending(name); ok {
+			all = append(all, p)
+		}
 		if p, ok := v.backupFailure(name); ok {
 			all = append(all, p)
 		}
 	}
-	return all
+	return append(all, v.unreconciled()...)
 }
 
 // backupShrank returns the oldest unacknowledged drop in a database's backups.
@@ -57,6 +63,31 @@ func (v View) backupShrank(name string) (Problem, bool) {
 		Key: BackupShrank, Severity: state.SeverityWarning, Subject: "backups of " + name, Since: r.Ended,
 		Summary: fmt.Sprintf("the backups of %s shrank from %s; pruning is paused", name, change),
 		Hint:    fmt.Sprintf("if data was lost, run supervisord backup restore %s; to resume pruning, run supervisord backup acknowledge %s", r.Drop.Previous, r.ID),
+	}, true
+}
+
+// prunePending returns the deletion of a database's backups that an operator can still prevent.
+func (v View) prunePending(name string) (Problem, bool) {
+	waiting := slices.DeleteFunc(v.Cluster.Expired(name, v.Now), func(e state.Expiry) bool { return !e.Hold.Waits() })
+	if len(waiting) == 0 {
+		return Problem{}, false
+	}
+	first, count := waiting[0], fmt.Sprintf("%d backups", len(waiting))
+	if len(waiting) == 1 {
+		count = "1 backup"
+	}
+	when := "after " + first.Until.UTC().Format(time.RFC3339)
+	if first.Until.IsZero() {
+		when = "once the release is healthy and all hosts are upgraded"
+	}
+	cancel := "revert the change"
+	if first.Hold == state.HeldByClock {
+		cancel = "correct the clock or raise keep"
+	}
+	return Problem{
+		Key: PrunePending, Severity: state.SeverityWarning, Subject: "backups of " + name,
+		Summary: fmt.Sprintf("%s of %s will be removed %s, because %s", count, name, when, first.Hold.Reason()),
+		Hint:    fmt.Sprintf("to cancel that, %s; to free the space now, run supervisord backup prune %s", cancel, name),
 	}, true
 }
 

@@ -23,15 +23,22 @@ const overduePart = 3
 // Overdue reports whether a certificate should have been renewed by now.
 func Overdue(c state.Certificate, now time.Time) bool {
 	if c.RenewAt.IsZero() {
-		// Only the operator who imported it can renew it.
+		// An imported certificate is overdue in the last sixth of its lifetime.
 		return c.NotAfter.Sub(now) < c.NotAfter.Sub(c.NotBefore)/overduePart/2
 	}
 	return now.After(c.RenewAt.Add(c.NotAfter.Sub(c.RenewAt) / overduePart))
 }
 
 func (v View) certificates() (all []Problem) {
+	listed := map[string]bool{}
 	for h := range v.Cluster.Spec.SecureHosts() {
-		c, has := v.Cluster.Certificates.Get(h.Name)
+		listed[h.Name] = true
+	}
+	for h := range v.Cluster.Spec.SecureHosts() {
+		c, has := v.Cluster.CertificateOf(h)
+		if has && c.Name != h.Name && listed[c.Name] {
+			continue // reported under the wildcard's name
+		}
 		o, _ := v.Cluster.CertOrders.Get(h.Name)
 		expired := has && !v.Now.Before(c.NotAfter)
 		if has && !expired && !Overdue(c, v.Now) {
@@ -49,10 +56,12 @@ func (v View) certificates() (all []Problem) {
 			p.Severity = state.SeverityWarning
 		}
 		switch {
-		case !h.Ordered() || has && c.CA == "":
+		case !h.Ordered():
 			p.Hint = "supervisord certs import " + h.Name
 		case o.Failures > 0:
 			p.Summary += fmt.Sprintf(": %s failed: %s", o.Challenge, o.Error)
+			p.Hint = "run supervisord certs to see the next attempt"
+		case has:
 			p.Hint = "run supervisord certs to see the next attempt"
 		}
 		all = append(all, p)

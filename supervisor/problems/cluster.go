@@ -77,12 +77,12 @@ func (v View) spec() (all []Problem) {
 			Summary: fmt.Sprintf("the compose file on %s was rejected, revision %d stays active: %s", h.Name, c.Spec.Revision, h.SpecError),
 		})
 	}
-	if c.Rollout.Paused {
+	if c.Rollout.Paused || c.Rollout.Stalled {
 		r, _ := c.Releases.Get(state.ReleaseKey(c.Rollout.Revision))
 		all = append(all, Problem{
 			Key: RolloutPaused, Severity: state.SeverityWarning, Subject: fmt.Sprintf("revision %d", c.Rollout.Revision), Since: r.Ended,
 			Summary: fmt.Sprintf("the rollout of revision %d is paused: %s", c.Rollout.Revision, r.Why),
-			Hint:    "deploy a corrected file, or run supervisord rollback",
+			Hint:    "deploy a corrected file, run supervisord rollback, or remove the cause and run supervisord deploy --resume",
 		})
 	}
 	for t := range c.Takeovers.Values() {

@@ -95,6 +95,7 @@ func rules() map[Key]Rule {
 func dataRules() map[Key]Rule {
 	return map[Key]Rule{
 		StorageMissing:     {},
+		StorageSplit:       {For: time.Minute},
 		DatabaseDown:       {For: 15 * time.Second},
 		ConnectionsHigh:    {For: time.Minute},
 		PoolsTooLarge:      {For: 10 * time.Minute},
@@ -105,6 +106,7 @@ func dataRules() map[Key]Rule {
 		BackupUnrestorable: {},
 		DrillFailed:        {},
 		BackupPartial:      {},
+		PrunePending:       {},
 		PruneFailed:        {},
 		BackupOverdue:      {},
 		BackupUntested:     {},
@@ -112,6 +114,8 @@ func dataRules() map[Key]Rule {
 		ArchiveGap:         {For: 15 * time.Minute},
 		BackupShrank:       {},
 		RecoveryNotReady:   {For: 10 * time.Minute},
+
+		BackupsUnreconciled: {},
 	}
 }
 

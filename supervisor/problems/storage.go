@@ -2,6 +2,8 @@ package problems
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -10,7 +12,38 @@ import (
 // or empty. The service does not start without it.
 const StorageMissing Key = "storage_missing"
 
+// StorageSplit means that services that share storage run on different hosts, so they do not
+// see the same files.
+const StorageSplit Key = "storage_split"
+
+func (v View) splitStorage(g state.SplitGroup) Problem {
+	first := g.Homes[0]
+	var where []string
+	for _, m := range slices.Concat(g.Homes, g.Strays) {
+		where = append(where, m.Service+" on "+m.Host)
+	}
+	p := Problem{
+		Key: StorageSplit, Severity: state.SeverityWarning, Subject: "storage of " + first.Service,
+		Summary: "services that share storage do not see the same files: " + strings.Join(where, ", "),
+	}
+	if at := slices.IndexFunc(g.Homes, func(m state.GroupMember) bool { return m.Host != first.Host }); at >= 0 {
+		p.Hint = fmt.Sprintf("bring them together, which keeps both copies: supervisord data move %s --to %s --join", g.Homes[at].Service, first.Host)
+		return p
+	}
+	stray := g.Strays[0]
+	home, _ := v.Cluster.Hosts.Get(first.Host)
+	if k, against := v.Cluster.Spec.Services[stray.Service].Placement.Against(home); against {
+		p.Hint = fmt.Sprintf("remove the constraint %s from %s, or move the data: supervisord data move %s --to %s", k, stray.Service, first.Service, stray.Host)
+	} else {
+		p.Hint = fmt.Sprintf("start it on %s: supervisord restart %s", first.Host, stray.Service)
+	}
+	return p
+}
+
 func (v View) storage() (all []Problem) {
+	for _, g := range v.Cluster.SplitGroups() {
+		all = append(all, v.splitStorage(g))
+	}
 	reported := map[string]bool{}
 	for s := range v.Cluster.Storage.Values() {
 		if s.Missing == "" || !v.Cluster.InUse(s) || reported[s.Service] {

@@ -31,7 +31,9 @@ type Cluster interface {
 
 // Options configures an Archiver.
 type Options struct {
-	Host       string
+	Host string
+	// Machine is the result of witness.Fingerprint.
+	Machine    string
 	Cluster    Cluster
 	Containers Containers
 	// Engine runs the receivers, and Root is the directory for their spools.

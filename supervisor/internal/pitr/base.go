@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"path"
 	"slices"
 	"time"
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/internal/witness"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -24,6 +24,8 @@ type label struct {
 	Start  state.LSN         `json:"start"`
 	End    state.LSN         `json:"end"`
 	Ended  time.Time         `json:"ended"`
+	// Diverged is set if the backup is from a stale state that no operator had reconciled.
+	Diverged bool `json:"diverged,omitempty"`
 }
 
 // labelKey is the key of the label in backup.Content.Settings.
@@ -75,7 +77,7 @@ func (v *Archiver) takeBases(ctx context.Context, service, container, chain stri
 // takeBase takes a base backup for a chain and records the result.
 func (v *Archiver) takeBase(ctx context.Context, service, container string, h state.Chain) {
 	b, err := v.writeBase(ctx, service, container, h)
-	if ctx.Err() != nil {
+	if ctx.Err() != nil || errors.Is(err, errForked) {
 		return
 	}
 	cmd := state.RecordBase{Service: service, Chain: h.ID, Base: b}
@@ -116,19 +118,28 @@ func (v *Archiver) writeBase(ctx context.Context, service, container string, h s
 	if err != nil {
 		return nil, err
 	}
+	id := "base_" + newID(v.Cluster.Now())
+	if err := v.witness().Claim(ctx, service, id); err != nil {
+		return nil, err
+	}
+	c, _ = v.Cluster.Current()
 	known, expected := recordedBases(c, service)
 	var targets []backup.Target
 	for _, name := range h.Targets() {
-		t := v.Target(c.Spec.Backup, name, expected)
-		// Recorded backups keep their note until this sweep, which removes the others.
-		if _, err := backup.Sweep(ctx, t, place, func(id string) bool { return known[id] }); err != nil {
-			v.Log.WarnContext(ctx, "cannot remove incomplete base backups", "service", service, "err", err)
-		}
-		targets = append(targets, t)
+		targets = append(targets, v.Target(c.Spec.Backup, name, expected))
 	}
-	d := &baseDumper{server: p, label: label{Chain: h.ID, Source: h.Source, Signer: h.Signer}}
+	if err := v.sweep(ctx, service, targets, place, known); err != nil && !errors.Is(err, witness.ErrUnreconciled) {
+		v.Log.WarnContext(ctx, "cannot remove incomplete base backups", "service", service, "err", err)
+	}
+	c, _ = v.Cluster.Current()
+	if now, _ := chainOf(c, service, h.ID); now.Forked {
+		return nil, errForked
+	}
+	a, _ := c.Archives.Get(service)
+	_, forked := forkedChain(a)
+	d := &baseDumper{server: p, label: label{Chain: h.ID, Source: h.Source, Signer: h.Signer, Diverged: forked && c.Unreconciled()}}
 	m, copies, err := backup.Job{
-		Place: place, ID: "base_" + newID(v.Cluster.Now()), Recipients: s.Backup.EncryptTo, Targets: targets, Dumper: d, Signer: signer,
+		Place: place, ID: id, Recipients: s.Backup.EncryptTo, Targets: targets, Dumper: d, Signer: signer,
 		LowPriority: s.Backup.LowPriority, Hold: true, Stall: c.Spec.Backup.StallTimeout, Now: v.Cluster.Now,
 	}.Run(ctx)
 	if err != nil {
@@ -146,6 +157,23 @@ func (v *Archiver) writeBase(ctx context.Context, service, container string, h s
 		}
 	}
 	return b, err
+}
+
+// sweep removes the base backups that this cluster started but never recorded. The recorded ones
+// keep their note until this sweep.
+func (v *Archiver) sweep(ctx context.Context, service string, targets []backup.Target, place backup.Place, known map[string]bool) error {
+	unchecked, err := v.mayDelete(ctx, service)
+	if err != nil {
+		return err
+	}
+	for _, t := range targets {
+		failed := unchecked[t.String()]
+		if failed == nil {
+			_, failed = v.witness().Sweep(ctx, service, t, place, func(id string) bool { return known[id] })
+		}
+		err = errors.Join(err, failed)
+	}
+	return err
 }
 
 // retrySize is the least expected size of a base backup after a failed one, which may have
@@ -173,11 +201,11 @@ const pruneRetry = 30 * time.Second
 // prunable returns the commands that expire a service's base backups, and the chains that
 // have files to remove. It selects only what the given host is responsible for.
 func prunable(c state.Cluster, a state.Archive, host string, now time.Time) (expire []state.Command, chains []state.Chain) {
-	settings := c.Spec.ContinuousOf(a.Service)
-	if settings == nil || a.Prune.Count > 0 && now.Sub(a.Prune.Last) < pruneRetry {
+	held := c.Spec.ContinuousOf(a.Service) == nil || c.HoldOnBackups(a.Service) != ""
+	if held || a.Prune.Count > 0 && now.Sub(a.Prune.Last) < pruneRetry {
 		return nil, nil
 	}
-	expired := expiredBases(a, settings.Keep, now)
+	expired := c.ExpiredBases(a.Service, now)
 	task, _ := c.Tasks.Get(a.Service)
 	_, replays := state.ParsePoint(task.Backup)
 	for _, h := range a.Chains {
@@ -188,14 +216,14 @@ func prunable(c state.Cluster, a state.Archive, host string, now time.Time) (exp
 		if pruner != host {
 			continue
 		}
-		ids := map[string]bool{}
-		for _, b := range h.Bases {
-			if expired[b.ID] && !replays {
-				ids[b.ID] = true
+		var ids []string
+		for _, e := range expired {
+			if e.Chain == h.ID && e.Hold == "" && !replays {
+				ids = append(ids, e.ID)
 			}
 		}
 		if len(ids) > 0 {
-			expire = append(expire, state.ExpireBases{Service: a.Service, Chain: h.ID, Bases: slices.Sorted(maps.Keys(ids))})
+			expire = append(expire, state.ExpireBases{Service: a.Service, Chain: h.ID, Bases: ids})
 		}
 		// A chain that never had a base backup is of no use once it is closed.
 		useless := len(h.Bases) == 0 && (settled(c, h) || !h.Open() && h.Head().End == 0)
@@ -209,13 +237,19 @@ func prunable(c state.Cluster, a state.Archive, host string, now time.Time) (exp
 // prune applies the retention to a service's archive. Backups expire in the state first,
 // so that no restore starts from files that are being removed.
 func (v *Archiver) prune(ctx context.Context, service string) {
+	unchecked, err := v.mayDelete(ctx, service)
+	if err != nil {
+		if ctx.Err() == nil && !errors.Is(err, witness.ErrUnreconciled) {
+			v.Log.WarnContext(ctx, "cannot check the targets before removing old WAL, retrying", "service", service, "err", err)
+		}
+		return
+	}
 	c, _ := v.Cluster.Current()
 	a, _ := c.Archives.Get(service)
 	cmds, chains := prunable(c, a, v.Host, v.Cluster.Now())
 	for _, h := range chains {
 		cmd := state.ForgetBases{Service: service, Chain: h.ID}
-		var err error
-		if cmd.Bases, err = v.removeFiles(ctx, c, service, h); err != nil {
+		if cmd.Bases, err = v.removeFiles(ctx, c, service, h, unchecked); err != nil {
 			cmd.Error = summary(err)
 		}
 		cmds = append(cmds, cmd)
@@ -229,7 +263,7 @@ func (v *Archiver) prune(ctx context.Context, service string) {
 }
 
 // removeFiles removes a chain's expired base backups, and the WAL that only they need.
-func (v *Archiver) removeFiles(ctx context.Context, c state.Cluster, service string, h state.Chain) (bases []string, err error) {
+func (v *Archiver) removeFiles(ctx context.Context, c state.Cluster, service string, h state.Chain, unchecked map[string]error) (bases []string, err error) {
 	for _, b := range h.Bases {
 		if b.Expired {
 			bases = append(bases, b.ID)
@@ -237,11 +271,17 @@ func (v *Archiver) removeFiles(ctx context.Context, c state.Cluster, service str
 	}
 	place := placeOf(c.ID, service)
 	for _, name := range h.Targets() {
-		// A target that was taken out of the compose file may no longer exist.
-		if !configured(c, service, name) {
+		// A target that was taken out of the compose file may no longer exist. The other history of a
+		// forked chain needs all of its files.
+		if !configured(c, service, name) || h.Forked {
 			continue
 		}
-		if failed := removeFrom(ctx, v.Target(c.Spec.Backup, name, 0), place, h, bases); failed != nil {
+		t := v.Target(c.Spec.Backup, name, 0)
+		failed := unchecked[t.String()]
+		if failed == nil {
+			failed = removeFrom(ctx, t, place, h, bases)
+		}
+		if failed != nil {
 			err = errors.Join(err, fmt.Errorf("%s: %w", name, failed))
 		}
 	}
@@ -255,7 +295,8 @@ func removeFrom(ctx context.Context, t backup.Target, place backup.Place, h stat
 			return err
 		}
 	}
-	dir, floor := chainDir(place, h.ID), walFloor(h)
+	// Later WAL may be from another copy of the state, if the chain was closed without its receiver.
+	dir, floor := chainDir(place, h.ID), min(walFloor(h), h.Head().End)
 	pieces, err := listPieces(ctx, []backup.Target{t}, dir)
 	for _, p := range pieces {
 		if err == nil && p.to <= floor {

@@ -154,36 +154,6 @@ func baseDue(a state.Archive, h state.Chain, every time.Duration, now time.Time)
 	return cut || skipped || heavy || ahead || b.Damaged || now.Sub(b.Ended) >= every
 }
 
-// expiredBases returns the IDs of the base backups that no restore within keep needs.
-//
-// It keeps the backups from within that period, the newest earlier one whose WAL reaches
-// into it, and the newest that can be restored at all. While restore tests fail, it also
-// keeps the newest that has passed one.
-func expiredBases(a state.Archive, keep time.Duration, now time.Time) map[string]bool {
-	cutoff, expired := now.Add(-keep), map[string]bool{}
-	needNewest, needFirst, needVerified := true, true, a.Test.Count > 0
-	for _, h := range slices.Backward(a.Chains) {
-		for k, b := range slices.Backward(h.Bases) {
-			until, usable := h.Reach(b)
-			// The WAL of an open chain's last backup may not be uploaded yet.
-			kept := b.Ended.After(cutoff) || h.Open() && k == len(h.Bases)-1
-			if usable && needFirst && !b.Ended.After(cutoff) && until.After(cutoff) {
-				kept, needFirst = true, false
-			}
-			if usable && needNewest {
-				kept, needNewest = true, false
-			}
-			if usable && needVerified && b.Verified {
-				kept, needVerified = true, false
-			}
-			if !kept && !b.Expired {
-				expired[b.ID] = true
-			}
-		}
-	}
-	return expired
-}
-
 // walFloor returns the position before which no remaining base backup needs WAL.
 func walFloor(h state.Chain) state.LSN {
 	floor, needed := ^state.LSN(0), false

@@ -83,6 +83,33 @@ func randomArchive(r *rand.Rand) (a state.Archive, now int) {
 	return a, now
 }
 
+// archiving returns a cluster in which db on host a has an archive and daily base backups.
+func archiving(a state.Archive, keep time.Duration) state.Cluster {
+	c, settings := state.New(), &state.Continuous{Keep: keep, BaseEvery: 24 * time.Hour}
+	a.Service = "db"
+	c.Spec.Services = map[string]state.Service{"db": {Name: "db", Stateful: true, Backup: &state.Backup{Continuous: settings}}}
+	c.Hosts = c.Hosts.Put("a", state.Host{Name: "a", Format: state.Format})
+	c.Homes = c.Homes.Put("db", state.Home{Service: "db", Host: "a"})
+	c.Archives = c.Archives.Put("db", a)
+	return c
+}
+
+func TestDropStopsPruningOfArchive(t *testing.T) {
+	h := state.Chain{ID: "1", Copies: []state.ChainCopy{{Target: "s3://b", End: 1000, Until: hour(50)}}}
+	for n := range 3 {
+		h.Bases = append(h.Bases, state.BaseBackup{ID: fmt.Sprint(n), Ended: hour(24 * n), Expired: n == 0})
+	}
+	c := archiving(state.Archive{Chains: []state.Chain{h}}, time.Hour)
+	a, _ := c.Archives.Get("db")
+	if expire, chains := prunable(c, a, "a", hour(50)); len(expire) != 1 || len(chains) != 1 {
+		t.Fatalf("without a drop, %v expire and %v are pruned", expire, chains)
+	}
+	c.Backups = c.Backups.Put("db/small", state.BackupRecord{ID: "small", Service: "db", Drop: &state.BackupDrop{}})
+	if expire, chains := prunable(c, a, "a", hour(50)); len(expire)+len(chains) > 0 {
+		t.Errorf("after a drop, %v expire and %v are pruned", expire, chains)
+	}
+}
+
 // Retention must not change what can be restored within keep, must keep the end of the
 // archive, and must leave all WAL that a remaining base backup needs.
 func TestRetentionKeepsWhatRestoresNeed(t *testing.T) {
@@ -91,7 +118,10 @@ func TestRetentionKeepsWhatRestoresNeed(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		before, now := randomArchive(r)
 		keep := 1 + r.IntN(100)
-		expired := expiredBases(before, time.Duration(keep)*time.Hour, hour(now))
+		c, expired := archiving(before, time.Duration(keep)*time.Hour), map[string]bool{}
+		for _, e := range c.ExpiredBases("db", hour(now)) {
+			expired[e.ID] = true
+		}
 		removed += len(expired)
 		after := before
 		after.Chains = slices.Clone(before.Chains)

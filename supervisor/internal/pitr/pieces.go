@@ -12,14 +12,11 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/supervisor/internal/witness"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// placeOf returns the location of a service's archive. It differs from the location of the
-// dumps, whose cleanup would remove a base backup in progress.
-func placeOf(cluster, service string) backup.Place {
-	return backup.Place{Cluster: cluster, Service: service + ".wal"}
-}
+func placeOf(cluster, service string) backup.Place { return witness.ArchivePlace(cluster, service) }
 
 func chainDir(p backup.Place, chain string) string { return path.Join(p.Cluster, p.Service, chain) }
 

@@ -38,8 +38,12 @@ type Replay struct {
 	chain   state.Chain
 	// bases are the base backups to try, in order.
 	bases []state.BaseBackup
-	keys  backup.Keys
-	notes []string
+	// diverged is the set of the chains of a foreign archive that a stale state has started.
+	diverged map[string]bool
+	// listed has the pieces of the chain.
+	listed []piece
+	keys   backup.Keys
+	notes  []string
 }
 
 // Scratch is a temporary container of a service, without a network.
@@ -135,10 +139,11 @@ type replayJob struct {
 func (r *Replay) start(ctx context.Context, s state.Service, scratch Scratch, found *state.RecordReplay) (job replayJob, err error) {
 	r.Progress.Enter("list")
 	listed, listErr := listPieces(ctx, r.targets(r.chain.Targets()), chainDir(r.place, r.chain.ID))
+	r.listed = ownPieces(r.chain, listed)
 	var errs []error
 	for _, job.base = range r.bases {
 		var gap *state.WALGap
-		if job.pieces, gap = r.needed(listed, job.base); gap != nil {
+		if job.pieces, gap = r.needed(job.base); gap != nil {
 			if listErr != nil {
 				return job, listErr
 			}
@@ -157,7 +162,7 @@ func (r *Replay) start(ctx context.Context, s state.Service, scratch Scratch, fo
 				})
 			}
 			if damage, ok := errors.AsType[pieceError](err); ok {
-				return job, errors.Join(r.checkDamage(damage, listed, listErr, job.base, found), damage.error)
+				return job, errors.Join(r.checkDamage(damage, listErr, found), damage.error)
 			}
 			if used {
 				return job, err
@@ -172,24 +177,19 @@ func (r *Replay) start(ctx context.Context, s state.Service, scratch Scratch, fo
 	return job, errors.Join(errs...)
 }
 
-// checkDamage records a damaged piece as a gap, unless another target has or may have the
-// same WAL in other pieces.
-func (r *Replay) checkDamage(damage pieceError, listed []piece, listErr error, b state.BaseBackup, found *state.RecordReplay) error {
-	others := slices.DeleteFunc(slices.Clone(listed), func(p piece) bool { return p.span == damage.span })
-	if _, gap := r.needed(others, b); gap == nil {
-		return fmt.Errorf("%s is damaged, but other files have its WAL: delete it and try again", damage.name())
-	}
+// checkDamage records damaged WAL as a gap, unless a target that could not be listed may have it.
+func (r *Replay) checkDamage(damage pieceError, listErr error, found *state.RecordReplay) error {
 	if listErr != nil {
 		return listErr
 	}
-	gap := state.WALGap{From: damage.from, To: damage.to, After: lastBefore(listed, damage.from)}
+	gap := state.WALGap{From: damage.from, To: damage.to, After: lastBefore(r.listed, damage.from)}
 	found.Gaps = append(found.Gaps, gap)
 	return gapError(gap)
 }
 
 // needed returns the pieces that lead from a base backup to the point, or the gap in them.
-func (r *Replay) needed(listed []piece, b state.BaseBackup) ([]piece, *state.WALGap) {
-	run, gap := cover(listed, r.chain.Source.SegmentStart(b.Start), max(r.chain.Head().End, b.End))
+func (r *Replay) needed(b state.BaseBackup) ([]piece, *state.WALGap) {
+	run, gap := cover(r.listed, r.chain.Source.SegmentStart(b.Start), max(r.chain.Head().End, b.End))
 	if r.at.IsZero() {
 		return run, gap
 	}

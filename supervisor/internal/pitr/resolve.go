@@ -88,7 +88,11 @@ func lastSecond(t time.Time) string { return t.Add(-1).UTC().Format(time.RFC3339
 
 // resolveForeign reads an archive that the cluster has no record of from its target.
 func (r *Replay) resolveForeign(ctx context.Context) error {
-	rest, service := path.Split(strings.TrimRight(r.Task.From, "/"))
+	location, only := strings.TrimRight(r.Task.From, "/"), ""
+	if archive, chain := path.Split(location); strings.HasSuffix(archive, ".wal/") {
+		location, only = strings.TrimSuffix(archive, "/"), chain
+	}
+	rest, service := path.Split(location)
 	name, cluster := path.Split(strings.TrimSuffix(rest, "/"))
 	if name = strings.TrimSuffix(name, "/"); name == "" {
 		return errors.New("invalid archive location: expected TARGET/CLUSTER/SERVICE")
@@ -100,11 +104,13 @@ func (r *Replay) resolveForeign(ctx context.Context) error {
 		return fmt.Errorf("list the base backups in %s: %w", t, err)
 	}
 	var skipped error
+	r.diverged = map[string]bool{}
 	for _, file := range slices.Sorted(slices.Values(files)) {
 		if id, ok := strings.CutSuffix(file, ".json"); ok {
 			skipped = errors.Join(skipped, r.addForeign(ctx, t, name, id))
 		}
 	}
+	r.archive.Chains = slices.DeleteFunc(r.archive.Chains, func(h state.Chain) bool { return only != "" && h.ID != only })
 	r.chain, r.bases = r.archive.Starts(r.at, time.Time{})
 	switch {
 	case len(r.bases) == 0:
@@ -113,7 +119,22 @@ func (r *Replay) resolveForeign(ctx context.Context) error {
 		until, _ := r.chain.Reach(r.bases[0])
 		return fmt.Errorf("the end of the archive is unknown (%w); the latest known time is --at %s", skipped, lastSecond(until))
 	}
-	return nil
+	return r.checkOneHistory(name)
+}
+
+// checkOneHistory returns an error if both a stale state and the original have archived the point.
+func (r *Replay) checkOneHistory(target string) error {
+	original := r.archive
+	original.Chains = slices.DeleteFunc(slices.Clone(original.Chains), func(h state.Chain) bool { return r.diverged[h.ID] })
+	other, bases := original.Starts(r.at, time.Time{})
+	if !r.diverged[r.chain.ID] || len(bases) == 0 {
+		return nil
+	}
+	location := func(h state.Chain) string {
+		return fmt.Sprintf("%s/%s (up to %s)", target, chainDir(r.place, h.ID), lastSecond(h.Head().Until))
+	}
+	return fmt.Errorf("the archive has two histories; restore from %s for the original, or from %s for the host that was restored or cloned",
+		location(other), location(r.chain))
 }
 
 // addForeign adds a base backup to the archive, with its chain if that is new.
@@ -130,6 +151,8 @@ func (r *Replay) addForeign(ctx context.Context, t backup.Target, target, id str
 	if size := l.Source.SegmentSize; err != nil || size < 1<<20 || size > 1<<30 || !filepath.IsLocal(l.Chain) || !within(l.Source.DataDir, l.Source.Mount) {
 		return fmt.Errorf("%s is not a base backup", id)
 	}
+	// The newest base backup of a chain comes last, and decides.
+	r.diverged[l.Chain] = l.Diverged
 	b := state.BaseBackup{ID: id, Start: l.Start, End: l.End, Ended: l.Ended, Copies: []string{target}}
 	if b.Proof, err = m.Proof(); err != nil {
 		return err
@@ -168,7 +191,7 @@ func (r *Replay) Audit(ctx context.Context) (err error) {
 			continue
 		}
 		found := state.RecordReplay{Service: r.archive.Service, Chain: h.ID}
-		for _, g := range gapsIn(pieces, walFloor(h), h.Head().End) {
+		for _, g := range gapsIn(ownPieces(h, pieces), walFloor(h), h.Head().End) {
 			if !slices.ContainsFunc(h.Gaps, func(known state.WALGap) bool { return known.From <= g.From && g.To <= known.To }) {
 				found.Gaps, err = append(found.Gaps, g), errors.Join(err, gapError(g))
 			}

@@ -160,6 +160,34 @@ type pieceError struct {
 	error
 }
 
+// substitute reads the WAL of a damaged piece from other pieces. Each target has its own uploader,
+// so targets divide the same WAL differently.
+func (r *Replay) substitute(ctx context.Context, damage pieceError) (wal []byte, err error) {
+	at := damage.from
+	for _, p := range r.listed {
+		if at == damage.to || p.from > at {
+			break
+		}
+		if p.to <= at || p.span == damage.span {
+			continue
+		}
+		data, damaged, err := p.read(ctx, chainDir(r.place, r.chain.ID), r.chain.Signer, r.keys)
+		if damaged {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		end := min(p.to, damage.to)
+		wal, at = append(wal, data[at-p.from:end-p.from]...), end
+	}
+	if at < damage.to {
+		return nil, damage
+	}
+	r.notes = append(r.notes, "other files replaced damaged WAL: "+summary(damage.error))
+	return wal, nil
+}
+
 // prefetch is the number of pieces that are downloaded concurrently. Most are small, so
 // latency limits a replay more than bandwidth does.
 const prefetch = 6
@@ -188,6 +216,9 @@ func (r *Replay) readPieces(ctx context.Context, pieces []piece, use func(piece,
 			})
 		}
 		got := <-results[k]
+		if damage, ok := errors.AsType[pieceError](got.err); ok {
+			got.data, got.err = r.substitute(ctx, damage)
+		}
 		if got.err == nil {
 			got.err = use(pieces[k], got.data)
 		}

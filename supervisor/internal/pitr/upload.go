@@ -29,7 +29,8 @@ type uploader struct {
 	service, chain string
 	// copy is ahead of the state until it is recorded.
 	copy state.ChainCopy
-	// target is nil after an error, so that the next attempt reads the credentials again.
+	// target is nil after an error, so that the next attempt reads the credentials and
+	// the listing again.
 	target   backup.Target
 	settings state.BackupSettings
 	// tried is the start of the last attempt, and grew the time of the last upload.
@@ -52,7 +53,7 @@ func (u *uploader) run(ctx context.Context) {
 	for {
 		c, _ := u.Cluster.Current()
 		h, ok := chainOf(c, u.service, u.chain)
-		if ok && !u.copy.Complete && u.due(c, h) {
+		if ok && !h.Forked && !u.copy.Complete && u.due(c, h) {
 			u.attempt(ctx, c, h)
 		}
 		u.record(ctx)
@@ -124,6 +125,10 @@ func (u *uploader) drain(ctx context.Context, c state.Cluster, h state.Chain) er
 	s := u.spoolOf(u.service, h)
 	for recorded := time.Now(); ; {
 		found, data, err := s.resume(u.copy.End)
+		// A snapshot may have no WAL to upload until its server has started.
+		if err == nil && (len(data) > 0 || u.target == nil) {
+			err = u.checkFork(ctx, c, h)
+		}
 		if err != nil || len(data) == 0 {
 			return err
 		}
@@ -161,9 +166,6 @@ func (u *uploader) put(ctx context.Context, c state.Cluster, s span, data []byte
 	if err != nil {
 		return err
 	}
-	if u.target == nil || u.settings != c.Spec.Backup {
-		u.target, u.settings = u.Target(c.Spec.Backup, u.copy.Target, 0), c.Spec.Backup
-	}
 	return u.target.Put(ctx, name, object)
 }
 
@@ -176,7 +178,7 @@ func (u *uploader) record(ctx context.Context) {
 		r.Until = u.copy.Until
 		return r == u.copy && until.Equal(r.Until)
 	}
-	if !ok || slices.ContainsFunc(h.Copies, same) || !u.Cluster.Connected() {
+	if !ok || h.Forked || slices.ContainsFunc(h.Copies, same) || !u.Cluster.Connected() {
 		return
 	}
 	if err := u.propose(ctx, state.RecordWAL{Service: u.service, Chain: u.chain, Copy: u.copy}); err != nil && ctx.Err() == nil {

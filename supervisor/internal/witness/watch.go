@@ -1,0 +1,81 @@
+package witness
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/supervisor/plan"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+const (
+	// checkEvery is the interval between checks of a service's targets, and checkRetry the
+	// interval after a failure.
+	checkEvery = time.Hour
+	checkRetry = time.Minute
+	// settlePoll is the polling interval until the state has settled.
+	settlePoll = time.Second
+)
+
+// Watch checks the targets of the services that this host backs up, when the daemon starts and
+// then at intervals, until ctx is canceled. Deletions do not rely on it: it makes the problem
+// known before the first deletion is due.
+func (w Witness) Watch(ctx context.Context) {
+	due := map[string]time.Time{}
+	for {
+		c, changed := w.Cluster.Current()
+		wait := settlePoll
+		if w.Cluster.Settled() {
+			wait = checkEvery
+			for _, service := range w.watched(c) {
+				if !time.Now().Before(due[service]) {
+					pause := w.checkService(ctx, c, service)
+					due[service] = time.Now().Add(pause)
+				}
+				wait = min(wait, time.Until(due[service]))
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		case <-time.After(wait):
+		}
+	}
+}
+
+// watched returns the services whose backups this host takes.
+func (w Witness) watched(c state.Cluster) []string {
+	if !c.Supports(state.StageFormat) {
+		return nil
+	}
+	return slices.DeleteFunc(c.Spec.BackedUp(), func(service string) bool {
+		if home, placed := c.Homes.Get(service); placed {
+			return home.Host != w.Host
+		}
+		return plan.ServingHost(c, service) != w.Host
+	})
+}
+
+// checkService checks all targets of a service, and returns the time until the next check.
+func (w Witness) checkService(ctx context.Context, c state.Cluster, service string) time.Duration {
+	var targets []backup.Target
+	for _, name := range c.Spec.BackupOf(service).To {
+		targets = append(targets, w.Target(c.Spec.Backup, name, 0))
+	}
+	unchecked, err := w.Check(ctx, service, targets)
+	if errors.Is(err, ErrUnreconciled) {
+		err = nil
+	}
+	if err = errors.Join(append(slices.Collect(maps.Values(unchecked)), err)...); err == nil {
+		return checkEvery
+	}
+	if ctx.Err() == nil {
+		w.Log.WarnContext(ctx, "cannot compare the backup targets with the state, retrying", "service", service, "err", err)
+	}
+	return checkRetry
+}
