@@ -116,6 +116,15 @@ func (s *Supervisor) pull(ctx context.Context, image string) (state.Pin, error) 
 	return found.Pin, err
 }
 
+// imageEnvironment returns the variables that an image defines, or nil if it cannot be read.
+func (s *Supervisor) imageEnvironment(ctx context.Context, image string) []string {
+	env, err := engine.Names{Engine: s.engine}.Environment(ctx, image)
+	if err != nil {
+		s.options.Log.WarnContext(ctx, "cannot read the database version from an image, using its tag", "image", image, "err", err)
+	}
+	return env
+}
+
 // probeForeign health-checks another tool's container in the same way as an
 // instance.
 func probeForeign(p agent.Prober) adoption.Probe {

@@ -121,7 +121,7 @@ type voice struct {
 }
 
 func (v voice) Propose(ctx context.Context, cmds ...state.Command) error {
-	if v.shop.deaf.Load() {
+	if _, result := cmds[0].(state.FinishTask); result && v.shop.deaf.Load() {
 		v.shop.unheard.Add(1)
 		return errors.New("nobody hears")
 	}

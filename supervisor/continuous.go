@@ -22,6 +22,6 @@ func (n *Node) assembleArchiver(p Parts) {
 	o := *p.archiver
 	o.Host, o.Cluster, o.Log = p.Self.Name, n.cluster, p.Logger.With("part", "archiver")
 	o.Containers, o.FetchImage, o.Target, o.Signer = n.tasks.Containers, n.tasks.FetchImage, n.tasks.Target, n.tasks.Signer
-	o.SocketDir, o.Derive = n.tunnels.Dir, n.certs.Derive
+	o.SocketDir, o.Derive, o.Machine = n.tunnels.Dir, n.certs.Derive, n.tasks.Machine
 	n.archiver = pitr.New(o)
 }

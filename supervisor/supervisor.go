@@ -30,6 +30,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/internal/served"
 	"github.com/supervisord/supervisord/supervisor/internal/symptoms"
 	"github.com/supervisord/supervisord/supervisor/internal/volumes"
+	"github.com/supervisord/supervisord/supervisor/internal/witness"
 	"github.com/supervisord/supervisord/supervisor/listen"
 	"github.com/supervisord/supervisord/supervisor/membership"
 	"github.com/supervisord/supervisord/supervisor/peer"
@@ -235,7 +236,7 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 		Prober: prober{p}, Sampler: s.sampler, Access: responses.Read, Connections: sample.Connections, InFlight: sample.InFlight,
 		File: specsync.NewDiskFile(o.Config, o.StateDir), Others: s.engine,
 		Certs:     &certs.CertifierOptions{Keys: s.keys, NginxDir: o.Nginx.Dir, ListenTLS: o.Nginx.ListenTLS, Challenges: s.listeners.Challenge, Pages: s.publicPage()},
-		Tasks:     &tasks.Options{Containers: databaseContainers{s.engine}, Data: engine.NewData(s.engine, own.Image), Getenv: o.Getenv, Notes: filepath.Join(o.StateDir, "tasks")},
+		Tasks:     &tasks.Options{Containers: databaseContainers{s.engine}, Data: engine.NewData(s.engine, own.Image), Getenv: o.Getenv, Notes: filepath.Join(o.StateDir, "tasks"), Machine: witness.Fingerprint()},
 		Databases: &databases.Options{Containers: databaseContainers{s.engine}},
 		Runtime:   metricCommands{s.engine},
 		Journal:   s.history.Decisions,
@@ -247,7 +248,7 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 		names:     s.namesOptions(own),
 		archiver:  s.archiverOptions(own),
 		tunnels:   s.tunnelOptions(own),
-		releases:  &release.Releases{File: s.file, Projects: s.project.host, Names: s.pins().Names, Images: s.engine, Pin: s.pins().Pin, Pull: s.pull, Unapplied: s.unapplied().Warnings},
+		releases:  &release.Releases{File: s.file, Projects: s.project.host, Names: s.pins().Names, Images: s.engine, Pin: s.pins().Pin, Pull: s.pull, ImageEnvironment: s.imageEnvironment, ImageVolumes: engine.Names{Engine: s.engine}.Volumes, Unapplied: s.unapplied().Warnings},
 		project:   s.project.host,
 		saveLog:   s.failed.Save,
 	}

@@ -261,7 +261,7 @@ func (o *Op) begin(want state.Cluster, exists bool) {
 // other service must not. A job that could also run forever completes only if
 // it was seen to exit on its own, because a host shutdown stops everything.
 func (o *Op) ended(want state.Cluster) {
-	if completed(want, o.Instance.Service, o.Container) {
+	if completed(want, o.Instance, o.Container) {
 		o.Kind = OpComplete
 		return
 	}
@@ -269,9 +269,14 @@ func (o *Op) ended(want state.Cluster) {
 }
 
 // completed reports whether the exit of a container completes its job or worker.
-func completed(want state.Cluster, service string, c Container) bool {
+func completed(want state.Cluster, i state.Instance, c Container) bool {
 	clean := c.ExitCode == 0 && !c.OOMKilled && !c.Stopped
-	return clean && want.MayExit(service) && (c.Exited || want.Spec.Services[service].Once())
+	return clean && want.MayComplete(i) && (c.Exited || isJobRun(want, i))
+}
+
+// isJobRun reports whether an instance is meant to exit.
+func isJobRun(want state.Cluster, i state.Instance) bool {
+	return i.Role == state.RoleJob || want.Spec.Services[i.Service].Once()
 }
 
 // healthFinding returns why an instance fails its health checks, or the zero Finding
@@ -324,7 +329,7 @@ func diffPartitioned(want state.Cluster, here Local) []Op {
 		case c.Running && c.PID == 0:
 			op.Kind = OpInspect
 			ops = append(ops, op)
-		case !c.Running && here.CutOff >= reviveAfter && !want.Spec.Services[i.Service].Once() && !completed(want, i.Service, c) && !mayBeReplaced(want, i):
+		case !c.Running && here.CutOff >= reviveAfter && !isJobRun(want, i) && !completed(want, i, c) && !mayBeReplaced(want, i):
 			op.Kind, op.Why = OpRevive, exitReason(c)
 			ops = append(ops, op)
 		}
@@ -343,6 +348,10 @@ func exitReason(c Container) string {
 	}
 	if c.Unseen {
 		why += " while the host, Docker or supervisord was down"
+	}
+	// The container runtime may report an OOM kill after the exit, or never.
+	if c.ExitCode == exitKilled && !c.Stopped && !c.Unseen {
+		why += ", so it was probably killed for running out of memory"
 	}
 	return why
 }

@@ -133,6 +133,8 @@ func TestDiffOfOneInstance(t *testing.T) {
 		{name: "ready, its process not known", phase: state.Ready, have: []agent.Container{unknownPID}, want: []string{"inspect web-1.4 k-web-1"}},
 		{name: "ready, ended", phase: state.Ready, have: []agent.Container{ended(k, id, 0)}, want: []string{"fail web-1.4 k-web-1: its container stopped with exit code 0"}},
 		{name: "ready, out of memory", phase: state.Ready, have: []agent.Container{oom}, want: []string{"fail web-1.4 k-web-1: killed for running out of memory (exit code 137)"}},
+		{name: "ready, killed without an OOM event", phase: state.Ready, have: []agent.Container{ended(k, id, 137)},
+			want: []string{"fail web-1.4 k-web-1: its container stopped with exit code 137, so it was probably killed for running out of memory"}},
 		{name: "ready, gone", phase: state.Ready, want: []string{"fail web-1.4: its container was removed outside supervisord"}},
 		{name: "ready, does not answer", phase: state.Ready, have: []agent.Container{runs}, unhealthy: "no answer", want: []string{"health web-1.4 k-web-1: no answer"}},
 		{name: "ready, does not answer, as is known", phase: state.Ready, have: []agent.Container{runs}, unhealthy: "no answer at all", known: "no answer"},

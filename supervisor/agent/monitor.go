@@ -70,10 +70,10 @@ func (m *monitors) follow(ctx context.Context, c state.Cluster, l Local) {
 			// none.
 			continue
 		}
-		s, ok := c.ServiceOf(i)
-		if own, known := c.OwnDefinition(i); known && (!ok || own.Hash != s.Hash && c.HoldsData(i)) {
-			// A stateful instance may outlive its definition while it finishes starting.
-			s, ok = own, true
+		// An old instance may not serve the health check of the new definition.
+		s, ok := c.OwnDefinition(i)
+		if !ok {
+			s, ok = c.ServiceOf(i)
 		}
 		if !ok {
 			continue

@@ -28,6 +28,7 @@ type router struct {
 	at time.Time
 	// failing is when updates started failing, or zero while they succeed.
 	failing time.Time
+	leavers leavers
 }
 
 func newRouter(a *Agent) *router { return &router{Agent: a} }
@@ -108,13 +109,14 @@ func (r *router) follow(ctx context.Context, c state.Cluster, force bool) (wait 
 		sites.Sites = append(sites.Sites, site)
 	}
 	cfg := r.certified(ctx, c, r.reach.reachable(sites))
+	cfg, r.leavers = r.leavers.update(c, r.applied, cfg, time.Now())
 	wait = recheck
 	if !next.IsZero() {
 		wait = min(wait, max(time.Millisecond, next.Sub(r.Now())))
 	}
 	if force || !r.known || !sameSites(cfg, r.applied) {
 		if left := minReloadInterval - time.Since(r.at); left > 0 && r.known && onlyAddsServers(r.applied, cfg) {
-			return min(left, wait), nil
+			return r.leavers.wait(min(left, wait)), nil
 		}
 		out, err := r.Balance.Apply(ctx, cfg)
 		if err != nil {
@@ -129,14 +131,22 @@ func (r *router) follow(ctx context.Context, c state.Cluster, force bool) (wait 
 			r.rejected = redact.Of(c).Values(r.rejected)
 		}
 	}
+	err = r.confirm(ctx, c)
+	return r.leavers.wait(wait), err
+}
+
+// confirm records that nginx serves the state's sites, if that is awaited.
+func (r *router) confirm(ctx context.Context, c state.Cluster) error {
 	h, ok := c.Hosts.Get(r.Host)
 	if !ok {
-		return wait, nil
+		return nil
 	}
-	if !awaited(c, h) && maps.Equal(h.RejectedSites, r.rejected) && h.NginxError == "" {
-		return wait, nil
+	index := r.leavers.confirmable(c.Index)
+	due := h.Routes < index && awaited(c, h)
+	if !due && maps.Equal(h.RejectedSites, r.rejected) && h.NginxError == "" {
+		return nil
 	}
-	return wait, r.report(ctx, state.ConfirmRoutes{Host: r.Host, Index: c.Index, Rejected: r.rejected})
+	return r.report(ctx, state.ConfirmRoutes{Host: r.Host, Index: index, Rejected: r.rejected})
 }
 
 // onlyAddsServers reports whether now differs from was only by additional servers

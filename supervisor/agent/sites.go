@@ -66,7 +66,8 @@ func serversOf(c state.Cluster, s state.Service, now time.Time) (servers []lbcon
 		if at := i.PhaseAt.Add(due); due > 0 && (next.IsZero() || at.Before(next)) {
 			next = at
 		}
-		all = append(all, served{i, lbconfig.Server{Instance: i.Name, Address: i.Address, Canary: i.Role == state.RoleCanary}, steps})
+		server := lbconfig.Server{Instance: i.Name, Address: i.Address, Canary: i.Role == state.RoleCanary, Definition: i.Revision}
+		all = append(all, served{i, server, steps})
 	}
 	slices.SortFunc(all, func(a, b served) int {
 		return cmp.Or(cmp.Compare(a.server.Instance, b.server.Instance), cmp.Compare(a.server.Address, b.server.Address))

@@ -26,9 +26,9 @@ func TestSitesServeWhatIsReady(t *testing.T) {
 	want := lbconfig.Config{
 		Generation: h.Index, Listen: []string{"80"}, Status: "127.0.0.1:9371",
 		Sites: []lbconfig.Site{{Service: "web", Ingress: *shop().Services["web"].Ingress, Servers: []lbconfig.Server{
-			{Instance: "web-1", Address: "10.0.0.1:4001"},
-			{Instance: "web-10", Address: "10.0.0.2:4000"},
-			{Instance: "web-3", Address: "10.0.0.1:4003"},
+			{Instance: "web-1", Address: "10.0.0.1:4001", Definition: "w1"},
+			{Instance: "web-10", Address: "10.0.0.2:4000", Definition: "w1"},
+			{Instance: "web-3", Address: "10.0.0.1:4003", Definition: "w1"},
 		}}},
 	}
 	got, next := agent.Sites(h.Cluster, []string{"80"}, "127.0.0.1:9371", h.Time)

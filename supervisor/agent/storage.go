@@ -49,10 +49,22 @@ func (a *Agent) recordStorage(ctx context.Context, c state.Cluster, op Op) error
 	return a.commit(ctx, cmd)
 }
 
-// expectedStorage returns the recorded storage of this host that a service mounts,
-// including another service's.
-func (a *Agent) expectedStorage(c state.Cluster, s state.Service) []state.Storage {
-	return slices.DeleteFunc(c.ExpectedStorage(a.Host), func(v state.Storage) bool { return !s.Container.MountsSource(v.Mount()) })
+// checkStillFilled returns an error if an exited database's container would no longer find its
+// files. Its entrypoint would initialize an empty database.
+func (a *Agent) checkStillFilled(ctx context.Context, c state.Cluster, op Op) error {
+	for _, s := range c.ExpectedStorage(a.Host) {
+		if !s.Filled || s.Service != op.Instance.Service || a.HasFiles == nil {
+			continue
+		}
+		some, err := a.HasFiles(ctx, op.Container.ID, s.Target)
+		if err != nil {
+			return fmt.Errorf("check its storage: %w", err)
+		}
+		if !some {
+			return &MissingStorageError{Storage: s, Fault: state.StorageEmpty}
+		}
+	}
+	return nil
 }
 
 // storageBusy returns an error while another container of this host may still be
@@ -71,7 +83,7 @@ func (a *Agent) storageBusy(c state.Cluster, s state.Service) error {
 		if _, wanted := c.Spec.Services[other.Service]; wanted || !other.Running || !s.Stateful {
 			continue
 		}
-		if slices.ContainsFunc(other.Mounts, s.Container.MountsSource) {
+		if slices.ContainsFunc(other.Mounts, func(m state.Mount) bool { return c.Spec.Needs(s, m) }) {
 			return fmt.Errorf("waiting for %s to stop, because it uses the same storage as %s", other.Name, s.Name)
 		}
 	}

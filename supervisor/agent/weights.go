@@ -31,8 +31,9 @@ type served struct {
 }
 
 // weigh sets the weights of a site's instances. Canary instances get their
-// configured share of all requests, and new instances get less until they are
-// warm. Weights are omitted if they would all be equal.
+// configured share of all requests, but no more each than a stable instance. New
+// instances get less until they are warm. Weights are omitted if they would all
+// be equal.
 func weigh(all []served, share float64, scale int) {
 	canaries := 0
 	plain := true
@@ -48,6 +49,8 @@ func weigh(all []served, share float64, scale int) {
 	}
 	of, canary := scale, scale
 	if canaries > 0 && stable > 0 {
+		// Some of the canary's instances may be starting, or have no room.
+		share = min(share, float64(canaries)/float64(len(all)))
 		of = unit(scale, 1-share, stable)
 		canary = unit(scale, share, canaries)
 	}

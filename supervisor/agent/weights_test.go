@@ -78,8 +78,8 @@ func TestSlowStartSharesEvenlyIfAllAreNew(t *testing.T) {
 	}
 }
 
-// A canary's instances together get the requested share, regardless of the
-// instance counts on either side.
+// A canary's instances together get the requested share, unless each would
+// then have more load than a stable instance.
 func TestACanaryGetsItsShare(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		h := begin(t)
@@ -126,6 +126,7 @@ func TestACanaryGetsItsShare(t *testing.T) {
 			}
 			return
 		}
+		share = min(share, float64(canaries)/float64(canaries+stable))
 		off := .005
 		if sticky {
 			// With a sticky cookie, the total weight is small and each instance

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -47,7 +48,7 @@ func (a *Agent) work(ctx context.Context, c state.Cluster, op Op) error {
 	case OpInspect:
 		return a.inspect(ctx, op.Container)
 	case OpRevive:
-		return a.revive(ctx, op)
+		return a.revive(ctx, c, op)
 	}
 	return fmt.Errorf("unknown work %q", op.Kind)
 }
@@ -115,8 +116,12 @@ func (p *preparer) again() { p.set(0) }
 var errNewerDefinition = errors.New("the service has a newer definition; the instance will be replaced")
 
 func (a *Agent) launch(ctx context.Context, c state.Cluster, i state.Instance) error {
-	s, ok := c.ServiceOf(i)
-	if !ok || s.Hash != i.Revision {
+	s, ok := c.Startable(i)
+	if !ok && i.Role == state.RoleJob {
+		// Only this host can tell that the run has not started, so the leader leaves it alone.
+		return a.commit(ctx, state.Fail{ID: i.ID, Reason: "the job changed before this run started", Blameless: true})
+	}
+	if !ok {
 		return errNewerDefinition
 	}
 	// docker stop and a host shutdown use the container's own timeout.
@@ -164,22 +169,48 @@ func observed(i state.Instance, phase state.Phase, c Container) state.Observe {
 }
 
 // ensure creates the networks and volumes that an instance's spec needs.
-func (a *Agent) ensure(ctx context.Context, c state.Cluster, i state.Instance) error {
-	if i.Role != state.RoleCanary {
+func (a *Agent) ensure(ctx context.Context, c state.Cluster, s state.Service, i state.Instance) error {
+	spec := c.Canary.Spec
+	switch {
+	case i.Role == state.RoleCanary:
+	case i.Revision == c.Spec.Services[i.Service].Hash:
 		return a.prepare.ensure(ctx, c.Spec)
+	default:
+		spec = fallbackResources(c, s)
 	}
-	if err := a.Engine.Prepare(ctx, c.Canary.Spec); err != nil {
+	if err := a.Engine.Prepare(ctx, spec); err != nil {
 		return fmt.Errorf("prepare networks and volumes: %w", err)
 	}
 	return nil
 }
 
+// fallbackResources returns a spec with only the networks and volumes that an earlier
+// definition uses, so that a fault elsewhere in the new revision does not prevent a repair.
+// Each has its newest settings, because two revisions must not take turns changing it.
+func fallbackResources(c state.Cluster, s state.Service) state.Spec {
+	spec := c.Spec
+	spec.Networks, spec.Volumes = map[string]state.Network{}, map[string]state.Volume{}
+	for r := range c.Releases.Values() {
+		for _, n := range r.Spec.Networks {
+			if slices.ContainsFunc(s.Container.Networks, func(a state.Attachment) bool { return a.Network == n.Name }) {
+				spec.Networks[n.Name] = n
+			}
+		}
+		for _, v := range r.Spec.Volumes {
+			if (state.Mount{Type: "volume", Source: v.Name}).Within(s.Container.Mounts) {
+				spec.Volumes[v.Name] = v
+			}
+		}
+	}
+	return spec
+}
+
 func (a *Agent) create(ctx context.Context, c state.Cluster, s state.Service, i state.Instance) (Container, error) {
-	if err := a.ensure(ctx, c, i); err != nil {
+	if err := a.ensure(ctx, c, s, i); err != nil {
 		return Container{}, err
 	}
 	l := Launch{Cluster: c.ID, Instance: i.ID, Name: i.Name, Service: i.Service, Revision: i.Revision, Spec: s.Container, Project: c.Spec.Project, OwnsData: s.Stateful || s.Global && s.Update.StopFirst}
-	l.Storage, l.Spec.Networks = a.expectedStorage(c, s), a.networksOf(c, s)
+	l.Storage, l.Spec.Networks = c.NeededStorage(a.Host, s), a.networksOf(c, s)
 	if s.Ingress == nil {
 		return a.Engine.Launch(ctx, l)
 	}
@@ -384,7 +415,10 @@ func (a *Agent) inspect(ctx context.Context, c Container) error {
 }
 
 // revive restarts an exited container while no leader can decide to replace it.
-func (a *Agent) revive(ctx context.Context, op Op) error {
+func (a *Agent) revive(ctx context.Context, c state.Cluster, op Op) error {
+	if err := a.checkStillFilled(ctx, c, op); err != nil {
+		return fmt.Errorf("start %s again: %w", op.Instance.Name, err)
+	}
 	a.Log.WarnContext(ctx, "restarting an exited instance locally because there is no leader", "instance", op.Instance.Name, "why", op.Why)
 	if err := a.Engine.Start(ctx, op.Container.ID); err != nil {
 		return fmt.Errorf("start %s again: %w", op.Instance.Name, err)

@@ -107,6 +107,9 @@ func (e *Engine) inspectAny(ctx context.Context, ref string) (container.InspectR
 // if there is no such container.
 func (e *Engine) Start(ctx context.Context, id string) error {
 	c, err := e.find(ctx, id)
+	if err == nil {
+		err = e.checkRestart(ctx, c)
+	}
 	if err != nil {
 		return failure(ctx, err, "start container %s", id)
 	}

@@ -37,9 +37,14 @@ func NewData(e *Engine, tool func(context.Context) (image string, err error)) Da
 
 // dataRoot is the directory under which a helper container mounts each volume
 // or directory by name.
-const dataRoot = "/supervisord-data"
+const dataRoot = state.TransferDir
 
-func dataPath(m state.Mount) string { return path.Join(dataRoot, url.PathEscape(m.Source)) }
+func dataPath(m state.Mount) string {
+	if path.Dir(m.Target) == dataRoot {
+		return m.Target
+	}
+	return path.Join(dataRoot, url.PathEscape(m.Source))
+}
 
 // Prepare creates the volumes of a service and fetches its image. It returns
 // the name of a volume or directory that already holds data, or "" if all are
@@ -105,10 +110,17 @@ func (d Data) Sum(ctx context.Context, task string, spec state.Spec, service str
 
 // Save writes the difference between a service's data and another host's copy,
 // including owners and modes. The result is incomplete while an instance is
-// running. Save fails if a one-off container can write to the data.
+// running. Save fails if a one-off container can write to the data, or if recorded storage is missing.
 func (d Data) Save(ctx context.Context, task string, spec state.Spec, service string, have []byte, to io.Writer) error {
 	if err := d.engine.checkNoOneOffWrites(ctx, spec.DataOf(service)); err != nil {
 		return err
+	}
+	image, err := d.tool(ctx)
+	if err == nil {
+		err = d.engine.checkExists(ctx, image, d.engine.expectedIn(spec.DataOf(service)))
+	}
+	if err != nil {
+		return failure(ctx, err, "data of %s", service)
 	}
 	return d.mirror(ctx, task, spec, service, Command{Argv: []string{"send"}, Stdin: bytes.NewReader(have), Stdout: to})
 }

@@ -215,6 +215,35 @@ func (n Names) Look(ctx context.Context, name string) (found release.Named, ok b
 	return found, true, nil
 }
 
+// Environment returns the variables that an image defines, or nil if this host lacks the image.
+func (n Names) Environment(ctx context.Context, name string) ([]string, error) {
+	short, cancel := n.withTimeout(ctx)
+	defer cancel()
+	i, err := n.api().ImageInspect(short, name)
+	switch {
+	case cerrdefs.IsNotFound(err), err == nil && i.Config == nil:
+		return nil, nil
+	case err != nil:
+		return nil, failure(ctx, err, "inspect image %s", name)
+	}
+	return i.Config.Env, nil
+}
+
+// Volumes returns the sorted paths that an image declares as volumes, or nil if this host lacks
+// the image.
+func (n Names) Volumes(ctx context.Context, name string) ([]string, error) {
+	short, cancel := n.withTimeout(ctx)
+	defer cancel()
+	i, err := n.api().ImageInspect(short, name)
+	switch {
+	case cerrdefs.IsNotFound(err), err == nil && i.Config == nil:
+		return nil, nil
+	case err != nil:
+		return nil, failure(ctx, err, "inspect image %s", name)
+	}
+	return slices.Sorted(maps.Keys(i.Config.Volumes)), nil
+}
+
 // ErrImageUsed means that a container uses the image or that the image has
 // another tag.
 var ErrImageUsed = errors.New("the image is in use")

@@ -37,6 +37,9 @@ func (e *Engine) Launch(ctx context.Context, l agent.Launch) (agent.Container, e
 		return agent.Container{}, fmt.Errorf("launch %s: it belongs to cluster %q, but this engine serves %q", l.Name, l.Cluster, e.cluster)
 	}
 	l, err := e.requireStorage(ctx, l)
+	if err == nil {
+		err = e.checkNested(ctx, l)
+	}
 	if err != nil {
 		return agent.Container{}, err
 	}

@@ -70,6 +70,9 @@ func (s OneOffs) Serve(ctx context.Context, o OneOff, in <-chan session.Frame, o
 	if l, err = e.requireStorage(ctx, l); err != nil {
 		return 0, err
 	}
+	if err := e.checkNested(ctx, l); err != nil {
+		return 0, err
+	}
 	c, err := s.translate(l, o)
 	if err != nil {
 		return 0, fmt.Errorf("run %s: %w", l.Name, err)

@@ -70,7 +70,7 @@ func (e *Engine) writersOf(ctx context.Context, storage []state.Mount) (ids []st
 	for _, c := range list {
 		_, ours := adopted[c.ID]
 		ours = ours || c.Labels[LabelCluster] == e.cluster || c.Labels[labelOneOff] == e.cluster
-		writes := slices.ContainsFunc(mountsOf(c), func(m state.Mount) bool { return !m.ReadOnly && slices.ContainsFunc(storage, m.Touches) })
+		writes := slices.ContainsFunc(mountsOf(c), func(m state.Mount) bool { return !m.ReadOnly && slices.ContainsFunc(storage, m.Overlaps) })
 		if ours && writes && c.State == container.StateRunning {
 			ids = append(ids, c.ID)
 		}

@@ -3,10 +3,12 @@ package engine
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 
 	cerrdefs "github.com/containerd/errdefs"
@@ -124,10 +126,8 @@ func (e *Engine) requireStorage(ctx context.Context, l agent.Launch) (agent.Laun
 	l.Spec.Mounts = slices.Clone(l.Spec.Mounts)
 	for _, s := range l.Storage {
 		if s.Type == string(mount.TypeBind) {
-			// A reboot clears temporary directories, which matters only to a database.
-			temporary := !s.Filled && (strings.HasPrefix(s.Source, "/tmp/") || strings.HasPrefix(s.Source, "/var/tmp/"))
 			for n, m := range l.Spec.Mounts {
-				l.Spec.Mounts[n].MustExist = m.MustExist || m.Source == s.Source && !temporary
+				l.Spec.Mounts[n].MustExist = m.MustExist || m.Source == s.Source && !isTemporary(s)
 			}
 			continue
 		}
@@ -140,6 +140,78 @@ func (e *Engine) requireStorage(ctx context.Context, l agent.Launch) (agent.Laun
 		}
 	}
 	return l, nil
+}
+
+// isTemporary reports whether a directory may be created again. A reboot clears temporary
+// directories, which matters only to a database.
+func isTemporary(s state.Storage) bool {
+	return !s.Filled && (strings.HasPrefix(s.Source, "/tmp/") || strings.HasPrefix(s.Source, "/var/tmp/"))
+}
+
+// expectedIn returns the recorded storage that is within the mounts.
+func (e *Engine) expectedIn(mounts []state.Mount) []state.Storage {
+	if e.records == nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(e.records.Expected()), func(s state.Storage) bool { return !s.Mount().Within(mounts) })
+}
+
+// checkExists returns an *agent.MissingStorageError if storage does not exist. To check
+// directories, it creates a container of an image that this host has, and never starts it.
+func (e *Engine) checkExists(ctx context.Context, image string, storage []state.Storage) error {
+	l := agent.Launch{Storage: storage}
+	if _, err := e.requireStorage(ctx, l); err != nil {
+		return err
+	}
+	host := &container.HostConfig{NetworkMode: "none"}
+	for n, s := range storage {
+		if s.Type == string(mount.TypeBind) && !isTemporary(s) {
+			host.Mounts = append(host.Mounts, mount.Mount{Type: mount.TypeBind, Source: s.Source, Target: path.Join(dataRoot, strconv.Itoa(n)), ReadOnly: true})
+		}
+	}
+	if len(host.Mounts) == 0 {
+		return nil
+	}
+	late, cancel := outlive(ctx, settleFor)
+	defer cancel()
+	config := &container.Config{Image: image, Cmd: []string{"-"}, Labels: map[string]string{LabelScratch: e.cluster}}
+	id, err := createBare(late, e, "svd-data-"+strings.ToLower(rand.Text()[:10]), creation{config: config, host: host})
+	if err != nil {
+		return missingDirectory(l, err)
+	}
+	return e.deleteWith(late, id, true)
+}
+
+// checkNested checks the recorded directories that a launch does not mount itself, but that are
+// inside or around its mounts. Docker would start the container without them, or create them.
+func (e *Engine) checkNested(ctx context.Context, l agent.Launch) error {
+	nested := slices.DeleteFunc(slices.Clone(l.Storage), func(s state.Storage) bool {
+		return slices.ContainsFunc(l.Spec.Mounts, func(m state.Mount) bool { return m.Source == s.Source })
+	})
+	err := e.checkExists(ctx, l.Spec.Image, nested)
+	if noImage(err) {
+		if err = acquire(ctx, e, l.Spec.Source()); err == nil {
+			err = e.checkExists(ctx, l.Spec.Image, nested)
+		}
+	}
+	return err
+}
+
+// checkRestart checks the recorded directories of an exited instance. Docker would create a
+// missing one again if it was not yet recorded at the launch, or if it is relabeled.
+func (e *Engine) checkRestart(ctx context.Context, c container.InspectResponse) error {
+	if e.records == nil || c.Config.Labels[LabelService] == "" {
+		return nil
+	}
+	var mounted []state.Mount
+	for _, m := range c.Mounts {
+		if m.Type == mount.TypeBind {
+			mounted = append(mounted, state.Mount{Type: string(m.Type), Source: m.Source, ReadOnly: !m.RW})
+		}
+	}
+	s := state.Service{Stateful: true, Container: state.Container{Mounts: mounted}}
+	needed := slices.DeleteFunc(slices.Clone(e.records.Expected()), func(v state.Storage) bool { return !state.Spec{}.Needs(s, v.Mount()) })
+	return e.checkExists(ctx, c.Image, needed)
 }
 
 // missingDirectory translates Docker's error for a recorded directory that does not

@@ -29,8 +29,8 @@ import (
 // No later event is missed. Earlier events are not replayed, so the caller
 // should list the containers once.
 //
-// Docker does not notice if a container runs out of memory while it is still
-// starting. There is then no OOM event, only Died with code 137.
+// Docker does not always notice that a container has run out of memory. There
+// is then no OOM event, only Died with code 137.
 func (e *Engine) Watch(ctx context.Context, f func(agent.Event)) error {
 	// Docker's version may have changed since the stream broke.
 	if err := e.Ping(ctx); err != nil {

@@ -70,17 +70,17 @@ func oneOffOf(c state.Cluster, o session.Once) (one OneOff, readOnly []string, e
 		return one, nil, fmt.Errorf("the data of %s is not on %s", o.Service, o.Host)
 	}
 	one = OneOff{Spec: c.Spec, Service: s.Name, Container: s.Container, Command: o.Command}
-	one.Storage = slices.DeleteFunc(c.ExpectedStorage(o.Host), func(v state.Storage) bool { return !s.Container.MountsSource(v.Mount()) })
+	one.Storage = c.NeededStorage(o.Host, s)
 	if o.Entrypoint != nil {
 		one.Container.Entrypoint = []string{*o.Entrypoint}
 	}
 	if !guardsData(c, s.Name) || o.WriteData || idle(c, s.Name) {
 		return one, nil, nil
 	}
-	data := state.Container{Mounts: c.Spec.DataOf(s.Name)}
+	data := c.Spec.DataOf(s.Name)
 	one.Container.Mounts = slices.Clone(s.Container.Mounts)
 	for n, m := range one.Container.Mounts {
-		if !m.ReadOnly && data.MountsSource(m) {
+		if !m.ReadOnly && m.Within(data) {
 			one.Container.Mounts[n].ReadOnly = true
 			readOnly = append(readOnly, m.Target)
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/supervisor/internal/witness"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -20,7 +21,7 @@ func (k *Runner) backup(ctx context.Context, c state.Cluster, w *work, cmd *stat
 	if b == nil {
 		return notBacked(w.task.Service)
 	}
-	targets := storesOf(k.Options).uploadTargets(c, w.task.Service, b.To)
+	targets := k.stores().uploadTargets(c, w.task.Service, b.To)
 	p := place(c, w.task.Service)
 	signer, err := k.Signer(ctx)
 	if err != nil {
@@ -31,6 +32,9 @@ func (k *Runner) backup(ctx context.Context, c state.Cluster, w *work, cmd *stat
 		cmd.Record, err = record(c, m, signer, copies)
 		return err
 	}
+	if err := k.witness().Claim(ctx, w.task.Service, w.task.Backup); err != nil {
+		return err
+	}
 	k.sweep(ctx, c, w.task.Service, targets)
 	job := backup.Job{
 		Place: p, ID: w.task.Backup, Recipients: b.EncryptTo, Targets: targets,
@@ -38,25 +42,9 @@ func (k *Runner) backup(ctx context.Context, c state.Cluster, w *work, cmd *stat
 		Stall: c.Spec.Backup.StallTimeout,
 	}
 	if b.SwapsStorage() {
-		m, copies, remark, err := k.backupStorage(ctx, w, job)
-		if err != nil {
-			return err
-		}
-		return describeBackup(c, m, signer, copies, remark, cmd)
+		return storageKind{swapper{k.hostTools}}.take(ctx, w, job, cmd)
 	}
-	db, err := k.liveDatabase(c, w.task.Service)
-	if err != nil {
-		return err
-	}
-	job.Dumper = db
-	m, copies, err := job.Run(ctx)
-	if err == nil {
-		err = describeBackup(c, m, signer, copies, "", cmd)
-	}
-	if err == nil {
-		k.noteUnrestorable(ctx, c, db, m.Content, cmd)
-	}
-	return err
+	return dumpKind{k.hostTools}.take(ctx, c, w, job, cmd)
 }
 
 // describeBackup sets the record and the detail of a completed backup.
@@ -79,11 +67,15 @@ func describeBackup(c state.Cluster, m backup.Manifest, signer backup.Signer, co
 	return nil
 }
 
+func (k *Runner) witness() witness.Witness {
+	return witness.Witness{Host: k.Host, Machine: k.Machine, Cluster: k.Cluster, Target: k.Target, Signer: k.Signer, Log: k.Log}
+}
+
 // sweep removes the incomplete backups of a service from the targets.
 func (k *Runner) sweep(ctx context.Context, c state.Cluster, service string, targets []backup.Target) {
 	for _, t := range targets {
 		// The state that contains this task also has all earlier backups.
-		swept, err := backup.Sweep(ctx, t, place(c, service), func(id string) bool {
+		swept, err := k.witness().Sweep(ctx, service, t, place(c, service), func(id string) bool {
 			// A stalled target may have completed its copy after it was abandoned.
 			r, known := c.Backups.Get(state.BackupKey(service, id))
 			return known && r.Missing[t.String()] == ""
@@ -160,7 +152,15 @@ func record(c state.Cluster, m backup.Manifest, signer backup.Signer, copies []b
 
 // prune removes backups from all targets that have them.
 func (k *Runner) prune(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) error {
-	if err := k.pruneRestic(ctx, c, w.task); err != nil {
+	unchecked, err := k.witness().Check(ctx, w.task.Service, k.stores().targets(c, k.prunedTargets(c, w.task)))
+	if errors.Is(err, witness.ErrUnreconciled) {
+		cmd.Detail = "nothing was removed: " + err.Error()
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if err := (resticFormat{k.hostTools}).prune(ctx, c, w.task); err != nil {
 		return err
 	}
 	var errs []error
@@ -170,7 +170,7 @@ func (k *Runner) prune(ctx context.Context, c state.Cluster, w *work, cmd *state
 			cmd.Removed = append(cmd.Removed, id)
 			continue
 		}
-		gone, err := k.removeOne(ctx, c, r)
+		gone, err := k.removeOne(ctx, c, r, unchecked)
 		if err != nil {
 			errs = append(errs, err)
 			if len(gone) > 0 {
@@ -187,10 +187,27 @@ func (k *Runner) prune(ctx context.Context, c state.Cluster, w *work, cmd *state
 	return errors.Join(errs...)
 }
 
+// prunedTargets returns the names of the targets that a prune removes backups from, and of the
+// service's other targets.
+func (k *Runner) prunedTargets(c state.Cluster, t state.Task) (names []string) {
+	if b := c.Spec.BackupOf(t.Service); b != nil {
+		names = slices.Clone(b.To)
+	}
+	for _, id := range t.Backups {
+		r, _ := c.Backups.Get(state.BackupKey(t.Service, id))
+		names = append(names, r.Copies...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 // removeOne removes a backup and returns the targets that it was removed from.
-func (k *Runner) removeOne(ctx context.Context, c state.Cluster, r state.BackupRecord) (gone []string, err error) {
-	for _, t := range storesOf(k.Options).reachable(c, r) {
-		failed := backup.Remove(ctx, t, place(c, r.Service), r.ID)
+func (k *Runner) removeOne(ctx context.Context, c state.Cluster, r state.BackupRecord, unchecked map[string]error) (gone []string, err error) {
+	for _, t := range k.stores().reachable(c, r) {
+		failed := unchecked[t.String()]
+		if failed == nil {
+			failed = backup.Remove(ctx, t, place(c, r.Service), r.ID)
+		}
 		if errors.Is(failed, backup.ErrDamaged) {
 			// The backup can no longer be identified as ours, so leave it.
 			k.Log.WarnContext(ctx, "a damaged backup was removed from the list but its files were not deleted", "backup", r.ID, "target", t.String(), "err", failed)

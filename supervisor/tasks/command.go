@@ -18,9 +18,20 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
+// store implements storageFormat.
+func (k commandFormat) store(ctx context.Context, c state.Cluster, w *work, job backup.Job, _ []state.Mount) (m backup.Manifest, copies []backup.Copy, remark string, err error) {
+	container, err := serving(c, k.Host, w.task.Service)
+	if err != nil {
+		return m, nil, "", err
+	}
+	job.Dumper = commandDumper{k, container, c.Spec.Services[w.task.Service]}
+	m, copies, err = job.Run(ctx)
+	return m, copies, "", err
+}
+
 // commandDumper runs a service's dump command in its container.
 type commandDumper struct {
-	runner    *Runner
+	format    commandFormat
 	container string
 	service   state.Service
 }
@@ -32,7 +43,7 @@ func (commandDumper) Extension() string { return ".dump" }
 func (d commandDumper) Dump(ctx context.Context, to io.Writer) (backup.Content, error) {
 	wrote := false
 	c := dump.Command{Argv: d.service.Backup.Storage.Dump, Stdout: io.MultiWriter(to, onWrite(func() { wrote = true }))}
-	err := d.runner.runCommand(ctx, d.container, d.service, "dump", c)
+	err := d.format.runCommand(ctx, d.container, d.service, "dump", c)
 	if err == nil && !wrote {
 		err = errors.New("the dump command wrote nothing to its standard output")
 	}
@@ -62,7 +73,7 @@ func rejectsData(err error) bool {
 }
 
 // runCommand runs the command that an x-backup key specifies.
-func (k *Runner) runCommand(ctx context.Context, container string, s state.Service, key string, c dump.Command) error {
+func (k commandFormat) runCommand(ctx context.Context, container string, s state.Service, key string, c dump.Command) error {
 	var output tail
 	if c.Stderr = &output; c.Stdout == nil {
 		c.Stdout = &output
@@ -105,9 +116,10 @@ func withoutSecrets(output string, settings []string) string {
 	return strings.ToValidUTF8(output, "")
 }
 
-// loadDump runs the restore command in a temporary container of the service that has the given
-// empty storage. With check, it also runs the check command there.
-func (k *Runner) loadDump(ctx context.Context, w *work, s state.Service, a archive, storage []state.Mount, check bool) error {
+// extract runs the restore command in a temporary container of the service that has the given
+// empty storage. In a restore test, it also runs the check command there.
+func (k commandFormat) extract(ctx context.Context, w *work, r restoration, a archive, storage []state.Mount) error {
+	s, check := r.service, w.task.Kind == state.TaskDrill
 	w.progress.Enter("start")
 	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: "svd-restore-" + strings.ToLower(rand.Text()[:10]), Spec: s.Container, Storage: storage})
 	if err != nil {
@@ -136,7 +148,7 @@ func (k *Runner) loadDump(ctx context.Context, w *work, s state.Service, a archi
 }
 
 // hasExited reports whether a scratch container exits within a second.
-func (k *Runner) hasExited(ctx context.Context, id string) bool {
+func (k commandFormat) hasExited(ctx context.Context, id string) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	_, err := k.storage.Wait(ctx, id)
@@ -145,13 +157,13 @@ func (k *Runner) hasExited(ctx context.Context, id string) bool {
 
 // listening is the readiness of a server about which only its listening socket is known.
 type listening struct {
-	runner    *Runner
-	container string
+	containers Containers
+	container  string
 }
 
 // Ready checks the ports itself, because the final server's process exists before it listens.
 func (l listening) Ready(ctx context.Context) error {
-	stage, err := l.runner.Containers.Run(ctx, l.container, dump.Command{Argv: []string{"sh", "-c", listenStage}})
+	stage, err := l.containers.Run(ctx, l.container, dump.Command{Argv: []string{"sh", "-c", listenStage}})
 	if err == nil && stage != stageFinal && stage != stageLoopback {
 		err = errors.New("the server does not listen on a TCP port")
 	}
@@ -160,10 +172,10 @@ func (l listening) Ready(ctx context.Context) error {
 
 // awaitServer waits until the ready command succeeds. Without one, it waits until the server
 // listens on a TCP port.
-func (k *Runner) awaitServer(ctx context.Context, s state.Service, id string) error {
+func (k commandFormat) awaitServer(ctx context.Context, s state.Service, id string) error {
 	argv := s.Backup.Storage.Ready
 	if len(argv) == 0 {
-		if err := k.awaitScratch(ctx, listening{k, id}, id); err != nil {
+		if err := k.awaitScratch(ctx, listening{k.Containers, id}, id); err != nil {
 			return fmt.Errorf("%w; if the server listens on no TCP port or its image has no shell, set x-backup.ready", err)
 		}
 		return nil
@@ -183,7 +195,7 @@ func (k *Runner) awaitServer(ctx context.Context, s state.Service, id string) er
 
 // checkFiles runs the check command, if there is one, in a temporary container of the service
 // that has the restored storage.
-func (k *Runner) checkFiles(ctx context.Context, w *work, s state.Service, storage []state.Mount) error {
+func (k storageKind) checkFiles(ctx context.Context, w *work, s state.Service, storage []state.Mount) error {
 	argv := s.Backup.Storage.Check
 	if len(argv) == 0 {
 		return nil

@@ -16,7 +16,7 @@ func notBacked(name string) error {
 
 // liveDatabase returns the tools for a live database. They run in the service's
 // container or, for an external database, on this host.
-func (k *Runner) liveDatabase(c state.Cluster, name string) (dump.Engine, error) {
+func (k *hostTools) liveDatabase(c state.Cluster, name string) (dump.Engine, error) {
 	if db, ok := c.Spec.ExternalDatabase(name); ok {
 		return dump.NewOutside(dump.Options{
 			Engine: db.Backup.Engine, Database: db.Backup.Database, LowPriority: db.Backup.LowPriority,

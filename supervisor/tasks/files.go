@@ -58,33 +58,9 @@ func backedUpStorage(spec state.Spec, service string) ([]state.Mount, error) {
 	return places, nil
 }
 
-// backupStorage runs a backup job for the files, restic or command engine. remark describes how
-// the data was read.
-func (k *Runner) backupStorage(ctx context.Context, w *work, job backup.Job) (m backup.Manifest, copies []backup.Copy, remark string, err error) {
-	// The state in which the task was seen may be stale.
-	c, _ := k.Cluster.Current()
+// store implements storageFormat.
+func (k filesFormat) store(ctx context.Context, c state.Cluster, w *work, job backup.Job, places []state.Mount) (m backup.Manifest, copies []backup.Copy, remark string, err error) {
 	s := c.Spec.Services[w.task.Service]
-	// A dump that has nowhere to be restored to is no backup either.
-	places, err := backedUpStorage(c.Spec, s.Name)
-	if err != nil {
-		return m, nil, "", err
-	}
-	if swap, vacated := state.Vacated(c, s.Name); vacated {
-		return m, nil, "", fmt.Errorf("task %s is replacing the storage of %s", swap.ID, s.Name)
-	}
-	w.progress.Enter("prepare")
-	switch s.Backup.Engine {
-	case state.EngineCommand:
-		container, err := serving(c, k.Host, s.Name)
-		if err != nil {
-			return m, nil, "", err
-		}
-		job.Dumper = commandDumper{k, container, s}
-		m, copies, err = job.Run(ctx)
-		return m, copies, "", err
-	case state.EngineRestic:
-		return k.backupRestic(ctx, c, w, job, places)
-	}
 	d := &filesDumper{places: places, request: volumetool.Request{Op: volumetool.OpPack}}
 	mounts := []state.Mount{{Type: "volume", Target: captureDir}}
 	for n, place := range places {
@@ -170,11 +146,11 @@ func (d *filesDumper) prepare(ctx context.Context, w *work, s state.Service) (re
 }
 
 func (d *filesDumper) capture(ctx context.Context, t state.Task, r volumetool.Request, limit time.Duration) (time.Duration, error) {
-	k := d.helper.runner
+	k := d.helper.tools
 	c, _ := k.Cluster.Current()
 	for i := range c.Instances.Values() {
 		s := c.Spec.Services[i.Service]
-		writes := slices.ContainsFunc(s.Container.Mounts, func(m state.Mount) bool { return !m.ReadOnly && slices.ContainsFunc(d.places, m.Touches) })
+		writes := slices.ContainsFunc(s.Container.Mounts, func(m state.Mount) bool { return !m.ReadOnly && slices.ContainsFunc(d.places, m.Overlaps) })
 		if writes && i.Host != k.Host && i.Active() && !s.HasHome() && !s.Global {
 			return 0, fmt.Errorf("%s writes to the same storage from host %s and cannot be paused; set x-backup.consistency to live", i.Name, i.Host)
 		}
@@ -225,8 +201,9 @@ func (g gate) Read([]byte) (int, error) {
 	}
 }
 
-// unpack extracts the selected trees of an archive into empty storage and verifies them.
-func (k *Runner) unpack(ctx context.Context, w *work, a archive, into map[int]state.Mount) error {
+// extract unpacks the selected trees of an archive into empty storage and verifies them.
+func (k filesFormat) extract(ctx context.Context, w *work, restored restoration, a archive, storage []state.Mount) error {
+	into := restored.byTable(storage)
 	r := volumetool.Request{Op: volumetool.OpUnpack}
 	var mounts []state.Mount
 	for n, table := range a.manifest.Content.Tables {

@@ -204,7 +204,7 @@ func (o *outage) settled(k *Runner, h *dirHost, want map[string]string) {
 }
 
 func TestRestoreOfFilesSurvivesARestartAtAnyStep(t *testing.T) {
-	for _, op := range []volumetool.Op{volumetool.OpStage, volumetool.OpUnpack, volumetool.OpSettle, volumetool.OpSwap} {
+	for _, op := range []volumetool.Op{volumetool.OpStage, volumetool.OpUnpack, volumetool.OpSettle, volumetool.OpSwap, volumetool.OpConfirm} {
 		t.Run(string(op), func(t *testing.T) {
 			t.Parallel()
 			o, k, h := withFiles(t)
@@ -246,6 +246,17 @@ func TestRestoreOfFiles(t *testing.T) {
 			prepare: func(o *outage, h *dirHost) { o.check(h.RemoveVolume(o.Context(), "one")) },
 			want:    map[string]string{"one": "first", "two": "first", "two_before": "live"},
 		},
+		"a mount that leads elsewhere": {
+			only: "one", failure: "does not get the restored data", want: map[string]string{"one": "", "two": "live", "one_before": "live"},
+			prepare: func(_ *outage, h *dirHost) {
+				h.after = func(op volumetool.Op) (err error) {
+					if op == volumetool.OpSwap {
+						err = errors.Join(os.Rename(h.dir("one"), h.root+"-moved"), os.Mkdir(h.dir("one"), 0o755))
+					}
+					return err
+				}
+			},
+		},
 		"staged data that is pruned": {failure: "the previous data is still in place", want: untouched, prepare: func(_ *outage, h *dirHost) {
 			h.after = func(op volumetool.Op) (err error) {
 				if staged, _ := filepath.Glob(filepath.Join(h.root, "two_*")); op == volumetool.OpSettle {
@@ -266,6 +277,50 @@ func TestRestoreOfFiles(t *testing.T) {
 				t.Errorf("error %q, want %q", result.Error, tc.failure)
 			}
 			o.settled(k, h, tc.want)
+		})
+	}
+}
+
+// The task belongs to the service of the backup, so it does not keep the other service from moving.
+func TestRestoreFailsIfTheOtherServiceHasMoved(t *testing.T) {
+	for op, want := range map[volumetool.Op]map[string]string{
+		volumetool.OpUnpack: {"one": "live", "two": "live", "copy": ""},
+		volumetool.OpSwap:   {"one": "live", "two": "live", "copy": "first", "copy_before": ""},
+	} {
+		t.Run(string(op), func(t *testing.T) {
+			t.Parallel()
+			o, k, h := withFiles(t)
+			c, _ := o.Current()
+			spec, other := c.Spec, c.Spec.Services["web"]
+			other.Name, other.Container.Mounts = "copy", []state.Mount{{Type: "volume", Source: "copy", Target: "/one"}}
+			spec.Hash, spec.Services = "3", maps.Clone(spec.Services)
+			spec.Services["copy"] = other
+			o.commit(state.SetSpec{Spec: spec, Base: spec.Revision}, state.Place{Service: "copy", Slot: 1, Host: "a", Revision: "1"})
+			c, _ = o.Current()
+			for i := range c.Of("copy") {
+				o.commit(state.Drain{ID: i.ID}, state.Gone{ID: i.ID})
+			}
+			o.check(os.MkdirAll(h.dir("copy"), 0o755))
+			h.after = func(done volumetool.Op) error {
+				if done != op {
+					return nil
+				}
+				err := o.Propose(t.Context(), state.BeginTask{Kind: state.TaskMove, Service: "copy", Host: "b"})
+				c, _ := o.Current()
+				move, _ := c.Tasks.Get("copy")
+				err = errors.Join(err, o.Propose(t.Context(),
+					state.VacateService{Task: move.ID, Service: "copy"}, state.FinishTask{ID: move.ID, Service: "copy"}))
+				if err != nil {
+					t.Errorf("move the service: %v", err)
+				}
+				return nil
+			}
+			order := exchange.TaskOrder{Kind: state.TaskRestore, Backup: o.backups["first"], To: "service:copy"}
+			order.Only = "one"
+			if result := o.order(k, order); !strings.Contains(result.Error, "the data of copy has moved to b") {
+				t.Errorf("error %q, detail %q", result.Error, result.Detail)
+			}
+			o.settled(k, h, want)
 		})
 	}
 }

@@ -52,14 +52,14 @@ var errNoStorage = errors.New("this host cannot back up or restore volumes")
 
 // helper is a running helper container.
 type helper struct {
-	runner *Runner
-	id     string
+	tools *hostTools
+	id    string
 	// progress is called whenever the tool reports progress. It may be nil.
 	progress func()
 }
 
 // withHelper calls do with a helper container, and then removes the container.
-func (k *Runner) withHelper(ctx context.Context, task, image string, mounts []state.Mount, do func(helper) error) error {
+func (k *hostTools) withHelper(ctx context.Context, task, image string, mounts []state.Mount, do func(helper) error) error {
 	if k.storage == nil {
 		return errNoStorage
 	}
@@ -68,12 +68,12 @@ func (k *Runner) withHelper(ctx context.Context, task, image string, mounts []st
 		return serverError{err}
 	}
 	defer k.removeScratch(ctx, id)
-	return do(helper{runner: k, id: id})
+	return do(helper{tools: k, id: id})
 }
 
 // removeScratch removes a scratch container whose work is done. A failure does not undo that
 // work, and the container is removed when the daemon restarts.
-func (k *Runner) removeScratch(ctx context.Context, id string) {
+func (k *hostTools) removeScratch(ctx context.Context, id string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 	defer cancel()
 	if err := k.Containers.RemoveScratch(ctx, id); err != nil {
@@ -82,7 +82,7 @@ func (k *Runner) removeScratch(ctx context.Context, id string) {
 }
 
 // tool runs one request in a helper container of its own.
-func (k *Runner) tool(ctx context.Context, task string, mounts []state.Mount, r volumetool.Request) (result volumetool.Result, err error) {
+func (k *hostTools) tool(ctx context.Context, task string, mounts []state.Mount, r volumetool.Request) (result volumetool.Result, err error) {
 	err = k.withHelper(ctx, task, "", mounts, func(h helper) (err error) {
 		result, err = h.tool(ctx, r, nil, nil)
 		return err
@@ -97,7 +97,7 @@ func (h helper) tool(ctx context.Context, r volumetool.Request, in io.Reader, ou
 		return volumetool.Result{}, err
 	}
 	reports := volumetool.Reports{Progress: h.progress}
-	code, err := h.runner.runWatched(ctx, h.id, dump.Command{Argv: argv, Stdin: in, Stdout: out, Stderr: &reports})
+	code, err := h.tools.runWatched(ctx, h.id, dump.Command{Argv: argv, Stdin: in, Stdout: out, Stderr: &reports})
 	if err != nil {
 		return volumetool.Result{}, err
 	}
@@ -109,13 +109,13 @@ func (h helper) tool(ctx context.Context, r volumetool.Request, in io.Reader, ou
 }
 
 // quietLimit returns how long a command may neither read nor write.
-func (k *Runner) quietLimit() time.Duration {
+func (k *hostTools) quietLimit() time.Duration {
 	c, _ := k.Cluster.Current()
 	return 6 * cmp.Or(c.Spec.Backup.StallTimeout, 5*time.Minute)
 }
 
 // runWatched runs a command in a container, and gives up if it stalls.
-func (k *Runner) runWatched(ctx context.Context, id string, c dump.Command) (exitCode int, err error) {
+func (k *hostTools) runWatched(ctx context.Context, id string, c dump.Command) (exitCode int, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	limit := k.quietLimit()

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -61,9 +62,12 @@ const (
 	maxPrecopies = 6
 )
 
+// mover brings the data of services to this host.
+type mover struct{ *hostTools }
+
 // move copies a service's data from the host that stores it. The service is
 // stopped once only its most recent writes are missing.
-func (k *Runner) move(ctx context.Context, w *work, cmd *state.FinishTask) error {
+func (k mover) move(ctx context.Context, w *work, cmd *state.FinishTask) error {
 	spec, _, err := k.reserveData(ctx, w)
 	if err != nil {
 		return err
@@ -85,14 +89,20 @@ func (k *Runner) move(ctx context.Context, w *work, cmd *state.FinishTask) error
 	if err := k.repeatCopy(ctx, w, spec, have, false); err != nil {
 		return err
 	}
-	cmd.Detail = fmt.Sprintf("%d bytes; %s keeps the old copy in %s", w.progress.Dumped.Load(), w.task.Source, places(spec, w.task.Service))
+	cmd.Detail = fmt.Sprintf("%d bytes; %s keeps the old copy in %s", w.progress.Dumped.Load(), w.task.Source, places(sourceSpec(c.Spec, w.task), w.task.Service))
+	if with := w.task.Transfer.With; len(with) > 0 {
+		cmd.Detail += "; " + strings.Join(with, ", ") + " moved too"
+	}
+	for _, m := range w.task.Transfer.Joined {
+		cmd.Detail += fmt.Sprintf("; the files of %s from %s are in %s", m.Place(), w.task.Source, w.task.CopyOf(m).Place())
+	}
 	return nil
 }
 
 // copyAhead copies the data while the service is running. It returns an index
 // of the copied data and the duration of the last pass, which estimates the
 // time that the final copy will take.
-func (k *Runner) copyAhead(ctx context.Context, w *work, spec state.Spec) (have []byte, took time.Duration, err error) {
+func (k mover) copyAhead(ctx context.Context, w *work, spec state.Spec) (have []byte, took time.Duration, err error) {
 	w.progress.Enter("copy")
 	if k.Links != nil {
 		k.Links(ctx)
@@ -114,7 +124,7 @@ func (k *Runner) copyAhead(ctx context.Context, w *work, spec state.Spec) (have 
 
 // announceMove records an event with the service's expected downtime: the
 // duration of the last copy plus the time that its instance last took to start.
-func (k *Runner) announceMove(ctx context.Context, w *work, last time.Duration) {
+func (k mover) announceMove(ctx context.Context, w *work, last time.Duration) {
 	t := w.task
 	c, _ := k.Cluster.Current()
 	start := time.Duration(0)
@@ -132,10 +142,10 @@ func (k *Runner) announceMove(ctx context.Context, w *work, last time.Duration) 
 
 // moveReturned waits until the service is serving again and records an event
 // with its downtime.
-func (k *Runner) moveReturned(ctx context.Context, t state.Task) {
+func (k mover) moveReturned(ctx context.Context, t state.Task) {
 	for {
 		c, changed := k.Cluster.Current()
-		if home, _ := c.Homes.Get(t.Service); home.Host != k.Host {
+		if home, _ := c.Homes.Get(t.Service); home.Host != k.Host || c.Spec.Services[t.Service].Once() {
 			return
 		}
 		for i := range c.Of(t.Service) {
@@ -164,7 +174,7 @@ func (k *Runner) moveReturned(ctx context.Context, t state.Task) {
 
 // repeatCopy retries the copy until the data has arrived completely. have is
 // the index of the data already on this host, or nil if unknown.
-func (k *Runner) repeatCopy(ctx context.Context, w *work, spec state.Spec, have []byte, ahead bool) (err error) {
+func (k mover) repeatCopy(ctx context.Context, w *work, spec state.Spec, have []byte, ahead bool) (err error) {
 	for attempt := 1; ; attempt++ {
 		if have == nil {
 			if have, err = k.Data.Sum(ctx, w.task.ID, spec, w.task.Service); err != nil {
@@ -206,7 +216,7 @@ func serviceSpec(spec state.Spec, service string) state.Spec {
 // reserveData checks that this host has no data for the service, and writes a
 // note that any data from now on belongs to the task. again reports that the
 // note already existed, which means that the daemon was killed during the task.
-func (k *Runner) reserveData(ctx context.Context, w *work) (spec state.Spec, again bool, err error) {
+func (k mover) reserveData(ctx context.Context, w *work) (spec state.Spec, again bool, err error) {
 	t := w.task
 	k.removeScratches(ctx, t.ID)
 	note := filepath.Join(k.Notes, t.ID+noteSuffix)
@@ -227,7 +237,7 @@ func (k *Runner) reserveData(ctx context.Context, w *work) (spec state.Spec, aga
 
 // prepareEmpty creates the storage of a service on this host, and fails if it
 // already contains data.
-func (k *Runner) prepareEmpty(ctx context.Context, t state.Task, spec state.Spec) error {
+func (k mover) prepareEmpty(ctx context.Context, t state.Task, spec state.Spec) error {
 	used, err := k.Data.Prepare(ctx, t.ID, spec, t.Service)
 	if err == nil && used != "" {
 		err = fmt.Errorf("%s already has data in %s, which was left unchanged: move or remove it, then try again", k.Host, used)
@@ -278,19 +288,18 @@ func readNote(path string) (spec state.Spec, err error) {
 	return spec, nil
 }
 
-// vacate stops the service and waits until none of its instances remain.
-func (k *Runner) vacate(ctx context.Context, t state.Task) error {
+// vacate stops the services of a move and waits until none of their instances remain. A job
+// that is running finishes first, so that the others are not down in the meantime.
+func (k mover) vacate(ctx context.Context, t state.Task) error {
 	for {
 		c, changed := k.Cluster.Current()
 		_, vacant := state.Vacated(c, t.Service)
-		left := false
-		for range c.Of(t.Service) {
-			left = true
-		}
-		if vacant && !left {
+		left := c.Remaining(t)
+		if vacant && len(left) == 0 {
 			return nil
 		}
-		if !vacant {
+		running := func(i state.Instance) bool { return i.Role == state.RoleJob && i.Active() }
+		if !vacant && !slices.ContainsFunc(left, running) {
 			if err := k.Cluster.Propose(ctx, state.VacateService{Task: t.ID, Service: t.Service}); err != nil {
 				return err
 			}
@@ -327,7 +336,7 @@ const maxIndexSize = 10 << 20
 // copyData loads the data that the other host has and this host lacks. cut
 // reports that the transfer was incomplete, as opposed to a local write
 // failure.
-func (k *Runner) copyData(ctx context.Context, w *work, spec state.Spec, have []byte, ahead bool) (cut bool, err error) {
+func (k mover) copyData(ctx context.Context, w *work, spec state.Spec, have []byte, ahead bool) (cut bool, err error) {
 	t := w.task
 	c, _ := k.Cluster.Current()
 	if len(have) > maxIndexSize {
@@ -359,40 +368,6 @@ func (k *Runner) copyData(ctx context.Context, w *work, spec state.Spec, have []
 	return false, loaded
 }
 
-// settleMoves removes data that failed tasks brought to this host. It leaves
-// the data of running tasks alone.
-func (k *Runner) settleMoves(ctx context.Context, c state.Cluster) {
-	notes, err := filepath.Glob(filepath.Join(k.Notes, "*"+noteSuffix))
-	if err != nil {
-		k.Log.WarnContext(ctx, "cannot list task records", "err", err)
-	}
-	for _, note := range notes {
-		id := strings.TrimSuffix(filepath.Base(note), noteSuffix)
-		service := strings.TrimSuffix(id, filepath.Ext(id))
-		home, _ := c.Homes.Get(service)
-		r, ended := c.TaskResultOf(id)
-		// A later task that has started owns the storage, whatever an old note says.
-		if t, _ := c.Tasks.Get(service); t.ID == id || t.Kind.Relocates() && k.started(t.ID) {
-			continue
-		}
-		if ended && r.Error != "" && home.Host != k.Host {
-			spec, err := readNote(note)
-			var left []string
-			if err == nil {
-				left, err = k.Data.Clear(ctx, spec, service)
-			}
-			if err != nil {
-				k.Log.WarnContext(ctx, "cannot remove a partial copy of data yet", "task", id, "err", err)
-				continue
-			}
-			k.Log.InfoContext(ctx, "removed a partial copy of data", "task", id, "left", left)
-		}
-		if err := os.Remove(note); err != nil {
-			k.Log.WarnContext(ctx, "cannot remove a task record", "task", id, "err", err)
-		}
-	}
-}
-
 // Sender sends the data of this host's services to the hosts that they are
 // moving to.
 type Sender struct{ *Runner }
@@ -411,7 +386,8 @@ func (k Sender) Send(ctx context.Context, server string, o exchange.DataOrder, t
 				k.Links(ctx)
 			}
 			k.removeScratches(ctx, o.Task)
-			return k.Data.Save(ctx, o.Task, serviceSpec(c.Spec, o.Service), o.Service, o.Have, to)
+			t, _ := c.Tasks.Get(o.Service)
+			return k.Data.Save(ctx, o.Task, sourceSpec(c.Spec, t), o.Service, o.Have, to)
 		}
 		// This host may see the service's stop slightly later than the other
 		// host does.
@@ -436,10 +412,8 @@ func (k Sender) permits(c state.Cluster, server string, o exchange.DataOrder) er
 	case c.Spec.Services[o.Service].Hash != o.Revision:
 		return fmt.Errorf("the definition of %s has changed", o.Service)
 	}
-	for i := range c.Of(o.Service) {
-		if !o.Ahead {
-			return fmt.Errorf("%s still exists", i.Name)
-		}
+	if left := c.Remaining(t); len(left) > 0 && !o.Ahead {
+		return fmt.Errorf("%s still exists", left[0].Name)
 	}
 	return nil
 }

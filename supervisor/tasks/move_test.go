@@ -138,6 +138,8 @@ func (s *source) Data(ctx context.Context, _ string, o exchange.DataOrder, to io
 	return s.Send(ctx, "b", o, to)
 }
 
+func (*source) Tasks(context.Context, string) ([]exchange.TaskProgress, error) { return nil, nil }
+
 type noScratches struct{ Containers }
 
 func (noScratches) Scratches(context.Context) (map[string]string, error) { return nil, nil }

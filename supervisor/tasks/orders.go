@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/pitr"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -33,7 +34,10 @@ type Orders struct {
 // an *exchange.Error gives the reason.
 func (b Orders) BeginTask(ctx context.Context, o exchange.TaskOrder) (state.Task, error) {
 	c, _ := b.Runner.Cluster.Current()
-	service, host, err := plan.TaskHost(c, plan.TaskOrder{Kind: o.Kind, Service: o.Service, Backup: o.Backup, To: o.To, From: o.From, Empty: o.Empty})
+	if options, ok := pitr.Unrecorded(c, o.Backup); ok && o.Kind == state.TaskRestore && o.RestoreOptions == (state.RestoreOptions{}) {
+		o.RestoreOptions = options
+	}
+	service, host, err := plan.TaskHost(c, plan.TaskOrder{Kind: o.Kind, Service: o.Service, Backup: o.Backup, To: o.To, From: o.From, Empty: o.Empty, Join: o.Join})
 	if err != nil {
 		return state.Task{}, orderError(err)
 	}

@@ -77,7 +77,7 @@ func (k *Runner) watchReadiness(ctx context.Context) {
 	for ctx.Err() == nil {
 		c, changed := k.Cluster.Current()
 		// A rollout fetches its own images and may still be rolled back.
-		if k.Cluster.Settled() && (!c.Rollout.Active() || c.Rollout.Paused) {
+		if k.Cluster.Settled() && (!c.Rollout.Active() || c.Rollout.Stalled) {
 			checks = k.checkReadiness(ctx, c, checks)
 		}
 		var due <-chan time.Time
@@ -135,7 +135,7 @@ func (k *Runner) probeBackup(ctx context.Context, c state.Cluster, r state.Backu
 		return nil
 	}
 	if replays(r.ID) {
-		return k.probeReplay(ctx, c, r)
+		return walKind{swapper{k.hostTools}}.probe(ctx, c, r)
 	}
 	w := &work{task: state.Task{Kind: state.TaskDrill, Service: r.Service, Backup: r.ID}, progress: &backup.Progress{}}
 	all, _, _, err := k.archives(ctx, c, w)

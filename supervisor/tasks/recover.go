@@ -2,18 +2,14 @@ package tasks
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/supervisord/supervisord/backup"
-	"github.com/supervisord/supervisord/backup/dump"
-	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -37,42 +33,25 @@ func newestFirst(c state.Cluster, service, host string) (first string, older []s
 
 // recover restores a backup as the service's data on this host. Until the
 // restore is complete, only a container without a network uses the data.
-func (k *Runner) recover(ctx context.Context, w *work, cmd *state.FinishTask) error {
+func (k *Runner) recover(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) error {
+	if w.task.Empty {
+		return mover{k.hostTools}.startEmpty(ctx, w, cmd)
+	}
+	return k.kindOf(c, w.task).recover(ctx, c, w, cmd)
+}
+
+// reserveForBackup is reserveEmpty, but fails before any storage is created if this host
+// cannot read backups at all.
+func (k mover) reserveForBackup(ctx context.Context, w *work) (state.Spec, error) {
 	t := w.task
-	if t.Empty {
-		return k.startEmpty(ctx, w, cmd)
-	}
-	if replays(t.Backup) {
-		c, _ := k.Cluster.Current()
-		return k.recoverReplay(ctx, c, w, cmd)
-	}
-	// Fail before any storage is created if this host cannot read backups at all.
 	if _, err := k.copiesOf(ctx, w, t.Backup); err != nil && (len(t.Backups) == 0 || !errors.Is(err, backup.ErrDamaged)) {
-		return err
+		return state.Spec{}, err
 	}
-	spec, err := k.reserveEmpty(ctx, w)
-	if err != nil {
-		return err
-	}
-	if spec.Services[t.Service].Backup.SwapsStorage() {
-		defer unix.Sync()
-		return k.recoverStorage(ctx, w, spec, cmd)
-	}
-	got, err := k.fillData(ctx, w, spec.Services[t.Service])
-	if err != nil {
-		return err
-	}
-	// This data is authoritative from now on, so it must survive a power loss.
-	unix.Sync()
-	if got.id != t.Backup {
-		cmd.Fallback = got.id
-	}
-	cmd.Detail = fmt.Sprintf("%s in %s%s", quantity(got.content.Rows(), "row"), quantity(int64(len(got.content.Tables)), "table"), noted(got.notes))
-	return nil
+	return k.reserveEmpty(ctx, w)
 }
 
 // reserveEmpty reserves empty storage for a recovery.
-func (k *Runner) reserveEmpty(ctx context.Context, w *work) (state.Spec, error) {
+func (k mover) reserveEmpty(ctx context.Context, w *work) (state.Spec, error) {
 	spec, again, err := k.reserveData(ctx, w)
 	if err != nil || !again {
 		return spec, err
@@ -85,9 +64,54 @@ func (k *Runner) reserveEmpty(ctx context.Context, w *work) (state.Spec, error) 
 	return spec, err
 }
 
+// checkReserved returns an error if a restore needs empty storage that a recovery could not
+// reserve, because it holds files of another service too.
+func checkReserved(spec state.Spec, service string, needed, reserved []state.Mount) error {
+	for _, m := range needed {
+		if hasSource(spec.DataOf(service), m) && !hasSource(reserved, m) {
+			return fmt.Errorf("%[1]s shares %[2]s with another service, so its backup cannot be restored there: "+
+				"run supervisord data recover %[1]s --empty to start it on the files that are there", service, m.Place())
+		}
+	}
+	return nil
+}
+
+// fillDatabase runs the part of a recovery that writes to the reserved storage. fill gets the
+// service with all of its mounts, and must stop its server before it returns.
+func (k mover) fillDatabase(ctx context.Context, w *work, reserved state.Spec, fill func(state.Service) error) error {
+	name := w.task.Service
+	c, _ := k.Cluster.Current()
+	s := c.Spec.Services[name]
+	if s.Hash != reserved.Services[name].Hash {
+		return fmt.Errorf("the definition of %s has changed during the recovery; try again", name)
+	}
+	if err := fill(s); err != nil {
+		return err
+	}
+	// This data is authoritative from now on, so it must survive a power loss.
+	unix.Sync()
+	w.progress.Enter("check")
+	c, _ = k.Cluster.Current()
+	data := c.Spec.DatabaseStorage(name)
+	if at := slices.IndexFunc(data, func(m state.Mount) bool { return !hasSource(s.Container.Mounts, m) }); at >= 0 {
+		return fmt.Errorf("a deploy has given %s %s during the recovery; try again", name, data[at].Place())
+	} else if len(data) == 0 {
+		return nil
+	}
+	// The server has counted the rows, but it may have written them to a disposable volume.
+	own := serviceSpec(c.Spec, name)
+	s.Container.Mounts = slices.Concat(data, reserved.DataOf(name))
+	own.Services[name] = s
+	used, err := k.Data.Prepare(ctx, w.task.ID, own, name)
+	if err == nil && used == "" {
+		err = fmt.Errorf("the restored database is not in %s: mount a volume where the server stores its data", places(own, name))
+	}
+	return err
+}
+
 // startEmpty creates empty storage for a service. It writes no note, because a
 // failure leaves nothing to clear.
-func (k *Runner) startEmpty(ctx context.Context, w *work, cmd *state.FinishTask) error {
+func (k mover) startEmpty(ctx context.Context, w *work, cmd *state.FinishTask) error {
 	t := w.task
 	w.progress.Enter("prepare")
 	k.removeScratches(ctx, t.ID)
@@ -96,8 +120,7 @@ func (k *Runner) startEmpty(ctx context.Context, w *work, cmd *state.FinishTask)
 	s := spec.Services[t.Service]
 	// Storage that another service has already brought to this host need not be empty.
 	s.Container.Mounts = slices.DeleteFunc(slices.Clone(s.Container.Mounts), func(m state.Mount) bool {
-		_, host := plan.SharedOn(c, t.Service, m)
-		return host == k.Host
+		return c.SharerOf(t.Service, m, k.Host) != "" || slices.Contains(s.SharedMounts, m.Source)
 	})
 	spec.Services[t.Service] = s
 	if err := k.prepareEmpty(ctx, t, spec); err != nil {
@@ -110,7 +133,7 @@ func (k *Runner) startEmpty(ctx context.Context, w *work, cmd *state.FinishTask)
 }
 
 // copiesOf returns the copies of a backup that this host can read.
-func (k *Runner) copiesOf(ctx context.Context, w *work, id string) ([]archive, error) {
+func (k *hostTools) copiesOf(ctx context.Context, w *work, id string) ([]archive, error) {
 	c, _ := k.Cluster.Current()
 	b := c.Spec.Services[w.task.Service].Backup
 	if b == nil {
@@ -123,80 +146,6 @@ func (k *Runner) copiesOf(ctx context.Context, w *work, id string) ([]archive, e
 		return nil, err
 	}
 	return all, checkEngine(r, *b, w.task.Service)
-}
-
-// recovered describes the backup that a recovery has restored.
-type recovered struct {
-	id string
-	replaced
-}
-
-// fillData restores a backup into a service's volumes, using a temporary
-// container of the service.
-func (k *Runner) fillData(ctx context.Context, w *work, s state.Service) (got recovered, err error) {
-	w.progress.Enter("start")
-	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: "svd-recover-" + strings.ToLower(rand.Text()[:10]), Spec: s.Container, Keep: true})
-	if err != nil {
-		return got, err
-	}
-	defer func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
-		defer cancel()
-		err = errors.Join(err, k.Containers.RemoveScratch(ctx, id))
-	}()
-	db, err := k.database(s, id, dump.Options{Fresh: true})
-	if err != nil {
-		return got, err
-	}
-	if err := k.awaitScratch(ctx, db, id); err != nil {
-		return got, err
-	}
-	if got, err = k.restoreNewest(ctx, w, db); err != nil {
-		return got, err
-	}
-	w.progress.Enter("stop")
-	return got, k.Data.End(ctx, id)
-}
-
-// restoreNewest restores the first backup of the task that loads and passes its check.
-// It falls back only if the backup is at fault. Otherwise an unreachable bucket or
-// a full disk would discard rows that a second attempt could recover.
-func (k *Runner) restoreNewest(ctx context.Context, w *work, db dump.Engine) (recovered, error) {
-	var skipped []string
-	for _, id := range slices.Concat([]string{w.task.Backup}, w.task.Backups) {
-		got, damaged, err := k.restoreBackup(ctx, w, db, id)
-		if err == nil {
-			got.notes = append(skipped, got.notes...)
-			return got, nil
-		}
-		if !damaged || len(w.task.Backups) == 0 {
-			return got, err
-		}
-		k.Log.WarnContext(ctx, "skipping a backup that does not restore", "backup", id, "err", err)
-		skipped = append(skipped, fmt.Sprintf("skipped %s: %s", id, errorSummary(err)))
-	}
-	return recovered{}, fmt.Errorf("none of the %d backups of %s restores (--empty starts it without data): %s", len(skipped), w.task.Service, strings.Join(skipped, "; "))
-}
-
-// restoreBackup restores the first intact copy of one backup. If it fails, damaged reports
-// whether the backup itself is at fault.
-func (k *Runner) restoreBackup(ctx context.Context, w *work, db dump.Engine, id string) (got recovered, damaged bool, err error) {
-	all, err := k.copiesOf(ctx, w, id)
-	if err != nil {
-		return got, errors.Is(err, backup.ErrDamaged), err
-	}
-	var errs []error
-	for _, a := range all {
-		restored, err := k.replace(ctx, db, []archive{a}, w)
-		if err == nil {
-			return recovered{id, restored}, false, nil
-		}
-		if errs = append(errs, err); !gone(err) {
-			// The other copies contain the same dump and would fail in the same way.
-			return got, isBackupFault(err) && db.Ready(ctx) == nil, errors.Join(errs...)
-		}
-	}
-	return got, true, errors.Join(errs...)
 }
 
 // outOfSpace reports whether a database failed for lack of disk space or memory.

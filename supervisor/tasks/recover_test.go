@@ -35,6 +35,8 @@ type textDatabase struct {
 	// beforeLoad can fail the load of a dump.
 	beforeLoad func(text string) error
 	crashed    bool
+	// unmounted makes the database write outside its disk.
+	unmounted bool
 }
 
 func (*textDatabase) Extension() string { return ".sql" }
@@ -71,6 +73,9 @@ func (d *textDatabase) Check(_ context.Context, c backup.Content, _ string) erro
 }
 
 func (d *textDatabase) Swap(ctx context.Context, _ string, _ backup.Content) (string, error) {
+	if d.unmounted {
+		return "", nil
+	}
 	return "", d.disk.Load(ctx, "", state.Spec{}, "", strings.NewReader(d.loaded))
 }
 
@@ -238,6 +243,7 @@ func TestRecover(t *testing.T) {
 		{name: "does not fall back if the bucket fails", prepare: func(o *outage) { o.denied.Store(o.backups["newest"]) }, failure: "AccessDenied"},
 		{name: "names a missing S3 key file", prepare: func(o *outage) { o.check(os.Remove(o.s3File)) }, failure: "s3: no such file"},
 		{name: "names a missing identity file", prepare: func(o *outage) { o.check(os.Remove(o.identity)) }, failure: "age.key: no such file"},
+		{name: "fails if the rows are not in the volume", prepare: func(o *outage) { o.db.unmounted = true }, failure: "is not in volume db"},
 		{name: "keeps other data", prepare: func(o *outage) { o.db.disk.text = "other" }, has: "other", failure: "has data in volume db"},
 		{name: "keeps other data when starting empty", empty: true, prepare: func(o *outage) { o.db.disk.text = "other" }, has: "other", failure: "has data in volume db"},
 		{name: "yields to the returning host", failure: "host a is there", prepare: func(o *outage) {

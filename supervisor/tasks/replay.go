@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/supervisor/internal/pitr"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -19,7 +17,11 @@ import (
 // Target opens a backup target on this host, with its stall limit. expectedSize is the size
 // of the next archive, or 0 if it is unknown. If the target cannot be opened, its methods fail.
 func (k *Runner) Target(s state.BackupSettings, name string, expectedSize int64) backup.Target {
-	return backup.WithStallLimit(storesOf(k.Options).open(s, name, expectedSize), s.StallTimeout)
+	return storesOf(k.Options).limited(s, name, expectedSize)
+}
+
+func (s stores) limited(settings state.BackupSettings, name string, expectedSize int64) backup.Target {
+	return backup.WithStallLimit(s.open(settings, name, expectedSize), settings.StallTimeout)
 }
 
 // replays reports whether a backup ID names a point of a continuous backup.
@@ -28,21 +30,21 @@ func replays(id string) bool {
 	return ok
 }
 
-// resolveReplay finds the files for the task's point.
-func (k *Runner) resolveReplay(ctx context.Context, c state.Cluster, w *work) (*pitr.Replay, error) {
+// resolve finds the files for the task's point.
+func (k walKind) resolve(ctx context.Context, c state.Cluster, w *work) (*pitr.Replay, error) {
 	if k.Data == nil {
 		return nil, errors.New("this host cannot replay continuous backups")
 	}
 	r := &pitr.Replay{
 		Task: w.task, Cluster: k.Cluster, Containers: k.Containers, Progress: w.progress,
-		Target: func(name string) backup.Target { return k.Target(c.Spec.Backup, name, 0) },
+		Target: func(name string) backup.Target { return k.stores().limited(c.Spec.Backup, name, 0) },
 	}
 	return r, r.Resolve(ctx)
 }
 
-// testReplay runs a restore test of a continuous backup.
-func (k *Runner) testReplay(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) error {
-	r, err := k.resolveReplay(ctx, c, w)
+// test runs a restore test of a continuous backup.
+func (k walKind) test(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) error {
+	r, err := k.resolve(ctx, c, w)
 	if err == nil {
 		err = r.Audit(ctx)
 	}
@@ -53,8 +55,8 @@ func (k *Runner) testReplay(ctx context.Context, c state.Cluster, w *work, cmd *
 	return err
 }
 
-// restoreReplay replaces the data directory of a service with a point of a continuous backup.
-func (k *Runner) restoreReplay(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) (err error) {
+// restore replaces the data directory of a service with a point of a continuous backup.
+func (k walKind) restore(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) (err error) {
 	detail, resumed, err := k.resumeSwap(ctx, w)
 	if resumed {
 		cmd.Detail = detail
@@ -63,11 +65,8 @@ func (k *Runner) restoreReplay(ctx context.Context, c state.Cluster, w *work, cm
 	if w.task.Only != "" {
 		return errors.New("a point in time is restored as a whole server, so --only does not apply")
 	}
-	service, other := strings.CutPrefix(w.task.To, "service:")
-	if !other {
-		service = w.task.Service
-	}
-	r, err := k.resolveReplay(ctx, c, w)
+	service := restoredService(w.task)
+	r, err := k.resolve(ctx, c, w)
 	if err != nil {
 		return err
 	}
@@ -81,32 +80,35 @@ func (k *Runner) restoreReplay(ctx context.Context, c state.Cluster, w *work, cm
 	return err
 }
 
-// recoverReplay restores a point of a continuous backup as the service's data on this host.
-func (k *Runner) recoverReplay(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) error {
-	r, err := k.resolveReplay(ctx, c, w)
+// recover restores a point of a continuous backup as the service's data on this host.
+func (k walKind) recover(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) error {
+	r, err := k.resolve(ctx, c, w)
 	if err != nil {
 		return err
 	}
-	if _, err := r.Storage(c.Spec, w.task.Service); err != nil {
-		return err
-	}
-	spec, err := k.reserveEmpty(ctx, w)
+	place, err := r.Storage(c.Spec, w.task.Service)
 	if err != nil {
 		return err
 	}
-	if cmd.Detail, err = k.replay(ctx, c, w, r, spec.Services[w.task.Service], Scratch{Keep: true}); err != nil {
+	m := mover{k.hostTools}
+	spec, err := m.reserveEmpty(ctx, w)
+	if err != nil {
 		return err
 	}
-	// This data is authoritative from now on, so it must survive a power loss.
-	unix.Sync()
-	return nil
+	if err := checkReserved(c.Spec, w.task.Service, []state.Mount{place}, spec.DataOf(w.task.Service)); err != nil {
+		return err
+	}
+	return m.fillDatabase(ctx, w, spec, func(s state.Service) (err error) {
+		cmd.Detail, err = k.replay(ctx, c, w, r, s, Scratch{Keep: true})
+		return err
+	})
 }
 
 // replay runs a replay in a temporary container of a service, with the storage that s
 // selects, and shuts the server down cleanly.
-func (k *Runner) replay(ctx context.Context, c state.Cluster, w *work, r *pitr.Replay, service state.Service, s Scratch) (detail string, err error) {
+func (k walKind) replay(ctx context.Context, c state.Cluster, w *work, r *pitr.Replay, service state.Service, s Scratch) (detail string, err error) {
 	s.Task, s.Name, s.Spec = w.task.ID, "svd-replay-"+strings.ToLower(rand.Text()[:10]), service.Container
-	container := &replayContainer{runner: k, scratch: s}
+	container := &replayContainer{tools: k.hostTools, scratch: s}
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 		defer cancel()
@@ -123,7 +125,7 @@ func (k *Runner) replay(ctx context.Context, c state.Cluster, w *work, r *pitr.R
 
 // replayContainer implements pitr.Scratch.
 type replayContainer struct {
-	runner  *Runner
+	tools   *hostTools
 	scratch Scratch
 	id      string
 }
@@ -131,7 +133,7 @@ type replayContainer struct {
 // Start implements pitr.Scratch.
 func (c *replayContainer) Start(ctx context.Context, dir string, files io.Reader) (_ string, err error) {
 	c.scratch.SeedDir, c.scratch.Seed = dir, files
-	c.id, err = c.runner.Containers.StartScratch(ctx, c.scratch)
+	c.id, err = c.tools.Containers.StartScratch(ctx, c.scratch)
 	return c.id, err
 }
 
@@ -140,17 +142,17 @@ func (c *replayContainer) Exited(ctx context.Context, err error) error {
 	if !errors.Is(err, ErrNotRunning) {
 		return nil
 	}
-	return fmt.Errorf("the temporary database exited during the replay%s", c.runner.scratchLog(ctx, c.id))
+	return fmt.Errorf("the temporary database exited during the replay%s", c.tools.scratchLog(ctx, c.id))
 }
 
-// probeReplay checks that this host can open and decrypt the base backup for a point.
-func (k *Runner) probeReplay(ctx context.Context, c state.Cluster, point state.BackupRecord) error {
+// probe checks that this host can open and decrypt the base backup for a point.
+func (k walKind) probe(ctx context.Context, c state.Cluster, point state.BackupRecord) error {
 	w := &work{task: state.Task{Kind: state.TaskDrill, Service: point.Service, Backup: point.ID}, progress: &backup.Progress{}}
 	keys, err := keysOf(c, point)
 	if err != nil {
 		return err
 	}
-	r, err := k.resolveReplay(ctx, c, w)
+	r, err := k.resolve(ctx, c, w)
 	if err != nil {
 		return err
 	}

@@ -46,7 +46,7 @@ func (i resticIndex) Dump(_ context.Context, to io.Writer) (backup.Content, erro
 
 // resticKey returns the name and password of the repository for a set of age recipients. Each set
 // has its own repository, because the password is readable by whoever can decrypt one index.
-func (k *Runner) resticKey(ctx context.Context, service string, recipients []string) (resticIndex, error) {
+func (k resticFormat) resticKey(ctx context.Context, service string, recipients []string) (resticIndex, error) {
 	if k.Secret == nil {
 		return resticIndex{}, errors.New("this host has no cluster key to derive restic's password from")
 	}
@@ -58,9 +58,9 @@ func (k *Runner) resticKey(ctx context.Context, service string, recipients []str
 	return resticIndex{Repository: "restic-" + hex.EncodeToString(name[:6]), Password: hex.EncodeToString(secret)}, nil
 }
 
-// backupRestic stores the files in each target's repository, and then writes the index to the
+// store stores the files in each target's repository, and then writes the index to the
 // targets for which that has succeeded.
-func (k *Runner) backupRestic(ctx context.Context, c state.Cluster, w *work, job backup.Job, places []state.Mount) (m backup.Manifest, copies []backup.Copy, remark string, err error) {
+func (k resticFormat) store(ctx context.Context, c state.Cluster, w *work, job backup.Job, places []state.Mount) (m backup.Manifest, copies []backup.Copy, remark string, err error) {
 	index, err := k.resticKey(ctx, job.Service, job.Recipients)
 	if err != nil {
 		return m, nil, "", err
@@ -77,14 +77,16 @@ func (k *Runner) backupRestic(ctx context.Context, c state.Cluster, w *work, job
 	job.Targets = slices.Clone(job.Targets)
 	for n, target := range job.Targets {
 		at.target = target.String()
-		err := k.withRepository(ctx, w.task, at, func(r repository) error {
-			s, err := r.backup(ctx, w.task, trees)
-			if err == nil {
-				// restic reports only the total number of files.
-				index.Snapshots, index.content.Tables[0].Rows = append(index.Snapshots, s.Snapshot), s.Files
-				remark = fmt.Sprintf("; restic added %d bytes", s.Added)
-			}
-			return err
+		err := withinReserve(ctx, at.target, func(ctx context.Context) error {
+			return k.withRepository(ctx, w.task, at, func(r repository) error {
+				s, err := r.backup(ctx, w.task, trees)
+				if err == nil {
+					// restic reports only the total number of files.
+					index.Snapshots, index.content.Tables[0].Rows = append(index.Snapshots, s.Snapshot), s.Files
+					remark = fmt.Sprintf("; restic added %d bytes", s.Added)
+				}
+				return err
+			})
 		})
 		if err != nil {
 			job.Targets[n] = unusable{at.target, err}
@@ -98,7 +100,7 @@ func (k *Runner) backupRestic(ctx context.Context, c state.Cluster, w *work, job
 var repositoryName = regexp.MustCompile(`^restic-[0-9a-f]+$`)
 
 // withSnapshot calls do with the repository and the snapshot of an archive's target.
-func (k *Runner) withSnapshot(ctx context.Context, w *work, a archive, mounts []state.Mount, do func(r repository, snapshot string) error) error {
+func (k resticFormat) withSnapshot(ctx context.Context, w *work, a archive, mounts []state.Mount, do func(r repository, snapshot string) error) error {
 	var index resticIndex
 	if err := a.read(ctx, func(plain io.Reader) error { return json.NewDecoder(io.LimitReader(plain, 1<<20)).Decode(&index) }); err != nil {
 		return err
@@ -123,8 +125,9 @@ func (k *Runner) withSnapshot(ctx context.Context, w *work, a archive, mounts []
 	})
 }
 
-// restoreRestic restores the selected trees of a snapshot into empty storage and verifies them.
-func (k *Runner) restoreRestic(ctx context.Context, w *work, a archive, into map[int]state.Mount) error {
+// extract restores the selected trees of a snapshot into empty storage and verifies them.
+func (k resticFormat) extract(ctx context.Context, w *work, r restoration, a archive, storage []state.Mount) error {
+	into := r.byTable(storage)
 	if len(into) == 0 {
 		return nil
 	}
@@ -153,26 +156,26 @@ func (k *Runner) restoreRestic(ctx context.Context, w *work, a archive, into map
 }
 
 // readDump writes the plain dump of a backup. For restic, that is a tar archive of the snapshot.
-func (k *Runner) readDump(ctx context.Context, w *work, a archive, to io.Writer) error {
+func (k *hostTools) readDump(ctx context.Context, w *work, a archive, to io.Writer) error {
 	if a.manifest.Content.Engine != state.EngineRestic {
 		return a.read(ctx, func(plain io.Reader) error { _, err := io.Copy(to, plain); return err })
 	}
-	return k.withSnapshot(ctx, w, a, nil, func(r repository, snapshot string) error {
+	return resticFormat{k}.withSnapshot(ctx, w, a, nil, func(r repository, snapshot string) error {
 		return r.read(ctx, to, "dump", "--archive=tar", snapshot, resticData)
 	})
 }
 
 // verify reads a copy of a backup in full.
-func (k *Runner) verify(ctx context.Context, w *work, a archive) error {
+func (k *hostTools) verify(ctx context.Context, w *work, a archive) error {
 	if a.manifest.Content.Engine == state.EngineRestic {
 		return k.readDump(ctx, w, a, io.Discard)
 	}
 	return backup.Verify(ctx, a.target, a.place, a.manifest, a.keys, w.progress)
 }
 
-// pruneRestic removes the snapshots of the backups that a prune task names, and those of backups
+// prune removes the snapshots of the backups that a prune task names, and those of backups
 // that were interrupted. It runs before their manifests are removed, so that it can be repeated.
-func (k *Runner) pruneRestic(ctx context.Context, c state.Cluster, t state.Task) error {
+func (k resticFormat) prune(ctx context.Context, c state.Cluster, t state.Task) error {
 	done := map[[2]string]bool{}
 	var errs []error
 	for _, id := range t.Backups {
@@ -180,7 +183,7 @@ func (k *Runner) pruneRestic(ctx context.Context, c state.Cluster, t state.Task)
 		if record.Engine != state.EngineRestic {
 			continue
 		}
-		for _, target := range storesOf(k.Options).reachable(c, record) {
+		for _, target := range k.stores().reachable(c, record) {
 			at := repositoryAt{target: target.String(), place: place(c, t.Service)}
 			m, err := backup.ReadManifest(ctx, target, at.place, id)
 			if err == nil {

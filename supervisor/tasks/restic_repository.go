@@ -61,7 +61,7 @@ func (at repositoryAt) exists(ctx context.Context, target backup.Source) error {
 }
 
 // withRepository calls do with a container that runs restic on a repository.
-func (k *Runner) withRepository(ctx context.Context, t state.Task, at repositoryAt, do func(repository) error) error {
+func (k resticFormat) withRepository(ctx context.Context, t state.Task, at repositoryAt, do func(repository) error) error {
 	c, _ := k.Cluster.Current()
 	b := cmp.Or(c.Spec.BackupOf(t.Service), &state.Backup{})
 	r := repository{program: []string{"restic"}, env: []string{"RESTIC_PASSWORD=" + at.key.Password, "RESTIC_CACHE_DIR=/cache", "TMPDIR=/cache", "RESTIC_PROGRESS_FPS=0.2"}}
@@ -165,7 +165,7 @@ var resticDamage = regexp.MustCompile(`ciphertext verification failed|not found 
 func (r repository) run(ctx context.Context, out io.Writer, args ...string) error {
 	var output resticOutput
 	c := dump.Command{Argv: slices.Concat(r.program, args), Env: r.env, Stdout: cmp.Or[io.Writer](out, &output), Stderr: &output}
-	code, err := r.helper.runner.runWatched(ctx, r.helper.id, c)
+	code, err := r.helper.tools.runWatched(ctx, r.helper.id, c)
 	if err == nil && code != 0 {
 		err = &resticError{args[0], code, withoutSecrets(output.String(), r.env), output.unreadable}
 	}
@@ -268,6 +268,10 @@ func (r repository) forget(ctx context.Context, target backup.Source, p backup.P
 		if err := r.run(ctx, nil, append([]string{"forget"}, old...)...); err != nil {
 			return err
 		}
+	}
+	if reserveError(target.String()) != nil {
+		// Repacking writes new files before it removes old ones.
+		return r.run(ctx, nil, "prune", "--max-repack-size=0")
 	}
 	return r.run(ctx, nil, "prune")
 }

@@ -33,8 +33,8 @@ func (a archive) read(ctx context.Context, f func(io.Reader) error) error {
 
 // archives returns the usable copies of a task's backup. bad maps the target of
 // each unusable copy to the reason. It returns an error if no copy is usable.
-func (k *Runner) archives(ctx context.Context, c state.Cluster, w *work) (all []archive, r state.BackupRecord, bad map[string]string, err error) {
-	stores := storesOf(k.Options)
+func (k *hostTools) archives(ctx context.Context, c state.Cluster, w *work) (all []archive, r state.BackupRecord, bad map[string]string, err error) {
+	stores := k.stores()
 	if w.task.From != "" {
 		a, r, err := foreign(ctx, w, func(name string) backup.Source { return stores.target(c.Spec.Backup, name) })
 		if err == nil {
@@ -160,112 +160,23 @@ func serial(t state.Task) string { return t.ID[strings.LastIndex(t.ID, ".")+1:] 
 // restore restores a backup to the task's destination. It never runs twice:
 // after an interruption, an operator must check the data.
 func (k *Runner) restore(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) error {
-	if replays(w.task.Backup) {
-		return k.restoreReplay(ctx, c, w, cmd)
-	}
-	if revision, ok := state.ParseRestoreCheck(w.task.To); ok {
-		return k.checkRestore(ctx, c, w, revision, cmd)
-	}
-	t := w.task
-	to, service := t.To, t.Service
-	if other, ok := strings.CutPrefix(to, "service:"); ok {
-		to, service = "", other
-	}
-	if path, ok := strings.CutPrefix(to, "file:"); ok {
-		return k.restoreFile(ctx, c, w, path, cmd)
-	}
-	if restoresStorage(c, t) {
-		detail, err := k.restoreStorage(ctx, c, w, service)
-		if err == nil {
-			cmd.Detail = detail
+	if !replays(w.task.Backup) {
+		if revision, ok := state.ParseRestoreCheck(w.task.To); ok {
+			return k.checkRestore(ctx, c, w, revision, cmd)
 		}
-		return err
-	}
-	b := c.Spec.BackupOf(service)
-	if b == nil {
-		return notBacked(service)
-	}
-	db, err := k.liveDatabase(c, service)
-	if err != nil {
-		return err
-	}
-	if fresh, err := noteBegun(k.Notes, t); err != nil || !fresh {
-		if err == nil {
-			err = errors.New("the daemon stopped during the restore; check which data is in use, and repeat the restore if it is the old data")
+		if path, ok := strings.CutPrefix(w.task.To, "file:"); ok {
+			return k.restoreFile(ctx, c, w, path, cmd)
 		}
-		return errors.Join(err, db.Drop(ctx, dump.RestorePrefix+serial(t)))
 	}
-	all, r, _, err := k.archives(ctx, c, w)
-	if err != nil {
-		return err
-	}
-	if err := checkEngine(r, *b, service); err != nil {
-		return err
-	}
-	if name, ok := strings.CutPrefix(to, "database:"); ok {
-		content, notes, err := k.load(ctx, db, all, name, w)
-		if err == nil {
-			cmd.Detail = fmt.Sprintf("%s restored to database %s%s", quantity(content.Rows(), "row"), name, noted(notes))
-		}
-		return err
-	}
-	got, err := k.replace(ctx, db, all, w)
-	if err == nil {
-		cmd.Detail = fmt.Sprintf("%s; %s%s", quantity(got.content.Rows(), "row"), got.previous, noted(got.notes))
-	}
-	return err
+	return k.kindOf(c, w.task).restore(ctx, c, w, cmd)
 }
 
-// replaced is the result of a restore in place.
-type replaced struct {
-	content backup.Content
-	// previous describes what happened to the data that was in use.
-	previous string
-	notes    []string
-}
-
-// replace restores a backup in place of a server's databases. Restores and restore tests
-// both use it, so a test proves every step of a restore.
-func (k *Runner) replace(ctx context.Context, db dump.Engine, all []archive, w *work) (got replaced, err error) {
-	if got.content, err = selected(all[0].manifest.Content, w.task); err != nil {
-		return got, err
+// restoredService returns the service whose data a restore task writes.
+func restoredService(t state.Task) string {
+	if other, ok := strings.CutPrefix(t.To, "service:"); ok {
+		return other
 	}
-	if err := dump.CheckRestore(ctx, db, got.content); err != nil {
-		return got, serverError{err}
-	}
-	into := dump.RestorePrefix + serial(w.task)
-	if got.content, got.notes, err = k.load(ctx, db, all, into, w); err != nil {
-		return got, err
-	}
-	w.progress.Enter("swap")
-	got.previous, err = db.Swap(ctx, into, got.content)
-	// Whatever remains under the temporary name is no longer in use.
-	dropped := db.Drop(context.WithoutCancel(ctx), into)
-	if err != nil {
-		return got, serverError{errors.Join(err, dropped)}
-	}
-	if dropped != nil {
-		// The restored data is in use, so the restore must not be reported as failed.
-		got.notes = append(got.notes, fmt.Sprintf("cannot remove the temporary copy %s: %s", into, errorSummary(dropped)))
-	}
-	return got, nil
-}
-
-// unrestorableSince is the format that records why a backup cannot be restored.
-const unrestorableSince = 6
-
-// noteUnrestorable adds to a backup's result why its server could not restore it. The
-// backup itself is kept, because it can still be restored elsewhere.
-func (k *Runner) noteUnrestorable(ctx context.Context, c state.Cluster, db dump.Engine, content backup.Content, cmd *state.FinishTask) {
-	switch err := dump.CheckRestore(ctx, db, content); {
-	case errors.Is(err, dump.ErrCannotRestore):
-		cmd.Detail += "; " + errorSummary(err)
-		if c.Supports(unrestorableSince) {
-			cmd.Record.Unrestorable = errorSummary(err)
-		}
-	case err != nil && !errors.Is(err, dump.ErrReplica):
-		k.Log.WarnContext(ctx, "cannot check whether the backup can be restored", "backup", cmd.Record.ID, "err", err)
-	}
+	return t.Service
 }
 
 // checkEngine returns nil if the backup's database engine is compatible with the
@@ -278,71 +189,6 @@ func checkEngine(r state.BackupRecord, b state.Backup, service string) error {
 		return fmt.Errorf("%s is a %s backup, but %s runs %s", r.ID, r.Engine, service, b.Engine)
 	}
 	return nil
-}
-
-// load restores the first good copy into new databases and checks that the
-// content is complete.
-func (k *Runner) load(ctx context.Context, db dump.Restorer, all []archive, into string, w *work) (backup.Content, []string, error) {
-	var errs []error
-	for _, a := range all {
-		content, err := selected(a.manifest.Content, w.task)
-		if err != nil {
-			return content, nil, err
-		}
-		w.progress.Enter("restore")
-		var notes []string
-		err = a.read(ctx, func(plain io.Reader) (err error) {
-			notes, err = db.Load(ctx, plain, content, into)
-			return err
-		})
-		if err == nil {
-			w.progress.Enter("check")
-			err = db.Check(ctx, content, into)
-		}
-		if errors.Is(err, dump.ErrUncounted) {
-			notes, err = append(notes, err.Error()), nil
-		}
-		if err == nil {
-			return content, notes, nil
-		}
-		errs = append(errs, err)
-		if errors.Is(err, dump.ErrNotMade) {
-			break
-		}
-		errs = append(errs, db.Drop(context.WithoutCancel(ctx), into))
-		if !gone(err) {
-			break
-		}
-	}
-	return backup.Content{}, nil, errors.Join(errs...)
-}
-
-// selected returns the part of a backup that the task restores.
-func selected(c backup.Content, t state.Task) (backup.Content, error) {
-	if t.Only != "" {
-		return c.Select(t.Only)
-	}
-	if strings.HasPrefix(t.To, "database:") && len(c.Databases) > 1 {
-		return c, fmt.Errorf("the backup contains %d databases; select one with --only", len(c.Databases))
-	}
-	return c, nil
-}
-
-// noteBegun records in dir that a task has started. It returns false if the
-// task had started before.
-func noteBegun(dir string, t state.Task) (fresh bool, err error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return false, fmt.Errorf("record the start of the restore: %w", err)
-	}
-	name := filepath.Join(dir, t.ID)
-	f, err := os.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if errors.Is(err, os.ErrExist) {
-		return false, nil
-	}
-	if err != nil {
-		return false, fmt.Errorf("record the start of the restore: %w", err)
-	}
-	return true, errors.Join(f.Sync(), f.Close())
 }
 
 // restoreFile writes a backup's dump to a file on this host. The file must not

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/internal/volumetool"
 	"github.com/supervisord/supervisord/supervisor/plan"
@@ -90,21 +92,40 @@ func (r restoration) String() string {
 	return describeContent(restored) + noted(r.notes)
 }
 
-// fill restores an archive into empty storage, which has one mount for each of r.places.
-func (k *Runner) fill(ctx context.Context, w *work, r restoration, a archive, storage []state.Mount) error {
-	check := w.task.Kind == state.TaskDrill
-	if r.content.Engine == state.EngineCommand {
-		return k.loadDump(ctx, w, r.service, a, storage, check)
-	}
+// byTable maps the index of each selected table to its mount in storage.
+func (r restoration) byTable(storage []state.Mount) map[int]state.Mount {
 	into := map[int]state.Mount{}
 	for n, table := range r.tables {
 		into[table] = storage[n]
 	}
-	extract := k.unpack
-	if r.content.Engine == state.EngineRestic {
-		extract = k.restoreRestic
+	return into
+}
+
+// take runs a backup job.
+func (k storageKind) take(ctx context.Context, w *work, job backup.Job, cmd *state.FinishTask) error {
+	// The state in which the task was seen may be stale.
+	c, _ := k.Cluster.Current()
+	s := c.Spec.Services[w.task.Service]
+	// A dump that has nowhere to be restored to is no backup either.
+	places, err := backedUpStorage(c.Spec, s.Name)
+	if err != nil {
+		return err
 	}
-	if err := extract(ctx, w, a, into); err != nil || !check || !r.service.Backup.OfFiles() {
+	if swap, vacated := state.Vacated(c, s.Name); vacated {
+		return fmt.Errorf("task %s is replacing the storage of %s", swap.ID, s.Name)
+	}
+	w.progress.Enter("prepare")
+	m, copies, remark, err := k.format(s.Backup.Engine).store(ctx, c, w, job, places)
+	if err != nil {
+		return err
+	}
+	return describeBackup(c, m, job.Signer, copies, remark, cmd)
+}
+
+// fill restores an archive into empty storage, which has one mount for each of r.places.
+func (k storageKind) fill(ctx context.Context, w *work, r restoration, a archive, storage []state.Mount) error {
+	err := k.format(r.content.Engine).extract(ctx, w, r, a, storage)
+	if err != nil || w.task.Kind != state.TaskDrill || !state.IsFilesEngine(r.content.Engine) || !r.service.Backup.OfFiles() {
 		return err
 	}
 	return k.checkFiles(ctx, w, r.service, storage)
@@ -112,7 +133,7 @@ func (k *Runner) fill(ctx context.Context, w *work, r restoration, a archive, st
 
 // fillFromAny restores the first intact copy of a backup. The storage must have been empty, because
 // it is emptied after each failure.
-func (k *Runner) fillFromAny(ctx context.Context, w *work, r restoration, all []archive, storage []state.Mount) error {
+func (k storageKind) fillFromAny(ctx context.Context, w *work, r restoration, all []archive, storage []state.Mount) error {
 	var errs []error
 	for _, a := range all {
 		err := k.fill(ctx, w, r, a, storage)
@@ -137,7 +158,7 @@ type damage struct{ error }
 func (d damage) Unwrap() []error { return []error{d.error, backup.ErrDamaged} }
 
 // onTrees runs an operation on volumes and directories.
-func (k *Runner) onTrees(ctx context.Context, task string, op volumetool.Op, storage []state.Mount) (volumetool.Result, error) {
+func (k *hostTools) onTrees(ctx context.Context, task string, op volumetool.Op, storage []state.Mount) (volumetool.Result, error) {
 	r := volumetool.Request{Op: op}
 	var mounts []state.Mount
 	for n, m := range storage {
@@ -146,7 +167,7 @@ func (k *Runner) onTrees(ctx context.Context, task string, op volumetool.Op, sto
 	return k.tool(ctx, task, mounts, r)
 }
 
-// restoresStorage reports whether a restore task is for the files, restic or command engine.
+// restoresStorage reports whether a task uses a backup of the files, restic or command engine.
 func restoresStorage(c state.Cluster, t state.Task) bool {
 	if r, ok := c.FindBackup(t.Backup); ok && t.From == "" {
 		return state.IsStorageEngine(r.Engine)
@@ -154,8 +175,20 @@ func restoresStorage(c state.Cluster, t state.Task) bool {
 	return c.Spec.BackupOf(t.Service).SwapsStorage()
 }
 
+func (k storageKind) test(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) error {
+	return k.testCopies(ctx, c, w, cmd, k.tryRestore)
+}
+
+func (k storageKind) restore(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) error {
+	detail, err := k.restoreStorage(ctx, c, w, restoredService(w.task))
+	if err == nil {
+		cmd.Detail = detail
+	}
+	return err
+}
+
 // restoreStorage restores a backup in place of a service's storage, or into new volumes.
-func (k *Runner) restoreStorage(ctx context.Context, c state.Cluster, w *work, service string) (detail string, err error) {
+func (k storageKind) restoreStorage(ctx context.Context, c state.Cluster, w *work, service string) (detail string, err error) {
 	// A swap that has started must complete even if the backup has become unreadable.
 	if detail, resumed, err := k.resumeSwap(ctx, w); resumed {
 		return detail, err
@@ -191,7 +224,7 @@ func (k *Runner) restoreStorage(ctx context.Context, c state.Cluster, w *work, s
 
 // restoreBeside restores into a new volume, or into one for each place. Until they are complete,
 // a swap note lists them for removal.
-func (k *Runner) restoreBeside(ctx context.Context, w *work, places []state.Mount, name string, fill fillFunc) (string, error) {
+func (k storageKind) restoreBeside(ctx context.Context, w *work, places []state.Mount, name string, fill fillFunc) (string, error) {
 	if k.storage == nil {
 		return "", errNoStorage
 	}
@@ -200,7 +233,7 @@ func (k *Runner) restoreBeside(ctx context.Context, w *work, places []state.Moun
 	var names []string
 	for n, m := range places {
 		note.Places = append(note.Places, swapPlace{Live: m})
-		s := stager{runner: k, place: &note.Places[n], save: func() error { return k.saveSwapNote(w.task.ID, note) }}
+		s := stager{swapper: k.swapper, place: &note.Places[n], save: func() error { return k.saveSwapNote(w.task.ID, note) }}
 		volume := name
 		if len(places) > 1 {
 			volume += "_" + treeName(n, m.Target)
@@ -218,8 +251,8 @@ func (k *Runner) restoreBeside(ctx context.Context, w *work, places []state.Moun
 	return detail, k.saveSwapNote(w.task.ID, swapNote{Filled: true, Detail: detail})
 }
 
-// tryRestoreStorage is tryRestore for the files, restic and command engines.
-func (k *Runner) tryRestoreStorage(ctx context.Context, s state.Service, w *work, a archive) (detail string, err error) {
+// tryRestore restores an archive into temporary volumes and then removes the volumes.
+func (k storageKind) tryRestore(ctx context.Context, s state.Service, w *work, a archive) (detail string, err error) {
 	if k.storage == nil {
 		return "", errNoStorage
 	}
@@ -253,7 +286,7 @@ func (k *Runner) tryRestoreStorage(ctx context.Context, s state.Service, w *work
 }
 
 // checkWritten fails if a restore command has left all of its storage empty.
-func (k *Runner) checkWritten(ctx context.Context, w *work, storage []state.Mount) error {
+func (k storageKind) checkWritten(ctx context.Context, w *work, storage []state.Mount) error {
 	result, err := k.onTrees(ctx, w.task.ID, volumetool.OpCount, storage)
 	if err == nil && !slices.ContainsFunc(result.Trees, func(t volumetool.Tree) bool { return t.Files > 0 }) {
 		err = errors.New("the restore command wrote nothing to the service's volumes; mount a volume where the server stores its data")
@@ -263,23 +296,31 @@ func (k *Runner) checkWritten(ctx context.Context, w *work, storage []state.Moun
 
 // recoverySpec returns serviceSpec without the storage that a recovery leaves alone, because
 // another service has brought it to this host.
-func (k *Runner) recoverySpec(c state.Cluster, t state.Task) state.Spec {
+func (k mover) recoverySpec(c state.Cluster, t state.Task) state.Spec {
 	spec := serviceSpec(c.Spec, t.Service)
 	s := spec.Services[t.Service]
 	if t.Kind != state.TaskRecover {
-		return spec
+		return transferSpec(c.Spec, t, t.CopyOf)
 	}
+	data, filled := c.Spec.DataOf(t.Service), plan.RecoveredStorage(c, t.Service, k.Host)
 	s.Container.Mounts = slices.DeleteFunc(slices.Clone(s.Container.Mounts), func(m state.Mount) bool {
-		_, host := plan.SharedOn(c, t.Service, m)
-		return host == k.Host && !plan.RestoresOver(c, t.Service, m, k.Host)
+		return hasSource(data, m) && !hasSource(filled, m)
 	})
 	spec.Services[t.Service] = s
 	return spec
 }
 
-// recoverStorage restores the newest backup that is not damaged into the service's empty storage.
-// reserved is the result of reserveData.
-func (k *Runner) recoverStorage(ctx context.Context, w *work, reserved state.Spec, cmd *state.FinishTask) error {
+func hasSource(all []state.Mount, m state.Mount) bool {
+	return slices.ContainsFunc(all, func(other state.Mount) bool { return other.Source == m.Source })
+}
+
+// recover restores the newest backup that is not damaged into the service's empty storage.
+func (k storageKind) recover(ctx context.Context, _ state.Cluster, w *work, cmd *state.FinishTask) error {
+	reserved, err := mover{k.hostTools}.reserveForBackup(ctx, w)
+	if err != nil {
+		return err
+	}
+	defer unix.Sync()
 	c, _ := k.Cluster.Current()
 	t := w.task
 	var skipped []string
@@ -300,7 +341,7 @@ func (k *Runner) recoverStorage(ctx context.Context, w *work, reserved state.Spe
 	return fmt.Errorf("none of the %d backups of %s restores (--empty starts it without data): %s", len(skipped), t.Service, strings.Join(skipped, "; "))
 }
 
-func (k *Runner) recoverFrom(ctx context.Context, w *work, spec state.Spec, reserved []state.Mount, id string) (r restoration, err error) {
+func (k storageKind) recoverFrom(ctx context.Context, w *work, spec state.Spec, reserved []state.Mount, id string) (r restoration, err error) {
 	all, err := k.copiesOf(ctx, w, id)
 	if err != nil {
 		return r, err
@@ -310,11 +351,48 @@ func (k *Runner) recoverFrom(ctx context.Context, w *work, spec state.Spec, rese
 	}
 	// Network file systems and the storage of services that were recovered first are intact.
 	for n := len(r.places) - 1; n >= 0; n-- {
-		if !slices.ContainsFunc(reserved, func(m state.Mount) bool { return m.Source == r.places[n].Source }) {
+		if !hasSource(reserved, r.places[n]) {
 			if r.places = slices.Delete(r.places, n, n+1); r.tables != nil {
 				r.tables = slices.Delete(r.tables, n, n+1)
 			}
 		}
 	}
-	return r, k.fillFromAny(ctx, w, r, all, r.places)
+	dumped := r.content.Engine == state.EngineCommand
+	if dumped {
+		if err := checkReserved(spec, w.task.Service, spec.DatabaseStorage(w.task.Service), reserved); err != nil {
+			return r, err
+		}
+	}
+	switch err := k.fillFromAny(ctx, w, r, all, r.places); {
+	case err != nil || len(r.places) == 0:
+		return r, err
+	case dumped:
+		return r, k.checkWritten(ctx, w, r.places)
+	}
+	left, err := k.leaveToDatabases(ctx, w, r.places)
+	r.notes = append(r.notes, left...)
+	return r, err
+}
+
+// leaveToDatabases removes the copies of databases from storage that a recovery has just filled.
+// Those databases are recovered next, from their own backups. It returns a note for each copy.
+func (k storageKind) leaveToDatabases(ctx context.Context, w *work, filled []state.Mount) (notes []string, err error) {
+	c, _ := k.Cluster.Current()
+	request := volumetool.Request{Op: volumetool.OpOmit}
+	var mounts []state.Mount
+	for n, outer := range filled {
+		mounts = append(mounts, helperMount(outer, helperDir(n), false))
+		for _, m := range plan.LeftToDatabases(c, w.task.Service, k.Host) {
+			if outer.Contains(m) {
+				// Docker would follow a restored symbolic link if m itself were mounted.
+				dir := path.Join(helperDir(n), strings.TrimPrefix(path.Clean(m.Source), path.Clean(outer.Source)))
+				request.Roots = append(request.Roots, volumetool.Root{Name: m.Target, Dir: dir})
+				notes = append(notes, m.Place()+" is left to the recovery of its database")
+			}
+		}
+	}
+	if len(notes) > 0 {
+		_, err = k.tool(ctx, w.task.ID, mounts, request)
+	}
+	return notes, err
 }

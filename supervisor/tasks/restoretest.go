@@ -2,7 +2,6 @@ package tasks
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -15,13 +14,13 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// drill runs a restore test: it restores the newest backup into a scratch
-// container and compares the result with what was dumped. It verifies the other
+// trial restores an archive into temporary storage and describes the result.
+type trial func(ctx context.Context, s state.Service, w *work, a archive) (detail string, err error)
+
+// testCopies runs a restore test: it restores the first intact copy of a backup with
+// try, which compares the result with what was dumped. It verifies the other
 // copies by reading them in full.
-func (k *Runner) drill(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) (err error) {
-	if replays(w.task.Backup) {
-		return k.testReplay(ctx, c, w, cmd)
-	}
+func (k *hostTools) testCopies(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask, try trial) error {
 	all, r, bad, err := k.archives(ctx, c, w)
 	if err != nil {
 		cmd.Damaged = errors.Is(err, backup.ErrDamaged)
@@ -41,7 +40,8 @@ func (k *Runner) drill(ctx context.Context, c state.Cluster, w *work, cmd *state
 			}
 			continue
 		}
-		detail, err := k.tryRestore(ctx, s, w, a)
+		k.removeScratches(ctx, w.task.ID)
+		detail, err := try(ctx, s, w, a)
 		switch {
 		case err == nil:
 			restored = fmt.Sprintf("%s, from %s", detail, a.target)
@@ -64,48 +64,6 @@ func (k *Runner) drill(ctx context.Context, c state.Cluster, w *work, cmd *state
 	}
 	cmd.Bad, cmd.Detail = bad, restored
 	return nil
-}
-
-// tryRestore restores an archive into a scratch container and then removes the
-// container.
-func (k *Runner) tryRestore(ctx context.Context, s state.Service, w *work, a archive) (detail string, err error) {
-	k.removeScratches(ctx, w.task.ID)
-	if state.IsStorageEngine(a.manifest.Content.Engine) {
-		return k.tryRestoreStorage(ctx, s, w, a)
-	}
-	w.progress.Enter("start")
-	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: "svd-drill-" + strings.ToLower(rand.Text()[:10]), Spec: s.Container})
-	if err != nil {
-		return "", serverError{err}
-	}
-	defer func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
-		defer cancel()
-		err = errors.Join(err, k.Containers.RemoveScratch(ctx, id))
-	}()
-	db, err := k.database(s, id, dump.Options{})
-	if err != nil {
-		return "", err
-	}
-	if err := k.awaitScratch(ctx, db, id); err != nil {
-		return "", err
-	}
-	begun := k.Cluster.Now()
-	got, err := k.replace(ctx, db, []archive{a}, w)
-	if errors.Is(err, dump.ErrReplica) {
-		// A replica's backup is restored to its primary, whose definition is unknown here.
-		got.content, got.notes, err = k.load(ctx, db, []archive{a}, dump.RestorePrefix+serial(w.task), w)
-		got.notes = append(got.notes, "the service is a replica, so the switch to the restored data was not tested")
-	}
-	if err != nil && !gone(err) && !errors.Is(err, dump.ErrStalled) && db.Ready(ctx) != nil {
-		// The server crashed or was killed, typically for lack of memory or disk space.
-		err = serverError{fmt.Errorf("the temporary database stopped%s: %w", k.scratchLog(ctx, id), err)}
-	}
-	if err != nil {
-		return "", err
-	}
-	return fmt.Sprintf("%s with %s in %s%s", quantity(int64(len(got.content.Tables)), "table"), quantity(got.content.Rows(), "row"),
-		k.Cluster.Now().Sub(begun).Round(100*time.Millisecond), noted(got.notes)), nil
 }
 
 const (
@@ -150,7 +108,7 @@ exit $stage
 
 // awaitScratch waits until the real server of a new database responds, as
 // opposed to the temporary server that initializes it.
-func (k *Runner) awaitScratch(ctx context.Context, db interface{ Ready(context.Context) error }, id string) error {
+func (k *hostTools) awaitScratch(ctx context.Context, db interface{ Ready(context.Context) error }, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, scratchStart)
 	defer cancel()
 	var steadySince time.Time
@@ -185,7 +143,7 @@ var errInitializing = errors.New("the image is still initializing the database")
 
 // scratchServes returns nil if the final server accepts commands. listening holds the
 // time since which a server that may be the final one has been seen.
-func (k *Runner) scratchServes(ctx context.Context, db interface{ Ready(context.Context) error }, id string, listening *time.Time) error {
+func (k *hostTools) scratchServes(ctx context.Context, db interface{ Ready(context.Context) error }, id string, listening *time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, scratchReady)
 	defer cancel()
 	stage, err := k.Containers.Run(ctx, id, dump.Command{Argv: []string{"sh", "-c", serverStage}})
@@ -212,7 +170,7 @@ type scratchLogger interface {
 
 // scratchLog returns the end of a scratch container's log as a clause for an error
 // message, or "" if there is none.
-func (k *Runner) scratchLog(ctx context.Context, id string) string {
+func (k *hostTools) scratchLog(ctx context.Context, id string) string {
 	logger, ok := k.Containers.(scratchLogger)
 	if !ok {
 		return ""

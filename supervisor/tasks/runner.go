@@ -66,7 +66,9 @@ type Scratch struct {
 
 // Options configures a Runner.
 type Options struct {
-	Host       string
+	Host string
+	// Machine is a value that differs between a virtual machine and its clone. It may be empty.
+	Machine    string
 	Cluster    Cluster
 	Containers Containers
 	// Data and Peers are nil if no data can be moved from other hosts.
@@ -92,6 +94,7 @@ type Options struct {
 // Runner runs the tasks that the state assigns to this host.
 type Runner struct {
 	Options
+	*hostTools
 
 	mu      sync.Mutex
 	working map[string]*work
@@ -100,19 +103,15 @@ type Runner struct {
 	reported  map[string]bool
 	frugal    frugal
 	readiness readiness
-	// storage is nil unless Data implements it.
-	storage storage
-	// pausing is held while a backup pauses containers.
-	pausing sync.Mutex
 	// swept is set once the containers of the previous daemon's tasks are gone.
 	swept atomic.Bool
-	// newEngine is dump.New, except in tests.
-	newEngine func(dump.Options, dump.Execer) (dump.Engine, error)
 }
 
 // NewRunner returns a Runner. Call Run to start it.
 func NewRunner(o Options) *Runner {
-	return &Runner{Options: o, working: map[string]*work{}, reported: map[string]bool{}, storage: storageOf(o.Data), newEngine: dump.New}
+	k := &Runner{Options: o, working: map[string]*work{}, reported: map[string]bool{}}
+	k.hostTools = &hostTools{Options: &k.Options, storage: storageOf(o.Data), newEngine: dump.New}
+	return k
 }
 
 // work is a running task.
@@ -141,6 +140,9 @@ func (k *Runner) Run(ctx context.Context) error {
 	defer wg.Wait()
 	if k.FetchImage != nil {
 		wg.Go(func() { k.watchReadiness(ctx) })
+	}
+	if k.Signer != nil {
+		wg.Go(func() { k.witness().Watch(ctx) })
 	}
 	if k.storage != nil {
 		wg.Go(func() { k.settleSwaps(ctx) })
@@ -197,7 +199,7 @@ func (k *Runner) begin(ctx context.Context, c state.Cluster, wg *sync.WaitGroup)
 			// host may see the removal before the proposal returns.
 			reported := ended && k.report(ctx, c, w, cmd)
 			if reported && t.Kind == state.TaskMove {
-				wg.Go(func() { k.moveReturned(ctx, t) })
+				wg.Go(func() { mover{k.hostTools}.moveReturned(ctx, t) })
 			}
 			k.mu.Lock()
 			defer k.mu.Unlock()
@@ -254,15 +256,15 @@ func (k *Runner) do(ctx context.Context, c state.Cluster, w *work) (cmd state.Fi
 	case state.TaskBackup:
 		err = k.backup(ctx, c, w, &cmd)
 	case state.TaskDrill:
-		err = k.drill(ctx, c, w, &cmd)
+		err = k.kindOf(c, t).test(ctx, c, w, &cmd)
 	case state.TaskRestore:
 		err = k.restore(ctx, c, w, &cmd)
 	case state.TaskPrune:
 		err = k.prune(ctx, c, w, &cmd)
 	case state.TaskMove:
-		err = k.move(ctx, w, &cmd)
+		err = mover{k.hostTools}.move(ctx, w, &cmd)
 	case state.TaskRecover:
-		err = k.recover(ctx, w, &cmd)
+		err = k.recover(ctx, c, w, &cmd)
 	default:
 		err = fmt.Errorf("this version does not support tasks of kind %q", t.Kind)
 	}
@@ -290,8 +292,7 @@ func errorSummary(err error) string {
 	return text
 }
 
-// report commits a task's result, retrying as long as necessary. If the task is
-// no longer assigned to this host, any backup that it made is discarded.
+// report commits a task's result, retrying as long as necessary.
 func (k *Runner) report(ctx context.Context, c state.Cluster, w *work, cmd state.FinishTask) (done bool) {
 	for {
 		refused := k.Cluster.Propose(ctx, cmd)
@@ -309,16 +310,11 @@ func (k *Runner) report(ctx context.Context, c state.Cluster, w *work, cmd state
 			return true
 		}
 		if err == nil {
+			// An earlier attempt may have been committed, even if this host's state does not show it
+			// yet. If none was, the backup is still held, and the next sweep removes it.
 			now, _ := k.Cluster.Current()
-			_, known := now.FindBackup(w.task.Backup)
-			switch {
-			case known:
+			if _, known := now.FindBackup(w.task.Backup); known {
 				k.release(ctx, c, cmd.Record)
-			case cmd.Record != nil:
-				k.Log.WarnContext(ctx, "removing a backup that finished too late", "backup", w.task.Backup, "err", refused)
-				if err := k.discard(ctx, c, w.task); err != nil {
-					k.Log.WarnContext(ctx, "it could not be removed", "backup", w.task.Backup, "err", err)
-				}
 			}
 			return true
 		}
@@ -339,28 +335,16 @@ func (k *Runner) release(ctx context.Context, c state.Cluster, r *state.BackupRe
 	if r == nil {
 		return
 	}
-	for _, t := range storesOf(k.Options).targets(c, r.Copies) {
+	for _, t := range k.stores().targets(c, r.Copies) {
 		if err := backup.Release(ctx, t, place(c, r.Service), r.ID); err != nil {
 			k.Log.WarnContext(ctx, "a backup record remains until the next backup", "backup", r.ID, "target", t.String(), "err", err)
 		}
 	}
 }
 
-func (k *Runner) discard(ctx context.Context, c state.Cluster, t state.Task) error {
-	var errs []error
-	b := c.Spec.BackupOf(t.Service)
-	if b == nil {
-		return nil
-	}
-	for _, target := range storesOf(k.Options).targets(c, b.To) {
-		errs = append(errs, backup.Remove(ctx, target, place(c, t.Service), t.Backup))
-	}
-	return errors.Join(errs...)
-}
-
 // removeScratches removes the scratch containers and temporary volumes of a task, or
 // of all tasks if task is "".
-func (k *Runner) removeScratches(ctx context.Context, task string) bool {
+func (k *hostTools) removeScratches(ctx context.Context, task string) bool {
 	all, err := k.Containers.Scratches(ctx)
 	if err == nil {
 		for id, of := range all {
@@ -394,7 +378,7 @@ func (e execer) Exec(ctx context.Context, c dump.Command) (int, error) {
 
 // database returns the dump engine for a service's database in a container. o
 // specifies whether the database is new.
-func (k *Runner) database(s state.Service, container string, o dump.Options) (dump.Engine, error) {
+func (k *hostTools) database(s state.Service, container string, o dump.Options) (dump.Engine, error) {
 	if s.Backup == nil {
 		return nil, notBacked(s.Name)
 	}

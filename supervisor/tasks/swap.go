@@ -22,6 +22,9 @@ import (
 // compose and earlier revisions find the restored data too. The new storage ends up with the
 // old data, and is named accordingly from the start.
 
+// swapper replaces the storage of services on this host.
+type swapper struct{ *hostTools }
+
 // fillFunc writes restored data to staged storage, and describes what it has restored.
 type fillFunc func(ctx context.Context, staged []state.Mount) (detail string, err error)
 
@@ -47,7 +50,7 @@ type swapPlace struct {
 // swapSuffix is the file name suffix of swap notes.
 const swapSuffix = ".swap"
 
-func (k *Runner) swapNotePath(task string) string { return filepath.Join(k.Notes, task+swapSuffix) }
+func (k swapper) swapNotePath(task string) string { return filepath.Join(k.Notes, task+swapSuffix) }
 
 func readSwapNote(name string) (note swapNote, err error) {
 	text, err := os.ReadFile(name)
@@ -60,7 +63,7 @@ func readSwapNote(name string) (note swapNote, err error) {
 	return note, nil
 }
 
-func (k *Runner) saveSwapNote(task string, note swapNote) error {
+func (k swapper) saveSwapNote(task string, note swapNote) error {
 	text, err := json.Marshal(note)
 	if err == nil {
 		err = writeDurably(k.swapNotePath(task), text)
@@ -84,7 +87,7 @@ func liveMounts(places []swapPlace) (all []state.Mount) {
 }
 
 // swapTool runs an operation on the given places.
-func (k *Runner) swapTool(ctx context.Context, task string, op volumetool.Op, places ...swapPlace) (volumetool.Result, error) {
+func (k swapper) swapTool(ctx context.Context, task string, op volumetool.Op, places ...swapPlace) (volumetool.Result, error) {
 	r := volumetool.Request{Op: op}
 	var mounts []state.Mount
 	for _, p := range places {
@@ -99,12 +102,12 @@ func (k *Runner) swapTool(ctx context.Context, task string, op volumetool.Op, pl
 
 // swapIn replaces storage of a service with what fill writes. fill gets empty storage with the
 // same targets. It is called again if the daemon restarts before it has returned.
-func (k *Runner) swapIn(ctx context.Context, w *work, service string, places []state.Mount, fill fillFunc) (detail string, err error) {
+func (k swapper) swapIn(ctx context.Context, w *work, service string, places []state.Mount, fill fillFunc) (detail string, err error) {
 	return k.swapPlaces(ctx, w, service, places, fill, false)
 }
 
 // swapPlaces is swapIn. If onlyFilled is set, it leaves the places alone that fill leaves empty.
-func (k *Runner) swapPlaces(ctx context.Context, w *work, service string, places []state.Mount, fill fillFunc, onlyFilled bool) (string, error) {
+func (k swapper) swapPlaces(ctx context.Context, w *work, service string, places []state.Mount, fill fillFunc, onlyFilled bool) (string, error) {
 	if detail, resumed, err := k.resumeSwap(ctx, w); resumed {
 		return detail, err
 	}
@@ -148,7 +151,7 @@ func (k *Runner) swapPlaces(ctx context.Context, w *work, service string, places
 
 // resumeSwap completes a swap whose data was staged before the daemon restarted. Otherwise it
 // removes what an earlier attempt has left.
-func (k *Runner) resumeSwap(ctx context.Context, w *work) (detail string, resumed bool, err error) {
+func (k swapper) resumeSwap(ctx context.Context, w *work) (detail string, resumed bool, err error) {
 	note, err := readSwapNote(k.swapNotePath(w.task.ID))
 	switch {
 	case errors.Is(err, os.ErrNotExist):
@@ -166,7 +169,7 @@ func (k *Runner) resumeSwap(ctx context.Context, w *work) (detail string, resume
 }
 
 // checkSwap returns an error if the places cannot be replaced for the service.
-func (k *Runner) checkSwap(ctx context.Context, service string, places []state.Mount) error {
+func (k swapper) checkSwap(ctx context.Context, service string, places []state.Mount) error {
 	if k.storage == nil {
 		return errNoStorage
 	}
@@ -178,9 +181,9 @@ func (k *Runner) checkSwap(ctx context.Context, service string, places []state.M
 		if m.Subpath != "" {
 			return fmt.Errorf("%s mounts only a subpath of %s, which cannot be replaced on its own", service, m.Place())
 		}
-		if !c.Spec.Services[service].Container.MountsSource(m) {
-			return fmt.Errorf("%s no longer mounts %s", service, m.Place())
-		}
+	}
+	if err := k.checkMounted(service, places); err != nil {
+		return err
 	}
 	if err := plan.CanSwap(c, k.Host, places); err != nil {
 		return err
@@ -189,8 +192,25 @@ func (k *Runner) checkSwap(ctx context.Context, service string, places []state.M
 	return err
 }
 
+// checkMounted returns an error unless the service gets its data from the places on this host.
+// A deploy can change that during a restore. So can a move or a failover, if the backup belongs
+// to another service.
+func (k swapper) checkMounted(service string, places []state.Mount) error {
+	c, _ := k.Cluster.Current()
+	s := c.Spec.Services[service]
+	if home := c.HomeOf(s); home != "" && home != k.Host {
+		return fmt.Errorf("the data of %s has moved to %s; run the restore again", service, home)
+	}
+	for _, m := range places {
+		if !m.Within(s.Container.Mounts) {
+			return fmt.Errorf("%s no longer mounts %s", service, m.Place())
+		}
+	}
+	return nil
+}
+
 // checkUnused fails if a container can write to the places, and names those that only read.
-func (k *Runner) checkUnused(ctx context.Context, places []state.Mount, instances bool) (readers []string, err error) {
+func (k swapper) checkUnused(ctx context.Context, places []state.Mount, instances bool) (readers []string, err error) {
 	writers, readers, err := k.storage.Users(ctx, places, instances)
 	if err == nil && len(writers) > 0 {
 		err = fmt.Errorf("container %s is using the data, so nothing was changed: stop it and try again", writers[0])
@@ -199,7 +219,7 @@ func (k *Runner) checkUnused(ctx context.Context, places []state.Mount, instance
 }
 
 // completeSwap stops the services and swaps the storage.
-func (k *Runner) completeSwap(ctx context.Context, w *work, note swapNote) (string, error) {
+func (k swapper) completeSwap(ctx context.Context, w *work, note swapNote) (string, error) {
 	t, places := w.task, note.swapping()
 	var remarks []string
 	// The marker shows that a swap may have started. From then on only its outcome ends the task.
@@ -207,6 +227,9 @@ func (k *Runner) completeSwap(ctx context.Context, w *work, note swapNote) (stri
 	if _, err := os.Stat(started); errors.Is(err, os.ErrNotExist) {
 		w.progress.Enter("stop")
 		if err := k.vacateStorage(ctx, t, liveMounts(places)); err != nil {
+			return "", err
+		}
+		if err := k.checkMounted(restoredService(t), liveMounts(places)); err != nil {
 			return "", err
 		}
 		readers, err := k.checkUnused(ctx, liveMounts(places), true)
@@ -237,14 +260,39 @@ func (k *Runner) completeSwap(ctx context.Context, w *work, note swapNote) (stri
 	if len(previous) > 0 {
 		note.Detail += "; the previous data is kept in " + strings.Join(previous, ", ")
 	}
-	return note.Detail + noted(append(remarks, result.Notes...)), nil
+	detail := note.Detail + noted(append(remarks, result.Notes...))
+	if err := k.confirmSwap(ctx, t, places); err != nil {
+		return "", fmt.Errorf("the storage was replaced (%s), but its check failed: %w", detail, err)
+	}
+	return detail, nil
+}
+
+// confirmSwap checks that a container that mounts the places as the service does gets the
+// restored data. A swap within a live directory has already gone through such a mount.
+func (k swapper) confirmSwap(ctx context.Context, t state.Task, places []swapPlace) error {
+	if err := k.checkMounted(restoredService(t), liveMounts(places)); err != nil {
+		return err
+	}
+	var own []swapPlace
+	for n, p := range places {
+		if !p.Swap.Inside {
+			p.Swap.Live = helperDir(n)
+			p.Mounts = []state.Mount{helperMount(p.Live, p.Swap.Live, true)}
+			own = append(own, p)
+		}
+	}
+	if len(own) == 0 {
+		return nil
+	}
+	_, err := k.swapTool(ctx, t.ID, volumetool.OpConfirm, own...)
+	return err
 }
 
 // swapRetryDelay is the pause before repeating a swap whose outcome is unknown.
 const swapRetryDelay = 5 * time.Second
 
 // exchange repeats the swap until the storage is known to be entirely new or entirely old.
-func (k *Runner) exchange(ctx context.Context, t state.Task, places []swapPlace) (result volumetool.Result, err error) {
+func (k swapper) exchange(ctx context.Context, t state.Task, places []swapPlace) (result volumetool.Result, err error) {
 	for {
 		for _, p := range places {
 			if err == nil && p.Swap.Absent && p.Live.Type == "volume" {
@@ -273,7 +321,7 @@ const stopAllowance = 10 * time.Minute
 
 // vacateStorage lets running jobs finish, stops the services that mount the storage, and waits
 // until none of their instances remain.
-func (k *Runner) vacateStorage(ctx context.Context, t state.Task, storage []state.Mount) error {
+func (k swapper) vacateStorage(ctx context.Context, t state.Task, storage []state.Mount) error {
 	began := time.Now()
 	for {
 		c, changed := k.Cluster.Current()

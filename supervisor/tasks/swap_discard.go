@@ -15,7 +15,7 @@ import (
 )
 
 // discardSwap removes the staged storage that holds no previous data, and then the note.
-func (k *Runner) discardSwap(ctx context.Context, task string, note swapNote) error {
+func (k swapper) discardSwap(ctx context.Context, task string, note swapNote) error {
 	if !k.removeScratches(ctx, task) {
 		return errors.New("cannot remove the containers of an interrupted restore")
 	}
@@ -32,7 +32,7 @@ func (k *Runner) discardSwap(ctx context.Context, task string, note swapNote) er
 	return nil
 }
 
-func (k *Runner) discardPlace(ctx context.Context, task string, p swapPlace) error {
+func (k swapper) discardPlace(ctx context.Context, task string, p swapPlace) error {
 	if len(p.Mounts) > 0 {
 		result, err := k.swapTool(ctx, task, volumetool.OpDiscard, p)
 		// Docker reports a missing directory only as text. It took the staged data with it.
@@ -83,7 +83,7 @@ func (k *Runner) discardEnded(ctx context.Context, c state.Cluster) (pending, fa
 		}
 		note, err := readSwapNote(name)
 		if err == nil {
-			err = k.discardSwap(ctx, id, note)
+			err = swapper{k.hostTools}.discardSwap(ctx, id, note)
 		}
 		if err != nil && ctx.Err() == nil {
 			failed = true

@@ -13,9 +13,9 @@ import (
 
 // stager creates the new storage for one place of a swap.
 type stager struct {
-	runner *Runner
-	task   string
-	place  *swapPlace
+	swapper swapper
+	task    string
+	place   *swapPlace
 	// dir is the place's directory in helper containers.
 	dir string
 	// save records the place on disk.
@@ -27,11 +27,11 @@ func (s stager) suffix() string { return "_before_" + s.place.Swap.Tag }
 // volume stages a volume next to the live one in Docker's directory.
 func (s stager) volume(ctx context.Context) error {
 	p := s.place
-	live, exists, err := s.runner.storage.VolumePath(ctx, p.Live.Source)
+	live, exists, err := s.swapper.storage.VolumePath(ctx, p.Live.Source)
 	if err != nil {
 		return err
 	}
-	v := s.runner.declaredVolume(p.Live.Source)
+	v := s.swapper.declaredVolume(p.Live.Source)
 	if !exists && v.External {
 		return fmt.Errorf("it is external and does not exist on this host: run docker volume create %s", v.Name)
 	}
@@ -44,7 +44,7 @@ func (s stager) volume(ctx context.Context) error {
 	absent := !exists && (v.Driver == "" || v.Driver == "local") && len(v.Options) == 0
 	parent := path.Dir(path.Dir(staged))
 	if !absent && (live == "" || path.Dir(path.Dir(live)) != parent) {
-		if err := s.runner.createLive(ctx, p.Live.Source); err != nil {
+		if err := s.swapper.createLive(ctx, p.Live.Source); err != nil {
 			return err
 		}
 		s.inside()
@@ -56,7 +56,7 @@ func (s stager) volume(ctx context.Context) error {
 		return err
 	}
 	s.inside()
-	return s.runner.createLive(ctx, p.Live.Source)
+	return s.swapper.createLive(ctx, p.Live.Source)
 }
 
 var notInVolumeNames = regexp.MustCompile(`[^a-zA-Z0-9_.-]+`)
@@ -85,7 +85,7 @@ func (s stager) directory(ctx context.Context) error {
 
 // newVolume creates the staged volume and returns its directory.
 func (s stager) newVolume(ctx context.Context, name string) (dir string, err error) {
-	if _, exists, err := s.runner.storage.VolumePath(ctx, name); err != nil {
+	if _, exists, err := s.swapper.storage.VolumePath(ctx, name); err != nil {
 		return "", err
 	} else if exists {
 		return "", fmt.Errorf("volume %s already exists", name)
@@ -94,10 +94,10 @@ func (s stager) newVolume(ctx context.Context, name string) (dir string, err err
 	if err := s.save(); err != nil {
 		return "", err
 	}
-	if err := s.runner.storage.CreateVolume(ctx, state.Volume{Name: name}, ""); err != nil {
+	if err := s.swapper.storage.CreateVolume(ctx, state.Volume{Name: name}, ""); err != nil {
 		return "", err
 	}
-	dir, _, err = s.runner.storage.VolumePath(ctx, name)
+	dir, _, err = s.swapper.storage.VolumePath(ctx, name)
 	return dir, err
 }
 
@@ -106,7 +106,7 @@ func (s stager) probe(ctx context.Context) error {
 	if err := s.save(); err != nil {
 		return err
 	}
-	result, err := s.runner.swapTool(ctx, s.task, volumetool.OpStage, *s.place)
+	result, err := s.swapper.swapTool(ctx, s.task, volumetool.OpStage, *s.place)
 	if err != nil {
 		return err
 	}
@@ -123,7 +123,7 @@ func (s stager) inside() {
 
 // stage creates empty storage for the places. Each step is recorded before it is taken, so that
 // discardSwap finds all of it.
-func (k *Runner) stage(ctx context.Context, t state.Task, places []state.Mount) (note swapNote, err error) {
+func (k swapper) stage(ctx context.Context, t state.Task, places []state.Mount) (note swapNote, err error) {
 	note.Places = make([]swapPlace, 0, len(places))
 	for n, m := range places {
 		note.Places = append(note.Places, swapPlace{Live: m, Swap: volumetool.Swap{Tag: t.Began.UTC().Format("20060102-150405")}})
@@ -144,14 +144,14 @@ func (k *Runner) stage(ctx context.Context, t state.Task, places []state.Mount) 
 }
 
 // createLive creates a missing volume as the compose file defines it.
-func (k *Runner) createLive(ctx context.Context, name string) error {
+func (k swapper) createLive(ctx context.Context, name string) error {
 	if _, exists, err := k.storage.VolumePath(ctx, name); err != nil || exists {
 		return err
 	}
 	return k.storage.CreateVolume(ctx, k.declaredVolume(name), "")
 }
 
-func (k *Runner) declaredVolume(name string) state.Volume {
+func (k swapper) declaredVolume(name string) state.Volume {
 	c, _ := k.Cluster.Current()
 	for _, v := range c.Spec.Volumes {
 		if v.Name == name {

@@ -137,7 +137,7 @@ func (b *Balancer) put(cfg lbconfig.Config) lbconfig.Outcome {
 }
 
 func sameServers(a, b lbconfig.Site) bool {
-	return a.Service == b.Service && slices.Equal(a.Servers, b.Servers)
+	return a.Service == b.Service && slices.Equal(a.Servers, b.Servers) && slices.Equal(a.Leaving, b.Leaving)
 }
 
 func site(c lbconfig.Config, service string) (lbconfig.Site, bool) {

@@ -136,6 +136,7 @@ func (e *Engine) create(ctx context.Context, l agent.Launch) (id string, err err
 			},
 			behave: e.o.Behave(l), checked: l.Spec.Healthcheck != nil,
 		}
+		k.IPs, k.Balanced = []string{k.IP}, l.Balanced
 		if l.ContainerPort != 0 {
 			k.Address = net.JoinHostPort(l.HostIP, strconv.Itoa(l.HostPort))
 		}
@@ -305,6 +306,7 @@ func (e *Engine) Limit(ctx context.Context, id string, to state.Resources) (c ag
 		}
 		k.CPULimit, k.MemoryLimit = to.CPULimit, to.MemoryLimit
 		c = k.Container
+		e.o.Watch(Deed{Kind: Resized, At: time.Now(), Container: c, By: ByLimit})
 		return nil
 	})
 	return c, err

@@ -113,6 +113,8 @@ const (
 	ByUndo   Doer = "undo"
 	// ByPark is an agent parking or unparking.
 	ByPark Doer = "park"
+	// ByLimit is an agent changing limits.
+	ByLimit Doer = "limit"
 )
 
 // DeedKind is the type of a Deed.
@@ -128,6 +130,8 @@ const (
 	Paused   DeedKind = "paused"
 	Unpaused DeedKind = "unpaused"
 	Removed  DeedKind = "removed"
+	// Resized means that the limits were changed. The deed has the new limits.
+	Resized DeedKind = "resized"
 	// Trespass means that an agent tried to act on a container that is not its
 	// own.
 	Trespass DeedKind = "trespass"

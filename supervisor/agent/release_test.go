@@ -1,0 +1,60 @@
+package agent_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/agent/agenttest"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// release activates a changed copy of the shop as a release.
+func (r *rig) release(change func(map[string]state.Service)) {
+	r.t.Helper()
+	c, _ := r.state.Current()
+	spec := shop()
+	change(spec.Services)
+	spec.Hash = c.Spec.Hash + "+"
+	r.state.must(r.t, state.SetSpec{Spec: spec, Base: c.Spec.Revision, By: "a test"})
+}
+
+func TestInstanceOfTheGoodRevisionStartsDuringRelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, agenttest.Options{}, agenttest.BalancerOptions{})
+		defer r.end()
+		r.start()
+		r.release(func(all map[string]state.Service) {
+			web := all["web"]
+			web.Hash, web.Container.Image = "w2", "web:2"
+			all["web"] = web
+		})
+		r.state.must(t, state.Place{Service: "web", Slot: 1, Host: "a", Revision: "w1", Fallback: true})
+		r.until(5*time.Second, "ready", func() bool { c, _ := r.state.Current(); return c.Working("web") == 1 })
+		if own := r.engine.Own(); len(own) != 1 || own[0].Revision != "w1" {
+			t.Errorf("the containers are %+v", own)
+		}
+	})
+}
+
+func TestRunWhoseJobChangedBeforeItsLaunchIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, agenttest.Options{}, agenttest.BalancerOptions{})
+		defer r.end()
+		report := func(hash string) func(map[string]state.Service) {
+			return func(all map[string]state.Service) {
+				all["report"] = state.Service{Name: "report", Hash: hash, Replicas: 1, Job: &state.Job{Attempts: 1, Schedule: "0 4 * * *"}}
+			}
+		}
+		r.release(report("r1"))
+		r.state.must(t, state.ScheduleJob{Service: "report", Schedule: "0 4 * * *"}, state.RunJob{Service: "report", By: "a test"})
+		id := r.place("report", 1)
+		r.release(report("r2"))
+		r.start()
+		r.until(5*time.Second, "removed", func() bool { return r.phase(id) == "" })
+		c, _ := r.state.Current()
+		if run, _ := c.Jobs.Get("report"); run.State != "" || run.Failures != 0 {
+			t.Errorf("the run is no longer due: %+v", run)
+		}
+	})
+}
