@@ -75,7 +75,8 @@ type ReleaseBackend interface {
 	// starts it as a canary.
 	Deploy(ctx context.Context, d Deploy) (exchange.Deployment, error)
 	// Reachable returns an error if a rollback to revision is impossible
-	// because a host lacks one of its images and cannot get it.
+	// because a host lacks one of its images and cannot get it, or because
+	// the image of a database cannot open its data.
 	Reachable(ctx context.Context, revision uint64) error
 	// HaveImages ensures that every host that may run the services has their
 	// images.

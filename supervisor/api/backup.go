@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/internal/symptoms"
+	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -21,6 +22,10 @@ type Backups struct {
 	Services []BackupStatus `json:"services"`
 	// Backups lists all recorded backups, newest first.
 	Backups []Backup `json:"backups"`
+	// Expired maps a service to the backups and base backups that Revision, the
+	// active one, does not retain.
+	Expired  map[string][]state.Expiry `json:"expired,omitempty"`
+	Revision uint64                    `json:"revision,omitempty"`
 }
 
 // Backup is one backup.
@@ -30,6 +35,8 @@ type Backup struct {
 	// has passed a restore test.
 	Partial    bool `json:"partial,omitzero"`
 	Restorable bool `json:"restorable"`
+	// SharedWith lists the other services whose data a restore in place also replaces.
+	SharedWith []string `json:"shared_with,omitempty"`
 }
 
 // BackupStatus is the backup status of one service.
@@ -63,11 +70,13 @@ type BackupStatus struct {
 	Problem string `json:"problem,omitempty"`
 	// PruningHeldBy is the ID of the oldest backup with an unacknowledged drop.
 	PruningHeldBy string `json:"pruning_held_by,omitempty"`
+	// Removing counts the base backups whose files are being removed.
+	Removing int `json:"removing,omitempty"`
 	// Continuous is omitted if the service has no continuous backup.
 	Continuous *ContinuousBackup `json:"continuous,omitempty"`
 }
 
-// BackupAcknowledgment is the body of POST /v1/backups/{id}/acknowledge.
+// BackupAcknowledgment is the body of POST /v1/backups/{id}/acknowledge and /v1/backups/reconcile.
 type BackupAcknowledgment struct {
 	By string `json:"by,omitempty"`
 }
@@ -83,6 +92,9 @@ type TaskAnswer struct {
 	Progress *TaskProgress     `json:"progress,omitempty"`
 	// Record is the backup that the task created.
 	Record *Backup `json:"record,omitempty"`
+	// Restored lists the services whose data a successful restore has replaced. The restore
+	// is complete for their clients only once they are ready again.
+	Restored []string `json:"restored,omitempty"`
 }
 
 // BackupNow is the body of POST /v1/backups.
@@ -105,7 +117,7 @@ type BackupUse struct {
 }
 
 func (v view) backupOf(r state.BackupRecord) Backup {
-	return Backup{BackupRecord: r, Partial: len(r.Missing) > 0, Restorable: r.Restorable()}
+	return Backup{BackupRecord: r, Partial: len(r.Missing) > 0, Restorable: r.Restorable(), SharedWith: plan.RestoredWith(v.Cluster, r.Service)}
 }
 
 func streak(s state.Streak) *Failures {
@@ -120,9 +132,11 @@ func streak(s state.Streak) *Failures {
 func (v view) backupStatus(name string) *BackupStatus {
 	b := v.Spec.BackupOf(name)
 	line, _ := v.BackupLines.Get(name)
+	archive, _ := v.Archives.Get(name)
 	out := &BackupStatus{
 		Service: name, Next: line.Next, NextDrill: line.VerifyNext, Runs: line.Runs, Failed: line.Failed,
-		Failures: streak(line.Backup), DrillFailures: streak(line.Drill), PruneFailures: streak(line.Prune),
+		Failures: streak(line.Backup), DrillFailures: streak(line.Drill),
+		PruneFailures: cmp.Or(streak(line.Prune), streak(archive.Prune)), Removing: removing(archive),
 	}
 	for r := range v.BackupsOf(name) {
 		out.Count++
@@ -197,7 +211,7 @@ func (v view) externalBackups() (all []BackupStatus) {
 func (s *server) backups(r *http.Request) (any, error) {
 	v := s.view()
 	only := r.URL.Query().Get("service")
-	body := Backups{At: v.now, Services: []BackupStatus{}, Backups: []Backup{}}
+	body := Backups{At: v.now, Services: []BackupStatus{}, Backups: []Backup{}, Expired: map[string][]state.Expiry{}, Revision: v.Spec.Revision}
 	for _, name := range v.backupNames() {
 		if only != "" && name != only {
 			continue
@@ -207,6 +221,9 @@ func (s *server) backups(r *http.Request) (any, error) {
 			continue
 		}
 		body.Services = append(body.Services, *st)
+		if expired := v.Expired(name, v.now); len(expired) > 0 {
+			body.Expired[name] = expired
+		}
 		for b := range v.BackupsOf(name) {
 			body.Backups = append(body.Backups, v.backupOf(b))
 		}
@@ -271,7 +288,7 @@ func (s *server) order(r *http.Request, o TaskOrder) (any, error) {
 func (s *server) taskAnswer(ctx context.Context, id string) (TaskAnswer, bool) {
 	v := s.view()
 	if r, ok := v.TaskResultOf(id); ok {
-		a := TaskAnswer{Ended: true, Task: r.Task, Result: &r}
+		a := TaskAnswer{Ended: true, Task: r.Task, Result: &r, Restored: plan.RestoredBy(v.Cluster, r)}
 		if b, ok := v.FindBackup(r.Backup); ok && r.Error == "" {
 			made := v.backupOf(b)
 			a.Record = &made
@@ -390,6 +407,9 @@ type Relocation struct {
 	Empty bool `json:"empty,omitempty"`
 	// Trust lets a recovery use backups whose checksums the cluster has not recorded.
 	Trust bool `json:"trust,omitempty"`
+	// Join lets a move switch to the destination's copy of shared storage. The service's own
+	// copy is stored alongside it.
+	Join bool `json:"join,omitempty"`
 }
 
 // relocate returns a handler that moves or recovers a service's data to another
@@ -400,7 +420,7 @@ func (s *server) relocate(kind state.TaskKind) func(*http.Request) (any, error) 
 		if err := readBody(r, &body); err != nil {
 			return nil, err
 		}
-		how := state.RestoreOptions{Empty: body.Empty, Trust: body.Trust}
+		how := state.RestoreOptions{Empty: body.Empty, Trust: body.Trust, Join: body.Join}
 		return s.order(r, TaskOrder{Kind: kind, Service: r.PathValue("name"), To: body.Host, Backup: body.Backup, RestoreOptions: how, By: body.By})
 	}
 }

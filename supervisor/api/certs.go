@@ -132,20 +132,30 @@ func (v view) certs() Certs {
 
 func (v view) cert(h state.SecureHost) Cert {
 	out := Cert{Name: h.Name, Service: h.Service, TLS: h.Mode, State: CertNone}
-	c, has := symptoms.Certificate(v.Cluster, h)
+	c, has := v.CertificateOf(h)
 	if has {
 		out.Issuer, out.Names, out.Fingerprint = c.Issuer, c.Names, c.Fingerprint
-		out.NotBefore, out.NotAfter, out.RenewAt, out.Imported = c.NotBefore, c.NotAfter, c.RenewAt, c.CA == ""
+		out.NotBefore, out.NotAfter, out.Imported = c.NotBefore, c.NotAfter, c.CA == ""
 		out.State = symptoms.CertState(c, v.now)
+	}
+	if !h.Ordered() {
+		// Any order or planned renewal is left from an earlier tls: auto.
+		if !has {
+			out.Waits = "import a certificate: supervisord certs import " + h.Name
+		}
+		return out
+	}
+	if has {
+		out.RenewAt = c.RenewalDue()
 	}
 	o, _ := v.CertOrders.Get(h.Name)
 	out.LastAttempt, out.Host, out.Failures = o.Began, o.Host, o.Failures
 	out.Error, out.FailedChallenge, out.FailedAt = o.Error, o.Challenge, o.At
 	out.Ordering = !o.Began.IsZero() && o.Ended.IsZero()
-	if h.Ordered() && !out.Imported && v.Spec.TLS != nil {
+	if v.Spec.TLS != nil {
 		out.NextAttempt = o.Next
-		if has && c.RenewAt.After(o.Next) {
-			out.NextAttempt = c.RenewAt
+		if out.RenewAt.After(o.Next) {
+			out.NextAttempt = out.RenewAt
 		}
 		if o.Demanded {
 			out.NextAttempt = v.now
@@ -153,9 +163,6 @@ func (v view) cert(h state.SecureHost) Cert {
 		if left, again := v.CertOrdersLeft(h.Name, v.now); left == 0 && !out.Ordering && again.After(out.NextAttempt) {
 			out.NextAttempt, out.Waits = again, "the daily order limit has been reached"
 		}
-	}
-	if !h.Ordered() && !has {
-		out.Waits = "import a certificate: supervisord certs import " + h.Name
 	}
 	return out
 }

@@ -29,6 +29,26 @@ func TestCertificatesEndpoint(t *testing.T) {
 	}
 }
 
+func TestCertificatesAfterAChangeOfMode(t *testing.T) {
+	b := certified()
+	c, _ := b.Current()
+	c.Spec.Services["shop"].Ingress.TLS, c.Spec.Services["office"].Ingress.TLS = "manual", "auto"
+	byName := map[string]api.Cert{}
+	for _, cert := range api.CertsOf(c, b.Now()).Certs {
+		byName[cert.Name] = cert
+	}
+	own := byName["own.example.com"]
+	if want := own.NotBefore.Add(own.NotAfter.Sub(own.NotBefore) / 3 * 2); !own.Imported || !own.NextAttempt.Equal(want) || !own.RenewAt.Equal(want) {
+		t.Errorf("imported, then auto: %+v, want an order at %s", own, want)
+	}
+	if old := byName["old.example.com"]; !old.RenewAt.IsZero() || !old.NextAttempt.IsZero() || old.Error != "" || old.Failures != 0 {
+		t.Errorf("ordered, then manual: %+v, want no renewal and no failed order", old)
+	}
+	if _, detail, _ := api.CertsHealth(c, b.Now(), nil); strings.Contains(detail, "unauthorized") {
+		t.Errorf("the health shows an order of a manual hostname: %s", detail)
+	}
+}
+
 func TestResponsesOmitSealedSecrets(t *testing.T) {
 	h := handler(certified())
 	paths := []string{"/v1/certs", "/metrics", "/metrics/cluster"}

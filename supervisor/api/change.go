@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/dbversion"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -160,10 +161,17 @@ func notCommitted(err error) error {
 	if e, ok := errors.AsType[*state.UnconfirmedError](err); ok {
 		return unconfirmed(e)
 	}
+	if e, ok := errors.AsType[*dbversion.Error](err); ok {
+		return versionConflict(e)
+	}
 	if errors.Is(err, state.ErrRefused) {
 		return &Error{Status: http.StatusConflict, Message: reasonOf(err)}
 	}
 	return uncommitted(err)
+}
+
+func versionConflict(e *dbversion.Error) error {
+	return &Error{Status: http.StatusConflict, Message: e.Error(), Hint: "nothing was changed; " + e.Hint()}
 }
 
 func uncommitted(err error) error {

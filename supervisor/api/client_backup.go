@@ -36,6 +36,11 @@ func (c *Client) AcknowledgeDrop(ctx context.Context, id string, a BackupAcknowl
 	return send[BackupStatus](ctx, c, http.MethodPost, "v1/backups/"+url.PathEscape(id)+"/acknowledge", a)
 }
 
+// PruneBackups ends the waits of a service's expired backups. It returns before they are removed.
+func (c *Client) PruneBackups(ctx context.Context, p BackupPrune) (BackupStatus, error) {
+	return send[BackupStatus](ctx, c, http.MethodPost, "v1/backups/prune", p)
+}
+
 // Task returns a task's status, or ErrNotFound if the task is unknown or no
 // longer retained.
 func (c *Client) Task(ctx context.Context, id string) (TaskAnswer, error) {

@@ -1,12 +1,15 @@
 package api
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/dbversion"
+	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/wording"
 )
@@ -49,6 +52,8 @@ type Rollback struct {
 	By       string `json:"by,omitempty"`
 	// Confirm confirms a change of storage or project, which is rejected otherwise.
 	Confirm *state.Confirmation `json:"confirm,omitempty"`
+	// NoVersionCheck allows a database image that seems unable to open its data.
+	NoVersionCheck bool `json:"no_version_check,omitempty"`
 }
 
 // Releases is the response to GET /v1/revisions, sorted newest first.
@@ -80,9 +85,35 @@ type Release struct {
 	// Services lists the services that the release adds, removes, changes or runs again.
 	// It is set only for the active revision.
 	Services []string `json:"services,omitzero"`
+	// Progress lists the stage of each service that the release is updating. It is set only
+	// while the release is open.
+	Progress []ReleaseProgress `json:"progress,omitempty"`
 	// Text is the compose file. It is set only in the response to GET
 	// /v1/revisions/{n}.
 	Text string `json:"text,omitempty"`
+	// Data is what a rollback with data to this revision restores. Like Text, it is set only
+	// in the response for one revision.
+	Data *ReleaseData `json:"data,omitempty"`
+}
+
+// ReleaseData holds the backups that were taken when a revision was replaced.
+type ReleaseData struct {
+	// Backups are in the order in which to restore them.
+	Backups []Backup `json:"backups,omitempty"`
+	// Obstacle is the reason if the revision's data cannot be restored.
+	Obstacle string `json:"obstacle,omitempty"`
+}
+
+func (v view) releaseData(r state.Release) *ReleaseData {
+	data := &ReleaseData{}
+	backups, err := plan.RollbackBackups(v.Cluster, r)
+	if refusal, ok := errors.AsType[*plan.Refusal](err); ok {
+		data.Obstacle = refusal.Message + "; " + refusal.Hint
+	}
+	for _, b := range backups {
+		data.Backups = append(data.Backups, v.backupOf(b))
+	}
+	return data
 }
 
 func (v view) release(r state.Release) Release {
@@ -91,7 +122,7 @@ func (v view) release(r state.Release) Release {
 		Back: r.Back, InForce: r.Revision == v.Spec.Revision, Images: map[string]string{},
 	}
 	if out.InForce {
-		out.Services = releaseServices(v.Cluster)
+		out.Services, out.Progress = releaseServices(v.Cluster), v.releaseProgress()
 	}
 	if before, ok := v.Releases.Get(state.ReleaseKey(r.Revision - 1)); ok || r.Revision == 1 {
 		out.Summary = wording.Revision(before.Spec, r.Spec)
@@ -138,7 +169,7 @@ func (s *server) oneRelease(r *http.Request) (any, error) {
 		return nil, noRevision(text)
 	}
 	out := v.release(found)
-	out.Text = found.Spec.Source
+	out.Text, out.Data = found.Spec.Source, v.releaseData(found)
 	return out, nil
 }
 
@@ -160,6 +191,7 @@ func (s *server) deploy(r *http.Request) (any, error) {
 	v := s.view()
 	found, _ := v.Releases.Get(state.ReleaseKey(done.Revision))
 	d := Deployed{Release: v.release(found), Unchanged: done.Revision == c.Spec.Revision, Warnings: done.Warnings, LastEvent: c.LastEvent}
+	d.Warnings = append(d.Warnings, v.RetentionWarnings(c.Spec, v.now)...)
 	if d.Rescaled = state.Rescaled(c.Spec, found.Spec); d.Unchanged {
 		d.Rescaled = nil
 	}
@@ -189,10 +221,14 @@ func (s *server) rollback(r *http.Request) (any, error) {
 	}
 	s.Log.InfoContext(r.Context(), "rollback requested", "to", to, "by", body.By)
 	target, _ := c.Releases.Get(state.ReleaseKey(to))
+	if err := c.CheckGroups(target.Spec); err != nil {
+		return nil, &Error{Status: http.StatusConflict, Message: err.Error()}
+	}
 	if e := c.CheckChange(target.Spec, body.Confirm); e != nil {
 		return nil, unconfirmed(e)
 	}
-	if err := s.backend.Reachable(r.Context(), to); err != nil {
+	err := s.backend.Reachable(r.Context(), to)
+	if _, version := errors.AsType[*dbversion.Error](err); err != nil && !(version && body.NoVersionCheck) {
 		return nil, notCommitted(err)
 	}
 	if err := s.propose(r, state.RollBack{Revision: c.Spec.Revision, To: to, By: body.By, Confirm: body.Confirm}); err != nil {
@@ -203,7 +239,7 @@ func (s *server) rollback(r *http.Request) (any, error) {
 	change := state.ChangedInputs(c.Spec, target.Spec)
 	return Deployed{
 		Release: v.release(found), LastEvent: c.LastEvent, Variables: change.Variables, Files: change.Files,
-		Warnings: rollbackWarnings(c.Spec, target.Spec),
+		Warnings: append(rollbackWarnings(c.Spec, target.Spec), v.RetentionWarnings(c.Spec, v.now)...),
 	}, nil
 }
 

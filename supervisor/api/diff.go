@@ -2,10 +2,12 @@ package api
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
 
+	"github.com/supervisord/supervisord/supervisor/internal/dbversion"
 	"github.com/supervisord/supervisord/supervisor/internal/diff"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -48,7 +50,9 @@ func (s *server) dryRun(r *http.Request) (any, error) {
 	}
 	c, _ := s.backend.Current()
 	spec, warnings, err := s.backend.Preview(r.Context(), c, body)
-	if err != nil {
+	if e, ok := errors.AsType[*dbversion.Error](err); ok {
+		return nil, versionConflict(e)
+	} else if err != nil {
 		return nil, err
 	}
 	d, err := diff.Deploy(c, spec, body.Confirm)

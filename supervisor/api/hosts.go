@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -72,6 +73,11 @@ func (v view) host(h state.Host) Host {
 	for home := range v.Homes.Values() {
 		if home.Host == h.Name {
 			out.Data = append(out.Data, home.Service)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(v.Spec.Services)) {
+		if s := v.Spec.Services[name]; !s.HasHome() && v.HostFor(s) == h.Name {
+			out.Readers = append(out.Readers, name)
 		}
 	}
 	if skew := v.local.Skew[h.Name]; skew.Abs() > state.MaxSkew {

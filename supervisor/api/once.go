@@ -40,13 +40,13 @@ func hostForOnce(c state.Cluster, o session.Once, local string) (string, error) 
 	conflict := func(hint, format string, args ...any) (string, error) {
 		return "", &Error{Status: http.StatusConflict, Message: fmt.Sprintf(format, args...), Hint: hint}
 	}
-	home := c.HomeOf(s)
+	home := c.HostFor(s)
 	switch {
 	case !known:
 		return "", &Error{Status: http.StatusNotFound, Message: fmt.Sprintf("service %q not found", o.Service), Hint: "run supervisord status to list the services"}
 	case len(o.Command.Argv) == 0:
 		return "", invalid("a one-off container requires a command")
-	case s.HasHome() && home == "":
+	case s.HasHome() && c.HomeOf(s) == "":
 		return conflict("wait until its first instance has started", "%s has no data yet", s.Name)
 	case home != "" && o.Host != "" && o.Host != home:
 		return conflict("omit --on", "the data of %s is on %s", s.Name, home)

@@ -3,9 +3,30 @@ package api
 import (
 	"reflect"
 	"slices"
+	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
 )
+
+// ReleaseProgress is the status of one service in an open release.
+type ReleaseProgress struct {
+	Service string `json:"service"`
+	// Stage is "backups", "jobs", "dependencies", "replacement", "monitoring" or "verdict". It
+	// is omitted until all hosts run a version that records it.
+	Stage state.Stage `json:"stage,omitempty"`
+	// Since is when the service's update last advanced.
+	Since time.Time `json:"since,omitzero"`
+	// Waiting is what the service is waiting for, if anything.
+	Waiting string `json:"waiting,omitempty"`
+}
+
+func (v view) releaseProgress() (all []ReleaseProgress) {
+	for _, name := range v.Rollout.Services {
+		p, _ := v.Progress.Get(name)
+		all = append(all, ReleaseProgress{Service: name, Stage: p.Stage, Since: p.Since, Waiting: v.local.Pending[name]})
+	}
+	return all
+}
 
 // releaseServices returns the sorted names of the services that the active release adds,
 // removes, changes or runs again.

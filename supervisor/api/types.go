@@ -174,6 +174,8 @@ type Host struct {
 	Public bool `json:"public,omitempty"`
 	// Data lists the services whose data is stored on the host.
 	Data []string `json:"data,omitempty"`
+	// Readers lists the services that must run on the host because they read that data.
+	Readers []string `json:"readers,omitempty"`
 	// ClockAhead is the host's clock skew from cluster time in seconds,
 	// negative if the host is behind. It is set only if the skew exceeds a few
 	// seconds.

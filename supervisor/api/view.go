@@ -112,8 +112,8 @@ func (v view) service(name string) Service {
 	}
 	out.CPU, out.Memory = v.meanUsage(name)
 	out.Backup = v.backupStatus(name)
-	out.Exposure, out.Recovery = v.Spec.ExposureOf(name), v.recovery(name)
-	out.Unprotected = v.Spec.Unprotected(name)
+	out.Exposure, out.Recovery = v.ExposureOf(name), v.recovery(name)
+	out.Unprotected = v.Unprotected(name)
 	s.Name = name
 	v.summarize(&out, s)
 	return out

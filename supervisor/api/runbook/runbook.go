@@ -5,10 +5,6 @@ package runbook
 import (
 	"html/template"
 	"net/http"
-	"regexp"
-	"strings"
-
-	"github.com/supervisord/supervisord/docs"
 )
 
 // Path is the URL path of the runbook index. Each problem's runbook is under
@@ -18,7 +14,7 @@ const Path = "/runbooks"
 // Names returns the names of all runbooks in document order.
 func Names() []string {
 	var all []string
-	for _, b := range books() {
+	for _, b := range books("") {
 		all = append(all, b.Name)
 	}
 	return all
@@ -27,10 +23,10 @@ func Names() []string {
 // Register adds the runbook pages to mux.
 func Register(mux *http.ServeMux) {
 	mux.HandleFunc("GET "+Path, func(w http.ResponseWriter, _ *http.Request) {
-		show(w, http.StatusOK, view{Title: "Runbooks", Root: "runbooks", Books: books()})
+		show(w, http.StatusOK, view{Title: "Runbooks", Root: "runbooks", Books: books("#")})
 	})
 	mux.HandleFunc("GET "+Path+"/{name}", func(w http.ResponseWriter, r *http.Request) {
-		for _, b := range books() {
+		for _, b := range books("") {
 			if b.Name == r.PathValue("name") {
 				show(w, http.StatusOK, view{Title: b.Name, Root: "../runbooks", Books: []book{b}, Alone: true})
 				return
@@ -57,20 +53,29 @@ var page = template.Must(template.New("page").Parse(`<!doctype html>
 :root { color-scheme: light dark; font: 16px/1.5 system-ui, sans-serif }
 body { max-width: 46rem; margin: 2rem auto; padding: 0 1rem }
 code { font-size: .9em; overflow-wrap: anywhere }
+nav { display: flex; flex-wrap: wrap; gap: 0 1rem }
 pre { padding: .75rem; border: 1px solid #8886; border-radius: .3rem; overflow-x: auto }
 </style>
 {{if .Alone}}<p><a href="{{.Root}}">All runbooks</a></p>{{end}}
 {{if ne (len .Books) 1}}<h1>{{.Title}}</h1>{{end}}
+{{if not .Alone}}<nav>{{range .Books}}<a href="#{{.Name}}">{{.Name}}</a> {{end}}</nav>{{end}}
 {{range .Books}}
 <section id="{{.Name}}">
 {{if $.Alone}}<h1>{{.Name}}</h1>{{else}}<h2><a href="{{$.Root}}/{{.Name}}">{{.Name}}</a></h2>{{end}}
 {{range .Parts}}{{if .Code}}<pre>{{.Code}}</pre>
-{{else if .Items}}<ul>{{range .Items}}<li>{{template "text" .}}</li>{{end}}</ul>
+{{else if .Numbered}}<ol>{{template "items" .Items}}</ol>
+{{else if .Items}}<ul>{{template "items" .Items}}</ul>
 {{else}}<p>{{template "text" .Text}}</p>
 {{end}}{{end}}</section>
 {{end}}
 </html>
-{{define "text"}}{{range .}}{{if .Code}}<code>{{.Text}}</code>{{else}}{{.Text}}{{end}}{{end}}{{end}}`))
+{{define "items"}}{{range .}}<li>{{template "text" .}}</li>{{end}}{{end}}
+{{define "text"}}{{range .}}
+{{- if .Code}}<code>{{.Text}}</code>
+{{- else if .Strong}}<strong>{{.Text}}</strong>
+{{- else if .Link}}<a href="{{.Link}}">{{.Text}}</a>
+{{- else}}{{.Text}}{{end}}
+{{- end}}{{end}}`))
 
 func show(w http.ResponseWriter, status int, v view) {
 	h := w.Header()
@@ -79,69 +84,4 @@ func show(w http.ResponseWriter, status int, v view) {
 	w.WriteHeader(status)
 	// The client may have disconnected; there is nowhere to report the error.
 	_ = page.Execute(w, v)
-}
-
-// book is one runbook.
-type book struct {
-	Name  string
-	Parts []part
-}
-
-// part is a paragraph, a list or a code block.
-type part struct {
-	Text  []span
-	Items [][]span
-	Code  string
-}
-
-// span is a piece of a paragraph.
-type span struct {
-	Text string
-	Code bool
-}
-
-// books parses the runbook text.
-func books() []book {
-	var all []book
-	for _, section := range strings.Split(docs.Runbooks, "\n## ")[1:] {
-		name, text, _ := strings.Cut(section, "\n")
-		all = append(all, book{name, parts(text)})
-	}
-	return all
-}
-
-func parts(text string) []part {
-	var all []part
-	for n, piece := range strings.Split(text, "```") {
-		if n%2 == 1 {
-			all = append(all, part{Code: strings.TrimSpace(piece)})
-			continue
-		}
-		for _, paragraph := range strings.Split(strings.TrimSpace(piece), "\n\n") {
-			if items, isList := strings.CutPrefix(paragraph, "- "); isList {
-				var list part
-				for _, item := range strings.Split(items, "\n- ") {
-					list.Items = append(list.Items, spans(item))
-				}
-				all = append(all, list)
-			} else if paragraph != "" {
-				all = append(all, part{Text: spans(paragraph)})
-			}
-		}
-	}
-	return all
-}
-
-var quoted = regexp.MustCompile("`[^`]+`")
-
-// spans splits text into inline code and plain text.
-func spans(text string) []span {
-	text = strings.Join(strings.Fields(text), " ")
-	var all []span
-	at := 0
-	for _, found := range quoted.FindAllStringIndex(text, -1) {
-		all = append(all, span{Text: text[at:found[0]]}, span{text[found[0]+1 : found[1]-1], true})
-		at = found[1]
-	}
-	return append(all, span{Text: text[at:]})
 }

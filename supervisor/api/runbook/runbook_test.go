@@ -3,6 +3,7 @@ package runbook_test
 import (
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -31,6 +32,11 @@ func TestRunbooksArePages(t *testing.T) {
 		{"/runbooks", http.StatusOK, []string{`<section id="host_disk">`, `<a href="runbooks/host_disk">`, `<section id="latency">`}},
 		{"/runbooks/host_disk", http.StatusOK, []string{"<h1>host_disk</h1>", "<pre>df -h\ndocker system df", `<a href="../runbooks">`}},
 		{"/runbooks/imbalance", http.StatusOK, []string{"<ul><li>Clients are bound to their instance, by <code>balance: ip_hash</code> or"}},
+		{"/runbooks", http.StatusOK, []string{`<nav><a href="#host_lost">`, `see <a href="#no_leader">no_leader</a>`}},
+		{"/runbooks/raft", http.StatusOK, []string{`see <a href="no_leader">no_leader</a>`}},
+		{"/runbooks/path_mtu", http.StatusOK, []string{"<pre>ping -M do"}},
+		{"/runbooks/name_down", http.StatusOK, []string{"stable address (see <code>docs/service-discovery.md</code>)"}},
+		{"/runbooks/host_lost", http.StatusOK, []string{"<ol><li><strong>Power the host off.</strong>"}},
 		{"/runbooks/%3Cscript%3E", http.StatusNotFound, []string{"Runbook not found"}},
 	} {
 		w := httptest.NewRecorder()
@@ -43,8 +49,12 @@ func TestRunbooksArePages(t *testing.T) {
 				t.Errorf("%s has no %q in:\n%s", c.path, text, w.Body)
 			}
 		}
-		if strings.Contains(w.Body.String(), "`") || strings.Contains(w.Body.String(), "<script") {
-			t.Errorf("%s has text that was not read:\n%s", c.path, w.Body)
+		if found := unrendered.FindString(w.Body.String()); found != "" {
+			t.Errorf("%s has the unrendered or unescaped text %q", c.path, found)
 		}
 	}
 }
+
+// unrendered matches backticks, a script, and the Markdown of links, strong text, a code
+// block's language, headings, tables and lists.
+var unrendered = regexp.MustCompile("`|<script" + `|\]\(|\*\*|<pre>(sh|text|yaml)\n|<p>(#|\||- |\d+\. )`)

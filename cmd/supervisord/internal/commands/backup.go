@@ -20,22 +20,24 @@ func Backup(e cli.Env) *cobra.Command {
 		Args:  cli.Subcommand,
 		RunE:  e.NeedsSubcommand,
 	}
-	c.AddCommand(now(e), list(e), verify(e), restore(e), key(e), acknowledgeDrop(e))
+	c.AddCommand(now(e), list(e), verify(e), restore(e), key(e), acknowledgeDrop(e), prune(e), reconcileBackups(e))
 	return c
 }
 
+// taskStarter starts the task of a command with one argument.
+type taskStarter func(context.Context, *api.Client, string) (api.TaskAnswer, error)
+
 // task configures c to start a task and follow it until it finishes.
-func task(e cli.Env, c *cobra.Command, begin func(context.Context, *api.Client, string) (api.TaskAnswer, error)) *cobra.Command {
-	return taskThen(e, c, begin, func(context.Context, *api.Client, api.TaskAnswer) error { return nil })
+func task(w *progress.Task, c *cobra.Command, begin taskStarter) *cobra.Command {
+	return taskThen(w, c, begin, func(context.Context, *api.Client, api.TaskAnswer) error { return nil })
 }
 
 // taskThen is like task but calls then after the task finishes, unless --detach
 // or --json is set.
-func taskThen(e cli.Env, c *cobra.Command, begin func(context.Context, *api.Client, string) (api.TaskAnswer, error), then func(context.Context, *api.Client, api.TaskAnswer) error) *cobra.Command {
-	w := &progress.Task{Env: e}
+func taskThen(w *progress.Task, c *cobra.Command, begin taskStarter, then func(context.Context, *api.Client, api.TaskAnswer) error) *cobra.Command {
 	w.Register(c)
 	c.RunE = func(cmd *cobra.Command, args []string) error {
-		return e.WithClient(func(client *api.Client) error {
+		return w.WithClient(func(client *api.Client) error {
 			begun, err := begin(cmd.Context(), client, args[0])
 			if err != nil {
 				return err
@@ -56,7 +58,7 @@ func now(e cli.Env) *cobra.Command {
 		Args:              cli.Want("SERVICE"),
 		ValidArgsFunction: cli.Names(e, cli.Services),
 	}
-	return task(e, c, func(ctx context.Context, client *api.Client, service string) (api.TaskAnswer, error) {
+	return task(&progress.Task{Env: e}, c, func(ctx context.Context, client *api.Client, service string) (api.TaskAnswer, error) {
 		begun, err := client.BackUp(ctx, api.BackupNow{Service: service, By: e.User()})
 		return begun, cli.AboutService(ctx, client, service, err)
 	})
@@ -78,7 +80,7 @@ continuous backup for gaps, and replays it up to that time.`,
 		ValidArgsFunction: cli.Names(e, ids),
 	}
 	c.Flags().StringVar(&at, "at", "", "test a continuous backup up to "+atUsage)
-	return task(e, c, func(ctx context.Context, client *api.Client, id string) (api.TaskAnswer, error) {
+	return task(&progress.Task{Env: e}, c, func(ctx context.Context, client *api.Client, id string) (api.TaskAnswer, error) {
 		if c.Flags().Changed("at") {
 			return verifyPoint(ctx, e, client, id, at)
 		}

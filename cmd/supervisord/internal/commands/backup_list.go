@@ -41,6 +41,7 @@ func printBackups(s console.Screen, a api.Backups) {
 	}
 	for _, b := range a.Services {
 		printContinuous(s, b.Continuous, true)
+		printHeld(s, b.Service, a.Expired[b.Service])
 	}
 }
 

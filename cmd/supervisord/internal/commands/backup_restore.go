@@ -14,14 +14,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
-func restore(e cli.Env) *cobra.Command {
-	var use api.BackupUse
-	var yes bool
-	var at string
-	c := &cobra.Command{
-		Use:   "restore ID",
-		Short: "Restore a backup",
-		Long: `Load a backup into new databases alongside the live ones, check that they are
+const restoreHelp = `Load a backup into new databases alongside the live ones, check that they are
 complete, and then swap them. PostgreSQL, MySQL and MariaDB keep the previous
 databases under other names. Redis does not keep its previous data, and rejects
 writes with a READONLY error while it loads the restored data.
@@ -29,6 +22,7 @@ writes with a READONLY error while it loads the restored data.
 Backups of the files, restic and command engines are restored into new storage.
 The services that mount the old storage then stop briefly while the two are
 swapped. The previous data is kept in a volume or directory named in the result.
+The command fails unless the services become ready again.
 
 --to database:NAME   restore to a new database and leave the live one unchanged
 --to volume:NAME     restore files or a dump command's output to a new volume
@@ -39,7 +33,16 @@ With --at, name a PostgreSQL service that has x-backup.continuous instead of a
 backup. Its server is restored to that time, and its previous data is kept.
 
 A backup from another cluster requires --trust. If the cluster has no record
-of the backup, give its location instead of its ID: TARGET/CLUSTER/SERVICE/ID.`,
+of the backup, give its location instead of its ID: TARGET/CLUSTER/SERVICE/ID.`
+
+func restore(e cli.Env) *cobra.Command {
+	var use api.BackupUse
+	var yes bool
+	var at string
+	c := &cobra.Command{
+		Use:   "restore ID",
+		Short: "Restore a backup",
+		Long:  restoreHelp,
 		Example: `  supervisord backup restore db-20261126-030000-123
   supervisord backup restore db-20261126-030000-123 --to database:look --only shop
   supervisord backup restore db --at 2026-11-26T14:03:59Z
@@ -47,7 +50,9 @@ of the backup, give its location instead of its ID: TARGET/CLUSTER/SERVICE/ID.`,
 		Args:              cli.Want("ID"),
 		ValidArgsFunction: cli.Names(e, ids),
 	}
-	task(e, c, func(ctx context.Context, client *api.Client, name string) (api.TaskAnswer, error) {
+	w := &progress.Task{Env: e}
+	w.RegisterReadyTimeout(c)
+	task(w, c, func(ctx context.Context, client *api.Client, name string) (api.TaskAnswer, error) {
 		find := func() (string, string, error) { return backupToRestore(ctx, client, name, &use) }
 		if c.Flags().Changed("at") {
 			find = func() (string, string, error) { return pointToRestore(name, at, &use) }

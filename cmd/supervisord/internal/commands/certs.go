@@ -68,8 +68,9 @@ func importOwn(e cli.Env) *cobra.Command {
 		Long: `import installs your own certificate on all hosts for a domain that has tls set
 in the compose file. The key must match the certificate, and the certificate
 must cover the domain, be currently valid, and have a complete chain. Put the
-leaf certificate first in the file, followed by the chain. Imported certificates
-are not renewed automatically; "certs" warns before they expire.`,
+leaf certificate first in the file, followed by the chain. With tls: manual,
+you renew the certificate yourself, and "certs" warns before it expires. With
+tls: auto, an ordered certificate replaces it after two thirds of its lifetime.`,
 		Args:              cli.Want("DOMAIN"),
 		ValidArgsFunction: cli.Names(e, domains),
 	}

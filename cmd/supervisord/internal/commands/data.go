@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/progress"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -34,12 +36,17 @@ func move(e cli.Env) *cobra.Command {
 the service runs. It then stops the service, copies the remaining changes, and
 starts the service on the new host. New connections wait in the meantime. If the
 move fails, the service restarts on the original host. The old copy stays there
-until you remove it.`,
-		Example:           `  supervisord data move db --to web2`,
+until you remove it.
+
+Services that share storage move together. If they are already on different hosts,
+each with a copy of that storage, --join switches the moving services to the copy on
+the destination. Their own files are stored alongside it, as NAME_from_HOST.`,
+		Example: `  supervisord data move db --to web2
+  supervisord data move worker --to web1 --join`,
 		Args:              cli.Want("SERVICE"),
 		ValidArgsFunction: cli.Names(e, cli.Services),
 	}
-	taskThen(e, c, func(ctx context.Context, client *api.Client, service string) (api.TaskAnswer, error) {
+	taskThen(&progress.Task{Env: e}, c, func(ctx context.Context, client *api.Client, service string) (api.TaskAnswer, error) {
 		if to.Host == "" {
 			return api.TaskAnswer{}, cli.Usage(errors.New("--to HOST is required"))
 		}
@@ -47,17 +54,45 @@ until you remove it.`,
 		begun, err := api.Data{Client: client}.Move(ctx, service, to)
 		return begun, cli.AboutService(ctx, client, service, err)
 	}, func(ctx context.Context, client *api.Client, begun api.TaskAnswer) error {
-		return awaitService(ctx, e, client, begun)
+		return errors.Join(awaitService(ctx, e, client, begun), awaitGroup(ctx, e, client, begun.Task))
 	})
 	c.Flags().StringVar(&to.Host, "to", "", "host to move the data to")
+	c.Flags().BoolVar(&to.Join, "join", false, "switch to the destination's copy of shared storage, and keep both copies")
 	return c
+}
+
+// moveTimeout is how long a moved service has to become ready.
+const moveTimeout = 2 * time.Minute
+
+// awaitGroup waits until the other services of a move are ready again.
+func awaitGroup(ctx context.Context, e cli.Env, client *api.Client, t state.Task) error {
+	if len(t.Transfer.With) == 0 {
+		return nil
+	}
+	status, err := client.Status(ctx)
+	if err != nil {
+		return err
+	}
+	var errs []error
+	wait, since := progress.Task{Env: e, ReadyTimeout: moveTimeout}, time.Now()
+	// The move may also include the storage of removed services.
+	for _, s := range status.Services {
+		if slices.Contains(t.Transfer.With, s.Name) {
+			_, err := wait.AwaitReady(ctx, client, s.Name, since)
+			errs = append(errs, err)
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // awaitService waits until a moved service is serving again and prints its
 // downtime.
 func awaitService(ctx context.Context, e cli.Env, client *api.Client, begun api.TaskAnswer) error {
-	const every, within, most = 200 * time.Millisecond, 2 * time.Minute, 1000
-	end := time.Now().Add(within)
+	const every, most = 200 * time.Millisecond, 1000
+	if s, err := client.Service(ctx, begun.Task.Service); err == nil && (s.Desired == 0 || s.Job != nil) {
+		return nil
+	}
+	end := time.Now().Add(moveTimeout)
 	for after := uint64(0); time.Now().Before(end); {
 		all, err := client.EventsAfter(ctx, after, most)
 		if err != nil && !errors.Is(err, api.ErrUnreachable) && !errors.Is(err, api.ErrUnavailable) {

@@ -61,6 +61,7 @@ later, its old data is kept but not used.`,
 		},
 	}
 	f.Register(c)
+	f.RegisterReadyTimeout(c)
 	c.Flags().StringVar(&f.from, "from", "", "recover all services of this lost host")
 	c.Flags().StringVar(&f.on, "on", "", "host to recover on (default: chosen for each service)")
 	c.Flags().StringVar(&f.backup, "backup", "", "ID of the backup (default: the newest one that restores)")
@@ -147,8 +148,9 @@ func (f *recoverFlags) run(ctx context.Context, client *api.Client, args []strin
 		done, err := f.execute(ctx, client, wave)
 		recovered, errs = append(recovered, done...), append(errs, err)
 	}
+	since := time.Now()
 	for _, r := range recovered {
-		errs = append(errs, f.awaitReady(ctx, client, r))
+		errs = append(errs, f.awaitReady(ctx, client, r, since))
 	}
 	return errors.Join(errs...)
 }
@@ -195,6 +197,8 @@ func (f *recoverFlags) selectServices(status api.Status, args []string) ([]api.S
 	case home >= 0 && status.Hosts[home].State != api.HostLost:
 		return nil, cli.Refused(fmt.Sprintf("host %s, which has the data of %s, is not lost", status.Hosts[home].Name, s.Name),
 			fmt.Sprintf("to move the data: supervisord data move %s --to HOST; to restore an earlier state: supervisord backup restore ID", s.Name))
+	case slices.ContainsFunc(status.Hosts, func(h api.Host) bool { return slices.Contains(h.Readers, s.Name) }):
+		return nil, cli.Refused(s.Name+" only reads the storage of other services, and follows when they are recovered", "")
 	case !s.Stateful:
 		return nil, cli.Refused(s.Name+" is stateless and can run on any host", "")
 	default:
@@ -305,33 +309,14 @@ func (f *recoverFlags) start(ctx context.Context, client *api.Client, r *recover
 	return false
 }
 
-// recoveredReadyTimeout is how long the command waits for a recovered service.
-const recoveredReadyTimeout = 5 * time.Minute
-
 // awaitReady waits until a recovered service has a ready instance, if it needs one.
-func (f *recoverFlags) awaitReady(ctx context.Context, client *api.Client, r *recovery) error {
+func (f *recoverFlags) awaitReady(ctx context.Context, client *api.Client, r *recovery, since time.Time) error {
 	if f.Detach {
 		return nil
 	}
-	for end := time.Now().Add(recoveredReadyTimeout); time.Now().Before(end); {
-		s, err := client.Service(ctx, r.service)
-		switch {
-		case errors.Is(err, api.ErrUnreachable), errors.Is(err, api.ErrUnavailable):
-		case err != nil:
-			return fmt.Errorf("wait for %s: %w", r.service, err)
-		case s.Desired == 0 || s.Job != nil || s.Phases.Done > 0:
-			return nil
-		case s.Phases.Ready > 0:
-			if !f.JSON {
-				f.Screen().Printf("%s is ready on %s\n", r.service, r.task.Task.Host)
-			}
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(200 * time.Millisecond):
-		}
+	running, err := f.AwaitReady(ctx, client, r.service, since)
+	if running && !f.JSON {
+		f.Screen().Printf("%s is ready on %s\n", r.service, r.task.Task.Host)
 	}
-	return fmt.Errorf("%s was recovered on %s but is not ready after %s; run supervisord status", r.service, r.task.Task.Host, recoveredReadyTimeout)
+	return err
 }

@@ -110,6 +110,7 @@ func TestDataRecover(t *testing.T) {
 	} {
 		// Short names keep the socket path within its limit.
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
+			t.Parallel()
 			b := recoveringBackend{apitest.Example(), tc.broken, make(chan string, 10)}
 			var out bytes.Buffer
 			code := Program{

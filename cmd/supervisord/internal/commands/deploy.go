@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -33,6 +35,9 @@ preserved. If new instances fail, or clients get significantly worse responses,
 the cluster automatically rolls back to the last healthy revision and the exit
 code is 1. Editing the compose file on a host starts the same rollout.
 
+A release that is paused after a failure stays paused. Once you have removed the
+cause, continue it with --resume, or deploy the same file again.
+
 With --image, services that share the service's image, such as a migration or a
 worker, get the new tag too. With --pull or pull_policy: always, tags are pulled
 again.
@@ -58,7 +63,7 @@ type deployFlags struct {
 	file, canary             string
 	images, overrides        []string
 	build, noCache, noBackup bool
-	only, pull               bool
+	only, pull, resume       bool
 	upload, dryRun           bool
 	confirm                  confirmFlags
 	// invalid holds the problems that up found, if the cluster's files may solve them.
@@ -78,6 +83,9 @@ func Deploy(e cli.Env) *cobra.Command {
   supervisord deploy --image backend=acme/backend:1.5 --canary 10%`,
 		Args: cli.Want(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if f.resume {
+				return f.resumeRelease(cmd.Context())
+			}
 			d, err := f.request(cmd.Context())
 			if err != nil {
 				return err
@@ -102,6 +110,7 @@ func Deploy(e cli.Env) *cobra.Command {
 	c.Flags().BoolVar(&f.upload, "upload", false, "with --image, send the images from this machine's Docker instead of pulling them")
 	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "show what would change, without secret values, and change nothing")
 	c.Flags().BoolVar(&f.noBackup, "no-backup", false, "skip the backups required by x-backup.before_deploy")
+	c.Flags().BoolVar(&f.resume, "resume", false, "continue the paused release")
 	c.Flags().BoolVar(&f.noCache, "no-cache", false, "with --build, build without the cache")
 	c.Flags().StringVar(&f.canary, "canary", "", "deploy as a canary that receives this percentage of requests, such as 10%")
 	f.confirm.register(c)
@@ -111,7 +120,8 @@ func Deploy(e cli.Env) *cobra.Command {
 
 // request builds the deploy request from the flags.
 func (f *deployFlags) request(ctx context.Context) (d api.Deploy, err error) {
-	d = api.Deploy{By: "a deploy by " + f.User(), NoBackup: f.noBackup, Only: f.only, Pull: f.pull, Confirm: f.confirm.confirmed()}
+	d = api.Deploy{By: "a deploy by " + f.User(), NoBackup: f.noBackup, Only: f.only, Pull: f.pull}
+	d.Confirm, d.NoVersionCheck = f.confirm.confirmed(), f.confirm.noVersionCheck
 	if d.Text, err = composeText(f.In, f.file); err != nil {
 		return d, cli.Usage(err)
 	}
@@ -156,6 +166,24 @@ func (f *deployFlags) deploy(ctx context.Context, client *api.Client, d api.Depl
 		return nil
 	}
 	return f.Release(ctx, client, begun)
+}
+
+// resumeRelease deploys the active revision again, if its release is paused.
+func (f *deployFlags) resumeRelease(ctx context.Context) error {
+	changes := f.file != "" || f.canary != "" || len(f.images)+len(f.overrides) > 0 || f.confirm.confirmed() != nil
+	if changes || f.build || f.pull || f.upload || f.only || f.dryRun {
+		return cli.Usage(errors.New("--resume continues the active revision unchanged, and cannot be combined with a file, images or --dry-run"))
+	}
+	return f.withCluster(ctx, "", func(client *api.Client) error {
+		all, err := client.Releases(ctx)
+		if err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(all.Releases, func(r api.Release) bool { return r.InForce && r.State == state.ReleasePaused }) {
+			return &api.Error{Status: http.StatusConflict, Message: "no release is paused", Hint: "run supervisord revisions to list the releases"}
+		}
+		return f.deploy(ctx, client, api.Deploy{By: "a deploy by " + f.User(), NoBackup: f.noBackup})
+	})
 }
 
 // buildImages builds the file's images and adds them to images, without

@@ -3,6 +3,7 @@ package commands
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -28,7 +29,7 @@ func Drain(e cli.Env) *cobra.Command {
 		Long: `drain moves a host's instances to other hosts and stops placing new instances on
 it. Each replacement starts before the old instance stops. Stateful instances
 stay with their data, except that a database with a standby is switched to it.
-Run "hosts resume" to end the drain.`,
+Services that read that data stay too. Run "hosts resume" to end the drain.`,
 		Args:              cli.Want("HOST"),
 		ValidArgsFunction: cli.Names(e, cli.Hosts),
 	}
@@ -104,7 +105,7 @@ func movable(ctx context.Context, client *api.Client, host string) ([]string, er
 	}
 	var left []string
 	for _, i := range instances.Instances {
-		if i.Host == host && !data[i.Service] {
+		if i.Host == host && !data[i.Service] && !slices.Contains(h.Readers, i.Service) {
 			left = append(left, i.Name)
 		}
 	}

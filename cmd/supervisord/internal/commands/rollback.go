@@ -2,6 +2,7 @@ package commands
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -23,12 +24,12 @@ The default is the last healthy revision before the active one. Instance counts
 are preserved. The revision's variables, secrets and mounted files return too,
 and rollback names those that change.
 
---with-data also restores databases from the backups taken before the first
-deploy after that revision (x-backup.before_deploy). It asks for confirmation
-and reads each backup in full before it changes anything.`,
+--with-data also restores databases from the backups taken before the release
+that replaced that revision (x-backup.before_deploy), and fails if one is missing.
+It asks for confirmation and reads each backup in full before it changes anything.`,
 		Args: cli.AtMostOne("REVISION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			body := api.Rollback{By: e.User(), Confirm: confirm.confirmed()}
+			body := api.Rollback{By: e.User(), Confirm: confirm.confirmed(), NoVersionCheck: confirm.noVersionCheck}
 			if len(args) > 0 {
 				var err error
 				if body.Revision, err = parseRevision(args[0]); err != nil {
@@ -68,6 +69,7 @@ func rollbackWithData(ctx context.Context, client *api.Client, w *progress.Watch
 		return err
 	}
 	if err := rollback(ctx, client, w, body); err != nil {
+		fmt.Fprintf(w.Err, "no data was restored; the backups of revision %d are %s\n", body.Revision, backupIDs(data))
 		return err
 	}
 	return restoreAll(ctx, client, w.Env, data)

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -21,27 +19,18 @@ import (
 // asks for confirmation to restore them. If no revision is given, it selects
 // one, so that the rollback matches what was confirmed.
 func rollbackBackups(ctx context.Context, client *api.Client, e cli.Env, body *api.Rollback, yes bool) ([]api.Backup, error) {
-	releases, err := client.Releases(ctx)
-	if err != nil {
-		return nil, err
-	}
 	if body.Revision == 0 {
+		releases, err := client.Releases(ctx)
+		if err != nil {
+			return nil, err
+		}
 		if body.Revision, err = revisionBefore(releases.Releases); err != nil {
 			return nil, err
 		}
 	}
-	all, err := client.Backups(ctx, "")
+	data, err := dataOfRevision(ctx, client, body.Revision)
 	if err != nil {
 		return nil, err
-	}
-	added, err := addedSince(releases.Releases, body.Revision)
-	if err != nil {
-		return nil, err
-	}
-	// The rollback removes these services, so there is nothing to restore into.
-	data := slices.DeleteFunc(firstAfter(all.Backups, body.Revision), func(b api.Backup) bool { return added[b.Service] })
-	if len(data) == 0 {
-		return nil, fmt.Errorf("no backup was taken before a deploy after revision %d (x-backup.before_deploy); roll back without --with-data and restore a backup yourself: supervisord backup list", body.Revision)
 	}
 	if yes {
 		return data, nil
@@ -68,38 +57,55 @@ func revisionBefore(all []api.Release) (uint64, error) {
 	return best, nil
 }
 
-// firstAfter returns each service's backup that was taken for the first deploy
-// after revision.
-func firstAfter(all []api.Backup, revision uint64) []api.Backup {
-	first := map[string]api.Backup{}
-	for _, b := range all {
-		old, ok := first[b.Service]
-		// If a deploy was attempted several times, use the last attempt.
-		if b.Before > revision && (!ok || b.Before < old.Before || b.Before == old.Before && b.Began.After(old.Began)) {
-			first[b.Service] = b
-		}
+// dataOfRevision returns the backups that hold the data of a revision, in the order in which
+// to restore them.
+func dataOfRevision(ctx context.Context, client *api.Client, revision uint64) (data []api.Backup, err error) {
+	target, err := client.Release(ctx, revision)
+	switch {
+	case err != nil:
+		return nil, err
+	case target.Data == nil:
+		return dataOnOlderDaemon(ctx, client, target)
+	case target.Data.Obstacle != "":
+		return nil, fmt.Errorf("nothing was changed: %s", target.Data.Obstacle)
 	}
-	var out []api.Backup
-	for _, service := range slices.Sorted(maps.Keys(first)) {
-		out = append(out, first[service])
-	}
-	return out
+	return target.Data.Backups, nil
 }
 
-// addedSince returns the services that other revisions have and the given one lacks.
-func addedSince(all []api.Release, revision uint64) (map[string]bool, error) {
-	target := slices.IndexFunc(all, func(r api.Release) bool { return r.Revision == revision })
-	if target < 0 {
-		return nil, &api.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("revision %d not found", revision), Hint: "run supervisord revisions to list the revisions"}
+// dataOnOlderDaemon is dataOfRevision for a daemon that does not select the backups. It accepts
+// only those that were taken for the very next revision.
+func dataOnOlderDaemon(ctx context.Context, client *api.Client, target api.Release) (data []api.Backup, err error) {
+	all, err := client.Backups(ctx, "")
+	if err != nil {
+		return nil, err
 	}
-	added := map[string]bool{}
-	for _, r := range all {
-		for service := range r.Images {
-			_, had := all[target].Images[service]
-			added[service] = !had
+	const hint = "roll back without --with-data and restore a backup yourself: supervisord backup list"
+	// The backups are sorted newest first, so the last attempt of a deploy wins.
+	has := func(service string) bool {
+		return slices.ContainsFunc(data, func(b api.Backup) bool { return b.Service == service })
+	}
+	for _, b := range all.Backups {
+		if b.Before == target.Revision+1 && !has(b.Service) {
+			data = append(data, b)
 		}
 	}
-	return added, nil
+	for _, b := range all.Backups {
+		if _, defined := target.Images[b.Service]; defined && b.Before > target.Revision && !has(b.Service) {
+			return nil, fmt.Errorf("%s has no backup from just before revision %d; %s", b.Service, target.Revision+1, hint)
+		}
+	}
+	if len(data) == 0 {
+		return nil, fmt.Errorf("no backup was taken before a deploy after revision %d (x-backup.before_deploy); %s", target.Revision, hint)
+	}
+	return data, nil
+}
+
+func backupIDs(all []api.Backup) string {
+	var ids []string
+	for _, b := range all {
+		ids = append(ids, b.ID)
+	}
+	return strings.Join(ids, ", ")
 }
 
 // checkAll checks that the backups can be restored once a revision is active.
@@ -137,23 +143,26 @@ func checkAll(ctx context.Context, client *api.Client, e cli.Env, data []api.Bac
 	return nil
 }
 
+// restoreAll restores the backups in order. It waits for the services only at the end, because
+// one service may need the restored data of another to become ready.
 func restoreAll(ctx context.Context, client *api.Client, e cli.Env, data []api.Backup) error {
+	w := &progress.Task{Env: e}
+	var restored []string
 	for i, b := range data {
 		begun, err := whenIdle(ctx, client, e, b.Service, func() (api.TaskAnswer, error) {
 			return client.RestoreBackup(ctx, b.ID, api.BackupUse{By: e.User()})
 		})
+		var end api.TaskAnswer
 		if err == nil {
-			err = (&progress.Task{Env: e}).Follow(ctx, client, begun)
+			end, err = w.Result(ctx, client, begun)
 		}
 		if err != nil {
-			var left []string
-			for _, b := range data[i:] {
-				left = append(left, b.ID)
-			}
-			return fmt.Errorf("restore %s: %w; the code is rolled back, so finish with supervisord backup restore for %s", b.ID, err, strings.Join(left, ", "))
+			return fmt.Errorf("restore %s: %w; the code is rolled back, so finish with supervisord backup restore for %s", b.ID, err, backupIDs(data[i:]))
 		}
+		restored = append(restored, end.Restored...)
 	}
-	return nil
+	slices.Sort(restored)
+	return w.AwaitRestored(ctx, client, slices.Compact(restored))
 }
 
 // whenIdle starts a task of a service. A service runs one task at a time, so whenIdle

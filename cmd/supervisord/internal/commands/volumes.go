@@ -96,11 +96,15 @@ empty storage. To give a service a new anonymous volume, stop the service first.
 }
 
 // confirmFlags are the flags that confirm a change of storage or project.
-type confirmFlags struct{ state.Confirmation }
+type confirmFlags struct {
+	state.Confirmation
+	noVersionCheck bool
+}
 
 func (f *confirmFlags) register(c *cobra.Command) {
 	c.Flags().StringArrayVar(&f.Storage, "change-storage", nil, "let `SERVICE` leave its volume or directory behind; can be repeated")
 	c.Flags().StringVar(&f.Project, "replace-project", "", "replace the running project `NAME` with another one")
+	c.Flags().BoolVar(&f.noVersionCheck, "no-version-check", false, "start a database even if its new image seems unable to open its data")
 }
 
 // confirmed returns nil if no flag is set, because older daemons reject the field.

@@ -29,7 +29,7 @@ func meaningless() map[string]string {
 		"Services.Database.Address": external, "Services.Database.Backup": external, "Services.Database.Login": external,
 		"Services.Database.Name": "repeats the service's name", "Services.Database.Engine": "only selects the default port",
 		"Services.Autoscale.CPU": deprecated, "Services.Autoscale.Memory": deprecated,
-		"Volumes.External": claim, "Services.Container.Mounts.NoCopy": claim,
+		"Services.SharedMounts": claim, "Volumes.External": claim, "Services.Container.Mounts.NoCopy": claim,
 	}
 }
 

@@ -26,6 +26,9 @@ func RestoreQuestion(b api.Backup, to string) string {
 	switch service, isService := strings.CutPrefix(to, "service:"); {
 	case to == "":
 		what += fmt.Sprintf(replaces, b.Service)
+		if len(b.SharedWith) > 0 {
+			what += ".\nThis also takes back the data that " + strings.Join(b.SharedWith, ", ") + " stores there"
+		}
 	case isService:
 		what += fmt.Sprintf(replaces, service)
 	case state.IsStorageEngine(b.Engine):

@@ -78,7 +78,7 @@ func (w *Watch) result(r api.Release) error {
 	case state.ReleaseFailed:
 		return fmt.Errorf("revision %d failed and was rolled back: %s", r.Revision, console.Printable(r.Why))
 	case state.ReleasePaused:
-		return fmt.Errorf("revision %d is paused: %s. Deploy another revision, or run supervisord rollback", r.Revision, console.Printable(r.Why))
+		return fmt.Errorf("revision %d is paused: %s. Deploy another revision, run supervisord rollback, or continue with supervisord deploy --resume", r.Revision, console.Printable(r.Why))
 	case state.ReleaseSuperseded:
 		return fmt.Errorf("revision %d was replaced by a newer one before it was rolled out", r.Revision)
 	}
@@ -101,9 +101,37 @@ func (p *events) release(ctx context.Context, revision uint64) (r api.Release, e
 			return false, fmt.Errorf("revision %d: %w", revision, api.ErrNotFound)
 		}
 		r = all.Releases[at]
+		p.printWaits(r.Progress, time.Now())
 		return r.State != state.ReleaseRolling, nil
 	})
 	return r, err
+}
+
+// noticeableWait is how long a service must wait for the same reason before that is printed.
+const noticeableWait = time.Second
+
+// wait is what a service was waiting for at the last poll.
+type wait struct {
+	reason  string
+	since   time.Time
+	printed bool
+}
+
+// printWaits prints what the services of a release are waiting for, once for each wait.
+func (p *events) printWaits(services []api.ReleaseProgress, now time.Time) {
+	waits := map[string]wait{}
+	for _, s := range services {
+		w := p.waits[s.Service]
+		if w.reason != s.Waiting {
+			w = wait{reason: s.Waiting, since: now}
+		}
+		if w.reason != "" && !w.printed && now.Sub(w.since) >= noticeableWait {
+			w.printed = true
+			p.line(now, s.Service+": "+w.reason)
+		}
+		waits[s.Service] = w
+	}
+	p.waits = waits
 }
 
 // lastLinesTimeout is the timeout for the last log lines of failed instances.

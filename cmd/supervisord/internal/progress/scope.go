@@ -18,7 +18,7 @@ func (s scope) has(e state.Event) bool {
 	switch {
 	case s.services == nil:
 		return true
-	case e.Kind == state.EventBackupDone, e.Kind == state.EventBackupPartial:
+	case e.Kind == state.EventBackupDone, e.Kind == state.EventBackupPartial, e.Kind == state.EventBackupSkipped:
 		// A deploy may back up services that it does not change.
 		return true
 	case e.Service != "":

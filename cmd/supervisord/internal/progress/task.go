@@ -21,6 +21,8 @@ type Task struct {
 	cli.Env
 	Detach bool
 	JSON   bool
+	// ReadyTimeout limits the wait for services after a restore. Zero selects the default.
+	ReadyTimeout time.Duration
 }
 
 // Register adds the flags.
@@ -30,31 +32,40 @@ func (w *Task) Register(c *cobra.Command) {
 }
 
 // Follow prints the progress of a task until it finishes, and returns an error
-// if the task fails.
+// if the task fails. After a restore, it also waits until the services are ready.
 func (w *Task) Follow(ctx context.Context, client *api.Client, begun api.TaskAnswer) error {
+	end, err := w.Result(ctx, client, begun)
+	if err != nil {
+		return err
+	}
+	return w.AwaitRestored(ctx, client, end.Restored)
+}
+
+// Result is Follow without the wait for services. With Detach, it returns begun.
+func (w *Task) Result(ctx context.Context, client *api.Client, begun api.TaskAnswer) (api.TaskAnswer, error) {
 	fmt.Fprintf(w.Err, "task %s on %s\n", begun.Task.ID, begun.Task.Host)
 	if w.Detach {
 		if w.JSON {
-			return console.JSON(w.Out, begun)
+			return begun, console.JSON(w.Out, begun)
 		}
-		return nil
+		return begun, nil
 	}
 	end, err := w.end(ctx, client, begun.Task.ID)
 	if err != nil {
-		return fmt.Errorf("task %s: %w. It continues; supervisord backup list shows the result", begun.Task.ID, err)
+		return end, fmt.Errorf("task %s: %w. It continues; supervisord backup list shows the result", begun.Task.ID, err)
 	}
 	if w.JSON {
 		if err := console.JSON(w.Out, end); err != nil {
-			return err
+			return end, err
 		}
 	}
 	if end.Result.Error != "" {
-		return fmt.Errorf("%s: %s", TaskName(end.Task.Kind), end.Result.Error)
+		return end, fmt.Errorf("%s: %s", TaskName(end.Task.Kind), end.Result.Error)
 	}
 	if !w.JSON {
 		w.Screen().Printf("%s\n", taskSentence(end))
 	}
-	return partial(end)
+	return end, partial(end)
 }
 
 // partial returns an error if a backup is missing from some targets.

@@ -48,6 +48,8 @@ type events struct {
 	// previewed counts the services whose new scaling settings have been
 	// previewed.
 	previewed int
+	// waits maps service name to what its update is waiting for.
+	waits map[string]wait
 }
 
 // print prints the events since the last call.
@@ -56,7 +58,6 @@ func (p *events) print(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	screen := console.NewScreen(p.Err, p.Lookup)
 	for _, e := range events.Events {
 		p.after = e.Seq
 		if !p.scope.has(e) {
@@ -65,9 +66,13 @@ func (p *events) print(ctx context.Context) error {
 		if e.Kind == state.EventScalingPreviewed {
 			p.previewed++
 		}
-		screen.Table([][]console.Cell{console.Cells("  "+console.Stamp(e.At), console.Printable(e.Message))})
+		p.line(e.At, e.Message)
 	}
 	return nil
+}
+
+func (p *events) line(at time.Time, text string) {
+	console.NewScreen(p.Err, p.Lookup).Table([][]console.Cell{console.Cells("  "+console.Stamp(at), console.Printable(text))})
 }
 
 // until polls look until it reports done, and prints events meanwhile,

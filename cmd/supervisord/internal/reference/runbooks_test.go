@@ -6,7 +6,19 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/supervisord/supervisord/docs"
+	"github.com/supervisord/supervisord/supervisor/api/runbook"
 )
+
+func TestRunbooksIndexIsComplete(t *testing.T) {
+	index, _, _ := strings.Cut(docs.Runbooks, "\n## ")
+	for _, name := range runbook.Names() {
+		if !strings.Contains(index, "](#"+name+")") {
+			t.Errorf("the index of docs/runbooks.md has no link to %s", name)
+		}
+	}
+}
 
 // The commands in the runbooks must exist and support the flags used.
 func TestRunbooksNameCommandsThatExist(t *testing.T) {

@@ -21,7 +21,7 @@ const columns = [
   { title: "Service", class: "wide", sort: (c) => c.service, cell: (c) => c.service && html`<${Link} class="quiet-link" to=${["services", c.service]} />` },
   { title: "Details", class: "grow prose muted", cell: note },
   { title: "Expires", class: "lead", sort: (c) => Date.parse(c.not_after), cell: (c) => html`<${Ago} at=${c.not_after} />` },
-  { title: "Renews", class: "wide", cell: (c) => html`<${Ago} at=${c.imported ? undefined : (c.next_attempt ?? c.renew_at)} />` },
+  { title: "Renews", class: "wide", cell: (c) => html`<${Ago} at=${c.next_attempt ?? c.renew_at} />` },
   { title: "", class: "tools", cell: (c) => c.tls === "auto" && html`<${ActionButton} action=${renew(c)} small />` },
 ];
 

@@ -1,0 +1,85 @@
+package progress
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/api"
+)
+
+const (
+	// defaultReadyTimeout is the default of Task.ReadyTimeout.
+	defaultReadyTimeout = 5 * time.Minute
+	// steadyFor is how long a service must stay ready. Without a health check, an instance
+	// is ready before it has opened its data.
+	steadyFor = 2 * time.Second
+)
+
+// RegisterReadyTimeout adds the flag of the commands that replace the data of services.
+func (w *Task) RegisterReadyTimeout(c *cobra.Command) {
+	c.Flags().DurationVar(&w.ReadyTimeout, "ready-timeout", defaultReadyTimeout, "how long to wait for a service to become ready with the restored data")
+}
+
+// AwaitRestored waits until the services whose data a restore has replaced are ready.
+func (w *Task) AwaitRestored(ctx context.Context, client *api.Client, services []string) error {
+	var errs []error
+	since := time.Now()
+	for _, service := range services {
+		switch running, err := w.AwaitReady(ctx, client, service, since); {
+		case err != nil:
+			errs = append(errs, err)
+		case running && !w.JSON:
+			w.Screen().Printf("%s is ready\n", service)
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// AwaitReady waits until a service whose data was restored at since has a healthy instance.
+// running is false if it needs none, because it is stopped or a job.
+func (w *Task) AwaitReady(ctx context.Context, client *api.Client, service string, since time.Time) (running bool, err error) {
+	timeout := cmp.Or(w.ReadyTimeout, defaultReadyTimeout)
+	for unready := time.Now(); ; {
+		s, err := client.Service(ctx, service)
+		reason := notReadyReason(s.Service)
+		switch {
+		case errors.Is(err, api.ErrUnreachable), errors.Is(err, api.ErrUnavailable):
+			reason = err.Error()
+		case err != nil:
+			return false, fmt.Errorf("wait for %s: %w", service, err)
+		case s.Exited && s.Desired > 0:
+			return false, fmt.Errorf("%[1]s has the restored data, but has exited and stays down; run supervisord restart %[1]s", service)
+		case s.Desired == 0 || s.Job != nil || s.Schedule != nil || s.Phases.Done > 0:
+			return false, nil
+		}
+		ready := err == nil && s.Phases.Ready > s.Unhealthy
+		switch {
+		case ready && time.Since(unready) >= steadyFor:
+			return true, nil
+		case ready:
+		case time.Since(since) < timeout:
+			unready = time.Now()
+		default:
+			return false, fmt.Errorf("%[1]s has the restored data, but is not ready after %[2]s: %[3]s; run supervisord logs %[1]s", service, timeout, reason)
+		}
+		if err := ctxtime.Sleep(ctx, pollInterval); err != nil {
+			return false, err
+		}
+	}
+}
+
+func notReadyReason(s api.Service) string {
+	switch {
+	case s.Failures != nil:
+		return s.Failures.Reason
+	case s.Unhealthy > 0:
+		return "it fails its health check"
+	}
+	return cmp.Or(s.Pending, s.StateReason, "it is still starting")
+}

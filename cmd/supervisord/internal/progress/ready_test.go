@@ -1,0 +1,41 @@
+package progress
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/api"
+)
+
+func TestAwaitReady(t *testing.T) {
+	for name, tc := range map[string]struct {
+		service, failure string
+		running          bool
+	}{
+		"ready":     {service: `"desired": 1, "phases": {"ready": 1}`, running: true},
+		"stopped":   {service: `"desired": 0`},
+		"a job":     {service: `"desired": 1, "job": {}, "phases": {"done": 1}`},
+		"unhealthy": {service: `"desired": 1, "phases": {"ready": 1}, "unhealthy": 1`, failure: "it fails its health check"},
+		"no host":   {service: `"desired": 1, "pending": "no host has capacity"`, failure: "no host has capacity"},
+		"exited":    {service: `"desired": 1, "exited": true, "phases": {"done": 1}`, failure: "supervisord restart db"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				w.Header().Set("Content-Type", "application/json")
+				fmt.Fprintf(w, "{%s}", tc.service)
+			}))
+			defer s.Close()
+			client := api.NewClientWithDialer("a context", &hostList{addresses: []string{s.Listener.Addr().String()}})
+			defer client.Close()
+			running, err := (&Task{ReadyTimeout: time.Millisecond}).AwaitReady(t.Context(), client, "db", time.Now())
+			if running != tc.running || (err == nil) != (tc.failure == "") || !strings.Contains(fmt.Sprint(err), tc.failure) {
+				t.Errorf("got %t, %v; want %t, %q", running, err, tc.running, tc.failure)
+			}
+		})
+	}
+}

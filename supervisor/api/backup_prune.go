@@ -1,0 +1,51 @@
+package api
+
+import (
+	"cmp"
+	"net/http"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// BackupPrune is the body of POST /v1/backups/prune.
+type BackupPrune struct {
+	Service string `json:"service"`
+	// Revision is Backups.Revision of the list that the operator has seen. The request
+	// is rejected if another revision is active.
+	Revision uint64 `json:"revision"`
+	// BeforeDeploy also removes the expired backups that rollbacks with data need.
+	BeforeDeploy bool   `json:"before_deploy,omitempty"`
+	By           string `json:"by,omitempty"`
+}
+
+// pruneNow ends the waits of a service's expired backups, and responds with its BackupStatus.
+func (s *server) pruneNow(r *http.Request) (any, error) {
+	var body BackupPrune
+	if err := readBody(r, &body); err != nil {
+		return nil, err
+	}
+	v := s.view()
+	cmd := state.PruneNow{Service: body.Service, Revision: body.Revision, By: cmp.Or(body.By, "an operator")}
+	for _, e := range v.ExpiredBackups(body.Service, v.now) {
+		if b, _ := v.FindBackup(e.ID); body.BeforeDeploy && e.Hold == state.HeldByRevision {
+			cmd.GiveUp = max(cmd.GiveUp, b.Before)
+		}
+	}
+	s.Log.InfoContext(r.Context(), "prune requested", "service", cmd.Service, "before_deploy", body.BeforeDeploy, "by", cmd.By)
+	if err := s.proposeIfSupported(r, cmd); err != nil {
+		return nil, err
+	}
+	return s.view().backupStatus(body.Service), nil
+}
+
+// removing counts the base backups of an archive whose files are being removed.
+func removing(a state.Archive) (n int) {
+	for _, h := range a.Chains {
+		for _, b := range h.Bases {
+			if b.Expired {
+				n++
+			}
+		}
+	}
+	return n
+}
