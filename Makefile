@@ -87,11 +87,12 @@ lint:
 	$(GO) vet -tags hosts ./...
 	$(GO) tool staticcheck -tags hosts ./...
 
-# The simulation, with RUNS seeds of each kind: 1,000 take about ten minutes on two
-# cores.
-RUNS ?= 1000
+# The simulation, with RUNS seeds of each kind: 1,000 take about a quarter of an hour on
+# two cores. Generated scenarios start at seed FIRST.
+RUNS  ?= 1000
+FIRST ?= 1
 sim:
-	$(GO) test ./supervisor -run TestSim -sim.runs=$(RUNS) -timeout 24h
+	$(GO) test ./supervisor -run TestSim -sim.runs=$(RUNS) -sim.first=$(FIRST) -timeout 24h
 	$(GO) test ./supervisor/internal/failover -run TestSim -sim.runs=$(RUNS) -timeout 24h
 
 # Sends long requests and RATE ordinary requests per second for DURATION, while doing

@@ -16,12 +16,12 @@ func (k *checker) deed(h *simHost, d agenttest.Deed) {
 	if d.Container.Address == "" {
 		sends, working = false, false
 	}
-	k.minority(h, d)
 	if (sends || working) && d.Container.Running && (d.Kind == agenttest.Stopping || d.Kind == agenttest.Ended && d.By == agenttest.Outside) {
 		k.sim.load.lose("%s ends and gets requests (%v), works on some (%v)", d.Container.Name, sends, working)
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	k.minority(h, d)
 	k.facts.noteStop(d)
 	switch d.Kind {
 	case agenttest.Trespass:
@@ -42,9 +42,10 @@ func (k *checker) deed(h *simHost, d agenttest.Deed) {
 // reached it would wait forever, so no drain timeout justifies pausing.
 func (k *checker) paused(d agenttest.Deed, sends, working bool) {
 	i, known := k.latest.Instances.Get(d.Container.Instance)
+	own, _ := k.latest.OwnDefinition(i)
 	switch {
 	case d.By == agenttest.Outside:
-	case known && k.latest.Spec.Services[i.Service].Stateful:
+	case known && own.Stateful:
 		k.sim.violated("3 stateful: %s is parked", i.ID)
 	case known && i.Role == state.RoleServing && i.Active() && !i.Returning():
 		k.sim.violated("5 nothing is undone: %s is %s and is paused", i.ID, i.Phase)
@@ -78,7 +79,8 @@ func (k *checker) minority(h *simHost, d agenttest.Deed) {
 	// Docker may delay a call in flight for 5s.
 	const notices = 7 * time.Second
 	alone := h.sim.net.alone(h)
-	if alone < notices || d.By == agenttest.Outside {
+	// Of two hosts, one votes alone.
+	if alone < notices || d.By == agenttest.Outside || k.latest.Hosts.Len() == 2 {
 		return
 	}
 	if d.Kind == agenttest.Stopping || d.Kind == agenttest.Created {
@@ -88,7 +90,7 @@ func (k *checker) minority(h *simHost, d agenttest.Deed) {
 
 func (k *checker) started(d agenttest.Deed) {
 	for _, other := range k.running {
-		if other.Service == d.Container.Service && other.Service == "db" {
+		if other.Service == d.Container.Service && other.Service == "db" && k.sim.cfg.world == nil {
 			k.sim.violated("3 stateful: %s starts while %s runs", d.Container.Instance, other.Instance)
 		}
 		if other.Instance == d.Container.Instance {

@@ -111,6 +111,9 @@ func (k *checker) applied(h *simHost, e raftstore.Entry, before, after state.Clu
 		if errs[0] == nil {
 			k.command(c, next, cmd)
 			k.lifecycle(c, next, cmd)
+			if w := k.sim.cfg.world; w != nil {
+				w.committed(c, next, cmd)
+			}
 		}
 		c = next
 	}
@@ -141,6 +144,8 @@ func short(cmd state.Command) string {
 	switch cmd := cmd.(type) {
 	case state.SetSpec:
 		return "SetSpec " + cmd.Spec.Hash
+	case state.StartCanary:
+		return fmt.Sprintf("StartCanary %s %.2f", cmd.Spec.Hash, cmd.Share)
 	case state.ScaleTo:
 		return "ScaleTo " + cmd.Decision.Sentence(cmd.Service)
 	case state.Note:
@@ -222,8 +227,13 @@ func (k *checker) command(c, next state.Cluster, cmd state.Command) {
 		}
 	case state.FinishRollout:
 		for name, s := range next.Spec.Services {
+			if isStopped(next, name) {
+				continue // its instances are about to be drained
+			}
 			for i := range next.Of(name) {
-				if i.Active() && i.Revision != s.Hash && !(i.Role == state.RoleJob && c.RolledBackAutomatically()) {
+				mayFinish := i.Role == state.RoleJob && (c.Rollout.Back || s.Scheduled())
+				// The canary that the release has ended is drained later in the same round.
+				if i.Active() && i.Revision != s.Hash && !mayFinish && i.Role != state.RoleCanary {
 					k.sim.violated("9 rollouts: revision %d is called healthy, and %s is of another", cmd.Revision, i.Name)
 				}
 				if c.Rollout.Of(name) && s.Ingress != nil && i.Phase == state.Ready && !i.RoutedIn(next) {
@@ -286,6 +296,9 @@ func (k *checker) scaleTo(c, next state.Cluster, cmd state.ScaleTo) {
 		k.sim.violated("1 bounds: %s is scaled to %d, min is %d, max %d", cmd.Service, d.To, policy.Min, policy.Max)
 	case d.Reason == "" || d.Sentence(cmd.Service) == "":
 		k.sim.violated("7 explained: %s is scaled without a reason: %+v", cmd.Service, d)
+	}
+	if k.sim.cfg.world != nil {
+		return // only the fixed project's policy can be replayed from the frames alone
 	}
 	scale, _ := c.Scales.Get(cmd.Service)
 	var ofHost autoscale.PerMetric[bool]
@@ -354,7 +367,10 @@ func (k *checker) fits(next state.Cluster, host string) {
 }
 
 func (k *checker) placed(next state.Cluster, cmd state.Place) {
-	k.fits(next, cmd.Host)
+	if k.sim.cfg.world == nil {
+		// A generated scenario changes limits and has jobs, so it checks the running containers instead.
+		k.fits(next, cmd.Host)
+	}
 	if s := next.Spec.Services[cmd.Service]; s.Global {
 		k.placedGlobal(next, s, cmd.Host)
 		return
@@ -387,6 +403,13 @@ func (k *checker) placed(next state.Cluster, cmd state.Place) {
 	active, _, all := k.count(next, cmd.Service)
 	// A rollout may add one instance, or more if the file allows it.
 	surge := max(1, s.Update.Parallelism)
+	if k.sim.cfg.world != nil {
+		// Repairs during a release follow the last good revision.
+		good, _ := lastGood(next, s.Name)
+		scale.Desired, surge = mostDesired(next, s.Name), max(surge, good.Update.Parallelism)
+		// Stateless predecessors may remain on a lost host, so the containers are checked instead.
+		s.Stateful = false
+	}
 	switch {
 	case s.Stateful && all > 1:
 		k.sim.violated("3 stateful: %d instances of %s", all, cmd.Service)
@@ -413,6 +436,9 @@ func (k *checker) drained(c, next state.Cluster, cmd state.Drain) {
 	if s.Autoscale != nil {
 		floor = max(floor, s.Autoscale.Min)
 	}
+	if w := k.sim.cfg.world; w != nil {
+		floor = w.floor(c, s, i)
+	}
 	if _, ready, _ := k.count(next, i.Service); ready < floor {
 		k.sim.violated("1 bounds: %s is drained, which leaves %d ready of %s; %d are wanted", i.ID, ready, i.Service, floor)
 	}
@@ -426,6 +452,9 @@ func (k *checker) failed(c state.Cluster, now time.Time, cmd state.Fail) {
 	}
 	if i.Phase == state.Assigned {
 		return // Docker reported a launch failure
+	}
+	if s := c.Spec.Services[i.Service]; s.Scheduled() && s.Job.Timeout > 0 && now.Sub(i.PhaseAt) >= s.Job.Timeout {
+		return
 	}
 	_, runs := k.running[i.Container]
 	until, troubled := k.troubled[i.Container]

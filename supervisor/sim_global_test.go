@@ -85,6 +85,9 @@ func (k *checker) placedGlobal(next state.Cluster, s state.Service, host string)
 
 func (k *checker) drainedGlobal(next state.Cluster, s state.Service, i state.Instance) {
 	h, _ := next.Hosts.Get(i.Host)
+	if w := k.sim.cfg.world; w != nil && w.mayMakeRoom(next, s, i) {
+		return
+	}
 	if _, ready, _ := countOn(next, s.Name, i.Host); i.Phase == state.Ready && s.Eligible(h) && !s.Update.StopFirst && ready == 0 {
 		k.sim.violated("1 bounds: %s is drained, which leaves %s without a ready instance", i.ID, i.Host)
 	}

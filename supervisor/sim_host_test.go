@@ -77,11 +77,13 @@ type simProcess struct {
 	edits  chan specsync.Edit
 	cancel context.CancelCauseFunc
 	done   chan error
+	// loops run alongside the node.
+	loops []func(context.Context) error
 }
 
 func newSimHost(s *sim, n int) *simHost {
 	h := &simHost{sim: s, name: string(rune('a' + n)), address: fmt.Sprintf("10.0.0.%d", n+1)}
-	if n == 0 {
+	if n == 0 && s.cfg.world == nil {
 		// The other hosts get their file from the cluster.
 		h.file = newSimFile()
 		s.wrote(h.file)
@@ -92,10 +94,15 @@ func newSimHost(s *sim, n int) *simHost {
 	if s.dice.Chance("lossy", 0.5) {
 		late = agenttest.EventFaults{Delay: time.Millisecond, Jitter: 300 * time.Millisecond, Lose: 0.02, Double: 0.05}
 	}
-	h.engine = agenttest.New(agenttest.Options{
+	o := agenttest.Options{
 		Dice: s.dice, Host: h.name, Behave: h.behave, Fault: h.fault, Events: late,
 		Watch: func(d agenttest.Deed) { s.check.deed(h, d) },
-	})
+	}
+	if w := s.cfg.world; w != nil {
+		o.Behave = func(l agent.Launch) agenttest.Behaviour { return w.behave(h, l) }
+		o.Watch = func(d agenttest.Deed) { s.check.deed(h, d); w.deed(h, d) }
+	}
+	h.engine = agenttest.New(o)
 	h.balance = agenttest.NewBalancer(agenttest.BalancerOptions{
 		Dice: s.dice, Name: h.name, Fail: h.nginxFails, Reject: h.nginxRejects,
 		Changed: func() { s.load.changed(h) },
@@ -193,15 +200,19 @@ func (h *simHost) start() {
 	r := replica.WithClock(h.clock)
 	quiet := slog.New(slog.DiscardHandler)
 	_, p.wire = raft.NewInmemTransportWithTimeout(raft.ServerAddress(h.peer()), 200*time.Millisecond)
+	config := raftstore.Config{ID: h.name, Stores: &h.disk, SnapshotEvery: 128, Logger: quiet, Transport: p.wire}
+	w := h.sim.cfg.world
+	if w != nil {
+		config.Timing = relaxedTiming()
+	}
 	var err error
-	p.store, err = raftstore.Open(ctx, raftstore.Config{ID: h.name, Stores: &h.disk, SnapshotEvery: 128, Logger: quiet, Transport: p.wire},
-		watchedMachine{r, h})
+	p.store, err = raftstore.Open(ctx, config, watchedMachine{r, h})
 	if err != nil {
 		h.sim.violated("5 restart: %s does not start: %v", h.name, err)
 		cancel(nil)
 		return
 	}
-	p.node = Assemble(Parts{
+	parts := Parts{
 		Self:   state.RegisterHost{Name: h.name, Server: h.name, Peer: h.peer(), Address: h.address, CPUs: simCores, Memory: 16 << 30, Format: state.Format},
 		Listen: []string{"80"}, Status: "127.0.0.1:9371", Grace: plan.DefaultGrace,
 		Log: p.store, Replica: r, Engine: h.engine, Balance: h.balance, Prober: h.engine,
@@ -210,8 +221,13 @@ func (h *simHost) start() {
 		Network: &network.Options{Engine: h.relays, Control: h.relays, Ports: func(int) ([]int, error) { return []int{5432}, nil }},
 		health:  h, recorded: emptyHistory{},
 		releases: &release.Releases{Images: simImages{}, Pin: release.Pins{Names: simImages{}, Log: quiet}.Pin},
-	})
-	p.node.leader.Telemetry = remembering{p.node.collector, h.sim.check}
+	}
+	if w != nil {
+		p.node, p.loops = w.assemble(h, parts)
+	} else {
+		p.node = Assemble(parts)
+		p.node.leader.Telemetry = remembering{p.node.collector, h.sim.check}
+	}
 	h.process.Store(p)
 	h.noticed(h.current())
 	h.sim.net.connect()
@@ -245,9 +261,14 @@ func (p *simProcess) member() *membership.Member {
 func (p *simProcess) run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return p.node.Run(ctx, p.edits) })
-	g.Go(func() error { return p.store.Autopilot(ctx, p.member().VoterPolicy()) })
-	g.Go(func() error { return p.member().Enter(ctx) })
+	if p.node.peers != nil {
+		g.Go(func() error { return p.store.Autopilot(ctx, p.member().VoterPolicy()) })
+		g.Go(func() error { return p.member().Enter(ctx) })
+	}
 	g.Go(func() error { return p.found(ctx) })
+	for _, loop := range p.loops {
+		g.Go(func() error { return loop(ctx) })
+	}
 	return g.Wait()
 }
 

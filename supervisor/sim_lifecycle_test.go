@@ -172,7 +172,10 @@ func (k *checker) lifecycle(c, next state.Cluster, cmd state.Command) {
 		delete(k.facts.exited, cmd.Service)
 	case state.FinishRollout:
 		for _, name := range c.Rollout.Services {
-			if s := c.Spec.Services[name]; missing(c, s) > 0 && k.facts.exited[name].revision != s.Hash {
+			// An autoscaled service that has its minimum may lack room for more.
+			s := c.Spec.Services[name]
+			full := k.sim.cfg.world != nil && k.sim.cfg.world.isFull(c, s)
+			if missing(c, s) > 0 && !full && k.facts.exited[name].revision != s.Hash {
 				k.sim.violated("11 health: revision %d is called healthy, and %s lacks %d working instances", cmd.Revision, name, missing(c, s))
 			}
 		}
@@ -184,7 +187,9 @@ func (k *checker) lifecycle(c, next state.Cluster, cmd state.Command) {
 		// The leader may have planned the command just before the container started.
 		const inFlight = 10 * time.Second
 		i, _ := c.Instances.Get(cmd.ID)
-		if k.runsWithData(c, i) && i.Phase == state.Starting && c.RolledBackAutomatically() && time.Since(k.phaseAt[i.ID]) > inFlight {
+		own, known := c.OwnDefinition(i)
+		protected := k.runsWithData(c, i) && (own.Stateful || !known) && !isStopped(c, i.Service)
+		if protected && i.Phase == state.Starting && c.RolledBackAutomatically() && time.Since(k.phaseAt[i.ID]) > inFlight {
 			k.sim.violated("3 stateful: an automatic rollback stops %s while it is starting", i.ID)
 		}
 	case state.Gone:

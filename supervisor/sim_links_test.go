@@ -32,6 +32,7 @@ type simRelays struct {
 	mu         sync.Mutex
 	containers map[string]network.Container
 	configs    map[string]relay.Config
+	started    int
 }
 
 var (
@@ -42,10 +43,16 @@ var (
 // call simulates the latency and failures of a Docker call.
 func (r *simRelays) call(ctx context.Context, what string, do func()) error {
 	d := r.host.sim.dice
+	latency := d.Between(r.host.name+"/relays/"+what, time.Millisecond, 200*time.Millisecond)
+	if what == "list" && r.host.sim.cfg.world != nil {
+		// The balancer of service names lists with a mutex held. Virtual time stands still while
+		// another goroutine waits for a mutex, so a delay would never end.
+		latency = 0
+	}
 	select {
 	case <-ctx.Done():
 		return ctx.Err()
-	case <-time.After(d.Between(r.host.name+"/relays/"+what, time.Millisecond, 200*time.Millisecond)):
+	case <-time.After(latency):
 	}
 	if r.host.faults.calls.Load() && d.Chance(r.host.name+"/relays/"+what, 0.05) {
 		return errInjected
@@ -70,6 +77,8 @@ func (r *simRelays) List(ctx context.Context) (all []network.Container, err erro
 func (r *simRelays) Start(ctx context.Context, one network.Relay) error {
 	return r.call(ctx, "start", func() {
 		k := network.Container{ID: one.Name, Name: one.Name, Service: one.Service, Definition: one.Definition, Running: true, Unnamed: one.Unnamed}
+		r.started++
+		k.Addresses = []string{fmt.Sprintf("172.18.%d.%d", r.started>>8&0xff, r.started&0xff)}
 		r.containers[one.Name] = k
 		r.attach(one.Name, one.Networks)
 	})
@@ -83,7 +92,7 @@ func (r *simRelays) Join(ctx context.Context, id string, networks []state.Attach
 func (r *simRelays) attach(id string, networks []state.Attachment) {
 	k := r.containers[id]
 	for _, a := range networks {
-		if k.Service != "" && !shares(simNetworks(k.Service), a.Network) {
+		if r.host.sim.cfg.world == nil && k.Service != "" && !shares(simNetworks(k.Service), a.Network) {
 			r.host.sim.violated("11 isolation: %s gets the name of %s on network %s", r.host.name, k.Service, a.Network)
 		}
 		k.Networks = append(slices.Clone(k.Networks), a.Network)

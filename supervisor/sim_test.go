@@ -22,8 +22,9 @@ import (
 // failure may take several tries to reproduce. Add -sim.runs=M to repeat a
 // seed.
 var (
-	simSeed = flag.Int("sim.seed", fromEnv("SIM_SEED", -1), "simulate this seed only")
-	simRuns = flag.Int("sim.runs", fromEnv("SIM_RUNS", 0), "how many runs; 0 for as many as fit into a test")
+	simSeed  = flag.Int("sim.seed", fromEnv("SIM_SEED", -1), "simulate this seed only")
+	simRuns  = flag.Int("sim.runs", fromEnv("SIM_RUNS", 0), "how many runs; 0 for as many as fit into a test")
+	simTrace = flag.Int("sim.trace", 80, "how many lines of the trace to print with a failure")
 )
 
 func fromEnv(name string, otherwise int) int {
@@ -91,6 +92,8 @@ type simConfig struct {
 	planned bool
 	// finale, if set, runs after the cluster has settled from its disturbances.
 	finale func(*chaos)
+	// world is set if the run plays a generated scenario instead of the fixed project.
+	world *world
 }
 
 // settleTimeout is the timeout for an undisturbed cluster to converge. It covers

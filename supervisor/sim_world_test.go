@@ -2,6 +2,7 @@ package supervisor
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -24,7 +25,7 @@ type sim struct {
 
 	mu    sync.Mutex
 	trace []moment
-	wrong []string
+	wrong []violation
 	// files holds every compose file that operators have written, keyed by
 	// text.
 	files map[string]simFile
@@ -44,15 +45,10 @@ func (s *sim) wrote(f simFile) {
 
 // moment is a line of the trace, which is formatted only when it is read.
 type moment struct {
-	at   time.Time
+	at   time.Duration
 	what string
 	args []any
 }
-
-const (
-	traceKept  = 400
-	traceShown = 80
-)
 
 func newSim(t *testing.T, cfg simConfig) *sim {
 	s := &sim{t: t, cfg: cfg, dice: agenttest.NewDice(cfg.seed), begin: time.Now(), files: map[string]simFile{}}
@@ -78,29 +74,51 @@ func (s *sim) close() {
 func (s *sim) tracef(what string, args ...any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.trace) == traceKept {
-		s.trace = append(s.trace[:0], s.trace[traceKept/2:]...)
+	if len(s.trace) >= 4**simTrace {
+		s.trace = append(s.trace[:0], s.trace[len(s.trace)-*simTrace:]...)
 	}
-	s.trace = append(s.trace, moment{time.Now(), what, args})
+	s.trace = append(s.trace, moment{time.Since(s.begin), what, args})
 }
 
-// violated reports a broken invariant. The first violation ends the run and
-// prints the trace.
+// violation is a broken invariant.
+type violation struct {
+	// invariant is a stable name, such as "release-ends".
+	invariant string
+	at        time.Duration
+	detail    string
+	trace     []moment
+}
+
+// violated reports a broken invariant whose message starts with its number and name, as
+// in "2 drain: ...".
 func (s *sim) violated(what string, args ...any) {
+	name, detail, _ := strings.Cut(what, ": ")
+	s.fail(strings.ReplaceAll(strings.TrimLeft(name, "0123456789 "), " ", "-"), detail, args...)
+}
+
+// fail records the first violation of an invariant, with the trace that led to it.
+func (s *sim) fail(invariant, detail string, args ...any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.wrong) > 0 {
+	if slices.ContainsFunc(s.wrong, func(v violation) bool { return v.invariant == invariant }) {
 		return
 	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "seed %d, %s: invariant "+what, append([]any{s.cfg.seed, s.clock(time.Now())}, args...)...)
-	for _, m := range s.trace[max(0, len(s.trace)-traceShown):] {
-		fmt.Fprintf(&b, "\n  %s "+m.what, append([]any{s.clock(m.at)}, m.args...)...)
-	}
-	s.wrong = append(s.wrong, b.String())
+	trace := slices.Clone(s.trace[max(0, len(s.trace)-*simTrace):])
+	s.wrong = append(s.wrong, violation{invariant, time.Since(s.begin), fmt.Sprintf(detail, args...), trace})
 }
 
-func (s *sim) clock(at time.Time) string { return fmt.Sprintf("%8.3fs", at.Sub(s.begin).Seconds()) }
+func (v violation) String() string {
+	return fmt.Sprintf("invariant %s at %.3fs: %s", v.invariant, v.at.Seconds(), v.detail)
+}
+
+// history formats the trace.
+func (v violation) history() string {
+	var b strings.Builder
+	for _, m := range v.trace {
+		fmt.Fprintf(&b, "\n  %8.3fs %s", m.at.Seconds(), fmt.Sprintf(m.what, m.args...))
+	}
+	return b.String()
+}
 
 func (s *sim) broken() bool {
 	s.mu.Lock()
@@ -108,11 +126,12 @@ func (s *sim) broken() bool {
 	return len(s.wrong) > 0
 }
 
+// verdict fails the test with the first violation, because later ones may follow from it.
 func (s *sim) verdict() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, w := range s.wrong {
-		s.t.Error(w)
+	if len(s.wrong) > 0 {
+		s.t.Errorf("seed %d: %s%s", s.cfg.seed, s.wrong[0], s.wrong[0].history())
 	}
 }
 

@@ -1,0 +1,252 @@
+package supervisor
+
+import (
+	"slices"
+	"time"
+
+	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// backupModel holds the contents of backups, and what the invariants of backups compare them with.
+type backupModel struct {
+	stored map[string]storedBackup
+	// unexpired maps the backups that are about to be pruned to a revision that keeps them.
+	unexpired map[string]uint64
+	// policies maps a service to the revisions whose keep still applies, and these to that keep. A run
+	// is shorter than a day, so only a prune by the operator removes one.
+	policies map[string]map[uint64]backup.Retention
+	// left maps a revision to the data that it had when the next one replaced it.
+	left map[uint64]*revisionData
+	// recovered maps a lost host to the writes that recoveries of its services have brought back.
+	recovered map[string]writeSet
+}
+
+// revisionData is the backed-up data of each service at one moment.
+type revisionData struct {
+	at time.Time
+	// exempt is set if the next revision needs no backup: it is a rollback, changes no service, or
+	// has skipped the backup.
+	exempt   bool
+	services map[string]writeSet
+}
+
+func newBackupModel() backupModel {
+	return backupModel{
+		stored: map[string]storedBackup{}, unexpired: map[string]uint64{}, policies: map[string]map[uint64]backup.Retention{},
+		left: map[uint64]*revisionData{}, recovered: map[string]writeSet{},
+	}
+}
+
+// storedBackup is the content of a backup.
+type storedBackup struct {
+	places []restoredPlace
+	// dumped is the database that the backup is a dump of, or nil for a backup of files.
+	dumped *dataContainer
+	// promised holds the writes that counted as covered by the backup when it started.
+	promised writeSet
+}
+
+func (b storedBackup) contents() (all writeSet) {
+	for _, p := range b.places {
+		all = all.union(p.files.contents(""))
+	}
+	return all
+}
+
+// assign mirrors restorationOf in package tasks: it matches the backup's places to mounts by
+// source, and otherwise by target.
+func (b storedBackup) assign(mounts []state.Mount) (all []restoredPlace) {
+	for _, p := range b.places {
+		at := slices.IndexFunc(mounts, func(m state.Mount) bool { return m.Source == p.mount.Source })
+		if at < 0 {
+			at = slices.IndexFunc(mounts, func(m state.Mount) bool {
+				hasOwn := slices.ContainsFunc(b.places, func(o restoredPlace) bool { return o.mount.Source == m.Source })
+				return m.Target == p.mount.Target && !hasOwn
+			})
+		}
+		if at >= 0 && !slices.ContainsFunc(all, func(o restoredPlace) bool { return o.mount == mounts[at] }) {
+			all = append(all, restoredPlace{mounts[at], p.files})
+		}
+	}
+	return all
+}
+
+// countedAsBackedUp returns the data that status reports as covered by the backups of owner.
+func (d *dataModel) countedAsBackedUp(cluster state.Cluster, owner string) (all writeSet) {
+	spec := cluster.Spec
+	for _, c := range d.claims {
+		dumped := c.service == owner && spec.BackupOf(owner).OfDatabase() &&
+			!slices.Contains(cluster.Unprotected(owner), c.mount.Place()) && cluster.BackedUpBy(owner, c.mount) == ""
+		if c.heldIn(spec.Services[c.service].Container.Mounts) && (dumped || cluster.BackedUpBy(c.service, c.mount) == owner) {
+			all = all.union(c.writes)
+		}
+	}
+	return all.without(d.givenUp)
+}
+
+// finishTask follows a task that has ended.
+func (d *dataModel) finishTask(before state.Cluster, id string) {
+	result, _ := d.cluster.TaskResultOf(id)
+	h := d.hosts[result.Host]
+	switch {
+	case result.Kind == state.TaskBackup && result.Error == "":
+		b := d.backups.stored[result.Backup]
+		if lacks := b.promised.without(b.contents()); lacks.count() > 0 {
+			d.fail("backed-up", "backup %s has succeeded without %s", result.Backup, d.describe(lacks))
+		}
+	case result.Kind == state.TaskRecover && result.Error == "":
+		d.supersede(before, result.Task)
+	case result.Kind == state.TaskRecover && h.notes[id] != nil:
+		// Runner.settleMoves removes the partial copy.
+		h.clear(h.notes[id].reserved)
+	}
+}
+
+// supersede gives up what a recovered service had on its lost host, except for the writes in the
+// backups that were restored. Only --empty gives up those too.
+func (d *dataModel) supersede(before state.Cluster, t state.Task) {
+	var restored, had writeSet
+	b := d.backups.stored[t.Backup]
+	for _, p := range b.assign(before.Spec.BackedUpStorage(t.Service)) {
+		restored = restored.union(p.files.contents(""))
+	}
+	if b.dumped != nil {
+		// The recovery of another service may have given up these rows with its files.
+		restored = b.contents()
+		d.givenUp = d.givenUp.without(restored)
+	}
+	d.backups.recovered[t.Source] = d.backups.recovered[t.Source].union(restored)
+	if !t.Empty || before.RecoverableByOwners(t.Service) {
+		restored = d.backups.recovered[t.Source]
+	}
+	for _, c := range d.claims {
+		if c.service == t.Service {
+			had = had.union(c.writes)
+		}
+	}
+	if source := d.hosts[t.Source]; source != nil {
+		for _, m := range before.Spec.DataOf(t.Service) {
+			had = had.union(source.contents(m))
+			source.giveUpUnmounted(m)
+		}
+	}
+	d.giveUp(had.without(restored))
+}
+
+// notePolicy records the keep that a service's backups have had under a spec.
+func (d *dataModel) notePolicy(c state.Cluster) {
+	for _, service := range c.Spec.BackedUp() {
+		if len(slices.Collect(c.BackupsOf(service))) == 0 {
+			continue
+		}
+		if d.backups.policies[service] == nil {
+			d.backups.policies[service] = map[uint64]backup.Retention{}
+		}
+		d.backups.policies[service][c.Spec.Revision] = c.Spec.BackupOf(service).Keep
+	}
+}
+
+// notePrune records which of the backups that a task removes are kept by a revision that still counts.
+func (d *dataModel) notePrune(c state.Cluster, cmd state.BeginTask) {
+	if cmd.Kind != state.TaskPrune {
+		return
+	}
+	d.notePolicy(c)
+	var all []backup.Kept
+	for r := range c.BackupsOf(cmd.Service) {
+		all = append(all, backup.Kept{ID: r.ID, At: r.Began, Restorable: r.Restorable(), Whole: true, HasData: r.HasData()})
+		delete(d.backups.unexpired, r.ID)
+	}
+	for revision, keep := range d.backups.policies[cmd.Service] {
+		kept, _ := backup.Retain(all, keep, time.UTC)
+		for _, k := range kept {
+			d.backups.unexpired[k.ID] = max(d.backups.unexpired[k.ID], revision)
+		}
+	}
+}
+
+func (d *dataModel) deleteBackup(id string) {
+	delete(d.backups.stored, id)
+	if revision, kept := d.backups.unexpired[id]; kept {
+		d.fail("backups-retained", "backup %s is deleted, although revision %d keeps it", id, revision)
+	}
+}
+
+// backedUpData returns what a service has in the storage that its backups in spec cover.
+func (d *dataModel) backedUpData(spec state.Spec, service string) (all writeSet) {
+	places := spec.BackedUpStorage(service)
+	if !spec.BackupOf(service).SwapsStorage() {
+		places = []state.Mount{mountAt(spec.Services[service].Container.Mounts, postgresDirectory)}
+	}
+	home, _ := d.cluster.Homes.Get(service)
+	for _, m := range places {
+		if h := d.hosts[home.Host]; h != nil {
+			all = all.union(h.contents(m))
+		}
+	}
+	return all
+}
+
+// leaveRevision records the data of a revision that is no longer active.
+func (d *dataModel) leaveRevision(c state.Cluster, by state.Command) {
+	_, rollback := by.(state.RollBack)
+	left := &revisionData{time.Now(), rollback || len(d.cluster.Rollout.Services) == 0, map[string]writeSet{}}
+	for _, service := range c.Spec.BackedUp() {
+		left.services[service] = d.backedUpData(c.Spec, service)
+	}
+	d.backups.left[c.Spec.Revision] = left
+	d.notePolicy(c)
+}
+
+// backupAge is how much older than a deploy the backup before it may be.
+const backupAge = time.Minute
+
+// checkRolledBackData checks that the services with before_deploy have the data of a revision:
+// its writes, and none of the migrations between its end and the start of the rollback.
+func (d *dataModel) checkRolledBackData(target state.Release, began time.Time) {
+	defer d.lock()()
+	left := d.backups.left[target.Revision]
+	for service, had := range left.services {
+		if !target.Spec.BackupOf(service).BeforeDeploy {
+			continue
+		}
+		has := d.backedUpData(target.Spec, service)
+		var later, lost writeSet
+		for n, w := range d.writes {
+			if w.migration != "" && has.has(n) && w.at.After(left.at) && w.at.Before(began) {
+				later = later.with(n)
+			}
+			if had.has(n) && !has.has(n) && left.at.Sub(w.at) > backupAge {
+				lost = lost.with(n)
+			}
+		}
+		const name = "rollback-data"
+		if later.count() > 0 {
+			d.fail(name, "after the rollback with data to revision %d, %s has the later migration of %s",
+				target.Revision, service, d.writes[later.first()].migration)
+		}
+		if lost.count() > 0 {
+			d.fail(name, "after the rollback with data to revision %d, %s lacks %s", target.Revision, service, d.describe(lost))
+		}
+	}
+}
+
+// checkNothingToRollBack checks a rollback with data that has found no backup. That must not
+// happen for the revision before the active one, if it has data and sets before_deploy.
+func (d *dataModel) checkNothingToRollBack(target state.Release) {
+	defer d.lock()()
+	for service, had := range d.backups.left[target.Revision].services {
+		promised := target.Spec.BackupOf(service).BeforeDeploy && had.count() > 0 && d.needsBackupAfter(target.Revision, service)
+		if promised && target.Revision+1 == d.cluster.Spec.Revision {
+			d.fail("rollback-data",
+				"there is no backup of %s for a rollback with data to the previous revision, %d", service, target.Revision)
+		}
+	}
+}
+
+// needsBackupAfter reports whether the release that followed a revision must have backed up a service.
+func (d *dataModel) needsBackupAfter(revision uint64, service string) bool {
+	next, _ := d.cluster.Releases.Get(state.ReleaseKey(revision + 1))
+	return !d.backups.left[revision].exempt && next.State == state.ReleaseHealthy && next.Spec.BackupOf(service) != nil
+}

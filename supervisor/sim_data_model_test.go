@@ -1,0 +1,446 @@
+package supervisor
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/agent"
+	"github.com/supervisord/supervisord/supervisor/agent/agenttest"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// dataModel tracks what containers write, where those writes are, and which of them an operator
+// has given up. Its lock comes after those of the engines and the checker, so code that holds it
+// must call neither.
+type dataModel struct {
+	w *world
+
+	mu sync.Mutex
+	// cluster is the newest committed state.
+	cluster    state.Cluster
+	hosts      map[string]*dataHost
+	network    fileTree
+	containers map[string]*dataContainer
+	// writes lists every write. written has them at the paths at which they were made.
+	writes  []write
+	written fileTree
+	// claims holds the data that services must find again.
+	claims  []*claim
+	givenUp writeSet
+	// writers maps a stateful service to the containers that have acknowledged its writes, in order.
+	writers map[string][]string
+	backups backupModel
+	targets targetModel
+	// copies holds the data that is in transit between hosts.
+	copies []map[string]fileTree
+	// waitingFor is the last result of unfinished, and waitingSince is when it changed.
+	waitingFor   string
+	waitingSince time.Time
+	// violated is set by the first violation. Later ones are likely to be its consequences.
+	violated bool
+}
+
+// write is a row or a file.
+type write struct {
+	at      time.Time
+	service string
+	// migration is the image that made this change to the schema, or "" for a client's write.
+	migration string
+}
+
+// claim is the data that a service has served from one mount.
+type claim struct {
+	service string
+	mount   state.Mount
+	writes  writeSet
+}
+
+// dataContainer is a container with the storage that it mounts.
+type dataContainer struct {
+	id     string
+	host   *dataHost
+	launch agent.Launch
+	mounts []state.Mount
+	// service is the active definition at the container's creation.
+	service state.Service
+	running bool
+	// routed is set once clients have been sent to the container. idle is set while it is paused
+	// or stopping.
+	routed, idle bool
+	server       postgresServer
+}
+
+func newDataModel(w *world) *dataModel {
+	return &dataModel{
+		w: w, hosts: map[string]*dataHost{}, network: fileTree{}, containers: map[string]*dataContainer{},
+		written: fileTree{}, writers: map[string][]string{}, backups: newBackupModel(),
+		targets: targetModel{byName: map[string]*memoryTarget{}, foreign: map[string]foreignBackup{}},
+	}
+}
+
+// lock locks the model and returns the function that unlocks it.
+func (d *dataModel) lock() (unlock func()) {
+	d.mu.Lock()
+	return d.mu.Unlock
+}
+
+func (d *dataModel) hostOf(h *simHost) *dataHost {
+	if d.hosts[h.name] == nil {
+		d.hosts[h.name] = &dataHost{
+			simHost: h, model: d, local: fileTree{}, unmounted: fileTree{},
+			launches: map[string]agent.Launch{}, notes: map[string]*taskNote{},
+		}
+	}
+	return d.hosts[h.name]
+}
+
+func (d *dataModel) fail(invariant, format string, args ...any) {
+	if !d.violated {
+		d.violated = true
+		d.w.fail(invariant, format, args...)
+	}
+}
+
+// describe summarizes a set of writes that is not empty.
+func (d *dataModel) describe(s writeSet) string {
+	first := d.writes[s.first()]
+	return fmt.Sprintf("%d writes (the first by %s at %s)", s.count(), first.service, first.at.Sub(d.w.begin).Round(time.Millisecond))
+}
+
+// running returns the running containers in a fixed order.
+func (d *dataModel) running() (all []*dataContainer) {
+	for _, id := range slices.Sorted(maps.Keys(d.containers)) {
+		if k := d.containers[id]; k.running {
+			all = append(all, k)
+		}
+	}
+	return all
+}
+
+// deed follows the containers that mount storage, and the jobs that may migrate a database.
+func (d *dataModel) deed(h *simHost, deed agenttest.Deed) {
+	defer d.lock()()
+	host, id := d.hostOf(h), deed.Container.ID
+	if l := host.launches[deed.Container.Name]; deed.Kind == agenttest.Created {
+		s := d.cluster.Spec.Services[l.Service]
+		if mounts := storageMounts(l.Spec.Mounts); (len(mounts) > 0 || s.Once()) && !s.Global {
+			d.containers[id] = &dataContainer{id: id, host: host, launch: l, mounts: mounts, service: s}
+		}
+	}
+	k, tracked := d.containers[id]
+	if !tracked {
+		return
+	}
+	switch deed.Kind {
+	case agenttest.Started:
+		k.running, k.idle, k.server = true, false, postgresServer{}
+		host.mount(k.mounts)
+		d.checkContents(k)
+		d.migrate(k)
+	case agenttest.Paused, agenttest.Stopping:
+		k.idle = true
+	case agenttest.Unpaused:
+		k.idle = false
+	case agenttest.Ended:
+		if deed.By == agenttest.ByStop {
+			d.shutDown(k)
+		}
+		k.running = false
+	case agenttest.Removed:
+		delete(d.containers, id)
+	}
+}
+
+// migrate lets a container that has started change the schema once for its image. A stateful
+// service changes its own storage, and a job changes the databases that it depends on.
+func (d *dataModel) migrate(k *dataContainer) {
+	targets := []*dataContainer{k}
+	if k.service.Once() {
+		targets = slices.DeleteFunc(d.running(), func(db *dataContainer) bool {
+			names := func(on state.Dependency) bool { return on.Service == db.launch.Service }
+			return !slices.ContainsFunc(k.service.DependsOn, names) || k.service.Scheduled() || !db.routed || db.service.Database == nil
+		})
+	}
+	for _, into := range targets {
+		into.initDatabase()
+		for _, m := range into.mounts {
+			have, done := into.host.contents(m), false
+			for n, w := range d.writes {
+				done = done || w.migration == k.launch.Spec.Image && have.has(n)
+			}
+			if !done && !m.ReadOnly && into.service.Stateful && !into.postgres().standby {
+				d.write(into, m, k.launch.Spec.Image)
+			}
+		}
+	}
+}
+
+// write adds a write to a mount.
+func (d *dataModel) write(k *dataContainer, m state.Mount, migration string) {
+	n, path := len(d.writes), pathOf(m)
+	d.writes = append(d.writes, write{time.Now(), k.launch.Service, migration})
+	d.written.add(path, n)
+	k.host.diskOf(path).add(path, n)
+	k.appendWAL(false)
+}
+
+// tick lets every container that serves take a write, and checks what each one sees.
+func (d *dataModel) tick(state.Cluster) {
+	defer d.lock()()
+	all := d.running()
+	d.replicate(all)
+	for _, k := range all {
+		i, _ := d.cluster.Instances.Get(k.launch.Instance)
+		k.routed = k.routed || i.Phase == state.Ready && i.Role == state.RoleServing && !k.service.Once()
+		d.checkContents(k)
+		if !k.routed || k.idle || !d.commits(k, all) {
+			continue
+		}
+		for _, m := range k.mounts {
+			if !m.ReadOnly {
+				d.write(k, m, "")
+			}
+		}
+		if k.postgres().waitsFor != "" {
+			d.replicate(all)
+		}
+		d.acknowledge(k)
+	}
+}
+
+// acknowledge adds what a container has in its writable mounts to the claims of its service.
+func (d *dataModel) acknowledge(k *dataContainer) {
+	name := k.launch.Service
+	for _, m := range k.mounts {
+		at := slices.IndexFunc(d.claims, func(c *claim) bool { return c.service == name && c.heldIn([]state.Mount{m}) })
+		if c := (&claim{service: name, mount: m}); at < 0 && !m.ReadOnly && c.heldIn(d.cluster.Spec.Services[name].Container.Mounts) {
+			at, d.claims = len(d.claims), append(d.claims, c)
+		}
+		if at >= 0 && !m.ReadOnly {
+			d.claims[at].writes = d.claims[at].writes.union(k.host.contents(m))
+		}
+	}
+	writers := d.writers[name]
+	switch at := slices.Index(writers, k.id); {
+	case !k.launch.OwnsData:
+	case at < 0:
+		d.writers[name] = append(writers, k.id)
+	case at < len(writers)-1:
+		d.fail("single-writer", "container %s of %s on %s acknowledges writes after container %s has",
+			k.id, name, k.host.name, writers[len(writers)-1])
+	}
+}
+
+// heldIn reports whether mounts has the claim's storage at its target.
+func (c *claim) heldIn(mounts []state.Mount) bool {
+	return pathOf(mountAt(mounts, c.mount.Target)) == pathOf(c.mount)
+}
+
+// checkContents checks that an instance has the data of its own service, and the data of other
+// services in the storage that it mounts.
+func (d *dataModel) checkContents(k *dataContainer) {
+	i, _ := d.cluster.Instances.Get(k.launch.Instance)
+	if !i.Active() || i.Role == state.RoleStandby {
+		return
+	}
+	nested, emptied := d.unmountedBelow(k)
+	// Only a database itself can tell an empty mount point from its data.
+	excused := d.givenUp.union(emptied)
+	if nested.count() > 0 {
+		d.fail("shared-storage", "%s runs on %s without %s in a subdirectory", i.Name, i.Host, d.describe(nested))
+		return
+	}
+	// Only a stateless instance may run alongside a newer one, which may have more mounts.
+	outdated := !k.launch.OwnsData && i.Revision != d.cluster.Spec.Services[i.Service].Hash
+	for _, c := range d.claims {
+		m := mountAt(k.mounts, c.mount.Target)
+		if c.service != i.Service || outdated && !c.heldIn(k.mounts) {
+			continue
+		}
+		if lost := c.writes.without(excused).without(k.host.contents(m)); lost.count() > 0 {
+			d.fail("storage-kept",
+				"%s runs on %s without %s in %s", i.Name, i.Host, d.describe(lost), c.mount.Place())
+		}
+	}
+	for _, c := range d.claims {
+		for _, m := range k.mounts {
+			if c.service == i.Service || !m.Contains(c.mount) && !c.mount.Contains(m) {
+				continue
+			}
+			shared := c.writes.intersect(d.written.contents(pathOf(m))).without(excused)
+			if unseen := shared.without(k.host.contents(m)); unseen.count() > 0 {
+				d.fail("shared-storage", "%s mounts %s on %s and does not see %s that %s has in %s",
+					i.Name, m.Place(), i.Host, d.describe(unseen), c.service, c.mount.Place())
+			}
+		}
+	}
+}
+
+// unmountedBelow returns the writes that a container lacks because another service's subdirectory of
+// its storage is unmounted: those whose directory is absent, and those whose mount point is left.
+func (d *dataModel) unmountedBelow(k *dataContainer) (absent, emptied writeSet) {
+	for _, c := range d.claims {
+		for _, m := range k.mounts {
+			if c.service == k.launch.Service || m.Source == c.mount.Source || !m.Contains(c.mount) {
+				continue
+			}
+			missing := c.writes.intersect(k.host.unmounted.contents("")).without(d.givenUp).without(k.host.contents(m))
+			if k.host.exists(c.mount) {
+				emptied = emptied.union(missing)
+			} else {
+				absent = absent.union(missing)
+			}
+		}
+	}
+	return absent, emptied
+}
+
+// commit follows the commands with which operators give up data, and those of backups.
+func (d *dataModel) commit(before, after state.Cluster, cmd state.Command) {
+	defer d.lock()()
+	d.cluster = after
+	if after.Spec.Revision != before.Spec.Revision {
+		d.leaveRevision(before, cmd)
+		// Storage that every host sees makes no service stateful, so leaving it needs no confirmation.
+		d.claims = slices.DeleteFunc(d.claims, func(c *claim) bool {
+			return inside(pathOf(c.mount), networkRoot) && !c.heldIn(after.Spec.Services[c.service].Container.Mounts)
+		})
+	}
+	switch cmd := cmd.(type) {
+	case state.SetSpec:
+		d.confirm(cmd.Confirm)
+	case state.RollBack:
+		d.confirm(cmd.Confirm)
+		if cmd.Failed && after.Spec.Revision != before.Spec.Revision {
+			d.dropAddedMounts()
+		}
+	case state.ForgetStorage:
+		for _, m := range []state.Mount{{Type: "volume", Source: cmd.Source}, {Type: "bind", Source: cmd.Source}} {
+			d.hosts[cmd.Host].giveUpUnmounted(m)
+		}
+	case state.RemoveHost:
+		if h := d.hosts[cmd.Name]; cmd.AbandonData {
+			d.giveUp(h.local.contents("").union(h.unmounted.contents("")))
+		}
+	case state.SwitchPrimary:
+		if cmd.Force {
+			d.giveUpUnreplicated(before, cmd)
+		}
+	case state.SkipReleaseBackup:
+		d.backups.left[cmd.Revision-1].exempt = true
+	case state.ClaimBackup, state.ReportUnknownFiles, state.ReconcileBackups:
+		d.noteEvidence(before, cmd)
+	case state.PruneNow:
+		delete(d.backups.policies, cmd.Service)
+	case state.BeginTask:
+		d.notePrune(before, cmd)
+	case state.FinishTask:
+		d.finishTask(before, cmd.ID)
+	}
+}
+
+func (d *dataModel) giveUp(s writeSet) { d.givenUp = d.givenUp.union(s) }
+
+// confirm ends the claims that --change-storage releases.
+func (d *dataModel) confirm(confirmed *state.Confirmation) {
+	if confirmed == nil {
+		return
+	}
+	d.claims = slices.DeleteFunc(d.claims, func(c *claim) bool {
+		if !slices.Contains(confirmed.Storage, c.service) {
+			return false
+		}
+		// The flag also lets a database start on storage that has become empty.
+		for _, h := range d.hosts {
+			if h.exists(c.mount) {
+				h.giveUpUnmounted(c.mount)
+			}
+		}
+		return !c.heldIn(d.cluster.Spec.Services[c.service].Container.Mounts)
+	})
+}
+
+// dropAddedMounts ends the claims on mounts that a failed release has added.
+func (d *dataModel) dropAddedMounts() {
+	d.claims = slices.DeleteFunc(d.claims, func(c *claim) bool {
+		s, defined := d.cluster.Spec.Services[c.service]
+		return defined && mountAt(s.Container.Mounts, c.mount.Target).Target == ""
+	})
+}
+
+// giveUpUnmounted gives up the missing data of a mount, which then does not return.
+func (h *dataHost) giveUpUnmounted(m state.Mount) {
+	h.model.giveUp(h.unmounted.contents(pathOf(m)))
+	h.unmounted.replace(pathOf(m), nil)
+}
+
+// obstacle returns a reason in the service's data why it has no instance, or "".
+func (d *dataModel) obstacle(c state.Cluster, service string) string {
+	if t, vacated := state.Vacated(c, service); vacated {
+		return fmt.Sprintf("a %s of %s is in progress", t.Kind, t.Service)
+	}
+	if p, _ := c.Pairs.Get(service); p.Switch.Phase != "" {
+		return "its primary is being switched"
+	}
+	defer d.lock()()
+	s := c.Spec.Services[service]
+	for _, h := range d.hosts {
+		for _, m := range storageMounts(s.Container.Mounts) {
+			if h.unmounted.overlaps(pathOf(m)) {
+				return m.Place() + " is missing"
+			}
+		}
+		// The invariants of storage judge how the data has left the host.
+		for _, v := range c.ExpectedStorage(h.name) {
+			if v.Missing != "" && c.Spec.Needs(s, v.Mount()) && h.local.contents(pathOf(v.Mount())).count() == 0 {
+				return v.Mount().Place() + " has lost its data"
+			}
+		}
+	}
+	return ""
+}
+
+// taskLimit is how long a task, a switch or a due backup may take once all faults have ended. It
+// covers the grace period of a database.
+const taskLimit = 12 * time.Minute
+
+// unsettled keeps the run going while something is unfinished, and fails it if that does not end.
+func (d *dataModel) unsettled(c state.Cluster) string {
+	what, calmSince := d.unfinished(c), time.Time{}
+	d.w.locked(func() { calmSince = d.w.calmSince })
+	defer d.lock()()
+	if what != d.waitingFor {
+		d.waitingFor, d.waitingSince = what, time.Now()
+	}
+	if what != "" && time.Since(laterOf(d.waitingSince, calmSince)) > taskLimit {
+		d.fail("task-ends", "for %s, %s", taskLimit, what)
+		return ""
+	}
+	return what
+}
+
+// unfinished returns a task, backup, switch or standby that has not ended and does not name what it
+// waits for, or "".
+func (d *dataModel) unfinished(c state.Cluster) string {
+	// Scheduled tasks keep coming, so recent ones do not count.
+	const recent = 10 * time.Second
+	for t := range c.Tasks.Values() {
+		// A swap waits for its lost host.
+		if h, _ := c.Hosts.Get(t.Host); (t.By != "schedule" || time.Since(t.Began) > recent) && !(t.Swapping() && h.IsLost()) {
+			return fmt.Sprintf("the %s %s has not ended", t.Kind, t.ID)
+		}
+	}
+	for line := range c.BackupLines.Values() {
+		_, busy := c.Tasks.Get(line.Service)
+		if line.Next.IsZero() || time.Since(line.Next) < recent || busy || c.Spec.BackupOf(line.Service) == nil {
+			continue
+		}
+		if n := d.w.node(); n != nil && n.leader.Round().Pending[line.Service] == "" {
+			return "a backup of " + line.Service + " is overdue"
+		}
+	}
+	return unfinishedPair(c)
+}
