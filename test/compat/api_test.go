@@ -40,13 +40,11 @@ func (a apidiff) export(dir, file string) {
 
 var formatChange = regexp.MustCompile(`\.Format: value changed from (\d+) to (\d+)$`)
 
-// breaks returns the incompatible changes from an exported API to the module in dir.
-// Constants named Format may grow.
-func (a apidiff) breaks(old, dir string) (changes []string) {
+// breaks returns the incompatible changes between two exported APIs. Constants named
+// Format may grow.
+func (a apidiff) breaks(old, current string) (changes []string) {
 	a.t.Helper()
-	current := filepath.Join(a.t.TempDir(), "current.api")
-	a.export(dir, current)
-	for line := range strings.Lines(releases.Run(a.t, dir, a.path, "-m", "-incompatible", old, current)) {
+	for line := range strings.Lines(releases.Run(a.t, ".", a.path, "-m", "-incompatible", old, current)) {
 		line = strings.TrimPrefix(strings.TrimSpace(line), "- ")
 		if m := formatChange.FindStringSubmatch(line); m != nil {
 			from, _ := strconv.Atoi(m[1])
@@ -66,12 +64,14 @@ func TestGoAPIIsCompatible(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, release := range []string{releases.Baseline, releases.Latest} {
+	current := filepath.Join(t.TempDir(), "current.api")
+	a.export(releases.Root(t), current)
+	for _, release := range releases.Compatible() {
 		// The export format may depend on the tool's version.
 		old := releases.Cached(t, release, "api-"+checksum(tool)[:8], func(path string) {
 			a.export(releases.Source(t, release), path)
 		})
-		for _, change := range a.breaks(old, releases.Root(t)) {
+		for _, change := range a.breaks(old, current) {
 			t.Errorf("incompatible with %s: %s", release, change)
 		}
 	}
@@ -96,8 +96,10 @@ func TestAPICheckFindsBreakingChanges(t *testing.T) {
 
 	write("a.go", "package a\nconst Port = 2\nfunc Added() {}\ntype Key struct{ A int; B []int }\n")
 	write("state/state.go", "package state\nconst Format = 6\n")
+	current := filepath.Join(t.TempDir(), "current.api")
+	a.export(dir, current)
 	want := []string{"Gone: removed", "Key: old is comparable, new is not", "Port: value changed from 1 to 2"}
-	if got := a.breaks(old, dir); !slices.Equal(got, want) {
+	if got := a.breaks(old, current); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -74,11 +74,13 @@ func (v *vault) killDatabase() error {
 }
 
 // mountDisk mounts a small file system on the backup directory.
-func (v *vault) mountDisk() {
+func (v *vault) mountDisk() { v.mountDiskOf("1g") }
+
+func (v *vault) mountDiskOf(size string) {
 	v.t.Helper()
 	err := os.MkdirAll(v.dir, 0o700)
 	if err == nil {
-		err = syscall.Mount("tmpfs", v.dir, "tmpfs", 0, "size=1g")
+		err = syscall.Mount("tmpfs", v.dir, "tmpfs", 0, "size="+size)
 	}
 	if err != nil {
 		v.t.Fatal(err)

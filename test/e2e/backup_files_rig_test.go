@@ -53,6 +53,14 @@ type depot struct {
 // the site's directory and the x-backup keys for its encrypted targets.
 func startDepot(t *testing.T, image, file string, instances int, dirs ...string) *depot {
 	t.Helper()
+	d := newDepot(t, image, file, dirs...)
+	d.serves(instances)
+	return d
+}
+
+// newDepot is startDepot without the wait for instances.
+func newDepot(t *testing.T, image, file string, dirs ...string) *depot {
+	t.Helper()
 	binary, _ := build(t)
 	objects := s3mem.New()
 	key, err := age.GenerateX25519Identity()
@@ -78,7 +86,6 @@ func startDepot(t *testing.T, image, file string, instances int, dirs ...string)
 		fmt.Sprintf("name: %s\nx-supervisor:\n  backup: {s3: {endpoint: %q, credentials_file: %[3]s/s3}, age_identity_file: %[3]s/age.key}\n", d.project, v.s3, v.Dir)
 	d.must(d.WriteCompose(d.text))
 	d.must(d.Start(d.ctx))
-	d.serves(instances)
 	return d
 }
 

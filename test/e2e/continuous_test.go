@@ -28,6 +28,8 @@ type archived struct {
 	db string
 	// server is the command line of the database, and more holds further services.
 	server, more string
+	// binary replaces the daemon that is built from this checkout.
+	binary string
 }
 
 func newArchived(t testing.TB, db string) *archived {
@@ -49,8 +51,10 @@ func newArchived(t testing.TB, db string) *archived {
 // start starts a cluster whose x-backup has the given keys, and waits for its database.
 func (a *archived) start(t testing.TB, keys string) *archived {
 	t.Helper()
-	binary, _ := build(t)
-	a.site = newSite(t, binary, "1s")
+	if a.binary == "" {
+		a.binary, _ = build(t)
+	}
+	a.site = newSite(t, a.binary, "1s")
 	for name, text := range map[string]string{"s3": "aws_access_key_id = k\naws_secret_access_key = s\n", "age.key": a.key.String() + "\n"} {
 		if err := os.WriteFile(filepath.Join(a.Dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)

@@ -163,7 +163,8 @@ func TestFailedInstanceIsReplacedWithReason(t *testing.T) {
 
 	// This instance exceeds its memory limit.
 	post(t, s, second[0].Address, "/admin/alloc?mb=200")
-	s.event(state.EventInstanceFailed, second[0].Name+" failed: killed for running out of memory")
+	s.event(state.EventInstanceFailed, second[0].Name+" failed: ")
+	s.event(state.EventInstanceFailed, "killed for running out of memory")
 	third := s.ready(2)
 
 	// This instance keeps running but fails its health check.

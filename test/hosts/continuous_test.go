@@ -38,7 +38,7 @@ func TestContinuousBackup(t *testing.T) {
 	testenv.Full(t)
 	s := bootWith(t, 3, false)
 	first, third := s.Hosts[0], s.Hosts[2]
-	s.startContinuous()
+	s.startPostgres(continuousSite)
 	s.awaitArchive(first, func(b api.ContinuousBackup) bool { return b.Receiver == "h2" && b.OffHost && b.Streaming })
 
 	rows, newest := s.killUnderWrites(first)
@@ -60,7 +60,9 @@ func TestContinuousBackup(t *testing.T) {
 	})
 }
 
-func (s *scene) startContinuous() {
+// startPostgres runs a compose file with a service db on the first host, and then adds the other
+// hosts. The argument of site is the PostgreSQL image.
+func (s *scene) startPostgres(site string) {
 	first, image, archive := s.Hosts[0], dbtest.PostgresImage(s.T), filepath.Join(s.dir, "postgres.tar")
 	s.command("docker", "save", "-o", archive, image)
 	s.onAll(func(ctx context.Context, h *hosts.Host) error {
@@ -75,7 +77,7 @@ func (s *scene) startContinuous() {
 	for _, h := range s.Hosts {
 		s.exec(h, "sh", "-ec", s3Keys)
 	}
-	s.must(first.Write(s.Context(), "/etc/supervisord/docker-compose.prod.yml", fmt.Sprintf(continuousSite, image)))
+	s.must(first.Write(s.Context(), "/etc/supervisord/docker-compose.prod.yml", fmt.Sprintf(site, image)))
 	s.exec(first, "systemctl", "start", "supervisord")
 	s.awaitOutput(first, "db-1", "docker", "ps")
 	join := s.exec(first, "supervisord", "init", "--token-hosts", "2")

@@ -34,6 +34,8 @@ type stack struct {
 	ctx context.Context
 	// image is the backend's image.
 	image string
+	// key is the path of the private key for backups.
+	key string
 	// services and top are parts of the compose file in addition to the web service.
 	services, top string
 	volumes       []string
@@ -67,7 +69,7 @@ func newStack(t *testing.T, binary string) *stack {
 			t.Logf("daemon log (%v):\n%s", err, text)
 		}
 	})
-	return &stack{Rig: r, t: t, ctx: ctx, image: image}
+	return &stack{Rig: r, t: t, ctx: ctx, image: image, key: filepath.Join(r.Dir, "age.key")}
 }
 
 func must(t *testing.T, err error) {
@@ -139,8 +141,8 @@ func (s *stack) addDatabases(engines ...string) {
 	image := dbtest.Image(s.t)
 	key, err := age.GenerateX25519Identity()
 	must(s.t, err)
-	must(s.t, os.WriteFile(filepath.Join(s.Dir, "age.key"), []byte(key.String()+"\n"), 0o600))
-	s.supervisor = append(s.supervisor, "backup: {age_identity_file: "+filepath.Join(s.Dir, "age.key")+"}")
+	must(s.t, os.WriteFile(s.key, []byte(key.String()+"\n"), 0o600))
+	s.supervisor = append(s.supervisor, "backup: {age_identity_file: "+s.key+"}")
 	for _, engine := range engines {
 		s.volumes = append(s.volumes, engine)
 		must(s.t, os.MkdirAll(filepath.Join(s.Dir, "workdir", engine+"-exports"), 0o755))

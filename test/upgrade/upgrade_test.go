@@ -14,13 +14,17 @@ import (
 	"github.com/supervisord/supervisord/internal/demo"
 	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/specsync"
 	"github.com/supervisord/supervisord/test/internal/releases"
 )
 
 func TestUpgradeFromLatestRelease(t *testing.T) { testUpgrade(t, releases.Latest, "") }
 
 func TestUpgradeFromBaselineRelease(t *testing.T) { testUpgrade(t, releases.Baseline, "") }
+
+func TestUpgradeFromFormat7Release(t *testing.T) {
+	testenv.Full(t)
+	testUpgrade(t, releases.Format7, "")
+}
 
 // The oldest release has other values for ${PWD}, no checksums of its backups, and
 // accepts keys that later became extensions.
@@ -38,6 +42,8 @@ func testUpgrade(t *testing.T, release, topLevelKeys string) {
 	current := currentBinary(t)
 	s := newStack(t, releases.Binary(t, release))
 	s.top = topLevelKeys
+	// The daemon would restore a missing key in the project directory from the revision.
+	s.key = filepath.Join(t.TempDir(), "age.key")
 	s.addSite()
 	s.addDatabases(db)
 	s.start()
@@ -82,33 +88,43 @@ func testUpgrade(t *testing.T, release, topLevelKeys string) {
 }
 
 // upgrade restarts the daemon with another binary and waits until that has processed
-// the compose file.
+// the compose file. An unchanged file leaves no trace, so the earlier version first
+// rejects an edit, which is undone while no daemon runs. The new version clears that
+// error after it has compared the file with the active revision.
 func (s *stack) upgrade(binary string) {
 	s.t.Helper()
-	must(s.t, s.Stop())
-	file := specsync.NewDiskFile(s.Compose(), filepath.Join(s.Dir, "state"))
-	before, err := file.Synced()
+	text, err := os.ReadFile(s.Compose())
 	must(s.t, err)
-	// Without the inputs, the record is rewritten whichever release wrote it.
-	before.Inputs = ""
-	must(s.t, file.Sync(before))
-	s.Binary = binary
-	must(s.t, s.Start(s.ctx))
-	s.eventually("the new version has read the compose file", func() error {
-		status, err := s.Client.Status(s.ctx)
-		if err != nil {
-			return err
-		}
-		for _, p := range status.Problems {
-			if p.Key == "spec_rejected" {
-				s.t.Fatalf("the new version rejects the compose file: %s", p.Summary)
-			}
-		}
-		if now, err := file.Synced(); err != nil || now.Inputs == "" {
-			return errors.Join(err, errors.New("no inputs are recorded"))
+	must(s.t, s.WriteCompose("services: ["))
+	var rejected string
+	s.eventually("the earlier version has rejected the edit", func() error {
+		if rejected = s.specError(); rejected == "" {
+			return errors.New("no error is reported")
 		}
 		return nil
 	})
+	must(s.t, s.Stop())
+	must(s.t, s.WriteCompose(string(text)))
+	s.Binary = binary
+	must(s.t, s.Start(s.ctx))
+	s.eventually("the new version has read the compose file", func() error {
+		switch now := s.specError(); now {
+		case "":
+		case rejected:
+			return errors.New("the earlier error is still reported")
+		default:
+			s.t.Fatalf("the new version rejects the compose file: %s", now)
+		}
+		return nil
+	})
+}
+
+// specError returns the reason that the host's compose file was rejected, if it was.
+func (s *stack) specError() string {
+	s.t.Helper()
+	status, err := s.Client.Status(s.ctx)
+	must(s.t, err)
+	return status.Hosts[0].SpecError
 }
 
 func (s *stack) wantRevision(want uint64) {
@@ -123,13 +139,12 @@ func (s *stack) wantRevision(want uint64) {
 // rejectsRollbackWithoutKey checks that the code stays if the data cannot be restored.
 func (s *stack) rejectsRollbackWithoutKey() {
 	s.t.Helper()
-	key := filepath.Join(s.Dir, "age.key")
-	must(s.t, os.Rename(key, key+".away"))
+	must(s.t, os.Rename(s.key, s.key+".away"))
 	if _, err := s.try("rollback", "1", "--with-data", "--yes"); err == nil || !strings.Contains(err.Error(), "nothing was changed") {
 		s.t.Errorf("rollback without the key of the backup: %v", err)
 	}
 	s.wantRevision(4)
-	must(s.t, os.Rename(key+".away", key))
+	must(s.t, os.Rename(s.key+".away", s.key))
 }
 
 // load sends requests until end is called, which fails the test if one was lost. nginx

@@ -16,13 +16,19 @@ import (
 
 const (
 	// Latest is the release that the API and upgrade tests compare with. Advance it
-	// after each release.
-	Latest = "b5e9cb1"
+	// after each release, and keep the previous value in Compatible.
+	Latest = "f2c5d376"
+	// Format7 is the last release with state format 7, before revisions were encrypted
+	// and included the project's files.
+	Format7 = "b5e9cb1"
 	// Baseline is the first release with a compatibility promise.
 	Baseline = "c7aaaa7"
 	// Oldest is the oldest release with certificates and backups.
 	Oldest = "bbc9f5d"
 )
+
+// Compatible returns the releases whose Go API this version must keep, oldest first.
+func Compatible() []string { return []string{Baseline, Format7, Latest} }
 
 // Root returns the root directory of the checkout.
 func Root(t testing.TB) string {

@@ -44,8 +44,11 @@ func main() {
 	mux := http.NewServeMux()
 	for path, h := range map[string]http.HandlerFunc{
 		"/": echo, "/socket": socket, "/chat.Chat/Talk": talk, "/status/{status}": status, "/hang": hang, "/abort": abort, "/headers": headers, "/die": die, "/long": long,
-		"/me": func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Header.Get("Cookie")) },
+		"/me":   func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Header.Get("Cookie")) },
+		"/page": page, "/assets/{name}": asset,
 		"/up": func(http.ResponseWriter, *http.Request) {},
+
+		"/health/{instance}": health,
 		"/say": func(_ http.ResponseWriter, r *http.Request) {
 			fmt.Println(r.URL.Query().Get("text"))
 			os.Exit(3)
@@ -133,6 +136,14 @@ func status(w http.ResponseWriter, r *http.Request) {
 		code = http.StatusBadRequest
 	}
 	w.WriteHeader(code)
+}
+
+// health logs a health check, which passes only if its path ends with $INSTANCE.
+func health(w http.ResponseWriter, r *http.Request) {
+	fmt.Println(r.URL.Path)
+	if r.PathValue("instance") != os.Getenv("INSTANCE") {
+		http.NotFound(w, r)
+	}
 }
 
 func hang(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
