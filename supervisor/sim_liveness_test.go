@@ -238,6 +238,13 @@ func (w *world) checkCount(seen observation, s state.Service) {
 		// A stop-first rollout is one instance short for as long as it advances.
 		subject += fmt.Sprint(" and outdated ", n.outdated, " and restarting ", n.restarting)
 	}
+	for i := range c.Replicas(s.Name) {
+		// A stateful successor waits for the previous instance, which has the grace period of its
+		// own revision.
+		if grace := w.definitionOf(i).GracePeriod(); s.Stateful && i.Phase == state.Draining && grace > s.GracePeriod() {
+			subject, bound = subject+" after "+i.ID, bound+grace
+		}
+	}
 	_, exited := c.ExitOf(s.Name)
 	switch {
 	case n.working < want && w.repairObstacle(seen, s) == "":
