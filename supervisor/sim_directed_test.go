@@ -39,6 +39,8 @@ func directedScenarios() map[string]scenario {
 		"restart without room": on(1, 0, web("deploy.placement.max_replicas_per_node", "1"), step{action: "restart", service: "web"}),
 		"failed release deployed again": on(1, 0, web(keyUpdate+"failure_action", "pause"),
 			step{action: "deploy", edit: web("image", "web:2-crash")}, step{action: "deploy"}),
+		"paused release that adds a scheduled job": on(1, 0, web(keyUpdate+"failure_action", "pause"),
+			step{action: "deploy", edit: web("image", "web:2-mute").with(withReport)}),
 		"new limits":   on(1, 0, nil, step{action: "deploy", edit: web(keyMemory, "256M")}),
 		"failed order": on(1, 0, withTLS, step{action: "fail-order", service: "web"}),
 		"limits change again during a resize": on(1, 0, nil,
