@@ -160,7 +160,7 @@ func (k *Runner) prune(ctx context.Context, c state.Cluster, w *work, cmd *state
 	if err != nil {
 		return err
 	}
-	if err := (resticFormat{k.hostTools}).prune(ctx, c, w.task); err != nil {
+	if err := (resticFormat{k.hostTools}).prune(ctx, c, w.task, unchecked); err != nil {
 		return err
 	}
 	var errs []error

@@ -175,7 +175,8 @@ func (k *hostTools) verify(ctx context.Context, w *work, a archive) error {
 
 // prune removes the snapshots of the backups that a prune task names, and those of backups
 // that were interrupted. It runs before their manifests are removed, so that it can be repeated.
-func (k resticFormat) prune(ctx context.Context, c state.Cluster, t state.Task) error {
+// It skips the targets that the witness could not check.
+func (k resticFormat) prune(ctx context.Context, c state.Cluster, t state.Task, unchecked map[string]error) error {
 	done := map[[2]string]bool{}
 	var errs []error
 	for _, id := range t.Backups {
@@ -184,6 +185,9 @@ func (k resticFormat) prune(ctx context.Context, c state.Cluster, t state.Task) 
 			continue
 		}
 		for _, target := range k.stores().reachable(c, record) {
+			if unchecked[target.String()] != nil {
+				continue
+			}
 			at := repositoryAt{target: target.String(), place: place(c, t.Service)}
 			m, err := backup.ReadManifest(ctx, target, at.place, id)
 			if err == nil {
@@ -197,7 +201,7 @@ func (k resticFormat) prune(ctx context.Context, c state.Cluster, t state.Task) 
 			}
 			if key := [2]string{at.target, at.key.Repository}; err == nil && !done[key] {
 				done[key] = true
-				err = k.withRepository(ctx, t, at, func(r repository) error { return r.forget(ctx, target, at.place, t.Backups) })
+				err = k.withRepository(ctx, t, at, func(r repository) error { return r.forget(ctx, c, target, t) })
 			}
 			errs = append(errs, err)
 		}

@@ -245,9 +245,10 @@ func (r repository) backup(ctx context.Context, t state.Task, trees []string) (s
 	return s, nil
 }
 
-// forget removes the snapshots of the given backups and of backups without a manifest, and then
-// the data that only they used.
-func (r repository) forget(ctx context.Context, target backup.Source, p backup.Place, ids []string) error {
+// forget removes the snapshots of a prune task's backups and of this cluster's interrupted backups,
+// and then the data that only they used.
+func (r repository) forget(ctx context.Context, c state.Cluster, target backup.Source, t state.Task) error {
+	p := place(c, t.Service)
 	if err := r.run(ctx, nil, "unlock"); err != nil {
 		return err
 	}
@@ -257,10 +258,12 @@ func (r repository) forget(ctx context.Context, target backup.Source, p backup.P
 	}
 	var old []string
 	for _, s := range all {
-		if len(s.Tags) != 1 || !strings.HasPrefix(s.Tags[0], p.Service+"-") {
+		// restic writes a snapshot before the witness can see the backup, so a snapshot that the
+		// state does not explain may belong to a backup that another copy of the state is taking.
+		if len(s.Tags) != 1 || !strings.HasPrefix(s.Tags[0], p.Service+"-") || !c.Explains(t.Service, s.Tags[0]) {
 			continue
 		}
-		if _, err := backup.ReadManifest(ctx, target, p, s.Tags[0]); slices.Contains(ids, s.Tags[0]) || errors.Is(err, fs.ErrNotExist) {
+		if _, err := backup.ReadManifest(ctx, target, p, s.Tags[0]); slices.Contains(t.Backups, s.Tags[0]) || errors.Is(err, fs.ErrNotExist) {
 			old = append(old, s.ID)
 		}
 	}
