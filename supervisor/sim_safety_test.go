@@ -267,6 +267,12 @@ func lastGood(c state.Cluster, service string) (state.Service, bool) {
 
 // checkVerdicts checks the outcomes of releases and canaries.
 func (w *world) checkVerdicts(before, after state.Cluster) {
+	for h := range after.Hosts.Values() {
+		// A stopped daemon harms no container until its host is declared lost.
+		if old, _ := before.Hosts.Get(h.Name); h.IsLost() && !old.IsLost() {
+			w.harmed = time.Now()
+		}
+	}
 	was, _ := before.Releases.Get(state.ReleaseKey(before.Spec.Revision))
 	now, _ := after.Releases.Get(state.ReleaseKey(before.Spec.Revision))
 	switch {

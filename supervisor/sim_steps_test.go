@@ -8,7 +8,6 @@ import (
 
 	"github.com/supervisord/supervisord/supervisor/agent/agenttest"
 	"github.com/supervisord/supervisord/supervisor/exchange"
-	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -168,13 +167,7 @@ func (w *world) rollBack(to uint64) {
 // faultActions returns the faults and the changes of the load.
 func (w *world) faultActions() map[string]func(step) {
 	bounce := func(h *simHost, cause error, lasts time.Duration) {
-		w.disturbHost(h, lasts, func() {
-			// The silence also includes the time since the last report and until the next.
-			if lasts > plan.DefaultGrace-3*time.Second {
-				w.harm()
-			}
-			h.end(cause)
-		}, h.start)
+		w.disturbHost(h, lasts, func() { h.end(cause) }, h.start)
 	}
 	return map[string]func(step){
 		"crash":     func(st step) { w.crash(st.service, 1, 2) },
