@@ -20,17 +20,10 @@ func (r *round) maintain(s state.Service, scale state.Scale) {
 	if why := r.waits[s.Name]; why != "" {
 		defer r.pend(s.Name, why)
 	}
-	def, ok := r.fallback(s)
+	def, ok := r.whileHeld(s)
 	if !ok {
-		// Without a usable earlier definition, the new one is better than none, once its jobs and
-		// dependencies are done. A release that an older version has paused has no recorded stage.
-		stage := r.stages[s.Name]
-		unrecorded := stage == "" && r.suspended(s) && cmp.Or(r.awaitsBackups(s), openJobOf(r.Cluster, s)) == ""
-		if stage.Before(state.StageReplacement) && !unrecorded {
-			r.pend(s.Name, cmp.Or(r.waits[s.Name], releasePaused))
-			return
-		}
-		def = s
+		r.pend(s.Name, cmp.Or(r.waits[s.Name], releasePaused))
+		return
 	}
 	want := scale.Desired
 	fixed := s.Autoscale == nil && scale.Hold == nil && !s.Global
@@ -42,6 +35,18 @@ func (r *round) maintain(s state.Service, scale state.Scale) {
 		}
 	}
 	r.converge(def, want)
+}
+
+// whileHeld returns the definition to run while a release holds a service. Without a usable
+// earlier definition, the new one is better than none, once its jobs and dependencies are done.
+func (r *round) whileHeld(s state.Service) (state.Service, bool) {
+	if def, ok := r.fallback(s); ok {
+		return def, true
+	}
+	// A release that an older version has paused has no recorded stage.
+	stage := r.stages[s.Name]
+	unrecorded := stage == "" && r.suspended(s) && cmp.Or(r.awaitsBackups(s), openJobOf(r.Cluster, s)) == ""
+	return s, unrecorded || !stage.Before(state.StageReplacement)
 }
 
 // fallback returns the definition that stands in for a service's active one, which may be
@@ -65,7 +70,7 @@ func (r *round) unstartable(def state.Service) bool {
 }
 
 // mayBeOneShot reports whether a worker was not running when the release made it due. Its
-// next run then belongs to the release, like that of a job.
+// next run then belongs to the release, like a job's run.
 func (r *round) mayBeOneShot(s state.Service) bool {
 	run, _ := r.Cluster.Jobs.Get(s.Name)
 	return s.Worker() && r.Cluster.MayExit(s.Name) && run.PriorUptime == 0 && run.Revision == r.Cluster.Rollout.Revision

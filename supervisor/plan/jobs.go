@@ -50,11 +50,7 @@ func (r *round) runJob(s state.Service) {
 	}
 	// An operator's run is not held, so that it can repair what made the release fail.
 	if requested := !s.Scheduled() && run.Due.After(r.Cluster.Rollout.Began); r.held(s) && !requested {
-		old, ok := r.fallback(s)
-		if !ok && !r.stages[s.Name].Before(state.StageReplacement) {
-			// As in maintain, the new definition is better than none once its update has begun.
-			old, ok = s, true
-		}
+		old, ok := r.whileHeld(s)
 		if !s.Scheduled() || !ok {
 			r.Pending[s.Name] = cmp.Or(r.undecided(s), r.waits[s.Name], releasePaused)
 			return

@@ -12,7 +12,7 @@ import (
 // list in depends_on, and so may not use.
 const maxUndeclaredWait = 5 * time.Minute
 
-// awaitsDependencies returns why a service's update must wait for that of a dependency, or ""
+// awaitsDependencies returns why a service's update must wait for a dependency's update, or ""
 // if it need not wait.
 //
 // A dependency that is replaced start-first stays available, so it delays neither jobs,
