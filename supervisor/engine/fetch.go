@@ -217,14 +217,9 @@ func (n Names) Look(ctx context.Context, name string) (found release.Named, ok b
 
 // Environment returns the variables that an image defines, or nil if this host lacks the image.
 func (n Names) Environment(ctx context.Context, name string) ([]string, error) {
-	short, cancel := n.withTimeout(ctx)
-	defer cancel()
-	i, err := n.api().ImageInspect(short, name)
-	switch {
-	case cerrdefs.IsNotFound(err), err == nil && i.Config == nil:
-		return nil, nil
-	case err != nil:
-		return nil, failure(ctx, err, "inspect image %s", name)
+	i, err := n.inspectIfPresent(ctx, name)
+	if err != nil || i.Config == nil {
+		return nil, err
 	}
 	return i.Config.Env, nil
 }
@@ -232,16 +227,22 @@ func (n Names) Environment(ctx context.Context, name string) ([]string, error) {
 // Volumes returns the sorted paths that an image declares as volumes, or nil if this host lacks
 // the image.
 func (n Names) Volumes(ctx context.Context, name string) ([]string, error) {
+	i, err := n.inspectIfPresent(ctx, name)
+	if err != nil || i.Config == nil {
+		return nil, err
+	}
+	return slices.Sorted(maps.Keys(i.Config.Volumes)), nil
+}
+
+// inspectIfPresent describes an image. The result is empty if this host lacks the image.
+func (n Names) inspectIfPresent(ctx context.Context, name string) (image.InspectResponse, error) {
 	short, cancel := n.withTimeout(ctx)
 	defer cancel()
 	i, err := n.api().ImageInspect(short, name)
-	switch {
-	case cerrdefs.IsNotFound(err), err == nil && i.Config == nil:
-		return nil, nil
-	case err != nil:
-		return nil, failure(ctx, err, "inspect image %s", name)
+	if err != nil && !cerrdefs.IsNotFound(err) {
+		return i, failure(ctx, err, "inspect image %s", name)
 	}
-	return slices.Sorted(maps.Keys(i.Config.Volumes)), nil
+	return i, nil
 }
 
 // ErrImageUsed means that a container uses the image or that the image has
