@@ -93,7 +93,7 @@ RUNS  ?= 1000
 FIRST ?= 1
 sim:
 	$(GO) test ./supervisor -run TestSim -sim.runs=$(RUNS) -sim.first=$(FIRST) -timeout 24h
-	$(GO) test ./supervisor/internal/failover -run TestSim -sim.runs=$(RUNS) -timeout 24h
+	$(GO) test ./supervisor/internal/postgres/failover -run TestSim -sim.runs=$(RUNS) -timeout 24h
 
 # Sends long requests and RATE ordinary requests per second for DURATION, while doing
 # everything that could interrupt them.

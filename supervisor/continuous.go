@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 
 	"github.com/supervisord/supervisord/supervisor/engine/relays"
-	"github.com/supervisord/supervisord/supervisor/internal/pitr"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/pitr"
 )
 
 // archiverOptions returns the options of the component that archives the WAL of databases.

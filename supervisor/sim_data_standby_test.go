@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
-	"github.com/supervisord/supervisord/supervisor/internal/failover"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/failover"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/replica"
 	"github.com/supervisord/supervisord/supervisor/state"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/internal/failover"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/failover"
 	"github.com/supervisord/supervisord/supervisor/internal/volumes"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/tasks"

@@ -4,9 +4,9 @@ import (
 	"path/filepath"
 
 	"github.com/supervisord/supervisord/supervisor/engine/relays"
-	"github.com/supervisord/supervisord/supervisor/internal/pitr"
-	"github.com/supervisord/supervisord/supervisor/internal/standby"
-	"github.com/supervisord/supervisord/supervisor/internal/tunnel"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/pitr"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/standby"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/tunnel"
 	"github.com/supervisord/supervisord/supervisor/membership"
 	"github.com/supervisord/supervisord/supervisor/network"
 	"github.com/supervisord/supervisord/supervisor/state"

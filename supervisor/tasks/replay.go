@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/backup"
-	"github.com/supervisord/supervisord/supervisor/internal/pitr"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/pitr"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/internal/tunnel"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/tunnel"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )

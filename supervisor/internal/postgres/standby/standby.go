@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
-	"github.com/supervisord/supervisord/supervisor/internal/failover"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/failover"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/tunnel"
 	"github.com/supervisord/supervisord/supervisor/internal/sidecar"
-	"github.com/supervisord/supervisord/supervisor/internal/tunnel"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/lease"
-	"github.com/supervisord/supervisord/supervisor/internal/failover"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/failover"
 	"github.com/supervisord/supervisord/supervisor/internal/sidecar"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
