@@ -185,7 +185,7 @@ func TestReceiverNeverCountsAsAStandby(t *testing.T) {
 }
 
 func TestShortReplayIsRejected(t *testing.T) {
-	job := replayJob{pieces: []piece{{span: span{from: 0, to: 100}}, {span: span{from: 100, to: 200}}}}
+	job := replayJob{stop: 200}
 	for _, c := range []struct {
 		at   time.Time
 		got  outcome
@@ -194,8 +194,8 @@ func TestShortReplayIsRejected(t *testing.T) {
 		{time.Time{}, outcome{System: "1", Replayed: 200}, true},
 		{time.Time{}, outcome{System: "1", Replayed: 192}, false},
 		{time.Time{}, outcome{System: "2", Replayed: 200}, false},
-		{hour(1), outcome{System: "1", Replayed: 100, Last: hour(1)}, true},
-		{hour(1), outcome{System: "1", Replayed: 96, Last: hour(0)}, false},
+		{hour(1), outcome{System: "1", Replayed: 200, Last: hour(1)}, true},
+		{hour(1), outcome{System: "1", Replayed: 192, Last: hour(0)}, false},
 		{hour(1), outcome{System: "1", Replayed: 200, Last: hour(2)}, false},
 	} {
 		r := Replay{at: c.at, chain: state.Chain{Source: state.ChainSource{System: "1"}}}

@@ -65,23 +65,33 @@ var (
 // scan returns the complete records that start at from, up to the first that makes the span
 // reach limit bytes. from is the end of a record or the start of a segment.
 func scan(pages pageReader, segmentSize int64, from state.LSN, limit int64) (span, error) {
-	s := &scanner{pages: pages, segmentSize: state.LSN(segmentSize), table: crc32.MakeTable(crc32.Castagnoli), page: make([]byte, pageSize)}
 	found := span{from: from, to: from}
+	err := walk(pages, segmentSize, from, func(end state.LSN, ended time.Time) bool {
+		if found.to = end; ended.After(found.last) {
+			found.last = ended
+		}
+		return int64(end-from) < limit
+	})
+	return found, err
+}
+
+// walk calls visit for each complete record that starts at from, until visit returns false. visit
+// gets the position after the record and, if the record ends a transaction, the time.
+func walk(pages pageReader, segmentSize int64, from state.LSN, visit func(end state.LSN, ended time.Time) bool) error {
+	s := &scanner{pages: pages, segmentSize: state.LSN(segmentSize), table: crc32.MakeTable(crc32.Castagnoli), page: make([]byte, pageSize)}
 	at, err := s.skipContinuation(from)
-	for err == nil && int64(found.to-from) < limit {
+	for more := true; more && err == nil; {
 		var ended time.Time
 		if at, ended, err = s.record(at); err == nil {
-			if found.to = at; ended.After(found.last) {
-				found.last = ended
-			}
+			more = visit(at, ended)
 		} else if errors.Is(err, errAbandoned) {
 			err = nil
 		}
 	}
 	if errors.Is(err, errEnd) {
-		err = nil
+		return nil
 	}
-	return found, err
+	return err
 }
 
 // load reads the page that has a position.
@@ -183,8 +193,7 @@ func (s *scanner) continues(at state.LSN, rest int) error {
 	return nil
 }
 
-// transactionEnd returns the time in a commit or abort record, which is what PostgreSQL
-// compares with a recovery target. It returns zero for other records.
+// transactionEnd returns the time in a commit or abort record. It returns zero for other records.
 func transactionEnd(info byte, data []byte) time.Time {
 	const commit, abort, commitPrepared, abortPrepared = 0x00, 0x20, 0x30, 0x40
 	if op := info & 0x70; op != commit && op != abort && op != commitPrepared && op != abortPrepared {

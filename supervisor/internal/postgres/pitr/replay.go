@@ -129,8 +129,10 @@ func (r *Replay) Run(ctx context.Context, s state.Service, identity string, scra
 
 // replayJob is a base backup with the WAL to replay onto it.
 type replayJob struct {
-	base      state.BaseBackup
-	pieces    []piece
+	base   state.BaseBackup
+	pieces []piece
+	// stop is the end of the last record to replay.
+	stop      state.LSN
 	container string
 }
 
@@ -150,6 +152,9 @@ func (r *Replay) start(ctx context.Context, s state.Service, scratch Scratch, fo
 			found.Gaps = append(found.Gaps, *gap)
 			return job, errors.Join(append(errs, gapError(*gap))...)
 		}
+		if job.stop, err = r.findStop(ctx, job.base, job.pieces); err != nil {
+			return job, r.checkDamage(err, listErr, found)
+		}
 		damaged := true
 		for _, t := range r.targets(job.base.Copies) {
 			used := false
@@ -157,15 +162,12 @@ func (r *Replay) start(ctx context.Context, s state.Service, scratch Scratch, fo
 			if r.Progress.Enter("restore"); err == nil {
 				err = backup.Read(ctx, t, r.place, m, r.keys, r.Progress, func(base io.Reader) (err error) {
 					used = true
-					job.container, err = r.fill(ctx, s, scratch, base, job.pieces)
+					job.container, err = r.fill(ctx, s, scratch, base, job)
 					return err
 				})
 			}
-			if damage, ok := errors.AsType[pieceError](err); ok {
-				return job, errors.Join(r.checkDamage(damage, listErr, found), damage.error)
-			}
 			if used {
-				return job, err
+				return job, r.checkDamage(err, listErr, found)
 			}
 			errs, damaged = append(errs, err), damaged && isDamage(err)
 			r.notes = append(r.notes, fmt.Sprintf("skipped %s in %s: %s", job.base.ID, t, summary(err)))
@@ -177,14 +179,19 @@ func (r *Replay) start(ctx context.Context, s state.Service, scratch Scratch, fo
 	return job, errors.Join(errs...)
 }
 
-// checkDamage records damaged WAL as a gap, unless a target that could not be listed may have it.
-func (r *Replay) checkDamage(damage pieceError, listErr error, found *state.RecordReplay) error {
-	if listErr != nil {
-		return listErr
+// checkDamage returns err. If err reports damaged WAL, checkDamage records that as a gap, unless a
+// target that could not be listed may have the WAL.
+func (r *Replay) checkDamage(err, listErr error, found *state.RecordReplay) error {
+	damage, ok := errors.AsType[pieceError](err)
+	switch {
+	case !ok:
+		return err
+	case listErr != nil:
+		return errors.Join(listErr, damage.error)
 	}
 	gap := state.WALGap{From: damage.from, To: damage.to, After: lastBefore(r.listed, damage.from)}
 	found.Gaps = append(found.Gaps, gap)
-	return gapError(gap)
+	return errors.Join(gapError(gap), damage.error)
 }
 
 // needed returns the pieces that lead from a base backup to the point, or the gap in them.
@@ -193,21 +200,21 @@ func (r *Replay) needed(b state.BaseBackup) ([]piece, *state.WALGap) {
 	if r.at.IsZero() {
 		return run, gap
 	}
-	// PostgreSQL stops before the first transaction after the target time.
-	if k := slices.IndexFunc(run, func(p piece) bool { return p.last.After(r.at) && p.to >= b.End }); k >= 0 {
+	// Only a later transaction proves that none is missing.
+	if k := slices.IndexFunc(run, func(p piece) bool { return p.last.After(r.at) && p.to > b.End }); k >= 0 {
 		return run[:k+1], nil
 	}
 	return run, gap
 }
 
 // fill starts the scratch container with a base backup and WAL in its data directory.
-func (r *Replay) fill(ctx context.Context, s state.Service, scratch Scratch, base io.Reader, pieces []piece) (string, error) {
+func (r *Replay) fill(ctx context.Context, s state.Service, scratch Scratch, base io.Reader, job replayJob) (string, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	from, to := io.Pipe()
 	written := make(chan error, 1)
 	go func() {
-		err := r.writeSeed(ctx, to, s, base, pieces)
+		err := r.writeSeed(ctx, to, s, base, job)
 		// A truncated archive must not look complete.
 		_ = to.CloseWithError(err)
 		written <- err
@@ -234,10 +241,13 @@ type outcome struct {
 	Replayed   state.LSN `json:"replayed"`
 	// Last is the time of the last transaction that was replayed.
 	Last time.Time `json:"last"`
+	// Invalid lists the databases whose DROP DATABASE has started but not committed.
+	Invalid []string `json:"invalid"`
 }
 
 const outcomeQuery = `SELECT json_build_object('system', (SELECT system_identifier::text FROM pg_control_system()),
-	'recovering', pg_is_in_recovery(), 'replayed', pg_last_wal_replay_lsn() - '0/0', 'last', pg_last_xact_replay_timestamp());`
+	'recovering', pg_is_in_recovery(), 'replayed', pg_last_wal_replay_lsn() - '0/0', 'last', pg_last_xact_replay_timestamp(),
+	'invalid', (SELECT json_agg(datname ORDER BY datname) FROM pg_database WHERE datconnlimit = -2));`
 
 // resetQuery removes the settings of the replay, and those that would make the server
 // wait for a standby of its earlier life.
@@ -260,8 +270,7 @@ func (r *Replay) finish(ctx context.Context, s state.Service, scratch Scratch, j
 	if err != nil {
 		return "", err
 	}
-	last := job.pieces[len(job.pieces)-1]
-	size := last.to - r.chain.Source.SegmentStart(job.base.Start)
+	size := job.stop - r.chain.Source.SegmentStart(job.base.Start)
 	waiting, cancel := context.WithTimeout(ctx, minReplayTimeout+time.Duration(size/slowestReplay)*time.Second)
 	defer cancel()
 	var got outcome
@@ -289,21 +298,24 @@ func (r *Replay) finish(ctx context.Context, s state.Service, scratch Scratch, j
 	return detail, nil
 }
 
-// check returns an error unless the server has replayed all that it was given, or has
-// stopped in the piece with the first transaction after the target time.
+// check returns an error unless the server has replayed all that it was given, and has all of its databases.
 func (r *Replay) check(got outcome, job replayJob) error {
-	last := job.pieces[len(job.pieces)-1]
-	expected := last.to
-	if !r.at.IsZero() {
-		expected = last.from
-	}
+	invalid := strings.Join(got.Invalid, ", ")
 	switch {
 	case got.System != r.chain.Source.System:
 		return fmt.Errorf("the server did not start on the restored data: its data directory must be %s", r.chain.Source.DataDir)
-	case got.Replayed < expected:
-		return fmt.Errorf("the replay stopped at %s, but must reach %s", got.Replayed, expected)
+	case got.Replayed < job.stop:
+		return fmt.Errorf("the replay stopped at %s, but must reach %s", got.Replayed, job.stop)
 	case !r.at.IsZero() && got.Last.After(r.at):
 		return fmt.Errorf("the replay continued to %s, after the target time", stamp(got.Last))
+	case invalid == "":
+	case !r.at.IsZero():
+		return fmt.Errorf("database %s was being dropped at %s and is invalid; choose a time before DROP DATABASE started", invalid, stamp(r.at))
+	case r.Task.Kind == state.TaskDrill:
+		return fmt.Errorf("database %s is invalid, which prevents restores to a time; run DROP DATABASE for it again", invalid)
+	default:
+		// The original was in this state too, and the archive may be all that is left of the other databases.
+		r.notes = append(r.notes, fmt.Sprintf("database %s is invalid, because its DROP DATABASE was interrupted", invalid))
 	}
 	return nil
 }

@@ -28,32 +28,32 @@ type seed struct {
 
 const autoConf = "postgresql.auto.conf"
 
-// recoverySettings returns the settings that make the server replay the WAL in pg_wal.
-func (r *Replay) recoverySettings() string {
-	// Without hot_standby, a server with smaller limits than the original can replay too.
-	text := "\nrestore_command = 'exit 1'\nhot_standby = off\nrecovery_target_timeline = 'current'\nrecovery_target_action = 'promote'\n"
-	if !r.at.IsZero() {
-		text += "recovery_target_inclusive = on\nrecovery_target_time = '" + r.at.UTC().Format("2006-01-02 15:04:05.000000") + "+00'\n"
-	}
-	return text
-}
+// recoverySettings make the server replay all WAL in pg_wal. Without hot_standby, a server with
+// smaller limits than the original can replay too.
+const recoverySettings = `
+restore_command = 'exit 1'
+hot_standby = off
+recovery_target_timeline = 'current'
+`
 
 // writeSeed writes a base backup, the WAL and the settings for its replay as one archive.
-func (r *Replay) writeSeed(ctx context.Context, to io.Writer, s state.Service, base io.Reader, pieces []piece) error {
+func (r *Replay) writeSeed(ctx context.Context, to io.Writer, s state.Service, base io.Reader, job replayJob) error {
 	w := &seed{out: tar.NewWriter(to), source: r.chain.Source}
 	settings, err := w.copyBase(base, s.Container.Mounts)
 	if err != nil {
 		return fmt.Errorf("unpack the base backup: %w", err)
 	}
-	if err := errors.Join(w.put(autoConf, settings+r.recoverySettings()), w.put("recovery.signal", "")); err != nil {
+	if err := errors.Join(w.put(autoConf, settings+recoverySettings), w.put("recovery.signal", "")); err != nil {
 		return err
 	}
 	// The first piece may start in an earlier segment than the first that is complete.
-	w.at = w.source.SegmentStart(pieces[0].from + state.LSN(w.source.SegmentSize) - 1)
+	w.at = w.source.SegmentStart(job.pieces[0].from + state.LSN(w.source.SegmentSize) - 1)
 	r.Progress.Enter("fetch WAL")
+	pieces := slices.DeleteFunc(slices.Clone(job.pieces), func(p piece) bool { return p.from >= job.stop })
 	err = r.readPieces(ctx, pieces, func(p piece, data []byte) error {
 		r.Progress.Dumped.Add(int64(len(data)))
-		return w.writeWAL(data[min(w.at, p.to)-p.from:])
+		end := min(p.to, job.stop)
+		return w.writeWAL(data[min(w.at, end)-p.from : end-p.from])
 	})
 	zeros := make([]byte, pageSize)
 	for err == nil && w.at != w.source.SegmentStart(w.at) {
