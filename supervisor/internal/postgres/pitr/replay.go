@@ -291,6 +291,11 @@ func (r *Replay) finish(ctx context.Context, s state.Service, scratch Scratch, j
 	if _, err := p.run(ctx, checkpointTimeout, resetQuery); err != nil {
 		return "", fmt.Errorf("remove the settings of the replay: %w", err)
 	}
+	if r.copies() {
+		if err := r.detach(ctx, p); err != nil {
+			return "", err
+		}
+	}
 	detail := fmt.Sprintf("replayed the WAL from %s up to %s", job.base.ID, got.Replayed)
 	if !got.Last.IsZero() {
 		detail += "; the last transaction is from " + stamp(got.Last)

@@ -29,10 +29,12 @@ type seed struct {
 const autoConf = "postgresql.auto.conf"
 
 // recoverySettings make the server replay all WAL in pg_wal. Without hot_standby, a server with
-// smaller limits than the original can replay too.
+// smaller limits than the original can replay too. A background worker that waited for the
+// original's standby would block the shutdown.
 const recoverySettings = `
 restore_command = 'exit 1'
 hot_standby = off
+synchronous_standby_names = ''
 recovery_target_timeline = 'current'
 `
 
@@ -43,7 +45,10 @@ func (r *Replay) writeSeed(ctx context.Context, to io.Writer, s state.Service, b
 	if err != nil {
 		return fmt.Errorf("unpack the base backup: %w", err)
 	}
-	if err := errors.Join(w.put(autoConf, settings+recoverySettings), w.put("recovery.signal", "")); err != nil {
+	if settings += recoverySettings; r.copies() {
+		settings += copySettings
+	}
+	if err := errors.Join(w.put(autoConf, settings), w.put("recovery.signal", "")); err != nil {
 		return err
 	}
 	// The first piece may start in an earlier segment than the first that is complete.
