@@ -1,4 +1,4 @@
-// Package dnszone reads and changes the records of a DNS zone through libdns. The
+// Package dnszone reads and changes the records of a DNS zone. The
 // public address and ACME challenges both use it.
 package dnszone
 
@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/libdns/cloudflare"
 	"github.com/libdns/libdns"
 	"github.com/libdns/rfc2136"
 
@@ -22,10 +21,10 @@ import (
 // callTimeout is the timeout for one operation on a zone.
 const callTimeout = 30 * time.Second
 
-// provider is the part of libdns that is used. SetRecords is not, because it would
-// replace records that others own.
+// provider is a zone's API. It lacks libdns's SetRecords, which would replace records that others
+// own, and GetRecords, which fails if libdns cannot parse any one record of the zone.
 type provider interface {
-	libdns.RecordGetter
+	addresses(ctx context.Context, zone string) ([]libdns.Address, error)
 	libdns.RecordAppender
 	libdns.RecordDeleter
 }
@@ -34,8 +33,6 @@ type provider interface {
 type Zone struct {
 	name     string
 	provider provider
-	// locate, if set, finds the zone at the provider before the first call.
-	locate func(context.Context) error
 	// at describes the provider in errors.
 	at string
 }
@@ -49,16 +46,13 @@ func Open(ctx context.Context, p state.DNSProvider, client *http.Client) (*Zone,
 	case p.RFC2136 != nil:
 		u := &rfc2136.Provider{KeyName: p.RFC2136.KeyName, KeyAlg: p.RFC2136.Algorithm, Server: p.RFC2136.Server}
 		u.Key, err = readKey(p.RFC2136.KeyFile)
-		z.provider, z.at = u, u.Server
+		z.provider, z.at = nameServer{u}, u.Server
 	case p.Cloudflare != nil:
-		c := &cloudflare.Provider{}
-		if client != nil {
-			c.HTTPClient = client
-		}
-		c.APIToken, err = readKey(p.Cloudflare.TokenFile)
-		z.provider, z.at = c, "Cloudflare"
+		var token string
+		token, err = readKey(p.Cloudflare.TokenFile)
+		z.provider, z.at = openCloudflare(token, client), "Cloudflare"
 	case p.Route53 != nil:
-		z.provider, z.locate, err = openRoute53(ctx, *p.Route53)
+		z.provider, err = openRoute53(ctx, *p.Route53)
 		z.at = "Route 53"
 	default:
 		return nil, errors.New("no DNS provider is configured")
@@ -92,16 +86,17 @@ type Record struct {
 
 // Addresses returns the addresses in the zone's A and AAAA records, by domain.
 func (z *Zone) Addresses(ctx context.Context) (map[string][]netip.Addr, error) {
-	records, err := z.call(ctx, "read", z.provider.GetRecords)
+	all := map[string][]netip.Addr{}
+	err := z.call(ctx, "read", func(ctx context.Context, zone string) error {
+		records, err := z.provider.addresses(ctx, zone)
+		for _, r := range records {
+			domain := strings.ToLower(strings.TrimSuffix(libdns.AbsoluteName(r.Name, zone), "."))
+			all[domain] = append(all[domain], r.IP)
+		}
+		return err
+	})
 	if err != nil {
 		return nil, err
-	}
-	all := map[string][]netip.Addr{}
-	for _, r := range records {
-		if address, ok := r.(libdns.Address); ok {
-			domain := strings.ToLower(libdns.AbsoluteName(address.Name, z.name))
-			all[domain] = append(all[domain], address.IP)
-		}
 	}
 	return all, nil
 }
@@ -132,11 +127,13 @@ func (z *Zone) update(ctx context.Context, do func(context.Context, string, []li
 	if len(all) == 0 {
 		return nil
 	}
-	_, err := z.call(ctx, "update", func(ctx context.Context, zone string) ([]libdns.Record, error) { return do(ctx, zone, all) })
-	return err
+	return z.call(ctx, "update", func(ctx context.Context, zone string) error {
+		_, err := do(ctx, zone, all)
+		return err
+	})
 }
 
-func (z *Zone) call(ctx context.Context, verb string, do func(context.Context, string) ([]libdns.Record, error)) (records []libdns.Record, err error) {
+func (z *Zone) call(ctx context.Context, verb string, do func(ctx context.Context, zone string) error) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	defer func() {
@@ -148,11 +145,5 @@ func (z *Zone) call(ctx context.Context, verb string, do func(context.Context, s
 			err = fmt.Errorf("%s zone %s at %s: %w", verb, z.name, z.at, err)
 		}
 	}()
-	if z.locate != nil {
-		if err := z.locate(ctx); err != nil {
-			return nil, err
-		}
-		z.locate = nil
-	}
 	return do(ctx, z.name+".")
 }

@@ -17,6 +17,10 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
+// unusualSRV is the value of an SRV record whose name lacks a service and a protocol. Every zone
+// has one, because libdns cannot parse it.
+const unusualSRV = "0 0 5060 ns.example.test."
+
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -45,7 +49,7 @@ func address(domain, ip string) dnszone.Record {
 // checkAddresses checks that a provider adds and deletes single records of a name.
 func checkAddresses(t *testing.T, z *dnszone.Zone) {
 	t.Helper()
-	for _, domain := range []string{"example.test", "www.example.test"} {
+	for _, domain := range []string{"example.test", "www.example.test", "*.example.test"} {
 		want := func(ips string) {
 			t.Helper()
 			all, err := z.Addresses(t.Context())
@@ -89,7 +93,7 @@ func checkRejected(t *testing.T, z *dnszone.Zone, key string) {
 }
 
 func TestRFC2136(t *testing.T) {
-	server := testenv.StartNameServer(t, "127.0.0.1")
+	server := testenv.StartNameServer(t, "127.0.0.1", "sip IN SRV "+unusualSRV)
 	with := func(file string) *dnszone.Zone {
 		return open(t, state.DNSProvider{RFC2136: &state.RFC2136{Server: server.Address, Zone: "example.test", KeyName: "svd", Algorithm: "hmac-sha256", KeyFile: file}}, nil)
 	}
@@ -101,7 +105,7 @@ func TestRFC2136(t *testing.T) {
 }
 
 func TestCloudflare(t *testing.T) {
-	mock := &cloudflareMock{t: t}
+	mock := &cloudflareMock{t: t, records: []cloudflareRecord{{ID: "srv", Type: "SRV", Name: "sip.example.test", Content: unusualSRV}}}
 	with := func(key string, h http.Handler) *dnszone.Zone {
 		return open(t, state.DNSProvider{Cloudflare: &state.Cloudflare{Zone: "example.test", TokenFile: keyFile(t, key)}}, clientOf(t, h))
 	}
@@ -116,7 +120,10 @@ func TestCloudflare(t *testing.T) {
 }
 
 func TestRoute53(t *testing.T) {
-	mock := &route53Mock{t: t, sets: map[string]recordSet{}}
+	mock := &route53Mock{t: t, sets: map[string]recordSet{
+		"sip":      {Name: "sip.example.test.", Type: "SRV", Values: []struct{ Value string }{{unusualSRV}}},
+		"weighted": {Name: "old.example.test.", Type: "A", SetIdentifier: "blue", Values: []struct{ Value string }{{"192.0.2.7"}}},
+	}}
 	server := httptest.NewServer(mock)
 	defer server.Close()
 	for name, value := range map[string]string{
@@ -131,6 +138,9 @@ func TestRoute53(t *testing.T) {
 	checkAddresses(t, open(t, with(token), nil))
 	checkChallenges(t, open(t, with(token), nil), mock.texts)
 	checkRejected(t, open(t, with("wrong"), nil), "the-secret")
+	if err := open(t, with(token), nil).Add(t.Context(), address("old.example.test", "192.0.2.8")); !strings.Contains(fmt.Sprint(err), "routing policy") {
+		t.Errorf("a change of a weighted record: %v", err)
+	}
 
 	// The mock rejects requests for the records of Z0.
 	for private, want := range map[bool]string{true: "<nil>", false: "set hosted_zone_id"} {

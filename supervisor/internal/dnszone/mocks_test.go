@@ -99,10 +99,11 @@ func (m *cloudflareMock) texts() (all []string) {
 }
 
 type recordSet struct {
-	Name   string
-	Type   string
-	TTL    int
-	Values []struct{ Value string } `xml:"ResourceRecords>ResourceRecord"`
+	Name          string
+	Type          string
+	TTL           int
+	SetIdentifier string                   `xml:",omitempty"`
+	Values        []struct{ Value string } `xml:"ResourceRecords>ResourceRecord"`
 }
 
 // route53Mock has the parts of Route 53's API for the zone example.test.
@@ -149,6 +150,7 @@ func (m *route53Mock) change(r *http.Request) {
 		m.t.Error(err)
 	}
 	for _, c := range batch.Changes {
+		c.Set.Name = strings.Replace(c.Set.Name, "*", `\052`, 1)
 		if key := c.Set.Name + " " + c.Set.Type; c.Action == "DELETE" {
 			delete(m.sets, key)
 		} else {
