@@ -131,7 +131,14 @@ func (s *Sender) deliver(ctx context.Context, name string) (attempted []uint64, 
 	b := s.next(c, name)
 	done := state.FinishDelivery{Receiver: name, Host: s.Host}
 	if len(b.events) > 0 {
-		err = s.transmit(ctx, c.Spec.Notify.Receivers[name], s.message(c, name, s.renewed(c, b.events)))
+		m := s.message(c, name, s.renewed(c, b.events))
+		err = s.transmit(ctx, c.Spec.Notify.Receivers[name], m)
+		if f := failureOf(err); len(f.deferred) > 0 {
+			s.postpone(ctx, name, deferral{message: m, to: f.deferred, since: time.Now()}, err)
+			if !f.refused {
+				err = nil
+			}
+		}
 		if f := failureOf(err); err == nil || f.final && !splits(f, len(b.events)) {
 			done.Upto, done.Sent = b.upto, b.sent()
 		}

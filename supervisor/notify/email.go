@@ -125,10 +125,13 @@ func submit(c *smtp.Client, r state.Receiver, m message) error {
 	if err := c.Mail(r.From); err != nil {
 		return fmt.Errorf("the mail server rejected the sender %s: %w", r.From, err)
 	}
-	var rejected []string
+	var rejected, deferred []string
 	for _, to := range r.To {
 		err := c.Rcpt(to)
-		if _, replied := errors.AsType[*textproto.Error](err); replied {
+		if reply, replied := errors.AsType[*textproto.Error](err); replied {
+			if reply.Code < 500 {
+				deferred = append(deferred, to)
+			}
 			rejected = append(rejected, fmt.Sprintf("the mail server rejected the recipient %s: %s", to, strings.Join(strings.Fields(err.Error()), " ")))
 		} else if err != nil {
 			return err
@@ -153,7 +156,10 @@ func submit(c *smtp.Client, r state.Receiver, m message) error {
 		return failure{error: fmt.Errorf("the mail server did not accept the message: %w", err), final: replied && reply.Code >= 500}
 	}
 	if len(rejected) > 0 {
-		return failure{error: errors.New(strings.Join(rejected, "; ") + "; the other recipients got the message"), final: true, partial: true}
+		return failure{
+			error: errors.New(strings.Join(rejected, "; ") + "; the other recipients got the message"),
+			final: true, partial: true, deferred: deferred, refused: len(rejected) > len(deferred),
+		}
 	}
 	return nil
 }

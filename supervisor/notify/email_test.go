@@ -7,7 +7,9 @@ import (
 	"net"
 	"net/http/httptest"
 	"net/textproto"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -22,6 +24,8 @@ type mailServer struct {
 	accept string
 	to     []string
 	stored bool
+	// greylisting defers the recipients whose address contains "grey".
+	greylisting bool
 }
 
 func (s *mailServer) serve(conn net.Conn) error {
@@ -51,10 +55,12 @@ func (s *mailServer) serve(conn net.Conn) error {
 			if reply, loggedIn = "535 wrong", s.login(c, argument); loggedIn {
 				reply = "235 welcome"
 			}
-		case !loggedIn:
+		case !loggedIn && s.mechanisms != "":
 			reply = "530 log in first"
 		case verb == "RCPT" && strings.Contains(argument, "gone"):
 			reply = "550 no such user"
+		case verb == "RCPT" && strings.Contains(argument, "grey") && s.greylisting:
+			reply = "450 greylisted"
 		case verb == "RCPT":
 			reply, s.to = "250 ok", append(s.to, argument)
 		case verb == "DATA":
@@ -136,6 +142,54 @@ func TestMail(t *testing.T) {
 				t.Errorf("stored: %v, for %q", s.stored, s.to)
 			}
 		})
+	}
+}
+
+func TestDeferredRecipientGetsTheMessageLater(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var mu sync.Mutex
+	var sessions []string
+	var serving sync.WaitGroup
+	defer serving.Wait()
+	defer l.Close()
+	serving.Go(func() {
+		for n := 0; ; n++ {
+			conn, err := l.Accept()
+			if err != nil {
+				return
+			}
+			s := &mailServer{accept: "250 ok", greylisting: n < 2}
+			if err := s.serve(conn); err != nil {
+				t.Log("the session ended with", err)
+			}
+			conn.Close()
+			mu.Lock()
+			sessions = append(sessions, strings.Join(s.to, " "))
+			mu.Unlock()
+		}
+	})
+	c := shared(t, state.Receiver{
+		Type: state.ReceiverEmail, Server: l.Addr().String(), Security: securityNone,
+		From: "svd@example.com", To: []string{"a@example.com", "grey@example.com"},
+	})
+	sender := host("a", c)
+	defer leads(t, sender)()
+	if err := c.Propose(t.Context(), down()); err != nil {
+		t.Fatal(err)
+	}
+	wait(t, "three attempts", func() bool {
+		mu.Lock()
+		defer mu.Unlock()
+		return len(sessions) == 3
+	})
+	if want := []string{"TO:<a@example.com>", "", "TO:<grey@example.com>"}; !slices.Equal(sessions, want) {
+		t.Errorf("the server accepted %q, want %q", sessions, want)
+	}
+	if status := sender.Receivers()[0]; status.Error != "" {
+		t.Errorf("the receiver is failing: %s", status.Error)
 	}
 }
 

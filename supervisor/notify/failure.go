@@ -16,6 +16,10 @@ type failure struct {
 	final bool
 	// partial is set in the second case.
 	partial bool
+	// deferred lists the recipients that a mail server has refused for now, while others got the
+	// message. refused is set if the server has also refused a recipient permanently.
+	deferred []string
+	refused  bool
 	// wait is the delay that the receiver requested, or 0.
 	wait time.Duration
 }

@@ -75,6 +75,8 @@ type standing struct {
 	repeat uint64
 	// singly is the last event of a message that was rejected as a whole.
 	singly uint64
+	// deferred holds the emails that some of their recipients have yet to accept, oldest first.
+	deferred []deferral
 	// unrecorded is a completed delivery that has not been committed yet.
 	unrecorded *state.FinishDelivery
 }
@@ -190,6 +192,11 @@ func (s *Sender) round(ctx context.Context, c state.Cluster, sending *sync.WaitG
 			st.succeed(0)
 		}
 		if st.busy || now.Before(st.retry) {
+			continue
+		}
+		if d, ok := st.takeDeferred(now); ok {
+			st.busy = true
+			sending.Go(func() { s.resend(ctx, name, c.Spec.Notify.Receivers[name], d) })
 			continue
 		}
 		b, again := due(c, name, s.Cluster.Now())
