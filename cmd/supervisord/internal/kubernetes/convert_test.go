@@ -228,6 +228,7 @@ func TestStringsSurviveYAML(t *testing.T) {
 func TestSchedules(t *testing.T) {
 	for schedule, want := range map[string]string{
 		"@weekly": "@weekly", "0 4 * * 7": "0 4 * * 0", "0 4 * * 1,5-7": "0 4 * * 1,5-6,0", "0 4 */2 * *": "0 4 */2 * *", "0 4 1 * 1": "0 4 1 * 1",
+		"0 4 * * 1-7/2": "0 4 * * 1-6/2,0", "0 4 * * 2-7/2": "0 4 * * 2-6/2",
 		"@every 15m": "*/15 * * * *", "@every 6h": "0 */6 * * *", "@every 90m": "", "@every 7m": "", "0 4 */2 * 1": "",
 	} {
 		if got, exact := cronOf(schedule); when(exact, got) != want {

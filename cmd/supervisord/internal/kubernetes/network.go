@@ -3,6 +3,7 @@ package kubernetes
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -99,6 +100,11 @@ func (s *service) addServices() {
 	headless := len(ports) == 0 || s.statefulSet() || s.EndpointMode == state.EndpointDNSRR
 	spec := obj("spec", obj("clusterIP", when(headless, "None"), "selector", s.labels(), "ports", ports))
 	s.add("v1", "Service", s.metadata(), spec)
+	if s.Database != nil && s.Database.Standby {
+		name := state.ReadOnlyName(s.Name)
+		s.note("x-database.standby", "the Service %s leads to the only server, which also accepts writes", label(name))
+		s.add("v1", "Service", obj("name", s.names.of(s.Name, name), "labels", s.labels()), spec)
+	}
 	for _, a := range s.Container.Networks {
 		for _, alias := range a.Aliases {
 			if alias = s.text("container_name", s.text("networks", alias)); alias == s.Name || s.names[alias] == s.Name {
@@ -137,6 +143,10 @@ func (s *service) addIngress() {
 	}
 	var hosts []string
 	for _, host := range in.Hosts {
+		if _, err := netip.ParseAddr(strings.Trim(host, "[]")); err == nil {
+			s.note("x-ingress.hosts", "an IP address is omitted, because an Ingress accepts only names")
+			continue
+		}
 		if host = when(host != lbconfig.AnyHost, s.text("x-ingress", strings.ToLower(host))); host != "" {
 			hosts = append(hosts, host)
 		}
@@ -144,6 +154,9 @@ func (s *service) addIngress() {
 			s.note("x-ingress.hosts", "a wildcard in an Ingress matches only one label, and its certificate requires a DNS solver")
 		}
 		rules = append(rules, obj("host", host, "http", obj("paths", paths)))
+	}
+	if len(rules) == 0 && len(in.Hosts) > 0 {
+		return
 	}
 	metadata := s.metadata()
 	var tls []Object

@@ -102,6 +102,11 @@ func (s *service) hostname() string {
 	return name
 }
 
+var domainForm = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$`)
+
+// maxNameServers is the most name servers that a pod may list.
+const maxNameServers = 3
+
 func (s *service) hostAliases() (all []Object) {
 	var addresses []string
 	hosts := map[string][]string{}
@@ -109,6 +114,10 @@ func (s *service) hostAliases() (all []Object) {
 		name, address, _ := strings.Cut(entry, ":")
 		if address == "host-gateway" {
 			s.note("extra_hosts", "host-gateway has no equivalent; read the node's address from status.hostIP")
+			continue
+		}
+		if name = strings.ToLower(s.text("extra_hosts", name)); !domainForm.MatchString(name) {
+			s.note("extra_hosts", "%q is omitted, because it is not a valid host name", name)
 			continue
 		}
 		if hosts[address] == nil {
@@ -131,6 +140,10 @@ func (s *service) dns() Object {
 	}
 	if len(set.DNS) > 0 {
 		s.note("dns", "the servers are queried only if the cluster's DNS does not respond; configure forwarding there")
+	}
+	if len(set.DNS) > maxNameServers {
+		s.note("dns", "a pod accepts only %d servers, so the others are omitted", maxNameServers)
+		set.DNS = set.DNS[:maxNameServers]
 	}
 	return obj("nameservers", s.texts("dns", set.DNS), "searches", s.texts("dns_search", set.DNSSearch), "options", options)
 }

@@ -124,12 +124,17 @@ func literal(value string) string {
 	return value
 }
 
+// variableForm matches the names of variables that all supported versions of Kubernetes accept.
+var variableForm = regexp.MustCompile(`^[-._a-zA-Z][-._a-zA-Z0-9]*$`)
+
 // environment converts the container's variables. All count as secret unless
 // they are listed as public, because passwords are often written into the file.
 func (s *service) environment() {
 	for _, pair := range s.Container.Environment {
 		name, value, _ := strings.Cut(pair, "=")
-		name = s.text("environment", name)
+		if name = s.text("environment", name); !variableForm.MatchString(name) {
+			s.note("environment", "the name %q requires Kubernetes 1.32 or later", name)
+		}
 		if value == "" || slices.Contains(s.Public, name) {
 			s.env = append(s.env, obj("name", name, "value", literal(value)))
 		} else {

@@ -87,6 +87,10 @@ func (s *service) tmpfsSize(options string) (size int64) {
 func (s *service) mount(st *storage, m state.Mount) {
 	target := s.text("volumes", m.Target)
 	propagation := map[string]string{"rslave": "HostToContainer", "slave": "HostToContainer", "rshared": "Bidirectional", "shared": "Bidirectional"}[m.Propagation]
+	if propagation == "Bidirectional" && !s.Container.Settings.Privileged {
+		s.note("volumes", "shared propagation requires privileged, so mounts propagate only from the node")
+		propagation = "HostToContainer"
+	}
 	mount := obj("mountPath", target, "subPath", s.text("volumes", m.Subpath), "readOnly", m.ReadOnly, "mountPropagation", propagation)
 	switch {
 	case m.Type == "tmpfs":

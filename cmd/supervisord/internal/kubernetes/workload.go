@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -87,15 +88,33 @@ func cronOf(schedule string) (cron string, exact bool) {
 	// A CronJob accepts only 0 for Sunday.
 	days := strings.Split(fields[4], ",")
 	for n, day := range days {
-		if from, isRange := strings.CutSuffix(day, "-7"); day == "7" || day == "7-7" {
-			days[n] = "0"
-		} else if isRange {
-			days[n] = from + "-6,0"
-		}
+		days[n] = withoutSeven(day)
 	}
 	fields[4] = strings.Join(days, ",")
 	// If both days are restricted, a CronJob runs on either, even if one is "*/n".
 	both := []string{fields[2], fields[4]}
 	stepped := slices.ContainsFunc(both, func(f string) bool { return strings.HasPrefix(f, "*/") })
 	return strings.Join(fields, " "), !stepped || slices.Contains(both, "*") || slices.Contains(both, "?")
+}
+
+// withoutSeven rewrites a weekday, or a range of weekdays with an optional step, so that Sunday is 0.
+func withoutSeven(days string) string {
+	span, step, stepped := strings.Cut(days, "/")
+	from, isRange := strings.CutSuffix(span, "-7")
+	switch {
+	case from == "7":
+		return "0"
+	case !isRange:
+		return days
+	case !stepped:
+		return from + "-6,0"
+	}
+	first, err := strconv.Atoi(from)
+	if err != nil {
+		first = slices.Index([]string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}, strings.ToLower(from))
+	}
+	if every, err := strconv.Atoi(step); err == nil && every > 0 && (7-first)%every == 0 {
+		return from + "-6/" + step + ",0"
+	}
+	return from + "-6/" + step
 }
