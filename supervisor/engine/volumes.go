@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 
@@ -45,6 +47,8 @@ func (d Data) helper(ctx context.Context, task, image string, places []state.Mou
 		if c.config.Image, err = d.tool(ctx); err != nil {
 			return c, err
 		}
+	} else if c.config.Hostname, err = helperHostname(); err != nil {
+		return c, err
 	}
 	places = slices.Clone(places)
 	for n, m := range places {
@@ -61,6 +65,16 @@ func (d Data) helper(ctx context.Context, task, image string, places []state.Mou
 	}
 	c.host.Mounts, c.host.Binds, err = mounts(places)
 	return c, err
+}
+
+// helperHostname returns the host name of a helper on the host's network. It differs from the
+// host's, because restic removes a lock with its own host name if it cannot see the lock's process.
+func helperHostname() (string, error) {
+	name, err := os.Hostname()
+	if err != nil {
+		return "", fmt.Errorf("read the host name: %w", err)
+	}
+	return fmt.Sprintf("supervisord-%x", sha256.Sum256([]byte(name)))[:24], nil
 }
 
 // start creates and starts a helper container. On error it leaves nothing behind.

@@ -64,15 +64,26 @@ func (at repositoryAt) exists(ctx context.Context, target backup.Source) error {
 func (k resticFormat) withRepository(ctx context.Context, t state.Task, at repositoryAt, do func(repository) error) error {
 	c, _ := k.Cluster.Current()
 	b := cmp.Or(c.Spec.BackupOf(t.Service), &state.Backup{})
-	r := repository{program: []string{"restic"}, env: []string{"RESTIC_PASSWORD=" + at.key.Password, "RESTIC_CACHE_DIR=/cache", "TMPDIR=/cache", "RESTIC_PROGRESS_FPS=0.2"}}
+	r := repository{program: []string{"restic"}, env: []string{"RESTIC_PASSWORD=" + at.key.Password, "RESTIC_CACHE_DIR=/cache", "TMPDIR=/scratch", "RESTIC_PROGRESS_FPS=0.2"}}
 	if at.readOnly {
 		r.program = append(r.program, "--no-lock")
 	} else if b.LowPriority {
 		r.program = []string{"nice", "-n", "19", "restic"}
 	}
-	mounts := append(slices.Clone(at.mounts), state.Mount{Type: "volume", Target: "/cache"})
+	remote := strings.HasPrefix(at.target, "s3://")
+	cache := state.Mount{Type: "volume", Target: "/cache"}
+	// Restores and their tests read everything from the target, so that a cache hides no damage.
+	if remote && !at.readOnly && k.Cache != "" {
+		if err := os.MkdirAll(k.Cache, 0o700); err != nil {
+			return fmt.Errorf("create restic's cache: %w", err)
+		}
+		cache.Type, cache.Source = "bind", k.Cache
+		r.program = append(r.program, "--cleanup-cache")
+	}
+	mounts := append(slices.Clone(at.mounts), state.Mount{Type: "volume", Target: "/scratch"}, cache)
 	dir := at.dir()
-	if strings.HasPrefix(at.target, "s3://") {
+	if remote {
+		mounts = append(mounts, r.useHostNetwork(k.Getenv)...)
 		if err := r.useBucket(c.Spec.Backup, k.Getenv, at.target, dir); err != nil {
 			// A missing credentials file must not look like a missing backup.
 			return errors.New(err.Error())
@@ -118,6 +129,26 @@ func (r *repository) useBucket(settings state.BackupSettings, getenv func(string
 		r.program = append(r.program, "--option=s3.bucket-lookup=dns")
 	} else if settings.S3Endpoint != "" {
 		r.program = append(r.program, "--option=s3.bucket-lookup=path")
+	}
+	return nil
+}
+
+// useHostNetwork gives restic the proxy and the certificate authorities that the daemon's own
+// requests use. It returns the mounts that restic needs for them.
+func (r *repository) useHostNetwork(getenv func(string) string) (mounts []state.Mount) {
+	for _, name := range []string{"HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY"} {
+		if value := cmp.Or(getenv(name), getenv(strings.ToLower(name))); value != "" {
+			r.env = append(r.env, name+"="+value)
+		}
+	}
+	bundles := []string{
+		getenv("SSL_CERT_FILE"), "/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem",
+	}
+	for _, bundle := range bundles {
+		if info, err := os.Stat(bundle); err == nil && info.Mode().IsRegular() {
+			r.env = append(r.env, "SSL_CERT_FILE=/host-authorities.pem")
+			return []state.Mount{{Type: "bind", Source: bundle, Target: "/host-authorities.pem", ReadOnly: true}}
+		}
 	}
 	return nil
 }

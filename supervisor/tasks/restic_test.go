@@ -88,3 +88,56 @@ func TestResticKeepsTheSnapshotOfAnUnknownBackup(t *testing.T) {
 		}
 	})
 }
+
+// recordingRestic records how the last command was run.
+type recordingRestic struct {
+	storage
+	*scriptedContainers
+	mounts map[string]state.Mount
+	env    []string
+}
+
+func (r *recordingRestic) StartHelper(_ context.Context, _, _ string, mounts []state.Mount) (string, error) {
+	r.mounts = map[string]state.Mount{}
+	for _, m := range mounts {
+		r.mounts[m.Target] = m
+	}
+	return "helper", nil
+}
+
+func (r *recordingRestic) Run(_ context.Context, _ string, c dump.Command) (int, error) {
+	r.env = c.Env
+	return 0, nil
+}
+
+func TestResticReachesABucketAsTheDaemonDoes(t *testing.T) {
+	f := newSigningFixture(t)
+	bundle := filepath.Join(t.TempDir(), "private-ca.pem")
+	if err := os.WriteFile(bundle, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	restic := &recordingRestic{scriptedContainers: f.containers}
+	f.runner.Containers, f.runner.storage, f.runner.Cache = restic, restic, t.TempDir()
+	f.runner.Getenv = func(name string) string {
+		return map[string]string{
+			"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "key", "https_proxy": "http://127.0.0.1:3128", "SSL_CERT_FILE": bundle,
+		}[name]
+	}
+	for readOnly, cache := range map[bool]string{false: f.runner.Cache, true: ""} {
+		at := repositoryAt{target: "s3://bucket/prod", readOnly: readOnly}
+		err := resticFormat{f.runner.hostTools}.withRepository(t.Context(), state.Task{Service: "db"}, at, func(r repository) error {
+			return r.run(t.Context(), nil, "snapshots")
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		authorities := restic.mounts["/host-authorities.pem"]
+		if !slices.Contains(restic.env, "HTTPS_PROXY=http://127.0.0.1:3128") ||
+			!slices.Contains(restic.env, "SSL_CERT_FILE="+authorities.Target) || authorities.Source != bundle {
+			t.Errorf("restic runs with %q and %+v", restic.env, restic.mounts)
+		}
+		if got := restic.mounts["/cache"].Source; got != cache {
+			t.Errorf("read-only: %t: the cache is %q, want %q", readOnly, got, cache)
+		}
+	}
+}

@@ -88,6 +88,8 @@ type Options struct {
 	// Notes is a local directory that records operations that must not run
 	// twice.
 	Notes string
+	// Cache is the directory of restic's cache for buckets. If it is "", each run starts without a cache.
+	Cache string
 	Log   *slog.Logger
 }
 

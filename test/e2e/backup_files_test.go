@@ -203,6 +203,9 @@ volumes: {index: {}}
 	if _, detail, _ := strings.Cut(d.runs(0, "", "backup", "now", "archive"), "restic added "); !scans(detail, &added) || added > len(film)/10 {
 		t.Errorf("the second backup added %d bytes, and the unchanged file has %d", added, len(film))
 	}
+	if cached, err := filepath.Glob(filepath.Join(d.Dir, "state", "cache", "*", "index", "*")); err != nil || len(cached) == 0 {
+		t.Errorf("the bucket's index is not cached: %v", err)
+	}
 	d.eventually("the first snapshot is pruned", func() string {
 		snapshots, err := filepath.Glob(filepath.Join(d.dir, "*", "archive", "restic-*", "snapshots", "*"))
 		if all := d.backups("archive"); err != nil || len(snapshots) != 1 || all.Services[0].Task != nil || len(all.Backups) != 1 {
@@ -213,6 +216,14 @@ volumes: {index: {}}
 		}
 		return ""
 	})
+	// Restic removes a lock with its own host name if it cannot see the lock's process.
+	keys, err := filepath.Glob(filepath.Join(d.dir, "*", "archive", "restic-*", "keys", "*"))
+	if err != nil || len(keys) != 1 {
+		t.Fatalf("the repository's keys are %q: %v", keys, err)
+	}
+	if key, err := os.ReadFile(keys[0]); err != nil || !strings.Contains(string(key), `"hostname":"supervisord-`) {
+		t.Errorf("restic ran under the host's own name: %s, %v", key, err)
+	}
 	id := d.backups("archive").Backups[0].ID
 	d.runs(0, "2 files in 2 volumes", "backup", "verify", id)
 	d.must(os.RemoveAll(d.dir))
