@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/admin"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/failover"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/replica"
@@ -235,16 +236,16 @@ func (p pairWorker) step(ctx context.Context, c state.Cluster, pair state.Pair) 
 
 func (k *dataContainer) observe() failover.Server {
 	pg, s := k.postgres(), k.server
-	out := failover.Server{
-		Instance: k.launch.Instance, Version: 160000, System: pg.system, User: "postgres", Directory: postgresDirectory,
+	out := failover.Server{Instance: k.launch.Instance, Status: admin.Status{
+		Version: 160000, System: pg.system, User: "postgres", Directory: postgresDirectory,
 		Commit: "on", MaxWAL: 1 << 30, Recovery: pg.standby, Position: pg.wal.position, Replayed: pg.wal.position,
-		WaitsFor: pg.waitsFor, Attached: pg.attached, Receiving: pg.attached, Leases: []string{s.keeper}, Checkpoint: 1,
-	}
+		WaitsFor: pg.waitsFor, Attached: pg.attached, Receiving: pg.attached, Sessions: []string{s.keeper}, Checkpoint: 1,
+	}}
 	for _, name := range pg.slots {
-		out.Slots = append(out.Slots, failover.Slot{Name: name})
+		out.Slots = append(out.Slots, admin.Slot{Name: name})
 	}
 	if s.sender != "" {
-		out.Senders = []failover.Sender{{
+		out.Senders = []admin.Sender{{
 			Name: s.sender, Streaming: true, Sync: s.sender == pg.waitsFor, Flushed: s.confirmed, Replayed: s.confirmed,
 		}}
 	}

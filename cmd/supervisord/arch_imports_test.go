@@ -78,7 +78,7 @@ func mayImport() map[string][]string {
 		"supervisor/internal/scalekeys": {"autoscale"},
 		"internal/logfilter":            nil,
 
-		"supervisor/internal/postgres/pitr":   {"backup", "backup/dump", "internal/ctxtime", "supervisor/internal/sidecar", "supervisor/internal/postgres/tunnel", "supervisor/internal/witness", "supervisor/plan", "supervisor/state", "supervisor/tick"},
+		"supervisor/internal/postgres/pitr":   {"backup", "internal/ctxtime", "supervisor/internal/sidecar", "supervisor/internal/postgres/admin", "supervisor/internal/postgres/tunnel", "supervisor/internal/witness", "supervisor/plan", "supervisor/state", "supervisor/tick"},
 		"supervisor/internal/witness":         {"backup", "internal/ctxtime", "supervisor/plan", "supervisor/state"},
 		"supervisor/internal/sidecar":         nil,
 		"supervisor/internal/postgres/tunnel": {"supervisor/internal/sidecar", "supervisor/plan", "supervisor/relay", "supervisor/state", "supervisor/tick"},
@@ -88,8 +88,9 @@ func mayImport() map[string][]string {
 
 		"supervisor/internal/project":           {"supervisor/compose", "supervisor/exchange", "supervisor/seal", "supervisor/state"},
 		"internal/lease":                        {"internal/ctxtime"},
-		"supervisor/internal/postgres/failover": {"supervisor/state"},
-		"supervisor/internal/postgres/standby":  {"backup/dump", "internal/ctxtime", "internal/lease", "supervisor/internal/postgres/failover", "supervisor/internal/sidecar", "supervisor/internal/postgres/tunnel", "supervisor/state"},
+		"supervisor/internal/postgres/admin":    {"backup/dump", "supervisor/state"},
+		"supervisor/internal/postgres/failover": {"supervisor/internal/postgres/admin", "supervisor/state"},
+		"supervisor/internal/postgres/standby":  {"backup/dump", "internal/ctxtime", "internal/lease", "supervisor/internal/postgres/admin", "supervisor/internal/postgres/failover", "supervisor/internal/sidecar", "supervisor/internal/postgres/tunnel", "supervisor/state"},
 
 		"internal/vip":              nil,
 		"supervisor/internal/names": {"internal/ctxtime", "internal/vip", "supervisor/plan", "supervisor/state", "supervisor/tick"},

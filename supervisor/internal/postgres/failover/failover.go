@@ -20,56 +20,16 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/admin"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// Server is an observation of the PostgreSQL server on this host. WAL positions are in bytes.
+// Server is an observation of the PostgreSQL server on this host.
 type Server struct {
 	// Instance is the ID of the server's instance. It is empty if the query failed, and Error
 	// is then the reason.
 	Instance, Error string
-
-	Version                 int
-	System, User, Directory string
-	Tablespaces             bool
-	Recovery                bool
-	// Position is the end of the WAL that is on the server's disk.
-	Position uint64
-
-	// WaitsFor is synchronous_standby_names, and Pinned reports whether the command line sets
-	// it. Commit is synchronous_commit, and MaxWAL is max_wal_size.
-	WaitsFor string
-	Pinned   bool
-	Commit   string
-	MaxWAL   uint64
-	// Leases lists the sessions of lease keepers.
-	Leases  []string
-	Slots   []Slot
-	Senders []Sender
-
-	// Attached reports whether a standby has a primary_conninfo, and Receiving whether it has
-	// a WAL receiver.
-	Attached, Receiving bool
-	Replayed            uint64
-	// Checkpoint is the position of the last checkpoint record. Redo equals it only for a
-	// shutdown checkpoint.
-	Checkpoint, Redo uint64
-}
-
-// Slot is the replication slot of a standby.
-type Slot struct {
-	Name         string
-	Active, Lost bool
-	// Retained is the amount of WAL that the slot keeps on the primary.
-	Retained uint64
-}
-
-// Sender is a standby's connection to the primary.
-type Sender struct {
-	Name              string
-	Streaming, Sync   bool
-	Flushed, Replayed uint64
-	LagSeconds        float64
+	admin.Status
 }
 
 // Input is everything that a decision depends on.
@@ -117,10 +77,10 @@ type Action struct {
 }
 
 // Prefix starts the names of standbys, which are also the names of their slots.
-const Prefix = "supervisord_standby_"
+const Prefix = admin.Prefix + "standby_"
 
-// LeasePrefix starts the application names of lease keepers.
-const LeasePrefix = "supervisord_lease_"
+// leasePrefix starts the application names of lease keepers.
+const leasePrefix = admin.Prefix + "lease_"
 
 // Name returns the name of a pair's standby with the given serial number.
 func Name(serial int) string { return fmt.Sprint(Prefix, serial) }
@@ -131,7 +91,7 @@ func LeaseName(p state.Pair) string {
 	if p.Sync == state.SyncOff {
 		return ""
 	}
-	return fmt.Sprint(LeasePrefix, p.Joined)
+	return fmt.Sprint(leasePrefix, p.Joined)
 }
 
 func ours(name string) bool { return strings.HasPrefix(name, Prefix) }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/lease"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/admin"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/failover"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -164,16 +165,16 @@ func (h *host) observe() failover.Server {
 	if s == nil {
 		return failover.Server{Error: "not running"}
 	}
-	out := failover.Server{
-		Instance: s.instance, Version: 150000, System: "1", User: "postgres", Directory: "/data", Commit: "on", MaxWAL: 1 << 30,
+	out := failover.Server{Instance: s.instance, Status: admin.Status{
+		Version: 150000, System: "1", User: "postgres", Directory: "/data", Commit: "on", MaxWAL: 1 << 30,
 		Recovery: d.standby, Position: position(len(d.wal)), Replayed: position(len(d.wal)), WaitsFor: d.waitsFor,
-		Attached: d.attached != "", Receiving: s.receiving && d.standby, Leases: []string{s.keeper}, Checkpoint: 1,
-	}
+		Attached: d.attached != "", Receiving: s.receiving && d.standby, Sessions: []string{s.keeper}, Checkpoint: 1,
+	}}
 	for _, name := range slices.Sorted(maps.Keys(d.slots)) {
-		out.Slots = append(out.Slots, failover.Slot{Name: name})
+		out.Slots = append(out.Slots, admin.Slot{Name: name})
 	}
 	if at := position(s.confirmed); s.sender != "" {
-		out.Senders = []failover.Sender{{Name: s.sender, Streaming: true, Sync: s.sender == d.waitsFor, Flushed: at, Replayed: at}}
+		out.Senders = []admin.Sender{{Name: s.sender, Streaming: true, Sync: s.sender == d.waitsFor, Flushed: at, Replayed: at}}
 	}
 	if s.restartpoint > 0 {
 		// A checkpoint record is short.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/admin"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -67,24 +68,18 @@ func (t turn) primary() Action {
 func (t turn) name() string { return Name(t.pair.Serial) }
 
 // sender returns the standby's connection.
-func (t turn) sender() (Sender, bool) {
-	at := slices.IndexFunc(t.Server.Senders, func(s Sender) bool { return s.Name == t.name() })
+func (t turn) sender() (admin.Sender, bool) {
+	at := slices.IndexFunc(t.Server.Senders, func(s admin.Sender) bool { return s.Name == t.name() })
 	if at < 0 {
-		return Sender{}, false
+		return admin.Sender{}, false
 	}
 	return t.Server.Senders[at], true
 }
 
 // slot returns the standby's slot.
-func (t turn) slot() (Slot, bool) {
-	at := slices.IndexFunc(t.Server.Slots, func(s Slot) bool { return s.Name == t.name() })
-	if at < 0 {
-		return Slot{}, false
-	}
-	return t.Server.Slots[at], true
-}
+func (t turn) slot() (admin.Slot, bool) { return t.Server.Slots.Get(t.name()) }
 
-func (t turn) leased() bool { return slices.Contains(t.Server.Leases, LeaseName(t.pair)) }
+func (t turn) leased() bool { return slices.Contains(t.Server.Sessions, LeaseName(t.pair)) }
 
 // release ends the waiting of commits once the state rules out a failover.
 func (t turn) release() Action {
@@ -135,7 +130,7 @@ func (t turn) syncObstacle() string {
 func (t turn) dropSlots() Action {
 	for _, s := range t.Server.Slots {
 		unusable := s.Lost && t.pair.Standby.Stage == state.StandbyAssigned
-		if s.Name != t.name() || t.pair.Standby.Host == "" || unusable {
+		if ours(s.Name) && (s.Name != t.name() || t.pair.Standby.Host == "" || unusable) {
 			return Action{Kind: DropSlot, Name: s.Name}
 		}
 	}
@@ -196,7 +191,7 @@ func (t turn) checkSlot() Action {
 	case stage != state.StandbyOffered && stage != state.StandbyBuilt:
 	case !exists || s.Lost:
 		return t.step(state.StepDrop, "the primary no longer has the WAL that the standby needs")
-	case !s.Active && s.Retained > 2*t.Server.MaxWAL:
+	case !s.Active && s.Retained > 2*int64(t.Server.MaxWAL):
 		return t.step(state.StepDrop, "the standby is disconnected, and the WAL that it needs exceeds twice max_wal_size")
 	}
 	return Action{}

@@ -390,7 +390,7 @@ func TestSimCatchesBrokenRules(t *testing.T) {
 		}},
 		"synchronous without a lease": {1, []string{twice}, func(_ *world, h *host, in failover.Input) failover.Action {
 			if p, _ := in.Cluster.Pairs.Get("db"); h.server != nil {
-				in.Server.Leases, h.server.keeper = []string{failover.LeaseName(p)}, ""
+				in.Server.Sessions, h.server.keeper = []string{failover.LeaseName(p)}, ""
 			}
 			return h.machine.Next(in)
 		}},

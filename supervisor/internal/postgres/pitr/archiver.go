@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/admin"
 	"github.com/supervisord/supervisord/supervisor/internal/sidecar"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/tick"
@@ -35,7 +36,7 @@ type Options struct {
 	// Machine is the result of witness.Fingerprint.
 	Machine    string
 	Cluster    Cluster
-	Containers Containers
+	Containers admin.Containers
 	// Engine runs the receivers, and Root is the directory for their spools.
 	Engine sidecar.Engine
 	Root   string

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/admin"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/tunnel"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -35,7 +36,7 @@ func Tunnels(c state.Cluster) (all []tunnel.Tunnel) {
 		if c.Spec.ContinuousOf(a.Service) == nil || stopped {
 			continue
 		}
-		u := tunnel.Tunnel{Name: tunnelName(a.Service), Host: c.HomeOf(s), Service: a.Service, Port: portOf(s)}
+		u := tunnel.Tunnel{Name: tunnelName(a.Service), Host: c.HomeOf(s), Service: a.Service, Port: admin.Port(s)}
 		// A stopping instance still sends its last WAL.
 		for i := range c.Replicas(a.Service) {
 			if (u.Host == "" || i.Host == u.Host) && (i.Phase == state.Ready || u.Instance == "" && i.Container != "") {
@@ -49,20 +50,6 @@ func Tunnels(c state.Cluster) (all []tunnel.Tunnel) {
 		}
 	}
 	return all
-}
-
-// portOf returns the port on which a service's server listens.
-func portOf(s state.Service) int {
-	const standard = 5432
-	if s.Database != nil && s.Database.Port != 0 && s.Database.Port != standard {
-		return s.Database.Port
-	}
-	port := standard
-	for _, v := range s.Container.Environment {
-		// Any other variable fails to match and leaves the port unchanged.
-		_, _ = fmt.Sscanf(v, "PGPORT=%d", &port)
-	}
-	return port
 }
 
 // targetsOf returns the targets of the archive: the buckets or, if there are none, the
@@ -99,7 +86,7 @@ func receiverFor(c state.Cluster, s state.Service, home, current string) string 
 
 // brokenBy returns the reason why a chain cannot continue on a server, or "" if it can.
 func brokenBy(c state.Cluster, h state.Chain, f facts, limit int64) string {
-	slot, exists := f.slot(slotName(h.ID))
+	slot, exists := f.Slots.Get(slotName(h.ID))
 	receiver, known := c.Hosts.Get(h.Receiver)
 	switch {
 	case f.System != h.Source.System:

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/admin"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -168,7 +169,7 @@ func TestBrokenBy(t *testing.T) {
 		"is lost":           func(h *state.Chain, _ *facts) { h.Receiver = "lost" },
 	} {
 		h := state.Chain{ID: "c", Source: source, Receiver: "a", Copies: []state.ChainCopy{{Target: "/b", End: 100}}}
-		f := facts{ChainSource: source, Position: 100, Slots: []slot{{Name: slotName("c"), Retained: 1000}}}
+		f := facts{ChainSource: source, Position: 100, Slots: admin.Slots{{Name: slotName("c"), Retained: 1000}}}
 		change(&h, &f)
 		if got := brokenBy(c, h, f, 1000); !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("got %q, want %q", got, want)

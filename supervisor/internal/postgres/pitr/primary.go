@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/admin"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -91,9 +92,9 @@ func (t *tender) report(ctx context.Context, status state.ArchiveServer) error {
 }
 
 func (t *tender) observe(ctx context.Context, p *server) (facts, error) {
-	f, err := ask[facts](ctx, p, factsQuery)
+	f, err := p.facts(ctx)
 	if err == nil && time.Since(t.measured) >= diskEvery {
-		if t.free, t.mount, err = p.disk(ctx, f.DataDir); err == nil {
+		if t.free, t.mount, err = p.Disk(ctx, f.DataDir); err == nil {
 			t.measured = time.Now()
 		}
 	}
@@ -112,7 +113,7 @@ func (t *tender) tend(ctx context.Context, c state.Cluster, p *server, status *s
 	}
 	retained := int64(0)
 	for _, s := range f.Slots {
-		if s.ours() {
+		if ours(s) {
 			retained = max(retained, s.Retained)
 		}
 	}
@@ -138,14 +139,14 @@ func (t *tender) tend(ctx context.Context, c state.Cluster, p *server, status *s
 			return err
 		}
 	}
-	status.Streaming = slices.ContainsFunc(open, func(h state.Chain) bool { s, _ := f.slot(slotName(h.ID)); return s.Active })
+	status.Streaming = slices.ContainsFunc(open, func(h state.Chain) bool { s, _ := f.Slots.Get(slotName(h.ID)); return s.Active })
 	return errors.Join(t.limitSlots(ctx, p, f, limit, status), t.renew(ctx, c, p, f, open))
 }
 
 // checkWALMount rejects a separate mount for pg_wal, which a restore would not replace.
 func checkWALMount(spec state.Spec, service string, source state.ChainSource) error {
 	for _, m := range spec.Services[service].Container.Mounts {
-		if within(m.Target, path.Join(source.DataDir, "pg_wal")) {
+		if admin.Within(m.Target, path.Join(source.DataDir, "pg_wal")) {
 			return fmt.Errorf("%s is a separate mount, so the database could not be restored", m.Target)
 		}
 	}
@@ -178,8 +179,8 @@ func (t *tender) retire(ctx context.Context, c state.Cluster, p *server, f facts
 		}
 	}
 	for _, s := range f.Slots {
-		if s.ours() && !slices.ContainsFunc(open, func(h state.Chain) bool { return slotName(h.ID) == s.Name }) {
-			err = errors.Join(err, p.dropSlot(ctx, s.Name))
+		if ours(s) && !slices.ContainsFunc(open, func(h state.Chain) bool { return slotName(h.ID) == s.Name }) {
+			err = errors.Join(err, p.DropSlot(ctx, s.Name))
 		}
 	}
 	return open, err
@@ -188,7 +189,7 @@ func (t *tender) retire(ctx context.Context, c state.Cluster, p *server, f facts
 // limitSlots maintains max_slot_wal_keep_size, unless the user has set it or has slots,
 // which it would also limit.
 func (t *tender) limitSlots(ctx context.Context, p *server, f facts, limit int64, status *state.ArchiveServer) error {
-	foreign := slices.ContainsFunc(f.Slots, func(s slot) bool { return !strings.HasPrefix(s.Name, "supervisord_") })
+	foreign := f.Slots.Foreign()
 	switch {
 	case foreign && status.LimitsSlots:
 		limit = 0
@@ -205,7 +206,7 @@ func (t *tender) limitSlots(ctx context.Context, p *server, f facts, limit int64
 			return err
 		}
 	}
-	if err := p.limitSlots(ctx, limit); err != nil {
+	if err := p.LimitSlots(ctx, limit); err != nil {
 		return err
 	}
 	t.limit, status.LimitsSlots = limit, limit > 0
@@ -270,8 +271,8 @@ func (t *tender) uninstall(ctx context.Context, c state.Cluster, p *server, f fa
 		return err
 	}
 	// The slot of a standby still needs the limit.
-	if status.LimitsSlots && !slices.ContainsFunc(f.Slots, func(s slot) bool { return !s.ours() && strings.HasPrefix(s.Name, "supervisord_") }) {
-		if err := p.limitSlots(ctx, 0); err != nil {
+	if status.LimitsSlots && !slices.ContainsFunc(f.Slots, func(s admin.Slot) bool { return !ours(s) && strings.HasPrefix(s.Name, admin.Prefix) }) {
+		if err := p.LimitSlots(ctx, 0); err != nil {
 			return err
 		}
 	}

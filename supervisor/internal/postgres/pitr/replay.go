@@ -11,6 +11,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/admin"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -26,7 +27,7 @@ type ReplayCluster interface {
 type Replay struct {
 	Task       state.Task
 	Cluster    ReplayCluster
-	Containers Containers
+	Containers admin.Containers
 	// Target opens a backup target with a stall limit.
 	Target   func(name string) backup.Target
 	Progress *backup.Progress
@@ -288,7 +289,7 @@ func (r *Replay) finish(ctx context.Context, s state.Service, scratch Scratch, j
 	if err := r.check(got, job); err != nil {
 		return "", err
 	}
-	if _, err := p.run(ctx, checkpointTimeout, resetQuery); err != nil {
+	if _, err := p.Query(ctx, checkpointTimeout, resetQuery); err != nil {
 		return "", fmt.Errorf("remove the settings of the replay: %w", err)
 	}
 	if r.copies() {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/admin"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -148,7 +149,7 @@ func (r *Replay) addForeign(ctx context.Context, t backup.Target, target, id str
 	}
 	var l label
 	err = json.Unmarshal([]byte(m.Content.Settings[labelKey]), &l)
-	if size := l.Source.SegmentSize; err != nil || size < 1<<20 || size > 1<<30 || !filepath.IsLocal(l.Chain) || !within(l.Source.DataDir, l.Source.Mount) {
+	if size := l.Source.SegmentSize; err != nil || size < 1<<20 || size > 1<<30 || !filepath.IsLocal(l.Chain) || !admin.Within(l.Source.DataDir, l.Source.Mount) {
 		return fmt.Errorf("%s is not a base backup", id)
 	}
 	// The newest base backup of a chain comes last, and decides.

@@ -83,7 +83,7 @@ func (p *process) server() *server {
 }
 
 func (p *process) facts() facts {
-	f, err := ask[facts](p.t.Context(), p.server(), factsQuery)
+	f, err := p.server().facts(p.t.Context())
 	must(p.t, err)
 	f.Mount = f.DataDir
 	return f

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/admin"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -104,7 +105,7 @@ func (w *seed) copyBase(base io.Reader, mounts []state.Mount) (settings string, 
 		}
 		file := path.Clean(h.Name)
 		mounted := slices.ContainsFunc(mounts, func(m state.Mount) bool {
-			return len(path.Clean(m.Target)) > len(w.source.Mount) && within(path.Join(w.source.DataDir, file), m.Target)
+			return len(path.Clean(m.Target)) > len(w.source.Mount) && admin.Within(path.Join(w.source.DataDir, file), m.Target)
 		})
 		switch {
 		case !filepath.IsLocal(file) || h.Typeflag != tar.TypeReg && h.Typeflag != tar.TypeDir:

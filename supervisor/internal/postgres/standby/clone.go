@@ -7,20 +7,19 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/supervisord/supervisord/backup/dump"
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/admin"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/failover"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // Engine is this host's Docker.
 type Engine interface {
-	// Run runs a command in an instance's container or a helper, and returns its exit code.
-	Run(ctx context.Context, id string, c dump.Command) (exitCode int, err error)
+	admin.Containers
 	// Prepare creates the volumes of a spec.
 	Prepare(ctx context.Context, spec state.Spec) error
 	// CheckUnused fails if a running container can write to one of the mounts.
@@ -167,12 +166,10 @@ func (w *worker) runScript(ctx context.Context, s state.Service, p state.Pair, m
 	if at := p.Standby.Checkpoint; at != 0 {
 		checkpoint = fmt.Sprintf("%X %X", at>>32, uint32(at))
 	}
-	var output lastBytes
-	err = run(ctx, w.Engine, id, dump.Command{Argv: append([]string{"sh", "-c", cloneScript, "sh"}, args...), Stdout: &output, Env: []string{
+	return admin.Output(ctx, w.Engine, id, dump.Command{Argv: append([]string{"sh", "-c", cloneScript, "sh"}, args...), Env: []string{
 		"DIR=" + p.Origin.Directory, "KEPT=" + keptDir, "OWNER=" + cmp.Or(s.Container.User, "postgres"),
 		"SYSTEM=" + p.Origin.System, "LINEAGE=" + p.Lineage, "CHECKPOINT=" + checkpoint, "SLOT=" + name,
 		fmt.Sprintf("SOURCE=host=%s port=5432 user=%s connect_timeout=15", socketDir, p.Origin.User),
 		fmt.Sprintf("CONNINFO=host=127.0.0.1 port=%d user=%s application_name=%s sslmode=disable", tunnelPort, p.Origin.User, name),
 	}})
-	return strings.TrimSpace(output.String()), err
 }

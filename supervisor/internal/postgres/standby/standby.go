@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/admin"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/failover"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/tunnel"
 	"github.com/supervisord/supervisord/supervisor/internal/sidecar"
@@ -58,14 +59,10 @@ func tunnelName(service string) string { return "standby-" + service }
 
 // portOf returns the port of an instance's database.
 func portOf(c state.Cluster, i state.Instance) int {
-	own, _ := c.OwnDefinition(i)
-	for _, s := range []state.Service{own, c.Spec.Services[i.Service]} {
-		if s.Database != nil {
-			return s.Database.Port
-		}
+	if own, _ := c.OwnDefinition(i); own.Database != nil {
+		return admin.Port(own)
 	}
-	const usual = 5432
-	return usual
+	return admin.Port(c.Spec.Services[i.Service])
 }
 
 // Tunnels returns the tunnels from all standbys to their primaries.
@@ -164,8 +161,12 @@ type worker struct {
 	flush chan chan struct{}
 
 	machine failover.Machine
-	session *session
 	clone   *cloning
+	// server is nil while there is no connection. connected is the connection's start, and
+	// reserve is admin.Status.Reserve.
+	server    *admin.Server
+	connected time.Time
+	reserve   bool
 }
 
 // await waits until the worker has acted on the current state.
@@ -186,7 +187,7 @@ func (w *worker) await(ctx context.Context) {
 // run works until ctx is canceled. While the pair has no server on this host, it only waits
 // for changes of the state.
 func (w *worker) run(ctx context.Context) {
-	defer func() { w.session.close(); w.clone.stop() }()
+	defer func() { w.disconnect(); w.clone.stop() }()
 	var waiting []chan struct{}
 	for ctx.Err() == nil {
 		c, changed := w.Cluster.Current()
@@ -206,7 +207,7 @@ func (w *worker) run(ctx context.Context) {
 		var due <-chan time.Time
 		switch {
 		case !w.involved(c, w.service):
-		case err == nil && p.Switch.Phase != "" && w.session != nil:
+		case err == nil && p.Switch.Phase != "" && w.server != nil:
 			due = time.After(hurryEvery)
 		default:
 			due = time.After(pollEvery)

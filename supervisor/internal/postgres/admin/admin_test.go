@@ -1,0 +1,115 @@
+package admin_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/supervisord/supervisord/backup/dump"
+	"github.com/supervisord/supervisord/backup/dump/dbtest"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/admin"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// local runs commands on this machine, with the environment of a database's container.
+type local struct{ env []string }
+
+func (l local) Run(ctx context.Context, _ string, c dump.Command) (int, error) {
+	cmd := exec.CommandContext(ctx, c.Argv[0], c.Argv[1:]...)
+	cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = append(l.env[:len(l.env):len(l.env)], c.Env...), c.Stdin, c.Stdout, c.Stderr
+	err := cmd.Run()
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		return exit.ExitCode(), nil
+	}
+	return 0, err
+}
+
+// start starts a server that trusts 127.0.0.1, as the official image does.
+func start(t *testing.T, settings ...string) (db *dbtest.DB, containers local, port int) {
+	t.Helper()
+	hba := filepath.Join(os.TempDir(), fmt.Sprintf("hba-%d-%s", os.Getpid(), t.Name()))
+	if err := os.WriteFile(hba, []byte("local all all trust\nhost all all 127.0.0.1/32 trust\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.Remove(hba) })
+	db = dbtest.Postgres(t, append(settings, "hba_file="+hba)...)
+	_, text, _ := net.SplitHostPort(db.Address)
+	port, _ = strconv.Atoi(text)
+	bin := filepath.Dir(dbtest.Program(t, "/usr/lib/postgresql/*/bin/psql"))
+	return db, local{append([]string{"PATH=" + bin + ":" + os.Getenv("PATH")}, db.Env...)}, port
+}
+
+func TestPort(t *testing.T) {
+	for want, s := range map[int]state.Service{
+		5432: {},
+		5433: {Database: &state.Database{Port: 5432}, Container: state.Container{Environment: []string{"A=1", "PGPORT=5433"}}},
+		5434: {Database: &state.Database{Port: 5434}, Container: state.Container{Environment: []string{"PGPORT=5433"}}},
+	} {
+		if got := admin.Port(s); got != want {
+			t.Errorf("got port %d, want %d", got, want)
+		}
+	}
+}
+
+func TestBothLoginsReportTheServer(t *testing.T) {
+	db, containers, port := start(t, "default_transaction_isolation=serializable")
+	lasting := admin.Connect(t.Context(), containers, "db", port)
+	defer lasting.Close()
+	backups, err := admin.ForBackups(containers, "db", state.Service{Container: state.Container{Environment: db.Env}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, s := range map[string]*admin.Server{"lasting": lasting, "backups": backups.Server} {
+		slot := admin.Prefix + name
+		if err := errors.Join(s.CreateSlot(t.Context(), slot), s.CreateSlot(t.Context(), slot)); err != nil {
+			t.Fatal(err)
+		}
+		// A standby counts as synchronous only if the server's own synchronous_commit is on.
+		status, err := s.Status(t.Context())
+		if _, exists := status.Slots.Get(slot); err != nil || !exists || status.Commit != "on" || status.Timeline != 1 || status.Reserve {
+			t.Errorf("%s: got %+v and %v", name, status, err)
+		}
+		// A standby rejects serializable transactions.
+		if level, err := s.Query(t.Context(), time.Minute, "SHOW transaction_isolation;"); err != nil || level[:4] != "read" {
+			t.Errorf("%s: the isolation level is %q, %v", name, level, err)
+		}
+		if free, mount, err := s.Disk(t.Context(), status.Directory); err != nil || free <= 0 || mount == "" {
+			t.Errorf("%s: %d bytes are free on %q, %v", name, free, mount, err)
+		}
+		if err := s.DropSlot(t.Context(), slot); err != nil {
+			t.Error(err)
+		}
+	}
+	next := func() string {
+		return db.Must("", "psql", "-XAt", "-d", "shop", "-c", "SELECT txid_snapshot_xmax(txid_current_snapshot())")
+	}
+	before := next()
+	if status, err := backups.Heartbeat(t.Context()); err != nil || len(status.Slots) > 0 || next() == before {
+		t.Errorf("the heartbeat committed nothing, or a slot remains: %+v, %v", status, err)
+	}
+}
+
+// Commits that wait for a dead standby use up all connections, including the superuser's.
+func TestConnectsWhileNoConnectionIsFree(t *testing.T) {
+	_, containers, port := start(t, "max_connections=4")
+	dbtest.Until(t, "a connection beyond max_connections", func() error {
+		s := admin.Connect(t.Context(), containers, "db", port)
+		t.Cleanup(s.Close)
+		status, err := s.Status(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !status.Reserve {
+			return errors.New("it is an ordinary connection")
+		}
+		_, err = s.Query(t.Context(), time.Minute, "ALTER SYSTEM RESET synchronous_standby_names; SELECT pg_reload_conf(); CHECKPOINT;")
+		return err
+	})
+}
