@@ -16,11 +16,8 @@ import (
 	"github.com/cpuguy83/dockercfg"
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/api/types/registry"
-	"github.com/docker/docker/client"
 
 	"github.com/supervisord/supervisord/supervisor/agent"
-	"github.com/supervisord/supervisord/supervisor/engine/progress"
-	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/release"
 )
 
@@ -285,20 +282,6 @@ func (e *Engine) Save(ctx context.Context, ref string, to io.Writer) (err error)
 	defer func() { err = errors.Join(err, from.Close()) }()
 	if _, err := io.Copy(to, from); err != nil {
 		return failure(ctx, err, "save image %s", ref)
-	}
-	return nil
-}
-
-// Load imports images written by Save. If tell is not nil, it receives the
-// progress of each layer.
-func (e *Engine) Load(ctx context.Context, from io.Reader, tell func(exchange.ImageLayer)) (err error) {
-	answer, err := e.api().ImageLoad(ctx, from, client.ImageLoadWithQuiet(tell == nil))
-	if err != nil {
-		return failure(ctx, err, "load an image")
-	}
-	defer func() { err = errors.Join(err, answer.Body.Close()) }()
-	if err := progress.Read(answer.Body, progress.Layers(tell)); err != nil {
-		return failure(ctx, err, "load an image")
 	}
 	return nil
 }

@@ -7,15 +7,12 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/image"
-	"github.com/docker/docker/client"
 
 	"github.com/supervisord/supervisord/internal/imagestream"
-	"github.com/supervisord/supervisord/supervisor/engine/progress"
 )
 
 const (
@@ -142,25 +139,10 @@ func (e *Engine) omittedLayers(ctx context.Context, layers []string) (func() (io
 	}, nil
 }
 
-// loadChecked loads an archive and confirms that the image is usable.
+// loadChecked loads an archive and confirms that it provided a usable image of that name.
 func (e *Engine) loadChecked(ctx context.Context, name string, archive io.Reader) error {
-	response, err := e.api().ImageLoad(ctx, archive, client.ImageLoadWithQuiet(true))
-	if err != nil {
-		return failure(ctx, err, "load image %s", name)
-	}
-	defer response.Body.Close()
-	// The containerd store reports a failure to unpack as progress, and retains the image.
-	var unpack error
-	err = progress.Read(response.Body, func(line progress.Line) {
-		if strings.HasPrefix(line.Stream, "Error unpacking image") {
-			unpack = errors.New(strings.TrimSpace(line.Stream))
-		}
-	})
-	if unpack != nil {
-		err = errors.Join(err, unpack, e.RemoveImage(ctx, name))
-	}
-	if err != nil {
-		return failure(ctx, err, "load image %s", name)
+	if err := e.Load(ctx, archive, nil); err != nil {
+		return err
 	}
 	has, err := e.Has(ctx, name)
 	if err == nil && !has {

@@ -45,12 +45,16 @@ type Fetcher struct {
 // did not respond.
 var ErrSilent = errors.New("another host that may have it is not responding")
 
+// errUnusable means that a host sent its entire archive, and Docker rejected it.
+var errUnusable = errors.New("cannot use the copy")
+
 // Fetch fetches a missing image. It prefers copying from another host, which
 // needs no registry and ensures that all hosts run the same image, and falls
 // back to the registry.
 func (f *Fetcher) Fetch(ctx context.Context, ref string) error {
 	silent := ""
 	var foreign []string
+	var unusable error
 	if f.Peers != nil {
 		c, _ := f.Cluster.Current()
 		self, _ := c.Hosts.Get(f.Host)
@@ -70,14 +74,22 @@ func (f *Fetcher) Fetch(ctx context.Context, ref string) error {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			// Usually the host just does not have the image.
-			if _, answered := errors.AsType[*exchange.RemoteError](err); !answered {
+			if _, answered := errors.AsType[*exchange.RemoteError](err); answered {
+				// Usually the host just does not have the image.
+				continue
+			}
+			f.Log.WarnContext(ctx, "cannot copy an image from another host", "image", ref, "host", h.Name, "err", err)
+			if errors.Is(err, errUnusable) {
+				unusable = err
+			} else {
 				silent = h.Name
-				f.Log.WarnContext(ctx, "cannot copy an image from another host", "image", ref, "host", h.Name, "err", err)
 			}
 		}
 	}
 	err := f.Pull(ctx, ref)
+	if err != nil && unusable != nil {
+		err = fmt.Errorf("%w (%v)", err, unusable)
+	}
 	if err != nil && len(foreign) > 0 {
 		err = fmt.Errorf("%w (images are not copied between platforms, and %s; push a multi-platform image to a registry)", err, strings.Join(foreign, ", "))
 	}
@@ -112,7 +124,10 @@ func (f *Fetcher) copy(ctx context.Context, h state.Host, ref string) error {
 	if err := <-sent; err != nil {
 		return err
 	}
-	return err
+	if err != nil {
+		return fmt.Errorf("%w from %s: %w", errUnusable, h.Name, err)
+	}
+	return nil
 }
 
 func (f *Fetcher) load(ctx context.Context, h state.Host, ref string, from io.Reader) error {

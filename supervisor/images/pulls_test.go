@@ -135,3 +135,30 @@ func TestImagesAreNotCopiedAcrossPlatforms(t *testing.T) {
 		}
 	}
 }
+
+// rejecting is a fake engine that reads each archive and then rejects it.
+type rejecting struct{ registry }
+
+func (r rejecting) Load(ctx context.Context, from io.Reader, tell func(exchange.ImageLayer)) error {
+	return errors.Join(r.registry.Load(ctx, from, tell), errors.New("no layers"))
+}
+
+func TestAnUnusableCopyFallsBackToTheRegistry(t *testing.T) {
+	r := replicatest.New(t)
+	for _, h := range []string{"a", "b"} {
+		r.Must(t, state.RegisterHost{Name: h, Server: h, Peer: h + ":1", Format: state.Format})
+	}
+	pulled := false
+	f := Fetcher{
+		Host: "a", Cluster: r, Peers: neighbour("web:1"), Pulls: &Tracker{}, Log: slog.New(slog.DiscardHandler),
+		Engine: rejecting{registry{seen: func() { pulled = true }}},
+	}
+	if err := f.Fetch(t.Context(), "web:1"); err != nil || !pulled {
+		t.Errorf("pulled %t: %v", pulled, err)
+	}
+	// Waiting for the other host would not help.
+	f.Peers = neighbour("web:2")
+	if err := f.Fetch(t.Context(), "web:2"); err == nil || errors.Is(err, ErrSilent) || !strings.Contains(err.Error(), "no layers") {
+		t.Errorf("without a registry: %v", err)
+	}
+}

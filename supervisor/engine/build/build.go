@@ -144,7 +144,12 @@ func (o Options) source(request *buildtypes.ImageBuildOptions) (io.ReadCloser, e
 		request.Dockerfile = filepath.ToSlash(inside)
 		excluded = append(excluded, "!"+request.Dockerfile)
 	}
-	all, err := archive.TarWithOptions(o.Context, &archive.TarOptions{ExcludePatterns: excluded})
+	// Like docker build, follow a link to the context, and give all files to root.
+	dir, err := filepath.EvalSymlinks(o.Context)
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", o.Context, err)
+	}
+	all, err := archive.TarWithOptions(dir, &archive.TarOptions{ExcludePatterns: excluded, ChownOpts: &archive.ChownOpts{}})
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", o.Context, err)
 	}

@@ -8,10 +8,8 @@ import (
 	"io"
 	"maps"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
@@ -27,8 +25,13 @@ func (f *deployFlags) prepareImages(ctx context.Context, client *api.Client, ima
 	if !f.build && !f.upload {
 		return nil
 	}
-	u := uploader{Env: f.Env, client: client, docker: localDocker(ctx, f.Env)}
-	send := f.To.Remote()
+	docker, err := localDocker(ctx, f.Env)
+	if err != nil {
+		return err
+	}
+	u := uploader{Env: f.Env, client: client, docker: docker}
+	// A daemon on this machine does not use the engine of a Docker context either.
+	send := f.To.Remote() || docker != ""
 	if send {
 		check, err := client.CheckImage(ctx, api.ImageQuery{})
 		if errors.Is(err, api.ErrNotFound) && !f.upload {
@@ -65,22 +68,6 @@ func (f *deployFlags) prepareImages(ctx context.Context, client *api.Client, ima
 		}
 	}
 	return nil
-}
-
-// localDocker returns the address of this machine's Docker, or "" for the default. Docker
-// Desktop, Colima and rootless Docker publish theirs only as a context of the docker command.
-func localDocker(ctx context.Context, e cli.Env) string {
-	if _, set := e.Lookup("DOCKER_HOST"); set || exists("/var/run/docker.sock") {
-		return ""
-	}
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	// Without the command, the error for the default address explains the problem.
-	out, err := exec.CommandContext(ctx, "docker", "context", "inspect", "--format", "{{.Endpoints.docker.Host}}").Output()
-	if address := strings.TrimSpace(string(out)); err == nil && strings.HasPrefix(address, "unix://") {
-		return address
-	}
-	return ""
 }
 
 // uploader sends images from this machine's Docker to a daemon.
@@ -120,7 +107,7 @@ func (u uploader) upload(ctx context.Context, name string, checkPlatform bool) e
 		return err
 	}
 	saved := &countingWriter{Writer: file}
-	if err := build.Save(ctx, u.docker, name, saved); err != nil {
+	if err := build.SaveFor(ctx, u.docker, name, u.platform, saved); err != nil {
 		return err
 	}
 	image, err := imagestream.Open(io.NewSectionReader(file, 0, saved.size))

@@ -1,0 +1,65 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/docker/docker/client"
+
+	"github.com/supervisord/supervisord/supervisor/engine/progress"
+	"github.com/supervisord/supervisord/supervisor/exchange"
+)
+
+// Load imports images written by Save, and confirms that they are usable. An unusable
+// image is removed. If tell is not nil, it receives the progress of each layer.
+func (e *Engine) Load(ctx context.Context, from io.Reader, tell func(exchange.ImageLayer)) (err error) {
+	response, err := e.api().ImageLoad(ctx, from, client.ImageLoadWithQuiet(tell == nil))
+	if err != nil {
+		return failure(ctx, err, "load an image")
+	}
+	defer func() { err = errors.Join(err, response.Body.Close()) }()
+	var loaded []string
+	var unusable error
+	layers := progress.Layers(tell)
+	err = progress.Read(response.Body, func(line progress.Line) {
+		switch label, text, _ := strings.Cut(strings.TrimSpace(line.Stream), ": "); {
+		case label == "Loaded image", label == "Loaded image ID":
+			loaded = append(loaded, text)
+		case strings.HasPrefix(label, "Error unpacking image"):
+			// The containerd store reports this as progress, and retains the image.
+			unusable = errors.Join(unusable, errors.New("unpack: "+text))
+		case layers != nil:
+			layers(line)
+		}
+	})
+	if err != nil {
+		return failure(ctx, err, "load an image")
+	}
+	if len(loaded) == 0 {
+		return errors.New("load an image: the archive contains none")
+	}
+	for _, name := range loaded {
+		unusable = errors.Join(unusable, e.checkComplete(ctx, name))
+	}
+	if unusable == nil {
+		return nil
+	}
+	// Otherwise the image would count as present, and never be fetched again.
+	for _, name := range loaded {
+		unusable = errors.Join(unusable, e.RemoveImage(context.WithoutCancel(ctx), name))
+	}
+	return fmt.Errorf("the loaded image is unusable: %w", unusable)
+}
+
+// checkComplete returns an error if an image lacks its configuration. If the containerd
+// store lacks one layer, it saves only the image's manifest, and loads that without an error.
+func (e *Engine) checkComplete(ctx context.Context, name string) error {
+	i, err := Names{e}.inspectIfPresent(ctx, name)
+	if err == nil && i.Os == "" {
+		return fmt.Errorf("the archive lacks the content of %s", name)
+	}
+	return err
+}
