@@ -2,6 +2,9 @@ package supervisor
 
 import (
 	"context"
+	"errors"
+	"io/fs"
+	"os"
 	"path/filepath"
 
 	"github.com/supervisord/supervisord/supervisor/compose"
@@ -54,8 +57,11 @@ func (s *Supervisor) useKeys(ctx context.Context, m *membership.Record) {
 	})
 }
 
-// awaitsProject reports whether the daemon waits for its first deploy.
+// awaitsProject reports whether this host has no compose file to start a cluster with.
 func (s *Supervisor) awaitsProject() bool {
+	if _, err := os.Lstat(s.options.Config); errors.Is(err, fs.ErrNotExist) {
+		return true
+	}
 	text, err := compose.ReadFile(s.options.Config)
 	return err == nil && string(text) == specsync.Placeholder
 }

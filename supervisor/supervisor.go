@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"runtime"
 	"time"
@@ -153,14 +152,11 @@ func (s *Supervisor) clusterID(ctx context.Context, m *membership.Record) (strin
 		StateDir: s.options.StateDir, Log: s.store, Propose: replica.NewProposer(s.store, s.replica).Propose,
 		State: func() state.Cluster { c, _ := s.replica.Current(); return c },
 		Ready: func(ctx context.Context) error {
-			if s.awaitsProject() {
-				return nil
+			if !s.awaitsProject() {
+				return s.file.Load(ctx)
 			}
-			err := s.file.Load(ctx)
-			if errors.Is(err, os.ErrNotExist) {
-				return fmt.Errorf("there is no compose file yet; create it, or specify another with --config: %w", err)
-			}
-			return err
+			s.options.Log.InfoContext(ctx, "there is no compose file yet; waiting for the first deploy", "config", s.options.Config)
+			return nil
 		},
 	}.ClusterID(ctx, m)
 }

@@ -23,7 +23,7 @@ type Creation struct {
 	// host.
 	State   func() state.Cluster
 	Propose func(ctx context.Context, cmds ...state.Command) error
-	// Ready returns an error if there is no usable initial compose file.
+	// Ready returns an error if the initial compose file is unusable.
 	Ready func(context.Context) error
 }
 

@@ -10,7 +10,8 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// Placeholder is the text of the compose file of a daemon that waits for its first deploy.
+// Placeholder is a compose file that counts as missing. Earlier versions wrote it to let a
+// daemon wait for its first deploy.
 const Placeholder = "# supervisord writes the compose file here when you first deploy.\n"
 
 // Project is this host's project directory apart from the compose file. An error with a

@@ -132,7 +132,7 @@ func (s *Sync) step(ctx context.Context, c state.Cluster) error {
 		was.Text = text
 	}
 	switch {
-	case text == Placeholder:
+	case text == Placeholder, missing && c.Spec.Revision == 0:
 		return s.write(ctx, c)
 	case c.Spec.Revision == 0:
 		return s.commitEdit(ctx, c, text)

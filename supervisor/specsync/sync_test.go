@@ -250,3 +250,22 @@ func TestALinkToTheFileStaysALink(t *testing.T) {
 		t.Errorf("the link points to %q: %v", to, err)
 	}
 }
+
+func TestAHostWithoutAFileWaitsForTheFirstRevision(t *testing.T) {
+	k := replicatest.New(t)
+	k.Must(t, state.CreateCluster{ID: "c"}, state.RegisterHost{Name: "a", Server: "a"}, state.RegisterHost{Name: "b", Server: "b"})
+	a, b := newFileHost(t, "a", ""), newFileHost(t, "b", textOf("1"))
+	s := New(a.name, k, NewDiskFile(a.file, a.state), slog.New(slog.DiscardHandler))
+	s.last = &Edit{Err: os.ErrNotExist}
+	c, _ := k.Current()
+	if err := s.step(t.Context(), c); err != nil {
+		t.Fatal(err)
+	}
+	c, _ = k.Current()
+	if h, _ := c.Hosts.Get(a.name); h.SpecError != "" {
+		t.Errorf("the missing file is a problem: %s", h.SpecError)
+	}
+	follows(t, k, a)
+	follows(t, k, b)
+	eventually(t, "the first revision", inForce(k, 1, textOf("1"), a, b))
+}

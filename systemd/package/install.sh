@@ -74,7 +74,9 @@ main() {
 		return
 	fi
 	echo
-	echo "supervisord @VERSION@ is installed. To run your application:"
+	echo "supervisord @VERSION@ is installed. Start it:"
+	echo "  systemctl start supervisord"
+	echo "Then run your application, here or from your computer with --url ssh://root@$(uname -n):"
 	echo "  supervisord new --image IMAGE --port PORT --host NAME"
 	echo "  supervisord up"
 }

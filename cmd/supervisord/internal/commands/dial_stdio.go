@@ -43,9 +43,9 @@ func dialStdio(e cli.Env) *cobra.Command {
 
 func sshHint(e *api.UnreachableError) string {
 	if errors.Is(e.Err, fs.ErrPermission) {
-		return "on the host, set SUPERVISORD_SOCKET_GROUP in /etc/default/supervisord to a group of this user, and restart the daemon"
+		return "on the host, set SUPERVISORD_SOCKET_GROUP in /etc/default/supervisord to a group of this user, and run sudo systemctl restart supervisord"
 	}
-	return "on the host, run sudo systemctl start supervisord"
+	return "on the host, " + startHint(installed())
 }
 
 // checkRunsHere returns an error if a command manages the machine that it runs on, and

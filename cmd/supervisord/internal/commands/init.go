@@ -34,11 +34,6 @@ on other hosts to join. Everything on this host keeps running.`,
 		if err != nil {
 			return err
 		}
-		if !noStart && installed() {
-			if err := writePlaceholder(); err != nil {
-				return err
-			}
-		}
 		if err := start(cmd.Context(), e, first.Address, noStart); err != nil {
 			return err
 		}

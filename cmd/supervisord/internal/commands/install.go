@@ -246,9 +246,6 @@ func (i installation) enable(ctx context.Context) error {
 		return err
 	}
 	if i.now {
-		if err := writePlaceholder(); err != nil {
-			return err
-		}
 		return command(ctx, "systemctl", "restart", unitName)
 	}
 	return command(ctx, "systemctl", "try-restart", unitName)

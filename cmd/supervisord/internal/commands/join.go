@@ -38,7 +38,10 @@ obtains a certificate and restarts the daemon. To get the full command, run
 "supervisord init" or "supervisord token create" on a host in the cluster. A
 token on the command line is briefly visible to other users of this host; use
 --token - to read it from standard input, or --join-token-file to read it from a
-file.`,
+file.
+
+If the daemon is running but has never had a compose file, join sets its state
+aside. A host that has run a project is rejected.`,
 		Args: cli.Want("ADDRESS"),
 	}
 	p := cli.NewPrinter(e, c)
@@ -49,6 +52,9 @@ file.`,
 			return cli.Usage(err)
 		}
 		joined, err := membership.Join(cmd.Context(), o)
+		if errors.Is(err, membership.ErrOwnState) && !noStart && isUnused(cmd.Context(), e, o.StateDir) {
+			joined, err = joinInstead(cmd.Context(), e, o, systemctl)
+		}
 		if err != nil {
 			return err
 		}

@@ -170,9 +170,17 @@ func (e *noDaemonError) Unwrap() error { return e.error }
 // Hint returns the hint that cli.Report prints.
 func (e *noDaemonError) Hint() string {
 	if e.installed {
-		return "the daemon is installed but not responding: run sudo systemctl start supervisord, and check journalctl -u supervisord to see why it stopped"
+		return startHint(true)
 	}
-	return "supervisord runs as a systemd service: run sudo supervisord install --now, then repeat this command"
+	return "to deploy to another machine, add --url ssh://USER@HOST; to make this one a host, " + startHint(false)
+}
+
+// startHint returns the advice for a host whose daemon is not running.
+func startHint(installed bool) string {
+	if installed {
+		return "run sudo systemctl start supervisord; if the daemon stops again, journalctl -u supervisord shows why"
+	}
+	return "run sudo supervisord install && sudo systemctl start supervisord"
 }
 
 // installed reports whether this host has the systemd unit.

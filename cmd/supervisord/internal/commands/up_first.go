@@ -10,11 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/google/renameio/v2"
-
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/specsync"
 	"github.com/supervisord/supervisord/systemd"
 )
 
@@ -45,22 +42,8 @@ func (f *deployFlags) ensureDaemon(ctx context.Context, client *api.Client) erro
 	return &noDaemonError{err, installed()}
 }
 
-// writePlaceholder lets a daemon that has no compose file start and wait for a deploy.
-func writePlaceholder() error {
-	if _, err := os.Lstat(systemd.DefaultConfig); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	if err := renameio.WriteFile(systemd.DefaultConfig, []byte(specsync.Placeholder), 0o640); err != nil {
-		return fmt.Errorf("write the first compose file: %w", err)
-	}
-	return nil
-}
-
 // begin starts the daemon and waits until it responds.
 func (f *deployFlags) begin(ctx context.Context, client *api.Client) error {
-	if err := writePlaceholder(); err != nil {
-		return err
-	}
 	fmt.Fprintln(f.Err, "starting the daemon")
 	if out, err := exec.CommandContext(ctx, "systemctl", "start", "supervisord").CombinedOutput(); err != nil {
 		return fmt.Errorf("start the daemon: %w: %s", err, strings.TrimSpace(string(out)))
