@@ -288,5 +288,5 @@ func (c *caller) attribute(claim string) string {
 	if who == "" || who == c.name || who == "the web UI" && c.kind == kindSession || numberedUser.MatchString(who) {
 		return action + c.name
 	}
-	return fmt.Sprintf("%s%s (as %q)", action, c.name, shorten(who, maxClaim))
+	return fmt.Sprintf("%s%s (client user %q)", action, c.name, shorten(who, maxClaim))
 }

@@ -65,7 +65,7 @@ func TestAuditRecordsAuthenticatedIdentity(t *testing.T) {
 	if diff := cmp.Diff(want[2:3], auditLines(t, other, "?who=ci&limit=1")); diff != "" {
 		t.Errorf("filtered audit trail (-want +got):\n%s", diff)
 	}
-	if r, _ := c.Releases.Get(state.ReleaseKey(2)); r.By != `a deploy by token ci (as "the CTO")` {
+	if r, _ := c.Releases.Get(state.ReleaseKey(2)); r.By != `a deploy by token ci (client user "the CTO")` {
 		t.Errorf("the revision is by %s", r.By)
 	}
 }
@@ -163,7 +163,7 @@ func TestSocketUserIsIdentified(t *testing.T) {
 	if _, err := user.Lookup(id.Name); err != nil && !strings.HasPrefix(id.Name, "uid ") || id.Role != "admin" {
 		t.Fatalf("got %+v, which is not a user of this host", id)
 	}
-	for n, claim := range [][2]string{{"the CTO", id.Name + ` (as "the CTO")`}, {"a deploy by " + id.Name, "a deploy by " + id.Name}, {"", id.Name}} {
+	for n, claim := range [][2]string{{"the CTO", id.Name + ` (client user "the CTO")`}, {"a deploy by " + id.Name, "a deploy by " + id.Name}, {"", id.Name}} {
 		d, err := c.Deploy(t.Context(), api.Deploy{Images: map[string]string{"backend": fmt.Sprint("a:", n)}, By: claim[0]})
 		if err != nil || d.Release.By != claim[1] {
 			t.Errorf("claim %q: recorded as %q (%v), want %q", claim[0], d.Release.By, err, claim[1])

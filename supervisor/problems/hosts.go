@@ -206,7 +206,8 @@ func (v View) checks(before []Problem) (all []Problem) {
 	for _, host := range v.reporting() {
 		for _, c := range v.Facts[host].Checks {
 			switch {
-			case c.Name == "raft" && known[NoLeader],
+			case v.predatesReadiness(c),
+				c.Name == "raft" && known[NoLeader],
 				c.Name == "nginx" && c.Severity != state.SeverityError && known[SiteRejected],
 				c.Name == "certificates" && (known[CertificateMissing] || known[CertificateExpiring]):
 			default:
@@ -215,6 +216,19 @@ func (v View) checks(before []Problem) (all []Problem) {
 		}
 	}
 	return all
+}
+
+// predatesReadiness reports whether a database's check started failing while the instance
+// was starting, and may not have been repeated since the instance became ready.
+func (v View) predatesReadiness(c Check) bool {
+	const reportLag = 15 * time.Second
+	name, isDatabase := strings.CutPrefix(c.Name, "database:")
+	for i := range v.Cluster.Instances.Values() {
+		if isDatabase && i.Name == name && i.Phase == state.Ready {
+			return !c.Since.IsZero() && c.Since.Before(i.PhaseAt) && v.Now.Sub(i.PhaseAt) < reportLag
+		}
+	}
+	return false
 }
 
 // failed converts a failed check to a problem.

@@ -55,6 +55,8 @@ type conversion struct {
 	check func(text []byte) error
 	// done is the set of services whose ports and instances have been handled.
 	done map[string]bool
+	// retired is the set of services that x-ingress replaces. It may be nil.
+	retired map[string]bool
 	// err is the first error of an edit. Later edits do nothing.
 	err error
 }

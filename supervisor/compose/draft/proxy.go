@@ -208,8 +208,9 @@ func (c *conversion) replace(p ownProxy) error {
 	retired := filter(c.services, func(s service) bool {
 		return s.is(p.service) || s.role == tool && companionWords.MatchString(s.Name+" "+s.Container.Image)
 	})
+	c.retired = map[string]bool{}
 	for _, s := range retired {
-		c.done[s.Name] = true
+		c.done[s.Name], c.retired[s.Name] = true, true
 		c.set(quotedList([]string{"replaced"}), "services", s.Name, "profiles")
 	}
 	if len(retired) > 0 {

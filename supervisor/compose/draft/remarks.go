@@ -61,6 +61,9 @@ func (c *conversion) remarkPaths() {
 	}
 	var all []string
 	for _, s := range c.services {
+		if c.retired[s.Name] {
+			continue
+		}
 		for _, m := range s.Container.Mounts {
 			if m.Type != "bind" {
 				continue

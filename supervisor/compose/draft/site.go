@@ -176,7 +176,7 @@ func (c *conversion) certificates(host, email string) string {
 	switch email = cmp.Or(c.Email, email); {
 	case c.get("x-supervisor", "tls") != nil:
 	case email == "":
-		c.actionf("HTTPS has a self-signed certificate until you run supervisord certs import %s --cert FILE --key FILE: to use Let's Encrypt instead, run this command again with --email", host)
+		c.actionf("HTTPS has a self-signed certificate until you run supervisord certs import %s --cert FILE --key FILE: to use Let's Encrypt instead, remove the new file and run this command again with --email", host)
 		return "manual"
 	default:
 		c.set(quoted(email), "x-supervisor", "tls", "email")

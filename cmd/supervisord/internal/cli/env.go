@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/remote"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
@@ -29,6 +30,8 @@ type Env struct {
 // Connection holds the global flags that specify how to reach the daemon.
 type Connection struct {
 	socket, url, token, ca, context string
+	// dialer belongs to the latest client over SSH. It may be nil.
+	dialer *remote.Dialer
 }
 
 const defaultSocket = "/run/supervisord/supervisord.sock"
@@ -66,7 +69,7 @@ func (e Env) WithClient(f func(*api.Client) error) error {
 		return err
 	}
 	defer client.Close()
-	return f(client)
+	return e.explainOlderDaemon(client, f(client))
 }
 
 // Lookup returns the value of an environment variable. If it is set more than

@@ -1,9 +1,14 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/remote"
 	"github.com/supervisord/supervisord/supervisor/api"
@@ -67,5 +72,49 @@ func (e Env) sshClient() (*api.Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	e.To.dialer = d
 	return api.NewClientWithDialer(where, d), nil
+}
+
+// Hostname returns the name under which this machine reaches the daemon's host.
+func (c *Connection) Hostname() string {
+	if c.dialer != nil {
+		_, name := c.dialer.Current()
+		return name
+	}
+	if u, err := url.Parse(c.url); err == nil && u.Hostname() != "" {
+		return u.Hostname()
+	}
+	return "localhost"
+}
+
+// Login returns the argument with which ssh reaches the daemon's host, or "" without SSH.
+func (c *Connection) Login() string {
+	if c.dialer == nil {
+		return ""
+	}
+	a, _ := c.dialer.Current()
+	a.Socket = ""
+	return a.String()
+}
+
+// explainOlderDaemon adds both versions to the error of a daemon that lacks an endpoint or a field.
+func (e Env) explainOlderDaemon(client *api.Client, err error) error {
+	rejected, ok := errors.AsType[*api.Error](err)
+	unknown := []string{"no such endpoint: ", "there is nothing at /", "body: json: unknown field "}
+	if !ok || !slices.ContainsFunc(unknown, func(prefix string) bool { return strings.HasPrefix(rejected.Message, prefix) }) {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	daemon, failed := client.Liveness(ctx)
+	own := e.ReadVersion().Version
+	if failed != nil || daemon.Version == own {
+		return err
+	}
+	return &api.Error{
+		Status:  rejected.Status,
+		Message: fmt.Sprintf("%s runs version %s, which does not support this request (%v)", daemon.Host, daemon.Version, err),
+		Hint:    "upgrade the hosts to " + own + ", the version of this client",
+	}
 }

@@ -22,7 +22,7 @@ import (
 const deployHelp = `deploy activates a compose file (-f), or the active file with different images
 (--image), and waits until every service is ready. It first checks that the file
 is valid, that every host has or can pull the images, and that the cluster has
-enough capacity.
+enough capacity. Without -f, --image or --pull, it uses docker-compose.prod.yml.
 
 With -f, the entire project is deployed: variables, .env, env files, secrets,
 configs and small files that are mounted read-only. They are read as docker
@@ -85,6 +85,9 @@ func Deploy(e cli.Env) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if f.resume {
 				return f.resumeRelease(cmd.Context())
+			}
+			if needsFile := f.build || len(f.overrides) > 0 || len(f.images) == 0 && !f.pull; needsFile && !cmd.Flags().Changed("file") && exists(defaultFile) {
+				f.file = defaultFile
 			}
 			d, err := f.request(cmd.Context())
 			if err != nil {
@@ -149,6 +152,7 @@ func (f *deployFlags) request(ctx context.Context) (d api.Deploy, err error) {
 
 func (f *deployFlags) deploy(ctx context.Context, client *api.Client, d api.Deploy) error {
 	begun, err := progress.WithPulls(ctx, f.Watch, client, func() (api.Deployed, error) { return f.send(ctx, client, d) })
+	f.citeLocalFiles(ctx, begun.Warnings)
 	printInputChanges(f.Err, "changed", begun)
 	switch {
 	case err != nil:

@@ -105,6 +105,12 @@ func sizeOf(f *os.File) session.Size {
 
 // run runs a command in an instance and propagates its exit code.
 func run(ctx context.Context, client *api.Client, e cli.Env, t *terminals, o session.Order) (err error) {
+	if e.To.OverSSH() {
+		// Log in first. The session's own ssh then needs no terminal, so Ctrl-C does not reach it.
+		if _, err := client.Liveness(ctx); err != nil {
+			return err
+		}
+	}
 	out := output{out: e.Out, errs: e.Err}
 	if t != nil {
 		before, err := term.MakeRaw(int(t.in.Fd()))

@@ -33,7 +33,7 @@ func exportKubernetes(e cli.Env) *cobra.Command {
 		return err == nil && !info.IsDir()
 	}}
 	c := &cobra.Command{
-		Use:   "kubernetes FILE [OVERRIDE...]",
+		Use:   "kubernetes [FILE [OVERRIDE...]]",
 		Short: "Print Kubernetes manifests for a compose file (no daemon required)",
 		Long: `Print Kubernetes manifests for a compose file. No daemon is required.
 
@@ -43,7 +43,7 @@ error, and as comments at the top of the manifests.
 The output has no secret values unless you pass --include-secrets. Environment
 variables, the values of ${VARIABLES} and the contents of secrets and inline
 configs all count as secret. Use --public for variables that are not.`,
-		Args: cli.OneOrMore("FILE"),
+		Args: cobra.ArbitraryArgs,
 	}
 	f := c.Flags()
 	f.BoolVar(&o.IncludeSecrets, "include-secrets", false, "write Secrets and the values of all variables")
@@ -52,7 +52,12 @@ configs all count as secret. Use --public for variables that are not.`,
 	f.StringVar(&o.Issuer, "issuer", "letsencrypt", "`NAME` of the cert-manager ClusterIssuer")
 	f.StringVar(&o.StorageSize, "storage-size", "10Gi", "`SIZE` of each PersistentVolumeClaim")
 	p := cli.NewPrinter(e, c)
+	files := composeFiles(c)
 	c.RunE = func(cmd *cobra.Command, args []string) error {
+		args, err := files(args)
+		if err != nil {
+			return err
+		}
 		if err := checkExportOptions(o); err != nil {
 			return cli.Usage(err)
 		}

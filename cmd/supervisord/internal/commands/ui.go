@@ -2,8 +2,9 @@ package commands
 
 import (
 	"context"
-	"fmt"
+	"net"
 	"net/url"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -38,10 +39,17 @@ the daemon restarts. The link works once and expires after 10 minutes.`,
 		}
 		s.Printf("%s#sign-in=%s\n", code.Page, code.Code)
 		page, err := url.Parse(code.Page)
-		if _, remote := e.Lookup("SSH_CONNECTION"); err != nil || !remote && !e.To.OverSSH() || page.Hostname() != "127.0.0.1" {
+		login := e.To.Login()
+		// In an SSH session, this is "CLIENT PORT SERVER PORT".
+		connection, _ := e.Lookup("SSH_CONNECTION")
+		if ends := strings.Fields(connection); login == "" && len(ends) == 4 {
+			login = "ssh://" + e.User() + "@" + net.JoinHostPort(ends[2], ends[3])
+		}
+		if err != nil || login == "" || page.Hostname() != "127.0.0.1" {
 			return
 		}
 		s.Printf("\n")
-		s.Paragraph(fmt.Sprintf("The web UI is only served on this host. To open it from your computer, first run this there: ssh -L %s:127.0.0.1:%s HOST", page.Port(), page.Port()), console.Faint)
+		s.Paragraph("The web UI listens only on the host's loopback address. Before you open the link, run this on your computer:", console.Faint)
+		s.Printf("  ssh -N -L %[1]s:127.0.0.1:%[1]s %s\n", page.Port(), login)
 	})
 }

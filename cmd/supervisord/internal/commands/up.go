@@ -102,7 +102,7 @@ func (f *deployFlags) up(ctx context.Context, client *api.Client, d api.Deploy, 
 	if f.JSON || f.Detach || spec == nil {
 		return nil
 	}
-	sites := sitesOf(*spec)
+	sites := sitesOf(*spec, f.To.Hostname())
 	if len(sites) == 0 {
 		f.Screen().Printf("no service has a site; add x-ingress to publish one\n")
 		return nil
@@ -122,8 +122,12 @@ func stoppedOf(ctx context.Context, client *api.Client) (names []string, err err
 	return names, err
 }
 
-// sitesOf returns table rows with the URLs of a spec's sites.
-func sitesOf(spec state.Spec) (rows [][]console.Cell) {
+// sitesOf returns table rows with the URLs of a spec's sites. A site for any hostname gets
+// the given one.
+func sitesOf(spec state.Spec, hostname string) (rows [][]console.Cell) {
+	if strings.Contains(hostname, ":") {
+		hostname = "[" + hostname + "]"
+	}
 	for _, name := range slices.Sorted(maps.Keys(spec.Services)) {
 		in := spec.Services[name].Ingress
 		if in == nil {
@@ -142,7 +146,7 @@ func sitesOf(spec state.Spec) (rows [][]console.Cell) {
 		}
 		for _, host := range in.Hosts {
 			if host == "_" {
-				host = "localhost"
+				host = hostname
 			}
 			rows = append(rows, console.Cells(name, scheme+"://"+host+port+pathOf(in.Paths)))
 		}

@@ -52,17 +52,22 @@ type validateService struct {
 // Validate returns the validate command.
 func Validate(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "validate FILE [OVERRIDE...]",
+		Use:   "validate [FILE [OVERRIDE...]]",
 		Short: "Validate a compose file (no daemon required)",
 		Long: `Validate a compose file the same way the daemon does. No daemon is required. All
 errors are printed as file:line:column: key: message. Additional files are
 merged into the first, as with docker compose -f FILE -f OVERRIDE. If the
 systemd service is installed, backup directories that it cannot write to are
 also reported.`,
-		Args: cli.OneOrMore("FILE"),
+		Args: cobra.ArbitraryArgs,
 	}
 	p := cli.NewPrinter(e, c)
+	files := composeFiles(c)
 	c.RunE = func(cmd *cobra.Command, args []string) error {
+		args, err := files(args)
+		if err != nil {
+			return err
+		}
 		project, err := compose.Load(cmd.Context(), args[0], compose.Options{Environ: e.Environ, Overrides: args[1:], CannotWrite: installedService(cmd.Context()).cannotWrite})
 		v, err := validationOf(args[0], project, err)
 		if err != nil {

@@ -72,7 +72,7 @@ func (a Address) String() string {
 func (a Address) arguments(control string) []string {
 	args := []string{
 		"-T", "-o", "ClearAllForwardings=yes", "-o", "RemoteCommand=none",
-		"-o", "ConnectTimeout=10", "-o", "ServerAliveInterval=10", "-o", "ServerAliveCountMax=3",
+		"-o", "ServerAliveInterval=10", "-o", "ServerAliveCountMax=3",
 	}
 	if control != "" {
 		args = append(args, "-o", "ControlMaster=auto", "-o", "ControlPersist=5", "-o", "ControlPath="+control)

@@ -9,8 +9,10 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -39,7 +41,11 @@ type conn struct {
 }
 
 // start runs ssh. The process is killed when ctx is done or the connection is closed.
-func start(ctx context.Context, a Address, control string, environ []string) (*conn, error) {
+func start(ctx context.Context, a Address, control string, options, environ []string) (*conn, error) {
+	ssh, err := exec.LookPath("ssh")
+	if err != nil {
+		return nil, fmt.Errorf("run ssh: %w", err)
+	}
 	stdin, in, err := os.Pipe()
 	if err != nil {
 		return nil, err
@@ -52,7 +58,11 @@ func start(ctx context.Context, a Address, control string, environ []string) (*c
 	defer stdout.Close()
 	ctx, kill := context.WithCancel(ctx)
 	c := &conn{address: a, in: in, out: out, reader: bufio.NewReader(out), kill: kill, exited: make(chan struct{})}
-	cmd := exec.CommandContext(ctx, "ssh", a.arguments(control)...)
+	// Ctrl-C is for this process, which may forward it. ssh and its proxy keep ignoring a signal,
+	// unless ssh joins a shared session. Then it needs no terminal for prompts, and can leave it.
+	shell := []string{"-c", `trap "" INT QUIT; exec "$0" "$@"`, ssh}
+	cmd := exec.CommandContext(ctx, "/bin/sh", slices.Concat(shell, options, a.arguments(control))...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: isShared(ctx, control)}
 	cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = environ, stdin, stdout, &c.messages
 	// The process that owns a shared session inherits standard error and outlives this one.
 	cmd.WaitDelay = 100 * time.Millisecond
@@ -65,6 +75,12 @@ func start(ctx context.Context, a Address, control string, environ []string) (*c
 		c.status = cmd.Wait()
 	}()
 	return c, nil
+}
+
+// isShared reports whether a session accepts connections at a control socket.
+func isShared(ctx context.Context, control string) bool {
+	probe, err := new(net.Dialer).DialContext(ctx, "unix", control)
+	return err == nil && probe.Close() == nil
 }
 
 // greet waits for the greeting. If there is none, it closes the connection and returns

@@ -35,6 +35,7 @@ type Dialer struct {
 	// settled is when no host had a leader, or zero if the current one had.
 	settled time.Time
 	open    []*conn
+	configs map[Address]sshConfig
 }
 
 // settleTime is how long a Dialer stays with a host after it has found that none has a
@@ -49,6 +50,7 @@ func NewDialer(c Context, environ []string, notices io.Writer, skipped func(erro
 		return nil, err
 	}
 	d := &Dialer{hosts: hosts, environ: environ, notices: notices, skipped: skipped, cluster: c.Cluster, controls: controlDir()}
+	d.configs = map[Address]sshConfig{}
 	d.alive, d.stop = context.WithCancel(context.Background())
 	return d, nil
 }
@@ -126,7 +128,11 @@ func (d *Dialer) dial(ctx context.Context, at int) (*conn, Greeting, error) {
 	if d.controls != "" {
 		control = filepath.Join(d.controls, strconv.Itoa(at))
 	}
-	c, err := start(d.alive, d.hosts[at], control, d.environ)
+	a := d.hosts[at]
+	if d.configs[a] == nil {
+		d.configs[a] = readConfig(ctx, a, d.environ)
+	}
+	c, err := start(d.alive, a, control, d.configs[a].options(), d.environ)
 	if err != nil {
 		return nil, Greeting{}, err
 	}

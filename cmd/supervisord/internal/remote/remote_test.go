@@ -40,7 +40,14 @@ func TestParse(t *testing.T) {
 // fakeSSH stands in for ssh. The host's name selects its behavior, and a host that
 // works prints its name and then echoes.
 const fakeSSH = `#!/bin/sh
+first=$1 all=$*
 while [ "$1" != -- ]; do shift; done
+if [ "$first" = -G ]; then
+	case $2 in jump) echo proxyjump gate;; patient) echo connecttimeout 120;; *) echo connecttimeout none;; esac
+	exit
+fi
+case $all in *ConnectTimeout=10*) [ $2 != jump ] && [ $2 != patient ] || exit 255;; *) [ $2 != good ] || exit 255;; esac
+kill -INT $$
 cluster=c1 connected=true
 case $2 in
 dead) echo "ssh: connect to host dead port 22: No route to host" >&2; exit 255;;
@@ -167,6 +174,15 @@ func TestDialExplainsFailures(t *testing.T) {
 		_, err := d.Dial(t.Context())
 		if e, ok := errors.AsType[*hintedError](err); !ok || !strings.Contains(e.Hint(), want) {
 			t.Errorf("%s: %v, want the hint %q", host, err, want)
+		}
+	}
+}
+
+// The fake ssh fails with the wrong timeout, and interrupts itself as Ctrl-C would.
+func TestSSHKeepsTheUsersTimeoutAndSurvivesAnInterrupt(t *testing.T) {
+	for _, host := range []string{"jump", "patient", "good"} {
+		if d, _ := dialer(t, host); reached(t, d) != host {
+			t.Errorf("%s was not reached", host)
 		}
 	}
 }
