@@ -138,7 +138,7 @@ func mayImport() map[string][]string {
 			"autoscale", "lbconfig", "systemd", "cmd/supervisord/internal/kubernetes",
 			"supervisor", "supervisor/api", "supervisor/capacity", "supervisor/compose", "supervisor/compose/draft",
 			"supervisor/engine", "supervisor/engine/build", "supervisor/exchange", "supervisor/idle", "supervisor/membership",
-			"supervisor/mirror", "supervisor/problems", "supervisor/relay", "supervisor/replica", "supervisor/session", "supervisor/specsync", "supervisor/state",
+			"supervisor/mirror", "supervisor/problems", "supervisor/relay", "supervisor/replica", "supervisor/session", "supervisor/state",
 		},
 		"cmd/supervisord/internal/console":   nil,
 		"cmd/supervisord/internal/remote":    nil,

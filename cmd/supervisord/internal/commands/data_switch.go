@@ -36,14 +36,14 @@ returns the service to the old primary's data.`,
 	}
 	c.Flags().BoolVar(&order.Force, "force", false, "if the primary is down or unhealthy, promote the standby even if commits may be lost")
 	c.Flags().BoolVar(&order.Cancel, "cancel", false, "give up a failed promotion, and use the old primary's data again")
-	c.Flags().DurationVar(&timeout, "timeout", 10*time.Minute, "how long to wait")
+	cli.RegisterTimeout(c, &timeout, 10*time.Minute)
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, args []string) (api.Standby, error) {
 		order.By = e.User()
 		begun, err := api.Data{Client: client}.Switch(ctx, args[0], order)
 		if err != nil {
 			return begun, cli.AboutService(ctx, client, args[0], err)
 		}
-		ctx, cancel := context.WithTimeout(ctx, timeout)
+		ctx, cancel := cli.WithTimeout(ctx, timeout)
 		defer cancel()
 		return awaitSwitch(ctx, client, begun, order.Cancel)
 	}, func(s console.Screen, status api.Standby) {

@@ -47,3 +47,19 @@ func TestOnlySettingsHaveVariables(t *testing.T) {
 		}
 	})
 }
+
+func TestCommandsAgreeAboutTimeoutsAndFiles(t *testing.T) {
+	everyCommand(func(path string, c *cobra.Command) {
+		timeout := c.Flags().Lookup("timeout")
+		if timeout == nil && c.Flags().Lookup("detach") != nil {
+			t.Errorf("supervisord %s waits, but has no --timeout", path)
+		}
+		if timeout != nil && (timeout.Value.Set("-1s") == nil || timeout.Value.Set("0") != nil) {
+			t.Errorf("supervisord %s: --timeout must accept 0 and reject -1s", path)
+		}
+		readsFile := slices.Contains([]string{"up", "deploy", "plan", "validate", "export kubernetes"}, path)
+		if f := c.Flags().Lookup("file"); readsFile && (f == nil || f.Shorthand != "f") {
+			t.Errorf("supervisord %s has no -f", path)
+		}
+	})
+}

@@ -34,8 +34,11 @@ Services that read that data stay too. Run "hosts resume" to end the drain.`,
 		ValidArgsFunction: cli.Names(e, cli.Hosts),
 	}
 	c.Flags().BoolVar(&wait, "wait", false, "wait until all movable instances have moved")
-	c.Flags().DurationVar(&timeout, "timeout", defaultDrainTimeout, "how long to wait")
+	cli.RegisterTimeout(c, &timeout, defaultDrainTimeout)
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, args []string) (api.Host, error) {
+		if !wait && c.Flags().Changed("timeout") {
+			fmt.Fprintln(e.Err, "warning: --timeout has no effect without --wait")
+		}
 		h, err := client.DrainHost(ctx, args[0])
 		if err != nil || !wait {
 			return h, err
@@ -56,7 +59,7 @@ Services that read that data stay too. Run "hosts resume" to end the drain.`,
 // awaitEmpty waits until only stateful instances remain on a host, and prints
 // the progress.
 func awaitEmpty(ctx context.Context, client *api.Client, e cli.Env, name string, timeout time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := cli.WithTimeout(ctx, timeout)
 	defer cancel()
 	printed := -1
 	for {

@@ -29,7 +29,7 @@ cannot leave: first move the data with "data move", or run "hosts remove
 until you run "hosts resume".`,
 		Args: cli.Want(),
 	}
-	c.Flags().DurationVar(&timeout, "timeout", defaultDrainTimeout, "how long to wait for the instances to move")
+	cli.RegisterTimeout(c, &timeout, defaultDrainTimeout)
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, _ []string) (removed, error) {
 		status, err := client.Status(ctx)
 		if err != nil {

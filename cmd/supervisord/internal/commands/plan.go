@@ -60,7 +60,7 @@ type planned struct {
 // Plan returns the plan command.
 func Plan(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "plan -f FILE [SERVICE]",
+		Use:   "plan [SERVICE]",
 		Short: "Simulate edited scaling settings against recorded load",
 		Long:  planHelp,
 		Example: `  supervisord plan -f draft.yml
@@ -69,11 +69,14 @@ func Plan(e cli.Env) *cobra.Command {
 		ValidArgsFunction: cli.Names(e, cli.Services),
 	}
 	f := &planFlags{Printer: cli.NewPrinter(e, c)}
-	c.Flags().StringVarP(&f.file, "file", "f", "", "the edited compose file")
+	c.Flags().StringVarP(&f.file, "file", "f", "", "the edited compose file (default: "+defaultFile+")")
 	c.Flags().DurationVar(&f.since, "since", 24*time.Hour, "how much recorded load to use, up to 24h")
 	c.Flags().StringVar(&f.requests, "requests", "", "CSV file of requests per second to use instead of recorded load")
 	c.Flags().Float64Var(&f.perInstance, "per-instance", 0, "with --requests, the requests per second that one instance handles at full CPU (default: measured)")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
+		if !cmd.Flags().Changed("file") && exists(defaultFile) {
+			f.file = defaultFile
+		}
 		if f.file == "" {
 			return cli.Usage(errors.New("specify the edited file with -f FILE"))
 		}

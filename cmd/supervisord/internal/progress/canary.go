@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -21,7 +22,7 @@ func (w *Watch) Canary(ctx context.Context, client *api.Client, begun api.Deploy
 		fmt.Fprintf(w.Err, "replaced only when the canary is promoted: %s\n", strings.Join(k.Held, ", "))
 	}
 	if !w.Detach {
-		ctx, cancel := context.WithTimeout(ctx, w.Timeout)
+		ctx, cancel := cli.WithTimeout(ctx, w.Timeout)
 		defer cancel()
 		p := &events{Watch: w, client: client, after: begun.LastEvent, scope: scope{k.Services, k.Base}}
 		var err error

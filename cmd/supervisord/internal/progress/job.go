@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -14,7 +15,7 @@ import (
 func (w *Watch) Job(ctx context.Context, client *api.Client, begun api.JobBegun) error {
 	s := begun.Service
 	if !w.Detach {
-		ctx, cancel := context.WithTimeout(ctx, w.Timeout)
+		ctx, cancel := cli.WithTimeout(ctx, w.Timeout)
 		defer cancel()
 		p := &events{Watch: w, client: client, after: begun.LastEvent}
 		err := p.until(ctx, func() (bool, error) {

@@ -45,7 +45,7 @@ func (w *Watch) operate(ctx context.Context, client *api.Client, o api.Operation
 			return nil, cli.AboutService(ctx, client, name, err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, w.Timeout)
+	ctx, cancel := cli.WithTimeout(ctx, w.Timeout)
 	defer cancel()
 	p := &events{Watch: w, client: client, after: begun[0].LastEvent}
 	services := make([]api.Service, len(names))

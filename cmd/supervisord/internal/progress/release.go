@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -19,7 +20,7 @@ func (w *Watch) Release(ctx context.Context, client *api.Client, begun api.Deplo
 	r := begun.Release
 	fmt.Fprintf(w.Err, "revision %d: %s\n", r.Revision, r.Change)
 	if !w.Detach {
-		ctx, cancel := context.WithTimeout(ctx, w.Timeout)
+		ctx, cancel := cli.WithTimeout(ctx, w.Timeout)
 		defer cancel()
 		p := &events{Watch: w, client: client, after: begun.LastEvent, scope: scope{r.Services, r.Revision}}
 		var err error

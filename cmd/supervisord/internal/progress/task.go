@@ -23,12 +23,15 @@ type Task struct {
 	JSON   bool
 	// ReadyTimeout limits the wait for services after a restore. Zero selects the default.
 	ReadyTimeout time.Duration
+	// timeout limits the wait for the task. Zero means no limit.
+	timeout time.Duration
 }
 
 // Register adds the flags.
 func (w *Task) Register(c *cobra.Command) {
 	c.Flags().BoolVarP(&w.Detach, "detach", "d", false, "do not wait for the result")
 	c.Flags().BoolVar(&w.JSON, "json", false, "print the result as JSON")
+	cli.RegisterTimeout(c, &w.timeout, 0)
 }
 
 // Follow prints the progress of a task until it finishes, and returns an error
@@ -50,7 +53,12 @@ func (w *Task) Result(ctx context.Context, client *api.Client, begun api.TaskAns
 		}
 		return begun, nil
 	}
-	end, err := w.end(ctx, client, begun.Task.ID)
+	waiting, cancel := cli.WithTimeout(ctx, w.timeout)
+	defer cancel()
+	end, err := w.end(waiting, client, begun.Task.ID)
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = fmt.Errorf("not finished after %s", w.timeout)
+	}
 	if err != nil {
 		return end, fmt.Errorf("task %s: %w. It continues; supervisord backup list shows the result", begun.Task.ID, err)
 	}

@@ -36,7 +36,7 @@ const (
 func (w *Watch) Register(c *cobra.Command) {
 	c.Flags().BoolVarP(&w.Detach, "detach", "d", false, "do not wait for the result")
 	c.Flags().BoolVar(&w.JSON, "json", false, "print the result as JSON")
-	c.Flags().DurationVar(&w.Timeout, "timeout", defaultTimeout, "how long to wait for the result; the operation continues after the timeout")
+	cli.RegisterTimeout(c, &w.Timeout, defaultTimeout)
 }
 
 // events prints the cluster's events as they happen.
@@ -124,7 +124,7 @@ func (w *Watch) unfinished(what string, err error, command string) error {
 // Until prints events until missing returns "". missing describes what is still
 // pending for the instances, or returns an error if that will never happen.
 func (w *Watch) Until(ctx context.Context, client *api.Client, after uint64, missing func([]state.Instance) (string, error)) error {
-	ctx, cancel := context.WithTimeout(ctx, w.Timeout)
+	ctx, cancel := cli.WithTimeout(ctx, w.Timeout)
 	defer cancel()
 	p := &events{Watch: w, client: client, after: after}
 	last := "it has not started yet"
