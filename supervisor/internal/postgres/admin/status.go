@@ -48,6 +48,8 @@ type Status struct {
 	// a WAL receiver.
 	Attached, Receiving bool
 	Replayed            uint64
+	// Paused reports whether a standby's replay is paused.
+	Paused bool
 	// Checkpoint is the position of the last checkpoint record. Redo equals it only for a
 	// shutdown checkpoint.
 	Checkpoint, Redo uint64
@@ -98,6 +100,7 @@ SELECT json_build_object(
 	'Attached', coalesce(current_setting('primary_conninfo', true), '') <> '',
 	'Receiving', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'walreceiver'),
 	'Replayed', pg_last_wal_replay_lsn() - '0/0',
+	'Paused', CASE WHEN recovery THEN pg_is_wal_replay_paused() END,
 	'Checkpoint', c.checkpoint_lsn - '0/0',
 	'Redo', c.redo_lsn - '0/0')
 FROM wal, pg_control_checkpoint() c;`

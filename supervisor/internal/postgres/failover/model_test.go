@@ -52,6 +52,8 @@ type server struct {
 	sender       string
 	waiting      []commit
 	restartpoint int
+	// paused is set while a standby's replay is paused, and locked while the daemon cannot log in.
+	paused, locked bool
 	// enforced is the setting that the checkpointer has read.
 	enforced string
 	// keeper is the name of the lease keeper, and lease is the end of its lease.
@@ -165,10 +167,13 @@ func (h *host) observe() failover.Server {
 	if s == nil {
 		return failover.Server{Error: "not running"}
 	}
+	if s.locked {
+		return failover.Server{Error: "no pg_hba.conf entry"}
+	}
 	out := failover.Server{Instance: s.instance, Status: admin.Status{
 		Version: 150000, System: "1", User: "postgres", Directory: "/data", Commit: "on", MaxWAL: 1 << 30,
 		Recovery: d.standby, Position: position(len(d.wal)), Replayed: position(len(d.wal)), WaitsFor: d.waitsFor,
-		Attached: d.attached != "", Receiving: s.receiving && d.standby, Sessions: []string{s.keeper}, Checkpoint: 1,
+		Attached: d.attached != "", Receiving: s.receiving && d.standby, Sessions: []string{s.keeper}, Checkpoint: 1, Paused: s.paused,
 	}}
 	for _, name := range slices.Sorted(maps.Keys(d.slots)) {
 		out.Slots = append(out.Slots, admin.Slot{Name: name})

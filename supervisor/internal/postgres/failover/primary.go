@@ -100,6 +100,8 @@ func (t turn) leave() Action {
 	case why != "":
 	case t.pair.Sync == state.SyncOn && t.Server.WaitsFor != t.name():
 		why, pause = "synchronous_standby_names was changed", rejoinDelay
+	case t.unfit():
+		why, pause = t.pair.Error, rejoinDelay
 	case unleased:
 		why = "the container that keeps the primary's lease does not work"
 	case !standby.Active():
@@ -221,7 +223,7 @@ func (t turn) report() Action {
 func (t turn) join() Action {
 	p := t.pair
 	s, _ := t.sender()
-	if p.Sync != state.SyncOff || !p.Standby.Streaming || p.Switch.Phase != "" || !t.Cluster.SurvivesHostLoss() {
+	if p.Sync != state.SyncOff || !p.Standby.Streaming || p.Switch.Phase != "" || !t.Cluster.SurvivesHostLoss() || t.unfit() {
 		return Action{}
 	}
 	if why := t.syncObstacle(); why != "" {
@@ -273,6 +275,8 @@ func (t turn) prepareSwitch() Action {
 		return t.step(state.StepAbort, fmt.Sprintf("the standby did not catch up within %s", catchUpLimit))
 	case !preparing:
 		return Action{}
+	case t.unfit():
+		return t.step(state.StepAbort, t.pair.Error)
 	case t.silent():
 		return t.step(state.StepAbort, "the standby does not respond")
 	case t.pair.Sync != state.SyncOff && t.pair.Fenced != t.instance.ID:

@@ -417,3 +417,32 @@ func TestPromotionWaitsLongerThanALease(t *testing.T) {
 		t.Errorf("a standby waits %s for a lease of %s", failover.LeaseWait, lease.Duration)
 	}
 }
+
+// A standby that could not be promoted is not synchronous, and no switch to it starts.
+func TestUnfitStandbyIsNotSynchronous(t *testing.T) {
+	for want, fault := range map[string]func(*server, bool){
+		"replay is paused": func(s *server, on bool) { s.paused = on },
+		"cannot query it":  func(s *server, on bool) { s.locked = on },
+	} {
+		w := newWorld(1, 3)
+		w.calm = true
+		w.settle()
+		before, _ := w.cluster.Pairs.Get("db")
+		standby, joins := w.host(before.Standby.Host).server, w.steps[state.StepJoin]
+		fault(standby, true)
+		for second := range 120 {
+			if w.tick(); second == 60 {
+				w.commit(state.SwitchPrimary{Service: "db", By: "an operator"})
+			}
+		}
+		p, _ := w.cluster.Pairs.Get("db")
+		if p.Sync != state.SyncOff || w.steps[state.StepJoin] != joins || !strings.Contains(p.Error, want) ||
+			!strings.Contains(p.Switch.Error, want) || w.steps[state.StepStop] > 0 {
+			t.Errorf("%s: the pair is %+v after the steps %v", want, p, w.steps)
+		}
+		fault(standby, false)
+		if w.settle(); w.violation != "" {
+			t.Errorf("%s: %s", want, w.violation)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -36,7 +37,32 @@ func (t turn) standby() Action {
 	case p.Switch.Phase == state.SwitchStopping:
 		return t.handOver()
 	}
-	return t.failOver()
+	report := t.reportFitness()
+	if a := t.failOver(); a.Kind != "" {
+		return a
+	}
+	return report
+}
+
+// unfitPrefix starts the errors of a standby that may receive WAL but could not be promoted.
+const unfitPrefix = "the standby cannot take over: "
+
+func (t turn) unfit() bool { return strings.HasPrefix(t.pair.Error, unfitPrefix) }
+
+// reportFitness records or clears the reason why the standby could not be promoted. The
+// primary's host then ends synchronous replication, so a failover that is due stays possible.
+func (t turn) reportFitness() Action {
+	unreachable := t.lasted("unreachable", !t.up && t.instance.Phase == state.Ready, silenceLimit)
+	switch paused := t.up && t.Server.Paused; {
+	case unreachable:
+		return t.complain(unfitPrefix + "cannot query it: " + t.Server.Error)
+	case paused:
+		return t.complain(unfitPrefix + "its replay is paused, by pg_wal_replay_pause() or because a limit " +
+			"such as max_connections is lower than on the primary")
+	case t.up && t.unfit():
+		return t.step(state.StepError, "")
+	}
+	return Action{}
 }
 
 func (t turn) build() Action {
