@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
+	"regexp/syntax"
 	"strconv"
 	"strings"
 )
@@ -114,8 +115,8 @@ type Filter struct {
 func New(grep, level string) (f Filter, err error) {
 	f.last = map[string]Level{}
 	if grep != "" {
-		if f.grep, err = regexp.Compile(grep); err != nil {
-			return f, fmt.Errorf("grep %s: %w", strconv.Quote(grep), err)
+		if f.grep, err = compile(grep); err != nil {
+			return f, err
 		}
 	}
 	if level != "" {
@@ -126,6 +127,24 @@ func New(grep, level string) (f Filter, err error) {
 		f.least = l
 	}
 	return f, nil
+}
+
+// maxPattern limits the bytes of a pattern and the instructions of its program. Matching
+// takes time and memory in proportion to the program, which repetitions multiply.
+const maxPattern = 2000
+
+func compile(grep string) (*regexp.Regexp, error) {
+	if len(grep) > maxPattern {
+		return nil, fmt.Errorf("grep: the pattern is too long: the limit is %d bytes", maxPattern)
+	}
+	tree, err := syntax.Parse(grep, syntax.Perl)
+	if err != nil {
+		return nil, fmt.Errorf("grep %q: %w", grep, err)
+	}
+	if program, err := syntax.Compile(tree.Simplify()); err != nil || len(program.Inst) > maxPattern {
+		return nil, fmt.Errorf("grep %q: the pattern is too complex: use fewer or smaller repetitions", grep)
+	}
+	return regexp.Compile(grep)
 }
 
 // All reports whether the filter selects every line.

@@ -1,6 +1,9 @@
 package logfilter
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestLevelOfALine(t *testing.T) {
 	for line, want := range map[string]Level{
@@ -59,5 +62,17 @@ func TestColorsAreIgnored(t *testing.T) {
 	}
 	if level, ok := f.Match("a", "\x1b[1;33mWARN\x1b[0m disk is full"); !ok || level.String() != "warn" {
 		t.Errorf("level %q, selected %v", level, ok)
+	}
+}
+
+func TestExpensivePatternsAreRejected(t *testing.T) {
+	for grep, want := range map[string]string{
+		strings.Repeat(".{1000}", 3000): "too long", strings.Repeat("(.?){1000}", 10) + "#": "too complex",
+		".{1000}": "", strings.Repeat("request-0123456789|", 50) + "panic": "",
+	} {
+		_, err := New(grep, "")
+		if (err == nil) != (want == "") || err != nil && (!strings.HasPrefix(err.Error(), "grep") || !strings.Contains(err.Error(), want)) {
+			t.Errorf("%.30s: got %.100v, want %q", grep, err, want)
+		}
 	}
 }
