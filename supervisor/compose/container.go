@@ -340,6 +340,11 @@ func (o objects) write(at place, kind string, ref types.FileReferenceConfig, tar
 	if ref.Mode != nil {
 		f.Mode = int64(*ref.Mode) & 0o7777
 	}
+	user, _, _ := strings.Cut(o.into.User, ":")
+	readable := f.Mode&0o004 != 0 || ref.UID != "" || ref.GID != "" && f.Mode&0o040 != 0
+	if !readable && user != "root" && user != "0" {
+		o.warn(at.child("mode"), `only root can read the file: set uid to the ID of the container's user, or to "0" if that is root`)
+	}
 	const want = "file: the path of a file"
 	if o.into.ReadOnly {
 		o.path(at, "the engine cannot write files into a container with read_only: true", want)
