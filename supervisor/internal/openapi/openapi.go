@@ -83,14 +83,15 @@ type Media struct {
 
 // Schema describes a JSON value. The zero Schema allows any value but null.
 type Schema struct {
-	Ref        string             `json:"$ref,omitempty"`
-	Type       string             `json:"type,omitempty"`
-	Format     string             `json:"format,omitempty"`
-	Nullable   bool               `json:"nullable,omitempty"`
-	AllOf      []*Schema          `json:"allOf,omitempty"`
-	Items      *Schema            `json:"items,omitempty"`
-	Properties map[string]*Schema `json:"properties,omitempty"`
-	Required   []string           `json:"required,omitempty"`
+	Description string             `json:"description,omitempty"`
+	Ref         string             `json:"$ref,omitempty"`
+	Type        string             `json:"type,omitempty"`
+	Format      string             `json:"format,omitempty"`
+	Nullable    bool               `json:"nullable,omitempty"`
+	AllOf       []*Schema          `json:"allOf,omitempty"`
+	Items       *Schema            `json:"items,omitempty"`
+	Properties  map[string]*Schema `json:"properties,omitempty"`
+	Required    []string           `json:"required,omitempty"`
 	// Values describes the values of an object with arbitrary keys.
 	Values *Schema `json:"additionalProperties,omitempty"`
 }

@@ -38,7 +38,7 @@ func (d deriver) schema(t reflect.Type) *Schema {
 	case t == reflect.TypeFor[time.Time]():
 		return &Schema{Type: "string", Format: "date-time"}
 	case t == reflect.TypeFor[time.Duration]():
-		return &Schema{Type: "integer", Format: "nanoseconds"}
+		return &Schema{Type: "integer", Format: "int64", Description: "A duration in nanoseconds."}
 	case t == reflect.TypeFor[json.RawMessage]():
 		return &Schema{Nullable: true}
 	case t.Implements(reflect.TypeFor[encoding.TextMarshaler]()):

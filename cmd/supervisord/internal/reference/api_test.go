@@ -43,6 +43,7 @@ type apiBody struct {
 }
 
 type apiSchema struct {
+	Description  string
 	Ref          string `json:"$ref"`
 	Type, Format string
 	AllOf        []apiSchema
@@ -133,8 +134,8 @@ func (s apiSchema) text() string {
 		return "time"
 	case s.Format == "byte":
 		return "base64"
-	case s.Format == "nanoseconds":
-		return s.Format
+	case s.Format == "int64" && strings.Contains(s.Description, "nanoseconds"):
+		return "nanoseconds"
 	case s.Type == "":
 		return "any value"
 	}
