@@ -1,17 +1,19 @@
 package backup
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path"
 	"strings"
 	"sync/atomic"
 
 	"filippo.io/age"
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/supervisord/supervisord/internal/textfile"
 )
 
 // ErrNoKey indicates that the archive is encrypted and no available key
@@ -23,12 +25,11 @@ type Keys []age.Identity
 
 // Identities reads a file of age private keys.
 func Identities(file string) (Keys, error) {
-	f, err := os.Open(file)
+	text, err := textfile.Read(file)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoKey, err)
 	}
-	defer f.Close()
-	ids, err := age.ParseIdentities(f)
+	ids, err := age.ParseIdentities(bytes.NewReader(text))
 	if err != nil {
 		// The parser's error may quote part of the secret file.
 		return nil, fmt.Errorf("%w: %s is not an age identity file", ErrNoKey, file)

@@ -1,11 +1,12 @@
 package sink
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"os"
 	"strings"
+
+	"github.com/supervisord/supervisord/internal/textfile"
 )
 
 // Credentials holds S3 credentials. They are read from a file or the
@@ -29,15 +30,13 @@ func ReadCredentials(file string) (Credentials, error) {
 	if info.Mode().Perm()&0o077 != 0 {
 		return c, fmt.Errorf("S3 credentials: %s is accessible to other users (mode %04o); run chmod 600 on it", file, info.Mode().Perm())
 	}
-	f, err := os.Open(file)
+	text, err := textfile.Read(file)
 	if err != nil {
 		return c, fmt.Errorf("S3 credentials: %w", err)
 	}
-	defer f.Close()
 	section := "default"
-	lines := bufio.NewScanner(f)
-	for lines.Scan() {
-		line := strings.TrimSpace(lines.Text())
+	for line := range strings.Lines(string(text)) {
+		line = strings.TrimSpace(line)
 		if strings.HasPrefix(line, "[") {
 			section = strings.Trim(line, "[] ")
 			continue
@@ -47,9 +46,6 @@ func ReadCredentials(file string) (Credentials, error) {
 			continue
 		}
 		c.set(strings.TrimSpace(name), strings.TrimSpace(value))
-	}
-	if err := lines.Err(); err != nil {
-		return c, fmt.Errorf("S3 credentials: read %s: %w", file, err)
 	}
 	return c, c.complete("from " + file)
 }

@@ -5,9 +5,9 @@ package main
 func mayImport() map[string][]string {
 	return map[string][]string{
 		"autoscale":                  nil,
-		"backup":                     nil,
+		"backup":                     {"internal/textfile"},
 		"backup/dump":                {"backup"},
-		"backup/sink":                {"backup"},
+		"backup/sink":                {"internal/textfile", "backup"},
 		"lbconfig":                   nil,
 		"lbconfig/nginx":             {"internal/ctxtime", "lbconfig"},
 		"lbconfig/accesslog":         nil,
@@ -30,11 +30,11 @@ func mayImport() map[string][]string {
 		"supervisor/capacity":      {"autoscale"},
 		"supervisor/history":       {"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/served", "supervisor/state"},
 		"supervisor/forecast":      {"autoscale", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/served", "supervisor/state"},
-		"supervisor/notify":        {"internal/quote", "supervisor/exchange", "supervisor/internal/redact", "supervisor/problems", "supervisor/state", "supervisor/tick", "supervisor/wording"},
+		"supervisor/notify":        {"internal/textfile", "internal/quote", "supervisor/exchange", "supervisor/internal/redact", "supervisor/problems", "supervisor/state", "supervisor/tick", "supervisor/wording"},
 		"supervisor/wording":       {"supervisor/state"},
 		"supervisor/problems":      {"autoscale", "supervisor/capacity", "supervisor/internal/served", "supervisor/state"},
 		"supervisor/sample":        {"autoscale", "lbconfig/accesslog", "lbconfig/logfile", "supervisor/exchange"},
-		"supervisor/compose":       {"autoscale", "backup", "backup/sink", "internal/textfile", "lbconfig", "supervisor/compose/values", "supervisor/internal/redact", "supervisor/plan", "supervisor/problems", "supervisor/state"},
+		"supervisor/compose":       {"autoscale", "backup", "backup/sink", "internal/textfile", "lbconfig", "supervisor/compose/values", "supervisor/plan", "supervisor/problems", "supervisor/state"},
 		"supervisor/compose/watch": {"supervisor/compose", "supervisor/state"},
 		"supervisor/compose/draft": {"internal/textfile", "supervisor/compose", "supervisor/compose/internal/proxyconf", "supervisor/state"},
 
@@ -54,7 +54,7 @@ func mayImport() map[string][]string {
 		"supervisor/appmetric":          {"internal/quote", "supervisor/internal/redact", "supervisor/state"},
 		"supervisor/statuspage":         {"supervisor/exchange", "supervisor/problems", "supervisor/internal/served", "supervisor/state"},
 		"supervisor/databases":          {"backup/dump", "supervisor/exchange", "supervisor/plan", "supervisor/state"},
-		"supervisor/certs":              {"lbconfig", "supervisor/exchange", "supervisor/internal/dnszone", "supervisor/internal/hook", "supervisor/plan", "supervisor/seal", "supervisor/state"},
+		"supervisor/certs":              {"internal/textfile", "lbconfig", "supervisor/exchange", "supervisor/internal/dnszone", "supervisor/internal/hook", "supervisor/plan", "supervisor/seal", "supervisor/state"},
 		"supervisor/adoption":           {"supervisor/exchange", "supervisor/state"},
 		"supervisor/balance":            {"lbconfig", "lbconfig/accesslog", "lbconfig/logfile", "lbconfig/nginx", "supervisor/exchange", "supervisor/state"},
 		"supervisor/instances":          {"supervisor/exchange", "supervisor/session", "supervisor/state"},
@@ -71,7 +71,7 @@ func mayImport() map[string][]string {
 		"supervisor/api/signin":         nil,
 		"supervisor/api/runbook":        {"docs"},
 		"docs":                          nil,
-		"supervisor/api":                {"autoscale", "internal/ctxtime", "internal/imagestream", "internal/logfilter", "lbconfig", "lbconfig/accesslog", "supervisor/api/page", "supervisor/api/runbook", "supervisor/api/series", "supervisor/api/signin", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/audit", "supervisor/internal/dbversion", "supervisor/internal/diff", "supervisor/internal/openapi", "supervisor/internal/peercred", "supervisor/internal/redact", "supervisor/internal/scalekeys", "supervisor/internal/served", "supervisor/internal/symptoms", "supervisor/plan", "supervisor/problems", "supervisor/session", "supervisor/state", "supervisor/wording"},
+		"supervisor/api":                {"internal/textfile", "autoscale", "internal/ctxtime", "internal/imagestream", "internal/logfilter", "lbconfig", "lbconfig/accesslog", "supervisor/api/page", "supervisor/api/runbook", "supervisor/api/series", "supervisor/api/signin", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/audit", "supervisor/internal/dbversion", "supervisor/internal/diff", "supervisor/internal/openapi", "supervisor/internal/peercred", "supervisor/internal/redact", "supervisor/internal/scalekeys", "supervisor/internal/served", "supervisor/internal/symptoms", "supervisor/plan", "supervisor/problems", "supervisor/session", "supervisor/state", "supervisor/wording"},
 		"supervisor/listen":             {"raftstore/pki", "supervisor/api", "supervisor/api/signin", "supervisor/internal/audit"},
 		"supervisor/api/series":         {"autoscale", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/served", "supervisor/internal/scalekeys", "supervisor/state", "supervisor/wording"},
 
@@ -82,7 +82,7 @@ func mayImport() map[string][]string {
 		"supervisor/internal/witness":         {"backup", "internal/ctxtime", "supervisor/plan", "supervisor/state"},
 		"supervisor/internal/sidecar":         nil,
 		"supervisor/internal/postgres/tunnel": {"supervisor/internal/sidecar", "supervisor/plan", "supervisor/relay", "supervisor/state", "supervisor/tick"},
-		"supervisor/internal/dnszone":         {"backup/sink", "supervisor/state"},
+		"supervisor/internal/dnszone":         {"internal/textfile", "backup/sink", "supervisor/state"},
 		"supervisor/internal/hook":            nil,
 		"supervisor/internal/publish":         {"supervisor/internal/dnszone", "supervisor/internal/hook", "supervisor/problems", "supervisor/state", "supervisor/tick"},
 
@@ -104,7 +104,7 @@ func mayImport() map[string][]string {
 
 		"internal/volumetool": {"internal/ctxtime"},
 
-		"supervisor/internal/redact": {"internal/quote", "supervisor/state"},
+		"supervisor/internal/redact": {"internal/textfile", "internal/quote", "supervisor/state"},
 
 		"internal/quote": nil,
 
@@ -131,7 +131,7 @@ func mayImport() map[string][]string {
 		},
 		"cmd/supervisord": {"cmd/supervisord/internal/commands"},
 		"cmd/supervisord/internal/commands": {
-			"internal/volumetool", "internal/ctxtime", "cmd/supervisord/internal/cli", "cmd/supervisord/internal/console", "cmd/supervisord/internal/firewall",
+			"internal/textfile", "internal/volumetool", "internal/ctxtime", "cmd/supervisord/internal/cli", "cmd/supervisord/internal/console", "cmd/supervisord/internal/firewall",
 			"cmd/supervisord/internal/preview", "cmd/supervisord/internal/progress", "cmd/supervisord/internal/ratefile",
 			"cmd/supervisord/internal/remote", "internal/imagestream",
 			"internal/composebuild", "internal/demo", "internal/lease", "internal/logfilter", "internal/rig", "internal/vip",
@@ -141,7 +141,7 @@ func mayImport() map[string][]string {
 			"supervisor/mirror", "supervisor/problems", "supervisor/relay", "supervisor/replica", "supervisor/session", "supervisor/state",
 		},
 		"cmd/supervisord/internal/console":   nil,
-		"cmd/supervisord/internal/remote":    nil,
+		"cmd/supervisord/internal/remote":    {"internal/textfile"},
 		"cmd/supervisord/internal/cli":       {"cmd/supervisord/internal/remote", "cmd/supervisord/internal/console", "supervisor/api", "supervisor/membership"},
 		"cmd/supervisord/internal/progress":  {"cmd/supervisord/internal/cli", "cmd/supervisord/internal/console", "internal/ctxtime", "supervisor/api", "supervisor/state"},
 		"cmd/supervisord/internal/preview":   {"autoscale", "supervisor/api", "supervisor/capacity", "supervisor/state"},

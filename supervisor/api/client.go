@@ -13,10 +13,11 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"strconv"
+	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/textfile"
 	"github.com/supervisord/supervisord/supervisor/api/series"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 )
@@ -59,7 +60,8 @@ const (
 // NewClient returns a client for t. It does not connect yet. Close releases the
 // client's idle connections.
 func NewClient(t Target) (*Client, error) {
-	c := &Client{token: t.Token, where: t.URL}
+	// A shell copies the byte order mark of a token file, which the daemon ignores.
+	c := &Client{token: strings.TrimPrefix(t.Token, "\ufeff"), where: t.URL}
 	dialer := &net.Dialer{Timeout: dialWithin}
 	transport := &http.Transport{ResponseHeaderTimeout: responseHeaderTimeout, DialContext: dialer.DialContext}
 	c.http = &http.Client{Transport: transport}
@@ -87,7 +89,7 @@ func NewClient(t Target) (*Client, error) {
 // tlsConfigForCA returns a TLS configuration that trusts only the CA in the given
 // file.
 func tlsConfigForCA(ca string) (*tls.Config, error) {
-	text, err := os.ReadFile(ca)
+	text, err := textfile.Read(ca)
 	if err != nil {
 		return nil, fmt.Errorf("CA certificate (--ca): %w", err)
 	}

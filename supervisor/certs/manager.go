@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"os"
 	"reflect"
 	"strconv"
 	"strings"
@@ -21,6 +20,7 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 	"go.uber.org/zap"
 
+	"github.com/supervisord/supervisord/internal/textfile"
 	"github.com/supervisord/supervisord/supervisor/internal/hook"
 )
 
@@ -178,7 +178,7 @@ func (m *Manager) RenewalTime(ctx context.Context, s Settings, chain []byte) (ti
 func (m *Manager) client(s Settings, rehearsal bool) (client, error) {
 	var eab acme.EAB
 	if s.EABKeyID != "" {
-		key, err := os.ReadFile(s.EABKeyFile)
+		key, err := textfile.Read(s.EABKeyFile)
 		if err != nil {
 			return client{}, fmt.Errorf("read x-supervisor.tls.eab.key_file: %w", err)
 		}

@@ -138,7 +138,7 @@ func readSchedule(r *report, p place, v *value, zone string) string {
 			// Skip the opening quote.
 			col++
 		}
-		r.add(p, spot{v.from, v.line, col}, wrong.Problem, wantSchedule)
+		r.add(p, spot{v.from, v.line, col}, conceal(p, v, wrong.Problem), wantSchedule)
 	default:
 		r.at(p, v, v.written()+": "+err.Error(), wantSchedule)
 	}

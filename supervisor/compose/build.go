@@ -208,7 +208,7 @@ func (b *builder) checkImage(p place, v *value) string {
 	case !imagePattern.MatchString(image.text):
 		said := image.written()
 		if image.text != image.raw {
-			said += " expands to " + quote(image.text)
+			said += " does not expand to a valid name"
 		}
 		b.at(at, image, said, "the name of an image such as acme/backend:1.4")
 		return ""
@@ -446,7 +446,7 @@ func (b *builder) listed(p place, name string) place {
 		return p.child(name)
 	}
 	for i, it := range v.items {
-		if it.text == name || strings.EqualFold(it.text, name) || it.get("source") != nil && it.get("source").text == name {
+		if strings.HasPrefix(it.text, name+"=") || strings.EqualFold(it.text, name) || it.get("source") != nil && it.get("source").text == name {
 			return p.child(index(i))
 		}
 	}

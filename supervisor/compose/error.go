@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Error is a problem in an operator's file.
+// Error is a problem in an operator's file. It quotes no value that may be a secret.
 type Error struct {
 	// File is the compose file or env file that has the problem.
 	File string
@@ -78,12 +78,12 @@ func (r *report) at(p place, v *value, problem, want string) {
 	if len(v.unset) > 0 {
 		problem += " (not set: " + listed(v.unset) + ")"
 	}
-	r.add(p, v.pos(), problem, want)
+	r.add(p, v.pos(), conceal(p, v, problem), want)
 }
 
 // key reports a problem with the key of v.
 func (r *report) key(p place, v *value, problem, want string) {
-	r.add(p, v.keyPos(), problem, want)
+	r.add(p, v.keyPos(), conceal(p, nil, problem), want)
 }
 
 // path reports a problem at p, or at its nearest ancestor present in the file.
@@ -92,11 +92,11 @@ func (r *report) path(p place, problem, want string) {
 	if r.isBad(p) {
 		return
 	}
-	r.add(p, r.root.position(p), problem, want)
+	r.add(p, r.root.position(p), conceal(p, r.root.closest(p), problem), want)
 }
 
 // add reports at most one problem per key, because a second is usually a
-// consequence of the first.
+// consequence of the first. The problem must not quote a value; see conceal.
 func (r *report) add(p place, at spot, problem, want string) {
 	key := p.String()
 	if r.keys != nil {
@@ -109,7 +109,7 @@ func (r *report) add(p place, at spot, problem, want string) {
 	file, line := at.in(r)
 	r.errs = append(r.errs, &Error{
 		File: file, Line: line, Col: at.col,
-		Key: clean(key), Problem: clean(problem), Want: want,
+		Key: clean(p.shown().String()), Problem: clean(problem), Want: want,
 	})
 	if r.bad == nil {
 		r.bad, r.around = map[string]bool{}, map[string]bool{}
@@ -127,7 +127,7 @@ func (r *report) warn(p place, text string) {
 	}
 	at := r.root.position(p)
 	file, line := at.in(r)
-	r.warnings = append(r.warnings, Warning{file, line, at.col, p.String(), text})
+	r.warnings = append(r.warnings, Warning{file, line, at.col, p.shown().String(), text})
 }
 
 // in returns the file and line of a position. The line is clamped to the file,
@@ -270,5 +270,5 @@ func quoted(s string, most int) string {
 	if runes := []rune(s); len(runes) > most {
 		s = string(runes[:most]) + "…"
 	}
-	return `"` + strings.ReplaceAll(s, `"`, `\"`) + `"`
+	return `"` + strings.NewReplacer(`"`, `\"`, `\`, `\\`).Replace(s) + `"`
 }

@@ -79,17 +79,27 @@ func unneeded(p place) bool {
 
 var keyPattern = regexp.MustCompile(`(?:services|networks|volumes|secrets|configs)(?:\.[A-Za-z0-9_-]+|\[[0-9]+\])+`)
 
+var (
+	// bracketedKey matches a key as the loader's decoder writes it: 'services[web].command'.
+	bracketedKey = regexp.MustCompile(`^decoding failed[^']*'(\w+)\[([\w-]+)\]([^']*)'`)
+	// patternMismatch matches the escaped value that the schema's validator quotes.
+	patternMismatch = regexp.MustCompile(`'.*' does not match pattern`)
+)
+
 // loaderError reports a loader error at the most specific place it names,
 // unless it follows from a problem already reported.
 func (r *report) loaderError(err error) place {
 	text := strings.TrimPrefix(clean(err.Error()), "validating "+r.file+": ")
+	text = bracketedKey.ReplaceAllString(r.root.withoutKeyValues(text), "$1.$2$3:")
+	text = patternMismatch.ReplaceAllString(text, "does not match pattern")
 	p := place{"services"}
 	if key := keyPattern.FindString(text); key != "" {
 		p = split(key)
 		text = strings.TrimLeft(strings.Replace(text, key, "", 1), ": ")
 	}
 	if len(r.errs) == 0 || !r.isBad(p) {
-		r.add(p, r.root.position(p), text, "")
+		v := r.root.closest(p)
+		r.add(p, r.root.position(p), v.withoutScalars(conceal(p, v, text)), "")
 	}
 	return p
 }

@@ -85,9 +85,15 @@ func (r *resolver) alias(p place, v *value, n *yaml.Node) *value {
 	return r.resolve(p, n.Alias)
 }
 
+// The name of a tag is not shown, because it may be a password that starts with "!".
+const (
+	tagProblem = "this YAML tag is not supported"
+	wantNoTag  = `plain YAML, with quotes around a value that starts with "!"`
+)
+
 func (r *resolver) checkTag(p place, v *value, n *yaml.Node, want string) {
 	if tag := n.ShortTag(); tag != want {
-		r.at(p, v, "tag "+quote(tag)+" is not supported", "plain YAML")
+		r.at(p, v, tagProblem, wantNoTag)
 	}
 }
 
@@ -173,7 +179,7 @@ func (r *resolver) scalar(p place, v *value, n *yaml.Node) {
 		}
 	default:
 		v.tag = "!!str"
-		r.at(p, v, "tag "+quote(n.ShortTag())+" is not supported", "plain YAML")
+		r.at(p, v, tagProblem, wantNoTag)
 	}
 }
 

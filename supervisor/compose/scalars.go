@@ -33,7 +33,7 @@ func anyStr(r *report, p place, v *value) bool {
 		return false
 	}
 	if v.tag != "!!str" && v.tag != "!!timestamp" {
-		r.at(p, v, v.raw+" is not a string", "a quoted string")
+		r.at(p, v, v.written()+" is not a string", "a quoted string")
 		return false
 	}
 	if strings.ContainsRune(v.text, 0) {

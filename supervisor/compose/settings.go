@@ -301,7 +301,7 @@ func (b *builder) settings(s types.ServiceConfig) state.Settings {
 func checkNamespaces(b *builder, p place, s types.ServiceConfig) {
 	for _, name := range slices.Sorted(maps.Keys(s.Sysctls)) {
 		if !values.OwnSysctl(name, s.NetworkMode == "host", s.Ipc == "host") {
-			b.path(p.child("sysctls", name), quote(name)+" is a host-wide setting, not a container setting", "this setting in /etc/sysctl.d on each host instead")
+			b.path(b.listed(p.child("sysctls"), name), quote(name)+" is a host-wide setting, not a container setting", "this setting in /etc/sysctl.d on each host instead")
 		}
 	}
 	for name, text := range map[string]string{"hostname": s.Hostname, "domainname": s.DomainName} {

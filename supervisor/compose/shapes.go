@@ -299,7 +299,7 @@ func healthTest(r *report, p place, v *value) {
 			switch n := len(v.items); {
 			case first == "NONE" && n == 1, first == "CMD" && n > 1, first == "CMD-SHELL" && n == 2:
 			case first == "CMD-SHELL" && n > 2:
-				r.warn(p, "the shell runs only "+v.items[1].written()+": use CMD, or write the command as a single string")
+				r.warn(p, "the shell runs only the first argument: use CMD, or write the command as a single string")
 			default:
 				r.at(p.child("[0]"), v.items[0], v.items[0].written(), want+" and its arguments")
 			}

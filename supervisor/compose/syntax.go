@@ -90,7 +90,11 @@ func syntaxError(file string, data []byte, err error) *Error {
 		e.Line = grammarLine(lead)
 	}
 	e.Line = min(max(e.Line, 1), bytes.Count(data, []byte("\n"))+1)
-	if rest := clean(text[len(lead):]); rest != "" {
+	switch rest := clean(text[len(lead):]); {
+	case strings.Contains(rest, "unknown anchor"):
+		// The name may be a password that starts with "*".
+		e.Problem, e.Want = "invalid YAML: unknown anchor", `an anchor defined above, or quotes around a value that starts with "*"`
+	case rest != "":
 		e.Problem += ": " + rest
 	}
 	explainSyntax(e, data)

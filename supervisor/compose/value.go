@@ -5,8 +5,6 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
-
-	"github.com/supervisord/supervisord/supervisor/internal/redact"
 )
 
 // place is a path in the file. Its elements are keys, or indexes such as "[0]"
@@ -119,6 +117,14 @@ func (v *value) keyPos() spot {
 // position returns the position of p or of its nearest existing ancestor. That
 // is the position of the value for scalars, and of the key otherwise.
 func (v *value) position(p place) spot {
+	if v = v.closest(p); v.kind == scalarKind {
+		return v.pos()
+	}
+	return v.keyPos()
+}
+
+// closest returns the value at p or at its nearest existing ancestor.
+func (v *value) closest(p place) *value {
 	for _, part := range p {
 		next := v.get(part)
 		if next == nil {
@@ -129,10 +135,7 @@ func (v *value) position(p place) spot {
 		}
 		v = next
 	}
-	if v.kind == scalarKind {
-		return v.pos()
-	}
-	return v.keyPos()
+	return v
 }
 
 // item returns the list item for a path element such as "[2]".
@@ -145,8 +148,8 @@ func (v *value) item(part string) *value {
 }
 
 // written returns the quoted scalar before interpolation, because the
-// interpolated value may be a secret. It omits the password of a URL.
-func (v *value) written() string { return quote(redact.Secrets{}.Text(v.raw)) }
+// interpolated value may be a secret. Errors show it only if conceal permits.
+func (v *value) written() string { return quote(v.raw) }
 
 // plain converts v to what a YAML decoder would return, omitting the places for
 // which drop returns true.

@@ -8,6 +8,9 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"unicode/utf8"
+
+	"github.com/supervisord/supervisord/internal/textfile"
 )
 
 // maxSecret is the maximum size of a secret in bytes.
@@ -34,6 +37,10 @@ func readSecret(path string) (string, error) {
 		return "", err
 	}
 	secret := strings.TrimSpace(string(data))
+	// A signing key may be random bytes, which must stay as they are.
+	if text, err := textfile.Decode(data); err == nil && utf8.Valid(text) {
+		secret = strings.TrimSpace(string(text))
+	}
 	if secret == "" || len(data) > maxSecret {
 		return "", fmt.Errorf("%s: expected a single line", path)
 	}

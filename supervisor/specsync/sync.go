@@ -293,11 +293,12 @@ func (s *Sync) conflict(ctx context.Context, c state.Cluster, was Synced, text s
 
 // problem reports to the cluster, once, why this host's file was not applied.
 func (s *Sync) problem(ctx context.Context, c state.Cluster, err error) error {
-	if s.reported != err.Error() {
-		s.log.ErrorContext(ctx, "the compose file is invalid, the previous configuration stays active", "err", err)
-		s.reported = err.Error()
+	text := redact.Rejection(err)
+	if s.reported != text {
+		s.log.ErrorContext(ctx, "the compose file is invalid, the previous configuration stays active", "err", text)
+		s.reported = text
 	}
-	return s.report(ctx, c, redact.Of(c).Text(err.Error()))
+	return s.report(ctx, c, redact.Of(c).Text(text))
 }
 
 // resolved clears the reported problem.

@@ -198,7 +198,7 @@ func TestInvalidEditIsReportedUntilFixed(t *testing.T) {
 	stop() // the problem survives a restart
 	follows(t, k, a)
 	time.Sleep(300 * time.Millisecond)
-	eventually(t, "still", problem("imagine"))
+	eventually(t, "still", problem("docker-compose.prod.yml:4:5: services: unknown key"))
 	a.edit(textOf("1"))
 	eventually(t, "taken back", problem(""))
 	if c, _ := k.Current(); c.Spec.Revision != 1 {

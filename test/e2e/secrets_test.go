@@ -198,6 +198,11 @@ func (l *leaky) failEverything() {
 	for _, edit := range []struct{ old, new, reported string }{
 		{`url: "http://`, `url: "ftp://user:Mk7q-rejected@`, "receivers.hook.url"},
 		{"x-supervisor:\n", "x-supervisor:\n  backup: {s3: {endpoint: \"http://user:Mk7q/s3@127.0.0.1:1\"}}\n", "s3.endpoint"},
+		{"env_file: [app.env]", "env_file: [app.env]\n  annotations:\n    NEW_PASSWORD=Mk7q-no-dash", "annotations"},
+		{"Mk7q-literal", "*Mk7q-alias", "invalid YAML"},
+		{"Mk7q-literal", "!Mk7q-tag", "environment: not supported"},
+		{`X-Api-Key: "${K}"`, `X-Api-Key: "Mk7q-new\nheader"`, "x-ingress.request_headers"},
+		{"{environment: SIGNING}", "{environment: Mk7q-pasted}", "from_variable.environment"},
 		{"max: 2", `max: "${K}"`, "x-autoscale.max"},
 		{"stop_grace_period: 1s", `stop_grace_period: "${K}"`, "stop_grace_period"},
 	} {

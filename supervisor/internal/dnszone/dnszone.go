@@ -8,13 +8,13 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/libdns/libdns"
 	"github.com/libdns/rfc2136"
 
+	"github.com/supervisord/supervisord/internal/textfile"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -64,7 +64,7 @@ func Open(ctx context.Context, p state.DNSProvider, client *http.Client) (*Zone,
 }
 
 func readKey(file string) (string, error) {
-	data, err := os.ReadFile(file)
+	data, err := textfile.Read(file)
 	if err != nil {
 		return "", err
 	}

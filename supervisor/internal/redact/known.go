@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/supervisord/supervisord/internal/textfile"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -66,10 +67,15 @@ const (
 	// where replacing them would reveal them.
 	minSecret = 6
 	minNumber = 9
-	// maxSecrets bounds the cost of redacting.
-	maxSecrets = 2000
-	// maxFile is the size above which a file is not searched for secrets.
-	maxFile = 64 << 10
+	// maxSecrets bounds the memory for redacting.
+	maxSecrets = 200_000
+	// A secret longer than longSecret is also redacted in pieces, because logs split and
+	// truncate long lines.
+	longSecret = 1024
+	pieceSize  = 32
+	// maxFile is the size above which a file is not searched for secrets. Larger files are
+	// not part of a revision.
+	maxFile = 256 << 10
 )
 
 var (
@@ -81,6 +87,8 @@ var (
 	// inlinePassword matches the password of a connection string that is not a URL.
 	inlinePassword = regexp.MustCompile(`(?i)\b(?:password|pwd)=([^;&\s]+)|^\w+:(\S+)@(?:tcp|unix)\(`)
 	assignment     = regexp.MustCompile(`^(?:export )?"?([\w.-]+)"?\s*[=:]\s*["']?(.*?)["']?[,;]?$`)
+	jsonPair       = regexp.MustCompile(`"([^"]*)"\s*:\s*"((?:[^"\\]|\\.)*)"`)
+	pemBoundary    = regexp.MustCompile(`^-----[A-Z0-9 ]+-----$`)
 	ordinary       = regexp.MustCompile(`^([A-Za-z][a-z]{0,10}|\d{1,` + strconv.Itoa(minNumber-1) + `})$`)
 )
 
@@ -102,7 +110,7 @@ func (k *collector) secrets() Secrets {
 	public := strings.Join(slices.Collect(maps.Keys(k.public)), "\n")
 	values := slices.DeleteFunc(slices.Collect(maps.Keys(k.values)), func(v string) bool { return strings.Contains(public, v) || strings.Contains(Mark, v) })
 	slices.SortFunc(values, func(a, b string) int { return cmp.Or(len(b)-len(a), strings.Compare(a, b)) })
-	return Secrets{values}
+	return newSecrets(values)
 }
 
 // add adds a secret, also in the forms that it has in URLs and quoted strings.
@@ -114,6 +122,9 @@ func (k *collector) add(value string) {
 	if strings.Contains(value, "\n") {
 		k.lines(value, true)
 		return
+	}
+	for at := 0; len(value) > longSecret && at < len(value); at += pieceSize {
+		k.values[value[min(at, len(value)-pieceSize):][:pieceSize]] = true
 	}
 	quoted := strconv.Quote(value)
 	k.values[value], k.values[url.QueryEscape(value)], k.values[quoted[1:len(quoted)-1]] = true, true, true
@@ -158,24 +169,47 @@ func generated(value string) []string {
 	})
 }
 
-// lines adds the secrets of a file. If the entire file is secret, so is every line that
-// is not an assignment or a PEM header.
+// lines adds the secrets of a file. If the entire file is secret, so is every line but a
+// PEM header, and so are the values within the lines.
 func (k *collector) lines(text string, secret bool) {
 	key := [2]string{"file " + strconv.FormatBool(secret), text}
 	if len(text) > maxFile || k.seen[key] {
 		return
 	}
 	k.seen[key] = true
-	single := !strings.Contains(strings.TrimSpace(text), "\n")
+	if decoded, err := textfile.Decode([]byte(text)); err == nil && string(decoded) != text {
+		// An application may log either form.
+		k.lines(string(decoded), secret)
+	}
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
 		m := assignment.FindStringSubmatch(line)
 		if m != nil {
 			k.variable(m[1], m[2])
 		}
-		if secret && (single || m == nil && len(line) >= wordLength && !strings.HasPrefix(line, "-----")) {
-			k.variable("secret", line)
+		if !secret || pemBoundary.MatchString(line) {
+			continue
 		}
+		k.variable("secret", line)
+		for _, pair := range jsonPair.FindAllStringSubmatch(line, -1) {
+			k.secretField(pair[1], pair[2])
+		}
+		if m == nil {
+			// The password is the last field in .netrc.
+			k.add(line[strings.LastIndexAny(line, ": \t")+1:])
+		} else if k.secretField(m[1], m[2]); strings.Count(line, ":") >= pgpassColons {
+			k.add(line[strings.LastIndex(line, ":")+1:])
+		}
+	}
+}
+
+// pgpassColons is the number of colons before the password in a line of .pgpass.
+const pgpassColons = 4
+
+// secretField adds a value in a secret file, unless its name shows that it is a setting.
+func (k *collector) secretField(name, value string) {
+	if !settingName.MatchString("_"+name) && !strings.EqualFold(name, "region") {
+		k.add(value)
 	}
 }
 

@@ -5,6 +5,7 @@ package redact
 import (
 	"bytes"
 	"encoding/json"
+	"iter"
 	"regexp"
 	"slices"
 	"strings"
@@ -17,53 +18,72 @@ const Mark = "[redacted]"
 
 // Secrets is a set of secret values. The zero value redacts only the passwords in URLs.
 type Secrets struct {
-	// values is sorted longest first, so that a value that contains another is
-	// replaced completely.
+	// values is sorted longest first.
 	values []string
+	// starts maps the first minSecret bytes of each value to the value, so that the cost
+	// of a search does not grow with the size of secret files.
+	starts map[string][]string
+}
+
+func newSecrets(values []string) Secrets {
+	s := Secrets{values: values, starts: map[string][]string{}}
+	for _, v := range values {
+		s.starts[v[:minSecret]] = append(s.starts[v[:minSecret]], v)
+	}
+	return s
+}
+
+// matches yields the start and end of each value in text, ordered by their starts.
+func (s Secrets) matches(text string) iter.Seq2[int, int] {
+	return func(yield func(start, end int) bool) {
+		for at := 0; at+minSecret <= len(text); at++ {
+			for _, v := range s.starts[text[at:at+minSecret]] {
+				if strings.HasPrefix(text[at:], v) && !yield(at, at+len(v)) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func (s Secrets) occurIn(text string) bool {
+	for range s.matches(text) {
+		return true
+	}
+	return false
 }
 
 // Except returns the secrets that text does not contain. A response that repeats part of
 // its request must not redact that part, which would confirm a guess.
 func (s Secrets) Except(text string) Secrets {
 	contained := func(v string) bool { return strings.Contains(text, v) }
-	if !slices.ContainsFunc(s.values, contained) {
+	if !s.occurIn(text) {
 		return s
 	}
-	return Secrets{slices.DeleteFunc(slices.Clone(s.values), contained)}
+	return newSecrets(slices.DeleteFunc(slices.Clone(s.values), contained))
 }
 
 // Text returns text without secrets.
 func (s Secrets) Text(text string) string {
-	for _, v := range s.values {
-		text = replace(text, v)
+	var out strings.Builder
+	done := 0
+	for start, end := range s.matches(text) {
+		inWord := start > 0 && alphanumeric(text[start-1]) || end < len(text) && alphanumeric(text[end])
+		if inWord && end-start < wordLength {
+			continue
+		}
+		// Secrets that overlap share a mark.
+		if start >= done {
+			out.WriteString(text[done:start] + Mark)
+		}
+		done = max(done, end)
 	}
-	return withoutURLPasswords(text)
+	return withoutURLPasswords(out.String() + text[done:])
 }
 
 // wordLength is the length below which a secret is replaced only if it is not part of a
 // longer word or number.
 const wordLength = 12
-
-func replace(text, secret string) string {
-	if len(secret) >= wordLength || !strings.Contains(text, secret) {
-		return strings.ReplaceAll(text, secret, Mark)
-	}
-	var out strings.Builder
-	for from := 0; ; {
-		n := strings.Index(text[from:], secret)
-		if n < 0 {
-			return out.String() + text[from:]
-		}
-		start, end := from+n, from+n+len(secret)
-		if start > 0 && alphanumeric(text[start-1]) || end < len(text) && alphanumeric(text[end]) {
-			out.WriteString(text[from : start+1])
-			from = start + 1
-			continue
-		}
-		out.WriteString(text[from:start] + Mark)
-		from = end
-	}
-}
 
 func alphanumeric(c byte) bool {
 	return c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
@@ -167,7 +187,7 @@ func (s Secrets) JSON(document []byte, output bool) []byte {
 // concerns reports whether encoded JSON may contain something to remove.
 func (s Secrets) concerns(data []byte, output bool) bool {
 	contains := func(text string) bool { return bytes.Contains(data, []byte(text)) }
-	return contains(`\`) || !output && contains(quote.Open) || contains("://") && contains("@") || slices.ContainsFunc(s.values, contains)
+	return contains(`\`) || !output && contains(quote.Open) || contains("://") && contains("@") || s.occurIn(string(data))
 }
 
 func (s Secrets) literal(literal []byte, output bool) []byte {

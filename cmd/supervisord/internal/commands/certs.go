@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
+	"github.com/supervisord/supervisord/internal/textfile"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
@@ -83,11 +83,11 @@ tls: auto, an ordered certificate replaces it after two thirds of its lifetime.`
 		case key == "":
 			return api.Cert{}, cli.Usage(errors.New("--key is required: specify a PEM file"))
 		}
-		chain, err := os.ReadFile(cert)
+		chain, err := textfile.Read(cert)
 		if err != nil {
 			return api.Cert{}, err
 		}
-		secret, err := os.ReadFile(key)
+		secret, err := textfile.Read(key)
 		if err != nil {
 			return api.Cert{}, err
 		}

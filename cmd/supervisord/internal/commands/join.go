@@ -8,7 +8,6 @@ import (
 	"maps"
 	"net"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
+	"github.com/supervisord/supervisord/internal/textfile"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/membership"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -143,10 +143,13 @@ func readToken(stdin io.Reader, text, file string) (string, error) {
 	case text != "" && file != "":
 		return "", errors.New("--token and --join-token-file cannot be combined")
 	case file != "":
-		data, err := os.ReadFile(file)
+		data, err := textfile.Read(file)
 		return strings.TrimSpace(string(data)), err
 	case text == "-":
 		data, err := io.ReadAll(io.LimitReader(stdin, maxToken))
+		if err == nil {
+			data, err = textfile.Decode(data)
+		}
 		return strings.TrimSpace(string(data)), err
 	}
 	return text, nil

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/google/renameio/v2"
+
+	"github.com/supervisord/supervisord/internal/textfile"
 )
 
 // Context is a named cluster.
@@ -59,7 +61,7 @@ func ContextsFile(lookup func(name string) (string, bool)) string {
 // ReadContexts reads a contexts file. A missing file has no contexts.
 func ReadContexts(path string) (Contexts, error) {
 	all := Contexts{Contexts: []Context{}}
-	data, err := os.ReadFile(path)
+	data, err := textfile.Read(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return all, nil
 	}

@@ -186,3 +186,13 @@ func TestSSHKeepsTheUsersTimeoutAndSurvivesAnInterrupt(t *testing.T) {
 		}
 	}
 }
+
+func TestContextsMayHaveAByteOrderMark(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "contexts.json")
+	if err := os.WriteFile(file, []byte("\ufeff"+`{"contexts": [{"name": "prod"}]}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if all, err := ReadContexts(file); err != nil || len(all.Contexts) != 1 {
+		t.Errorf("got %+v, %v", all, err)
+	}
+}
