@@ -48,6 +48,15 @@ func flags(*testing.T) (entries []string) {
 	return entries
 }
 
+func flagDefaults(*testing.T) (entries []string) {
+	for _, c := range allCommands() {
+		c.LocalFlags().VisitAll(func(f *pflag.Flag) {
+			entries = append(entries, fmt.Sprintf("%s --%s=%q", c.CommandPath(), f.Name, f.DefValue))
+		})
+	}
+	return entries
+}
+
 func variables(*testing.T) (entries []string) {
 	for _, c := range allCommands() {
 		c.LocalFlags().VisitAll(func(f *pflag.Flag) {
@@ -70,6 +79,9 @@ func exitCodes(*testing.T) (entries []string) {
 		"left the cluster": membership.ErrLeft,
 	} {
 		entries = append(entries, fmt.Sprintf("%d %s", cli.ExitCode(err), cause))
+	}
+	for _, status := range []int{400, 401, 403, 404, 405, 409, 413, 422, 429, 500, 501, 502, 503, 504} {
+		entries = append(entries, fmt.Sprintf("%d HTTP status %d", cli.ExitCode(&api.Error{Status: status}), status))
 	}
 	for _, m := range regexp.MustCompile(`(?m)^ +(\d+) `).FindAllStringSubmatch(cli.ExitHelp, -1) {
 		entries = append(entries, m[1]+" is documented")

@@ -26,7 +26,7 @@ const root = "../../../.."
 // inspect calls visit for the syntax nodes of the non-test code in and below dir.
 func inspect(t *testing.T, dir string, visit func(pkg string, n ast.Node) bool) {
 	t.Helper()
-	err := fs.WalkDir(os.DirFS(root), dir, func(name string, d fs.DirEntry, err error) error {
+	err := fs.WalkDir(os.DirFS(*source), dir, func(name string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
@@ -35,7 +35,7 @@ func inspect(t *testing.T, dir string, visit func(pkg string, n ast.Node) bool) 
 		case d.IsDir() || path.Ext(name) != ".go" || strings.HasSuffix(name, "_test.go"):
 			return nil
 		}
-		file, err := parser.ParseFile(token.NewFileSet(), path.Join(root, name), nil, parser.SkipObjectResolution)
+		file, err := parser.ParseFile(token.NewFileSet(), path.Join(*source, name), nil, parser.SkipObjectResolution)
 		if err == nil {
 			ast.Inspect(file, func(n ast.Node) bool { return visit(path.Dir(name), n) })
 		}
@@ -90,12 +90,17 @@ func routes(t *testing.T) (entries []string) {
 // the state stores. Unexported types may be renamed, so their fields are listed under
 // "cli" or "api" without a type.
 func jsonFields(t *testing.T) (entries []string) {
-	add := func(owner string, n ast.Node) {
+	eachJSONField(t, func(_, name string, _ *ast.Field) { entries = append(entries, name) })
+	return entries
+}
+
+func eachJSONField(t *testing.T, visit func(pkg, name string, field *ast.Field)) {
+	add := func(pkg, owner string, n ast.Node) {
 		ast.Inspect(n, func(n ast.Node) bool {
 			if field, ok := n.(*ast.Field); ok {
 				name, _, _ := strings.Cut(reflect.StructTag(literal(field.Tag)).Get("json"), ",")
 				if name != "" && name != "-" {
-					entries = append(entries, owner+" "+name)
+					visit(pkg, owner+" "+name, field)
 				}
 			}
 			return true
@@ -105,19 +110,18 @@ func jsonFields(t *testing.T) (entries []string) {
 		switch n := n.(type) {
 		case *ast.TypeSpec:
 			if n.Name.IsExported() && !strings.Contains(pkg, "internal") {
-				add(pkg+"."+n.Name.Name, n)
+				add(pkg, pkg+"."+n.Name.Name, n)
 				return false
 			}
 		case *ast.StructType:
 			if strings.HasPrefix(pkg, "cmd/") {
-				add("cli", n)
+				add(pkg, "cli", n)
 			} else if strings.HasPrefix(pkg, "supervisor/api") {
-				add("api", n)
+				add(pkg, "api", n)
 			}
 		}
 		return true
 	})
-	return entries
 }
 
 var (

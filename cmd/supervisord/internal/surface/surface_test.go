@@ -18,16 +18,19 @@ var appendNew = flag.Bool("append", false, "append new entries to the lists in t
 // surfaces maps the name of each list to the function that returns its current entries.
 func surfaces() map[string]func(*testing.T) []string {
 	return map[string]func(*testing.T) []string{
-		"commands":     commandNames,
-		"flags":        flags,
-		"variables":    variables,
-		"exit-codes":   exitCodes,
-		"routes":       routes,
-		"json-fields":  jsonFields,
-		"metrics":      metrics,
-		"event-kinds":  func(t *testing.T) []string { return constants(t, "supervisor/state", "EventKind") },
-		"problem-keys": func(t *testing.T) []string { return constants(t, "supervisor/problems", "Key") },
-		"compose-keys": composeKeys,
+		"commands":          commandNames,
+		"flags":             flags,
+		"variables":         variables,
+		"exit-codes":        exitCodes,
+		"routes":            routes,
+		"json-fields":       jsonFields,
+		"json-types":        jsonTypes,
+		"enumerated-values": enumeratedValues,
+		"flag-defaults":     flagDefaults,
+		"metrics":           metrics,
+		"event-kinds":       func(t *testing.T) []string { return constants(t, "supervisor/state", "EventKind") },
+		"problem-keys":      func(t *testing.T) []string { return constants(t, "supervisor/problems", "Key") },
+		"compose-keys":      composeKeys,
 	}
 }
 
