@@ -365,14 +365,14 @@
     secrets.[].source: [token, sent, file=run/secrets/token]
     configs.[].source: [token, sent, file=token]
 - under: services.*.secrets.[]
-  with: &secret {services: {web: {secrets: [{source: token}]}}, secrets: {token: {environment: TOKEN}}}
+  with: &secret {services: {web: {user: root, secrets: [{source: token}]}}, secrets: {token: {environment: TOKEN}}}
   keys: &reference
     target: [/etc/token, sent, file=etc/token]
     uid: ["7", sent, uid=7]
     gid: ["7", sent, gid=7]
     mode: ["0400", sent, mode=400]
 - under: services.*.configs.[]
-  with: &config {services: {web: {configs: [{source: token}]}}, configs: {token: {environment: TOKEN}}}
+  with: &config {services: {web: {user: root, configs: [{source: token}]}}, configs: {token: {environment: TOKEN}}}
   keys: *reference
 - under: services.*.secrets.[]
   with: {services: {web: {secrets: [{source: token}]}}, secrets: {token: {file: token.txt, x-local: true}}}
