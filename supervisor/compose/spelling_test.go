@@ -76,8 +76,8 @@ func TestErrorsNameTheCause(t *testing.T) {
 		{texts{"": webService + "    ports:\n    \t- 80\n"}, ":5:5: invalid YAML: the line is indented with a tab"},
 		{texts{"": webService + "    user:\u00a0app\n    init: true\n"}, ":4:10: invalid YAML: a no-break space"},
 		{texts{"": "```yaml\n" + webService + "```\n"}, ":1:1: invalid YAML: a Markdown code fence"},
-		{texts{"": webService + "    ports: [\"${PORT}:${PORT}\"]\n"}, `"${PORT}:${PORT}" (not set: PORT)`},
-		{texts{"": webService + "    x-ingress: {hosts: [_], port: $PORT}\n"}, `"$PORT" (not set: PORT)`},
+		{texts{"": webService + "    ports: [\"${PORT}:${PORT}\"]\n"}, `invalid value (not set: PORT)`},
+		{texts{"": webService + "    x-ingress: {hosts: [_], port: $PORT}\n"}, `invalid value (not set: PORT)`},
 		{texts{"": webService + "    x-ingress: {hosts: [_], port: 80, drain: 3 0s}\n"}, "want a duration"},
 	} {
 		if _, err := tc.files.parse(t); err == nil || !strings.Contains(err.Error(), tc.want) {
