@@ -6,7 +6,7 @@ func dataUnreached() map[string]string {
 	for reason, names := range map[string][]string{
 		"continuous backups are not modeled": {
 			"report_archive_server", "begin_chain", "close_chain", "record_wal", "record_base", "record_replay",
-			"expire_bases", "forget_bases",
+			"expire_bases", "forget_bases", "continue_chain",
 		},
 		"too few seeds reach it to rely on, so TestSimDataOperations does": {"acknowledge_drop", "prune_now", "skip_release_backup"},
 	} {

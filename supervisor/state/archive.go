@@ -73,12 +73,14 @@ type ArchiveServer struct {
 	Error string `json:"error,omitempty"`
 }
 
-// Chain is the WAL of one timeline, as streamed by one receiver from one replication slot,
-// with the base backups that it applies to. Anything that could interrupt or fork the WAL
-// starts a new chain, so two histories never share files.
+// Chain is the WAL of one history, as streamed by one receiver from one replication slot,
+// with the base backups that it applies to. It follows a switch or a failover to the next
+// timeline. Anything else that could interrupt or fork the WAL starts a new chain.
 type Chain struct {
 	ID     string      `json:"id"`
 	Source ChainSource `json:"source"`
+	// Timelines follow the timeline of Source, from oldest to newest. They require format 9.
+	Timelines []Timeline `json:"timelines,omitempty"`
 	// Receiver is the host that streams and uploads the WAL.
 	Receiver string `json:"receiver"`
 	// Signer is the public key that verifies the chain's files.
@@ -135,12 +137,15 @@ type BaseBackup struct {
 	Start LSN       `json:"start"`
 	End   LSN       `json:"end"`
 	Ended time.Time `json:"ended"`
+	// Timeline is the ID of the chain's last timeline at the start of the backup.
+	Timeline uint32 `json:"timeline,omitempty"`
 	// Copies lists the targets that have the backup.
 	Copies []string     `json:"copies"`
 	Proof  backup.Proof `json:"proof"`
 	// Verified is set once the backup has passed a restore test.
 	Verified bool `json:"verified,omitempty"`
-	// Damaged means that no copy is intact. Expired means that its files are being removed.
+	// Damaged means that no copy is intact, or that a failover has abandoned WAL that the backup
+	// needs. Expired means that its files are being removed.
 	Damaged bool `json:"damaged,omitempty"`
 	Expired bool `json:"expired,omitempty"`
 }

@@ -45,6 +45,8 @@ type RecordWAL struct {
 	Service string    `json:"service"`
 	Chain   string    `json:"chain"`
 	Copy    ChainCopy `json:"copy"`
+	// Timeline is the ID of the chain's last timeline, as far as the uploader knows.
+	Timeline uint32 `json:"timeline,omitempty"`
 }
 
 // RecordBase records the result of a base backup. If some targets lack the backup, both
@@ -169,6 +171,9 @@ func (cmd RecordWAL) apply(ch *change) error {
 		if h.Forked {
 			return refuse("WAL chain %s is forked", h.ID)
 		}
+		if cmd.Timeline != h.LastTimeline().ID {
+			return refuse("WAL chain %s has continued on another timeline", h.ID)
+		}
 		if head := h.Head(); head.End != 0 && cmd.Copy.Start > head.End {
 			ch.addGap(cmd.Service, h, WALGap{From: head.End, To: cmd.Copy.Start, After: head.Until})
 		}
@@ -191,7 +196,9 @@ func (cmd RecordBase) apply(ch *change) error {
 			if slices.ContainsFunc(h.Bases, func(old BaseBackup) bool { return old.ID == b.ID }) {
 				return nil
 			}
-			h.Bases = append(h.Bases, *b)
+			base := *b
+			base.Damaged = b.Damaged || b.End > h.TimelineEnd(b.Timeline)
+			h.Bases = append(h.Bases, base)
 			ch.event(Event{Kind: EventBaseBackup, Service: cmd.Service, Object: b.ID, Bytes: b.Proof.Size})
 		}
 		a.Base = a.Base.after(ch.now, cmd.Error)

@@ -124,6 +124,7 @@ var definitions = []definition{
 	define[ReportArchiveServer]("report_archive_server", archiveFormat),
 	define[BeginChain]("begin_chain", archiveFormat),
 	define[CloseChain]("close_chain", archiveFormat),
+	define[ContinueChain]("continue_chain", StageFormat),
 	define[RecordWAL]("record_wal", archiveFormat),
 	define[RecordBase]("record_base", archiveFormat),
 	define[RecordReplay]("record_replay", archiveFormat),

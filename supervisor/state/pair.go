@@ -275,6 +275,7 @@ func (ch *change) takeOver(p *Pair) {
 	for i := range ch.Of(p.Service) {
 		ch.Instances = ch.Instances.Delete(i.ID)
 	}
+	ch.interruptArchive(p.Service, false)
 	ch.failRestore(*p, "the standby on "+p.Standby.Host+" has taken over")
 	p.Primary, p.Sync, p.Fenced = p.Standby.Host, SyncOff, ""
 	// Earlier failures of the standby say nothing about its promotion.
@@ -299,6 +300,7 @@ func (ch *change) failOver(p *Pair, by, why string) {
 	e.By = by
 	if !p.CanFailOver(ch.Cluster) {
 		p.Lineage, e.Detail = fmt.Sprint(ch.index), "forced"
+		ch.interruptArchive(p.Service, true)
 	}
 	ch.event(e)
 	p.Switch = Switch{ID: ch.index, From: p.Primary, To: p.Standby.Host, By: by, Stopped: ch.now}

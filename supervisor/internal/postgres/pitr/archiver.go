@@ -128,6 +128,10 @@ func (v *Archiver) wanted(c state.Cluster) map[string]func(context.Context) {
 	for name := range c.Spec.Services {
 		a, _ := c.Archives.Get(name)
 		settings := c.Spec.ContinuousOf(name)
+		standby, _ := c.StandbyOf(name)
+		if standby.Host == v.Host && standby.Phase == state.Ready && len(a.Chains) > 0 && c.Supports(state.StageFormat) {
+			all["standby "+standby.Container] = (&tender{Archiver: v, service: name, container: standby.Container}).runStandby
+		}
 		if settings == nil && !a.Server.Installed {
 			continue
 		}
@@ -138,7 +142,9 @@ func (v *Archiver) wanted(c state.Cluster) map[string]func(context.Context) {
 		all["server "+i.Container] = (&tender{Archiver: v, service: name, container: i.Container}).run
 		for _, h := range slices.Backward(a.Chains) {
 			if h.Open() && settings != nil {
-				all["base "+h.ID+" "+i.Container] = func(ctx context.Context) { v.takeBases(ctx, name, i.Container, h.ID) }
+				// A backup that started before the chain was continued would be rejected at its end.
+				key := fmt.Sprint("base ", h.ID, " ", i.Container, " ", h.LastTimeline().ID)
+				all[key] = func(ctx context.Context) { v.takeBases(ctx, name, i.Container, h.ID) }
 				break
 			}
 		}
@@ -153,7 +159,7 @@ func (v *Archiver) wanted(c state.Cluster) map[string]func(context.Context) {
 			}
 			all["receivers"] = v.runReceivers
 			for _, to := range slices.DeleteFunc(slices.Clone(h.Copies), func(c state.ChainCopy) bool { return c.Complete }) {
-				all["upload "+h.ID+" "+to.Target] = (&uploader{Archiver: v, service: a.Service, chain: h.ID, copy: to}).run
+				all["upload "+h.ID+" "+to.Target] = (&uploader{Archiver: v, service: a.Service, chain: h.ID, copy: to, timeline: h.LastTimeline().ID}).run
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package pitr
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -24,6 +25,8 @@ type label struct {
 	Start  state.LSN         `json:"start"`
 	End    state.LSN         `json:"end"`
 	Ended  time.Time         `json:"ended"`
+	// Timeline is as in state.BaseBackup.
+	Timeline uint32 `json:"timeline,omitempty"`
 	// Diverged is set if the backup is from a stale state that no operator had reconciled.
 	Diverged bool `json:"diverged,omitempty"`
 }
@@ -47,7 +50,7 @@ func (d *baseDumper) Dump(ctx context.Context, to io.Writer) (backup.Content, er
 		return backup.Content{}, err
 	}
 	for _, f := range []facts{before, after} {
-		if f.System != d.label.Source.System || f.Timeline != d.label.Source.Timeline {
+		if f.System != d.label.Source.System || f.Timeline != cmp.Or(d.label.Timeline, d.label.Source.Timeline) {
 			return backup.Content{}, errors.New("the server is on another timeline than the archived WAL")
 		}
 	}
@@ -138,6 +141,7 @@ func (v *Archiver) writeBase(ctx context.Context, service, container string, h s
 	a, _ := c.Archives.Get(service)
 	_, forked := forkedChain(a)
 	d := &baseDumper{server: p, label: label{Chain: h.ID, Source: h.Source, Signer: h.Signer, Diverged: forked && c.Unreconciled()}}
+	d.label.Timeline = h.LastTimeline().ID
 	m, copies, err := backup.Job{
 		Place: place, ID: id, Recipients: s.Backup.EncryptTo, Targets: targets, Dumper: d, Signer: signer,
 		LowPriority: s.Backup.LowPriority, Hold: true, Stall: c.Spec.Backup.StallTimeout, Now: v.Cluster.Now,
@@ -145,7 +149,7 @@ func (v *Archiver) writeBase(ctx context.Context, service, container string, h s
 	if err != nil {
 		return nil, err
 	}
-	b := &state.BaseBackup{ID: m.ID, Start: d.label.Start, End: d.label.End, Ended: d.label.Ended}
+	b := &state.BaseBackup{ID: m.ID, Start: d.label.Start, End: d.label.End, Ended: d.label.Ended, Timeline: d.label.Timeline}
 	if b.Proof, err = m.Proof(); err != nil {
 		return nil, err
 	}
@@ -299,7 +303,7 @@ func removeFrom(ctx context.Context, t backup.Target, place backup.Place, h stat
 	dir, floor := chainDir(place, h.ID), min(walFloor(h), h.Head().End)
 	pieces, err := listPieces(ctx, []backup.Target{t}, dir)
 	for _, p := range pieces {
-		if err == nil && p.to <= floor {
+		if err == nil && min(p.to, h.TimelineEnd(p.timeline.ID)) <= floor {
 			err = t.Remove(ctx, path.Join(dir, p.name()))
 		}
 	}

@@ -65,7 +65,7 @@ func configured(c state.Cluster, service, target string) bool {
 }
 
 // receiverFor returns the host that should stream a service's WAL. It prefers the current
-// receiver, then any host other than the database's.
+// receiver, then a host that no switch would give the primary, then the standby's host.
 func receiverFor(c state.Cluster, s state.Service, home, current string) string {
 	self, _ := c.Hosts.Get(home)
 	_, reachable := plan.Gateway(self)
@@ -74,10 +74,11 @@ func receiverFor(c state.Cluster, s state.Service, home, current string) string 
 		return home
 	}
 	best := home
+	pair, _ := c.Pairs.Get(s.Name)
 	for h := range c.Hosts.Values() {
 		// The receiver runs the database's image.
 		fit := h.Name != home && !h.IsLost() && !h.Draining && h.Platform == self.Platform
-		if fit && (best == home || h.Name == current) {
+		if fit && (best == home || h.Name == current || best == pair.Standby.Host && best != current) {
 			best = h.Name
 		}
 	}
@@ -91,7 +92,7 @@ func brokenBy(c state.Cluster, h state.Chain, f facts, limit int64) string {
 	switch {
 	case f.System != h.Source.System:
 		return "the database was initialized again"
-	case f.Timeline != h.Source.Timeline:
+	case f.Timeline != currentSource(h).Timeline:
 		return fmt.Sprintf("the database continues on timeline %d after a restore or a promotion", f.Timeline)
 	case f.Position < h.Head().End:
 		return "the database is at an earlier position than the archive"

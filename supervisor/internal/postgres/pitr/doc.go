@@ -13,6 +13,8 @@
 // itself takes missing or damaged WAL for the end of the log, so a replay is accepted only
 // if the server reports the position that was expected.
 //
+// A chain follows a switch or a failover to the next timeline; see timelines.go.
+//
 // The uploader never adds to a chain that another copy of the state has continued; see fork.go.
 //
 // Files in a target are named CLUSTER/SERVICE.wal/BASE.* and CLUSTER/SERVICE.wal/CHAIN/PIECE.

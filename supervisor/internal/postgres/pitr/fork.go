@@ -74,8 +74,8 @@ func (u *uploader) checkFork(ctx context.Context, c state.Cluster, h state.Chain
 	}
 	var pieces []piece
 	for _, name := range slices.Sorted(slices.Values(names)) {
-		if s, ok := parsePiece(name); ok {
-			pieces = append(pieces, piece{s, []backup.Target{u.target}})
+		if s, ok := parsePiece(name); ok && !abandoned(h, s) {
+			pieces = append(pieces, piece{span: s, targets: []backup.Target{u.target}})
 		}
 	}
 	p, found, err := foreignPiece(ctx, pieces, dir, h.Signer, u.spoolOf(u.service, h), u.copy.End)
@@ -87,10 +87,22 @@ func (u *uploader) checkFork(ctx context.Context, c state.Cluster, h state.Chain
 	return errors.Join(fmt.Errorf("%w: %s", errForked, path.Join(dir, p.name())), err)
 }
 
-// ownPieces returns the pieces that belong to this state's history of a chain.
-func ownPieces(h state.Chain, listed []piece) []piece {
+// abandoned reports whether a piece has WAL from after the promotion that ended its timeline.
+func abandoned(h state.Chain, s span) bool { return s.to > h.TimelineEnd(s.timeline.ID) }
+
+// ownPieces returns the pieces that belong to this state's history of a chain, without abandoned WAL.
+func ownPieces(h state.Chain, listed []piece) (own []piece) {
 	end := h.Head().End
-	return slices.DeleteFunc(listed, func(p piece) bool { return h.Forked && p.to > end })
+	for _, p := range listed {
+		if abandoned(h, p.span) {
+			file := p.span
+			p.file, p.to, p.last = &file, h.TimelineEnd(p.timeline.ID), time.Time{}
+		}
+		if h.TimelineAt(p.from) == p.timeline && (!h.Forked || p.to <= end) {
+			own = append(own, p)
+		}
+	}
+	return own
 }
 
 // recordTimeout is how long an upload may take to appear in the state.
@@ -137,6 +149,7 @@ func (v *Archiver) awaitRecord(ctx context.Context, service string, h state.Chai
 	if err != nil {
 		return err
 	}
+	pieces = slices.DeleteFunc(pieces, func(p piece) bool { return abandoned(h, p.span) })
 	last, ahead, err := foreignPiece(ctx, pieces, dir, h.Signer, spool{}, h.Head().End)
 	recorded := func(c state.Cluster) bool {
 		now, _ := chainOf(c, service, h.ID)

@@ -30,7 +30,7 @@ func spoolWith(t *testing.T, sizes ...int) (s spool, ends []state.LSN) {
 		at += size
 		ends = append(ends, state.LSN(testSegment+at))
 	}
-	if err := os.WriteFile(filepath.Join(s.dir, segmentName(s.source, testSegment)+partialSuffix), page, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(s.dir, segmentName(s.source, state.Timeline{}, testSegment)+partialSuffix), page, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return s, ends

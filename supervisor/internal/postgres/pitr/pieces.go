@@ -20,13 +20,21 @@ func placeOf(cluster, service string) backup.Place { return witness.ArchivePlace
 
 func chainDir(p backup.Place, chain string) string { return path.Join(p.Cluster, p.Service, chain) }
 
-const pieceFormat = "%016X-%016X-%d.wal"
+// The name of a piece has its range and the time of its last transaction. After the chain's first
+// timeline, it also has the timeline and its start.
+const (
+	pieceFormat      = "%016X-%016X-%d.wal"
+	laterPieceFormat = "%016X-%016X-%d-%08X-%016X.wal"
+)
 
 // name returns the file name of the piece with this range.
 func (s span) name() string {
 	micros := int64(0)
 	if !s.last.IsZero() {
 		micros = s.last.UnixMicro()
+	}
+	if t := s.timeline; t.ID != 0 {
+		return fmt.Sprintf(laterPieceFormat, uint64(s.from), uint64(s.to), micros, t.ID, uint64(t.Start))
 	}
 	return fmt.Sprintf(pieceFormat, uint64(s.from), uint64(s.to), micros)
 }
@@ -41,7 +49,11 @@ const (
 func parsePiece(name string) (s span, ok bool) {
 	var from, to uint64
 	var micros int64
-	if _, err := fmt.Sscanf(name, pieceFormat, &from, &to, &micros); err != nil {
+	_, err := fmt.Sscanf(name, pieceFormat, &from, &to, &micros)
+	if err != nil {
+		_, err = fmt.Sscanf(name, laterPieceFormat, &from, &to, &micros, &s.timeline.ID, &s.timeline.Start)
+	}
+	if err != nil || state.LSN(from) < s.timeline.Start {
 		return s, false
 	}
 	if s.from, s.to = state.LSN(from), state.LSN(to); micros != 0 {
@@ -54,6 +66,8 @@ func parsePiece(name string) (s span, ok bool) {
 type piece struct {
 	span
 	targets []backup.Target
+	// file is set if a failover has abandoned the end of the file. span is then the rest, without a time.
+	file *span
 }
 
 // listPieces returns the pieces in a directory of the targets, ordered by position. The
@@ -138,7 +152,8 @@ func isDamage(err error) bool {
 // read returns the WAL in a piece from the first target that has it intact. If it fails,
 // damaged reports whether every copy is missing or damaged.
 func (p piece) read(ctx context.Context, dir, signer string, keys backup.Keys) (data []byte, damaged bool, err error) {
-	name, size := path.Join(dir, p.name()), int64(p.to-p.from)
+	file := cmp.Or(p.file, &p.span)
+	name, size := path.Join(dir, file.name()), int64(file.to-file.from)
 	damaged = true
 	for _, t := range p.targets {
 		// Data that does not compress grows slightly.
@@ -147,7 +162,7 @@ func (p piece) read(ctx context.Context, dir, signer string, keys backup.Keys) (
 			data, failed = backup.Unpack(name, object, int(size), signer, keys)
 		}
 		if failed == nil {
-			return data, false, nil
+			return data[:p.to-p.from], false, nil
 		}
 		damaged, err = damaged && isDamage(failed), errors.Join(err, fmt.Errorf("%s: %w", t, failed))
 	}

@@ -111,16 +111,13 @@ func (t *tender) tend(ctx context.Context, c state.Cluster, p *server, status *s
 	if settings == nil {
 		return t.uninstall(ctx, c, p, f, status)
 	}
-	retained := int64(0)
-	for _, s := range f.Slots {
-		if ours(s) {
-			retained = max(retained, s.Retained)
-		}
-	}
-	limit := bufferLimit(settings.Buffer, f.free, retained, f.SegmentSize)
+	limit := bufferLimit(settings.Buffer, f.free, f.retained(), f.SegmentSize)
 	if why := f.unsupported(); why != "" {
 		_, err := t.retire(ctx, c, p, f, func(state.Chain) string { return why })
 		return errors.Join(errors.New(why), err)
+	}
+	if c, err = t.follow(ctx, c, p, f, limit); err != nil {
+		return err
 	}
 	open, err := t.retire(ctx, c, p, f, func(h state.Chain) string { return brokenBy(c, h, f, limit) })
 	if err != nil {
@@ -225,11 +222,13 @@ func (t *tender) renew(ctx context.Context, c state.Cluster, p *server, f facts,
 	if err != nil {
 		return fmt.Errorf("get the signing key: %w", err)
 	}
-	next := state.Chain{Source: f.ChainSource, Receiver: receiverFor(c, s, t.Host, newest.Receiver), Signer: signer.String()}
+	// The standby may have got its host during the queries.
+	latest, _ := t.Cluster.Current()
+	next := state.Chain{Source: f.ChainSource, Receiver: receiverFor(latest, s, t.Host, newest.Receiver), Signer: signer.String()}
 	for _, target := range targetsOf(s.Backup) {
 		next.Copies = append(next.Copies, state.ChainCopy{Target: target})
 	}
-	fits := newest.Source == next.Source && newest.Receiver == next.Receiver && newest.Signer == next.Signer && slices.Equal(newest.Targets(), next.Targets())
+	fits := currentSource(newest) == next.Source && newest.Receiver == next.Receiver && newest.Signer == next.Signer && slices.Equal(newest.Targets(), next.Targets())
 	_, restorable := newest.Current()
 	switch {
 	case len(open) > 1 && restorable:

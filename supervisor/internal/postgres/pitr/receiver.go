@@ -53,7 +53,7 @@ done
 `
 
 func (v *Archiver) spoolOf(service string, h state.Chain) spool {
-	return spool{dir: filepath.Join(v.Root, service, h.ID), source: h.Source}
+	return spool{dir: filepath.Join(v.Root, service, h.ID), source: h.Source, timelines: h.Timelines}
 }
 
 func (v *Archiver) receiverSpec(s state.Service, h state.Chain) sidecar.Spec {
@@ -208,7 +208,7 @@ func (v *Archiver) trimSpools(c state.Cluster, service string, chains []state.Ch
 		case h.Head().Complete:
 			err = errors.Join(err, os.RemoveAll(s.dir))
 		}
-		err = errors.Join(err, s.trim(end))
+		err = errors.Join(err, s.rewind(), s.trim(end))
 	}
 	return errors.Join(err, writeIfChanged(filepath.Join(dir, "limit"), strconv.FormatInt(max(limit/size, least), 10)+"\n"))
 }

@@ -42,6 +42,8 @@ type span struct {
 	from, to state.LSN
 	// last is the latest time at which a transaction in the range ended, or zero.
 	last time.Time
+	// timeline is zero for the first timeline of a chain.
+	timeline state.Timeline
 }
 
 // scanner finds the end of the valid WAL. The receiver fills its current segment with

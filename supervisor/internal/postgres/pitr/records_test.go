@@ -57,7 +57,7 @@ func TestScanRealWAL(t *testing.T) {
 	}
 
 	copied := spool{dir: t.TempDir(), source: live.source}
-	name := segmentName(live.source, first)
+	name := segmentName(live.source, state.Timeline{}, first)
 	intact, err := os.ReadFile(filepath.Join(live.dir, name))
 	if err != nil {
 		t.Fatal(err)
@@ -86,7 +86,7 @@ func TestScanRealWAL(t *testing.T) {
 	}
 	start := live.source.SegmentStart(first) + 2*size
 	for next := start; next <= at; next += size {
-		if err := os.Symlink(filepath.Join(live.dir, segmentName(live.source, next)), filepath.Join(copied.dir, segmentName(live.source, next))); err != nil {
+		if err := os.Symlink(filepath.Join(live.dir, segmentName(live.source, state.Timeline{}, next)), filepath.Join(copied.dir, segmentName(live.source, state.Timeline{}, next))); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -159,6 +159,7 @@ func (r *Replay) addForeign(ctx context.Context, t backup.Target, target, id str
 		return err
 	}
 	if k := slices.IndexFunc(r.archive.Chains, func(h state.Chain) bool { return h.ID == l.Chain }); k >= 0 {
+		b.Damaged = b.End > r.archive.Chains[k].TimelineEnd(l.Timeline)
 		r.archive.Chains[k].Bases = append(r.archive.Chains[k].Bases, b)
 		return nil
 	}
@@ -166,15 +167,15 @@ func (r *Replay) addForeign(ctx context.Context, t backup.Target, target, id str
 	if err != nil {
 		return err
 	}
+	h := state.Chain{ID: l.Chain, Source: l.Source, Timelines: listedTimelines(pieces), Signer: l.Signer, Began: m.Began, Closed: m.Ended}
+	pieces = ownPieces(h, pieces)
 	head := state.ChainCopy{Target: target}
 	for _, p := range pieces {
 		head.End = max(head.End, p.to)
 	}
-	head.Until = lastBefore(pieces, head.End)
-	r.archive.Chains = append(r.archive.Chains, state.Chain{
-		ID: l.Chain, Source: l.Source, Signer: l.Signer, Began: m.Began, Closed: m.Ended, Copies: []state.ChainCopy{head},
-		Bases: []state.BaseBackup{b}, Gaps: gapsIn(pieces, l.Source.SegmentStart(l.Start), head.End),
-	})
+	head.Until, b.Damaged = lastBefore(pieces, head.End), b.End > h.TimelineEnd(l.Timeline)
+	h.Copies, h.Bases, h.Gaps = []state.ChainCopy{head}, []state.BaseBackup{b}, gapsIn(pieces, l.Source.SegmentStart(l.Start), head.End)
+	r.archive.Chains = append(r.archive.Chains, h)
 	return nil
 }
 

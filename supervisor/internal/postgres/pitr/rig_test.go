@@ -196,6 +196,7 @@ func (s *site) spool() spool { return s.archiver.spoolOf("db", s.chain()) }
 // receive streams the primary's WAL up to its current end into the spool.
 func (s *site) receive() state.LSN {
 	end := s.primary.facts().Position
+	must(s.t, s.spool().rewind())
 	// pg_receivewal stops only once it is past the position.
 	s.primary.sql("SET synchronous_commit = local; SELECT pg_logical_emit_message(true, '', '')")
 	out, err := s.primary.tools.Shell("", s.primary.program("pg_receivewal"), "-p", s.primary.port, "-D", s.spool().dir,
@@ -211,6 +212,7 @@ func (s *site) archive() {
 	s.t.Helper()
 	s.primary.facts()
 	end := s.receive()
+	s.uploader.follow(s.chain())
 	s.uploader.attempt(s.t.Context(), s.cluster, s.chain())
 	s.uploader.record(s.t.Context())
 	if head := s.chain().Head(); head.End < end || head.Error != "" {

@@ -21,6 +21,8 @@ import (
 type seed struct {
 	out    *tar.Writer
 	source state.ChainSource
+	// history has the timelines that the replay enters.
+	history state.Chain
 	// owner is the first entry of the base backup, whose owner the added files get.
 	owner *tar.Header
 	// at is the position of the next byte of WAL.
@@ -36,17 +38,25 @@ const recoverySettings = `
 restore_command = 'exit 1'
 hot_standby = off
 synchronous_standby_names = ''
-recovery_target_timeline = 'current'
 `
 
 // writeSeed writes a base backup, the WAL and the settings for its replay as one archive.
 func (r *Replay) writeSeed(ctx context.Context, to io.Writer, s state.Service, base io.Reader, job replayJob) error {
-	w := &seed{out: tar.NewWriter(to), source: r.chain.Source}
+	w := &seed{out: tar.NewWriter(to), source: r.chain.Source, history: r.chain}
+	w.history.Timelines = slices.DeleteFunc(slices.Clone(r.chain.Timelines), func(t state.Timeline) bool { return t.Start >= job.stop })
 	settings, err := w.copyBase(base, s.Container.Mounts)
 	if err != nil {
 		return fmt.Errorf("unpack the base backup: %w", err)
 	}
-	if settings += recoverySettings; r.copies() {
+	timeline := "current"
+	if last := w.history.LastTimeline(); last.ID != 0 {
+		name, text := historyFile(w.history)
+		if err := errors.Join(w.put("pg_wal/"+name, text), w.put("pg_wal/archive_status/"+name+".done", "")); err != nil {
+			return err
+		}
+		timeline = fmt.Sprint(last.ID)
+	}
+	if settings += recoverySettings + "recovery_target_timeline = '" + timeline + "'\n"; r.copies() {
 		settings += copySettings
 	}
 	if err := errors.Join(w.put(autoConf, settings), w.put("recovery.signal", "")); err != nil {
@@ -142,8 +152,9 @@ func (w *seed) writeWAL(data []byte) error {
 	for len(data) > 0 {
 		offset := int64(w.at - w.source.SegmentStart(w.at))
 		if offset == 0 {
+			// PostgreSQL reads a segment with a promotion from the file of the new timeline.
+			name := segmentName(w.source, w.history.TimelineAt(w.at+state.LSN(w.source.SegmentSize)-1), w.at)
 			// The marker keeps the user's own archive_command from archiving the segment again.
-			name := segmentName(w.source, w.at)
 			if err := w.put("pg_wal/archive_status/"+name+".done", ""); err != nil {
 				return err
 			}

@@ -48,7 +48,7 @@ func (r *Replay) findStop(ctx context.Context, b state.BaseBackup, pieces []piec
 func stopCandidates(pieces []piece, consistent state.LSN) (all []piece) {
 	for k, p := range slices.Backward(pieces) {
 		final, first := k == len(pieces)-1, p.from < consistent
-		if final || first || !p.last.IsZero() {
+		if final || first || !p.last.IsZero() || p.file != nil {
 			all = append(all, p)
 		}
 		if first || !final && !p.last.IsZero() {

@@ -29,6 +29,8 @@ type uploader struct {
 	service, chain string
 	// copy is ahead of the state until it is recorded.
 	copy state.ChainCopy
+	// timeline is the ID of the chain's last timeline when copy was taken from the state.
+	timeline uint32
 	// target is nil after an error, so that the next attempt reads the credentials and
 	// the listing again.
 	target   backup.Target
@@ -53,6 +55,7 @@ func (u *uploader) run(ctx context.Context) {
 	for {
 		c, _ := u.Cluster.Current()
 		h, ok := chainOf(c, u.service, u.chain)
+		u.follow(h)
 		if ok && !h.Forked && !u.copy.Complete && u.due(c, h) {
 			u.attempt(ctx, c, h)
 		}
@@ -60,6 +63,15 @@ func (u *uploader) run(ctx context.Context) {
 		if !u.pause(ctx, time.Second, nil) {
 			return
 		}
+	}
+}
+
+// follow returns to the recorded progress if the chain has continued on another timeline, because
+// the last uploads may have been abandoned.
+func (u *uploader) follow(h state.Chain) {
+	k := slices.IndexFunc(h.Copies, func(c state.ChainCopy) bool { return c.Target == u.copy.Target })
+	if last := h.LastTimeline().ID; k >= 0 && last != u.timeline {
+		u.copy, u.timeline, u.tried, u.grew = h.Copies[k], last, time.Time{}, time.Now()
 	}
 }
 
@@ -76,6 +88,8 @@ func (u *uploader) due(c state.Cluster, h state.Chain) bool {
 	if n := len(h.Bases); n > 0 {
 		awaited = awaited || h.Bases[n-1].End > u.copy.End || h.Bases[n-1].Ended.After(u.copy.Until)
 	}
+	// A restore without the state learns of a new timeline from its first piece.
+	awaited = awaited || u.copy.End <= h.LastTimeline().Start
 	if awaited || since >= uploadEvery || u.copy.End == 0 || !h.Open() {
 		return true
 	}
@@ -142,7 +156,7 @@ func (u *uploader) drain(ctx context.Context, c state.Cluster, h state.Chain) er
 			u.copy.Until = found.last
 		}
 		// Under constant writes, there is always a little more.
-		if len(data) < pieceSize {
+		if len(data) < pieceSize && found.timeline == h.LastTimeline() {
 			return nil
 		}
 		if time.Since(recorded) >= recordEvery {
@@ -181,7 +195,7 @@ func (u *uploader) record(ctx context.Context) {
 	if !ok || h.Forked || slices.ContainsFunc(h.Copies, same) || !u.Cluster.Connected() {
 		return
 	}
-	if err := u.propose(ctx, state.RecordWAL{Service: u.service, Chain: u.chain, Copy: u.copy}); err != nil && ctx.Err() == nil {
+	if err := u.propose(ctx, state.RecordWAL{Service: u.service, Chain: u.chain, Copy: u.copy, Timeline: u.timeline}); err != nil && ctx.Err() == nil {
 		u.Log.WarnContext(ctx, "cannot record the progress of a WAL upload, retrying", "service", u.service, "err", err)
 	}
 }

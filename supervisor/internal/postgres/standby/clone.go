@@ -131,7 +131,7 @@ func (w *worker) build(ctx context.Context, p state.Pair) error {
 	if data[0].Type == "volume" {
 		name = data[0].Source
 	}
-	name += "_before_" + p.Standby.Since.UTC().Format("20060102T150405")
+	name += "_before_" + p.Standby.Since.UTC().Format("20060102-150405")
 	if _, err := w.runScript(ctx, s, p, append(data, state.Mount{Type: "volume", Source: name, Target: keptDir, NoCopy: true}), "keep"); err != nil {
 		return fmt.Errorf("move the earlier data to volume %s: %w", name, err)
 	}
