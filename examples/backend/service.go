@@ -53,6 +53,7 @@ func (s *service) handler() http.Handler {
 	mux.HandleFunc("/{$}", s.work)
 	mux.HandleFunc("GET /stream", s.stream)
 	mux.HandleFunc("GET /socket", s.socket)
+	mux.HandleFunc("GET /health", s.health)
 	mux.HandleFunc("GET /admin/monitoring/health", s.health)
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintf(w, "# TYPE backend_requests_total counter\nbackend_requests_total %d\n", s.requests.Load())

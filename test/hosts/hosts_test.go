@@ -67,6 +67,8 @@ func start(t *testing.T) *scene {
 }
 
 // suite is the Debian suite of the hosts.
+var containerd = flag.Bool("hosts.containerd", false, "use Docker's containerd image store, which needs trixie or sid")
+
 var suite = flag.String("hosts.suite", hosts.Bookworm, "Debian's `suite` on the hosts: bookworm, trixie, or sid for the newest engine and nginx on trixie")
 
 // boot boots hosts without the daemon. They are removed when the test ends.
@@ -90,6 +92,14 @@ func bootWith(t *testing.T, n int, forFaults bool) *scene {
 	})
 	t.Logf("%d hosts are up after %s", n, time.Since(begin).Round(time.Second))
 	s := &scene{T: t, Fleet: fleet, dir: t.TempDir()}
+	if *containerd {
+		s.onAll(func(ctx context.Context, h *hosts.Host) error {
+			const enable = `echo '{"features": {"containerd-snapshotter": true}}' >/etc/docker/daemon.json
+systemctl restart docker; docker info | grep io.containerd.snapshotter`
+			_, err := h.Exec(ctx, "sh", "-ec", enable)
+			return err
+		})
+	}
 	t.Logf("they have %s", s.exec(s.Hosts[0], "sh", "-c", `systemctl --version | head -n 1; docker version -f 'engine {{.Server.Version}}'; nginx -v 2>&1; runc --version | head -n 1`))
 	return s
 }

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/supervisord/supervisord/test/internal/hosts"
 )
@@ -40,6 +41,8 @@ for user in deploy guest; do
 	mkdir /home/$user/.ssh
 	echo "restrict $key" >/home/$user/.ssh/authorized_keys
 done
+mkdir -p /root/.ssh
+echo "restrict $key" >/root/.ssh/authorized_keys
 printf 'SUPERVISORD_SOCKET_GROUP=deploy\nSUPERVISORD_WAN=true\n' >>/etc/default/supervisord
 systemctl enable --now ssh`
 
@@ -49,12 +52,7 @@ func newLaptop(s *scene) *laptop {
 	l.program = s.build(module+"cmd/supervisord", "supervisord", "v0.0.1")
 	s.must(os.Mkdir(l.project, 0o755))
 	s.must(os.Rename(s.build(module+"examples/backend", "backend", ""), filepath.Join(l.project, "backend")))
-	s.Cleanup(func() {
-		const remove = `docker images --format '{{.Repository}}:{{.Tag}}' "$1" | xargs -r docker rmi`
-		if out, err := exec.Command("sh", "-ec", remove, "sh", l.repository).CombinedOutput(); err != nil {
-			s.Errorf("remove the images: %v: %s", err, out)
-		}
-	})
+	s.Cleanup(func() { removeImages(s, l.repository) })
 	key := filepath.Join(l.home, "key")
 	s.command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key)
 	public, err := os.ReadFile(key + ".pub")
@@ -76,6 +74,14 @@ func newLaptop(s *scene) *laptop {
 		s.must(os.WriteFile(filepath.Join(l.home, name), []byte(text), 0o700))
 	}
 	return l
+}
+
+// removeImages removes a repository's images from this machine.
+func removeImages(s *scene, repository string) {
+	const remove = `docker images --format '{{.Repository}}:{{.Tag}}' "$1" | xargs -r docker rmi`
+	if out, err := exec.Command("sh", "-ec", remove, "sh", repository).CombinedOutput(); err != nil {
+		s.Errorf("remove the images: %v: %s", err, out)
+	}
 }
 
 // line forwards a loopback port to a host's sshd until the test ends.
@@ -156,7 +162,7 @@ func (l *laptop) try(when string, then func(*os.Process), args ...string) (strin
 	cmd.Dir, cmd.Env = l.project, append(os.Environ(), "XDG_CONFIG_HOME="+l.home, "PATH="+l.home+":"+os.Getenv("PATH"))
 	from, err := cmd.StdoutPipe()
 	l.must(err)
-	cmd.Stderr = cmd.Stdout
+	cmd.Stderr, cmd.SysProcAttr = cmd.Stdout, &syscall.SysProcAttr{Setpgid: true}
 	l.must(cmd.Start())
 	var out strings.Builder
 	_, err = io.Copy(writerFunc(func(p []byte) {

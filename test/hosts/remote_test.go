@@ -72,30 +72,33 @@ docker inspect -f '{{.Config.Env}}' $1; for file in /code.txt /run/secrets/key; 
 }
 
 // TestDeployOverSSH takes a bare host to a served application from a machine that is no
-// host, as a user other than root, and then deploys a change of one line.
+// host, as a user other than root, and then deploys a change of one line. A second host
+// follows the README, and then joins the first.
 func TestDeployOverSSH(t *testing.T) {
-	l := newProject(bootWith(t, 1, false))
+	l := newProject(bootWith(t, 2, false))
+	first := l.Hosts[:1]
 	const url = "--url=ssh://deploy@h1"
 	begin := time.Now()
-	l.exec(l.Hosts[0], "sh", "-ec", installHost+" --now")
+	followFirstHints(l, url)
 	installed := time.Since(begin)
 	l.expect(0, "2 of 2 layers", url, "up", "--build")
 	whole := l.sent.Swap(0)
 	t.Logf("installed after %s and served after %s, with %d logins and %d bytes sent", installed, time.Since(begin), l.logins.Load(), whole)
-	l.awaitInstances(l.Hosts, "hidden-hello", "hidden-key-1", "code-1")
+	l.awaitInstances(first, "hidden-hello", "hidden-key-1", "code-1")
 
 	l.write("code.txt", "code-2")
 	begin = time.Now()
 	l.expect(0, "1 of 2 layers", url, "up", "--build")
 	t.Logf("a change of one line took %s, with %d bytes sent", time.Since(begin), l.sent.Load())
-	l.awaitInstances(l.Hosts, "code-2")
+	l.awaitInstances(first, "code-2")
+	checkOutputOverSSH(l, url)
 	l.expect(0, "", url, "cp", "web:/code.txt", "copied.txt")
 	if text, err := os.ReadFile(filepath.Join(l.project, "copied.txt")); err != nil || string(text) != "code-2" {
 		t.Errorf("cp copied %q: %v", text, err)
 	}
 	l.expect(0, "web: changed", url, "revisions", "diff", "2", "1")
 
-	l.expect(0, "revision 2 is up to date", url, "deploy", "-f", "docker-compose.prod.yml", "--build", "--dry-run")
+	l.expect(0, "revision 2 is up to date", url, "deploy", "--build", "--dry-run")
 	l.write(".env", "GREETING=hidden-goodbye\n")
 	l.write("key.txt", "hidden-key-2")
 	out := l.expect(0, "replace 1", url, "deploy", "-f", "docker-compose.prod.yml", "--build", "--dry-run")
@@ -107,6 +110,10 @@ func TestDeployOverSSH(t *testing.T) {
 	l.expect(3, "SUPERVISORD_SOCKET_GROUP", "--url=ssh://guest@h1", "status")
 	l.write("staging.yml", strings.Replace(fmt.Sprintf(remoteFile, l.repository), "prod", "staging", 1))
 	l.expect(4, "runs a file with x-context: prod", url, "up", "-f", "staging.yml")
+
+	followReadme(l, l.Hosts[1])
+	joinAfterStart(l, l.Hosts[1])
+	l.awaitInstances(l.Hosts, "code-2")
 }
 
 // TestRemoteCluster deploys to a cluster through a context, over connections that break,

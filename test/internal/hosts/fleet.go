@@ -153,6 +153,8 @@ var capabilities = strings.Fields(`chown dac_override dac_read_search fowner fse
 func setup() (flags, command []string, err error) {
 	flags = []string{
 		"--tmpfs", "/run", "--tmpfs", "/tmp", "-e", "container=docker",
+		// The containerd image store cannot mount overlays from a container's own file system.
+		"-v", "/var/lib/containerd",
 		"--security-opt", "seccomp=unconfined", "--security-opt", "apparmor=unconfined", "--cgroupns=host",
 	}
 	own, err := boundingSet()
