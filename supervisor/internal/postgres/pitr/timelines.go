@@ -139,7 +139,10 @@ func (t *tender) holdSlots(ctx context.Context, c state.Cluster, p *server) erro
 	}
 	var open []state.Chain
 	var limit int64
-	if settings := c.Spec.ContinuousOf(t.service); settings != nil {
+	// Without a limit in the server, a slot would fill the disk while the daemon is down.
+	a, _ := c.Archives.Get(t.service)
+	bounded := !f.Unlimited || a.Server.LimitsSlots && !f.Slots.Foreign()
+	if settings := c.Spec.ContinuousOf(t.service); settings != nil && bounded {
 		open, limit = openChains(c, t.service), bufferLimit(settings.Buffer, f.free, f.retained(), f.SegmentSize)
 	}
 	for _, s := range f.Slots {
@@ -151,8 +154,8 @@ func (t *tender) holdSlots(ctx context.Context, c state.Cluster, p *server) erro
 	for _, h := range open {
 		err = errors.Join(err, p.holdSlot(ctx, slotName(h.ID), h.Head().End))
 	}
-	// The limit protects the disk while the daemon is down. Only the primary's host records that it is ours.
-	if a, _ := c.Archives.Get(t.service); len(open) > 0 && a.Server.LimitsSlots {
+	// Only the primary's host records that the limit is ours.
+	if len(open) > 0 && a.Server.LimitsSlots {
 		err = errors.Join(err, t.limitSlots(ctx, p, f, limit, &a.Server))
 	}
 	return err
