@@ -23,7 +23,9 @@ var (
 	// namingKey matches the keys whose values name a file, a host or a part of the project.
 	namingKey = regexp.MustCompile(`^(include\b.*|(secrets|configs)\..*\.file|services\..*\.(env_file|extends|depends_on|` +
 		`links|networks|volumes|volumes_from|secrets|configs|hosts|basic_auth)(\[\d+\])?(\.(path|file|service|source))?)$`)
-	plainName = regexp.MustCompile(`^[\w.*/~-]+$`)
+	// unreadableFile matches the problem with an override file, whose path is on the command line.
+	unreadableFile = regexp.MustCompile(`^"[^"]*": (the file does not exist|permission to read|it is not a regular file)`)
+	plainName      = regexp.MustCompile(`^[\w.*/~-]+$`)
 )
 
 // shortValue is the length of the longest value that an error may quote under any key.
@@ -36,7 +38,7 @@ const hidden = `"…"`
 // conceal returns a problem without the values that it quotes. v is the value at p, and
 // may be nil.
 func conceal(p place, v *value, problem string) string {
-	if !strings.Contains(problem, `"`) {
+	if !strings.Contains(problem, `"`) || len(p) == 0 && unreadableFile.MatchString(problem) {
 		return problem
 	}
 	literal := v == nil || !v.interpolated()
