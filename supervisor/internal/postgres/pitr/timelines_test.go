@@ -33,7 +33,7 @@ func (s *site) replacePrimary(p *process) {
 }
 
 func TestRestoreAcrossTimelines(t *testing.T) {
-	s := newSite(t, "wal_keep_size = 100MB")
+	s := newSite(t, "wal_keep_size = 100MB", "max_slot_wal_keep_size = 1GB")
 	s.cluster.Spec.Services["db"].Backup.Continuous.Buffer = 1 << 30
 	insert := func(n string) time.Time { s.primary.sql("INSERT INTO t VALUES (" + n + ")"); return time.Now() }
 	s.primary.sql("CREATE TABLE t (n int)")
@@ -81,4 +81,12 @@ func TestRestoreAcrossTimelines(t *testing.T) {
 	must(t, s.Propose(t.Context(), state.ExpireBases{Service: "db", Chain: testChain, Bases: old}))
 	must(t, removeFrom(t.Context(), sink.NewDir(s.target), placeOf(s.cluster.ID, "db"), s.chain(), old))
 	s.restores(time.Time{}, s.byLocation(), rows, "1 2 3 4 5 6")
+}
+
+func TestStandbyWithoutALimitHoldsNoSlot(t *testing.T) {
+	s := newSite(t)
+	s.cluster.Spec.Services["db"].Backup.Continuous.Buffer = 1 << 30
+	if slots := s.standby().facts().Slots; len(slots) > 0 {
+		t.Errorf("the standby has the slots %+v", slots)
+	}
 }
