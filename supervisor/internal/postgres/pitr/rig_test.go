@@ -6,12 +6,10 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -21,6 +19,7 @@ import (
 	"github.com/supervisord/supervisord/backup/dump"
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
 	"github.com/supervisord/supervisord/backup/sink"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -33,10 +32,7 @@ type process struct {
 }
 
 func newProcess(t *testing.T, tools *dbtest.DB) *process {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	port := strconv.Itoa(l.Addr().(*net.TCPAddr).Port)
-	must(t, l.Close())
+	_, port, _ := strings.Cut(testenv.FreeAddress(t), ":")
 	p := &process{t: t, tools: tools, dir: filepath.Join(tools.Dir, port), port: port}
 	tools.Run("mkdir", "-m", "700", p.dir)
 	return p
