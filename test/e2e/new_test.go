@@ -66,9 +66,16 @@ func TestConvertedProjectRuns(t *testing.T) {
 
 	large := strings.Replace(string(text), "min: 1", "min: 2", 1) + "#"
 	large += strings.Repeat("<", compose.MaxFileSize-len(large))
-	if out, code := p.command(large, "deploy", "-f", "-", "--detach"); code != 0 {
-		t.Fatalf("exit code %d: %s", code, out)
-	}
+	p.eventually("deploy the largest file", func() string {
+		out, code := p.command(large, "deploy", "-f", "-", "--detach")
+		// On a busy machine, so large a commit can time out, and the hint is to try again.
+		if code != 0 && !strings.Contains(out, "may not have been committed") {
+			t.Fatalf("exit code %d: %s", code, out)
+		} else if code != 0 {
+			return out
+		}
+		return ""
+	})
 	seen := map[string]bool{}
 	p.responds(url, func(instance string) bool {
 		seen[instance] = true

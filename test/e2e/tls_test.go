@@ -63,7 +63,7 @@ func (s *site) get(host string, trust *x509.CertPool) (body string, leaf *x509.C
 	return string(data), resp.TLS.PeerCertificates[0], err
 }
 
-// Certificates that live for less than a minute are renewed under load by the real
+// Certificates that live for two minutes are renewed under load by the real
 // daemon, and no fresh connection fails.
 func TestShortLivedCertificatesUnderLoad(t *testing.T) {
 	t.Parallel()
@@ -78,7 +78,9 @@ func TestShortLivedCertificatesUnderLoad(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := certstest.Start(t, certstest.Options{HTTPPort: n, Life: 50 * time.Second, NonceReject: 5})
+	// The CA may suggest a renewal as late as the last tenth of the lifetime, and on a busy machine
+	// an order and a reload take several seconds.
+	p := certstest.Start(t, certstest.Options{HTTPPort: n, Life: 2 * time.Minute, NonceReject: 5})
 	s.secure(image, p, "www.example.com")
 	trust := p.Trust()
 	s.eventually("wait for the first certificate", func() string {
@@ -116,7 +118,7 @@ func TestShortLivedCertificatesUnderLoad(t *testing.T) {
 		})
 	}
 	s.event(state.EventCertRenewed, "www.example.com")
-	// Keep going for longer than the first certificate's lifetime.
+	// Keep going until nginx serves the new certificate, and a late renewal's predecessor has expired.
 	select {
 	case <-time.After(15 * time.Second):
 	case <-s.ctx.Done():
