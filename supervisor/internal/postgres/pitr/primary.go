@@ -176,7 +176,7 @@ func (t *tender) retire(ctx context.Context, c state.Cluster, p *server, f facts
 		}
 	}
 	for _, s := range f.Slots {
-		if ours(s) && !slices.ContainsFunc(open, func(h state.Chain) bool { return slotName(h.ID) == s.Name }) {
+		if ours(s) && !needs(open, s) {
 			err = errors.Join(err, p.DropSlot(ctx, s.Name))
 		}
 	}

@@ -78,6 +78,11 @@ func (p *server) facts(ctx context.Context) (facts, error) {
 // ours reports whether a slot belongs to a chain.
 func ours(s admin.Slot) bool { return strings.HasPrefix(s.Name, roleName+"_") }
 
+// needs reports whether a slot belongs to one of the chains.
+func needs(chains []state.Chain, s admin.Slot) bool {
+	return slices.ContainsFunc(chains, func(h state.Chain) bool { return slotName(h.ID) == s.Name })
+}
+
 // unsupported returns the reason why the server cannot be archived, or "".
 func (f facts) unsupported() string {
 	names := strings.FieldsFunc(strings.ToLower(f.Synchronous), func(r rune) bool { return strings.ContainsRune(` ,()"`, r) })

@@ -146,8 +146,7 @@ func (t *tender) holdSlots(ctx context.Context, c state.Cluster, p *server) erro
 		open, limit = openChains(c, t.service), bufferLimit(settings.Buffer, f.free, f.retained(), f.SegmentSize)
 	}
 	for _, s := range f.Slots {
-		needed := slices.ContainsFunc(open, func(h state.Chain) bool { return slotName(h.ID) == s.Name })
-		if ours(s) && (!needed || s.Lost || s.Retained > limit) {
+		if ours(s) && (!needs(open, s) || s.Lost || s.Retained > limit) {
 			err = errors.Join(err, p.DropSlot(ctx, s.Name))
 		}
 	}
