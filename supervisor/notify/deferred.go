@@ -50,7 +50,7 @@ func (st *standing) takeDeferred(now time.Time) (deferral, bool) {
 	return d, true
 }
 
-// resend sends a deferred email to those of its recipients that the receiver still has.
+// resend sends a deferred email to its remaining recipients, unless they were removed from the receiver.
 func (s *Sender) resend(ctx context.Context, name string, r state.Receiver, d deferral) {
 	defer s.update(name, func(st *standing) { st.busy = false })
 	r.To = slices.DeleteFunc(slices.Clone(d.to), func(to string) bool { return !slices.Contains(r.To, to) })
