@@ -2,8 +2,10 @@ package compose
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -14,56 +16,15 @@ import (
 // a value without changing anything else.
 var ErrCannotEdit = errors.New("cannot be replaced")
 
-// SetImage replaces or adds the image of a service in the text of a compose
-// file, preserving comments and formatting. The error is an *Error or
-// ErrCannotEdit.
-func SetImage(file string, data []byte, service, image string) ([]byte, error) {
-	at := place{"services", service}
-	if !imagePattern.MatchString(image) {
-		return nil, fmt.Errorf("%w: %q is not the name of an image such as acme/backend:1.4", ErrCannotEdit, image)
-	}
-	root, problem := decode(file, data)
-	if problem != nil {
-		return nil, problem
-	}
-	node := root
-	for _, key := range at {
-		if node = field(node, key); node == nil {
-			return nil, fmt.Errorf("%w: %s has no %s", ErrCannotEdit, file, at)
-		}
-	}
-	of := node
-	if node = field(of, "image"); node == nil {
-		return addImage(file, data, of, image)
-	}
-	at = at.child("image")
-	begin := offset(data, node.Line, node.Column)
-	written := node.Value
-	switch node.Style &^ yaml.TaggedStyle {
-	case yaml.DoubleQuotedStyle:
-		written = `"` + written + `"`
-	case yaml.SingleQuotedStyle:
-		written = "'" + written + "'"
-	}
-	if node.Kind != yaml.ScalarNode || node.Anchor != "" || !bytes.HasPrefix(data[begin:], []byte(written)) {
-		return nil, fmt.Errorf("%w: %s:%d:%d: %s: the image must be a plain value on one line", ErrCannotEdit, file, node.Line, node.Column, at)
-	}
-	return append(append(append([]byte{}, data[:begin]...), image...), data[begin+len(written):]...), nil
-}
-
-// addImage inserts an image key before the first key of a service that has none
-// because it is built under docker compose's default name.
-func addImage(file string, data []byte, service *yaml.Node, image string) ([]byte, error) {
-	if service.Kind != yaml.MappingNode || len(service.Content) == 0 {
-		return nil, fmt.Errorf("%w: %s:%d:%d: expected a service with its own keys", ErrCannotEdit, file, service.Line, service.Column)
-	}
-	first := service.Content[0]
-	begin := offset(data, first.Line, first.Column)
-	separator := "\n" + strings.Repeat(" ", first.Column-1)
-	if service.Style&yaml.FlowStyle != 0 {
+// insertEntry inserts an entry before the first key of a mapping.
+func insertEntry(data []byte, mapping *yaml.Node, entry string) []byte {
+	first := mapping.Content[0]
+	separator := cmp.Or(string(lineEnd.Find(data)), "\n") + strings.Repeat(" ", first.Column-1)
+	if mapping.Style&yaml.FlowStyle != 0 {
 		separator = ", "
 	}
-	return slices.Concat(data[:begin], []byte("image: "+image+separator), data[begin:]), nil
+	begin := offset(data, first.Line, first.Column)
+	return slices.Concat(data[:begin], []byte(entry+separator), data[begin:])
 }
 
 // AddKeys inserts lines before the first key of a service.
@@ -141,16 +102,27 @@ func field(node *yaml.Node, key string) *yaml.Node {
 	return nil
 }
 
+var (
+	lineEnd = regexp.MustCompile(`\r\n?|\n`)
+	// lineBreak matches everything that the YAML parser counts as the end of a line.
+	lineBreak = regexp.MustCompile(`\r\n?|[\n\x{85}\x{2028}\x{2029}]`)
+)
+
+// lineCount returns the number of the last line of a YAML file.
+func lineCount(data []byte) int {
+	return bytes.Count(data, []byte("\n")) + bytes.Count(data, []byte("\r")) - bytes.Count(data, []byte("\r\n")) + 1
+}
+
 // offset converts a 1-based line and column to a byte offset. Columns count
 // characters.
 func offset(data []byte, line, column int) int {
-	at := 0
+	at := len(data) - len(bytes.TrimPrefix(data, []byte("\ufeff")))
 	for range line - 1 {
-		next := bytes.IndexByte(data[at:], '\n')
-		if next < 0 {
+		next := lineBreak.FindIndex(data[at:])
+		if next == nil {
 			return len(data)
 		}
-		at += next + 1
+		at += next[1]
 	}
 	for range column - 1 {
 		if at >= len(data) {

@@ -18,13 +18,28 @@ func TestSetImage(t *testing.T) {
 		{"single quotes, after other characters", "services: {wéb: {image: a}, web: {labels: {ä: ö}, image: 'acme/web:1'}}", "services: {wéb: {image: a}, web: {labels: {ä: ö}, image: acme/web:2}}"},
 		{"variable", "services:\n  web:\n    image: acme/web:${TAG}\n", "services:\n  web:\n    image: acme/web:2\n"},
 		{"of another service", "services:\n  db:\n    image: acme/web:1\n  web:\n    image: acme/web:1\n", "services:\n  db:\n    image: acme/web:1\n  web:\n    image: acme/web:2\n"},
-		{"folded", "services:\n  web:\n    image: >-\n      acme/web:1\n", ""},
-		{"an alias", "x-i: &i acme/web:1\nservices:\n  web:\n    image: *i\n", ""},
-		{"an anchor", "services:\n  web:\n    image: &i acme/web:1\n", ""},
+		{"folded", "services:\n  web:\n    image: >-\n      acme/web:1\n    init: true\n", "services:\n  web:\n    image: acme/web:2\n    init: true\n"},
+		{"an alias", "x-i: &i acme/web:1\nservices:\n  web:\n    image: *i\n", "x-i: &i acme/web:1\nservices:\n  web:\n    image: acme/web:2\n"},
+		{"an anchor", "services:\n  web:\n    image: &i acme/web:1\n", "services:\n  web:\n    image: acme/web:2\n"},
+		{"an anchor in use", "services:\n  web:\n    image: &i a:${TAG}\n  b: {image: *i}\n  c: {image: *i}\n",
+			"services:\n  web:\n    image: acme/web:2\n  b: {image: &i \"a:${TAG}\"}\n  c: {image: *i}\n"},
+		{"an anchor in use on the same line", "services: {web: {image: &i 'a', labels: {i: *i}}}", "services: {web: {image: acme/web:2, labels: {i: &i a}}}"},
+		{"unchanged", "services: {web: {image: &i acme/web:2}, b: {image: *i}}", "services: {web: {image: &i acme/web:2}, b: {image: *i}}"},
+		{"merged into others", "services:\n  web: &w\n    image: a\n  b: &b\n    <<: *w\n  c: *b\n  d: *w\n",
+			"services:\n  web: &w\n    image: acme/web:2\n  b: &b\n    image: a\n    <<: *w\n  c: *b\n  d: {<<: *w, image: a}\n"},
+		{"extended by others", "services:\n  web: {image: a}\n  b: {extends: web}\n  c: {extends: {service: b}}\n",
+			"services:\n  web: {image: acme/web:2}\n  b: {image: a, extends: web}\n  c: {extends: {service: b}}\n"},
+		{"CR", "services:\r  web:\r    image: a\r", "services:\r  web:\r    image: acme/web:2\r"},
+		{"CRLF", "services:\r\n  web:\r\n    build: .\r\n", "services:\r\n  web:\r\n    image: acme/web:2\r\n    build: .\r\n"},
+		{"a byte order mark", "\ufeffservices: {web: {image: a}}", "\ufeffservices: {web: {image: acme/web:2}}"},
+		{"a line separator", "x-a: \"a\u2028 b\"\nservices:\n  web:\n    image: a\n", "x-a: \"a\u2028 b\"\nservices:\n  web:\n    image: acme/web:2\n"},
+		{"empty", "services:\n  web:\n    image:\n    build: .\n", "services:\n  web:\n    image: acme/web:2\n    build: .\n"},
+		{"a list", "services: {web: {image: [a]}}", ""},
+		{"an alias of itself", "services: &s {web: {image: a}, b: *s}", "services: &s {web: {image: acme/web:2}, b: *s}"},
 		{"built, without a name", "services:\n  web:\n    build: . # here\n", "services:\n  web:\n    image: acme/web:2\n    build: . # here\n"},
 		{"built, on one line", "services:\n  web: {build: .}\n", "services:\n  web: {image: acme/web:2, build: .}\n"},
 		{"merged from an anchor", "x-b: &b {image: a}\nservices:\n  web:\n    <<: *b\n", "x-b: &b {image: a}\nservices:\n  web:\n    image: acme/web:2\n    <<: *b\n"},
-		{"all of it an alias", "x-b: &b {image: a}\nservices:\n  web: *b\n", ""},
+		{"all of it an alias", "x-b: &b {image: a}\nservices:\n  web: *b\n", "x-b: &b {image: a}\nservices:\n  web: {<<: *b, image: acme/web:2}\n"},
 		{"no such service", "services:\n  db: {image: a}\n", ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -45,6 +60,20 @@ func TestSetImage(t *testing.T) {
 	}
 	if _, err := compose.SetImage("f.yml", []byte("services: ["), "web", "a"); err == nil || !strings.Contains(err.Error(), "f.yml:1") {
 		t.Errorf("what is no YAML: %v", err)
+	}
+}
+
+func TestImageThatLooksLikeANumberIsQuoted(t *testing.T) {
+	got, err := compose.SetImage("f.yml", []byte("services: {web: {image: a}}"), "web", "1e5")
+	if want := `services: {web: {image: "1e5"}}`; err != nil || string(got) != want {
+		t.Errorf("got %s, %v; want %s", got, err, want)
+	}
+}
+
+func TestErrorsCountLinesThatEndWithCR(t *testing.T) {
+	_, err := compose.Parse(t.Context(), "/f.yml", []byte("services:\r  web:\r    image: a\r    imge: b\r"), compose.Options{})
+	if err == nil || !strings.Contains(err.Error(), "f.yml:4:5") {
+		t.Errorf("got %v, want an error on line 4", err)
 	}
 }
 

@@ -55,12 +55,5 @@ func addValue(file string, data []byte, mapping *yaml.Node, keys []string, value
 	if mapping.Kind != yaml.MappingNode || len(mapping.Content) == 0 || len(keys) > 1 && field(mapping, "<<") != nil {
 		return nil, fmt.Errorf("%w: %s:%d:%d: expected a mapping with its own keys", ErrCannotEdit, file, mapping.Line, mapping.Column)
 	}
-	first := mapping.Content[0]
-	separator := "\n" + strings.Repeat(" ", first.Column-1)
-	if mapping.Style&yaml.FlowStyle != 0 {
-		separator = ", "
-	}
-	text := strings.Join(keys, ": {") + ": " + value + strings.Repeat("}", len(keys)-1)
-	begin := offset(data, first.Line, first.Column)
-	return slices.Concat(data[:begin], []byte(text+separator), data[begin:]), nil
+	return insertEntry(data, mapping, strings.Join(keys, ": {")+": "+value+strings.Repeat("}", len(keys)-1)), nil
 }

@@ -1,7 +1,6 @@
 package compose
 
 import (
-	"bytes"
 	"errors"
 	"io/fs"
 	"maps"
@@ -229,7 +228,7 @@ func (s *stack) read(p place, v *value, path, dir string, env variables) *layer 
 	}
 	lookup, from := s.lookup, s.from
 	defer func() { s.lookup, s.from = lookup, from }()
-	s.lookup, s.from = env.lookup, &origin{shown, bytes.Count(data, []byte("\n")) + 1}
+	s.lookup, s.from = env.lookup, &origin{shown, lineCount(data)}
 	tree := s.resolve(nil, node)
 	if s.used.exceeded {
 		return nil

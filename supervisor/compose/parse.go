@@ -1,7 +1,6 @@
 package compose
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -136,7 +135,7 @@ func newParser(file string, data []byte, g Gathering) (*parser, error) {
 		return nil, fmt.Errorf("parse %s: the directory %q is not absolute", file, g.Dir)
 	}
 	r := &report{
-		file: file, lines: bytes.Count(data, []byte("\n")) + 1, dir: filepath.Clean(g.Dir), usage: usage{gathering: true},
+		file: file, lines: lineCount(data), dir: filepath.Clean(g.Dir), usage: usage{gathering: true},
 		files: &files{fs: g.FS, seen: map[string]bool{}, cannotWrite: g.CannotWrite},
 	}
 	p := &parser{report: r, text: data, options: g, identify: g.Identify}

@@ -34,7 +34,7 @@ func decode(file string, data []byte) (*yaml.Node, *Error) {
 	var second yaml.Node
 	switch err := guard(func() error { return dec.Decode(&second) }); {
 	case err == nil:
-		return nil, &Error{File: file, Line: min(max(second.Line, 1), bytes.Count(data, []byte("\n"))+1), Col: max(second.Column, 1),
+		return nil, &Error{File: file, Line: min(max(second.Line, 1), lineCount(data)), Col: max(second.Column, 1),
 			Problem: "a second YAML document starts here", Want: "one document"}
 	case !errors.Is(err, io.EOF):
 		return nil, syntaxError(file, data, err)
@@ -89,7 +89,7 @@ func syntaxError(file string, data []byte, err error) *Error {
 	if parseProblem.MatchString(text) && lead != "" {
 		e.Line = grammarLine(lead)
 	}
-	e.Line = min(max(e.Line, 1), bytes.Count(data, []byte("\n"))+1)
+	e.Line = min(max(e.Line, 1), lineCount(data))
 	switch rest := clean(text[len(lead):]); {
 	case strings.Contains(rest, "unknown anchor"):
 		// The name may be a password that starts with "*".

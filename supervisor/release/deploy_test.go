@@ -144,12 +144,21 @@ func TestDeployPullsTagsAgain(t *testing.T) {
 	}
 }
 
-func TestServiceWhoseImageIsAnAliasKeepsIt(t *testing.T) {
+func TestServiceWhoseImageIsAnAliasSharesIt(t *testing.T) {
 	r, _ := deployer(t)
 	deploy(t, r, exchange.Deploy{Text: "x-image: &image shop:1\nservices:\n  web: {image: \"shop:1\"}\n  worker:\n    image: *image\n"})
 	got, said := deploy(t, r, exchange.Deploy{Images: map[string]string{"web": "shop:2"}})
-	if got["web"] != "shop:2" || got["worker"] != "shop:1" || !strings.Contains(said, "worker shares the image of web but keeps shop:1") {
+	if got["web"] != "shop:2" || got["worker"] != "shop:2" || !strings.Contains(said, "worker shares the image of web and also gets shop:2") {
 		t.Errorf("images %v, warnings %q", got, said)
+	}
+}
+
+func TestOnlyLeavesServicesThatInheritTheImage(t *testing.T) {
+	r, _ := deployer(t)
+	deploy(t, r, exchange.Deploy{Text: "services:\n  web: &web {image: shop:1}\n  worker: {<<: *web}\n  cron: {extends: web}\n"})
+	got, _ := deploy(t, r, exchange.Deploy{Images: map[string]string{"web": "shop:2"}, Only: true})
+	if want := (map[string]string{"web": "shop:2", "worker": "shop:1", "cron": "shop:1"}); !cmp.Equal(want, got) {
+		t.Errorf("images %v, want %v", got, want)
 	}
 }
 
