@@ -71,6 +71,24 @@ func conceal(p place, v *value, problem string) string {
 	}
 }
 
+// hiddenVariable stands for the name of a variable that may be the rest of a password.
+const hiddenVariable = "$…"
+
+// shownVariable returns the name of a variable that text uses, if the author clearly meant
+// a variable: the name is in braces, or it is in capitals and does not continue a word.
+func shownVariable(text, name string) string {
+	before, _, _ := strings.Cut(text, "$"+name)
+	if strings.Contains(text, "${"+name+"}") || conventionalName.MatchString(name) && !endsInWord.MatchString(before) {
+		return name
+	}
+	return hiddenVariable
+}
+
+var (
+	conventionalName = regexp.MustCompile(`^[A-Z][A-Z_]*[0-9]?[A-Z_]*$`)
+	endsInWord       = regexp.MustCompile(`[^\s/:=@,"'-]$`)
+)
+
 // interpolated reports whether a scalar in or below v has the value of a variable.
 func (v *value) interpolated() bool {
 	for _, field := range v.fields {

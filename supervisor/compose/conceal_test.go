@@ -102,6 +102,22 @@ func TestMistypedSecretsAreNotQuoted(t *testing.T) {
 	}
 }
 
+func TestDollarSignRevealsNoPartOfAPassword(t *testing.T) {
+	for text, shown := range map[string]string{
+		"pa$Mk7q": `write "$$"`, "$Mk7q": `write "$$"`, "PA$MK7Q": `write "$$"`, "$apr1$Mk7q$MK7Q": `write "$$"`, "a#$MK7Q": `write "$$"`,
+		"pa${word}": "variable word ", "$DB_PASSWORD": "variable DB_PASSWORD ", "postgres://app:$S3_KEY@db": "variable S3_KEY ",
+	} {
+		p, err := Parse(t.Context(), name, []byte("services: {web: {image: app, environment: {A: '"+text+"'}}}"), Options{Dir: "/srv/acme"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := fmt.Sprint(p.Warnings, rejected(t, "services: {web: {image: app, init: '"+text+"'}}"))
+		if strings.Contains(strings.ToUpper(got), strings.ToUpper(marker)) || !strings.Contains(got, shown) {
+			t.Errorf("%s: got %s, want %s", text, got, shown)
+		}
+	}
+}
+
 func TestPublicCopiesNoText(t *testing.T) {
 	e := &Error{File: name, Line: 2, Col: 3, Key: "services.web.labels.Mk7q.Mk7q", Problem: marker, Want: marker}
 	if got, want := e.Public(), name+":2:3: services.web.labels: invalid"; got != want {

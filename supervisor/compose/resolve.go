@@ -3,6 +3,7 @@ package compose
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -200,7 +201,7 @@ func (r *resolver) interpolate(p place, v *value) {
 			put(&used, name, s)
 		}
 		if !ok && uses[name] > 0 {
-			unset = append(unset, name)
+			unset = append(unset, shownVariable(v.raw, name))
 			delete(uses, name)
 		}
 		return s, ok
@@ -213,11 +214,15 @@ func (r *resolver) interpolate(p place, v *value) {
 	case err != nil:
 		r.at(p, v, `invalid use of "$"`, `${NAME}, or "$$" for a literal dollar sign`)
 	}
+	unset = slices.Compact(unset)
 	for _, name := range unset {
 		// The tree is still incomplete, so take the position from v.
 		file, line := v.pos().in(r.report)
-		r.warnings = append(r.warnings, Warning{file, line, v.col, p.String(),
-			"variable " + name + " is not set; an empty string is used"})
+		warning := "variable " + name + " is not set; an empty string is used"
+		if name == hiddenVariable {
+			warning = `"$" starts a variable that is not set, so an empty string is used (write "$$" for a literal "$")`
+		}
+		r.warnings = append(r.warnings, Warning{file, line, v.col, p.String(), warning})
 	}
 	v.text, v.unset = text, unset
 	r.substituted(p, v, used)
