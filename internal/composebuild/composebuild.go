@@ -13,6 +13,6 @@ func Options(b compose.Build) build.Options {
 		Context: b.Context, Dockerfile: b.Dockerfile, Inline: b.Inline, Tags: append([]string{b.Image}, b.Tags...),
 		Args: b.Args, Labels: b.Labels, Target: b.Target, Platform: b.Platform, Secrets: b.Secrets,
 		Network: b.Network, ExtraHosts: b.ExtraHosts, CacheFrom: b.CacheFrom, SharedMemory: b.SharedMemory,
-		NoCache: b.NoCache, Pull: b.Pull,
+		NoCache: b.NoCache, Pull: b.Pull, SecretValues: b.SecretValues,
 	}
 }

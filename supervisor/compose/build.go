@@ -24,8 +24,8 @@ type builder struct {
 	// dir is the base directory for relative paths.
 	dir    string
 	builds []Build
-	// builtWith is the set of secrets that builds use.
-	builtWith map[string]bool
+	// builtWith maps each secret that a build uses to its file, if it has one.
+	builtWith map[string]string
 	// name is the project name, and profiles is the set of active profiles.
 	name     string
 	profiles map[string]bool
@@ -400,7 +400,13 @@ func put[K comparable, V any](m *map[K]V, key K, val V) {
 func (b *builder) fileObjects() {
 	check := func(kind, key, file string) {
 		// A file that only a build uses stays with the client.
-		if file == "" || b.usage.gathering && b.usage.kinds[filepath.Clean(file)] == "" {
+		unmounted := b.usage.kinds[filepath.Clean(file)] == ""
+		if local := b.builtWith[key]; unmounted && kind == "secrets" && local != "" {
+			// The warning about "~" does not apply.
+			at := place{kind, key, "file"}.String()
+			file, b.warnings = local, slices.DeleteFunc(b.warnings, func(w Warning) bool { return w.Key == at })
+		}
+		if file == "" || b.usage.gathering && unmounted {
 			return
 		}
 		if err := b.files.exists(file); err != nil {

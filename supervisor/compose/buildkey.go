@@ -1,7 +1,9 @@
 package compose
 
 import (
+	"cmp"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -29,6 +31,9 @@ type Build struct {
 	Platform string
 	// Secrets maps the secret IDs used in the Dockerfile to file paths.
 	Secrets map[string]string
+	// SecretValues maps the IDs of secrets that come from variables to their values. It omits
+	// variables that are not set.
+	SecretValues map[string]string `json:"-"`
 	// Network is the network for RUN commands. ExtraHosts entries are
 	// "name:address".
 	Network       string
@@ -44,12 +49,15 @@ type Build struct {
 func (b *builder) readBuild(service, image string, v *value) Build {
 	out := Build{Service: service, Image: image, Context: ".", Dockerfile: "Dockerfile", Args: map[string]string{}}
 	if v.kind == scalarKind {
-		out.Context = v.text
+		out.Context = b.buildPath(v)
 	}
 	for _, key := range v.names {
 		if k := (buildKey{b, &out, key}); !k.text(v.get(key)) && !k.list(v.get(key)) {
 			out.Unknown = append(out.Unknown, key)
 		}
+	}
+	if platform := b.root.get("services").get(service).get("platform"); platform != nil && out.Platform == "" {
+		out.Platform = platform.text
 	}
 	slices.Sort(out.Unknown)
 	b.warnIgnoredBuildKeys(out, v)
@@ -58,6 +66,17 @@ func (b *builder) readBuild(service, image string, v *value) Build {
 	}
 	return out
 }
+
+// buildPath returns a path that only a build reads. Unlike in other paths, "~" and $HOME are
+// the home directory of the user who builds.
+func (b *builder) buildPath(v *value) string {
+	if !startsAtHome.MatchString(v.raw) {
+		return v.text
+	}
+	return cmp.Or(b.home, homeDir) + strings.TrimPrefix(strings.TrimPrefix(v.text, homeDir), "~")
+}
+
+var startsAtHome = regexp.MustCompile(`^(~|\$HOME|\$\{HOME\})(/|$)`)
 
 // isAddress reports whether a build context is a remote address rather than a
 // directory.
@@ -76,12 +95,14 @@ type buildKey struct {
 func (k buildKey) text(v *value) bool {
 	out, key := k.out, k.key
 	texts := map[string]*string{
-		"context": &out.Context, "dockerfile": &out.Dockerfile, "dockerfile_inline": &out.Inline, "target": &out.Target, "network": &out.Network,
+		"dockerfile": &out.Dockerfile, "dockerfile_inline": &out.Inline, "target": &out.Target, "network": &out.Network,
 	}
 	flags := map[string]*bool{"no_cache": &out.NoCache, "pull": &out.Pull}
 	switch {
 	case v.kind != scalarKind:
 		return false
+	case key == "context":
+		out.Context = k.buildPath(v)
 	case texts[key] != nil:
 		*texts[key] = v.text
 	case flags[key] != nil && (v.text == "true" || v.text == "false"):
@@ -147,28 +168,29 @@ func buildHosts(v *value) (all []string) {
 	return all
 }
 
-// secrets resolves build secrets to files. It returns false if a secret has no
-// file.
+// secrets resolves build secrets to files and values. It returns false if a secret has
+// neither a file nor a variable.
 func (k buildKey) secrets(v *value) bool {
 	k.out.Secrets = map[string]string{}
 	for _, item := range v.items {
-		source := item.text
-		if named := item.get("source"); named != nil {
-			source = named.text
-		}
-		file := k.root.get("secrets").get(source).get("file")
-		if file == nil {
+		source := cmp.Or(item.get("source"), item)
+		id, secret := cmp.Or(item.get("target"), source).text, k.root.get("secrets").get(source.text)
+		var path string
+		switch file, variable := secret.get("file"), secret.get("environment"); {
+		case file != nil:
+			if path = k.buildPath(file); !filepath.IsAbs(path) {
+				path = filepath.Join(k.dir, path)
+			}
+			k.out.Secrets[id] = path
+		case variable == nil:
 			return false
+		default:
+			// The lookup is not recorded, so that the value stays with the client.
+			if text := cmp.Or(variable.given, k.env[variable.text]); text != "" {
+				put(&k.out.SecretValues, id, text)
+			}
 		}
-		id, path := source, file.text
-		if target := item.get("target"); target != nil {
-			id = target.text
-		}
-		if !filepath.IsAbs(path) {
-			path = filepath.Join(k.dir, path)
-		}
-		k.out.Secrets[id] = path
-		put(&k.builtWith, source, true)
+		put(&k.builtWith, source.text, path)
 	}
 	return true
 }

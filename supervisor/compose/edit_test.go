@@ -109,3 +109,30 @@ secrets: {npm: {file: ./npm}, key: {file: /srv/key}}
 		t.Errorf("builds (-want +got):\n%s", diff)
 	}
 }
+
+func TestBuildUsesTheClientsHomeAndVariables(t *testing.T) {
+	const text = `services:
+  web:
+    platform: linux/arm64
+    build: {context: ~/src, secrets: [npm, key, {source: token, target: id}, unset]}
+secrets: {npm: {file: ~/.npmrc}, key: {file: "${HOME}/key"}, token: {environment: TOKEN}, unset: {environment: UNSET}}
+`
+	opts := compose.Options{
+		Environ: []string{"HOME=/home/ann", "TOKEN=secret"}, Dir: t.TempDir(), FS: fstest.MapFS{"home/ann/.npmrc": {}, "home/ann/key": {}},
+	}
+	p, err := compose.Parse(t.Context(), "f.yml", []byte("name: app\n"+text), opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := []compose.Build{{
+		Service: "web", Image: "app-web", Context: "/home/ann/src", Dockerfile: "Dockerfile", Args: map[string]string{}, Platform: "linux/arm64",
+		Secrets: map[string]string{"npm": "/home/ann/.npmrc", "key": "/home/ann/key"}, SecretValues: map[string]string{"id": "secret"},
+	}}
+	if diff := cmp.Diff(want, p.Builds); diff != "" || len(p.Warnings) > 0 {
+		t.Errorf("warnings %v, builds (-want +got):\n%s", p.Warnings, diff)
+	}
+	c, err := compose.Collect(t.Context(), "f.yml", []byte(text), opts)
+	if err != nil || len(c.Bundle.Environment)+len(c.Bundle.Files) > 0 {
+		t.Errorf("the cluster gets %+v, %v; want no secret of the build", c.Bundle, err)
+	}
+}

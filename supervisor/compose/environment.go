@@ -34,6 +34,7 @@ func (v variables) lookup(name string) (string, bool) {
 func (r *report) readDotEnv(f *files, opts Gathering) variables {
 	process, defaults := variablesOf(opts.Environ), variablesOf(opts.Defaults)
 	env := maps.Clone(defaults)
+	r.home = process["HOME"]
 	// The daemon's working directory is unrelated to the file's location.
 	process["PWD"], process["HOME"] = opts.Dir, homeDir
 	name := filepath.Join(opts.Dir, ".env")

@@ -71,6 +71,8 @@ type report struct {
 	dir   string
 	files *files
 	usage usage
+	// home is the home directory in the process environment. It may be empty.
+	home string
 }
 
 // at reports a problem with the value v.

@@ -37,8 +37,10 @@ type Options struct {
 	Target string
 	// Platform defaults to the engine's platform.
 	Platform string
-	// Secrets maps the IDs used in RUN --mount=type=secret to file paths.
-	Secrets map[string]string
+	// Secrets maps the IDs used in RUN --mount=type=secret to file paths, and
+	// SecretValues maps further IDs to values.
+	Secrets      map[string]string
+	SecretValues map[string]string
 	// Network is the network for RUN commands. ExtraHosts entries are
 	// "name:address".
 	Network    string
@@ -66,7 +68,7 @@ func Image(ctx context.Context, host string, o Options) (id string, err error) {
 		return "", err
 	}
 	defer func() { err = errors.Join(err, source.Close()) }()
-	s, err := open(ctx, api, o.Secrets)
+	s, err := open(ctx, api, o.Secrets, o.SecretValues)
 	if err != nil {
 		return "", fmt.Errorf("build %s: %w", o.Context, err)
 	}
@@ -126,39 +128,54 @@ func (o Options) source(request *buildtypes.ImageBuildOptions) (io.ReadCloser, e
 	if filepath.IsAbs(o.Dockerfile) {
 		recipe = o.Dockerfile
 	}
-	inside, err := filepath.Rel(o.Context, recipe)
-	if err != nil {
-		return nil, fmt.Errorf("build %s: %w", o.Context, err)
-	}
 	excluded, err := ignored(o.Context, recipe)
 	if err != nil {
 		return nil, err
 	}
-	text := []byte(o.Inline)
-	if o.Inline == "" && !filepath.IsLocal(inside) {
-		if text, err = os.ReadFile(recipe); err != nil {
-			return nil, fmt.Errorf("build %s: %w", o.Context, err)
-		}
-	}
-	if len(text) == 0 {
-		request.Dockerfile = filepath.ToSlash(inside)
-		excluded = append(excluded, "!"+request.Dockerfile)
-	}
-	// Like docker build, follow a link to the context, and give all files to root.
+	// Like docker build, follow links to the context and to the Dockerfile.
 	dir, err := filepath.EvalSymlinks(o.Context)
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", o.Context, err)
 	}
+	text := []byte(o.Inline)
+	if o.Inline == "" {
+		if request.Dockerfile, text, err = locate(dir, recipe); err != nil {
+			return nil, fmt.Errorf("build %s: %w", o.Context, err)
+		}
+	}
+	if text == nil {
+		excluded = append(excluded, "!"+request.Dockerfile)
+	}
+	// All files belong to root, as with docker build.
 	all, err := archive.TarWithOptions(dir, &archive.TarOptions{ExcludePatterns: excluded, ChownOpts: &archive.ChownOpts{}})
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", o.Context, err)
 	}
-	if len(text) == 0 {
+	if text == nil {
 		return all, nil
 	}
 	// The Dockerfile is outside the context.
 	request.Dockerfile = inlineName
 	return withFile(all, inlineName, text), nil
+}
+
+// locate returns the path of a Dockerfile within the context, or else its text.
+func locate(dir, recipe string) (inside string, text []byte, err error) {
+	target, err := filepath.EvalSymlinks(recipe)
+	if errors.Is(err, fs.ErrNotExist) && filepath.Base(recipe) == "Dockerfile" {
+		// BuildKit also accepts the default name in lowercase.
+		if lowercase, failed := filepath.EvalSymlinks(filepath.Join(filepath.Dir(recipe), "dockerfile")); failed == nil {
+			target, err = lowercase, nil
+		}
+	}
+	if err != nil {
+		return "", nil, err
+	}
+	if inside, err := filepath.Rel(dir, target); err == nil && filepath.IsLocal(inside) {
+		return filepath.ToSlash(inside), nil, nil
+	}
+	text, err = os.ReadFile(target)
+	return "", text, err
 }
 
 // IsRemote reports whether a build context is a repository or archive that

@@ -86,6 +86,20 @@ func TestBuildSupportsBuildKitFeatures(t *testing.T) {
 		t.Errorf("it said:\n%s", all)
 	}
 
+	// A secret can come from a variable.
+	fromVariable := o
+	fromVariable.Tags = nil
+	fromVariable.Secrets, fromVariable.SecretValues, fromVariable.NoCache = nil, map[string]string{"token": "value"}, true
+	if id, err = build.Image(t.Context(), "", fromVariable); err != nil {
+		t.Fatal(err)
+	}
+	if got := contents(t, e, id)["token"].text; got != "value" {
+		t.Errorf("the secret from a variable is %q", got)
+	}
+	if _, err := e.Docker.ImageRemove(t.Context(), id, image.RemoveOptions{}); err != nil {
+		t.Error(err)
+	}
+
 	// The error names an unreadable secret.
 	o.Secrets["token"] = filepath.Join(dir, "nowhere")
 	o.NoCache = true
@@ -95,6 +109,32 @@ func TestBuildSupportsBuildKitFeatures(t *testing.T) {
 	o = build.Options{Context: o.Context, Inline: "FROM scratch\nCOPY ignored /\n"}
 	if _, err := build.Image(t.Context(), "", o); err == nil || !strings.Contains(err.Error(), "ignored") {
 		t.Errorf("a file that is not sent: %v", err)
+	}
+}
+
+func TestBuildFollowsALinkToTheDockerfile(t *testing.T) {
+	e := kit.New(t)
+	for _, target := range []string{"ignored.Dockerfile", "../outside.Dockerfile"} {
+		dir := filepath.Join(t.TempDir(), "src")
+		err := errors.Join(os.Mkdir(dir, 0o755), os.Symlink(target, filepath.Join(dir, "link")))
+		for name, text := range map[string]string{
+			target: "FROM " + e.Image + "\nCOPY . /src/\n", "link.dockerignore": "*\n!wanted\n", "wanted": target, "ignored": "no",
+		} {
+			err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		id, err := build.Image(t.Context(), "", build.Options{Context: dir, Dockerfile: "link"})
+		if err != nil {
+			t.Fatalf("%s: %v", target, err)
+		}
+		if files := contents(t, e, id); files["src/wanted"].text != target || files["src/ignored"].text != "" {
+			t.Errorf("%s: wanted is %+v, and ignored is %+v", target, files["src/wanted"], files["src/ignored"])
+		}
+		if _, err := e.Docker.ImageRemove(t.Context(), id, image.RemoveOptions{}); err != nil {
+			t.Error(err)
+		}
 	}
 }
 

@@ -45,18 +45,19 @@ type dialer interface {
 
 // session serves Docker's calls during a build.
 type session struct {
-	id      string
-	secrets map[string]string
-	server  *http.Server
-	done    chan error
-	mu      sync.Mutex
+	id string
+	// secrets maps IDs to files, and values maps further IDs to their content.
+	secrets, values map[string]string
+	server          *http.Server
+	done            chan error
+	mu              sync.Mutex
 	// err holds the errors of calls that could not be served.
 	err error
 }
 
 // open starts a session with Docker.
-func open(ctx context.Context, api dialer, secrets map[string]string) (*session, error) {
-	s := &session{id: rand.Text(), secrets: secrets, done: make(chan error, 1)}
+func open(ctx context.Context, api dialer, secrets, values map[string]string) (*session, error) {
+	s := &session{id: rand.Text(), secrets: secrets, values: values, done: make(chan error, 1)}
 	conn, err := api.DialHijack(ctx, "/session", "h2c", map[string][]string{
 		"X-Docker-Expose-Session-Uuid":        {s.id},
 		"X-Docker-Expose-Session-Name":        {"supervisord"},
@@ -123,10 +124,13 @@ func (s *session) answer(r *http.Request) (answer []byte, code int, err error) {
 		}
 		return appendText(appendText(nil, 1, []byte(login.Username)), 2, []byte(login.Password)), codeOK, nil
 	case callSecret:
+		if value, ok := s.values[asked]; ok {
+			return appendText(nil, 1, []byte(value)), codeOK, nil
+		}
 		file, ok := s.secrets[asked]
 		if !ok {
 			// The Dockerfile determines whether the secret is required.
-			return nil, codeNotFound, fmt.Errorf("secret %s is not in build.secrets", asked)
+			return nil, codeNotFound, fmt.Errorf("secret %s is not in build.secrets, or its variable is not set", asked)
 		}
 		data, err := os.ReadFile(file)
 		if err != nil {
