@@ -3,6 +3,7 @@ package redact
 import (
 	"cmp"
 	"maps"
+	"net/netip"
 	"net/url"
 	"regexp"
 	"slices"
@@ -116,7 +117,7 @@ func (k *collector) secrets() Secrets {
 // add adds a secret, also in the forms that it has in URLs and quoted strings.
 func (k *collector) add(value string) {
 	value = strings.TrimSpace(value)
-	if len(value) < minSecret || ordinary.MatchString(value) || len(k.values) >= maxSecrets {
+	if len(value) < minSecret || ordinary.MatchString(value) || isAddress(value) || len(k.values) >= maxSecrets {
 		return
 	}
 	if strings.Contains(value, "\n") {
@@ -128,6 +129,15 @@ func (k *collector) add(value string) {
 	}
 	quoted := strconv.Quote(value)
 	k.values[value], k.values[url.QueryEscape(value)], k.values[quoted[1:len(quoted)-1]] = true, true, true
+}
+
+// isAddress reports whether a value is an IP address, with or without a port or a prefix length.
+// Secret configuration files contain the addresses that clients need from the API.
+func isAddress(value string) bool {
+	_, address := netip.ParseAddr(value)
+	_, withPort := netip.ParseAddrPort(value)
+	_, prefix := netip.ParsePrefix(value)
+	return address == nil || withPort == nil || prefix == nil
 }
 
 // variable adds a value if its name or its form indicates a secret. Otherwise, it adds
