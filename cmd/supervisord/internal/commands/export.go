@@ -61,7 +61,7 @@ configs all count as secret. Use --public for variables that are not.`,
 		if err := checkExportOptions(o); err != nil {
 			return cli.Usage(err)
 		}
-		project, err := compose.Load(cmd.Context(), args[0], compose.Options{Environ: e.Environ, Overrides: args[1:]})
+		project, err := loadProject(cmd.Context(), e.In, args[0], compose.Options{Environ: e.Environ, Overrides: args[1:]})
 		v, err := validationOf(args[0], project, err)
 		if err != nil {
 			return err

@@ -58,6 +58,9 @@ func TestCommandsAgreeAboutTimeoutsAndFiles(t *testing.T) {
 			t.Errorf("supervisord %s: --timeout must accept 0 and reject -1s", path)
 		}
 		readsFile := slices.Contains([]string{"up", "deploy", "plan", "validate", "export kubernetes"}, path)
+		if f := c.Flags().Lookup("file"); f != nil && c.Flags().Lookup("override") == nil {
+			t.Errorf("supervisord %s has no --override, so a repeated -f would drop a file", path)
+		}
 		if f := c.Flags().Lookup("file"); readsFile && (f == nil || f.Shorthand != "f") {
 			t.Errorf("supervisord %s has no -f", path)
 		}

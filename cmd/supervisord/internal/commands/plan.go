@@ -27,7 +27,7 @@ const planHelp = `plan simulates an edited compose file against the last 24 hour
 compares it with the active file. It reports the instance-hours that the edited
 x-autoscale settings and limits would have used, how much work would have waited
 more than half a second, and how often the service would have scaled. Nothing is
-changed.
+changed. Without -f, it uses ` + defaultFile + `.
 
 The results come from a model: new instances serve after their measured startup
 time, parked instances serve immediately, and excess work waits. plan also
@@ -69,7 +69,8 @@ func Plan(e cli.Env) *cobra.Command {
 		ValidArgsFunction: cli.Names(e, cli.Services),
 	}
 	f := &planFlags{Printer: cli.NewPrinter(e, c)}
-	c.Flags().StringVarP(&f.file, "file", "f", "", "the edited compose file (default: "+defaultFile+")")
+	c.Flags().StringVarP(&f.file, "file", "f", "", fileUsage)
+	overrides := overrideFlag(c)
 	c.Flags().DurationVar(&f.since, "since", 24*time.Hour, "how much recorded load to use, up to 24h")
 	c.Flags().StringVar(&f.requests, "requests", "", "CSV file of requests per second to use instead of recorded load")
 	c.Flags().Float64Var(&f.perInstance, "per-instance", 0, "with --requests, the requests per second that one instance handles at full CPU (default: measured)")
@@ -83,7 +84,7 @@ func Plan(e cli.Env) *cobra.Command {
 		if f.since < time.Minute || f.since > 24*time.Hour {
 			return cli.Usage(fmt.Errorf("--since %s: must be between 1m and 24h", f.since))
 		}
-		project, err := compose.Load(cmd.Context(), f.file, compose.Options{Environ: e.Environ})
+		project, err := loadProject(cmd.Context(), e.In, f.file, compose.Options{Environ: e.Environ, Overrides: *overrides})
 		if err != nil {
 			return cli.Invalid(err)
 		}

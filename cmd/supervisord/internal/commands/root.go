@@ -30,6 +30,7 @@ func (p Program) Run(ctx context.Context) int {
 		Out: console.Output(p.Stdout), Err: console.Output(p.Stderr), To: &cli.Connection{},
 	}
 	root := New(e)
+	cli.WarnRepeated(e.Err, root, p.Args)
 	root.SetArgs(p.Args)
 	cmd, err := root.ExecuteContextC(ctx)
 	if err != nil {
@@ -118,6 +119,7 @@ command line takes precedence.
 	root.SetHelpCommandGroupID("more")
 	root.SetCompletionCommandGroupID("more")
 	addCompletion(e, root)
+	mergeRepeatedFiles(root)
 	cli.NameVariables(root)
 	return root
 }

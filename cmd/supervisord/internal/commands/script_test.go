@@ -156,8 +156,13 @@ func variables(ts *testscript.TestScript) []string {
 	return vars
 }
 
+// execute runs supervisord. Its standard input is the file that the variable STDIN names, if any.
 func execute(ts *testscript.TestScript, ctx context.Context, out io.Writer, args []string) int {
-	return Program{Args: args, Environ: variables(ts), Stdin: strings.NewReader(""), Stdout: out, Stderr: ts.Stderr()}.Run(ctx)
+	var input string
+	if name := ts.Getenv("STDIN"); name != "" {
+		input = ts.ReadFile(name)
+	}
+	return Program{Args: args, Environ: variables(ts), Stdin: strings.NewReader(input), Stdout: out, Stderr: ts.Stderr()}.Run(ctx)
 }
 
 // cmdSupervisord runs supervisord, which must succeed or, with "!", fail.

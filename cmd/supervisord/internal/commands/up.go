@@ -1,9 +1,11 @@
 package commands
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -47,7 +49,7 @@ daemon first. Otherwise the daemon must already be running.`,
 			return f.withCluster(cmd.Context(), d.Text, func(client *api.Client) error { return f.up(cmd.Context(), client, d, spec) })
 		},
 	}
-	c.Flags().StringVarP(&f.file, "file", "f", defaultFile, "the compose file")
+	c.Flags().StringVarP(&f.file, "file", "f", defaultFile, fileUsage)
 	f.registerOverrides(c)
 	c.Flags().BoolVar(&f.build, "build", false, "build images before deploying")
 	c.Flags().BoolVar(&f.noCache, "no-cache", false, "with --build, build without the cache")
@@ -60,10 +62,15 @@ daemon first. Otherwise the daemon must already be running.`,
 // upRequest returns the deploy request and the spec as parsed here. The spec is nil if the
 // project may be valid only with the cluster's files and variables.
 func (f *deployFlags) upRequest(ctx context.Context) (d api.Deploy, spec *state.Spec, err error) {
-	if _, err := os.Stat(f.file); errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(f.file); f.file != "-" && errors.Is(err, fs.ErrNotExist) {
 		return d, nil, cli.Usage(fmt.Errorf("%s not found: specify a file with -f, or create one with supervisord new", f.file))
 	}
-	project, invalid := compose.Load(ctx, f.file, compose.Options{Environ: f.Environ, Overrides: f.overrides})
+	// The request reads standard input again.
+	var read bytes.Buffer
+	project, invalid := loadProject(ctx, io.TeeReader(f.In, &read), f.file, compose.Options{Environ: f.Environ, Overrides: f.overrides})
+	if f.file == "-" {
+		f.In = &read
+	}
 	d, err = f.request(ctx)
 	switch {
 	case invalid == nil:
