@@ -175,6 +175,15 @@ func (d *Dir) Open(_ context.Context, name string) (io.ReadCloser, error) {
 
 // Names implements backup.Target.
 func (d *Dir) Names(_ context.Context, dir string) ([]string, error) {
+	return d.list(dir, fs.FileMode.IsRegular)
+}
+
+// Dirs returns the base names of the directories directly in dir. The root is ".".
+func (d *Dir) Dirs(_ context.Context, dir string) ([]string, error) {
+	return d.list(dir, fs.FileMode.IsDir)
+}
+
+func (d *Dir) list(dir string, wanted func(fs.FileMode) bool) ([]string, error) {
 	at, err := d.at(dir)
 	if err != nil {
 		return nil, err
@@ -185,7 +194,7 @@ func (d *Dir) Names(_ context.Context, dir string) ([]string, error) {
 	}
 	var names []string
 	for _, e := range entries {
-		if e.Type().IsRegular() {
+		if wanted(e.Type()) {
 			names = append(names, e.Name())
 		}
 	}

@@ -270,21 +270,37 @@ func (s *S3) Names(ctx context.Context, dir string) ([]string, error) {
 
 // NamesWithPrefix returns the results of Names that begin with start.
 func (s *S3) NamesWithPrefix(ctx context.Context, dir, start string) ([]string, error) {
-	prefix := *s.key(dir) + "/"
-	var names []string
+	names, _, err := s.list(ctx, dir, start)
+	return names, err
+}
+
+// Dirs returns the base names of the directories directly in dir. The root is ".".
+func (s *S3) Dirs(ctx context.Context, dir string) ([]string, error) {
+	_, dirs, err := s.list(ctx, dir, "")
+	return dirs, err
+}
+
+// list returns the objects and the directories directly in dir whose names begin with start.
+func (s *S3) list(ctx context.Context, dir, start string) (names, dirs []string, err error) {
+	prefix := strings.TrimPrefix(*s.key(dir)+"/", "./")
 	pages := s3.NewListObjectsV2Paginator(s.client, &s3.ListObjectsV2Input{Bucket: &s.bucket, Prefix: aws.String(prefix + start), Delimiter: aws.String("/")})
 	for pages.HasMorePages() {
 		page, err := pages.NextPage(ctx)
 		if err != nil {
-			return nil, wrapNotExist(err)
+			return nil, nil, wrapNotExist(err)
 		}
 		for _, o := range page.Contents {
 			if name := strings.TrimPrefix(aws.ToString(o.Key), prefix); name != "" {
 				names = append(names, name)
 			}
 		}
+		for _, p := range page.CommonPrefixes {
+			if name := strings.TrimSuffix(strings.TrimPrefix(aws.ToString(p.Prefix), prefix), "/"); name != "" {
+				dirs = append(dirs, name)
+			}
+		}
 	}
-	return names, nil
+	return names, dirs, nil
 }
 
 // Remove implements backup.Target. It also aborts incomplete uploads with
