@@ -47,6 +47,8 @@ type Pass struct {
 	// own and no later pass runs.
 	Alone bool
 	run   func(*round)
+	// holds reports whether no later pass may run on the state that the pass has left. It may be nil.
+	holds func(state.Cluster) bool
 }
 
 // Passes returns the passes of a round, in order.
@@ -74,6 +76,11 @@ func judgingPasses() []Pass {
 		}, {
 			Name: "room", Reads: []Fact{FactEngines, FactHosts}, Writes: []Fact{FactRoom},
 			run: func(r *round) { r.free = RoomsOf(r.Cluster).without(r.NoEngine).under(r.Hosts) },
+		}, {
+			Name: "rebuild", Reads: []Fact{FactRoom}, Writes: []Fact{FactPending},
+			Commands: []state.Command{state.BeginTask{}, state.FinishTask{}, state.PauseRollout{}, state.FinishRebuild{}},
+			run:      (*round).rebuild,
+			holds:    func(c state.Cluster) bool { return c.Rebuild.Active() },
 		}, {
 			Name: "release backups", Writes: []Fact{FactPending},
 			Commands: []state.Command{state.BeginTask{}, state.PostponeRestoreTest{}, state.SkipReleaseBackup{}},

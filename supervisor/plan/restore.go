@@ -58,7 +58,7 @@ func RecoveredStorage(c state.Cluster, service, host string) []state.Mount {
 func LeftToDatabases(c state.Cluster, service, host string) (storage []state.Mount) {
 	for _, name := range c.Spec.StorageGroupOf(service) {
 		home, _ := c.Hosts.Get(c.HomeOf(c.Spec.Services[name]))
-		if name != service && home.IsLost() && len(c.RecoveryBackups(name, host)) > 0 {
+		if name != service && (c.AwaitsRebuild(name) || home.IsLost() && len(c.RecoveryBackups(name, host)) > 0) {
 			storage = append(storage, dedicatedStorage(c.Spec, name)...)
 		}
 	}

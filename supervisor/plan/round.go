@@ -131,7 +131,7 @@ func Round(v View) Result {
 		r.View, r.pass = v.only(p.Reads), p.Name
 		r.Cluster = c
 		p.run(r)
-		if p.Alone && len(r.Steps) > 0 {
+		if p.Alone && len(r.Steps) > 0 || p.holds != nil && p.holds(r.Cluster) {
 			break
 		}
 	}

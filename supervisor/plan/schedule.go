@@ -17,6 +17,14 @@ func (r *round) backups() {
 		// Hosts on older versions could not apply these commands.
 		return
 	}
+	r.endStrandedTasks()
+	for _, name := range r.Cluster.Spec.BackedUp() {
+		r.backup(subject{name, *r.Cluster.Spec.BackupOf(name)})
+	}
+}
+
+// endStrandedTasks fails the tasks that can no longer finish.
+func (r *round) endStrandedTasks() {
 	for t := range r.Cluster.Tasks.Values() {
 		if h, ok := r.Cluster.Hosts.Get(t.Host); !ok || h.IsLost() && !t.Swapping() {
 			r.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: "its host " + t.Host + " is lost"}, "host lost")
@@ -25,9 +33,6 @@ func (r *round) backups() {
 				r.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: why}, "its data cannot move to another host")
 			}
 		}
-	}
-	for _, name := range r.Cluster.Spec.BackedUp() {
-		r.backup(subject{name, *r.Cluster.Spec.BackupOf(name)})
 	}
 }
 

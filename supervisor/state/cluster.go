@@ -98,6 +98,8 @@ type Cluster struct {
 	Pruning Table[Pruning] `json:"pruning,omitzero"`
 	// Ledgers holds the backups that this state has started, by service. It requires format 9.
 	Ledgers Table[Ledger] `json:"ledgers,omitzero"`
+	// Rebuild is the rebuild in progress. It requires format 10.
+	Rebuild Rebuild `json:"rebuild,omitzero"`
 	// LastEvent is the sequence number of the newest event.
 	LastEvent uint64 `json:"last_event"`
 	// Alerts holds the raised alerts by ID. Silences is keyed by subject and

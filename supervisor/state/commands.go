@@ -120,6 +120,8 @@ var definitions = []definition{
 	define[PostponeRestoreTest]("postpone_restore_test", 6),
 	define[VacateService]("vacate_service", 3),
 	define[VacateStorage]("vacate_storage", 8),
+	define[BeginRebuild]("begin_rebuild", rebuildFormat),
+	define[FinishRebuild]("finish_rebuild", rebuildFormat),
 
 	define[ReportArchiveServer]("report_archive_server", archiveFormat),
 	define[BeginChain]("begin_chain", archiveFormat),

@@ -156,7 +156,8 @@ func (v coverage) sharedExposure() Exposure {
 // for each other do not wait.
 func (c Cluster) RecoversAfter(service string) []string {
 	return slices.DeleteFunc(c.coverageOf(service).owners(), func(owner string) bool {
-		return !c.isLost(c.HomeOf(c.Spec.Services[owner])) || !c.Recoverable(owner) || c.Spec.needsBackupOf(owner, service)
+		awaited := c.AwaitsRebuild(owner) || c.isLost(c.HomeOf(c.Spec.Services[owner])) && c.Recoverable(owner)
+		return !awaited || c.Spec.needsBackupOf(owner, service)
 	})
 }
 

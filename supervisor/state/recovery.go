@@ -103,7 +103,7 @@ const maxRecoveryBackups = 10
 // RecoveryBackups returns the backups that a recovery of a service tries on a
 // host, newest first. One of them may be the end of a continuous backup.
 func (c Cluster) RecoveryBackups(service, host string) []BackupRecord {
-	if s := c.Spec.Services[service]; s.Backup == nil || !s.Stateful && !(s.OneHost && s.Backup.SwapsStorage()) {
+	if !c.Spec.Services[service].restoresData() {
 		return nil
 	}
 	all := slices.DeleteFunc(slices.Collect(c.BackupsOf(service)), func(r BackupRecord) bool { return !r.ReadableOn(host) })

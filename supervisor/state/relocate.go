@@ -64,7 +64,7 @@ func (ch *change) beginRelocation(t Task) error {
 		return refuse("%s", returned)
 	case ch.standbyObstacle(t) != "":
 		return refuse("%s", ch.standbyObstacle(t))
-	case t.Kind == TaskRecover && !known && !t.Empty:
+	case t.Kind == TaskRecover && !known && !t.Empty && !(t.rebuilds() && ch.AwaitsRebuild(t.Service)):
 		return refuse("backup %s not found", t.Backup)
 	}
 	if grouped {
@@ -90,6 +90,9 @@ func (ch *change) beginRelocation(t Task) error {
 func (t Task) relocationEvent(k EventKind) Event {
 	e := t.event(k)
 	e.Empty = t.Empty
+	if t.rebuilds() {
+		e.Object = cmp.Or(t.Backup, t.From)
+	}
 	return e
 }
 

@@ -71,7 +71,7 @@ type RestoreOptions struct {
 	// Trust allows restoring a backup for which the cluster has no proof.
 	Trust bool `json:"trust,omitempty"`
 	// From is the location of a backup that is not recorded in the state, as
-	// TARGET/CLUSTER/SERVICE.
+	// TARGET/CLUSTER/SERVICE. For a recovery, it is the location of the rebuild.
 	From string `json:"from,omitempty"`
 	// SignedBy is the key that the manifest must be signed with.
 	SignedBy string `json:"signed_by,omitempty"`
@@ -139,6 +139,9 @@ type FinishTask struct {
 }
 
 func (cmd BeginTask) format() int {
+	if cmd.Kind == TaskRecover && cmd.From != "" {
+		return rebuildFormat
+	}
 	if cmd.Join || cmd.Policy != 0 {
 		return groupFormat
 	}
@@ -288,6 +291,7 @@ func (cmd FinishTask) apply(ch *change) error {
 	}
 	if t.Kind.Relocates() {
 		cmd.Error = ch.endRelocation(t, cmd)
+		ch.pauseRebuild(t, cmd.Error)
 	}
 	ch.TaskResults = ch.TaskResults.Put(eventKey(ch.index)+t.ID, TaskResult{Task: t, Ended: ch.now, Error: cmd.Error, Detail: cmd.Detail})
 	for ch.TaskResults.Len() > maxTaskResults {
