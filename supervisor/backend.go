@@ -34,6 +34,7 @@ func (s *Supervisor) backend() api.Backend {
 		ReleaseBackend:  releaseBackend{n.releases, s.pullOverview(), s.awaitsProject, s.options.Config},
 		AdoptionBackend: n.candidates,
 		TaskBackend:     n.orders(),
+		LocationBackend: n.orders(),
 		CertBackend:     certs.NewAdmin(n.certs),
 		TokenBackend:    s,
 		CacheBackend:    s.caches(),

@@ -344,6 +344,9 @@ func (r backupRunner) vacate(ctx context.Context, t state.Task, storage []state.
 
 // recover mirrors Runner.recover. No backup is damaged, so it never falls back to an older one.
 func (r backupRunner) recover(ctx context.Context, c state.Cluster, t state.Task) error {
+	if t.From != "" {
+		return r.rebuild(ctx, c, t)
+	}
 	b, err := r.readFor(ctx, c, t, c.Spec)
 	if err != nil {
 		return err

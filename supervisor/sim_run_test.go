@@ -132,6 +132,9 @@ func (w *world) run() {
 	defer ticking.Wait()
 	defer cancel()
 	w.await(time.Minute, func() bool { return w.state().Hosts.Len() == len(w.hosts) })
+	if w.scenario.rebuilt {
+		w.command(state.BeginRebuild{RebuildSource: state.RebuildSource{Location: "s3://backups/sim"}})
+	}
 	w.hosts[0].write(first)
 	w.await(time.Minute, func() bool { return w.state().Spec.Revision > 0 })
 	for _, st := range w.scenario.steps {
@@ -241,6 +244,9 @@ func (w *world) state() state.Cluster {
 
 // committed is called once for each accepted command, with the checker locked.
 func (w *world) committed(before, after state.Cluster, cmd state.Command) {
+	if after.Rebuild.Active() && after.Instances.Len() > 0 {
+		w.fail("rebuild-first", "an instance exists before %v are restored", after.Unrestored())
+	}
 	w.guard.Lock()
 	w.latest = after
 	w.reached[state.Kind(cmd)] = true

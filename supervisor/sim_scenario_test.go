@@ -18,6 +18,8 @@ type scenario struct {
 	// rate is the initial number of requests per second to each site.
 	rate  int
 	steps []step
+	// rebuilt makes the first revision restore the backups of a lost cluster.
+	rebuilt bool
 }
 
 // hostSize is the capacity of a host.

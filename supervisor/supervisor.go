@@ -232,7 +232,7 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 		Prober: prober{p}, Sampler: s.sampler, Access: responses.Read, Connections: sample.Connections, InFlight: sample.InFlight,
 		File: specsync.NewDiskFile(o.Config, o.StateDir), Others: s.engine,
 		Certs:     &certs.CertifierOptions{Keys: s.keys, NginxDir: o.Nginx.Dir, ListenTLS: o.Nginx.ListenTLS, Challenges: s.listeners.Challenge, Pages: s.publicPage()},
-		Tasks:     &tasks.Options{Containers: databaseContainers{s.engine}, Data: engine.NewData(s.engine, own.Image), Getenv: o.Getenv, Notes: filepath.Join(o.StateDir, "tasks"), Cache: filepath.Join(o.StateDir, "cache"), Machine: witness.Fingerprint()},
+		Tasks:     &tasks.Options{Containers: databaseContainers{s.engine}, Data: engine.NewData(s.engine, own.Image), Getenv: o.Getenv, Notes: filepath.Join(o.StateDir, "tasks"), Cache: filepath.Join(o.StateDir, "cache"), Machine: witness.Fingerprint(), HasProject: s.project.host.Follows},
 		Databases: &databases.Options{Containers: databaseContainers{s.engine}},
 		Runtime:   metricCommands{s.engine},
 		Journal:   s.history.Decisions,

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/backup/sink"
 	"github.com/supervisord/supervisord/supervisor/session"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -257,6 +258,9 @@ func (c *caller) admitBody(body any) error {
 	}
 	if d.Text != "" || d.Project != nil {
 		c.note("project", "true")
+	}
+	if d.Restore != nil {
+		c.note("restore_from", sink.Redact(d.Restore.Location))
 	}
 	if d.Confirm != nil && len(d.Confirm.Storage) > 0 {
 		c.note("change_storage", strings.Join(d.Confirm.Storage, ","))

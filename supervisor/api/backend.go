@@ -31,9 +31,10 @@ type Backend struct {
 	CacheBackend
 	HistoryBackend
 	NotifyBackend
-	// UploadBackend and PreviewBackend may be nil.
+	// UploadBackend, PreviewBackend and LocationBackend may be nil.
 	UploadBackend
 	PreviewBackend
+	LocationBackend
 }
 
 // HistoryBackend provides the history recorded by all hosts.

@@ -157,6 +157,9 @@ func (s *server) backupRoutes() []route {
 	return []route{
 		{pattern: "GET /v1/backups", needs: needsView, summary: "List backups",
 			query: []param{{"service", paramString, "List only this service's backups"}}, response: Backups{}, answer: s.backups},
+		{pattern: "GET /v1/backups/stored", needs: needsAdmin, summary: "List the backups in a target, including those of other clusters",
+			query:    []param{{"location", paramString, "A target, TARGET/CLUSTER or TARGET/CLUSTER/SERVICE"}},
+			response: exchange.StoredBackups{}, answer: s.storedBackups},
 		{pattern: "POST /v1/backups", needs: needsAdmin, summary: "Start a backup",
 			request: BackupNow{}, response: TaskAnswer{}, answer: s.backupNow},
 		{pattern: "POST /v1/backups/prune", needs: needsAdmin, summary: "Remove a service's expired backups without waiting",

@@ -28,6 +28,8 @@ type Deploy struct {
 	NoVersionCheck bool `json:"no_version_check,omitempty"`
 	// Confirm confirms a change of storage or project, which is rejected otherwise.
 	Confirm *state.Confirmation `json:"confirm,omitempty"`
+	// Restore rebuilds a lost cluster: the data of all services is restored before any of them starts.
+	Restore *state.RebuildSource `json:"restore,omitempty"`
 }
 
 // Deployment is the result of a deploy.

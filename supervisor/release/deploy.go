@@ -91,6 +91,9 @@ func (r *Releases) Deploy(ctx context.Context, d exchange.Deploy) (done exchange
 	if !r.Cluster.Connected() {
 		return done, &exchange.Error{Status: http.StatusServiceUnavailable, Message: "this host cannot reach the cluster; deploy from another host"}
 	}
+	if err := r.checkRebuild(ctx, c, d); err != nil {
+		return done, err
+	}
 	if paused(c) && d.Text == "" && len(d.Images) == 0 && d.Project == nil && !d.Pull && d.Canary == 0 {
 		return exchange.Deployment{Revision: c.Spec.Revision}, r.resume(ctx, c, d)
 	}
@@ -111,6 +114,7 @@ func (r *Releases) Deploy(ctx context.Context, d exchange.Deploy) (done exchange
 		done.Warnings = append(done.Warnings, r.Unapplied(ctx, spec)...)
 	}
 	done.Warnings = append(done.Warnings, r.discardedVolumes(ctx, spec)...)
+	done.Warnings = append(done.Warnings, rebuildWarnings(spec, d)...)
 	if spec.Same(c.Spec) && paused(c) && d.Canary == 0 && c.Supports(state.StageFormat) {
 		return done, r.resume(ctx, c, d)
 	}
@@ -141,6 +145,8 @@ func (r *Releases) Deploy(ctx context.Context, d exchange.Deploy) (done exchange
 func (r *Releases) start(ctx context.Context, c state.Cluster, spec state.Spec, d exchange.Deploy) (uint64, error) {
 	// A backup that fails before the commit changes nothing. But a backup must wait for a running
 	// migration, so the rollout then takes it, unless the storage is about to change.
+	// A rebuild has nothing to back up yet.
+	d.NoBackup = d.NoBackup || c.Rebuild.Active()
 	later := !d.NoBackup && plan.Migrating(c) && c.Supports(state.StageFormat) && d.Confirm == nil && d.Canary == 0
 	if !d.NoBackup && !later {
 		if err := r.BackUp(ctx, c, r.author(d)); err != nil {
@@ -150,7 +156,7 @@ func (r *Releases) start(ctx context.Context, c state.Cluster, spec state.Spec, 
 	if d.Canary > 0 {
 		return c.Spec.Revision, r.Cluster.Propose(ctx, state.StartCanary{Spec: spec, Base: c.Spec.Revision, Share: d.Canary, By: r.author(d)})
 	}
-	return r.commit(ctx, state.SetSpec{Spec: spec, Base: c.Spec.Revision, Host: r.Host, By: r.author(d), Confirm: d.Confirm, BackedUp: !later})
+	return r.commit(ctx, state.SetSpec{Spec: spec, Base: c.Spec.Revision, Host: r.Host, By: r.author(d), Confirm: d.Confirm, BackedUp: !later}, r.rebuild(d)...)
 }
 
 func (r *Releases) author(d exchange.Deploy) string { return cmp.Or(d.By, "a deploy on "+r.Host) }

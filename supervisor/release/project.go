@@ -64,8 +64,8 @@ func (r *Releases) resolveOnHost(ctx context.Context, c state.Cluster, text []by
 
 // commit activates a spec and returns the active revision. An operator who edits a file on a
 // host and deploys there races with the host's own commit of that edit, which is no conflict.
-func (r *Releases) commit(ctx context.Context, cmd state.SetSpec) (uint64, error) {
-	err := r.Cluster.Propose(ctx, cmd)
+func (r *Releases) commit(ctx context.Context, cmd state.SetSpec, before ...state.Command) (uint64, error) {
+	err := r.Cluster.Propose(ctx, append(before, cmd)...)
 	if err == nil {
 		return cmd.Base + 1, nil
 	}

@@ -37,6 +37,9 @@ func (k *Runner) recover(ctx context.Context, c state.Cluster, w *work, cmd *sta
 	if w.task.Empty {
 		return mover{k.hostTools}.startEmpty(ctx, w, cmd)
 	}
+	if w.task.From != "" {
+		return k.rebuild(ctx, c, w, cmd)
+	}
 	return k.kindOf(c, w.task).recover(ctx, c, w, cmd)
 }
 

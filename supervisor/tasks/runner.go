@@ -81,6 +81,9 @@ type Options struct {
 	// FetchImage ensures that this host has an image. Nil disables the checks that
 	// RecoveryFailures reports.
 	FetchImage func(ctx context.Context, image string) error
+	// HasProject reports whether this host has written the files of a revision, such as its keys.
+	// It may be nil.
+	HasProject func(revision uint64) bool
 	// Signer returns the signer for backup manifests.
 	Signer func(context.Context) (backup.Signer, error)
 	// Secret returns a secret that all hosts derive from the cluster key. It may be nil.

@@ -55,7 +55,7 @@ func (s stores) target(settings state.BackupSettings, name string) backup.Target
 	return backup.WithStallLimit(s.open(settings, name, 0), settings.StallTimeout)
 }
 
-func (s stores) open(settings state.BackupSettings, name string, expectedSize int64) backup.Target {
+func (s stores) open(settings state.BackupSettings, name string, expectedSize int64) store {
 	if !strings.HasPrefix(name, "s3://") {
 		return sink.NewDir(name)
 	}
@@ -103,6 +103,8 @@ func (u unusable) Open(context.Context, string) (io.ReadCloser, error) {
 func (u unusable) Names(context.Context, string) ([]string, error) {
 	return nil, errors.New(u.err.Error())
 }
+
+func (u unusable) Dirs(ctx context.Context, dir string) ([]string, error) { return u.Names(ctx, dir) }
 
 func (u unusable) Remove(context.Context, string) error { return u.err }
 

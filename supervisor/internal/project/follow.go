@@ -85,6 +85,13 @@ func (h *Host) Follow(c state.Cluster) (conflicts []string, err error) {
 	return f.conflicts, err
 }
 
+// Follows reports whether Follow has written the files of a revision, or of a later one.
+func (h *Host) Follows(revision uint64) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.record != nil && h.record.Revision >= revision
+}
+
 // follower brings the directory from one record to the next.
 type follower struct {
 	*Host

@@ -87,6 +87,26 @@ func stamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z
 // lastSecond returns the latest whole second that can be restored if the last transaction is at t.
 func lastSecond(t time.Time) string { return t.Add(-1).UTC().Format(time.RFC3339) }
 
+// StoredUntil returns the time up to which the archive in a location, TARGET/CLUSTER/SERVICE, restores.
+// The time is zero if the archive has no base backup. signedBy is the key that those must be signed
+// with, or empty.
+func StoredUntil(ctx context.Context, t backup.Target, location, signedBy string) (time.Time, error) {
+	r := Replay{Target: func(string) backup.Target { return t }}
+	r.Task.From, r.Task.SignedBy = location, signedBy
+	err := r.resolveForeign(ctx)
+	if _, empty := errors.AsType[emptyArchive](err); empty {
+		return time.Time{}, nil
+	}
+	if len(r.bases) == 0 {
+		return time.Time{}, err
+	}
+	until, _ := r.chain.Reach(r.bases[0])
+	return until, err
+}
+
+// emptyArchive marks the error for an archive whose first base backup never finished.
+type emptyArchive struct{ error }
+
 // resolveForeign reads an archive that the cluster has no record of from its target.
 func (r *Replay) resolveForeign(ctx context.Context) error {
 	location, only := strings.TrimRight(r.Task.From, "/"), ""
@@ -114,6 +134,8 @@ func (r *Replay) resolveForeign(ctx context.Context) error {
 	r.archive.Chains = slices.DeleteFunc(r.archive.Chains, func(h state.Chain) bool { return only != "" && h.ID != only })
 	r.chain, r.bases = r.archive.Starts(r.at, time.Time{})
 	switch {
+	case len(r.archive.Chains) == 0 && skipped == nil:
+		return emptyArchive{fmt.Errorf("%s has no continuous backup; run supervisord backup list %[1]s to see what it holds", r.Task.From)}
 	case len(r.bases) == 0:
 		return errors.Join(errors.New(plan.Unrestorable(r.archive, state.Point{Service: service, At: r.at})), skipped)
 	case skipped != nil && r.at.IsZero():

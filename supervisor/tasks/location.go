@@ -1,0 +1,179 @@
+package tasks
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/backup/sink"
+	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/pitr"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// listTimeout is the timeout for listing a location.
+const listTimeout = 5 * time.Minute
+
+// store is a backup target whose directories can be listed.
+type store interface {
+	backup.Target
+	// Dirs returns the base names of the directories directly in dir.
+	Dirs(ctx context.Context, dir string) ([]string, error)
+}
+
+// ListLocation returns the backups in a location, whichever cluster wrote them. A location is a
+// target, TARGET/CLUSTER or TARGET/CLUSTER/SERVICE.
+func ListLocation(ctx context.Context, settings state.BackupSettings, getenv func(string) string, location string) (exchange.StoredBackups, error) {
+	if err := sink.CheckLocation(location); err != nil {
+		return exchange.StoredBackups{}, &exchange.Error{Status: http.StatusBadRequest, Message: err.Error()}
+	}
+	found, err := catalog{stores: stores{getenv: getenv}, settings: settings}.list(ctx, location)
+	if err != nil {
+		return exchange.StoredBackups{}, &exchange.Error{Status: http.StatusBadGateway, Message: errorSummary(err)}
+	}
+	return exchange.StoredBackups{Services: append([]exchange.StoredService{}, found...)}, nil
+}
+
+// ListLocation is the function ListLocation with the backup settings of the active revision.
+func (b Orders) ListLocation(ctx context.Context, location string) (exchange.StoredBackups, error) {
+	c, _ := b.Runner.Cluster.Current()
+	return ListLocation(ctx, c.Spec.Backup, b.Runner.Getenv, location)
+}
+
+// catalog reads what targets hold without the records of the cluster that wrote it.
+type catalog struct {
+	stores   stores
+	settings state.BackupSettings
+	// signedBy is the key that backups must be signed with, or empty.
+	signedBy string
+}
+
+// list returns the services in a location, sorted by cluster and name. A target's own path may
+// look like a cluster or a service, so the longest target that has backups wins.
+func (c catalog) list(ctx context.Context, location string) ([]exchange.StoredService, error) {
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	target, only := strings.TrimRight(location, "/"), backup.Place{}
+	for {
+		found, err := c.listTarget(ctx, target, only)
+		if err != nil {
+			return nil, fmt.Errorf("list %s: %w", location, err)
+		}
+		cut := strings.LastIndexByte(target, '/')
+		if len(found) > 0 || only.Service != "" || cut <= 0 || strings.HasSuffix(target[:cut], "/") {
+			return found, nil
+		}
+		target, only = target[:cut], backup.Place{Cluster: target[cut+1:], Service: only.Cluster}
+	}
+}
+
+// listTarget returns the services in a target. The fields of only that are set select among them.
+func (c catalog) listTarget(ctx context.Context, target string, only backup.Place) (found []exchange.StoredService, err error) {
+	t := c.stores.open(c.settings, target, 0)
+	clusters := []string{only.Cluster}
+	if only.Cluster == "" {
+		if clusters, err = dirsOf(ctx, t, "."); err != nil {
+			return nil, err
+		}
+	}
+	for _, cluster := range clusters {
+		dirs, err := dirsOf(ctx, t, cluster)
+		if err != nil {
+			return nil, err
+		}
+		for _, service := range servicesIn(dirs) {
+			if service != cmp.Or(only.Service, service) {
+				continue
+			}
+			s := exchange.StoredService{Cluster: cluster, Service: service, Location: target + "/" + cluster + "/" + service}
+			if err := c.addBackups(ctx, t, &s); err != nil {
+				return nil, err
+			}
+			if slices.Contains(dirs, service+archiveSuffix) {
+				c.addArchive(ctx, t, &s)
+			}
+			if s.Found() || len(s.Problems) > 0 || s.ArchiveProblem != "" {
+				found = append(found, s)
+			}
+		}
+	}
+	return found, ctx.Err()
+}
+
+// archiveSuffix ends the name of the directory of a continuous backup.
+const archiveSuffix = ".wal"
+
+// servicesIn returns the sorted names of the services that a cluster's directories may belong to.
+func servicesIn(dirs []string) (names []string) {
+	for _, dir := range dirs {
+		names = append(names, strings.TrimSuffix(dir, archiveSuffix))
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+func dirsOf(ctx context.Context, t store, dir string) ([]string, error) {
+	dirs, err := t.Dirs(ctx, dir)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) && dir != "." {
+		// The root of a file system has a lost+found directory that only root can read.
+		return nil, nil
+	}
+	slices.Sort(dirs)
+	return dirs, err
+}
+
+// addBackups adds the IDs of a service's backups, from the newest one with a usable manifest on.
+func (c catalog) addBackups(ctx context.Context, t store, s *exchange.StoredService) error {
+	place := backup.Place{Cluster: s.Cluster, Service: s.Service}
+	names, err := backup.NamesWithPrefix(ctx, t, s.Cluster+"/"+s.Service, s.Service+"-")
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	slices.SortFunc(names, byAge)
+	for _, name := range slices.Backward(names) {
+		id, isManifest := strings.CutSuffix(name, ".json")
+		if !isManifest {
+			continue
+		}
+		if len(s.Backups) == 0 {
+			m, err := backup.ReadManifest(ctx, t, place, id)
+			if err != nil && !gone(err) {
+				return err
+			}
+			if err == nil && c.signedBy != "" {
+				err = m.SignedBy(c.signedBy)
+			}
+			if err != nil {
+				s.Problems = append(s.Problems, fmt.Sprintf("skipped %s: %s", id, errorSummary(err)))
+				continue
+			}
+			s.Engine, s.Newest, s.Size = m.Content.Engine, m.Began, m.Size
+		}
+		s.Backups = append(s.Backups, id)
+	}
+	return nil
+}
+
+// byAge orders the files of backups by the time in their IDs, and then by the Raft index that follows.
+func byAge(a, b string) int {
+	stamp := func(name string) string { return name[:strings.LastIndexByte(name, '-')+1] }
+	return cmp.Or(cmp.Compare(stamp(a), stamp(b)), cmp.Compare(len(a), len(b)), cmp.Compare(a, b))
+}
+
+// addArchive adds the end of a service's continuous backup.
+func (c catalog) addArchive(ctx context.Context, t store, s *exchange.StoredService) {
+	until, err := pitr.StoredUntil(ctx, t, s.Location, c.signedBy)
+	if s.ContinuousUntil = until; err != nil {
+		s.ArchiveProblem = errorSummary(err)
+	}
+	if !until.IsZero() {
+		s.Engine = cmp.Or(s.Engine, "postgres")
+	}
+}

@@ -1,0 +1,127 @@
+package tasks
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// maxFallbacks limits how many older backups a rebuild tries if the newest is damaged.
+const maxFallbacks = 9
+
+// rebuild recovers a service from its newest data in the backups of another cluster.
+func (k *Runner) rebuild(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) error {
+	w.progress.Enter("prepare")
+	if err := k.awaitProject(ctx, c.Spec.Revision); err != nil {
+		return err
+	}
+	stored, err := k.locate(ctx, c.Spec, w.task)
+	if err != nil {
+		return err
+	}
+	chosen := &work{task: w.task, progress: w.progress}
+	t := &chosen.task
+	switch t.From = stored.Location; {
+	case stored.ArchiveProblem != "":
+		// The archive may have later writes than the dumps, and only an operator may give those up.
+		return fmt.Errorf("the continuous backup in %s cannot be restored to its end: %s%s", stored.Location, stored.ArchiveProblem, orEmpty(*t))
+	case !stored.Found():
+		return fmt.Errorf("%s has no usable backup%s%s", stored.Location, noted(stored.Problems), orEmpty(*t))
+	case stored.ContinuousUntil.After(stored.Newest):
+		t.Backup, stored.Problems = state.Point{Service: t.Service}.ID(), nil
+	default:
+		t.Backup, t.Backups = stored.Backups[0], stored.Backups[1:min(len(stored.Backups), 1+maxFallbacks)]
+	}
+	err = k.kindOf(c, *t).recover(ctx, c, chosen, cmd)
+	cmd.Fallback, cmd.Detail = cmp.Or(cmd.Fallback, t.Backup), cmd.Detail+noted(stored.Problems)
+	return err
+}
+
+// orEmpty returns the hint for a service that has nothing to restore.
+func orEmpty(t state.Task) string {
+	return fmt.Sprintf(" (to start it without data: supervisord data recover %s --empty --on %s)", t.Service, t.Host)
+}
+
+// projectTimeout is the timeout for this host to write the files of a revision.
+const projectTimeout = 2 * time.Minute
+
+// awaitProject waits for the credentials and keys that arrive with the revision.
+func (k *Runner) awaitProject(ctx context.Context, revision uint64) error {
+	for began := time.Now(); k.HasProject != nil && !k.HasProject(revision); {
+		if time.Since(began) > projectTimeout {
+			return fmt.Errorf("host %s has not written the files of revision %d; see supervisord status", k.Host, revision)
+		}
+		if err := ctxtime.Sleep(ctx, 100*time.Millisecond); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// locate finds the backups of a task's service. The task's location determines the cluster. A
+// service that is not backed up to that location is looked for in its own targets.
+func (k *Runner) locate(ctx context.Context, spec state.Spec, t state.Task) (exchange.StoredService, error) {
+	if spec.BackupOf(t.Service) == nil {
+		return exchange.StoredService{}, notBacked(t.Service)
+	}
+	stores := catalog{stores: k.stores(), settings: spec.Backup, signedBy: t.SignedBy}
+	all, err := stores.list(ctx, t.From)
+	if err != nil {
+		return exchange.StoredService{}, err
+	}
+	cluster, err := onlyCluster(t.From, all)
+	if err != nil {
+		return exchange.StoredService{}, err
+	}
+	if at := slices.IndexFunc(all, func(s exchange.StoredService) bool { return s.Cluster == cluster && s.Service == t.Service }); at >= 0 {
+		return all[at], nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	for _, target := range spec.BackupOf(t.Service).To {
+		own, err := stores.listTarget(ctx, strings.TrimRight(target, "/"), backup.Place{Cluster: cluster, Service: t.Service})
+		if err != nil {
+			return exchange.StoredService{}, fmt.Errorf("list %s: %w", target, err)
+		}
+		if len(own) > 0 {
+			return own[0], nil
+		}
+	}
+	return exchange.StoredService{}, fmt.Errorf("cluster %s has no backup of %s in %s%s", cluster, t.Service, t.From, orEmpty(t))
+}
+
+// onlyCluster returns the one cluster that has usable backups in a location. The cluster that wrote
+// last is no safe guess: it may be a staging copy, or an earlier attempt that started empty.
+func onlyCluster(location string, all []exchange.StoredService) (string, error) {
+	newest := map[string]time.Time{}
+	var cluster string
+	var problems []string
+	for _, s := range all {
+		if !s.Found() {
+			problems = append(problems, cmp.Or(append(s.Problems, s.ArchiveProblem)...))
+			continue
+		}
+		dir := strings.TrimSuffix(s.Location, "/"+s.Service)
+		cluster, newest[dir] = s.Cluster, slices.MaxFunc([]time.Time{newest[dir], s.Newest, s.ContinuousUntil}, time.Time.Compare)
+	}
+	switch len(newest) {
+	case 0:
+		return "", fmt.Errorf("%s has no usable backups%s", location, noted(problems))
+	case 1:
+		return cluster, nil
+	}
+	var choices []string
+	for _, dir := range slices.Sorted(maps.Keys(newest)) {
+		choices = append(choices, fmt.Sprintf("%s (data up to %s)", dir, newest[dir].UTC().Format(time.RFC3339)))
+	}
+	return "", fmt.Errorf("%s has the backups of several clusters; run up again with --restore-from and one of %s", location, strings.Join(choices, ", "))
+}

@@ -1,0 +1,111 @@
+package tasks
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// rebuild replaces the cluster with a new one, and recovers db on its only host.
+func (o *outage) rebuild(id string, source state.RebuildSource) state.TaskResult {
+	spec := o.c.Spec
+	o.shared = &shared{c: state.New(), changed: make(chan struct{})}
+	o.b, o.db = o.newHost("n")
+	o.commit(state.CreateCluster{ID: id}, state.RegisterHost{Name: "n", Format: state.Format}, state.BeginRebuild{RebuildSource: source}, state.SetSpec{Spec: spec, By: "root"})
+	from := state.RestoreOptions{From: source.Location, SignedBy: source.SignedBy, Trust: true}
+	o.commit(state.BeginTask{Kind: state.TaskRecover, Service: "db", Host: "n", RestoreOptions: from})
+	task, _ := o.c.Tasks.Get("db")
+	return o.finish(o.b, task.ID)
+}
+
+// addCluster lets a second cluster write a newer backup to the bucket.
+func (o *outage) addCluster() {
+	o.rebuild("second", state.RebuildSource{Location: "s3://bucket"})
+	o.commit(state.FinishRebuild{}, state.Place{Service: "db", Slot: 1, Host: "n", Revision: "1"})
+	instance, _, _ := o.c.Instances.First()
+	o.commit(state.Observe{ID: instance, Phase: state.Ready, Container: "db"})
+	o.db.disk.text = "of the second cluster"
+	if result := o.order(o.b, exchange.TaskOrder{Kind: state.TaskBackup, Service: "db"}); result.Error != "" {
+		o.Fatal(result.Error)
+	}
+}
+
+func publicKey(t *testing.T, seed byte) string {
+	signer, err := backup.NewSigner(slices.Repeat([]byte{seed}, 32))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return signer.String()
+}
+
+func TestRebuild(t *testing.T) {
+	for _, tc := range []struct {
+		name, location, signedBy string
+		prepare                  func(*outage)
+		// has is the restored data, and says is part of the task's error or detail.
+		has, says string
+	}{
+		{name: "uses the newest backup", location: "s3://bucket", has: "newest"},
+		{name: "accepts the cluster's key", location: "s3://bucket/", signedBy: publicKey(t, 0), has: "newest"},
+		{name: "rejects another key", location: "s3://bucket", signedBy: publicKey(t, 1), says: "no usable backups"},
+		{name: "falls back from a damaged archive", location: "s3://bucket", prepare: func(o *outage) { o.damage("newest") }, has: "older", says: "skipped"},
+		{name: "does not fall back if the bucket fails", location: "s3://bucket", prepare: func(o *outage) { o.denied.Store(o.backups["newest"]) }, says: "AccessDenied"},
+		{name: "names a missing key file", location: "s3://bucket", prepare: func(o *outage) { o.check(os.Remove(o.s3File)) }, says: "no such file"},
+		{name: "fails for a wrong prefix", location: "s3://bucket/typo", says: "no usable backups"},
+		{name: "does not choose among clusters", location: "s3://bucket", prepare: (*outage).addCluster, says: "s3://bucket/second (data up to"},
+		{name: "uses the named cluster", location: "s3://bucket/c", prepare: (*outage).addCluster, has: "newest"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			t.Parallel()
+			o := newOutage(t)
+			if tc.prepare != nil {
+				tc.prepare(o)
+			}
+			result := o.rebuild("new", state.RebuildSource{Location: tc.location, SignedBy: tc.signedBy})
+			if o.db.disk.text != tc.has || (result.Error == "") != (tc.has != "") || !strings.Contains(result.Error+result.Detail, tc.says) {
+				t.Fatalf("the data is %q, want %q; the result must contain %q: %+v", o.db.disk.text, tc.has, tc.says, result)
+			}
+			if tc.has != "" && result.Backup != o.backups[tc.has] {
+				t.Errorf("the result names %s instead of %s", result.Backup, o.backups[tc.has])
+			}
+			if failed := tc.has == ""; o.c.Rollout.Paused != failed || o.c.AwaitsRebuild("db") != failed {
+				t.Errorf("rollout %+v, and %v are not restored", o.c.Rollout, o.c.Unrestored())
+			}
+		})
+	}
+}
+
+func TestListLocation(t *testing.T) {
+	o := newOutage(t)
+	o.addCluster()
+	for location, want := range map[string][]string{
+		"s3://bucket":         {"s3://bucket/c/db", "s3://bucket/second/db"},
+		"s3://bucket/c/":      {"s3://bucket/c/db"},
+		"s3://bucket/c/db":    {"s3://bucket/c/db"},
+		"s3://bucket/c/other": nil,
+		t.TempDir() + "/none": nil,
+	} {
+		stored, err := Orders{Runner: o.b}.ListLocation(t.Context(), location)
+		o.check(err)
+		var got []string
+		for _, s := range stored.Services {
+			got = append(got, s.Location)
+			if s.Cluster == "c" && (len(s.Backups) != 3 || s.Backups[0] != o.backups["newest"] || s.Newest.IsZero()) {
+				t.Errorf("%s has %+v", location, s)
+			}
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s has %v, want %v", location, got, want)
+		}
+	}
+	for _, location := range []string{"", "/", "relative/path", "s3://key:hunter2@bucket", "s3://missing"} {
+		if _, err := (Orders{Runner: o.b}).ListLocation(t.Context(), location); err == nil || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%q: %v", location, err)
+		}
+	}
+}
