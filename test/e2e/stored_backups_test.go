@@ -50,6 +50,15 @@ type stored struct {
 	Files, Command, Between string
 }
 
+func readStored(t *testing.T, dir string) (about stored) {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(dir, "stored.json"))
+	if err = errors.Join(err, json.Unmarshal(text, &about)); err != nil {
+		t.Fatal(err)
+	}
+	return about
+}
+
 // startStored runs storedFile without a continuous backup, and returns the file with one.
 func startStored(t *testing.T, s *site, tools string) (d *depot, continuous string) {
 	t.Helper()
@@ -135,9 +144,7 @@ func TestReleasedBackupsRestore(t *testing.T) {
 			}
 			releases.Run(t, ".", "tar", "--no-same-owner", "-xzf", archive, "-C", s.Dir)
 			d, _ := startStored(t, s, tools)
-			var about stored
-			text, err := os.ReadFile(filepath.Join(d.Dir, "stored.json"))
-			d.must(errors.Join(err, json.Unmarshal(text, &about)))
+			about := readStored(t, d.Dir)
 			restore := func(service, id string, more ...string) {
 				location := filepath.Join(d.dir, about.Cluster, service, id)
 				d.runs(0, "", append([]string{"backup", "restore", location, "--service", service, "--trust", "--signed-by", about.Signer, "--yes"}, more...)...)

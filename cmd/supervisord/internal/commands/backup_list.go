@@ -1,7 +1,7 @@
 package commands
 
 import (
-	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -16,17 +16,44 @@ import (
 )
 
 func list(e cli.Env) *cobra.Command {
+	var file string
 	c := &cobra.Command{
-		Use:               "list [SERVICE]",
-		Short:             "List backups and the backup status of each service",
+		Use:   "list [SERVICE | LOCATION]",
+		Short: "List backups and the backup status of each service",
+		Long: `List the backups that the cluster has a record of.
+
+With a LOCATION, list what a bucket or directory holds instead, including the backups
+of other clusters. LOCATION is a target, TARGET/CLUSTER or TARGET/CLUSTER/SERVICE; the
+last also lists each backup. The daemon reads the location. With -f, or if no daemon
+has a project yet, this machine reads it with the compose file's bucket settings.`,
+		Example: `  supervisord backup list db
+  supervisord backup list s3://bucket/prod`,
 		Args:              cli.AtMostOne("SERVICE"),
 		ValidArgsFunction: cli.Names(e, cli.Services),
 	}
-	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, args []string) (api.Backups, error) {
-		name := strings.Join(args, "")
-		answer, err := client.Backups(ctx, name)
-		return answer, cli.AboutService(ctx, client, name, err)
-	}, printBackups)
+	c.Flags().StringVarP(&file, "file", "f", "", "with a LOCATION, the compose file that has the bucket settings")
+	p := cli.NewPrinter(e, c)
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		ctx, name := cmd.Context(), strings.Join(args, "")
+		if strings.Contains(name, "/") {
+			stored, err := storedIn(ctx, e, file, name)
+			if err != nil {
+				return err
+			}
+			return p.Print(stored, func(s console.Screen) { printStored(s, name, stored) })
+		}
+		if file != "" {
+			return cli.Usage(errors.New("-f applies only to a LOCATION, such as s3://bucket/prefix"))
+		}
+		return e.WithClient(func(client *api.Client) error {
+			answer, err := client.Backups(ctx, name)
+			if err != nil {
+				return cli.AboutService(ctx, client, name, err)
+			}
+			return p.Print(answer, func(s console.Screen) { printBackups(s, answer) })
+		})
+	}
+	return c
 }
 
 func printBackups(s console.Screen, a api.Backups) {

@@ -28,6 +28,7 @@ const defaultFile = "docker-compose.prod.yml"
 // Up returns the up command.
 func Up(e cli.Env) *cobra.Command {
 	f := &deployFlags{Watch: &progress.Watch{Env: e}}
+	var restore restoreFlags
 	c := &cobra.Command{
 		Use:   "up",
 		Short: "Deploy a compose file, start stopped services and print their URLs",
@@ -37,13 +38,22 @@ ready, and prints the URLs of the sites.
 Without -f, it uses ` + defaultFile + ` in the current directory.
 
 If supervisord is installed on this host but has no compose file yet, up starts the
-daemon first. Otherwise the daemon must already be running.`,
+daemon first. Otherwise the daemon must already be running.
+
+With --restore-from, up rebuilds a lost cluster on new hosts. It restores every
+service that has x-backup from its newest data, and only then starts any service.
+LOCATION is a backup target, or TARGET/CLUSTER if several clusters wrote there.`,
 		Example: `  supervisord up
-  supervisord up -f docker-compose.prod.yml --build`,
+  supervisord up -f docker-compose.prod.yml --build
+  supervisord up --restore-from s3://bucket/prod --signed-by KEY`,
 		Args: cli.Want(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			d, spec, err := f.upRequest(cmd.Context())
+			source, err := restore.source(cmd)
 			if err != nil {
+				return err
+			}
+			d, spec, err := f.upRequest(cmd.Context())
+			if d.Restore = source; err != nil {
 				return err
 			}
 			return f.withCluster(cmd.Context(), d.Text, func(client *api.Client) error { return f.up(cmd.Context(), client, d, spec) })
@@ -55,6 +65,7 @@ daemon first. Otherwise the daemon must already be running.`,
 	c.Flags().BoolVar(&f.noCache, "no-cache", false, "with --build, build without the cache")
 	c.Flags().BoolVar(&f.noBackup, "no-backup", false, "skip the backups required by x-backup.before_deploy")
 	f.confirm.register(c)
+	restore.register(c)
 	f.Register(c)
 	return c
 }

@@ -1,0 +1,111 @@
+package commands
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
+	"github.com/supervisord/supervisord/supervisor/api"
+	"github.com/supervisord/supervisord/supervisor/compose"
+	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/supervisor/tasks"
+)
+
+// storedIn lists a location through the daemon. If file is set, or if no daemon has a project and
+// with it the settings for a bucket, this machine reads the location.
+func storedIn(ctx context.Context, e cli.Env, file, location string) (stored exchange.StoredBackups, err error) {
+	listed := false
+	if file == "" {
+		err = e.WithClient(func(client *api.Client) error {
+			all, err := client.Services(ctx)
+			if err != nil || len(all.Services) == 0 && exists(defaultFile) {
+				return err
+			}
+			listed = true
+			stored, err = client.StoredBackups(ctx, location)
+			return err
+		})
+		if listed || err != nil && (e.To.Remote() || !errors.Is(err, api.ErrUnreachable)) {
+			return stored, err
+		}
+		if exists(defaultFile) {
+			file = defaultFile
+		}
+	}
+	var settings state.BackupSettings
+	if file != "" {
+		project, err := compose.Load(ctx, file, compose.Options{Environ: e.Environ})
+		if err != nil {
+			return stored, cli.Invalid(err)
+		}
+		settings = project.Spec.Backup
+	}
+	getenv := func(name string) string { value, _ := e.Lookup(name); return value }
+	return tasks.ListLocation(ctx, settings, getenv, location)
+}
+
+func printStored(s console.Screen, location string, stored exchange.StoredBackups) {
+	if len(stored.Services) == 0 {
+		s.Printf("%s has no backups\n", location)
+		return
+	}
+	rows := [][]console.Cell{console.Cells("LOCATION", "ENGINE", "BACKUPS", "NEWEST", "SIZE", "CONTINUOUS UNTIL")}
+	var notes []string
+	for _, b := range stored.Services {
+		newest, size, until := "-", "-", "-"
+		if len(b.Backups) > 0 {
+			newest, size = console.Stamp(b.Newest), console.Bytes(b.Size)
+		}
+		if !b.ContinuousUntil.IsZero() {
+			until = console.Stamp(b.ContinuousUntil)
+		}
+		rows = append(rows, console.Cells(console.Printable(b.Location), console.Printable(b.Engine), fmt.Sprint(len(b.Backups)), newest, size, until))
+		for _, problem := range append(b.Problems, b.ArchiveProblem) {
+			if problem != "" {
+				notes = append(notes, b.Location+": "+problem)
+			}
+		}
+	}
+	s.Table(rows)
+	if only := stored.Services[0]; only.Location == strings.TrimRight(location, "/") {
+		for _, id := range only.Backups {
+			notes = append(notes, only.Location+"/"+id)
+		}
+	}
+	for _, note := range notes {
+		s.Printf("%s\n", console.Printable(note))
+	}
+}
+
+// restoreFlags are the flags with which up rebuilds a lost cluster.
+type restoreFlags struct {
+	state.RebuildSource
+	trust bool
+}
+
+func (f *restoreFlags) register(c *cobra.Command) {
+	c.Flags().StringVar(&f.Location, "restore-from", "", "on a new cluster, first restore all data from the backups in this `LOCATION`")
+	c.Flags().StringVar(&f.SignedBy, "signed-by", "", "with --restore-from, the `KEY` that the backups must be signed with, as printed by backup key")
+	c.Flags().BoolVar(&f.trust, "trust", false, "with --restore-from, restore backups without checking their signatures")
+}
+
+// source returns the backups to restore, or nil if there are none.
+func (f *restoreFlags) source(c *cobra.Command) (*state.RebuildSource, error) {
+	trusted := f.trust || f.SignedBy != ""
+	switch {
+	case f.Location == "" && (trusted || c.Flags().Changed("restore-from")):
+		return nil, cli.Usage(errors.New("--restore-from needs the location of the backups, such as s3://bucket/prefix"))
+	case f.Location == "":
+		return nil, nil
+	case !trusted:
+		return nil, cli.Usage(errors.New("--restore-from requires --signed-by KEY, or --trust if no one else can write to the location: " +
+			"a restore runs SQL as the database administrator"))
+	}
+	return &f.RebuildSource, nil
+}
