@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 
 	"github.com/supervisord/supervisord/internal/textfile"
@@ -38,16 +39,25 @@ func ReadCredentials(file string) (Credentials, error) {
 	for line := range strings.Lines(string(text)) {
 		line = strings.TrimSpace(line)
 		if strings.HasPrefix(line, "[") {
-			section = strings.Trim(line, "[] ")
+			section = strings.Trim(unquoted(line), "[] ")
 			continue
 		}
 		name, value, ok := strings.Cut(line, "=")
 		if !ok || strings.HasPrefix(line, "#") || section != "default" {
 			continue
 		}
-		c.set(strings.TrimSpace(name), strings.TrimSpace(value))
+		c.set(strings.TrimSpace(strings.TrimPrefix(name, "export ")), unquoted(strings.TrimSpace(value)))
 	}
 	return c, c.complete("from " + file)
+}
+
+// valueForm matches a value in double quotes, in single quotes or without quotes, and a comment.
+var valueForm = regexp.MustCompile(`^(?:"([^"]*)"|'([^']*)'|(.*?))(?:\s+[#;].*)?$`)
+
+// unquoted returns a value without its quotes and a comment that follows it.
+func unquoted(text string) string {
+	m := valueForm.FindStringSubmatch(text)
+	return m[1] + m[2] + m[3]
 }
 
 // EnvironCredentials reads credentials from AWS_ACCESS_KEY_ID and the related

@@ -238,6 +238,8 @@ func TestCredentials(t *testing.T) {
 	}
 	for name, text := range map[string]string{
 		"as AWS writes them":  "[other]\naws_access_key_id = x\n[default]\naws_access_key_id = AK\naws_secret_access_key = S/K=\n",
+		"with comments":       "[default] # backups\naws_access_key_id = AK  # rotated\naws_secret_access_key = S/K= ; in May\n",
+		"a shell script":      "export AWS_ACCESS_KEY_ID=\"AK\" # rotated\nexport AWS_SECRET_ACCESS_KEY='S/K='\n",
 		"an environment file": "# of the backups\nAWS_ACCESS_KEY_ID=AK\nAWS_SECRET_ACCESS_KEY=S/K=\n",
 	} {
 		c, err := ReadCredentials(write(text, 0o600))

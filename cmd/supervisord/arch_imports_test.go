@@ -72,7 +72,7 @@ func mayImport() map[string][]string {
 		"supervisor/api/runbook":        {"docs"},
 		"docs":                          nil,
 		"supervisor/api":                {"internal/textfile", "autoscale", "internal/ctxtime", "internal/imagestream", "internal/logfilter", "lbconfig", "lbconfig/accesslog", "supervisor/api/page", "supervisor/api/runbook", "supervisor/api/series", "supervisor/api/signin", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/audit", "supervisor/internal/dbversion", "supervisor/internal/diff", "supervisor/internal/openapi", "supervisor/internal/peercred", "supervisor/internal/redact", "supervisor/internal/scalekeys", "supervisor/internal/served", "supervisor/internal/symptoms", "supervisor/plan", "supervisor/problems", "supervisor/session", "supervisor/state", "supervisor/wording"},
-		"supervisor/listen":             {"raftstore/pki", "supervisor/api", "supervisor/api/signin", "supervisor/internal/audit"},
+		"supervisor/listen":             {"internal/textfile", "raftstore/pki", "supervisor/api", "supervisor/api/signin", "supervisor/internal/audit"},
 		"supervisor/api/series":         {"autoscale", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/served", "supervisor/internal/scalekeys", "supervisor/state", "supervisor/wording"},
 
 		"supervisor/internal/scalekeys": {"autoscale"},

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/net/netutil"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/supervisord/supervisord/internal/textfile"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/api/signin"
 	"github.com/supervisord/supervisord/supervisor/internal/audit"
@@ -151,7 +152,7 @@ func (f *certificateFile) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	info, err := os.Stat(f.cert)
 	if err == nil && (f.current == nil || !info.ModTime().Equal(f.read)) {
 		var pair tls.Certificate
-		if pair, err = tls.LoadX509KeyPair(f.cert, f.key); err == nil {
+		if pair, err = f.load(); err == nil {
 			f.current, f.read = &pair, info.ModTime()
 		}
 	}
@@ -159,6 +160,18 @@ func (f *certificateFile) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 		return nil, fmt.Errorf("certificate of the API (--tls-cert, --tls-key): %w", err)
 	}
 	return f.current, nil
+}
+
+func (f *certificateFile) load() (tls.Certificate, error) {
+	chain, err := textfile.Read(f.cert)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	key, err := textfile.Read(f.key)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(chain, key)
 }
 
 // Close closes all listeners, ignoring those already closed.

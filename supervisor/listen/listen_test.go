@@ -46,7 +46,8 @@ func TestTheCertificateOfTheAPIIsReadAgain(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		write(a.Cert, a.Key)
+		// Editors on Windows add a byte order mark.
+		write(append([]byte("\ufeff"), a.Cert...), append([]byte("\ufeff"), a.Key...))
 		now := shown()
 		if now == last {
 			t.Error("the new certificate is not shown")

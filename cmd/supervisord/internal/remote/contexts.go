@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -58,17 +59,21 @@ func ContextsFile(lookup func(name string) (string, bool)) string {
 	return filepath.Join(dir, "supervisord", "contexts.json")
 }
 
-// ReadContexts reads a contexts file. A missing file has no contexts.
+// ReadContexts reads a contexts file. A missing or empty file has no contexts.
 func ReadContexts(path string) (Contexts, error) {
 	all := Contexts{Contexts: []Context{}}
 	data, err := textfile.Read(path)
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) || err == nil && len(bytes.TrimSpace(data)) == 0 {
 		return all, nil
 	}
 	if err != nil {
 		return all, fmt.Errorf("read contexts: %w", err)
 	}
 	if err := json.Unmarshal(data, &all); err != nil {
+		if wrong, ok := errors.AsType[*json.SyntaxError](err); ok {
+			line := bytes.Count(data[:wrong.Offset], []byte("\n")) + 1
+			return all, fmt.Errorf("read contexts: %s:%d: expected JSON without comments or trailing commas: %w", path, line, err)
+		}
 		return all, fmt.Errorf("read contexts: %s: %w", path, err)
 	}
 	return all, nil

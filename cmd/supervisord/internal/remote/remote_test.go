@@ -196,3 +196,15 @@ func TestContextsMayHaveAByteOrderMark(t *testing.T) {
 		t.Errorf("got %+v, %v", all, err)
 	}
 }
+
+func TestContextsThatWereEditedByHand(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "contexts.json")
+	for text, want := range map[string]string{"\n": "", "{\n\"contexts\": [\n{\"name\": \"prod\"},]}": "contexts.json:3: expected JSON"} {
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := ReadContexts(file); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %q", text, err, want)
+		}
+	}
+}
