@@ -70,10 +70,7 @@ x-supervisor:
 func (s *scene) images() {
 	s.Helper()
 	databases, archive := dbtest.Image(s.T), filepath.Join(s.dir, "shop.tar")
-	s.build(module+"test/hosts/testdata/shop", "shop", "")
-	s.must(os.WriteFile(filepath.Join(s.dir, "Dockerfile"), []byte("FROM scratch\nCOPY shop /shop\nENTRYPOINT [\"/shop\"]\n"), 0o644))
-	s.command("docker", "build", "-q", "-t", "supervisord-test-shop:1", s.dir)
-	names := []string{"supervisord-test-shop:1", "supervisord-test/postgres:1", "supervisord-test/redis:1"}
+	names := []string{s.shopImage("1"), "supervisord-test/postgres:1", "supervisord-test/redis:1"}
 	for _, name := range names[1:] {
 		s.command("docker", "tag", databases, name)
 	}
@@ -83,14 +80,30 @@ func (s *scene) images() {
 	}
 }
 
+// shopImage builds the application's image on this machine, and returns its name.
+func (s *scene) shopImage(tag string) string {
+	s.Helper()
+	name := "supervisord-test-shop:" + tag
+	s.build(module+"test/hosts/testdata/shop", "shop", "")
+	s.must(os.WriteFile(filepath.Join(s.dir, "Dockerfile"), []byte("FROM scratch\nCOPY shop /shop\nENTRYPOINT [\"/shop\"]\n"), 0o644))
+	s.command("docker", "build", "-q", "-t", name, s.dir)
+	return name
+}
+
 // bucket starts an S3 server that the hosts can reach.
 func (s *scene) bucket() (address string) {
+	s.Helper()
+	return s.bucketBehind(func(h http.Handler) http.Handler { return h })
+}
+
+// bucketBehind is bucket with a handler in front of the server.
+func (s *scene) bucketBehind(front func(http.Handler) http.Handler) (address string) {
 	s.Helper()
 	mem := s3mem.New()
 	s.must(mem.CreateBucket("shop"))
 	l, err := net.Listen("tcp", s.Hosts[0].IP[:strings.LastIndex(s.Hosts[0].IP, ".")]+".1:0")
 	s.must(err)
-	server := &http.Server{Handler: gofakes3.New(mem, gofakes3.WithLogger(gofakes3.DiscardLog())).Server()}
+	server := &http.Server{Handler: front(gofakes3.New(mem, gofakes3.WithLogger(gofakes3.DiscardLog())).Server())}
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = server.Serve(l) })
 	s.Cleanup(func() {

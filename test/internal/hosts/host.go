@@ -105,7 +105,23 @@ func (h *Host) Kill(ctx context.Context) error {
 	return err
 }
 
-// PowerOn boots a host that was killed.
+// ShutDown powers the host off in an orderly way.
+func (h *Host) ShutDown(ctx context.Context) error {
+	const systemdPowerOff = "SIGRTMIN+4"
+	if _, err := run(ctx, nil, "docker", "kill", "--signal", systemdPowerOff, h.container); err != nil {
+		return err
+	}
+	_, err := run(ctx, nil, "docker", "wait", h.container)
+	return err
+}
+
+// Root returns the directory on this machine that shows the host's file system until it stops.
+func (h *Host) Root(ctx context.Context) (string, error) {
+	pid, err := run(ctx, nil, "docker", "inspect", "-f", "{{.State.Pid}}", h.container)
+	return "/proc/" + strings.TrimSpace(pid) + "/root", err
+}
+
+// PowerOn boots a host that was killed or shut down.
 func (h *Host) PowerOn(ctx context.Context) error {
 	if _, err := run(ctx, nil, "docker", "start", h.container); err != nil {
 		return err

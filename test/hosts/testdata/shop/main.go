@@ -6,10 +6,13 @@
 // "shop answers HOST:PORT DURATION" prints the longest period in which no new
 // connection to a Redis server got a response, the number of attempts, and the
 // number of failures.
+//
+// "shop migrate" creates the tables, and "shop uploads" stores files.
 package main
 
 import (
 	"bufio"
+	"cmp"
 	"crypto/hmac"
 	"crypto/pbkdf2"
 	"crypto/rand"
@@ -38,8 +41,18 @@ func main() {
 		watch(os.Args[2], long)
 		return
 	}
-	db := pool{idle: make(chan connection, 8), dial: func() (connection, error) { return dialPostgres("db:5432", "secret") }}
+	password := cmp.Or(os.Getenv("DB_PASSWORD"), "secret")
+	db := pool{idle: make(chan connection, 8), dial: func() (connection, error) { return dialPostgres("db:5432", password) }}
 	cache := pool{idle: make(chan connection, 8), dial: func() (connection, error) { return dialRedis("cache:6379") }}
+	switch strings.Join(os.Args[1:], " ") {
+	case "migrate":
+		migrate(&db)
+		return
+	case "uploads":
+		serveUploads("/uploads")
+	default:
+		serveStores(&db, &cache)
+	}
 	http.HandleFunc("/health", func(http.ResponseWriter, *http.Request) {})
 	http.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		id, err := strconv.Atoi(r.URL.Query().Get("id"))
@@ -55,7 +68,7 @@ func main() {
 			pool  *pool
 			query string
 		}{{&db, query}, {&cache, fmt.Sprintf("SET sale:%d load\r\n", id)}} {
-			if err := step.pool.do(step.query); err != nil {
+			if _, err := step.pool.do(step.query); err != nil {
 				log.Printf("%s: %v", step.query, err)
 				http.Error(w, err.Error(), http.StatusInternalServerError)
 				return
@@ -68,7 +81,8 @@ func main() {
 // connection is a connection to a server that runs queries.
 type connection interface {
 	net.Conn
-	do(query string) error
+	// do returns the values of the result, one on each line.
+	do(query string) (string, error)
 }
 
 type pool struct {
@@ -76,32 +90,33 @@ type pool struct {
 	dial func() (connection, error)
 }
 
-func (p *pool) do(query string) error {
+func (p *pool) do(query string) (string, error) {
 	select {
 	case c := <-p.idle:
-		if err := p.use(c, query); err == nil || refused(err) {
-			return err
+		if result, err := p.use(c, query); err == nil || refused(err) {
+			return result, err
 		}
 		// The connection was closed while idle.
 	default:
 	}
 	c, err := p.dial()
 	if err != nil {
-		return err
+		return "", err
 	}
 	return p.use(c, query)
 }
 
-func (p *pool) use(c connection, query string) error {
-	if err := c.do(query); err != nil {
+func (p *pool) use(c connection, query string) (string, error) {
+	result, err := c.do(query)
+	if err != nil {
 		err = fmt.Errorf("%s: %w", c.RemoteAddr(), err)
-		return errors.Join(err, c.Close())
+		return "", errors.Join(err, c.Close())
 	}
 	select {
 	case p.idle <- c:
-		return nil
+		return result, nil
 	default:
-		return c.Close()
+		return result, c.Close()
 	}
 }
 
@@ -128,15 +143,30 @@ func dialRedis(address string) (connection, error) {
 	return redis{c, bufio.NewReader(c)}, nil
 }
 
-func (c redis) do(query string) error {
+func (c redis) do(query string) (string, error) {
 	if _, err := io.WriteString(c, query); err != nil {
-		return err
+		return "", err
 	}
-	line, err := c.in.ReadString('\n')
-	if err == nil && !strings.HasPrefix(line, "+") {
-		err = errors.New(line)
+	var result strings.Builder
+	for left := 1; left > 0; left-- {
+		line, err := c.in.ReadString('\n')
+		if err != nil {
+			return "", err
+		}
+		n, err := strconv.Atoi(strings.TrimSpace(line[1:]))
+		switch {
+		case line[0] == '+':
+		case line[0] == '*' && err == nil:
+			left += n
+		case line[0] == '$' && err == nil:
+			if _, err := io.CopyN(&result, c.in, int64(n+len("\r\n"))); err != nil {
+				return "", err
+			}
+		default:
+			return "", errors.New(line)
+		}
 	}
-	return err
+	return result.String(), nil
 }
 
 type postgres struct {
@@ -151,19 +181,21 @@ func dialPostgres(address, password string) (connection, error) {
 	}
 	c := postgres{conn, pgproto3.NewFrontend(conn, conn)}
 	c.Frontend.Send(&pgproto3.StartupMessage{ProtocolVersion: pgproto3.ProtocolVersion30, Parameters: map[string]string{"user": "postgres", "database": "shop"}})
-	if err := c.settle(password); err != nil {
+	if err := c.settle(password, io.Discard); err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", conn.RemoteAddr(), err), conn.Close())
 	}
 	return c, nil
 }
 
-func (c postgres) do(query string) error {
+func (c postgres) do(query string) (string, error) {
 	c.Frontend.Send(&pgproto3.Query{String: query})
-	return c.settle("")
+	var result strings.Builder
+	err := c.settle("", &result)
+	return result.String(), err
 }
 
 // settle reads until the server is ready for the next query.
-func (c postgres) settle(password string) error {
+func (c postgres) settle(password string, result io.Writer) error {
 	if err := c.Flush(); err != nil {
 		return err
 	}
@@ -189,6 +221,8 @@ func (c postgres) settle(password string) error {
 				c.Frontend.Send(&pgproto3.SASLResponse{Data: proof})
 				err = c.Flush()
 			}
+		case *pgproto3.DataRow:
+			_, err = fmt.Fprintf(result, "%s\n", m.Values[0])
 		case *pgproto3.ReadyForQuery:
 			return failed
 		}
@@ -246,7 +280,9 @@ func watch(address string, long time.Duration) {
 		tries++
 		c, err := dialRedis(address)
 		if err == nil {
-			err = errors.Join(c.(net.Conn).SetDeadline(time.Now().Add(5*time.Second)), c.do("PING\r\n"), c.Close())
+			err = c.SetDeadline(time.Now().Add(5 * time.Second))
+			_, failure := c.do("PING\r\n")
+			err = errors.Join(err, failure, c.Close())
 		}
 		if err != nil {
 			failed++
