@@ -123,13 +123,15 @@ test-compose-files:
 	@test -f '$(FILES)' || { echo 'set FILES to a list of compose files' >&2; exit 2; }
 	$(GO) test ./supervisor/compose -run '^TestThirdPartyComposeFiles$$' -files='$(abspath $(FILES))' -v -count=1 -timeout 60m
 
-# Injects random faults for DURATION on three real hosts that run a sample shop. Set SEED
-# to reproduce a run.
+# Injects random faults for DURATION on three real hosts that run a sample shop, and then runs
+# STEPS steps of a year's operation. Set SEED to reproduce a run.
+STEPS ?= 200
 chaos: DURATION = 30m
 chaos:
 	./.ci/install test
 	SUPERVISORD_TEST_FULL=1 $(GO) test -tags hosts $(HOSTS) -run '^TestFailover$$' -v -count=1 -timeout 2h
 	$(GO) test -tags hosts $(HOSTS) -run '^TestChaos$$' -chaos.duration=$(DURATION) $(if $(SEED),-chaos.seed=$(SEED)) -v -count=1 -timeout 24h
+	$(GO) test -tags hosts $(HOSTS) -run '^TestYear$$' -year.steps=$(STEPS) $(if $(SEED),-year.seed=$(SEED)) -v -count=1 -timeout 24h
 
 # The benchmarks.
 bench: build

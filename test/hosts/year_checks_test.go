@@ -204,7 +204,7 @@ func (y *year) compareStatus(ctx context.Context, h *hosts.Host) {
 		works bool
 	}
 	since := map[claim]time.Time{}
-	for ; ctx.Err() == nil; time.Sleep(3 * time.Second) {
+	for ; ctx.Err() == nil; time.Sleep(5 * time.Second) {
 		within, cancel := context.WithTimeout(ctx, 10*time.Second)
 		st, err := y.daemons[h].Status(within)
 		cancel()

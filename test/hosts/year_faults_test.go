@@ -52,7 +52,7 @@ func (s *yearStep) awaitReport(h *hosts.Host, key problems.Key) {
 func (s *yearStep) outlast(gone *hosts.Host) {
 	s.Helper()
 	if s.rand.IntN(3) == 0 {
-		time.Sleep(time.Duration(s.rand.Int64N(int64(25 * time.Second))))
+		time.Sleep(time.Duration(s.rand.Int64N(int64(35 * time.Second))))
 		s.note("%s returns early", gone.Name)
 		return
 	}

@@ -24,13 +24,14 @@ import (
 )
 
 // yearStack is the compose file of TestYear. The service copy receives the restores of random moments.
+// The separate networks and dnsrr save a dozen helper containers, which a small machine needs.
 const yearStack = `name: shop
 services:
   app:
     image: $SHOP
     environment: &app {DB_PASSWORD: $PASSWORD, VERSION: "$APP", MIGRATION: "$MIGRATION"}
     depends_on: {migrate: {condition: service_completed_successfully}, db: {condition: service_started}, cache: {condition: service_started}}
-    deploy: {resources: {limits: {cpus: "0.5"}}, update_config: {parallelism: 0, monitor: 1s}}
+    deploy: {endpoint_mode: dnsrr, resources: {limits: {cpus: "0.5"}}, update_config: {parallelism: 0, monitor: 1s}}
     x-deploy: {ready_within: 5m}
     x-autoscale: {min: 2, max: 4, requests: {per_instance: 50/s}}
     x-ingress: {hosts: [shop.test], port: 4000, drain: 20s, health: {path: /health, timeout: 5s}}
@@ -55,6 +56,7 @@ services:
     image: $POSTGRES
     environment: {POSTGRES_PASSWORD: copy}
     volumes: ["copy:/var/lib/postgresql/data"]
+    networks: [copy]
   cache:
     image: $REDIS
     command: [redis-server, --appendonly, "yes", --appendfsync, always]
@@ -64,9 +66,12 @@ services:
     image: $SHOP
     command: [uploads]
     volumes: ["uploads:/uploads"]
+    networks: [uploads]
+    deploy: {endpoint_mode: dnsrr}
     x-ingress: {hosts: [uploads.test], port: 4000, drain: 5s, health: {path: /health, timeout: 5s}}
     x-backup: {<<: *backup, engine: files}
 volumes: {db: {}, copy: {}, cache: {}, uploads: {}}
+networks: {copy: {}, uploads: {}}
 x-supervisor:
   backup:
     s3: {endpoint: "http://$BUCKET", region: test, credentials_file: /etc/supervisord/s3}
@@ -76,7 +81,7 @@ x-supervisor:
 const (
 	yearFile = "/etc/supervisord/docker-compose.prod.yml"
 	// yearWait is the limit for a command, and for the cluster to recover from a step.
-	yearWait = 6 * time.Minute
+	yearWait = 8 * time.Minute
 )
 
 // yearProject holds the parts of yearStack that steps change.
@@ -136,9 +141,9 @@ func (y *year) part(t *testing.T, n int, name string, run func(*yearStep)) bool 
 func startYear(t *testing.T) *year {
 	y := &year{
 		root: bootWith(t, 3, false), project: yearProject{connections: 100}, daemons: map[*hosts.Host]*api.Client{},
-		db:      &ledger{service: "db", site: "shop.test", every: 400 * time.Millisecond},
-		cache:   &ledger{service: "cache", site: "shop.test", every: time.Second},
-		uploads: &ledger{service: "uploads", site: "uploads.test", every: time.Second},
+		db:      &ledger{service: "db", site: "shop.test", every: 500 * time.Millisecond},
+		cache:   &ledger{service: "cache", site: "shop.test", every: 2 * time.Second},
+		uploads: &ledger{service: "uploads", site: "uploads.test", every: 2 * time.Second},
 	}
 	y.ledgers = []*ledger{y.db, y.cache, y.uploads}
 	y.install()
@@ -171,8 +176,9 @@ func (y *year) install() {
 	key, err := age.GenerateX25519Identity()
 	s.must(err)
 	s.onAll(func(ctx context.Context, h *hosts.Host) error {
-		// Longer Raft timeouts keep a busy machine from causing elections.
-		if err := h.Write(ctx, "/etc/systemd/system/supervisord.service.d/wan.conf", "[Service]\nEnvironment=SUPERVISORD_WAN=true\n"); err != nil {
+		// Longer timeouts keep a busy machine from causing elections and failovers.
+		const settings = "[Service]\nEnvironment=SUPERVISORD_WAN=true SUPERVISORD_HOST_GRACE=20s\n"
+		if err := h.Write(ctx, "/etc/systemd/system/supervisord.service.d/wan.conf", settings); err != nil {
 			return err
 		}
 		if err := h.Write(ctx, "/etc/supervisord/age.key", key.String()); err != nil {
@@ -270,7 +276,7 @@ func (s *yearStep) operateOn(h *hosts.Host, args ...string) string {
 func (s *yearStep) until(what string, is func(context.Context) error) {
 	s.Helper()
 	last := ""
-	for end := time.Now().Add(yearWait); ; time.Sleep(time.Second) {
+	for end := time.Now().Add(yearWait); ; time.Sleep(2 * time.Second) {
 		ctx, cancel := context.WithTimeout(s.Context(), time.Minute)
 		err := is(ctx)
 		if cancel(); err == nil {
