@@ -231,6 +231,9 @@ func Assemble(p Parts) *Node {
 	if p.releases != nil {
 		r := *p.releases
 		r.Host, r.Cluster, r.Peers, r.BackUp = host, n.cluster, p.Peers, n.orders().BackUpBefore
+		if p.Peers != nil {
+			r.Ping = p.Peers.Ping
+		}
 		n.releases = &r
 	}
 	n.assembleLeader(p)

@@ -104,6 +104,8 @@ type Launch struct {
 	// Balanced is set if a load balancer has the service's DNS names, so the container
 	// must not take them.
 	Balanced bool
+	// Limits are added to the command of a PostgreSQL standby, unless they are zero.
+	Limits state.ServerLimits
 }
 
 // Container is one of this cluster's containers as Docker reports it.

@@ -211,6 +211,9 @@ func (a *Agent) create(ctx context.Context, c state.Cluster, s state.Service, i 
 	}
 	l := Launch{Cluster: c.ID, Instance: i.ID, Name: i.Name, Service: i.Service, Revision: i.Revision, Spec: s.Container, Project: c.Spec.Project, OwnsData: s.Stateful || s.Global && s.Update.StopFirst}
 	l.Storage, l.Spec.Networks = c.NeededStorage(a.Host, s), a.networksOf(c, s)
+	if p, _ := c.Pairs.Get(i.Service); i.Role == state.RoleStandby {
+		l.Limits = p.Standby.Limits
+	}
 	if s.Ingress == nil {
 		return a.Engine.Launch(ctx, l)
 	}

@@ -95,7 +95,7 @@ const synchronous = "synchronous"
 func (v view) standby(service string) Standby {
 	p, _ := v.Pairs.Get(service)
 	i, _ := v.StandbyOf(service)
-	out := Standby{Service: service, Primary: v.HomeOf(v.Spec.Services[service]), Host: p.Standby.Host, Error: p.Error}
+	out := Standby{Service: service, Primary: v.HomeOf(v.Spec.Services[service]), Host: p.Standby.Host, Error: cmp.Or(p.Standby.Unfit, p.Error)}
 	switch {
 	case p.Standby.Host == "":
 		out.State = "missing"
@@ -107,7 +107,7 @@ func (v view) standby(service string) Standby {
 		out.State = "disconnected"
 	default:
 		out.State, out.Lag = "asynchronous", new(p.Standby.Lag.Seconds())
-		if p.CanFailOver(v.Cluster) {
+		if p.CanFailOver(v.Cluster) && p.Standby.Unfit == "" {
 			out.State = synchronous
 		}
 	}

@@ -36,6 +36,8 @@ type creation struct {
 	files []state.File
 	// mounts are the definition's mounts, whose sources are prepared first.
 	mounts []state.Mount
+	// limits are added to the command once the image is known.
+	limits state.ServerLimits
 }
 
 // translate converts a launch to Docker's form. Its only I/O is reading the
@@ -47,7 +49,7 @@ func translate(l agent.Launch) (creation, error) {
 		return creation{}, err
 	}
 	c := creation{
-		files: s.Files, mounts: s.Mounts,
+		files: s.Files, mounts: s.Mounts, limits: l.Limits,
 		config: &container.Config{
 			Image:        s.Image,
 			Cmd:          s.Command,

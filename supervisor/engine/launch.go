@@ -117,6 +117,9 @@ func (e *Engine) create(ctx, late context.Context, l agent.Launch, c creation) (
 // createOnce creates a container and writes its files.
 func (e *Engine) createOnce(ctx context.Context, name string, c creation) (string, error) {
 	c, err := e.withSources(c)
+	if err == nil {
+		c, err = withLimits(ctx, e, c)
+	}
 	if err != nil {
 		return "", err
 	}

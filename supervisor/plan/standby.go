@@ -101,9 +101,12 @@ func (r *round) runStandby(s state.Service) {
 	primary, running := r.Cluster.PrimaryOf(s.Name)
 	running = running && !r.Cluster.OnLostHost(primary)
 	idle := r.standbyIdleReason(s, p)
+	// A new definition may be the repair.
+	untried := p.Standby.Revision != "" && p.Standby.Revision != s.Hash
+	settled := p.Switch.Phase == "" && primary.Phase == state.Ready && primary.Revision == s.Hash && !r.Cluster.Rollout.Of(s.Name)
 	switch {
 	case p.Standby.Stage != state.StandbyBuilt:
-	case !exists && idle == "" && r.Now.Before(p.Retry):
+	case !exists && idle == "" && r.Now.Before(p.Retry) && !untried:
 		r.wake(p.Retry)
 	case !exists && idle == "":
 		r.placeStandby(s, p)
@@ -111,10 +114,12 @@ func (r *round) runStandby(s state.Service) {
 	case idle != "" && (!running || primary.Active() && stopped(r.Cluster, s.Name) == ""):
 		// A primary that is stopping sends its last WAL first.
 		r.do(state.Drain{ID: i.ID, Why: idle}, "the standby is not needed")
-	case i.Revision == s.Hash:
-	case i.Phase == state.Assigned, p.Switch.Phase == "" && primary.Phase == state.Ready && primary.Revision == s.Hash && !r.Cluster.Rollout.Of(s.Name):
+	case i.Revision != s.Hash && (i.Phase == state.Assigned || settled):
 		// The standby keeps the old definition until the new one has proven itself.
 		r.do(state.Drain{ID: i.ID, Why: "its definition changed"}, "outdated")
+	case settled && running && !p.Limits.Covers(p.Standby.Limits):
+		// The standby's host restarts it for higher limits, which cannot wait.
+		r.do(state.Drain{ID: i.ID, Why: "the primary has lowered a limit such as max_connections"}, "outdated")
 	}
 }
 

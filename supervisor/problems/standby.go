@@ -33,9 +33,9 @@ func (v View) standbys() (all []Problem) {
 		problem := Problem{Severity: state.SeverityWarning, Subject: "standby of " + name, Service: name}
 		if why := v.standbyUnready(p); why != "" {
 			problem.Key, problem.Summary = StandbyNotReady, fmt.Sprintf("%s has no standby that can take over: %s", name, why)
-			problem.Hint = cmp.Or(p.Error, "run supervisord databases to follow its progress")
+			problem.Hint = cmp.Or(p.Standby.Unfit, p.Error, "run supervisord databases to follow its progress")
 			if p.PromotionFailed(c) {
-				problem.Severity, problem.Hint = state.SeverityError, p.Error+"; "+cancelHint(c, p)
+				problem.Severity, problem.Hint = state.SeverityError, cmp.Or(p.Standby.Unfit, p.Error)+"; "+cancelHint(c, p)
 			}
 			all = append(all, problem)
 		}
@@ -54,7 +54,7 @@ func cancelHint(c state.Cluster, p state.Pair) string {
 	if _, known := c.Hosts.Get(p.Switch.From); !known {
 		then = "cancel the promotion and then restore a backup"
 	}
-	return fmt.Sprintf("restore the files on %s, or %s: supervisord data switch %s --cancel", p.Switch.To, then, p.Service)
+	return fmt.Sprintf("repair the standby on %s, or %s: supervisord data switch %s --cancel", p.Switch.To, then, p.Service)
 }
 
 // standbyUnready returns why a standby is not as ready as the cluster's size allows, or "".
@@ -76,6 +76,8 @@ func (v View) standbyUnready(p state.Pair) string {
 		return "its host " + h.Name + " is being drained"
 	case p.Standby.Stage != state.StandbyBuilt:
 		return "it is being built on " + h.Name
+	case p.Standby.Unfit != "":
+		return "the standby on " + h.Name + " could not be promoted"
 	case !p.Standby.Streaming:
 		return "the standby on " + h.Name + " is not connected to the primary"
 	case c.Hosts.Len() < minFailoverHosts:

@@ -73,6 +73,8 @@ type Releases struct {
 	ImageVolumes func(ctx context.Context, image string) ([]string, error)
 	// Peers is nil in a single-host cluster.
 	Peers Peers
+	// Ping checks that the daemon at an address responds. It may be nil.
+	Ping func(ctx context.Context, address string) error
 	// BackUp takes the backups required before a new revision is applied, and
 	// returns an error if one fails.
 	BackUp func(ctx context.Context, c state.Cluster, by string) error
@@ -301,7 +303,7 @@ func (r *Releases) fetch(ctx context.Context, c state.Cluster, host, image strin
 	return r.Peers.Fetch(ctx, h.Peer, image)
 }
 
-// Reachable ensures that every host has the images of a retained revision, so
+// Reachable ensures that every responding host has the images of a retained revision, so
 // that a rollback to it is possible. If it is not, the error lists the
 // revisions that can be rolled back to. It then calls CheckVersions.
 func (r *Releases) Reachable(ctx context.Context, revision uint64) error {
@@ -310,6 +312,7 @@ func (r *Releases) Reachable(ctx context.Context, revision uint64) error {
 	if !ok {
 		return &exchange.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("revision %d is no longer retained", revision)}
 	}
+	c = r.withoutSilentHosts(ctx, c)
 	err := r.ensureImages(ctx, c, to.Spec)
 	if err == nil {
 		return r.CheckVersions(ctx, c, to.Spec)
@@ -330,6 +333,34 @@ func (r *Releases) Reachable(ctx context.Context, revision uint64) error {
 		hint = "these healthy revisions have all of their images: " + strings.Join(others, ", ")
 	}
 	return &exchange.Error{Status: http.StatusConflict, Message: fmt.Sprintf("revision %d cannot be restored: %v", revision, err), Hint: hint}
+}
+
+// pingTimeout is the time after which a host counts as silent.
+const pingTimeout = 3 * time.Second
+
+// withoutSilentHosts returns c with the hosts that do not respond marked as lost. The failure of a
+// host may be the reason for a rollback, and must not prevent it. If such a host returns, it
+// fetches the images when it needs them.
+func (r *Releases) withoutSilentHosts(ctx context.Context, c state.Cluster) state.Cluster {
+	if r.Ping == nil {
+		return c
+	}
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
+	defer cancel()
+	hosts := slices.Collect(c.Hosts.Values())
+	var pings sync.WaitGroup
+	for k, h := range hosts {
+		pings.Go(func() {
+			if h.Name != r.Host && !h.IsLost() && r.Ping(ctx, h.Peer) != nil {
+				hosts[k].Lost = time.Now()
+			}
+		})
+	}
+	pings.Wait()
+	for _, h := range hosts {
+		c.Hosts = c.Hosts.Put(h.Name, h)
+	}
+	return c
 }
 
 // rollbackCheckTimeout is the timeout for checking an alternative rollback revision.

@@ -239,3 +239,25 @@ func (k withStorage) Current() (state.Cluster, <-chan struct{}) {
 	c.Storage = c.Storage.Put(k.record.Key(), k.record)
 	return c, changed
 }
+
+// emptyPeers are hosts that have no images.
+type emptyPeers struct{}
+
+func (emptyPeers) Fetch(context.Context, string, string) error { return errors.New("no such image") }
+
+func TestSilentHostDoesNotPreventARollback(t *testing.T) {
+	r, _ := deployer(t, "web:1", "web:2")
+	deploy(t, r, exchange.Deploy{Text: "services:\n  web: {image: 'web:1'}\n"})
+	deploy(t, r, exchange.Deploy{Images: map[string]string{"web": "web:2"}})
+	if err := r.Cluster.Propose(t.Context(), state.RegisterHost{Name: "b", CPUs: 4, Memory: 8 << 30, Format: state.Format}); err != nil {
+		t.Fatal(err)
+	}
+	r.Peers, r.Ping = emptyPeers{}, func(context.Context, string) error { return nil }
+	if err := r.Reachable(t.Context(), 1); err == nil || !strings.Contains(err.Error(), "b: no such image") {
+		t.Errorf("with a host that lacks the image: %v", err)
+	}
+	r.Ping = func(context.Context, string) error { return context.DeadlineExceeded }
+	if err := r.Reachable(t.Context(), 1); err != nil {
+		t.Errorf("with a silent host: %v", err)
+	}
+}

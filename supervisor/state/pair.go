@@ -61,6 +61,8 @@ type Pair struct {
 	// the next attempt.
 	Failures int       `json:"failures,omitempty"`
 	Retry    time.Time `json:"retry,omitzero"`
+	// Limits are the limits for the standby's next instance. They require format 10.
+	Limits ServerLimits `json:"limits,omitzero"`
 }
 
 // PairOrigin is what a standby's host must know about the primary.
@@ -84,6 +86,12 @@ type Standby struct {
 	// Streaming is set while the standby receives WAL. Lag is its approximate replay delay.
 	Streaming bool          `json:"streaming,omitempty"`
 	Lag       time.Duration `json:"lag,omitempty"`
+	// Revision and Limits are the definition and the limits that the last instance was given.
+	// Unfit is the reason why it could not take over although it may receive WAL. These fields
+	// require format 10.
+	Revision string       `json:"revision,omitempty"`
+	Limits   ServerLimits `json:"limits,omitzero"`
+	Unfit    string       `json:"unfit,omitempty"`
 }
 
 // StandbyStage is the progress in building a standby.
@@ -279,7 +287,7 @@ func (ch *change) takeOver(p *Pair) {
 	ch.failRestore(*p, "the standby on "+p.Standby.Host+" has taken over")
 	p.Primary, p.Sync, p.Fenced = p.Standby.Host, SyncOff, ""
 	// Earlier failures of the standby say nothing about its promotion.
-	p.Error, p.Failures, p.Retry = "", 0, time.Time{}
+	p.Error, p.Failures, p.Retry, p.Standby.Unfit = "", 0, time.Time{}, ""
 	p.Switch.Phase, p.Switch.Since = SwitchPromoting, ch.now
 	ch.Failures = ch.Failures.Delete(p.Service)
 	ch.Homes = ch.Homes.Put(p.Service, Home{Service: p.Service, Host: p.Primary})

@@ -6,10 +6,11 @@ import "fmt"
 const OtherDatabase = "the standby's storage has another database"
 
 // PromotionFailed reports whether a promotion cannot finish, because the standby's data is
-// missing, damaged or replaced.
+// missing, damaged or replaced, or because the daemon cannot query it.
 func (p Pair) PromotionFailed(c Cluster) bool {
 	i, _ := c.StandbyOf(p.Service)
-	return p.Switch.Phase == SwitchPromoting && (p.Error == OtherDatabase || p.Broken() && i.Phase != Ready)
+	return p.Switch.Phase == SwitchPromoting &&
+		(p.Error == OtherDatabase || p.Standby.Unfit != "" || p.Broken() && i.Phase != Ready)
 }
 
 // cancelPromotion stops the standby of a failed promotion. revertPromotion does the rest.

@@ -84,6 +84,9 @@ func (cmd PlaceStandby) apply(ch *change) error {
 	}
 	ch.enter(i, Assigned, "it holds the standby of "+s.Name)
 	p.Standby.Streaming = false
+	if ch.Supports(FitnessFormat) {
+		p.Standby.Revision, p.Standby.Limits, p.Standby.Unfit = s.Hash, p.Limits, ""
+	}
 	if p.Error == OtherDatabase {
 		// The files may have been repaired.
 		p.Error = ""
@@ -150,6 +153,8 @@ func (c Cluster) switchObstacle(p Pair) string {
 	switch {
 	case busy && t.Kind != TaskDrill && t.Kind != TaskPrune:
 		return fmt.Sprintf("a %s of %s is in progress (%s)", t.Kind, t.Service, t.ID)
+	case p.Standby.Unfit != "":
+		return fmt.Sprintf("the standby of %s cannot take over: %s", p.Service, p.Standby.Unfit)
 	case !p.Standby.Streaming:
 		return fmt.Sprintf("the standby of %s is not connected to the primary", p.Service)
 	}
@@ -165,6 +170,8 @@ const (
 	StepOffer PairStep = "offer"
 	// StepReport sets Streaming and Lag.
 	StepReport PairStep = "report"
+	// StepLimits sets Limits. It requires format 10.
+	StepLimits PairStep = "limits"
 	// StepJoin precedes making commits wait for the standby.
 	StepJoin PairStep = "join"
 	// StepSynced: Instance waits for the standby, which has all earlier commits.
@@ -181,6 +188,10 @@ const (
 const (
 	// StepBuilt: the standby's data is complete.
 	StepBuilt PairStep = "built"
+	// StepRestart: the standby needs a new instance with at least Limits. It requires format 10.
+	StepRestart PairStep = "restart"
+	// StepFitness records why the standby could not take over, or clears that. It requires format 10.
+	StepFitness PairStep = "fitness"
 	// StepHandOver: the standby has replayed the primary's shutdown checkpoint at Position.
 	StepHandOver PairStep = "hand_over"
 	// StepFailOver: the primary is silent and its host is lost.
@@ -212,6 +223,7 @@ type AdvancePair struct {
 	Position  uint64        `json:"position,omitempty"`
 	Streaming bool          `json:"streaming,omitempty"`
 	Lag       time.Duration `json:"lag,omitempty"`
+	Limits    ServerLimits  `json:"limits,omitzero"`
 }
 
 func (cmd AdvancePair) apply(ch *change) error {
@@ -237,6 +249,8 @@ func (cmd AdvancePair) report(p *Pair) (applied bool) {
 	switch {
 	case cmd.Step == StepError:
 		p.Error = cmd.Reason
+	case cmd.Step == StepFitness && p.Standby.Stage == StandbyBuilt:
+		p.Standby.Unfit = cmd.Reason
 	case cmd.Step == StepReport && p.Standby.Stage == StandbyBuilt:
 		if cmd.Streaming && !p.Standby.Streaming {
 			p.Error, p.Failures = "", 0
@@ -253,8 +267,12 @@ func (cmd AdvancePair) replicate(ch *change, p *Pair) (applied bool) {
 	primary, _ := ch.PrimaryOf(p.Service)
 	verified := primary.Active() && primary.ID == cmd.Instance
 	switch stage := p.Standby.Stage; {
+	case cmd.Step == StepRestart && stage == StandbyBuilt:
+		ch.restartStandby(p, cmd.Limits)
 	case p.Switch.Phase == SwitchPromoting:
 		return false
+	case cmd.Step == StepLimits && verified:
+		p.Limits = cmd.Limits
 	case cmd.Step == StepOffer && stage == StandbyAssigned && verified:
 		p.Origin, p.Standby.Stage = cmd.Origin, StandbyOffered
 	case cmd.Step == StepBuilt && stage == StandbyOffered:

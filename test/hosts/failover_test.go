@@ -30,6 +30,7 @@ func TestFailover(t *testing.T) {
 	}{
 		{"reads", readFromStandby},
 		{"switch", switchTwice},
+		{"limits", changeLimits},
 		{"kill", killPrimary},
 		{"partition", partitionPrimary},
 		{"link", cutLink},

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/backup/dump"
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // Status describes a server at one moment. WAL positions and sizes are in bytes.
@@ -36,6 +37,7 @@ type Status struct {
 	Pinned   bool
 	Commit   string
 	MaxWAL   uint64
+	Limits   state.ServerLimits
 	// Unlimited reports whether max_slot_wal_keep_size was never set.
 	Unlimited bool
 	// Sessions lists the application names that start with Prefix.
@@ -89,6 +91,8 @@ SELECT json_build_object(
 	'Pinned', (SELECT source = 'command line' FROM settings WHERE name = 'synchronous_standby_names'),
 	'Commit', (SELECT reset_val FROM settings WHERE name = 'synchronous_commit'),
 	'MaxWAL', pg_size_bytes(current_setting('max_wal_size')),
+	'Limits', (SELECT json_object_agg(name, current_setting(name)::int) FROM unnest(ARRAY['max_connections',
+		'max_worker_processes', 'max_locks_per_transaction', 'max_prepared_transactions', 'max_wal_senders']) name),
 	'Unlimited', (SELECT source = 'default' FROM settings WHERE name = 'max_slot_wal_keep_size'),
 	'Sessions', (SELECT json_agg(application_name) FROM pg_stat_activity WHERE starts_with(application_name, '` + Prefix + `')),
 	'Slots', (SELECT json_agg(json_build_object('Name', slot_name, 'Active', active,

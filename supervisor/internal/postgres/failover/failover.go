@@ -63,6 +63,8 @@ const (
 	Checkpoint Kind = "checkpoint"
 	// Clone starts to build the standby's data unless that is in progress.
 	Clone Kind = "clone"
+	// ReadControl reads the limits in the standby's control file into Action.Limits.
+	ReadControl Kind = "read control file"
 	// Detach durably stops a standby's replication.
 	Detach Kind = "detach"
 	// Promote ends recovery. If Name is set, it first creates that slot.
@@ -74,6 +76,8 @@ type Action struct {
 	Kind Kind
 	Name string
 	Step state.AdvancePair
+	// Limits is the result of ReadControl.
+	Limits state.ServerLimits
 }
 
 // Prefix starts the names of standbys, which are also the names of their slots.
@@ -130,6 +134,12 @@ type Machine struct {
 	// rejoin is the earliest time for the next attempt at synchronous replication, and
 	// reported and complained are the times of the last report and the last error.
 	rejoin, reported, complained time.Time
+	// started is the first WAL position that was observed on a primary.
+	started uint64
+	// control holds the limits in a standby's control file, and controlRead is the time of the
+	// last attempt to read them.
+	control     state.ServerLimits
+	controlRead time.Time
 }
 
 type subject struct {
@@ -174,9 +184,22 @@ func (m *Machine) Next(in Input) Action {
 
 // Done records that an action has succeeded.
 func (m *Machine) Done(a Action) {
-	if a.Kind == Checkpoint {
+	switch a.Kind {
+	case Checkpoint:
 		m.checkpointed, m.mark = a.Step.Version, 0
+	case ReadControl:
+		m.control = a.Limits
 	}
+}
+
+// firstOf returns the action of the first rule that has one. Every rule runs, so that its timers do.
+func firstOf(rules ...func() Action) (first Action) {
+	for _, rule := range rules {
+		if a := rule(); first.Kind == "" {
+			first = a
+		}
+	}
+	return first
 }
 
 // lasted reports whether a condition holds, and has held in every turn for at least d.

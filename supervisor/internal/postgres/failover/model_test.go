@@ -20,7 +20,12 @@ const recordSize = 1000
 const (
 	heartbeat = -1 - iota
 	shutdown
+	// A record of parameter - N means that the primary has started with the limit N.
+	parameter
 )
+
+// limits returns limits of which only one differs from zero.
+func limits(n int) state.ServerLimits { return state.ServerLimits{Connections: n} }
 
 // disk is a data directory. It survives everything but a new clone.
 type disk struct {
@@ -31,6 +36,9 @@ type disk struct {
 	attached string
 	waitsFor string
 	slots    map[string]bool
+	// limit is the limit in the control file. A standby has replayed the records before replayed,
+	// and repeats those from redo when it starts.
+	limit, replayed, redo int
 }
 
 // commit is a commit that waits for the standby.
@@ -49,11 +57,14 @@ type server struct {
 	// that a primary knows its standby to have, and sender is the name of that standby.
 	receiving    bool
 	confirmed    int
+	replayed     int
 	sender       string
 	waiting      []commit
 	restartpoint int
 	// paused is set while a standby's replay is paused, and locked while the daemon cannot log in.
 	paused, locked bool
+	// limit is the limit that the server runs with.
+	limit int
 	// enforced is the setting that the checkpointer has read.
 	enforced string
 	// keeper is the name of the lease keeper, and lease is the end of its lease.
@@ -157,7 +168,42 @@ func (w *world) replicate(h *host, limit int) {
 	}
 	h.disk.wal = append(h.disk.wal, from.disk.wal[have:min(len(from.disk.wal), have+limit)]...)
 	h.disk.epoch = from.disk.epoch
+	h.replay()
+	from.server.replayed = h.disk.replayed
 	from.server.sender, from.server.confirmed = failover.Name(h.cloned), len(h.disk.wal)
+}
+
+// replay applies a standby's WAL up to the first limit that exceeds its own.
+func (h *host) replay() {
+	d := &h.disk
+	for ; h.server != nil && !h.server.paused && d.standby && d.limit <= h.server.limit && d.replayed < len(d.wal); d.replayed++ {
+		if record := d.wal[d.replayed]; record < parameter {
+			d.limit = parameter - record
+		}
+	}
+}
+
+// stuck reports whether a standby's limit is too low for its WAL.
+func (h *host) stuck() bool { return h.disk.standby && h.disk.limit > h.server.limit }
+
+// start starts a server. A standby exits if its limit is too low for the WAL that it repeats.
+func (w *world) start(h *host, i state.Instance) {
+	h.server = &server{instance: i.ID, enforced: h.disk.waitsFor, limit: w.limit}
+	if p, _ := h.cluster.Pairs.Get("db"); i.Role == state.RoleStandby && !p.Standby.Limits.IsZero() {
+		h.server.limit = p.Standby.Limits.Connections
+	}
+	h.disk.replayed = h.disk.redo
+	if h.replay(); h.stuck() {
+		h.server = nil
+	} else if !h.disk.standby {
+		h.logLimit()
+	}
+}
+
+func (h *host) logLimit() {
+	if h.disk.limit != h.server.limit {
+		h.disk.limit, h.disk.wal = h.server.limit, append(h.disk.wal, parameter-h.server.limit)
+	}
 }
 
 func position(records int) uint64 { return uint64(records+1) * recordSize }
@@ -172,14 +218,15 @@ func (h *host) observe() failover.Server {
 	}
 	out := failover.Server{Instance: s.instance, Status: admin.Status{
 		Version: 150000, System: "1", User: "postgres", Directory: "/data", Commit: "on", MaxWAL: 1 << 30,
-		Recovery: d.standby, Position: position(len(d.wal)), Replayed: position(len(d.wal)), WaitsFor: d.waitsFor,
-		Attached: d.attached != "", Receiving: s.receiving && d.standby, Sessions: []string{s.keeper}, Checkpoint: 1, Paused: s.paused,
+		Recovery: d.standby, Position: position(len(d.wal)), Replayed: position(d.replayed), WaitsFor: d.waitsFor,
+		Attached: d.attached != "", Receiving: s.receiving && d.standby, Sessions: []string{s.keeper}, Checkpoint: 1,
+		Paused: s.paused || h.stuck(), Limits: limits(s.limit),
 	}}
 	for _, name := range slices.Sorted(maps.Keys(d.slots)) {
 		out.Slots = append(out.Slots, admin.Slot{Name: name})
 	}
 	if at := position(s.confirmed); s.sender != "" {
-		out.Senders = []admin.Sender{{Name: s.sender, Streaming: true, Sync: s.sender == d.waitsFor, Flushed: at, Replayed: at}}
+		out.Senders = []admin.Sender{{Name: s.sender, Streaming: true, Sync: s.sender == d.waitsFor, Flushed: at, Replayed: position(s.replayed)}}
 	}
 	if s.restartpoint > 0 {
 		// A checkpoint record is short.
@@ -190,9 +237,11 @@ func (h *host) observe() failover.Server {
 }
 
 // execute carries out an action other than a proposal.
-func (w *world) execute(h *host, a failover.Action) {
+func (w *world) execute(h *host, a *failover.Action) {
 	d := &h.disk
 	switch a.Kind {
+	case failover.ReadControl:
+		a.Limits = limits(d.limit)
 	case failover.Require:
 		d.waitsFor = a.Name
 	case failover.Release:
@@ -203,7 +252,7 @@ func (w *world) execute(h *host, a failover.Action) {
 		delete(d.slots, a.Name)
 	case failover.Checkpoint:
 		h.server.enforced, h.server.restartpoint = d.waitsFor, 0
-		for k, record := range d.wal {
+		for k, record := range d.wal[:d.replayed] {
 			if record == shutdown {
 				h.server.restartpoint = k + 1
 			}
@@ -224,13 +273,21 @@ func (w *world) clone(h *host) {
 		return
 	}
 	if p.Standby.Checkpoint != position(len(h.disk.wal))-100 {
-		h.disk.wal = slices.Clone(from.disk.wal)
+		h.disk.wal, h.disk.limit = slices.Clone(from.disk.wal), from.disk.limit
 	}
-	h.disk = disk{wal: h.disk.wal, epoch: from.disk.epoch, standby: true, attached: failover.Name(p.Serial), slots: map[string]bool{}}
+	h.disk = disk{
+		wal: h.disk.wal, limit: h.disk.limit, redo: len(h.disk.wal), epoch: from.disk.epoch,
+		standby: true, attached: failover.Name(p.Serial), slots: map[string]bool{},
+	}
 	h.cloned = p.Serial
 }
 
 func (w *world) promote(h *host, slot string) {
+	if h.stuck() {
+		h.server = nil
+		return
+	}
+	h.logLimit()
 	w.epoch++
 	h.disk.standby, h.disk.attached, h.disk.epoch = false, "", w.epoch
 	if slot != "" {
@@ -259,6 +316,9 @@ func (w *world) stop(h *host) {
 			w.replicate(other, 1<<20)
 		}
 	}
+	if h.disk.standby && !h.stuck() {
+		h.disk.redo = h.disk.replayed
+	}
 	h.server = nil
 }
 
@@ -277,7 +337,7 @@ func (w *world) agent(h *host) {
 		w.propose(h, state.Gone{ID: i.ID})
 	case i.Phase == state.Assigned:
 		if !runs {
-			h.server = &server{instance: i.ID, enforced: h.disk.waitsFor}
+			w.start(h, i)
 		}
 		w.propose(h, state.Observe{ID: i.ID, Phase: state.Starting, Container: i.ID})
 	case !runs:

@@ -48,17 +48,14 @@ func (t turn) primary() Action {
 	if connected && (s.Flushed >= t.Server.Position || s.Flushed > t.position) {
 		t.heard, t.position = t.Now, s.Flushed
 	}
-	rules := []func() Action{t.release, t.leave, t.dropSlots, t.forget, t.offer, t.checkSlot, t.report, t.synchronize, t.prepareSwitch, t.join}
+	rules := []func() Action{
+		t.release, t.leave, t.dropSlots, t.forget, t.reportLimits, t.offer, t.checkSlot, t.report,
+		t.synchronize, t.prepareSwitch, t.join,
+	}
 	if !t.instance.Active() {
 		rules = []func() Action{t.release, t.dropSlots}
 	}
-	// Every rule runs, so that its timers do.
-	var first Action
-	for _, rule := range rules {
-		if a := rule(); first.Kind == "" {
-			first = a
-		}
-	}
+	first := firstOf(rules...)
 	if first.Step.Step == state.StepReport {
 		t.reported = t.Now
 	}
@@ -100,8 +97,8 @@ func (t turn) leave() Action {
 	case why != "":
 	case t.pair.Sync == state.SyncOn && t.Server.WaitsFor != t.name():
 		why, pause = "synchronous_standby_names was changed", rejoinDelay
-	case t.unfit():
-		why, pause = t.pair.Error, rejoinDelay
+	case t.unfit() != "":
+		why, pause = unfitPrefix+t.unfit(), rejoinDelay
 	case unleased:
 		why = "the container that keeps the primary's lease does not work"
 	case !standby.Active():
@@ -223,7 +220,7 @@ func (t turn) report() Action {
 func (t turn) join() Action {
 	p := t.pair
 	s, _ := t.sender()
-	if p.Sync != state.SyncOff || !p.Standby.Streaming || p.Switch.Phase != "" || !t.Cluster.SurvivesHostLoss() || t.unfit() {
+	if p.Sync != state.SyncOff || !p.Standby.Streaming || p.Switch.Phase != "" || !t.Cluster.SurvivesHostLoss() || t.unfit() != "" {
 		return Action{}
 	}
 	if why := t.syncObstacle(); why != "" {
@@ -275,8 +272,8 @@ func (t turn) prepareSwitch() Action {
 		return t.step(state.StepAbort, fmt.Sprintf("the standby did not catch up within %s", catchUpLimit))
 	case !preparing:
 		return Action{}
-	case t.unfit():
-		return t.step(state.StepAbort, t.pair.Error)
+	case t.unfit() != "":
+		return t.step(state.StepAbort, unfitPrefix+t.unfit())
 	case t.silent():
 		return t.step(state.StepAbort, "the standby does not respond")
 	case t.pair.Sync != state.SyncOff && t.pair.Fenced != t.instance.ID:

@@ -43,6 +43,8 @@ type world struct {
 	// mutate breaks a rule. It may be nil.
 	mutate mutation
 
+	// limit is the limit with which a server starts unless it is given another.
+	limit        int
 	rows, epoch  int
 	acknowledged []int
 	lastWrite    time.Time
@@ -56,7 +58,7 @@ type mutation func(w *world, h *host, in failover.Input) failover.Action
 func newWorld(seed uint64, hosts int) *world {
 	w := &world{
 		rand: rand.New(rand.NewPCG(seed, 1)), now: time.Unix(1e9, 0), cluster: state.New(), steps: map[state.PairStep]int{},
-		cut: map[[2]string]bool{}, thawed: map[string]time.Time{}, contact: map[string]time.Time{},
+		cut: map[[2]string]bool{}, thawed: map[string]time.Time{}, contact: map[string]time.Time{}, limit: 100,
 	}
 	w.commit(state.CreateCluster{ID: "c"})
 	for n := range hosts {
@@ -201,7 +203,7 @@ func (w *world) daemon(h *host) {
 		if a.Kind == failover.Propose {
 			w.propose(h, a.Step)
 		} else {
-			w.execute(h, a)
+			w.execute(h, &a)
 		}
 		h.machine.Done(a)
 	}
@@ -280,6 +282,8 @@ func (w *world) operate(h *host) {
 	if w.leader == nil {
 		return
 	}
+	// The next primary has another limit, from a deploy, a rollback or ALTER SYSTEM.
+	w.limit = 50 * (1 + w.rand.IntN(4))
 	switch w.rand.IntN(10) {
 	case 0:
 		w.commit(state.RestartService{Service: "db", By: "an operator"})
@@ -302,6 +306,10 @@ func (w *world) settle() {
 		p, paired := w.cluster.Pairs.Get("db")
 		primary, _ := w.cluster.PrimaryOf("db")
 		ready := p.Standby.Streaming && (len(w.hosts) < 3 || p.CanFailOver(w.cluster)) && p.Switch.Phase == ""
+		if ready {
+			standby := w.host(p.Standby.Host)
+			ready = standby.server != nil && !standby.stuck() && standby.server.limit == standby.disk.limit
+		}
 		if !w.cluster.Spec.Services["db"].HasStandby() {
 			ready = !paired && primary.ID != "" && w.host(primary.Host).disk.waitsFor == "" && len(w.host(primary.Host).disk.slots) == 0
 		}
@@ -352,7 +360,7 @@ func TestSimFailover(t *testing.T) {
 		}
 	}
 	t.Log(steps)
-	for _, step := range []state.PairStep{state.StepFailOver, state.StepHandOver, state.StepAbort, state.StepLeave, state.StepForget} {
+	for _, step := range []state.PairStep{state.StepFailOver, state.StepHandOver, state.StepAbort, state.StepLeave, state.StepForget, state.StepRestart} {
 		if *runs >= 200 && steps[step] == 0 {
 			t.Errorf("no seed reached the step %s", step)
 		}
@@ -371,7 +379,7 @@ func TestSimCatchesBrokenRules(t *testing.T) {
 		"release before the state allows it": {15, []string{lost, twice}, func(w *world, h *host, in failover.Input) failover.Action {
 			a := h.machine.Next(in)
 			if a.Step.Step == state.StepLeave {
-				w.execute(h, failover.Action{Kind: failover.Release})
+				w.execute(h, &failover.Action{Kind: failover.Release})
 			}
 			return a
 		}},
@@ -431,13 +439,15 @@ func TestUnfitStandbyIsNotSynchronous(t *testing.T) {
 		standby, joins := w.host(before.Standby.Host).server, w.steps[state.StepJoin]
 		fault(standby, true)
 		for second := range 120 {
-			if w.tick(); second == 60 {
+			// The first switch starts before the fault is known.
+			if second%60 == 0 && (second > 0 || want == "replay is paused") {
 				w.commit(state.SwitchPrimary{Service: "db", By: "an operator"})
 			}
+			w.tick()
 		}
 		p, _ := w.cluster.Pairs.Get("db")
-		if p.Sync != state.SyncOff || w.steps[state.StepJoin] != joins || !strings.Contains(p.Error, want) ||
-			!strings.Contains(p.Switch.Error, want) || w.steps[state.StepStop] > 0 {
+		if p.Sync != state.SyncOff || w.steps[state.StepJoin] != joins || !strings.Contains(p.Standby.Unfit, want) ||
+			p.Switch.ID != 0 && !strings.Contains(p.Switch.Error, want) || w.steps[state.StepStop] > 0 {
 			t.Errorf("%s: the pair is %+v after the steps %v", want, p, w.steps)
 		}
 		fault(standby, false)

@@ -21,48 +21,63 @@ func (t turn) standby() Action {
 	if t.up && t.Server.Position != t.position {
 		t.heard, t.position = t.Now, t.Server.Position
 	}
-	// An image initializes a new database if it finds no data.
-	genuine := t.up && t.Server.System == p.Origin.System
 	switch {
 	case p.Standby.Stage == state.StandbyOffered:
 		return t.build()
 	case p.Standby.Stage != state.StandbyBuilt, p.Switch.Phase == state.SwitchPromoting && p.Switch.Canceled:
 		return Action{}
-	case p.Switch.Phase == state.SwitchPromoting && genuine:
-		return t.promote()
-	case p.Switch.Phase == state.SwitchPromoting && t.up:
+	}
+	// An image initializes a new database if it finds no data.
+	switch other := t.up && t.Server.System != p.Origin.System; {
+	case p.Switch.Phase == state.SwitchPromoting && other:
 		return t.complain(state.OtherDatabase)
-	case t.up && (!genuine || !t.Server.Recovery):
+	case p.Switch.Phase == state.SwitchPromoting:
+		return firstOf(t.raiseLimits, t.reportFitness, t.promote)
+	case other || t.up && !t.Server.Recovery:
 		return t.step(state.StepDrop, "the server on "+t.Host+" is not a standby of the primary")
 	case p.Switch.Phase == state.SwitchStopping:
 		return t.handOver()
 	}
-	report := t.reportFitness()
-	if a := t.failOver(); a.Kind != "" {
-		return a
-	}
-	return report
+	return firstOf(t.raiseLimits, t.failOver, t.reportFitness)
 }
 
-// unfitPrefix starts the errors of a standby that may receive WAL but could not be promoted.
+// unfitPrefix introduces the reason why a standby that may receive WAL could not be promoted.
 const unfitPrefix = "the standby cannot take over: "
 
-func (t turn) unfit() bool { return strings.HasPrefix(t.pair.Error, unfitPrefix) }
+// unfit returns the recorded reason why the standby could not be promoted, or "".
+func (t turn) unfit() string {
+	// Hosts with an older format have only the error to exchange it.
+	if why, found := strings.CutPrefix(t.pair.Error, unfitPrefix); found && !t.Cluster.Supports(state.FitnessFormat) {
+		return why
+	}
+	return t.pair.Standby.Unfit
+}
 
 // reportFitness records or clears the reason why the standby could not be promoted. The
 // primary's host then ends synchronous replication, so a failover that is due stays possible.
 func (t turn) reportFitness() Action {
-	unreachable := t.lasted("unreachable", !t.up && t.instance.Phase == state.Ready, silenceLimit)
-	switch paused := t.up && t.Server.Paused; {
-	case unreachable:
-		return t.complain(unfitPrefix + "cannot query it: " + t.Server.Error)
-	case paused:
-		return t.complain(unfitPrefix + "its replay is paused, by pg_wal_replay_pause() or because a limit " +
-			"such as max_connections is lower than on the primary")
-	case t.up && t.unfit():
+	var why string
+	switch unreachable := t.lasted("unreachable", !t.up && t.instance.Phase == state.Ready, silenceLimit); {
+	case unreachable && t.unfit() == "":
+		why = "cannot query it: " + t.Server.Error
+	case !t.up || !t.instance.Active():
+		return Action{}
+	case t.pair.Switch.Phase == state.SwitchPromoting:
+		// The promotion ends a pause.
+	case !t.Server.Limits.Covers(t.neededLimits()):
+		why = "a limit such as max_connections is lower than on the primary; end the service's command with postgres and its options"
+	case t.Server.Paused:
+		why = "its replay is paused, by pg_wal_replay_pause() or because it needs a higher limit such as max_connections"
+	}
+	switch {
+	case why == t.unfit():
+		return Action{}
+	case t.Cluster.Supports(state.FitnessFormat):
+		return t.step(state.StepFitness, why)
+	case why == "":
 		return t.step(state.StepError, "")
 	}
-	return Action{}
+	return t.complain(unfitPrefix + why)
 }
 
 func (t turn) build() Action {
@@ -107,7 +122,8 @@ func (t turn) handOver() Action {
 // promote ends recovery, after the old primary has shut down or lost its lease.
 func (t turn) promote() Action {
 	s := t.Server
-	switch expired := t.lasted("detached", !s.Attached && !s.Receiving, LeaseWait); {
+	switch expired := t.lasted("detached", t.up && !s.Attached && !s.Receiving, LeaseWait); {
+	case !t.up:
 	case !s.Recovery:
 		return t.step(state.StepPromoted, "")
 	case t.pair.Switch.Checkpoint != 0:

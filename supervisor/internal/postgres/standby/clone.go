@@ -109,7 +109,7 @@ const removeTimeout = 30 * time.Second
 func (w *worker) build(ctx context.Context, p state.Pair) error {
 	c, _ := w.Cluster.Current()
 	s := c.Spec.Services[w.service]
-	data := slices.DeleteFunc(slices.Clone(s.Container.Mounts), func(m state.Mount) bool { return m.Source != p.Origin.Source })
+	data := dataMounts(s, p)
 	if len(data) == 0 {
 		return errors.New("the service has other storage")
 	}
@@ -146,9 +146,14 @@ func (w *worker) build(ctx context.Context, p state.Pair) error {
 	return err
 }
 
-// runScript runs clone.sh in a container of the service's image, and returns its output.
-func (w *worker) runScript(ctx context.Context, s state.Service, p state.Pair, mounts []state.Mount, args ...string) (result string, err error) {
-	owner, name := tunnelName(w.service), failover.Name(p.Serial)
+// dataMounts returns the mounts of the storage that has the data directory.
+func dataMounts(s state.Service, p state.Pair) []state.Mount {
+	return slices.DeleteFunc(slices.Clone(s.Container.Mounts), func(m state.Mount) bool { return m.Source != p.Origin.Source })
+}
+
+// inHelper calls run with a temporary container of the service's image, and returns its error.
+func (w *worker) inHelper(ctx context.Context, s state.Service, mounts []state.Mount, run func(id string) error) (err error) {
+	owner := tunnelName(w.service)
 	defer func() {
 		late, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
 		defer cancel()
@@ -157,19 +162,46 @@ func (w *worker) runScript(ctx context.Context, s state.Service, p state.Pair, m
 	id, err := w.Engine.StartHelper(ctx, owner, state.Container{
 		Image: s.Container.Image, Named: s.Container.Named, Digest: s.Container.Digest, Settings: state.Settings{Platform: s.Container.Settings.Platform},
 		Entrypoint: []string{"sh", "-c"}, Command: []string{"while :; do sleep 3600; done"}, User: "0", SecurityOpt: []string{"label=disable"},
-		Mounts: append(slices.Clone(mounts), state.Mount{Type: "bind", Source: w.TunnelDir(owner), Target: socketDir, MustExist: true}),
+		Mounts: mounts,
 	})
 	if err != nil {
-		return "", err
+		return err
 	}
+	return run(id)
+}
+
+// readControl returns the limits in the control file of a standby that may be unable to start.
+func (w *worker) readControl(ctx context.Context, s state.Service, p state.Pair) (limits state.ServerLimits, err error) {
+	ctx, cancel := context.WithTimeout(ctx, actionTimeout)
+	defer cancel()
+	mounts := dataMounts(s, p)
+	for k := range mounts {
+		mounts[k].ReadOnly, mounts[k].MustExist = true, true
+	}
+	err = w.inHelper(ctx, s, mounts, func(id string) (err error) {
+		limits, err = admin.ControlLimits(ctx, w.Engine, id, p.Origin.Directory)
+		return err
+	})
+	return limits, err
+}
+
+// runScript runs clone.sh, and returns its output.
+func (w *worker) runScript(ctx context.Context, s state.Service, p state.Pair, mounts []state.Mount, args ...string) (result string, err error) {
 	var checkpoint string
 	if at := p.Standby.Checkpoint; at != 0 {
 		checkpoint = fmt.Sprintf("%X %X", at>>32, uint32(at))
 	}
-	return admin.Output(ctx, w.Engine, id, dump.Command{Argv: append([]string{"sh", "-c", cloneScript, "sh"}, args...), Env: []string{
+	name := failover.Name(p.Serial)
+	script := dump.Command{Argv: append([]string{"sh", "-c", cloneScript, "sh"}, args...), Env: []string{
 		"DIR=" + p.Origin.Directory, "KEPT=" + keptDir, "OWNER=" + cmp.Or(s.Container.User, "postgres"),
 		"SYSTEM=" + p.Origin.System, "LINEAGE=" + p.Lineage, "CHECKPOINT=" + checkpoint, "SLOT=" + name,
 		fmt.Sprintf("SOURCE=host=%s port=5432 user=%s connect_timeout=15", socketDir, p.Origin.User),
 		fmt.Sprintf("CONNINFO=host=127.0.0.1 port=%d user=%s application_name=%s sslmode=disable", tunnelPort, p.Origin.User, name),
-	}})
+	}}
+	socket := state.Mount{Type: "bind", Source: w.TunnelDir(tunnelName(w.service)), Target: socketDir, MustExist: true}
+	err = w.inHelper(ctx, s, append(slices.Clone(mounts), socket), func(id string) (err error) {
+		result, err = admin.Output(ctx, w.Engine, id, script)
+		return err
+	})
+	return result, err
 }

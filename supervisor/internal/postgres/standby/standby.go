@@ -242,6 +242,8 @@ func (w *worker) step(ctx context.Context, c state.Cluster) (failover.Action, er
 			w.clone = w.startClone(ctx, p)
 		}
 		return a, nil
+	case failover.ReadControl:
+		a.Limits, err = w.readControl(ctx, c.Spec.Services[w.service], p)
 	case failover.Propose:
 		err = w.Cluster.Propose(ctx, a.Step)
 	default:
@@ -249,7 +251,7 @@ func (w *worker) step(ctx context.Context, c state.Cluster) (failover.Action, er
 	}
 	if err == nil {
 		w.machine.Done(a)
-		if a.Kind != failover.Checkpoint && a.Step.Step != state.StepReport {
+		if a.Kind != failover.Checkpoint && a.Kind != failover.ReadControl && a.Step.Step != state.StepReport {
 			w.log.InfoContext(ctx, "replication changed", "action", a.Kind, "name", a.Name, "step", a.Step.Step, "reason", a.Step.Reason)
 		}
 	}
