@@ -158,6 +158,8 @@ func canTakeAlong(c state.Cluster, t state.Task) error {
 			return unavailable("revision %d of %s is being rolled out; try again when the rollout is complete", c.Rollout.Revision, name)
 		case len(s.MountedFiles) > 0:
 			return tiedByFile(s)
+		case !c.SuitsFiles(s, t.Source, t.Host):
+			return otherPlatform(name, t.Source, t.Host)
 		case name != t.Service && slices.ContainsFunc(instances, state.Instance.IsAdopted):
 			return &Refusal{Reason: RefusalUnavailable, Message: name + " still runs in a container that docker compose created", Hint: "replace it first: supervisord adopt finish"}
 		}

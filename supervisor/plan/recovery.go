@@ -75,7 +75,28 @@ func canRecover(c state.Cluster, s state.Service, source state.Host, o TaskOrder
 	case !b.ReadableOn(o.To):
 		return unavailable("%s is stored only on host %s", b.ID, b.Host)
 	}
+	// A recovery that names no backup may use any of these.
+	usable := []state.BackupRecord{b}
+	if o.Backup == "" {
+		usable = c.RecoveryBackups(s.Name, o.To)
+	}
+	for _, b := range usable {
+		_, point := state.ParsePoint(b.ID)
+		from := cmp.Or(source.Name, b.Host)
+		if !o.Empty && (point || state.IsStorageEngine(b.Engine)) && !c.SuitsFiles(s, from, o.To) {
+			return otherPlatform(s.Name, from, o.To)
+		}
+	}
 	return joinsSharers(c, s.Name, o)
+}
+
+// otherPlatform returns the refusal to use a database's files on another CPU architecture.
+func otherPlatform(service, from, to string) error {
+	return &Refusal{
+		Reason:  RefusalUnavailable,
+		Message: fmt.Sprintf("host %s has another CPU architecture than %s, so it cannot use the data files of %s", to, from, service),
+		Hint:    "choose a host with the same architecture, or restore a dump",
+	}
 }
 
 // joinsSharers checks that a recovery keeps a storage group on one host, and restores no backup

@@ -51,3 +51,34 @@ func TestRecoveryHosts(t *testing.T) {
 		})
 	}
 }
+
+func TestDatabaseFilesStayOnTheirPlatform(t *testing.T) {
+	w := withData(t)
+	for name, platform := range map[string]string{"a": "linux/amd64", "b": "linux/arm64"} {
+		h, _ := w.Hosts.Get(name)
+		h.Platform = platform
+		w.Hosts = w.Hosts.Put(name, h)
+	}
+	db := w.Spec.Services["db"]
+	db.Database = &state.Database{Engine: "postgres"}
+	w.Spec.Services["db"] = db
+	expect := func(kind state.TaskKind, backup string, rejected bool) {
+		t.Helper()
+		_, _, err := plan.TaskHost(w.Cluster, plan.TaskOrder{Kind: kind, Service: "db", Backup: backup, To: "b"})
+		if rejected != (err != nil) || rejected && !strings.Contains(err.Error(), "architecture") {
+			t.Errorf("a %s of %q: %v", kind, backup, err)
+		}
+	}
+	expect(state.TaskMove, "", true)
+	w.must(state.LoseHost{Name: "a"})
+	for id, engine := range map[string]string{"dump": "postgres", "files": state.EngineFiles} {
+		record := state.BackupRecord{ID: id, Service: "db", Engine: engine, Host: "a", Began: epoch.Add(time.Hour), Copies: []string{"s3://b"}}
+		w.Backups = w.Backups.Put(state.BackupKey("db", id), record)
+	}
+	expect(state.TaskRecover, "dump", false)
+	expect(state.TaskRecover, "files", true)
+	expect(state.TaskRecover, "", true)
+	db.Container.Settings.Platform = "linux/amd64"
+	w.Spec.Services["db"] = db
+	expect(state.TaskRecover, "files", false)
+}

@@ -35,6 +35,7 @@ func replayHost(c state.Cluster, o TaskOrder, p state.Point) (service, host stri
 		into = p.Service
 	}
 	_, exists := c.Spec.Services[into]
+	source := c.Spec.Services[p.Service]
 	switch host = DataHost(c, into); {
 	case o.To != "" && (!other || o.Kind != state.TaskRestore):
 		return "", "", &Refusal{Reason: RefusalInvalid, Message: fmt.Sprintf("to %q: a point in time is restored as a whole server; expected service:NAME", o.To)}
@@ -48,6 +49,8 @@ func replayHost(c state.Cluster, o TaskOrder, p state.Point) (service, host stri
 		return "", "", &Refusal{Reason: RefusalUnavailable, Message: into + " has no storage on an available host", Hint: "if its host is lost, run supervisord data recover " + into}
 	case o.From == "" && !b.ReadableOn(host):
 		return "", "", unavailable("%s is stored only on host %s, and %s runs on %s", b.ID, b.Host, into, host)
+	case o.From == "" && !c.SuitsFiles(source, c.HomeOf(source), host):
+		return "", "", otherPlatform(p.Service, c.HomeOf(source), host)
 	}
 	return p.Service, host, nil
 }

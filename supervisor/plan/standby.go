@@ -62,7 +62,7 @@ func (r *round) assignStandby(s state.Service) {
 	rooms := maps.Clone(r.free)
 	maps.DeleteFunc(rooms, func(name string, room *Room) bool {
 		_, reachable := Gateway(room.Host)
-		return name == primary.Host || !reachable
+		return name == primary.Host || !reachable || !r.Cluster.SuitsFiles(s, primary.Host, name)
 	})
 	if room, ok := rooms[p.Standby.Host]; ok {
 		// The standby may be built again in the same place.
@@ -88,6 +88,8 @@ func (r *round) standbyReplaceReason(s state.Service, p state.Pair) string {
 		return "its host " + h.Name + " is being drained"
 	case against:
 		return "its host " + h.Name + " does not meet " + k.String()
+	case !r.Cluster.SuitsFiles(s, p.Primary, h.Name):
+		return "its host " + h.Name + " has another CPU architecture than the primary's"
 	case p.Broken() && !r.Cluster.Rollout.Of(s.Name):
 		return p.Error
 	}

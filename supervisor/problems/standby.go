@@ -69,7 +69,7 @@ func (v View) standbyUnready(p state.Pair) string {
 	case !assigned && c.Hosts.Len() == 1:
 		return "the cluster has only one host"
 	case !assigned:
-		return "it is waiting for a ready primary and another host that can run it"
+		return "it is waiting for a ready primary and another host with the same CPU architecture that can run it"
 	case h.IsLost():
 		return "its host " + h.Name + " is lost"
 	case h.Draining:

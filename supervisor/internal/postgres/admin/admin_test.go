@@ -59,7 +59,7 @@ func TestPort(t *testing.T) {
 }
 
 func TestBothLoginsReportTheServer(t *testing.T) {
-	db, containers, port := start(t, "default_transaction_isolation=serializable")
+	db, containers, port := start(t, "default_transaction_isolation=serializable", "max_prepared_transactions=3")
 	lasting := admin.Connect(t.Context(), containers, "db", port)
 	defer lasting.Close()
 	backups, err := admin.ForBackups(containers, "db", state.Service{Container: state.Container{Environment: db.Env}})
@@ -76,6 +76,10 @@ func TestBothLoginsReportTheServer(t *testing.T) {
 		if _, exists := status.Slots.Get(slot); err != nil || !exists || status.Commit != "on" || status.Timeline != 1 || status.Reserve {
 			t.Errorf("%s: got %+v and %v", name, status, err)
 		}
+		control, err := admin.ControlLimits(t.Context(), containers, "db", status.Directory)
+		if err != nil || control != status.Limits || control.Prepared != 3 || control.Senders == 0 || control.Locks == 0 {
+			t.Errorf("%s: the control file has %+v and the server %+v, %v", name, control, status.Limits, err)
+		}
 		// A standby rejects serializable transactions.
 		if level, err := s.Query(t.Context(), time.Minute, "SHOW transaction_isolation;"); err != nil || level[:4] != "read" {
 			t.Errorf("%s: the isolation level is %q, %v", name, level, err)
@@ -87,6 +91,16 @@ func TestBothLoginsReportTheServer(t *testing.T) {
 			t.Error(err)
 		}
 	}
+	limit := admin.Status{}.StandbyRetention(10 << 30)
+	if err := lasting.LimitSlots(t.Context(), limit); err != nil {
+		t.Fatal(err)
+	}
+	dbtest.Until(t, "the limit of slots", func() error {
+		if status, err := lasting.Status(t.Context()); status.SlotLimit != limit || !admin.IsStandbyRetention(limit) {
+			return errors.Join(fmt.Errorf("it is %d, want %d", status.SlotLimit, limit), err)
+		}
+		return nil
+	})
 	next := func() string {
 		return db.Must("", "psql", "-XAt", "-d", "shop", "-c", "SELECT txid_snapshot_xmax(txid_current_snapshot())")
 	}

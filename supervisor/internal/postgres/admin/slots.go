@@ -34,6 +34,31 @@ func (all Slots) Foreign() bool {
 	return slices.ContainsFunc(all, func(s Slot) bool { return !strings.HasPrefix(s.Name, Prefix) })
 }
 
+// Retained returns the amount of WAL that the slots keep on the disk.
+func (all Slots) Retained() (most int64) {
+	for _, s := range all {
+		most = max(most, s.Retained)
+	}
+	return most
+}
+
+// The results of StandbyRetention are retentionMark more than a multiple of retentionStep. The
+// setting is copied and restored with the data, and this tells it from a value of the user's.
+const (
+	retentionStep = 256 << 20
+	retentionMark = 251 << 20
+)
+
+// StandbyRetention returns how much WAL a standby's slot may retain: about half of space, which is
+// the free space plus the WAL that is retained already. The server needs max_wal_size anyway.
+func (s Status) StandbyRetention(space int64) int64 {
+	limit := max(space/2, int64(s.MaxWAL))
+	return limit - limit%retentionStep + retentionMark
+}
+
+// IsStandbyRetention reports whether a value of max_slot_wal_keep_size came from StandbyRetention.
+func IsStandbyRetention(limit int64) bool { return limit%retentionStep == retentionMark }
+
 // CreateSlot creates a physical slot unless it exists. The slot retains WAL immediately.
 // PostgreSQL restricts the names of slots to letters, digits and underscores, so they need no
 // escaping.
@@ -66,7 +91,7 @@ END $$;`, name))
 }
 
 // LimitSlots makes the server itself limit the WAL that slots retain, which also works while
-// the daemon is down. A limit of 0 removes the setting.
+// the daemon is down. A limit of 0 or less removes the setting.
 func (s *Server) LimitSlots(ctx context.Context, limit int64) error {
 	sql := "ALTER SYSTEM RESET max_slot_wal_keep_size;"
 	if limit > 0 {

@@ -38,8 +38,9 @@ type Status struct {
 	Commit   string
 	MaxWAL   uint64
 	Limits   state.ServerLimits
-	// Unlimited reports whether max_slot_wal_keep_size was never set.
+	// Unlimited reports whether max_slot_wal_keep_size was never set, and SlotLimit is its value.
 	Unlimited bool
+	SlotLimit int64
 	// Sessions lists the application names that start with Prefix.
 	Sessions []string
 	Slots    Slots
@@ -94,6 +95,7 @@ SELECT json_build_object(
 	'Limits', (SELECT json_object_agg(name, current_setting(name)::int) FROM unnest(ARRAY['max_connections',
 		'max_worker_processes', 'max_locks_per_transaction', 'max_prepared_transactions', 'max_wal_senders']) name),
 	'Unlimited', (SELECT source = 'default' FROM settings WHERE name = 'max_slot_wal_keep_size'),
+	'SlotLimit', (SELECT reset_val::bigint << 20 FROM settings WHERE name = 'max_slot_wal_keep_size'),
 	'Sessions', (SELECT json_agg(application_name) FROM pg_stat_activity WHERE starts_with(application_name, '` + Prefix + `')),
 	'Slots', (SELECT json_agg(json_build_object('Name', slot_name, 'Active', active,
 		'Lost', restart_lsn IS NULL OR to_json(s) ->> 'wal_status' = 'lost', 'Retained', greatest(wal.lsn - restart_lsn, 0)))

@@ -30,6 +30,9 @@ type Server struct {
 	// is then the reason.
 	Instance, Error string
 	admin.Status
+	// WALSpace is the free space of a primary's disk plus the WAL that its slots retain, in bytes.
+	// It is 0 until it has been measured.
+	WALSpace int64
 }
 
 // Input is everything that a decision depends on.
@@ -59,7 +62,10 @@ const (
 	// CreateSlot and DropSlot change the slot Name.
 	CreateSlot Kind = "create slot"
 	DropSlot   Kind = "drop slot"
-	// Checkpoint forces a checkpoint, or a restartpoint on a standby.
+	// LimitSlots sets max_slot_wal_keep_size to Bytes, or resets it if Bytes is negative.
+	LimitSlots Kind = "limit slots"
+	// Checkpoint starts a checkpoint, or a restartpoint on a standby, unless one is in progress.
+	// Done must be called only for one that started after the last Require.
 	Checkpoint Kind = "checkpoint"
 	// Clone starts to build the standby's data unless that is in progress.
 	Clone Kind = "clone"
@@ -73,9 +79,10 @@ const (
 
 // Action is the next thing to do.
 type Action struct {
-	Kind Kind
-	Name string
-	Step state.AdvancePair
+	Kind  Kind
+	Name  string
+	Step  state.AdvancePair
+	Bytes int64
 	// Limits is the result of ReadControl.
 	Limits state.ServerLimits
 }
@@ -134,6 +141,9 @@ type Machine struct {
 	// rejoin is the earliest time for the next attempt at synchronous replication, and
 	// reported and complained are the times of the last report and the last error.
 	rejoin, reported, complained time.Time
+	// limited and limit are the time and the value of the last LimitSlots.
+	limited time.Time
+	limit   int64
 	// started is the first WAL position that was observed on a primary.
 	started uint64
 	// control holds the limits in a standby's control file, and controlRead is the time of the
@@ -163,7 +173,7 @@ type turn struct {
 }
 
 // Next returns the next action of a host. The caller must carry it out before it calls Next
-// again, and must call Done if it succeeds.
+// again, and must call Done if it succeeds. Only Clone and Checkpoint continue in the background.
 func (m *Machine) Next(in Input) Action {
 	p, exists := in.Cluster.Pairs.Get(in.Service)
 	i, runs := Instance(in.Cluster, p, in.Host)

@@ -16,6 +16,9 @@ import (
 // recordSize exceeds the size of a checkpoint, so that a later record cannot pass for padding.
 const recordSize = 1000
 
+// walSpace is the space for WAL on every host.
+const walSpace = 100 << 30
+
 // A record is a row's number, or one of these.
 const (
 	heartbeat = -1 - iota
@@ -39,6 +42,7 @@ type disk struct {
 	// limit is the limit in the control file. A standby has replayed the records before replayed,
 	// and repeats those from redo when it starts.
 	limit, replayed, redo int
+	slotLimit             int64
 }
 
 // commit is a commit that waits for the standby.
@@ -65,6 +69,8 @@ type server struct {
 	paused, locked bool
 	// limit is the limit that the server runs with.
 	limit int
+	// retained is the size of the WAL that each slot retains.
+	retained int64
 	// enforced is the setting that the checkpointer has read.
 	enforced string
 	// keeper is the name of the lease keeper, and lease is the end of its lease.
@@ -222,8 +228,9 @@ func (h *host) observe() failover.Server {
 		Attached: d.attached != "", Receiving: s.receiving && d.standby, Sessions: []string{s.keeper}, Checkpoint: 1,
 		Paused: s.paused || h.stuck(), Limits: limits(s.limit),
 	}}
+	out.WALSpace, out.Unlimited, out.SlotLimit = walSpace, d.slotLimit <= 0, d.slotLimit
 	for _, name := range slices.Sorted(maps.Keys(d.slots)) {
-		out.Slots = append(out.Slots, admin.Slot{Name: name})
+		out.Slots = append(out.Slots, admin.Slot{Name: name, Retained: s.retained})
 	}
 	if at := position(s.confirmed); s.sender != "" {
 		out.Senders = []admin.Sender{{Name: s.sender, Streaming: true, Sync: s.sender == d.waitsFor, Flushed: at, Replayed: position(s.replayed)}}
@@ -242,6 +249,8 @@ func (w *world) execute(h *host, a *failover.Action) {
 	switch a.Kind {
 	case failover.ReadControl:
 		a.Limits = limits(d.limit)
+	case failover.LimitSlots:
+		d.slotLimit = a.Bytes
 	case failover.Require:
 		d.waitsFor = a.Name
 	case failover.Release:

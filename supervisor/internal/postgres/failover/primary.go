@@ -49,8 +49,9 @@ func (t turn) primary() Action {
 		t.heard, t.position = t.Now, s.Flushed
 	}
 	rules := []func() Action{
-		t.release, t.leave, t.dropSlots, t.forget, t.reportLimits, t.offer, t.checkSlot, t.report,
-		t.synchronize, t.prepareSwitch, t.join,
+		// These rules precede all proposals, which fail without a quorum.
+		t.release, t.dropOverflowingSlot, t.limitSlots,
+		t.leave, t.dropSlots, t.forget, t.reportLimits, t.offer, t.checkSlot, t.report, t.synchronize, t.prepareSwitch, t.join,
 	}
 	if !t.instance.Active() {
 		rules = []func() Action{t.release, t.dropSlots}
@@ -58,6 +59,9 @@ func (t turn) primary() Action {
 	first := firstOf(rules...)
 	if first.Step.Step == state.StepReport {
 		t.reported = t.Now
+	}
+	if first.Kind == LimitSlots {
+		t.limited, t.limit = t.Now, first.Bytes
 	}
 	return first
 }
@@ -181,19 +185,6 @@ func (t turn) cloneObstacle(source string) string {
 		return "the superuser's name may only have letters, digits and the characters _.@-"
 	}
 	return ""
-}
-
-// checkSlot gives up a standby for which the primary no longer has, or cannot afford, the WAL.
-func (t turn) checkSlot() Action {
-	s, exists := t.slot()
-	switch stage := t.pair.Standby.Stage; {
-	case stage != state.StandbyOffered && stage != state.StandbyBuilt:
-	case !exists || s.Lost:
-		return t.step(state.StepDrop, "the primary no longer has the WAL that the standby needs")
-	case !s.Active && s.Retained > 2*int64(t.Server.MaxWAL):
-		return t.step(state.StepDrop, "the standby is disconnected, and the WAL that it needs exceeds twice max_wal_size")
-	}
-	return Action{}
 }
 
 // report records whether the standby streams, and large changes of its lag.

@@ -38,7 +38,16 @@ func (t turn) standby() Action {
 	case p.Switch.Phase == state.SwitchStopping:
 		return t.handOver()
 	}
-	return firstOf(t.raiseLimits, t.failOver, t.reportFitness)
+	return firstOf(t.raiseLimits, t.failOver, t.reportFitness, t.prepareHandOver)
+}
+
+// prepareHandOver writes the standby's dirty pages while the primary still serves, so that the
+// restartpoint in handOver is short.
+func (t turn) prepareHandOver() Action {
+	if t.up && t.pair.Switch.Phase == state.SwitchPreparing {
+		return Action{Kind: Checkpoint}
+	}
+	return Action{}
 }
 
 // unfitPrefix introduces the reason why a standby that may receive WAL could not be promoted.
@@ -64,6 +73,8 @@ func (t turn) reportFitness() Action {
 		return Action{}
 	case t.pair.Switch.Phase == state.SwitchPromoting:
 		// The promotion ends a pause.
+	case !t.Cluster.SuitsFiles(t.Cluster.Spec.Services[t.Service], t.pair.Primary, t.Host):
+		why = "its host has another CPU architecture than the primary's"
 	case !t.Server.Limits.Covers(t.neededLimits()):
 		why = "a limit such as max_connections is lower than on the primary; end the service's command with postgres and its options"
 	case t.Server.Paused:

@@ -56,9 +56,9 @@ func (d *baseDumper) Dump(ctx context.Context, to io.Writer) (backup.Content, er
 	}
 	// The backup starts with a checkpoint after the first position, and flushes its last
 	// record before the second.
-	d.label.Start, d.label.End, d.label.Ended = before.Position, after.Position, after.Now.UTC()
+	d.label.Start, d.label.End, d.label.Ended = before.position(), after.position(), after.Now.UTC()
 	text, err := json.Marshal(d.label)
-	return backup.Content{Engine: "postgres", Version: after.Version, Settings: map[string]string{labelKey: string(text)}}, err
+	return backup.Content{Engine: "postgres", Version: after.VersionName, Settings: map[string]string{labelKey: string(text)}}, err
 }
 
 // takeBases takes the base backups of a chain when they are due, until ctx is canceled.

@@ -94,7 +94,7 @@ func brokenBy(c state.Cluster, h state.Chain, f facts, limit int64) string {
 		return "the database was initialized again"
 	case f.Timeline != currentSource(h).Timeline:
 		return fmt.Sprintf("the database continues on timeline %d after a restore or a promotion", f.Timeline)
-	case f.Position < h.Head().End:
+	case f.position() < h.Head().End:
 		return "the database is at an earlier position than the archive"
 	case !exists:
 		return "its replication slot is gone"

@@ -169,7 +169,9 @@ func TestBrokenBy(t *testing.T) {
 		"is lost":           func(h *state.Chain, _ *facts) { h.Receiver = "lost" },
 	} {
 		h := state.Chain{ID: "c", Source: source, Receiver: "a", Copies: []state.ChainCopy{{Target: "/b", End: 100}}}
-		f := facts{ChainSource: source, Position: 100, Slots: admin.Slots{{Name: slotName("c"), Retained: 1000}}}
+		f := facts{Status: admin.Status{
+			System: source.System, Timeline: source.Timeline, Position: 100, Slots: admin.Slots{{Name: slotName("c"), Retained: 1000}},
+		}}
 		change(&h, &f)
 		if got := brokenBy(c, h, f, 1000); !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("got %q, want %q", got, want)
@@ -179,7 +181,7 @@ func TestBrokenBy(t *testing.T) {
 
 func TestReceiverNeverCountsAsAStandby(t *testing.T) {
 	for names, rejected := range map[string]bool{"": false, "s1": false, `FIRST 1 (s1, "s2")`: false, "*": true, "ANY 1(s1,*)": true, `"*"`: true, "Supervisord_WAL": true} {
-		if got := (facts{Synchronous: names}).unsupported(); (got != "") != rejected {
+		if got := (facts{Status: admin.Status{WaitsFor: names}}).unsupported(); (got != "") != rejected {
 			t.Errorf("synchronous_standby_names = %q: %q", names, got)
 		}
 	}

@@ -94,11 +94,11 @@ func (t *tender) report(ctx context.Context, status state.ArchiveServer) error {
 func (t *tender) observe(ctx context.Context, p *server) (facts, error) {
 	f, err := p.facts(ctx)
 	if err == nil && time.Since(t.measured) >= diskEvery {
-		if t.free, t.mount, err = p.Disk(ctx, f.DataDir); err == nil {
+		if t.free, t.mount, err = p.Disk(ctx, f.Directory); err == nil {
 			t.measured = time.Now()
 		}
 	}
-	f.DataDir, f.Mount, f.free = path.Clean(f.DataDir), t.mount, t.free
+	f.mount, f.free = t.mount, t.free
 	return f, err
 }
 
@@ -123,10 +123,10 @@ func (t *tender) tend(ctx context.Context, c state.Cluster, p *server, status *s
 	if err != nil {
 		return err
 	}
-	if _, ok := dataMount(c.Spec, t.service, f.ChainSource); !ok {
-		return fmt.Errorf("the data directory %s is not in a volume or directory of this host", f.DataDir)
+	if _, ok := dataMount(c.Spec, t.service, f.source()); !ok {
+		return fmt.Errorf("the data directory %s is not in a volume or directory of this host", f.Directory)
 	}
-	if err := checkWALMount(c.Spec, t.service, f.ChainSource); err != nil {
+	if err := checkWALMount(c.Spec, t.service, f.source()); err != nil {
 		return err
 	}
 	// The state must show that there is something to remove before there is.
@@ -186,11 +186,15 @@ func (t *tender) retire(ctx context.Context, c state.Cluster, p *server, f facts
 // limitSlots maintains max_slot_wal_keep_size, unless the user has set it or has slots,
 // which it would also limit.
 func (t *tender) limitSlots(ctx context.Context, p *server, f facts, limit int64, status *state.ArchiveServer) error {
-	foreign := f.Slots.Foreign()
+	if c, _ := t.Cluster.Current(); c.Spec.Services[t.service].HasStandby() {
+		// The setting applies to the standby's slot too. The daemon still enforces the buffer.
+		limit = f.StandbyRetention(f.free + f.Slots.Retained())
+	}
+	foreign, owned := f.Slots.Foreign(), status.LimitsSlots || admin.IsStandbyRetention(f.SlotLimit)
 	switch {
-	case foreign && status.LimitsSlots:
+	case foreign && owned:
 		limit = 0
-	case foreign, !status.LimitsSlots && !f.Unlimited:
+	case foreign, !owned && !f.Unlimited:
 		return nil
 	case !f.Unlimited && limit >= t.limit*3/4 && limit <= t.limit*5/4:
 		// The free space changes all the time.
@@ -224,7 +228,7 @@ func (t *tender) renew(ctx context.Context, c state.Cluster, p *server, f facts,
 	}
 	// The standby may have got its host during the queries.
 	latest, _ := t.Cluster.Current()
-	next := state.Chain{Source: f.ChainSource, Receiver: receiverFor(latest, s, t.Host, newest.Receiver), Signer: signer.String()}
+	next := state.Chain{Source: f.source(), Receiver: receiverFor(latest, s, t.Host, newest.Receiver), Signer: signer.String()}
 	for _, target := range targetsOf(s.Backup) {
 		next.Copies = append(next.Copies, state.ChainCopy{Target: target})
 	}
@@ -275,7 +279,7 @@ func (t *tender) uninstall(ctx context.Context, c state.Cluster, p *server, f fa
 			return err
 		}
 	}
-	if !f.Replica {
+	if !f.Recovery {
 		if err := p.dropRole(ctx); err != nil {
 			return err
 		}

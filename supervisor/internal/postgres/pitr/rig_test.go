@@ -81,7 +81,7 @@ func (p *process) server() *server {
 func (p *process) facts() facts {
 	f, err := p.server().facts(p.t.Context())
 	must(p.t, err)
-	f.Mount = f.DataDir
+	f.mount = f.Directory
 	return f
 }
 
@@ -162,7 +162,7 @@ func newSite(t *testing.T, settings ...string) *site {
 		Signer: func(context.Context) (backup.Signer, error) { return signerOf(t, 0), nil },
 	})
 	must(t, p.server().createSlot(t.Context(), testChain, "00"))
-	h := state.Chain{ID: testChain, Source: p.facts().ChainSource, Receiver: "a", Signer: signerOf(t, 0).String()}
+	h := state.Chain{ID: testChain, Source: p.facts().source(), Receiver: "a", Signer: signerOf(t, 0).String()}
 	h.Copies = []state.ChainCopy{{Target: s.target}}
 	must(t, s.Propose(t.Context(), state.BeginChain{Service: "db", Host: "a", Chain: h}))
 	s.uploader = &uploader{Archiver: s.archiver, service: "db", chain: testChain, copy: h.Copies[0]}
@@ -191,7 +191,7 @@ func (s *site) spool() spool { return s.archiver.spoolOf("db", s.chain()) }
 
 // receive streams the primary's WAL up to its current end into the spool.
 func (s *site) receive() state.LSN {
-	end := s.primary.facts().Position
+	end := s.primary.facts().position()
 	must(s.t, s.spool().rewind())
 	// pg_receivewal stops only once it is past the position.
 	s.primary.sql("SET synchronous_commit = local; SELECT pg_logical_emit_message(true, '', '')")

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -45,22 +46,22 @@ func ask[T any](ctx context.Context, p *server, sql string) (answer T, err error
 	return answer, nil
 }
 
-// facts is the part of a server's status that the archive depends on.
+// facts is a server's status and that of its disk.
 type facts struct {
-	state.ChainSource
-	Version string
-	// Position is the end of the flushed WAL, and Now is the server's time.
-	Position             state.LSN
-	Now                  time.Time
-	Replica, Tablespaces bool
-	// Synchronous is the value of synchronous_standby_names.
-	Synchronous string
-	// Unlimited means that max_slot_wal_keep_size was never set.
-	Unlimited bool
-	Slots     admin.Slots
-	// free is the free space of the WAL's file system, in bytes.
-	free int64
+	admin.Status
+	// mount is the mount point that has the data directory, and free is the free space of the WAL's
+	// file system, in bytes.
+	mount string
+	free  int64
 }
+
+func (f facts) source() state.ChainSource {
+	return state.ChainSource{
+		System: f.System, Timeline: f.Timeline, SegmentSize: f.SegmentSize, DataDir: path.Clean(f.Directory), Mount: f.mount,
+	}
+}
+
+func (f facts) position() state.LSN { return state.LSN(f.Position) }
 
 // facts also commits a transaction, whose time follows the one that it reports.
 func (p *server) facts(ctx context.Context) (facts, error) {
@@ -68,11 +69,7 @@ func (p *server) facts(ctx context.Context) (facts, error) {
 	if err != nil {
 		return facts{}, fmt.Errorf("query the database: %w", err)
 	}
-	return facts{
-		ChainSource: state.ChainSource{System: s.System, Timeline: s.Timeline, SegmentSize: s.SegmentSize, DataDir: s.Directory},
-		Version:     s.VersionName, Position: state.LSN(s.Position), Now: s.Now, Replica: s.Recovery, Tablespaces: s.Tablespaces,
-		Synchronous: s.WaitsFor, Unlimited: s.Unlimited, Slots: s.Slots,
-	}, nil
+	return facts{Status: s}, nil
 }
 
 // ours reports whether a slot belongs to a chain.
@@ -85,9 +82,9 @@ func needs(chains []state.Chain, s admin.Slot) bool {
 
 // unsupported returns the reason why the server cannot be archived, or "".
 func (f facts) unsupported() string {
-	names := strings.FieldsFunc(strings.ToLower(f.Synchronous), func(r rune) bool { return strings.ContainsRune(` ,()"`, r) })
+	names := strings.FieldsFunc(strings.ToLower(f.WaitsFor), func(r rune) bool { return strings.ContainsRune(` ,()"`, r) })
 	switch {
-	case f.Replica:
+	case f.Recovery:
 		return "the server is a replica; back up its primary"
 	case f.Tablespaces:
 		return "the server has tablespaces, which continuous backup does not support"

@@ -82,7 +82,7 @@ func (t *tender) follow(ctx context.Context, c state.Cluster, p *server, f facts
 		next := parseHistory(text, from.Timeline, f.Timeline)
 		// A new standby may never have had the WAL that the receiver needs. Only the receiver moves the
 		// slot past the promotion.
-		restart := f.Position - state.LSN(held.Retained)
+		restart := f.position() - state.LSN(held.Retained)
 		if len(next) == 0 || restart <= next[0].Start && from.SegmentStart(restart) > h.Head().End {
 			continue
 		}
@@ -134,7 +134,7 @@ func (t *tender) runStandby(ctx context.Context) {
 // the other slots, and those that exceed the buffer.
 func (t *tender) holdSlots(ctx context.Context, c state.Cluster, p *server) error {
 	f, err := t.observe(ctx, p)
-	if err != nil || !f.Replica {
+	if err != nil || !f.Recovery {
 		return err
 	}
 	var open []state.Chain

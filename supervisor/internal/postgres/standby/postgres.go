@@ -13,13 +13,14 @@ import (
 
 const (
 	// queryTimeout limits a query, and startTimeout the first, which waits for Docker to start
-	// psql. actionTimeout limits a checkpoint or a promotion, which continue in the server and
-	// are requested again.
+	// psql. actionTimeout limits an action. A promotion continues in the server and is requested again.
 	queryTimeout  = 15 * time.Second
 	startTimeout  = time.Minute
 	actionTimeout = 30 * time.Second
 	// reserveFor is how long a connection may occupy a WAL sender before it is opened again.
 	reserveFor = 30 * time.Second
+	// diskEvery is the interval between measurements of a primary's free space.
+	diskEvery = time.Minute
 )
 
 // observe queries the server that this host has for a pair.
@@ -28,6 +29,10 @@ func (w *worker) observe(ctx context.Context, c state.Cluster, p state.Pair) fai
 	if w.server != nil && (!runs || w.server.Container() != i.Container || w.reserve && time.Since(w.connected) > reserveFor) {
 		w.disconnect()
 	}
+	if w.checkpointer != nil && (!runs || w.checkpointer.server.Container() != i.Container) {
+		w.stopCheckpointer()
+	}
+	w.collectCheckpoint(ctx, p.Switch.Phase != "")
 	if !runs {
 		return failover.Server{}
 	}
@@ -43,7 +48,20 @@ func (w *worker) observe(ctx context.Context, c state.Cluster, p state.Pair) fai
 		return failover.Server{Error: summary(err)}
 	}
 	w.reserve = status.Reserve
-	return failover.Server{Instance: i.ID, Status: status}
+	if !status.Recovery && p.Switch.Phase == "" && time.Since(w.measured) >= diskEvery {
+		w.measureDisk(ctx, status)
+	}
+	return failover.Server{Instance: i.ID, Status: status, WALSpace: w.walSpace}
+}
+
+func (w *worker) measureDisk(ctx context.Context, status admin.Status) {
+	w.measured = time.Now()
+	free, _, err := w.server.Disk(ctx, status.Directory)
+	if err != nil {
+		w.log.WarnContext(ctx, "cannot measure the space for WAL, retrying", "err", err)
+		return
+	}
+	w.walSpace = max(1, free+status.Slots.Retained())
 }
 
 func (w *worker) disconnect() {
@@ -55,6 +73,10 @@ func (w *worker) disconnect() {
 func (w *worker) execute(ctx context.Context, a failover.Action) error {
 	ctx, cancel := context.WithTimeout(ctx, actionTimeout)
 	defer cancel()
+	if a.Kind == failover.Require {
+		// A checkpoint that is in progress does not prove that the new setting is in effect.
+		w.stopCheckpointer()
+	}
 	err := execute(ctx, w.server, a)
 	if err != nil {
 		w.disconnect()
@@ -76,8 +98,8 @@ func execute(ctx context.Context, s *admin.Server, a failover.Action) error {
 		sql = fmt.Sprintf("ALTER SYSTEM SET synchronous_standby_names = '%s';", a.Name) + reload
 	case failover.Release:
 		sql = "ALTER SYSTEM RESET synchronous_standby_names;" + reload
-	case failover.Checkpoint:
-		sql = "CHECKPOINT;"
+	case failover.LimitSlots:
+		return s.LimitSlots(ctx, a.Bytes)
 	case failover.Detach:
 		sql = "ALTER SYSTEM SET primary_conninfo = '';" + reload
 	case failover.Promote:

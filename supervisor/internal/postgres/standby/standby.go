@@ -162,6 +162,11 @@ type worker struct {
 
 	machine failover.Machine
 	clone   *cloning
+	// checkpointer is nil unless it is needed.
+	checkpointer *checkpointer
+	// walSpace is failover.Server.WALSpace, and measured is the time of the last attempt to get it.
+	walSpace int64
+	measured time.Time
 	// server is nil while there is no connection. connected is the connection's start, and
 	// reserve is admin.Status.Reserve.
 	server    *admin.Server
@@ -187,7 +192,7 @@ func (w *worker) await(ctx context.Context) {
 // run works until ctx is canceled. While the pair has no server on this host, it only waits
 // for changes of the state.
 func (w *worker) run(ctx context.Context) {
-	defer func() { w.disconnect(); w.clone.stop() }()
+	defer func() { w.disconnect(); w.clone.stop(); w.stopCheckpointer() }()
 	var waiting []chan struct{}
 	for ctx.Err() == nil {
 		c, changed := w.Cluster.Current()
@@ -196,7 +201,8 @@ func (w *worker) run(ctx context.Context) {
 			w.log.WarnContext(ctx, "an action on the primary or standby failed, retrying", "action", a.Kind, "step", a.Step.Step, "err", err)
 		}
 		p, _ := c.Pairs.Get(w.service)
-		if err == nil && a.Kind != "" && a.Kind != failover.Clone && p.Switch.Phase != state.SwitchStopping {
+		background := a.Kind == failover.Clone || a.Kind == failover.Checkpoint
+		if err == nil && a.Kind != "" && !background && p.Switch.Phase != state.SwitchStopping {
 			_ = ctxtime.Sleep(ctx, actionPause) // the loop checks ctx
 			continue
 		}
@@ -242,6 +248,12 @@ func (w *worker) step(ctx context.Context, c state.Cluster) (failover.Action, er
 			w.clone = w.startClone(ctx, p)
 		}
 		return a, nil
+	case failover.Checkpoint:
+		if i, _ := failover.Instance(c, p, w.Host); w.checkpointer == nil {
+			w.checkpointer = startCheckpointer(ctx, w.Engine, i.Container, portOf(c, i))
+		}
+		w.checkpointer.request(a)
+		return a, nil
 	case failover.ReadControl:
 		a.Limits, err = w.readControl(ctx, c.Spec.Services[w.service], p)
 	case failover.Propose:
@@ -251,7 +263,7 @@ func (w *worker) step(ctx context.Context, c state.Cluster) (failover.Action, er
 	}
 	if err == nil {
 		w.machine.Done(a)
-		if a.Kind != failover.Checkpoint && a.Kind != failover.ReadControl && a.Step.Step != state.StepReport {
+		if a.Kind != failover.ReadControl && a.Step.Step != state.StepReport {
 			w.log.InfoContext(ctx, "replication changed", "action", a.Kind, "name", a.Name, "step", a.Step.Step, "reason", a.Step.Reason)
 		}
 	}
