@@ -201,7 +201,7 @@ func (g *gateway) connect(ctx context.Context, c *tls.Conn, r request) error {
 	if !known {
 		return send(c, answer{Error: "this host has no such instance"})
 	}
-	to, err := dialer(localDialTimeout).DialContext(ctx, "tcp", net.JoinHostPort(i.IP, strconv.Itoa(r.Port)))
+	to, err := dial(ctx, localDialTimeout, net.JoinHostPort(i.IP, strconv.Itoa(r.Port)))
 	if err != nil {
 		g.stats.failed()
 		return errors.Join(err, send(c, answer{Error: err.Error()}))

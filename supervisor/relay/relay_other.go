@@ -4,6 +4,7 @@ package relay
 
 import (
 	"errors"
+	"net"
 	"syscall"
 )
 
@@ -11,3 +12,5 @@ import (
 func Refuse() error { return errors.ErrUnsupported }
 
 func gone(syscall.Conn) bool { return false }
+
+func watchPeer(*net.TCPConn) {}

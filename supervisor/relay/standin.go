@@ -183,7 +183,7 @@ func (s *standIn) ask(ctx context.Context, e *endpoint) error {
 
 // reach connects to an endpoint's gateway and sends a request.
 func (s *standIn) reach(ctx context.Context, e *endpoint, r request) (*tls.Conn, error) {
-	c, err := dialer(remoteDialTimeout).DialContext(ctx, "tcp", e.Gateway)
+	c, err := dial(ctx, remoteDialTimeout, e.Gateway)
 	if err != nil {
 		return nil, err
 	}
@@ -405,7 +405,7 @@ func (s *standIn) try(ctx context.Context, e *endpoint, port int, end time.Time)
 		s.mu.Lock()
 		ip := e.ip
 		s.mu.Unlock()
-		c, err := dialer(localDialTimeout).DialContext(ctx, "tcp", net.JoinHostPort(ip, strconv.Itoa(port)))
+		c, err := dial(ctx, localDialTimeout, net.JoinHostPort(ip, strconv.Itoa(port)))
 		if err != nil {
 			return nil, err
 		}

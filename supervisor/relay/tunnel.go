@@ -172,7 +172,7 @@ func (f *forwarder) dial(ctx context.Context, w Forward) (net.Conn, error) {
 	if f.trust == nil {
 		return nil, errors.New("this host has no certificate")
 	}
-	c, err := dialer(handshakeTimeout).DialContext(ctx, "tcp", w.Via.Gateway)
+	c, err := dial(ctx, handshakeTimeout, w.Via.Gateway)
 	if err != nil {
 		return nil, err
 	}

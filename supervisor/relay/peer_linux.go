@@ -1,0 +1,60 @@
+package relay
+
+import (
+	"errors"
+	"net"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// peerCheckEvery is the interval between checks of a connection. Its peer is dead after
+	// silentChecks of them, which is between 12 seconds and deadPeerTimeout.
+	peerCheckEvery = deadPeerTimeout / (silentChecks + 1)
+	silentChecks   = 4
+)
+
+// watchPeer resets a connection if its peer stops acknowledging data, which suspends the kernel's
+// keepalive. The checks stop when the connection is closed.
+//
+// TCP_USER_TIMEOUT would also reset a connection whose peer is alive but does not read.
+func watchPeer(c *net.TCPConn) {
+	var peer peerWatch
+	var check func()
+	check = func() {
+		switch info, err := tcpInfo(c); {
+		case err != nil:
+			// The connection has been closed.
+		case peer.dead(info):
+			_ = errors.Join(c.SetLinger(0), c.Close()) // its readers and writers get the error
+		default:
+			time.AfterFunc(peerCheckEvery, check)
+		}
+	}
+	time.AfterFunc(peerCheckEvery, check)
+}
+
+func tcpInfo(c *net.TCPConn) (info *unix.TCPInfo, err error) {
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	closed := raw.Control(func(fd uintptr) { info, err = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO) })
+	return info, errors.Join(closed, err)
+}
+
+// peerWatch counts the consecutive checks before which no segment has arrived.
+type peerWatch struct {
+	segments uint32
+	silent   int
+}
+
+// dead reports whether the peer is silent although it owes a response. A peer that does not read
+// responds to the probes of its closed window, which become rare. One of them may be in flight.
+func (p *peerWatch) dead(info *unix.TCPInfo) bool {
+	if p.silent++; info.Segs_in != p.segments {
+		p.segments, p.silent = info.Segs_in, 0
+	}
+	return p.silent >= silentChecks && (info.Retransmits > 0 || info.Probes > 1)
+}
