@@ -31,6 +31,8 @@ func TestFailover(t *testing.T) {
 		{"reads", readFromStandby},
 		{"switch", switchTwice},
 		{"limits", changeLimits},
+		{"load", loadHeavily},
+		{"firewall", flushFirewall},
 		{"kill", killPrimary},
 		{"partition", partitionPrimary},
 		{"link", cutLink},
@@ -245,9 +247,16 @@ func cancelPromotion(p *pairScene, primary, standby, third *hosts.Host) {
 	p.awaitProblem(third, func(found problems.Problem) bool {
 		return strings.Contains(found.Summary, "cannot be promoted") && strings.Contains(found.Hint, "data switch db --cancel")
 	})
-	p.Log(p.exec(third, "supervisord", "data", "switch", "db", "--cancel"))
+	const cancel = "supervisord data switch db --cancel >/tmp/cancel.log 2>&1; echo exit $? >>/tmp/cancel.log"
+	p.exec(third, "systemd-run", "sh", "-c", strings.ReplaceAll(cancel, "$", "$$"))
+	p.await(third, "canceled", func(s api.Standby) bool { return s.Primary == primary.Name })
+	time.Sleep(2 * time.Second)
+	if out := p.exec(third, "cat", "/tmp/cancel.log"); out != "" {
+		p.Errorf("the command returned while the database was down: %s", out)
+	}
 	p.must(primary.Heal(p.Context()))
 	p.exec(primary, "systemctl", "start", "supervisord")
+	p.Log(p.awaitOutput(third, "exit 0", "cat", "/tmp/cancel.log"))
 	if now, _, _ := p.settle(); now != primary {
 		p.Errorf("the primary is on %s", now.Name)
 	}

@@ -28,8 +28,9 @@ closed, and new connections wait. The old primary becomes the standby.
 If the primary is down, switch promotes a synchronous standby. Any other standby
 may lack the last commits, and is promoted only with --force.
 
-If a promotion fails because the standby's data is missing or damaged, --cancel
-returns the service to the old primary's data.`,
+If a promotion fails because the standby's data is missing or damaged, or because
+the standby cannot be queried, --cancel returns the service to the old primary's
+data, and waits until the database serves.`,
 		Example:           `  supervisord data switch db`,
 		Args:              cli.Want("SERVICE"),
 		ValidArgsFunction: cli.Names(e, cli.Services),
@@ -45,7 +46,11 @@ returns the service to the old primary's data.`,
 		}
 		ctx, cancel := cli.WithTimeout(ctx, timeout)
 		defer cancel()
-		return awaitSwitch(ctx, client, begun, order.Cancel)
+		status, err := awaitSwitch(ctx, client, begun, order.Cancel)
+		if err == nil && order.Cancel {
+			err = awaitOldPrimary(ctx, client, status)
+		}
+		return status, err
 	}, func(s console.Screen, status api.Standby) {
 		if order.Cancel {
 			s.Printf("the promotion is canceled; %s uses its data on %s\n", status.Service, status.Primary)
@@ -85,6 +90,28 @@ func awaitSwitch(ctx context.Context, client *api.Client, begun api.Standby, can
 			if at := slices.IndexFunc(all.Standbys, func(s api.Standby) bool { return s.Service == begun.Service }); at >= 0 {
 				now = all.Standbys[at]
 			}
+		}
+	}
+}
+
+// awaitOldPrimary waits until a database serves after a canceled promotion.
+func awaitOldPrimary(ctx context.Context, client *api.Client, status api.Standby) error {
+	if status.Primary != status.Switch.From {
+		return fmt.Errorf("the promotion is canceled, but the host %s was removed with its data; restore a backup of %s",
+			status.Switch.From, status.Service)
+	}
+	for {
+		s, err := client.Service(ctx, status.Service)
+		switch {
+		case errors.Is(err, api.ErrUnreachable), errors.Is(err, api.ErrUnavailable), ctx.Err() != nil:
+		case err != nil:
+			return err
+		case s.Desired == 0 || s.Phases.Ready > 0:
+			return nil
+		}
+		if err := ctxtime.Sleep(ctx, drainPollInterval); err != nil {
+			return fmt.Errorf("the promotion is canceled, but %s does not serve on %s yet; run supervisord status: %w",
+				status.Service, status.Primary, err)
 		}
 	}
 }

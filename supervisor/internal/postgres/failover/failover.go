@@ -133,6 +133,10 @@ type Machine struct {
 	// heard is when the other server last made progress, and position is how far it was then.
 	heard    time.Time
 	position uint64
+	// awaited is a position that the standby has yet to confirm, and awaitedSince is when it was the
+	// end of the primary's WAL.
+	awaited      uint64
+	awaitedSince time.Time
 	// waits holds the start of each condition that is currently timed.
 	waits map[condition]time.Time
 	// mark is the WAL position that the standby must reach. It is taken after a checkpoint

@@ -18,6 +18,10 @@ const (
 	// other failures of synchronous replication.
 	rejoinDelay   = 2 * time.Second
 	rejoinBackoff = time.Minute
+	// delayLimit is how long a standby that is behind may delay commits. The lease would close the
+	// primary after about twice as long. delayPause is the pause before the next attempt.
+	delayLimit = 2 * time.Second
+	delayPause = 10 * time.Second
 	// nearly is the distance in WAL at which a standby has nearly caught up.
 	nearly = 16 << 20
 	// catchUpLimit is how long a switch waits for the standby to catch up.
@@ -47,6 +51,9 @@ func (t turn) primary() Action {
 	s, connected := t.sender()
 	if connected && (s.Flushed >= t.Server.Position || s.Flushed > t.position) {
 		t.heard, t.position = t.Now, s.Flushed
+	}
+	if !connected || t.confirmed(s) >= t.awaited {
+		t.awaited, t.awaitedSince = t.Server.Position, t.Now
 	}
 	rules := []func() Action{
 		// These rules precede all proposals, which fail without a quorum.
@@ -80,6 +87,22 @@ func (t turn) sender() (admin.Sender, bool) {
 // slot returns the standby's slot.
 func (t turn) slot() (admin.Slot, bool) { return t.Server.Slots.Get(t.name()) }
 
+// confirmed returns the WAL position up to which commits need not wait for the standby.
+func (t turn) confirmed(s admin.Sender) uint64 {
+	if t.Server.Commit == "remote_apply" {
+		return s.Replayed
+	}
+	return s.Flushed
+}
+
+// delaying reports whether a standby holds up commits because of a bulk load, or because a query
+// holds up the replay that they wait for. A standby that is merely silent gets silenceLimit.
+func (t turn) delaying() bool {
+	s, _ := t.sender()
+	behind := s.Flushed+nearly < t.Server.Position || s.Flushed >= t.awaited
+	return behind && t.Now.Sub(t.awaitedSince) >= delayLimit
+}
+
 func (t turn) leased() bool { return slices.Contains(t.Server.Sessions, LeaseName(t.pair)) }
 
 // release ends the waiting of commits once the state rules out a failover.
@@ -109,6 +132,8 @@ func (t turn) leave() Action {
 		why, pause = "the standby has stopped", rejoinDelay
 	case t.silent():
 		why, pause = fmt.Sprintf("the standby has not responded for %s", silenceLimit), rejoinDelay
+	case t.delaying():
+		why, pause = fmt.Sprintf("the standby delayed commits for more than %s", delayLimit), delayPause
 	case !t.Cluster.SurvivesHostLoss():
 		why, pause = "the cluster would have no quorum without the standby's host", rejoinDelay
 	default:
@@ -219,7 +244,7 @@ func (t turn) join() Action {
 	}
 	standby, _ := t.Cluster.StandbyOf(t.Service)
 	if t.Now.Before(t.rejoin) || !t.heard.Equal(t.Now) || !s.Streaming || s.Flushed+nearly < t.Server.Position ||
-		t.instance.Phase != state.Ready || standby.Phase != state.Ready {
+		t.delaying() || t.instance.Phase != state.Ready || standby.Phase != state.Ready {
 		return Action{}
 	}
 	return t.step(state.StepJoin, "")
