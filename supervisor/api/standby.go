@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/plan"
+	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -70,8 +72,14 @@ func (s *server) switchPrimary(r *http.Request) (any, error) {
 		return nil, err
 	}
 	name := r.PathValue("name")
-	if _, ok := s.view().Spec.Services[name]; !ok {
+	v := s.view()
+	if _, ok := v.Spec.Services[name]; !ok {
 		return nil, &Error{Status: http.StatusNotFound, Message: fmt.Sprintf("service %q not found", name)}
+	}
+	// An unhealthy primary serves no clients that a switch could cut off.
+	primary, _ := v.PrimaryOf(name)
+	if why := plan.SwitchCutsOff(v.Cluster, name, problems.BrokenLinks(v.symptoms().Facts)); why != "" && primary.Unhealthy == "" {
+		return nil, &Error{Status: http.StatusConflict, Message: name + " was not switched, because " + why, Hint: "run supervisord status"}
 	}
 	if err := s.propose(r, state.SwitchPrimary{Service: name, By: cmp.Or(body.By, "an operator"), Force: body.Force, Cancel: body.Cancel}); err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package network
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -17,8 +18,8 @@ type Traffic struct {
 	// gateway, through which other hosts reach this host's services.
 	Service string
 	relay.Status
-	// Problem is the reason no connection can be made, or empty if connections
-	// work. A service without a ready instance does not count as a link
+	// Problem is the reason why a remote instance cannot be reached, or empty if
+	// all can. A service without a ready instance does not count as a link
 	// problem.
 	Problem string
 }
@@ -42,11 +43,7 @@ func (n *Network) measure(ctx context.Context, c state.Cluster) error {
 		if t.Status, err = n.Control.Ask(ctx, n.localProxy(c, l).Definition); err != nil {
 			t.Problem = fmt.Sprintf("its local proxy is not running: %s", err)
 		}
-		if len(l.Instances) > 0 && !slices.ContainsFunc(t.Endpoints, func(e relay.EndpointStatus) bool { return e.Problem == "" }) {
-			for _, e := range t.Endpoints {
-				t.Problem = e.Problem
-			}
-		}
+		t.Problem = cmp.Or(t.Problem, brokenPath(c, l, t.Endpoints))
 		all = append(all, t)
 	}
 	if len(plan.Linked(links, n.Host)) > 0 {
@@ -61,6 +58,23 @@ func (n *Network) measure(ctx context.Context, c state.Cluster) error {
 	defer n.mu.Unlock()
 	n.traffic, n.trouble = dropTransientProblems(all, n.trouble, time.Now())
 	return nil
+}
+
+// brokenPath returns why a local proxy cannot reach a remote instance, or "". Other instances may
+// hide that from clients until they fail. A lost host is a problem of its own.
+func brokenPath(c state.Cluster, l plan.Link, endpoints []relay.EndpointStatus) string {
+	works := slices.ContainsFunc(endpoints, func(e relay.EndpointStatus) bool { return e.Problem == "" })
+	for _, e := range endpoints {
+		at := slices.IndexFunc(l.Instances, func(i state.Instance) bool { return i.ID == e.Instance })
+		switch {
+		case e.Problem == "":
+		case !works && len(l.Instances) > 0:
+			return e.Problem
+		case at >= 0 && !c.OnLostHost(l.Instances[at]) && e.Problem != relay.NotProbed:
+			return fmt.Sprintf("%s on %s: %s", l.Instances[at].Name, l.Instances[at].Host, e.Problem)
+		}
+	}
+	return ""
 }
 
 // minProblemDuration is how long a problem must last before it is reported, because

@@ -18,6 +18,7 @@ const (
 	FactTraffic Fact = "traffic"
 	FactTrials  Fact = "trials"
 	FactEngines Fact = "engines"
+	FactLinks   Fact = "links"
 	FactDays    Fact = "earlier days"
 	FactHosts   Fact = "hosts"
 	FactClocks  Fact = "clocks"
@@ -125,7 +126,7 @@ func actingPasses() []Pass {
 			Commands: []state.Command{state.Place{}, state.Unpark{}, state.Drain{}, state.ResizeInstance{}},
 			run:      (*round).reconcileAll,
 		}, {
-			Name: "standbys", Reads: []Fact{FactRoom}, Writes: []Fact{FactRoom, FactPending},
+			Name: "standbys", Reads: []Fact{FactRoom, FactLinks}, Writes: []Fact{FactRoom, FactPending},
 			Commands: []state.Command{state.SwitchPrimary{}, state.AssignStandby{}, state.PlaceStandby{}, state.Drain{}},
 			run:      each((*round).standby),
 		}, {

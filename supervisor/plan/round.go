@@ -37,6 +37,8 @@ type View struct {
 	Grace   time.Duration
 	// NoEngine maps each host whose Docker is unreachable to the reason.
 	NoEngine map[string]string
+	// BrokenLinks maps host name to the links that its containers cannot use, with the reasons.
+	BrokenLinks map[string]map[string]string
 	// Memory maps service name to its recorded memory behavior.
 	Memory map[string]capacity.Memory
 	// Foreseen maps service name to the instance count needed at the same time

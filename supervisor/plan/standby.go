@@ -39,11 +39,30 @@ func (r *round) leaveDrainingHost(s state.Service) {
 	if !from.Draining || !s.Eligible(to) || r.Cluster.Working(s.Name) == 0 || r.Cluster.Rollout.Of(s.Name) {
 		return
 	}
+	if why := SwitchCutsOff(r.Cluster, s.Name, r.BrokenLinks); why != "" {
+		r.pend(s.Name, "its primary stays on "+from.Name+", because "+why)
+		return
+	}
 	if retry := p.Switch.Since.Add(switchRetryDelay); p.Switch.Error != "" && r.Now.Before(retry) {
 		r.wake(retry)
 		return
 	}
 	r.do(state.SwitchPrimary{Service: s.Name, By: "the drain of " + from.Name}, "its host is being drained")
+}
+
+// SwitchCutsOff returns which clients of a serving primary could not reach it after a switch, or "".
+// broken is as View.BrokenLinks. The read-only name leads to both servers, so if only that link is
+// broken, the standby is out of reach.
+func SwitchCutsOff(c state.Cluster, service string, broken map[string]map[string]string) string {
+	if primary, _ := c.PrimaryOf(service); primary.Phase != state.Ready || c.OnLostHost(primary) {
+		return ""
+	}
+	for h := range c.Hosts.Values() {
+		if why := broken[h.Name][state.ReadOnlyName(service)]; why != "" && broken[h.Name][service] == "" && !h.IsLost() {
+			return fmt.Sprintf("clients on %s cannot reach the standby (%s)", h.Name, why)
+		}
+	}
+	return ""
 }
 
 // assignStandby chooses a host for a missing standby, or for one that must be replaced.

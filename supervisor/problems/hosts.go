@@ -61,6 +61,20 @@ type Facts struct {
 	TrafficUnknown bool `json:"traffic_unknown,omitempty"`
 }
 
+// BrokenLinks returns the Links of each host that has any.
+func BrokenLinks(facts map[string]Facts) (broken map[string]map[string]string) {
+	for host, f := range facts {
+		if len(f.Links) == 0 {
+			continue
+		}
+		if broken == nil {
+			broken = map[string]map[string]string{}
+		}
+		broken[host] = f.Links
+	}
+	return broken
+}
+
 // NginxFull reports whether the host's nginx is refusing requests because it
 // has reached a limit.
 func (f Facts) NginxFull() bool {
@@ -162,7 +176,8 @@ func (v View) links() (all []Problem) {
 			p := Problem{
 				Key: LinkDown, Severity: state.SeverityError, Subject: "host " + host, Service: service,
 				Summary: fmt.Sprintf("instances on %s cannot reach %s on other hosts: %s", host, service, links[service]),
-				Hint:    "check that the other host is up (supervisord hosts) and that the port after --peer-listen (TCP 7947 by default) is open between the hosts; if firewalld was started after Docker, run: systemctl restart docker",
+				Hint: "check that the other host is up (supervisord hosts) and that the port after --peer-listen (TCP 7947 by default) is open between the hosts; " +
+					"if the firewall of " + host + " was started, reloaded or flushed after Docker, run there: systemctl restart docker",
 			}
 			if service == "" {
 				p.Summary = fmt.Sprintf("other hosts cannot reach the services on %s: %s", host, links[service])

@@ -122,7 +122,7 @@ func (s *standIn) learn(ctx context.Context, c Config) {
 			continue
 		}
 		watched, stop := context.WithCancel(ctx)
-		known := &endpoint{Endpoint: e, stop: stop, why: "not probed yet"}
+		known := &endpoint{Endpoint: e, stop: stop, why: NotProbed}
 		s.endpoints[id] = known
 		if e.Gateway != "" {
 			s.running.Go(func() { s.watch(watched, known) })

@@ -38,6 +38,9 @@ type EndpointStatus struct {
 	Problem string `json:"problem,omitempty"`
 }
 
+// NotProbed is the Problem of an endpoint that was just added.
+const NotProbed = "not probed yet"
+
 // recent is the number of connect times retained.
 const recent = 256
 

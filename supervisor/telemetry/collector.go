@@ -175,6 +175,7 @@ func (k *Collector) View(c state.Cluster) (v plan.View, late time.Time) {
 	v.UsableCores, v.Memory = k.resources()
 	v.Traffic, v.Trials = k.clients(c)
 	v.NoEngine, v.Hosts, v.Clocks = k.withoutEngine(), k.hostUse(c), k.clocksOf()
+	v.BrokenLinks = k.brokenLinks()
 	v.Responses = k.responsesOf(c, v.Hosts)
 	return v, late
 }
@@ -333,6 +334,12 @@ func (k *Collector) withoutEngine() map[string]string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return maps.Clone(k.noEngine)
+}
+
+func (k *Collector) brokenLinks() map[string]map[string]string {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return problems.BrokenLinks(k.facts)
 }
 
 // clocksOf returns the clock offset of each host.

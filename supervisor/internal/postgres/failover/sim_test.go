@@ -33,6 +33,7 @@ type world struct {
 	cluster state.Cluster
 	leader  *host
 	contact map[string]time.Time
+	broken  map[string]map[string]string
 	// delayed holds the proposals that timed out and may yet be committed.
 	delayed []state.Command
 	// planned is the index of the last round without steps, and wake is when the next is due.
@@ -170,7 +171,7 @@ func (w *world) lead() {
 	if !due {
 		return
 	}
-	round := plan.Round(plan.View{Now: w.now, Cluster: w.cluster, Contact: w.contact, Grace: plan.DefaultGrace})
+	round := plan.Round(plan.View{Now: w.now, Cluster: w.cluster, Contact: w.contact, Grace: plan.DefaultGrace, BrokenLinks: w.broken})
 	w.planned, w.wake = w.cluster.Index, round.Next
 	for _, step := range round.Steps {
 		w.commit(step.Command)
