@@ -446,7 +446,18 @@ func (s *server) databasesHandler() func(*http.Request) (any, error) {
 }
 
 // databases returns the monitored databases that still exist.
-func (v view) databases() []Database { return symptoms.Databases(v.Cluster, v.local.Databases) }
+func (v view) databases() []Database {
+	all := symptoms.Databases(v.Cluster, v.local.Databases)
+	for k, d := range all {
+		// A standby itself can only tell the age of its last transaction, which grows while the
+		// primary is idle.
+		p, _ := v.Pairs.Get(d.Name)
+		if d.Instance != "" && d.Host == p.Standby.Host && p.Standby.Streaming && d.Error == "" {
+			all[k].Lag = new(p.Standby.Lag.Seconds())
+		}
+	}
+	return all
+}
 
 func withoutClients(all []Database) []Database {
 	for n := range all {

@@ -91,8 +91,8 @@ func judgingPasses() []Pass {
 			Commands: []state.Command{state.AdvanceStage{}},
 			run:      (*round).advanceStages,
 		}, {
-			Name: "release verdict", Reads: []Fact{FactRoom, FactStages, FactDoubts},
-			Commands: []state.Command{state.FinishRollout{}},
+			Name: "release verdict", Reads: []Fact{FactRoom, FactStages, FactDoubts}, Writes: []Fact{FactRoom, FactPending},
+			Commands: []state.Command{state.FinishRollout{}, state.PlaceStandby{}, state.Drain{}},
 			run:      (*round).finishRollout,
 		}, {
 			Name: "restarts", Reads: []Fact{FactRoom, FactStages},

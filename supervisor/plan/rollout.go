@@ -52,6 +52,9 @@ func (r *round) finishRollout() {
 		}
 		cmd.Full = cmd.Full || r.unplaced(s) > 0
 	}
+	if slices.ContainsFunc(ro.Services, func(name string) bool { return r.awaitsStandby(r.Cluster.Spec.Services[name]) }) {
+		return
+	}
 	if r.do(cmd, "the monitor period has passed") {
 		// A restart that the release has caused passes its own stages.
 		for _, name := range ro.Services {

@@ -12,6 +12,8 @@ const (
 	// standbyGrace is how long a standby's host may be lost before another host gets the
 	// standby. A reboot is shorter, and cheaper than a new copy.
 	standbyGrace = 2 * time.Minute
+	// standbyPatience is how long a release waits for each phase of a standby's restart.
+	standbyPatience = 30 * time.Second
 	// switchRetryDelay is the pause after a failed switch away from a draining host.
 	switchRetryDelay = 5 * time.Minute
 )
@@ -28,7 +30,27 @@ func (r *round) standby(s state.Service) {
 		// A failover must not bring in a definition that the release is holding back.
 		s = old
 	}
-	r.runStandby(s)
+	r.runStandby(s, !r.Cluster.Rollout.Of(s.Name))
+}
+
+// awaitsStandby updates the standby of a service whose release has proven itself, and reports
+// whether the release should wait for that. A standby that fails or stalls delays no release.
+func (r *round) awaitsStandby(s state.Service) bool {
+	p, _ := r.Cluster.Pairs.Get(s.Name)
+	h, _ := r.Cluster.Hosts.Get(p.Standby.Host)
+	if p.Standby.Stage != state.StandbyBuilt || h.IsLost() || p.Failures > 0 || p.Switch.Phase != "" || r.standbyIdleReason(s, p) != "" {
+		return false
+	}
+	r.runStandby(s, true)
+	p, _ = r.Cluster.Pairs.Get(s.Name)
+	i, exists := r.Cluster.StandbyOf(s.Name)
+	ready := i.Phase == state.Ready && p.Standby.Streaming && (p.CanFailOver(r.Cluster) || !r.Cluster.SurvivesHostLoss())
+	until := i.PhaseAt.Add(standbyPatience)
+	if !exists || ready || !r.Now.Before(until) {
+		return false
+	}
+	r.wake(until)
+	return true
 }
 
 // leaveDrainingHost switches a primary away from a host that is being drained.
@@ -115,8 +137,9 @@ func (r *round) standbyReplaceReason(s state.Service, p state.Pair) string {
 	return ""
 }
 
-// runStandby starts, updates and stops the instance of a standby.
-func (r *round) runStandby(s state.Service) {
+// runStandby starts, updates and stops the instance of a standby. proven is false while the
+// definition s may still be rolled back.
+func (r *round) runStandby(s state.Service, proven bool) {
 	p, _ := r.Cluster.Pairs.Get(s.Name)
 	i, exists := r.Cluster.StandbyOf(s.Name)
 	primary, running := r.Cluster.PrimaryOf(s.Name)
@@ -124,7 +147,7 @@ func (r *round) runStandby(s state.Service) {
 	idle := r.standbyIdleReason(s, p)
 	// A new definition may be the repair.
 	untried := p.Standby.Revision != "" && p.Standby.Revision != s.Hash
-	settled := p.Switch.Phase == "" && primary.Phase == state.Ready && primary.Revision == s.Hash && !r.Cluster.Rollout.Of(s.Name)
+	settled := p.Switch.Phase == "" && primary.Phase == state.Ready && primary.Revision == s.Hash && proven
 	switch {
 	case p.Standby.Stage != state.StandbyBuilt:
 	case !exists && idle == "" && r.Now.Before(p.Retry) && !untried:

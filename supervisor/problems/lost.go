@@ -22,6 +22,9 @@ const (
 // ID identifies the problem. It equals the ID of the problem's alert.
 func (p Problem) ID() string { return state.Alert{Key: string(p.Key), Subject: p.Subject}.ID() }
 
+// rebootTime is how long a host may take to reboot.
+const rebootTime = 3 * time.Minute
+
 // lostHost returns the problem of a lost host. It is an error if a service that
 // should be running has its data there.
 func (v View) lostHost(h state.Host) Problem {
@@ -40,7 +43,7 @@ func (v View) lostHost(h state.Host) Problem {
 		p.Severity = state.SeverityError
 	}
 	var outcomes, standbys []string
-	waiting := false
+	waiting, empty := false, false
 	for _, name := range stranded {
 		t, _ := c.Tasks.Get(name)
 		switch hint, command := v.standbyAdvice(name); {
@@ -56,11 +59,16 @@ func (v View) lostHost(h state.Host) Problem {
 			outcomes = append(outcomes, name+" is restored from its newest backup")
 		default:
 			outcomes = append(outcomes, name+" has no backup on another host and starts empty")
+			empty = true
 		}
 		waiting = true
 	}
 	p.Hint = strings.Join(outcomes, "; ")
-	if waiting {
+	switch {
+	case waiting && empty && v.Now.Sub(h.Lost) < rebootTime:
+		// Giving up data must not be the first advice.
+		p.Hint = fmt.Sprintf("check whether %s is only rebooting; in a recovery, %s", h.Name, p.Hint)
+	case waiting:
 		p.Command = cmp.Or(p.Command, c.RecoverCommand(h.Name))
 		p.Hint = fmt.Sprintf("if %s will not return soon, power it off and run: %s (%s)", h.Name, c.RecoverCommand(h.Name), p.Hint)
 	}

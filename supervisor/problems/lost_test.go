@@ -79,12 +79,30 @@ func TestLostHostCommand(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			v := databaseHostLost()
+			v.Now = v.Now.Add(time.Hour)
 			tc.change(&v.Cluster)
 			p := problems.Of(problems.Find(v), "host b")[0]
 			if p.Severity != tc.severity || p.Command != tc.command || !strings.Contains(p.Hint, tc.hint) {
 				t.Errorf("the problem is %+v", p)
 			}
 		})
+	}
+}
+
+func TestGivingUpDataIsNotTheFirstAdvice(t *testing.T) {
+	v := databaseHostLost()
+	h, _ := v.Cluster.Hosts.Get("b")
+	v.Now, v.Cluster.Backups = h.Lost.Add(11*time.Second), state.Table[state.BackupRecord]{}
+	if p := problems.Of(problems.Find(v), "host b")[0]; p.Command != "" || strings.Contains(p.Hint, "--empty") || !strings.Contains(p.Hint, "rebooting") {
+		t.Errorf("the problem is %+v", p)
+	}
+}
+
+func TestContainerIDsAreShortened(t *testing.T) {
+	v, id := healthy(), strings.Repeat("0a", 32)
+	check(&v, problems.Check{Name: "engine", Severity: state.SeverityError, Detail: "container " + id + " of sha256:" + id})
+	if got := problems.Find(v)[0].Summary; !strings.HasSuffix(got, "container "+id[:12]+" of sha256:"+id) {
+		t.Error(got)
 	}
 }
 

@@ -2,6 +2,7 @@ package problems
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"time"
 
@@ -130,9 +131,18 @@ func conditions(v View) []Problem {
 	all := slices.Concat(v.hosts(), v.links(), hostUsageProblems(v), metrics(v), v.spec(), v.services(), v.storage(), v.certificates(), v.backups(), v.archives(), v.databases(), v.standbys(), publicAddress(v), receivers(v))
 	all = v.strandedDown(append(all, v.checks(all)...))
 	v.attribute(all)
+	for k, p := range all {
+		all[k].Summary, all[k].Hint = shortenIDs(p.Summary), shortenIDs(p.Hint)
+	}
 	sortProblems(all)
 	return all
 }
+
+// containerID matches the ID of a container, but not a digest or the name of a volume.
+var containerID = regexp.MustCompile(`(?i)(container:? |containers/)([0-9a-f]{12})[0-9a-f]{52}\b`)
+
+// shortenIDs abbreviates the IDs of containers as docker ps does.
+func shortenIDs(text string) string { return containerID.ReplaceAllString(text, "$1$2") }
 
 func sortProblems(all []Problem) {
 	slices.SortStableFunc(all, func(a, b Problem) int {

@@ -202,6 +202,14 @@ func orStarting(why string) string {
 // missing returns the reason desired instances are missing, and a hint. The
 // reason is "" if they are merely starting.
 func (v View) missing(name string) (why, hint string) {
+	switch p, _ := v.Cluster.Pairs.Get(name); {
+	case p.PromotionFailed(v.Cluster):
+		return "its standby on " + p.Switch.To + " cannot be promoted", cancelHint(v.Cluster, p)
+	case p.Switch.Phase == state.SwitchPromoting:
+		return "its standby on " + p.Switch.To + " is being promoted", ""
+	case p.Switch.Phase == state.SwitchStopping:
+		return "its primary is being switched to " + p.Switch.To, ""
+	}
 	for i := range v.Cluster.Replicas(name) {
 		if h, _ := v.Cluster.Hosts.Get(i.Host); i.Active() && h.IsLost() {
 			return fmt.Sprintf("%s is on host %s, which is lost", i.Name, h.Name), ""

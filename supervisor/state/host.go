@@ -213,10 +213,17 @@ func (cmd LoseHost) apply(ch *change) error {
 	h.Lost = ch.now
 	ch.Hosts = ch.Hosts.Put(h.Name, h)
 	replaced := 0
-	var stay []string
+	var stay, takenOver []string
 	for _, i := range ch.OnHost(h.Name) {
+		p, paired := ch.Pairs.Get(i.Service)
+		paired = paired && ch.Supports(FitnessFormat)
+		standby, _ := ch.Hosts.Get(p.Standby.Host)
 		switch {
 		case !i.Active():
+		case paired && i.Role == RoleStandby && p.Switch.Phase != SwitchPromoting && ch.ownsData(i):
+			// The planner replaces a standby if its host stays away.
+		case paired && p.CanFailOver(ch.Cluster) && !standby.IsLost() && ch.ownsData(i):
+			takenOver = append(takenOver, i.Service)
 		case ch.ownsData(i):
 			stay = append(stay, i.Name)
 		default:
@@ -229,7 +236,7 @@ func (cmd LoseHost) apply(ch *change) error {
 			replaced++
 		}
 	}
-	ch.event(Event{Kind: EventHostLost, Host: h.Name, Reason: cmd.Why, Count: replaced, Names: stay})
+	ch.event(Event{Kind: EventHostLost, Host: h.Name, Reason: cmd.Why, Count: replaced, Names: stay, Detail: strings.Join(takenOver, ", ")})
 	return nil
 }
 

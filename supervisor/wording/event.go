@@ -96,6 +96,9 @@ func hostLost(e state.Event) string {
 	if len(e.Names) > 0 {
 		sentence += fmt.Sprintf("; %s cannot be replaced, because the data is on that host", strings.Join(e.Names, ", "))
 	}
+	if e.Detail != "" {
+		sentence += "; a standby can take over for " + e.Detail
+	}
 	return sentence
 }
 

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/api/apitest"
@@ -72,6 +73,8 @@ func serveLostHost(t *testing.T, b recoveringBackend) string {
 	task, _ := c.Tasks.Get("db")
 	b.Must(state.FinishTask{ID: task.ID, Service: "db", Record: &state.BackupRecord{Copies: []string{"s3://bucket"}, Rows: 648, Began: b.Now()}})
 	b.Must(state.LoseHost{Name: "old"})
+	// The host has had the time to reboot.
+	b.Advance(5 * time.Minute)
 
 	backend, log := b.API(), slog.New(slog.DiscardHandler)
 	backend.TaskBackend = b

@@ -296,6 +296,12 @@ func instanceName(i api.Instance) string {
 func databaseStatusRows(all []api.Database) [][]console.Cell {
 	rows := [][]console.Cell{console.Cells("DATABASE", "CONNECTIONS", "SIZE", "SLOW QUERIES")}
 	for _, d := range all {
+		if slices.ContainsFunc(all, func(o api.Database) bool { return o.Name == d.Name && o.Host != d.Host }) {
+			d.Name += " on " + d.Host
+			if d.Lag != nil {
+				d.Name += " (standby)"
+			}
+		}
 		if d.Error != "" {
 			rows = append(rows, []console.Cell{{Text: d.Name}, {Text: "unknown", As: console.Faint}, {Text: "-"}, {Text: "-"}})
 			continue

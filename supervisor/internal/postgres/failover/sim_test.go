@@ -74,9 +74,9 @@ func newWorld(seed uint64, hosts int) *world {
 
 func (w *world) deploy(standby bool) {
 	hash := fmt.Sprint(w.cluster.Index)
-	w.commit(state.SetSpec{Base: w.cluster.Spec.Revision, Spec: state.Spec{Hash: hash, Services: map[string]state.Service{"db": {
+	w.commit(state.SetSpec{By: "an operator", Base: w.cluster.Spec.Revision, Spec: state.Spec{Hash: hash, Services: map[string]state.Service{"db": {
 		Name: "db", Hash: hash, Replicas: 1, Stateful: true, Database: &state.Database{Engine: "postgres", Standby: standby},
-		Container: state.Container{Mounts: []state.Mount{{Type: "volume", Source: "db", Target: "/data"}}},
+		Container: state.Container{Image: hash, Mounts: []state.Mount{{Type: "volume", Source: "db", Target: "/data"}}},
 	}}}})
 }
 
@@ -309,7 +309,8 @@ func (w *world) settle() {
 		ready := p.Standby.Streaming && (len(w.hosts) < 3 || p.CanFailOver(w.cluster)) && p.Switch.Phase == ""
 		if ready {
 			standby := w.host(p.Standby.Host)
-			ready = standby.server != nil && !standby.stuck() && standby.server.limit == standby.disk.limit
+			// A higher limit stays until the release has ended.
+			ready = standby.server != nil && !standby.stuck() && (standby.server.limit == standby.disk.limit || w.cluster.Rollout.Paused)
 		}
 		if !w.cluster.Spec.Services["db"].HasStandby() {
 			ready = !paired && primary.ID != "" && w.host(primary.Host).disk.waitsFor == "" && len(w.host(primary.Host).disk.slots) == 0
@@ -377,33 +378,33 @@ func TestSimCatchesBrokenRules(t *testing.T) {
 		want   []string
 		mutate mutation
 	}{
-		"release before the state allows it": {15, []string{lost, twice}, func(w *world, h *host, in failover.Input) failover.Action {
+		"release before the state allows it": {19, []string{lost, twice}, func(w *world, h *host, in failover.Input) failover.Action {
 			a := h.machine.Next(in)
 			if a.Step.Step == state.StepLeave {
 				w.execute(h, &failover.Action{Kind: failover.Release})
 			}
 			return a
 		}},
-		"synchronous before the standby has caught up": {280, []string{lost}, func(_ *world, h *host, in failover.Input) failover.Action {
+		"synchronous before the standby has caught up": {282, []string{lost}, func(_ *world, h *host, in failover.Input) failover.Action {
 			for k := range in.Server.Senders {
 				in.Server.Senders[k].Flushed = in.Server.Position
 			}
 			return h.machine.Next(in)
 		}},
-		"promote before the lease has expired": {144, []string{twice}, func(_ *world, h *host, in failover.Input) failover.Action {
+		"promote before the lease has expired": {202, []string{twice}, func(_ *world, h *host, in failover.Input) failover.Action {
 			a := h.machine.Next(in)
 			if a.Kind == failover.Detach {
 				a.Kind = failover.Promote
 			}
 			return a
 		}},
-		"synchronous without a lease": {1, []string{twice}, func(_ *world, h *host, in failover.Input) failover.Action {
+		"synchronous without a lease": {3, []string{twice}, func(_ *world, h *host, in failover.Input) failover.Action {
 			if p, _ := in.Cluster.Pairs.Get("db"); h.server != nil {
 				in.Server.Sessions, h.server.keeper = []string{failover.LeaseName(p)}, ""
 			}
 			return h.machine.Next(in)
 		}},
-		"switch without the shutdown checkpoint": {503, []string{lost}, func(_ *world, h *host, in failover.Input) failover.Action {
+		"switch without the shutdown checkpoint": {1045, []string{lost}, func(_ *world, h *host, in failover.Input) failover.Action {
 			in.Server.Checkpoint, in.Server.Redo = in.Server.Replayed, in.Server.Replayed
 			return h.machine.Next(in)
 		}},
@@ -440,15 +441,13 @@ func TestUnfitStandbyIsNotSynchronous(t *testing.T) {
 		standby, joins := w.host(before.Standby.Host).server, w.steps[state.StepJoin]
 		fault(standby, true)
 		for second := range 120 {
-			// The first switch starts before the fault is known.
-			if second%60 == 0 && (second > 0 || want == "replay is paused") {
+			if w.tick(); second == 60 {
 				w.commit(state.SwitchPrimary{Service: "db", By: "an operator"})
 			}
-			w.tick()
 		}
 		p, _ := w.cluster.Pairs.Get("db")
 		if p.Sync != state.SyncOff || w.steps[state.StepJoin] != joins || !strings.Contains(p.Standby.Unfit, want) ||
-			p.Switch.ID != 0 && !strings.Contains(p.Switch.Error, want) || w.steps[state.StepStop] > 0 {
+			p.Switch.ID != 0 {
 			t.Errorf("%s: the pair is %+v after the steps %v", want, p, w.steps)
 		}
 		fault(standby, false)

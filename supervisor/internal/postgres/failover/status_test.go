@@ -12,7 +12,7 @@ import (
 
 // problem returns the summary and the hint of a current problem, or "".
 func (w *world) problem(key problems.Key) string {
-	all := problems.Of(problems.View{Now: w.now, Cluster: w.cluster, Connected: true})
+	all := problems.Find(problems.View{Now: w.now, Cluster: w.cluster, Connected: true})
 	if at := slices.IndexFunc(all, func(p problems.Problem) bool { return p.Key == key }); at >= 0 {
 		return all[at].Summary + "; " + all[at].Hint
 	}
@@ -37,4 +37,29 @@ func TestDrainDoesNotCutOffClients(t *testing.T) {
 	}
 	w.broken, w.planned = nil, 0
 	w.until(t, "the switch", time.Minute, func() bool { return w.pair().Primary == standby.name })
+}
+
+func TestStatusDuringAFailover(t *testing.T) {
+	w, primary, standby := settled(3)
+	primary.off = true
+	w.until(t, "the failover", time.Minute, func() bool { return w.pair().Switch.Phase == state.SwitchPromoting })
+	if got, want := w.problem(problems.ServiceDown), "its standby on "+standby.name+" is being promoted"; !strings.Contains(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if !slices.ContainsFunc(slices.Collect(w.cluster.Events.Values()), func(e state.Event) bool {
+		return e.Kind == state.EventHostLost && len(e.Names) == 0 && e.Detail == "db"
+	}) {
+		t.Error("the event of the lost host does not mention the standby")
+	}
+}
+
+func TestReleaseEndsAfterTheStandbyHasRestarted(t *testing.T) {
+	w, _, _ := settled(3)
+	ended := func() bool { return w.cluster.Rollout.Revision == 0 }
+	w.until(t, "the first release", 5*time.Minute, ended)
+	w.deploy(true)
+	w.until(t, "the release", 5*time.Minute, ended)
+	if i, _ := w.cluster.StandbyOf("db"); i.Revision != w.cluster.Spec.Hash || w.problem(problems.StandbyNotReady) != "" {
+		t.Errorf("the standby is %+v: %s", i, w.problem(problems.StandbyNotReady))
+	}
 }
