@@ -19,19 +19,21 @@ func loadHeavily(p *pairScene, primary, _, third *hosts.Host) {
 		p.must(err)
 	}
 	start := time.Now()
+	sql("CREATE TABLE held AS SELECT 1")
 	sql("CREATE TABLE bulk AS SELECT n, repeat('x', 400) AS text FROM generate_series(1, 700000) n")
 	sql("CREATE INDEX ON bulk (n, text)")
 	p.resumed(start, primary, third)
 	p.settle()
 
 	start = time.Now()
-	const export = `psql -h db-ro -qc 'COPY bulk TO STDOUT' | { sleep 25; wc -l; } &
-		sleep 5; psql -qc 'BEGIN; LOCK bulk; COMMIT'; wait`
-	if out, err := p.inWriter(third, "sh", "-c", strings.Replace(export, "bulk", "(SELECT * FROM bulk LIMIT 100000)", 1)); err != nil || out != "100000" {
+	const export = `psql -qc 'COPY (SELECT * FROM bulk LIMIT 100000) TO STDOUT' | { sleep 25; wc -l; } &
+		psql -h db-ro -qc 'SELECT pg_sleep(20) FROM held' >/dev/null &
+		sleep 5; psql -qc 'TRUNCATE held'; wait`
+	if out, err := p.inWriter(third, "sh", "-c", export); err != nil || out != "100000" {
 		p.Errorf("the export has %q rows, %v", out, err)
 	}
 	p.resumed(start, primary, third)
-	sql("DROP TABLE bulk")
+	sql("DROP TABLE bulk, held")
 	p.Log(p.exec(third, "sh", "-c", "supervisord events | grep -i standby"))
 }
 

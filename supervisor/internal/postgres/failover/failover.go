@@ -148,8 +148,9 @@ type Machine struct {
 	// limited and limit are the time and the value of the last LimitSlots.
 	limited time.Time
 	limit   int64
-	// started is the first WAL position that was observed on a primary.
-	started uint64
+	// started is the first WAL position that was observed on a primary, and replayed is the last
+	// that was observed on a standby.
+	started, replayed uint64
 	// control holds the limits in a standby's control file, and controlRead is the time of the
 	// last attempt to read them.
 	control     state.ServerLimits

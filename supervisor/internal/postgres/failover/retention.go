@@ -15,15 +15,18 @@ const limitEvery = time.Minute
 // dropOverflowingSlot drops the standby's slot if it retains too much WAL. checkSlot then gives up
 // the standby, which still has every commit that it has confirmed.
 func (t turn) dropOverflowingSlot() Action {
-	s, exists := t.slot()
-	limit := t.Server.StandbyRetention(t.Server.WALSpace)
-	if t.Server.WALSpace == 0 || !s.Active && !t.mayBeCatchingUp() {
-		limit = min(limit, 2*int64(t.Server.MaxWAL))
+	s, _ := t.slot()
+	measured := t.Server.WALSpace > 0
+	full := measured && s.Retained > t.Server.StandbyRetention(t.Server.WALSpace)
+	abandoned := !s.Active && s.Retained > 2*int64(t.Server.MaxWAL) && (!measured || !t.mayBeCatchingUp())
+	if t.needsSlot() && (full || abandoned) {
+		return Action{Kind: DropSlot, Name: s.Name}
 	}
-	if !exists || s.Retained <= limit || t.Server.WALSpace == 0 && s.Active {
-		return Action{}
-	}
-	return Action{Kind: DropSlot, Name: s.Name}
+	return Action{}
+}
+
+func (t turn) needsSlot() bool {
+	return t.pair.Standby.Stage == state.StandbyOffered || t.pair.Standby.Stage == state.StandbyBuilt
 }
 
 // mayBeCatchingUp reports whether nothing is known to be wrong with a disconnected standby. A
@@ -57,8 +60,7 @@ func (t turn) limitSlots() Action {
 
 // checkSlot gives up a standby for which the primary no longer has the WAL.
 func (t turn) checkSlot() Action {
-	s, exists := t.slot()
-	if stage := t.pair.Standby.Stage; stage != state.StandbyOffered && stage != state.StandbyBuilt || exists && !s.Lost {
+	if s, exists := t.slot(); !t.needsSlot() || exists && !s.Lost {
 		return Action{}
 	}
 	return t.step(state.StepDrop, "the standby fell so far behind that the primary no longer has the WAL that it needs")

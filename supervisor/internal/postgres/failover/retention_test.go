@@ -45,13 +45,23 @@ func TestTheUsersSlotLimitStays(t *testing.T) {
 
 // A standby does not connect until it has replayed the WAL of its copy.
 func TestOnlyAWorkingStandbyMayFallFarBehind(t *testing.T) {
-	w, primary, standby := settled(3)
-	standby.disk.attached, primary.server.retained = "", 10<<30
-	if w.run(time.Minute); w.steps[state.StepDrop] > 0 {
-		t.Fatal("the standby was given up")
+	for _, lost := range []bool{false, true} {
+		w, primary, standby := settled(3)
+		standby.disk.attached, standby.server.receiving, primary.server.retained = "", false, 10<<30
+		for range 600 {
+			standby.disk.wal = append(standby.disk.wal, heartbeat)
+			standby.replay()
+			w.tick()
+		}
+		if w.steps[state.StepDrop] > 0 {
+			t.Fatal("a standby that replays was given up")
+		}
+		limit := 6 * time.Minute
+		if standby.off = lost; lost {
+			limit = 30 * time.Second
+		}
+		w.until(t, "the standby is given up", limit, func() bool { return w.steps[state.StepDrop] > 0 })
 	}
-	standby.off = true
-	w.until(t, "the standby is given up", 30*time.Second, func() bool { return w.steps[state.StepDrop] > 0 })
 }
 
 func TestStandbyNeedsThePrimarysPlatform(t *testing.T) {

@@ -11,6 +11,8 @@ const (
 	// handOverLimit is how long a standby may take to replay the shutdown checkpoint. The
 	// old primary then starts again.
 	handOverLimit = 20 * time.Second
+	// stallLimit is how long a disconnected standby may replay nothing and still count as catching up.
+	stallLimit = 5 * time.Minute
 	// checkpointSize is an upper bound for the size of a checkpoint record with page headers.
 	checkpointSize = 256
 )
@@ -65,6 +67,10 @@ func (t turn) unfit() string {
 // reportFitness records or clears the reason why the standby could not be promoted. The
 // primary's host then ends synchronous replication, so a failover that is due stays possible.
 func (t turn) reportFitness() Action {
+	primary, _ := t.Cluster.PrimaryOf(t.Service)
+	behind := t.up && !t.pair.Standby.Streaming && primary.Phase == state.Ready && !t.Cluster.OnLostHost(primary)
+	stalled := t.lasted("stalled", behind && t.Server.Replayed == t.replayed, stallLimit)
+	t.replayed = t.Server.Replayed
 	var why string
 	switch unreachable := t.lasted("unreachable", !t.up && t.instance.Phase == state.Ready, silenceLimit); {
 	case unreachable && t.unfit() == "":
@@ -79,6 +85,8 @@ func (t turn) reportFitness() Action {
 		why = "a limit such as max_connections is lower than on the primary; end the service's command with postgres and its options"
 	case t.Server.Paused:
 		why = "its replay is paused, by pg_wal_replay_pause() or because it needs a higher limit such as max_connections"
+	case stalled:
+		why = "it neither connects to the primary nor replays WAL; see its log"
 	}
 	switch {
 	case why == t.unfit():
