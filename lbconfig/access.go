@@ -1,8 +1,10 @@
 package lbconfig
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
+	"path"
 	"reflect"
 	"slices"
 	"strings"
@@ -19,6 +21,8 @@ type Access struct {
 	// BasicAuth is the path of an htpasswd file on every host. Empty disables
 	// authentication.
 	BasicAuth string `json:"basic_auth,omitempty"`
+	// Users is the content of the htpasswd file. If it is set, the hosts do not need the file.
+	Users Text `json:"users,omitzero"`
 	// RequestHeaders are set on requests to the instances, and ResponseHeaders
 	// on responses to clients. An empty value removes the header.
 	RequestHeaders  map[string]string `json:"request_headers,omitempty"`
@@ -60,7 +64,8 @@ func (i Ingress) validateAccess(p *problems) {
 			p.add(index("allow", n), "%q is not an IP address or a network such as 10.0.0.0/8", a)
 		}
 	}
-	if i.BasicAuth != "" && !isPath(i.BasicAuth) {
+	i.Users.validate("basic_auth", p)
+	if i.BasicAuth != "" && i.Users.Text == "" && !isPath(i.BasicAuth) {
 		p.add("basic_auth", notPath, i.BasicAuth)
 	}
 	for name := range i.RequestHeaders {
@@ -120,10 +125,13 @@ type accessView struct {
 	Requests, Answers []header
 }
 
-func viewOfAccess(a Access) accessView {
+func viewOfAccess(a Access, c Config) accessView {
 	v := accessView{
 		Canonical: strings.ToLower(a.Canonical), BasicAuth: a.BasicAuth,
 		Requests: sortedHeaders(a.RequestHeaders), Answers: sortedHeaders(a.ResponseHeaders),
+	}
+	if name := a.Users.name(usersExt); name != "" {
+		v.BasicAuth = path.Join(cmp.Or(c.Texts, defaultTexts), name)
 	}
 	for _, one := range a.Allow {
 		if n, err := network(one); err == nil {

@@ -88,6 +88,7 @@ func (t Text) name(end string) string {
 const (
 	directivesExt = ".conf"
 	pageExt       = ".html"
+	usersExt      = ".users"
 )
 
 // Texts returns the files, keyed by name, that must exist in Config.Texts
@@ -102,6 +103,7 @@ func Texts(c Config) map[string]Text {
 	for _, s := range c.Sites {
 		own := s.Ingress.Own
 		add(own.Directives, directivesExt)
+		add(s.Ingress.Users, usersExt)
 		add(own.Maintenance.Page, pageExt)
 		for _, page := range own.ErrorPages {
 			add(page, pageExt)

@@ -144,7 +144,7 @@ func viewOf(site Site, l listeners, c Config) siteView {
 		Timeouts:           ingress.Timeouts,
 		Idempotent:         ingress.Retry == RetryIdempotent,
 		MaxResponseHeaders: ingress.MaxResponseHeaders,
-		Access:             viewOfAccess(ingress.Access),
+		Access:             viewOfAccess(ingress.Access, c),
 		Part:               ingress.Part,
 		GRPC:               ingress.Protocol == ProtocolGRPC,
 		Gateway:            viewOfGateway(ingress),

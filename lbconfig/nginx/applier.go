@@ -61,6 +61,8 @@ type Applier struct {
 	// ipv6 equals Options.IPv6 until nginx fails with it.
 	ipv6 bool
 	lua  lua
+	// workers caches the group that may read htpasswd files.
+	workers workerGroup
 
 	mu   sync.Mutex
 	mode Mode

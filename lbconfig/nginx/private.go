@@ -35,7 +35,7 @@ func (s store) forConfig(c lbconfig.Config) store {
 }
 
 func (s store) mode(name string) fs.FileMode {
-	if s.private[name] {
+	if s.private[name] || isUsersFile(name) {
 		return privateMode
 	}
 	return publicMode

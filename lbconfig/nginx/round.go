@@ -65,6 +65,7 @@ func (a *Applier) begin(ctx context.Context, cfg lbconfig.Config) (*round, error
 		return nil, err
 	}
 	r.cfg.Texts = a.store.texts()
+	r.findWorkerGroup(ctx)
 	return r, r.render()
 }
 
@@ -131,7 +132,7 @@ func (r *round) differs() bool {
 
 // run applies the wanted configuration.
 func (r *round) run(ctx context.Context) (lbconfig.Outcome, error) {
-	if err := errors.Join(r.store.writeTexts(r.cfg), r.store.restrict()); err != nil {
+	if err := errors.Join(r.store.writeTexts(r.cfg), r.store.restrict(), r.shareUsers()); err != nil {
 		return r.unchanged(), err
 	}
 	pushed, err := r.push(ctx)

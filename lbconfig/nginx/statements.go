@@ -18,15 +18,19 @@ const maxIncludeDepth = 8
 // including those from included files. Files under the directory without are
 // skipped, unless it is "". It only inspects the configuration and leaves
 // validation to nginx, so it skips anything unreadable.
-func inHTTP(file, without string) iter.Seq[statement] {
+func inHTTP(file, without string) iter.Seq[statement] { return inBlock(file, without, "http") }
+
+// inBlock is inHTTP for the block at a path, or for the top level if the path is empty.
+func inBlock(file, without string, path ...string) iter.Seq[statement] {
 	return func(yield func(statement) bool) {
-		w := walker{root: filepath.Dir(file), without: without, yield: yield}
+		w := walker{root: filepath.Dir(file), without: without, path: path, yield: yield}
 		w.walk(file, nil, maxIncludeDepth)
 	}
 }
 
 type walker struct {
 	root, without string
+	path          []string
 	yield         func(statement) bool
 }
 
@@ -51,7 +55,7 @@ func (w walker) walk(file string, blocks []string, depth int) bool {
 		case !plain || word != ";":
 			words = append(words, word)
 		default:
-			here := slices.Equal(blocks, []string{"http"})
+			here := slices.Equal(blocks, w.path)
 			if len(words) == 2 && words[0] == "include" && (here || len(blocks) == 0) {
 				for _, included := range matches(w.root, words[1]) {
 					if !w.walk(included, blocks, depth-1) {
