@@ -74,7 +74,7 @@ func (r *Replica) seal(ctx context.Context, c state.Cluster, cmds []state.Comman
 		if !state.NeedsSealing(cmd) {
 			continue
 		}
-		if cmds[n], err = state.SealCommand(cmd, r.keys.Cipher, key); err != nil {
+		if cmds[n], err = state.SealCommand(c.OmitKnown(cmd), r.keys.Cipher, key); err != nil {
 			return nil, fmt.Errorf("encrypt the revision: %w", err)
 		}
 	}

@@ -151,6 +151,10 @@ func (cmd SetSpec) apply(ch *change) error {
 	if cmd.Base != old.Revision {
 		return refuse("the spec is based on revision %d, but revision %d is active", cmd.Base, old.Revision)
 	}
+	var err error
+	if cmd.Spec, err = ch.withContents(cmd.Spec); err != nil {
+		return err
+	}
 	if err := ch.confirmStorage(cmd.Spec, cmd.Confirm); err != nil {
 		return err
 	}
@@ -159,6 +163,7 @@ func (cmd SetSpec) apply(ch *change) error {
 		ch.Hosts = ch.Hosts.Put(h.Name, h)
 	}
 	if cmd.Spec.Same(old) && old.Revision > 0 {
+		ch.updateProvenance(cmd.Spec)
 		return nil
 	}
 	ch.acceptEmpty(cmd.Confirm)

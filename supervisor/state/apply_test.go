@@ -343,7 +343,7 @@ func TestOldEventsGoFirst(t *testing.T) {
 func TestUnknownAndNewerEntriesAreErrors(t *testing.T) {
 	for _, tc := range []struct{ entry, want string }{
 		{`{"v":1,"at":"2026-01-02T03:04:05Z","c":[{"k":"conquer","b":{}}]}`, `unknown command "conquer"`},
-		{`{"v":2}`, "version 2, but this daemon supports 1"},
+		{`{"v":3}`, "version 3, but this daemon supports 2"},
 		{`{"v":1,"c":[{"k":"place","b":{"slot":"one"}}]}`, "decode place"},
 		{`torn`, "decode proposal"},
 	} {

@@ -129,6 +129,10 @@ func (cmd StartCanary) apply(ch *change) error {
 	case len(serving) == 0:
 		return refuse("nothing to deploy as a canary: no stateless service with x-ingress has changed")
 	}
+	var err error
+	if cmd.Spec, err = ch.withContents(cmd.Spec); err != nil {
+		return err
+	}
 	if err := ch.confirmStorage(cmd.Spec, nil); err != nil {
 		return err
 	}

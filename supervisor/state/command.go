@@ -198,6 +198,10 @@ type Proposal struct {
 // and new optional fields do not need a new version.
 const encodingVersion = 1
 
+// checkoutVersion marks a proposal with a spec that requires CheckoutFormat. An older daemon must
+// stop there, because it would take omitted contents for empty files.
+const checkoutVersion = 2
+
 type envelope struct {
 	Version  int       `json:"v"`
 	At       time.Time `json:"at"`
@@ -220,6 +224,9 @@ func Encode(p Proposal) ([]byte, error) {
 			return nil, fmt.Errorf("encode %s: %w", Kind(c), err)
 		}
 		e.Commands = append(e.Commands, item{Kind(c), body})
+		if f, ok := c.(formatted); ok && NeedsSealing(c) && f.format() >= CheckoutFormat {
+			e.Version = checkoutVersion
+		}
 	}
 	return json.Marshal(e)
 }
@@ -231,8 +238,8 @@ func Decode(data []byte) (Proposal, error) {
 	if err := json.Unmarshal(data, &e); err != nil {
 		return Proposal{}, fmt.Errorf("decode proposal: %w", err)
 	}
-	if e.Version != encodingVersion {
-		return Proposal{}, fmt.Errorf("decode proposal: version %d, but this daemon supports %d", e.Version, encodingVersion)
+	if e.Version != encodingVersion && e.Version != checkoutVersion {
+		return Proposal{}, fmt.Errorf("decode proposal: version %d, but this daemon supports %d", e.Version, checkoutVersion)
 	}
 	p := Proposal{At: e.At, Corrections: e.Corrections}
 	for _, it := range e.Commands {

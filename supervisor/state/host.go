@@ -178,6 +178,9 @@ func (cmd RegisterHost) apply(ch *change) error {
 	if ch.SealsSpecs && cmd.Format < 8 {
 		return refuse("host %s runs %s, which cannot read encrypted revisions; upgrade it first", cmd.Name, cmd.Version)
 	}
+	if cmd.Format < CheckoutFormat && ch.storesCheckouts() {
+		return refuse("host %s runs %s, which cannot read the revisions; upgrade it first", cmd.Name, cmd.Version)
+	}
 	if known && h.Server != "" && h.Server != cmd.Server {
 		return refuse("host %q already exists with a different identity; remove it first or choose another name (--host)", cmd.Name)
 	}

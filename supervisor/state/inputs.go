@@ -21,6 +21,8 @@ type Bundle struct {
 	// Incomplete is set if the client could not resolve the project without the
 	// cluster's files, so it may not have found everything that the project refers to.
 	Incomplete bool `json:"incomplete,omitempty"`
+	// Checkout is nil for an older client.
+	Checkout *Checkout `json:"checkout,omitempty"`
 }
 
 // String omits the contents, to keep them out of logs.
@@ -58,6 +60,14 @@ type Inputs struct {
 	Overrides []string `json:"overrides,omitempty"`
 	// Missing names the optional files that did not exist, such as .env.
 	Missing []string `json:"missing,omitempty"`
+	// Directories lists the stored directories and their subdirectories, sorted by name. Their
+	// files are in Files. Those that are mounted have an ID. It requires CheckoutFormat.
+	Directories []InputFile `json:"directories,omitempty"`
+	// Provenance is keyed by "VARIABLE=FILE", of which either part may be empty. It requires CheckoutFormat.
+	Provenance map[string]Provenance `json:"provenance,omitempty"`
+	// Unstored names the read-only mounts that must be equal on all hosts, but are not part of the
+	// revision. It applies only while a project is deployed, so it is not stored.
+	Unstored []string `json:"-"`
 }
 
 // InputFile is a file that is stored with a revision.
@@ -70,6 +80,9 @@ type InputFile struct {
 	// Writable is set if a container can write to the host's file, which is therefore
 	// never replaced.
 	Writable bool `json:"writable,omitempty"`
+	// Omitted is set in a command if Data is that of a retained file with the same ID. It
+	// requires CheckoutFormat.
+	Omitted bool `json:"omitted,omitempty"`
 }
 
 // InputKind is the purpose of an InputFile.
@@ -120,7 +133,7 @@ const (
 // FileCopy identifies the copy of an InputFile that a container mounts in place of the
 // host's file. It requires format 8.
 type FileCopy struct {
-	// ID is the ID of the InputFile.
+	// ID is the ID of the InputFile, which may be a directory.
 	ID   string `json:"id"`
 	Mode uint32 `json:"mode"`
 	UID  int    `json:"uid,omitempty"`

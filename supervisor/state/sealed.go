@@ -89,6 +89,10 @@ func reportedKind(cmd Command) string {
 // them rejects it rather than running without any services.
 const sealedSchema = 2
 
+// checkoutSchema is sealedSchema with a spec that requires CheckoutFormat. An older daemon rejects
+// it rather than dropping directories and htpasswd files.
+const checkoutSchema = 3
+
 // sealedSpecs is the plaintext of a snapshot's sealed part.
 type sealedSpecs struct {
 	// Specs has the keys of mapSpecs.
@@ -127,6 +131,10 @@ func (c Cluster) WriteSealed(w io.Writer, cipher Cipher) (int64, error) {
 	if !c.SealsSpecs {
 		return c.WriteTo(w)
 	}
+	c.Schema = sealedSchema
+	if c.storesCheckouts() {
+		c.Schema = checkoutSchema
+	}
 	all := sealedSpecs{Specs: map[string]Spec{}, Contents: map[string][]byte{}}
 	c = c.mapSpecs(func(key string, s Spec) Spec {
 		all.Specs[key] = s.mapFiles(func(f *InputFile) { all.Contents[f.ID], f.Data = f.Data, nil })
@@ -140,7 +148,6 @@ func (c Cluster) WriteSealed(w io.Writer, cipher Cipher) (int64, error) {
 	if err != nil {
 		return 0, fmt.Errorf("write snapshot: %w", err)
 	}
-	c.Schema = sealedSchema
 	return c.write(w, Sealed{Key: c.SealKey, Data: data})
 }
 
@@ -149,7 +156,7 @@ func (c Cluster) WriteSealed(w io.Writer, cipher Cipher) (int64, error) {
 // that have it.
 func ReadSealed(r io.Reader, keys func(Cluster) (Cipher, error)) (Cluster, error) {
 	c, sealed, err := read(r)
-	if err != nil || c.Schema != sealedSchema {
+	if err != nil || c.Schema < sealedSchema {
 		return c, err
 	}
 	cipher, err := keys(c)

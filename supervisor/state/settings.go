@@ -141,6 +141,9 @@ func (s Spec) siteOf(host string) (*lbconfig.Ingress, bool) {
 // older host would drop unknown fields and create different containers from the
 // same spec.
 func (s Spec) format() int {
+	if s.needsCheckoutFormat() {
+		return CheckoutFormat
+	}
 	if s.Inputs != nil {
 		return 8
 	}

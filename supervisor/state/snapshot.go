@@ -69,8 +69,8 @@ func read(r io.Reader) (Cluster, Sealed, error) {
 	}
 	c := s.Cluster
 	c.Instances = convert(s.Instances, storedInstance.restore)
-	if c.Schema > sealedSchema || c.Schema < 1 {
-		return Cluster{}, Sealed{}, fmt.Errorf("read snapshot: schema %d, but this daemon supports 1 to %d", c.Schema, sealedSchema)
+	if c.Schema > checkoutSchema || c.Schema < 1 {
+		return Cluster{}, Sealed{}, fmt.Errorf("read snapshot: schema %d, but this daemon supports 1 to %d", c.Schema, checkoutSchema)
 	}
 	return c, s.Specs, nil
 }

@@ -114,6 +114,8 @@ type Service struct {
 	// PullPolicy is pull_policy. It applies only while a file is deployed, so it is
 	// neither stored nor hashed.
 	PullPolicy string `json:"-"`
+	// HasBuild reports whether the service has a build key. Like PullPolicy, it is not stored.
+	HasBuild bool `json:"-"`
 	// Placement restricts the hosts that may run the service.
 	Placement Placement `json:"placement,omitzero"`
 	// Update configures how a new definition replaces the old one.

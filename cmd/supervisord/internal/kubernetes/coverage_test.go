@@ -29,7 +29,9 @@ func meaningless() map[string]string {
 		"Services.Database.Address": external, "Services.Database.Backup": external, "Services.Database.Login": external,
 		"Services.Database.Name": "repeats the service's name", "Services.Database.Engine": "only selects the default port",
 		"Services.Autoscale.CPU": deprecated, "Services.Autoscale.Memory": deprecated,
-		"Services.SharedMounts": claim, "Volumes.External": claim, "Services.Container.Mounts.NoCopy": claim,
+		"Services.HasBuild":      "only keeps the last build at a deploy; the export names the image",
+		"Services.Ingress.Users": "is the content of basic_auth, whose note covers it",
+		"Services.SharedMounts":  claim, "Volumes.External": claim, "Services.Container.Mounts.NoCopy": claim,
 	}
 }
 
