@@ -133,6 +133,7 @@ func (b *builder) service(name string) state.Service {
 	s.SharedMounts = b.sharedMounts(p, config, s)
 	s.ExplicitGrace = config.StopGracePeriod != nil && s.Container.StopGrace == state.DefaultStopGrace
 	s.DependsOn, s.PullPolicy = b.dependencies(config), config.PullPolicy
+	s.HasBuild = slices.ContainsFunc(b.builds, func(build Build) bool { return build.Service == s.Name })
 	if d := v.get("deploy"); d != nil {
 		s.Placement, s.Update = readPlacement(d.get("placement")), readUpdate(d.get("update_config"))
 		s.EndpointMode = readEndpointMode(config)

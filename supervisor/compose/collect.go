@@ -35,6 +35,8 @@ func Collect(ctx context.Context, file string, data []byte, opts Options) (c Col
 		return c, fmt.Errorf("find the project directory: %w", err)
 	}
 	g := Gathering{Options: Options{Environ: opts.Environ, Dir: clientRoot + dir, FS: clientFS{os.DirFS("/")}}}
+	g.Directories = func(string) bool { return true }
+	g.Expected = func(name string) bool { return isIn(clientRoot, name) }
 	for _, name := range opts.Overrides {
 		if name, err = filepath.Abs(name); err == nil {
 			_, err = ReadFile(name)
@@ -76,11 +78,47 @@ func (p *parser) collect(overrides []string) (c Collection, err error) {
 		}
 		c.Bundle.Missing = append(c.Bundle.Missing, p.clientName(name))
 	}
-	c.Bundle.Incomplete = p.incomplete()
+	c.Bundle.Incomplete, c.Bundle.Checkout = p.incomplete(), p.checkout(in)
 	for _, f := range p.left {
 		c.Warnings = append(c.Warnings, p.clientName(f.name)+" is not sent because "+f.why)
 	}
 	return c, nil
+}
+
+// checkout describes the client's directory.
+func (p *parser) checkout(in state.Inputs) *state.Checkout {
+	k := &state.Checkout{Dir: strings.TrimPrefix(p.dir, clientRoot)}
+	k.ID = placeOf(k.Dir, variablesOf(p.options.Environ))
+	for _, d := range in.Directories {
+		d.Name = p.clientName(d.Name)
+		k.Directories = append(k.Directories, d.BundleFile)
+	}
+	for _, s := range p.spec.Services {
+		for _, m := range s.Container.Mounts {
+			// An older cluster stores no directories, so those that are sent count too.
+			name := p.clientName(path.Clean(m.Source))
+			_, done := k.Mounts[name]
+			unstored := slices.ContainsFunc(in.Unstored, func(n string) bool { return p.clientName(n) == name })
+			if !done && (unstored || slices.ContainsFunc(k.Directories, func(d state.BundleFile) bool { return d.Name == name })) {
+				put(&k.Mounts, name, Fingerprint(filepath.Join(k.Dir, name)))
+			}
+		}
+	}
+	return k
+}
+
+// placeOf identifies the place that a project is deployed from. All CI jobs are one place, because
+// their machines and directories change. Host names are not used, because those of laptops change too.
+func placeOf(dir string, env variables) string {
+	if ci := strings.ToLower(env["CI"]); ci != "" && ci != "false" && ci != "0" || env["TF_BUILD"] != "" || env["JENKINS_URL"] != "" {
+		return "ci"
+	}
+	machine, err := os.ReadFile("/etc/machine-id")
+	if err != nil {
+		// Only Linux has the file. Elsewhere the path, which includes the user's name, must do.
+		machine = nil
+	}
+	return checksum(string(machine) + "\x00" + dir)[:10]
 }
 
 // incomplete reports whether the project has problems, and lacks files or variables that

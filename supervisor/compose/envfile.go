@@ -42,6 +42,17 @@ func (r *report) parseEnvFile(name string, data []byte, vars map[string]string, 
 	maps.Copy(vars, f.own)
 }
 
+// EnvFileValues returns the variables of an env file, whatever its encoding and quoting. References to
+// other variables are not expanded. If the file is invalid, the result may be incomplete.
+func EnvFileValues(data []byte) map[string]string {
+	values, unexpanded := map[string]string{}, func(name string) (string, bool) { return "${" + name + "}", true }
+	r := &report{}
+	if r.parseEnvFile("", data, values, "", unexpanded); len(r.errs) > 0 {
+		new(report).parseEnvFile("", data, values, "raw", unexpanded)
+	}
+	return values
+}
+
 const wantUTF8 = "a text file in UTF-8"
 
 // envFile is an env file that is being parsed.

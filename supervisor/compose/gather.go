@@ -36,6 +36,11 @@ type Gathering struct {
 	Defaults []string
 	// Identify returns the ID of a file's content or a variable's value.
 	Identify func(content []byte) string
+	// Directories reports whether a directory that is mounted read-only may be stored. If it is
+	// nil, none is.
+	Directories func(path string) bool
+	// Expected reports whether a path outside the project directory belongs to the project. It may be nil.
+	Expected func(path string) bool
 }
 
 // Gather is like Parse, and also stores the project's files and variables in
@@ -121,7 +126,8 @@ func isLocal(v *value) bool {
 // gatherer collects the inputs of a parsed project.
 type gatherer struct {
 	*parser
-	stored map[string]state.InputFile
+	// stored and dirs map paths to the stored files and directories.
+	stored, dirs map[string]state.InputFile
 	// skipped is the set of files that are too large.
 	skipped map[string]bool
 	missing []string
@@ -152,12 +158,23 @@ func (p *parser) gather() state.Inputs {
 		}
 	}
 	in := state.Inputs{Dir: p.dir, Variables: g.variables(), Missing: slices.Compact(slices.Sorted(slices.Values(g.missing)))}
+	g.directories(&in)
 	for name, f := range g.stored {
 		f.Kind = p.usage.kinds[name]
 		in.Files = append(in.Files, f)
 	}
 	slices.SortFunc(in.Files, func(a, b state.InputFile) int { return strings.Compare(a.Name, b.Name) })
 	return in
+}
+
+// warnUnstored reports the warnings of gather, and leaves the spec as it is.
+func (p *parser) warnUnstored() {
+	p.options.Directories = func(string) bool { return true }
+	p.gather()
+	for name, s := range p.spec.Services {
+		s.Container.Mounts = withoutCopies(s.Container.Mounts)
+		p.spec.Services[name] = s
+	}
 }
 
 // nameOf returns the name under which a revision stores a file.
@@ -244,6 +261,12 @@ func (g *gatherer) mount(service string, m *state.Mount) {
 	if !referenced && (hasDatabaseName(name) || hasDatabaseName(m.Target)) || !g.carry(at, name) {
 		return
 	}
+	f := g.mounted(name)
+	m.Copy = withReference(state.FileCopy{ID: f.ID, Mode: f.Mode, UID: f.UID, GID: f.GID}, ref)
+}
+
+// mounted records that containers see a stored file, and returns the file with its permissions.
+func (g *gatherer) mounted(name string) state.InputFile {
 	g.usage.use(name, state.InputMount)
 	f := g.stored[name]
 	f.Mode, f.UID, f.GID = g.permissions(name)
@@ -252,7 +275,7 @@ func (g *gatherer) mount(service string, m *state.Mount) {
 		f.Mode, f.UID, f.GID = 0o644|(f.Mode&0o100)>>6*0o111, 0, 0
 	}
 	g.stored[name] = f
-	m.Copy = withReference(state.FileCopy{ID: f.ID, Mode: f.Mode, UID: f.UID, GID: f.GID}, ref)
+	return f
 }
 
 // withReference applies the uid, gid and mode of a secret or config.

@@ -43,7 +43,7 @@ type ingress struct {
 //	strip_prefix: true
 //	canonical_host: example.com
 //	allow: [10.0.0.0/8]
-//	basic_auth: /etc/supervisord/users
+//	basic_auth: ./users
 //	request_headers: {X-Tenant: acme}
 //	response_headers: {X-Robots-Tag: noindex, X-Powered-By: ""}
 //	protocol: grpc        # fastcgi, uwsgi
@@ -79,7 +79,7 @@ func readIngress(r *report, p place, v *value, own ownFiles) *ingress {
 		"hsts":       readHSTS(&in.HSTS),
 		"allow":      into(&in.Allow, readStrings),
 		"paths":      into(&in.Part.Paths, readStrings),
-		"basic_auth": into(&in.BasicAuth, readAbsolute),
+		"basic_auth": own.users(&in.Access),
 
 		"protocol":    into(&in.Protocol, readProtocol),
 		"fastcgi":     readFastCGI(&in.FastCGI),

@@ -53,6 +53,9 @@ type Options struct {
 	// CannotWrite returns an error if the daemon cannot write backups to dir.
 	// If it is nil, directories are not checked.
 	CannotWrite func(dir string) error
+	// WarnUnstored adds a warning for each secret, mounted file or directory that cannot be part of a
+	// revision.
+	WarnUnstored bool
 }
 
 // Load reads and parses a file from disk; see Parse. It ignores opts.Dir and
@@ -91,7 +94,8 @@ func onDisk(file string, opts Options) ([]byte, Options, error) {
 			return nil, opts, fmt.Errorf("read compose file: %w", err)
 		}
 	}
-	return data, Options{Environ: opts.Environ, Overrides: overrides, Dir: dir, FS: os.DirFS("/"), CannotWrite: opts.CannotWrite}, nil
+	opts.Overrides, opts.Dir, opts.FS = overrides, dir, os.DirFS("/")
+	return data, opts, nil
 }
 
 // Parse converts the text of a compose file to a Project. It is deterministic
@@ -111,6 +115,9 @@ func parse(ctx context.Context, file string, data []byte, opts Options) (*Projec
 	}
 	p.usage.gathering = false
 	p.run(ctx)
+	if opts.WarnUnstored {
+		p.warnUnstored()
+	}
 	project, err := p.project()
 	return project, p.files.list(), err
 }
@@ -286,6 +293,11 @@ func (f *files) load(name string) ([]byte, error) {
 	if err := f.exists(name); err != nil {
 		return nil, err
 	}
+	return f.content(name)
+}
+
+// content reads a regular file without recording the path.
+func (f *files) content(name string) ([]byte, error) {
 	file, err := f.fs.Open(inRoot(name))
 	if err != nil {
 		return nil, err

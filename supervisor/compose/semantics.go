@@ -32,7 +32,7 @@ func (b *builder) checkService(p place, s state.Service, config types.ServiceCon
 	}
 	if s.Ingress != nil {
 		b.checkReachable(p, config)
-		if users := s.Ingress.BasicAuth; users != "" {
+		if users := s.Ingress.BasicAuth; strings.HasPrefix(users, "/") {
 			if err := b.files.exists(users); err != nil {
 				b.path(p.child("x-ingress", "basic_auth"), quotePath(users)+": "+reason(err), "an htpasswd file that nginx can read on every host")
 			}

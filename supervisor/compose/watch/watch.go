@@ -58,7 +58,7 @@ func Watch(ctx context.Context, file compose.File, onChange func(*compose.Projec
 	return watchWith(ctx, file, nil, onChange)
 }
 
-// More returns further files to watch, and a channel that signals a change of that list.
+// More returns further files and directories to watch, and a channel that signals a change of that list.
 type More func() (paths []string, changed <-chan struct{})
 
 func watchWith(ctx context.Context, file compose.File, more More, onChange func(*compose.Project, error)) error {
@@ -102,6 +102,8 @@ type watch struct {
 	// paths visited in resolving them. Events for other names are ignored.
 	files []string
 	names map[string]bool
+	// listed is the set of extra paths that are directories, in which every name matters.
+	listed map[string]bool
 	// more may be nil. extra and wake are its latest results. The permissions of the extra
 	// files matter too.
 	more  More
@@ -135,7 +137,7 @@ func (w *watch) run(ctx context.Context, events <-chan fsnotify.Event, failures 
 		case <-ctx.Done():
 			return ctx.Err()
 		case e := <-events:
-			if w.names[filepath.Clean(e.Name)] {
+			if w.names[filepath.Clean(e.Name)] || w.listed[filepath.Dir(e.Name)] {
 				soon()
 			}
 			continue
@@ -240,8 +242,27 @@ func (w *watch) fingerprint() string {
 		data, err := readRegular(name)
 		fmt.Fprintf(sum, "%q %d %q %s\n", name, len(data), reasonOf(err), permissions(name))
 		sum.Write(data)
+		if errors.Is(err, errNotRegular) {
+			sum.Write(listing(name))
+		}
 	}
 	return hex.EncodeToString(sum.Sum(nil))
+}
+
+// maxListed is the number of entries below a directory that a fingerprint covers.
+const maxListed = 1024
+
+// listing returns the names below a directory.
+func listing(dir string) (names []byte) {
+	count := 0
+	err := fs.WalkDir(os.DirFS(dir), ".", func(name string, _ fs.DirEntry, err error) error {
+		if count++; count > maxListed {
+			return fs.SkipAll
+		}
+		names = fmt.Appendf(names, "%q\n", name)
+		return err
+	})
+	return append(names, reasonOf(err)...)
 }
 
 // permissions describes the mode and owner of a file.
@@ -285,6 +306,13 @@ func (w *watch) updateWatches() {
 	dirs := map[string]bool{}
 	for _, file := range slices.Concat(w.files, w.extra) {
 		trace(file, w.names, dirs)
+	}
+	w.listed = map[string]bool{}
+	for _, name := range w.extra {
+		dir, err := filepath.EvalSymlinks(name)
+		if info, statErr := os.Stat(dir); err == nil && statErr == nil && info.IsDir() {
+			w.listed[dir], dirs[dir] = true, true
+		}
 	}
 	w.blind = false
 	for dir := range dirs {

@@ -68,7 +68,7 @@ also reported.`,
 		if err != nil {
 			return err
 		}
-		project, err := loadProject(cmd.Context(), e.In, args[0], compose.Options{Environ: e.Environ, Overrides: args[1:], CannotWrite: installedService(cmd.Context()).cannotWrite})
+		project, err := loadProject(cmd.Context(), e.In, args[0], compose.Options{Environ: e.Environ, Overrides: args[1:], CannotWrite: installedService(cmd.Context()).cannotWrite, WarnUnstored: true})
 		v, err := validationOf(args[0], project, err)
 		if err != nil {
 			return err

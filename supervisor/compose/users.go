@@ -1,0 +1,28 @@
+package compose
+
+import (
+	"path/filepath"
+
+	"github.com/supervisord/supervisord/internal/textfile"
+	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// users returns the shape of basic_auth. A relative path is embedded in the spec, and an absolute
+// path is a file that every host has.
+func (o ownFiles) users(at *lbconfig.Access) shape {
+	return func(r *report, p place, v *value) {
+		str(r, p, v)
+		if at.BasicAuth = v.text; r.isBad(p) || filepath.IsAbs(v.text) {
+			return
+		}
+		o.text(&at.Users)(r, p, v)
+		r.usage.use(absolute(o.dir, v.text), state.InputSecret)
+		// nginx would take a byte order mark for a part of the first name.
+		text, err := textfile.Decode([]byte(at.Users.Text))
+		if err != nil {
+			r.at(p, v, v.written()+": "+err.Error(), wantUTF8)
+		}
+		at.Users.Text = string(text)
+	}
+}
