@@ -322,7 +322,7 @@ func (n *Node) newSync(p Parts) *specsync.Sync {
 	s := specsync.New(p.Self.Name, n.cluster, p.File, p.Logger.With("part", "specsync"))
 	s.Project = p.project
 	if n.releases != nil {
-		s.CheckVersions = n.releases.CheckVersions
+		s.CheckVersions, s.CheckMounts = n.releases.CheckVersions, n.releases.CheckMounts
 		s.Pin = func(ctx context.Context, c state.Cluster, spec state.Spec) state.Spec {
 			return n.releases.Pin(ctx, c, spec, func(string) bool { return false })
 		}

@@ -97,8 +97,12 @@ func (n *node) Session(_ context.Context, o session.Order, in <-chan session.Fra
 	return 0, errors.New("the caller is gone")
 }
 
+func (n *node) Fingerprints(names []string) map[string]state.Fingerprint {
+	return map[string]state.Fingerprint{names[0]: state.FingerprintEmpty}
+}
+
 func services(n *node) peer.Services {
-	return peer.Services{Log: n, Members: n, Telemetry: n, Leader: n, Tasks: n, Images: n, Adoption: n, Certs: n, Logs: n}
+	return peer.Services{Log: n, Members: n, Telemetry: n, Leader: n, Tasks: n, Images: n, Adoption: n, Certs: n, Logs: n, Project: n}
 }
 
 func serve(t *testing.T, n *node) (c *peer.Client, address string) {
@@ -126,6 +130,8 @@ func TestPeerCallsRoundTrip(t *testing.T) {
 	check(t, "enter", c.Enter(ctx, at, exchange.Entry{Server: "me", Address: "x"}), exchange.Entry{Server: "me", Address: "x"}, n.entered)
 	points, err := c.Points(ctx, at, exchange.PointsQuery{From: now})
 	check(t, "points", err, []exchange.Point{{At: now, CPU: .5}}, points)
+	prints, err := c.Fingerprints(ctx, at, []string{"conf.d"})
+	check(t, "fingerprints", err, map[string]state.Fingerprint{"conf.d": state.FingerprintEmpty}, prints)
 	check(t, "ping", c.Ping(ctx, at), 0, 0)
 }
 

@@ -30,6 +30,8 @@ type Services struct {
 	History History
 	// Frames is nil on a host that does not provide the leader's frames.
 	Frames Frames
+	// Project may be nil.
+	Project Project
 }
 
 // Log is the Raft log.

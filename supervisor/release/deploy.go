@@ -81,6 +81,9 @@ type Releases struct {
 	// Unapplied returns warnings about the settings that Docker on this host would
 	// not apply. It may be nil.
 	Unapplied func(ctx context.Context, spec state.Spec) []string
+	// Survey identifies a host's copies of the named files and directories of the project. If it is
+	// nil, the mounts that are not part of a revision are not compared.
+	Survey func(ctx context.Context, h state.Host, names []string) (map[string]state.Fingerprint, error)
 }
 
 // Deploy applies a compose file. It parses the file as this host would parse
@@ -99,35 +102,15 @@ func (r *Releases) Deploy(ctx context.Context, d exchange.Deploy) (done exchange
 	if paused(c) && d.Text == "" && len(d.Images) == 0 && d.Project == nil && !d.Pull && d.Canary == 0 {
 		return exchange.Deployment{Revision: c.Spec.Revision}, r.resume(ctx, c, d)
 	}
-	d.Images, done.Warnings = r.withSharedImages(ctx, c, d)
-	spec, warnings, err := r.specOf(ctx, c, d)
-	if err != nil {
-		return done, withNotes(err, done.Warnings)
-	}
-	done.Revision = c.Spec.Revision
-	if d.Text != "" {
-		done.Warnings = append(warnings, done.Warnings...)
-	}
-	done.Warnings = append(done.Warnings, r.unwantedPulls(ctx, c, spec)...)
-	if spec, err = r.pin(ctx, c, spec, d); err != nil {
+	spec, warnings, err := r.prepare(ctx, c, d)
+	done = exchange.Deployment{Revision: c.Spec.Revision, Warnings: warnings}
+	switch {
+	case err != nil:
 		return done, err
-	}
-	if r.Unapplied != nil {
-		done.Warnings = append(done.Warnings, r.Unapplied(ctx, spec)...)
-	}
-	done.Warnings = append(done.Warnings, r.discardedVolumes(ctx, spec)...)
-	done.Warnings = append(done.Warnings, rebuildWarnings(spec, d)...)
-	if spec.Same(c.Spec) && paused(c) && d.Canary == 0 && c.Supports(state.StageFormat) {
+	case spec.Same(c.Spec) && paused(c) && d.Canary == 0 && c.Supports(state.StageFormat):
 		return done, r.resume(ctx, c, d)
-	}
-	if spec.Same(c.Spec) || spec.Hash == c.Spec.Hash && d.Canary > 0 {
-		return done, nil
-	}
-	done.Warnings = append(done.Warnings, state.PasswordWarnings(c.Spec, spec)...)
-	if !d.NoVersionCheck {
-		if err := r.CheckVersions(ctx, c, spec); err != nil {
-			return done, err
-		}
+	case changesNothing(c, spec, d):
+		return done, r.recordProvenance(ctx, c, spec)
 	}
 	if err := confirmed(c, spec, d); err != nil {
 		return done, err
@@ -260,8 +243,14 @@ func (r *Releases) ensureImages(ctx context.Context, c state.Cluster, spec state
 		return nil
 	}
 	slices.Sort(failed)
-	return &exchange.Error{Status: http.StatusConflict, Message: "not every host has the images: " + strings.Join(failed, "; "),
-		Hint: "push them to a registry that the hosts can pull from, or load them there (docker load)"}
+	hint := "push them to a registry that the hosts can pull from, or load them there (docker load)"
+	for _, s := range spec.Services {
+		if s.HasBuild && s.Container.Named == "" && builtFrom(s.Container.Image) == "" && wanted[s.Container.Source()] != nil {
+			hint = "add --build to build the services that have a build key, or " + hint
+			break
+		}
+	}
+	return &exchange.Error{Status: http.StatusConflict, Message: "not every host has the images: " + strings.Join(failed, "; "), Hint: hint}
 }
 
 // fetchAll fetches images to hosts and returns the failures. One host fetches

@@ -13,22 +13,13 @@ import (
 
 // Preview returns the spec that Deploy would commit on top of c, and its warnings. It
 // resolves image names with pins, but pulls nothing. It returns the error that Deploy
-// would for an invalid file, a split storage group, an incompatible database version or a lack of
-// capacity.
+// would for anything but a missing image, a failed backup or a missing confirmation.
 func (r *Releases) Preview(ctx context.Context, c state.Cluster, d exchange.Deploy, pins Pins) (state.Spec, []string, error) {
 	if !r.Cluster.Connected() {
 		return state.Spec{}, nil, &exchange.Error{Status: http.StatusServiceUnavailable, Message: "this host cannot reach the cluster; use another host"}
 	}
-	var notes []string
-	d.Images, notes = r.withSharedImages(ctx, c, d)
-	spec, warnings, err := r.specOf(ctx, c, d)
-	if err != nil {
-		return spec, nil, withNotes(err, notes)
-	}
-	if d.Text == "" {
-		warnings = nil
-	}
 	dry := *r
+	dry.Images = withoutFetch{}
 	dry.Pin = Pins{Names: withoutFetch{pins.Names}, Log: pins.Log}.Pin
 	unpulled := map[string]bool{}
 	dry.Pull = func(_ context.Context, image string) (state.Pin, error) {
@@ -41,25 +32,20 @@ func (r *Releases) Preview(ctx context.Context, c state.Cluster, d exchange.Depl
 		}
 		return state.Pin{}, nil
 	}
-	if spec, err = dry.pin(ctx, c, spec, d); err != nil {
+	spec, warnings, err := dry.prepare(ctx, c, d)
+	if err != nil {
 		return spec, nil, err
 	}
 	for _, image := range slices.Sorted(maps.Keys(unpulled)) {
-		notes = append(notes, fmt.Sprintf("a dry run does not pull %s; if the tag has moved, the deploy also replaces its instances", image))
+		warnings = append(warnings, fmt.Sprintf("a dry run does not pull %s; if the tag has moved, the deploy also replaces its instances", image))
 	}
-	if r.Unapplied != nil {
-		notes = append(notes, r.Unapplied(ctx, spec)...)
+	if changesNothing(c, spec, d) {
+		return spec, warnings, nil
 	}
-	notes = append(notes, r.discardedVolumes(ctx, spec)...)
 	if err := checkGroups(c, spec); err != nil {
 		return spec, nil, err
 	}
-	if dry.Images = (withoutFetch{}); !d.NoVersionCheck {
-		if err := dry.CheckVersions(ctx, c, spec); err != nil {
-			return spec, nil, err
-		}
-	}
-	return spec, append(warnings, notes...), checkCapacity(c, spec)
+	return spec, warnings, checkCapacity(c, spec)
 }
 
 // withoutFetch resolves only the names of images that this host has.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"reflect"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -40,6 +41,8 @@ func (r *Releases) resolve(ctx context.Context, c state.Cluster, text []byte, d 
 	switch {
 	case err == nil:
 		return spec, warnings, nil
+	case errors.Is(err, exchange.ErrRefused):
+		return spec, nil, err
 	case errors.As(err, &temporary) && temporary.Temporary():
 		return spec, nil, &exchange.Error{Status: http.StatusServiceUnavailable, Message: err.Error(), Hint: "nothing was changed"}
 	}
@@ -73,4 +76,15 @@ func (r *Releases) commit(ctx context.Context, cmd state.SetSpec, before ...stat
 		return now.Spec.Revision, nil
 	}
 	return cmd.Base, err
+}
+
+// recordProvenance commits that a client has the active revision's values, which entitles the client to
+// change them later. It creates no revision.
+func (r *Releases) recordProvenance(ctx context.Context, c state.Cluster, spec state.Spec) error {
+	if !spec.Same(c.Spec) || spec.Inputs == nil || c.Spec.Inputs == nil || len(spec.Inputs.Provenance) == 0 ||
+		reflect.DeepEqual(spec.Inputs.Provenance, c.Spec.Inputs.Provenance) {
+		return nil
+	}
+	_, err := r.commit(ctx, state.SetSpec{Spec: spec, Base: c.Spec.Revision})
+	return err
 }

@@ -53,6 +53,9 @@ type Sync struct {
 	// CheckVersions rejects an edit that gives a database an image that cannot open its
 	// data. It may be nil.
 	CheckVersions func(ctx context.Context, c state.Cluster, spec state.Spec) error
+	// CheckMounts rejects an edit that gives serving instances an empty directory in place of
+	// files. It may be nil.
+	CheckMounts func(ctx context.Context, c state.Cluster, spec state.Spec) error
 	// Project syncs the project's other files once all hosts support format 8. It may be
 	// nil.
 	Project Project
@@ -248,6 +251,11 @@ func (s *Sync) checkEdit(ctx context.Context, c state.Cluster, spec state.Spec) 
 			return fmt.Errorf("%w; %s", e, e.Hint())
 		} else if err != nil {
 			return err
+		}
+	}
+	if s.CheckMounts != nil {
+		if err := s.CheckMounts(ctx, c, spec); err != nil {
+			return fmt.Errorf("%w; copy the files there, or set x-local: true on the mount", err)
 		}
 	}
 	if err := c.CheckGroups(spec); err != nil {

@@ -1,0 +1,115 @@
+package release
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// prepare returns the spec that a deploy commits on top of c, and all of its warnings. Deploy and
+// Preview both use it, so they report the same.
+func (r *Releases) prepare(ctx context.Context, c state.Cluster, d exchange.Deploy) (state.Spec, []string, error) {
+	var notes []string
+	d.Images, notes = r.withSharedImages(ctx, c, d)
+	spec, warnings, err := r.specOf(ctx, c, d)
+	if err != nil {
+		return spec, nil, withNotes(err, notes)
+	}
+	if d.Text == "" {
+		warnings = nil
+	} else if kept, more := lastBuilds(c.Spec, spec, d.Images); len(kept)+len(more) > 0 && c.Supports(state.CheckoutFormat) {
+		maps.Copy(kept, d.Images)
+		d.Images, notes = kept, append(notes, more...)
+		if spec, warnings, err = r.specOf(ctx, c, d); err != nil {
+			return spec, nil, withNotes(err, notes)
+		}
+	}
+	warnings = slices.Concat(warnings, notes, r.unwantedPulls(ctx, c, spec))
+	if spec, err = r.pin(ctx, c, spec, d); err != nil {
+		return spec, warnings, err
+	}
+	if r.Unapplied != nil {
+		warnings = append(warnings, r.Unapplied(ctx, spec)...)
+	}
+	differences, err := r.compareMounts(ctx, c, spec, d.Project)
+	warnings = slices.Concat(warnings, r.discardedVolumes(ctx, spec), rebuildWarnings(spec, d), differences,
+		state.PasswordWarnings(c.Spec, spec))
+	if err != nil || changesNothing(c, spec, d) {
+		return spec, warnings, err
+	}
+	if !d.NoVersionCheck {
+		err = r.CheckVersions(ctx, c, spec)
+	}
+	return spec, warnings, err
+}
+
+func changesNothing(c state.Cluster, spec state.Spec, d exchange.Deploy) bool {
+	return spec.Same(c.Spec) || spec.Hash == c.Spec.Hash && d.Canary > 0
+}
+
+// builtFrom returns the name that a build with a unique tag was made for, or "" for another image.
+func builtFrom(image string) string {
+	at := immutable.FindStringIndex(image)
+	if at == nil || strings.Contains(image, "@") {
+		return ""
+	}
+	return image[:at[0]]
+}
+
+// withTag returns an image name with its implied tag.
+func withTag(image string) string {
+	if image == repository(image) {
+		return image + ":latest"
+	}
+	return image
+}
+
+// lastBuilds returns the active builds for the services that would otherwise get whatever their plain
+// image name means on a host. A build has only a unique tag, so that name is missing or older code.
+func lastBuilds(active, spec state.Spec, given map[string]string) (images map[string]string, notes []string) {
+	images = map[string]string{}
+	names := slices.Sorted(maps.Keys(spec.Services))
+	// builds maps each image name with a build key to its last build, or to "".
+	builds := map[string]string{}
+	for _, name := range names {
+		s, last := spec.Services[name], imageOf(active.Services[name])
+		image := withTag(imageOf(s))
+		if builtFrom(imageOf(s)) != "" {
+			// With --build --only, the services that share the image stay at their build.
+			image = builtFrom(imageOf(s))
+		}
+		if s.HasBuild && builds[image] == "" {
+			if builds[image] = ""; builtFrom(last) == image {
+				builds[image] = last
+			}
+		}
+	}
+	for _, name := range names {
+		s, last := spec.Services[name], imageOf(active.Services[name])
+		image := withTag(imageOf(s))
+		shared, built := builds[image]
+		switch {
+		case !built || given[name] != "" || s.PullPolicy == "always":
+			continue
+		case builtFrom(last) == image:
+			images[name] = last
+		case last == "" && shared != "":
+			images[name] = shared
+		case builtFrom(last) != "" && s.HasBuild:
+			notes = append(notes, fmt.Sprintf("%s runs the build %s, and gets %s, which is not built now; add --build to build it",
+				name, last, imageOf(s)))
+			continue
+		default:
+			continue
+		}
+		if s.HasBuild {
+			notes = append(notes, fmt.Sprintf("%s keeps its last build, %s; add --build to build it again", name, images[name]))
+		}
+	}
+	return images, notes
+}
