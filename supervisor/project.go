@@ -10,6 +10,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/compose"
 	"github.com/supervisord/supervisord/supervisor/internal/project"
 	"github.com/supervisord/supervisord/supervisor/membership"
+	"github.com/supervisord/supervisord/supervisor/peer"
 	"github.com/supervisord/supervisord/supervisor/replica"
 	"github.com/supervisord/supervisord/supervisor/specsync"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -25,8 +26,10 @@ type projectParts struct {
 
 func (s *Supervisor) newProject() *projectParts {
 	o := s.options
+	host := project.NewHost(s.file, o.StateDir, s.projectSecret)
+	host.Survey = s.survey
 	return &projectParts{
-		host: project.NewHost(s.file, o.StateDir, s.projectSecret),
+		host: host,
 		copies: &project.Copies{
 			Host: o.Host, Cluster: s.replica, Log: o.Log.With("part", "project"),
 			// systemd removes RunDir when the daemon stops, while containers keep running.
@@ -39,6 +42,14 @@ func (s *Supervisor) newProject() *projectParts {
 // key if there is none.
 func (s *Supervisor) projectSecret(ctx context.Context) ([]byte, error) {
 	return s.node.certs.Derive(ctx, "IDs of project files")
+}
+
+// survey identifies a host's copies of the named files and directories of the project.
+func (s *Supervisor) survey(ctx context.Context, h state.Host, names []string) (map[string]state.Fingerprint, error) {
+	if h.Name == s.options.Host || s.wire == nil {
+		return s.project.host.Fingerprints(names), nil
+	}
+	return peer.NewClient(s.wire.Client()).Fingerprints(ctx, h.Peer, names)
 }
 
 // useKeys makes the replica encrypt revisions.

@@ -244,7 +244,7 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 		names:     s.namesOptions(own),
 		archiver:  s.archiverOptions(own),
 		tunnels:   s.tunnelOptions(own),
-		releases:  &release.Releases{File: s.file, Projects: s.project.host, Names: s.pins().Names, Images: s.engine, Pin: s.pins().Pin, Pull: s.pull, ImageEnvironment: s.imageEnvironment, ImageVolumes: engine.Names{Engine: s.engine}.Volumes, Unapplied: s.unapplied().Warnings},
+		releases:  &release.Releases{File: s.file, Projects: s.project.host, Names: s.pins().Names, Images: s.engine, Pin: s.pins().Pin, Pull: s.pull, ImageEnvironment: s.imageEnvironment, ImageVolumes: engine.Names{Engine: s.engine}.Volumes, Unapplied: s.unapplied().Warnings, Survey: s.survey},
 		project:   s.project.host,
 		saveLog:   s.failed.Save,
 	}
@@ -320,7 +320,7 @@ func (s *Supervisor) Run(ctx context.Context) error {
 func (s *Supervisor) serveHosts(ctx context.Context) error {
 	log := s.options.Log.With("part", "peer")
 	services := s.node.services(s.store, imageSource{s.engine, &s.pulls}, s.instances(), s.balance)
-	services.History = s.history
+	services.History, services.Project = s.history, s.project.host
 	sealKey := func(id string) []byte {
 		key, err := s.keys.Key(id)
 		if err != nil {

@@ -50,12 +50,19 @@ func (k *Copies) Source(m state.Mount) (string, error) {
 }
 
 func (k *Copies) write(c state.Cluster, want state.FileCopy) (string, error) {
+	for _, spec := range c.RetainedSpecs() {
+		for _, d := range directoriesOf(spec) {
+			if d.ID == want.ID {
+				return k.writeDirectory(*spec.Inputs, d, want.Name())
+			}
+		}
+	}
 	f, ok := findFile(c, func(_ state.Inputs, f state.InputFile) bool { return f.ID == want.ID })
 	if !ok {
 		return "", errors.New("no retained revision has it")
 	}
 	dir := k.Dir
-	if want.Mode&0o111 != 0 && f.Kind != state.InputSecret || bytes.HasPrefix(f.Data, []byte("\x7fELF")) {
+	if isProgram(f, want.Mode) {
 		dir = k.ProgramDir
 	}
 	path := filepath.Join(dir, want.Name())
@@ -66,6 +73,17 @@ func (k *Copies) write(c state.Cluster, want state.FileCopy) (string, error) {
 		return "", err
 	}
 	return path, writeFile(path, f.Data, permissions{want.Mode, want.UID, want.GID})
+}
+
+// isProgram reports whether a container may have to execute a file that it sees with the given mode.
+func isProgram(f state.InputFile, mode uint32) bool {
+	switch {
+	case bytes.HasPrefix(f.Data, []byte("\x7fELF")):
+		return true
+	case mode&0o111 == 0, f.Kind == state.InputSecret, f.Kind == state.InputKey, f.Kind == state.InputEnv:
+		return false
+	}
+	return true
 }
 
 // findFile returns the first matching file of the retained revisions, starting with the
@@ -87,7 +105,9 @@ func findFile(c state.Cluster, matches func(state.Inputs, state.InputFile) bool)
 // seed creates a file that containers write to, if this host has never had it.
 func (k *Copies) seed(c state.Cluster, m state.Mount) error {
 	path := filepath.Clean(m.Source)
+	var dir string
 	f, ok := findFile(c, func(in state.Inputs, f state.InputFile) bool {
+		dir = in.Dir
 		return f.Writable && (f.Name == path || filepath.Join(in.Dir, f.Name) == path)
 	})
 	if !ok {
@@ -103,6 +123,9 @@ func (k *Copies) seed(c state.Cluster, m state.Mount) error {
 		}
 	case err != nil, len(entries) > 0:
 		return nil
+	}
+	if !within(resolved(path), resolved(dir)) {
+		return fmt.Errorf("%s is missing on %s, and is not created because it is outside the project directory", path, k.Host)
 	}
 	if err := writeFile(path, f.Data, permissionsOf(f.BundleFile)); err != nil {
 		return fmt.Errorf("create %s on %s: %w", path, k.Host, err)
@@ -173,7 +196,7 @@ func (k *Copies) tidy(prune bool) error {
 		}
 		for _, e := range entries {
 			if !used[e.Name()] {
-				errs = append(errs, os.Remove(filepath.Join(dir, e.Name())))
+				errs = append(errs, os.RemoveAll(filepath.Join(dir, e.Name())))
 			}
 		}
 	}

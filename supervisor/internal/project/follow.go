@@ -19,6 +19,8 @@ import (
 // trackedNames returns the names of the files whose change on this host is an edit.
 func (h *Host) trackedNames(spec state.Spec) (names []string) {
 	if spec.Inputs != nil {
+		// The files to remove come first, because a directory may take the place of one.
+		names, _ = h.extras(spec)
 		for _, f := range spec.Inputs.Files {
 			if f.Kind != state.InputSeed {
 				names = append(names, f.Name)
@@ -38,10 +40,15 @@ func (h *Host) trackedNames(spec state.Spec) (names []string) {
 }
 
 // defers reports whether existing files must stay as they are for now. A revision without
-// inputs mounts them directly, so a rollback to it needs them.
+// inputs mounts them directly, and so does one that does not store a directory yet, so a
+// rollback to it needs them.
 func defers(c state.Cluster) bool {
 	good, _ := c.Releases.Get(state.ReleaseKey(c.Rollout.Good))
-	return c.Rollout.Revision != 0 && good.Revision != 0 && good.Spec.Inputs == nil
+	direct := func(m state.Mount) bool {
+		return m.Copy.ID != "" && mountsDirectly(good.Spec, filepath.Clean(m.Source))
+	}
+	return c.Rollout.Revision != 0 && good.Revision != 0 &&
+		(good.Spec.Inputs == nil || len(directoriesOf(c.Spec)) > 0 && slices.ContainsFunc(bindMounts(c.Spec), direct))
 }
 
 // Follow writes the active revision's files to the project directory, unless it already has.
@@ -61,6 +68,9 @@ func (h *Host) Follow(c state.Cluster) (conflicts []string, err error) {
 	for _, name := range names {
 		paths = append(paths, h.path(name))
 	}
+	for _, d := range directoriesOf(c.Spec) {
+		paths = append(paths, h.path(d.Name))
+	}
 	h.watch(&h.tracked, paths)
 	if r.Revision != c.Spec.Revision {
 		h.watch(&h.consulted, nil)
@@ -74,6 +84,9 @@ func (h *Host) Follow(c state.Cluster) (conflicts []string, err error) {
 		if err := f.follow(name); err != nil {
 			errs = append(errs, fmt.Errorf("write %s: %w", h.path(name), err))
 		}
+	}
+	if r.Revision != c.Spec.Revision || r.Deferred {
+		errs = append(errs, f.followDirectories())
 	}
 	for name, was := range r.Files {
 		if !slices.Contains(names, name) {
@@ -107,7 +120,8 @@ func (f *follower) follow(name string) error {
 	want, stored := f.cluster.Spec.Inputs.File(name)
 	was, known := f.last.Files[name]
 	untouched := known && disk.stamp == was.stamp
-	if f.last.Revision == f.next.Revision && known && !untouched {
+	member := f.rootOf(directoriesOf(f.cluster.Spec), name) != ""
+	if f.last.Revision == f.next.Revision && !untouched && (known || member && !stored) {
 		// This edit is based on the active revision.
 		f.next.Files[name] = was
 		return nil
@@ -117,6 +131,15 @@ func (f *follower) follow(name string) error {
 	e.Stored, e.Written = untouched && was.Stored && f.last.Revision <= f.next.Revision, untouched && was.Written
 	defer func() { f.next.Files[name] = e }()
 	switch {
+	case member && f.holdsData(f.cluster, path):
+		return nil
+	case member && (!stored || disk.Sum != checksum(want.Data)) && defers(f.cluster):
+		f.next.Deferred = true
+		return nil
+	case member && !stored && disk.exists() && f.mirrors(filepath.Dir(path)):
+		err := f.removeExtra(path, e)
+		e = entry{}
+		return err
 	case !stored:
 		if f.cluster.Spec.Inputs != nil && e.Stored && isParsed(was.Kind) && f.mirrors(path) {
 			// Otherwise the next edit would bring the file back.
@@ -152,16 +175,17 @@ func (f *follower) preserve(path string, e entry) error {
 		return nil
 	case !e.Stored:
 		return f.aside(path, "conflict")
-	case e.Kind == state.InputKey, release.Back != 0 && !e.Written:
-		// Older backups may need the key, and a rollback may undo the only copy of an edit.
+	case e.Kind == state.InputKey, !isEdit(release) && !e.Written:
+		// Older backups may need the key, and a deploy or rollback may undo the only copy of an edit.
 		return f.aside(path, "replaced")
 	}
 	return nil
 }
 
 // aside renames a file, or the target of a symbolic link.
-func (f *follower) aside(path, why string) error {
-	path = resolved(path)
+func (f *follower) aside(path, why string) error { return f.rename(resolved(path), why) }
+
+func (f *follower) rename(path, why string) error {
 	to := path + "." + why + "-" + time.Now().UTC().Format("20060102T150405.000Z")
 	if err := os.Rename(path, to); err != nil {
 		return err
@@ -271,13 +295,14 @@ func (h *Host) Edits(c state.Cluster) (string, error) {
 	if now := h.newRecord(c.Spec); c.Spec.Inputs != nil && (now.Settings != r.Settings || !maps.Equal(now.Environ, r.Environ)) {
 		edits = append(edits, "settings")
 	}
+	removable := h.removable(c.Spec)
 	for _, name := range h.trackedNames(c.Spec) {
 		path, was := h.path(name), r.Files[name]
 		disk := readDisk(path)
 		want, stored := c.Spec.Inputs.File(name)
 		switch {
 		case disk.stamp == was.stamp:
-		case disk.exists() || isParsed(want.Kind):
+		case disk.exists() || isParsed(want.Kind) || removable(want):
 			edits = append(edits, fmt.Sprint(name, disk.stamp))
 		case stored && !want.Writable && h.mirrors(path):
 			if err := writeFile(path, want.Data, hostPermissions(want, diskFile{stamp: was.stamp})); err != nil {

@@ -56,9 +56,9 @@ func (d directory) write(name, text string) {
 		mode = info.Mode()
 	}
 	must(d.t, os.MkdirAll(filepath.Dir(d.path(name)), 0o755))
-	must(d.t, os.WriteFile(d.path(name)+".new", []byte(text), mode))
-	must(d.t, os.Chmod(d.path(name)+".new", mode))
-	must(d.t, os.Rename(d.path(name)+".new", d.path(name)))
+	must(d.t, os.WriteFile(d.path(name)+"~", []byte(text), mode))
+	must(d.t, os.Chmod(d.path(name)+"~", mode))
+	must(d.t, os.Rename(d.path(name)+"~", d.path(name)))
 }
 
 func (d directory) read(name string) string {
@@ -104,6 +104,8 @@ type host struct {
 	releases       *release.Releases
 	copies         *project.Copies
 	stop           func()
+	// peers maps host names to their directories. Any other host has the same files as this one.
+	peers map[string]directory
 }
 
 type images struct{}
@@ -136,6 +138,7 @@ func (h *host) start() *host {
 		Host: h.name, Cluster: h.cluster, File: file, Projects: h.project, Images: images{}, Pin: pin,
 		BackUp: func(context.Context, state.Cluster, string) error { return nil },
 	}
+	h.project.Survey, h.releases.Survey = h.survey, h.survey
 	disk := specsync.NewDiskFile(file.Path, h.stateDir)
 	s := specsync.New(h.name, h.cluster, disk, log)
 	s.Project = h.project
@@ -148,6 +151,13 @@ func (h *host) start() *host {
 	h.stop = func() { cancel(); wg.Wait() }
 	h.t.Cleanup(h.stop)
 	return h
+}
+
+func (h *host) survey(_ context.Context, on state.Host, names []string) (map[string]state.Fingerprint, error) {
+	if d, ok := h.peers[on.Name]; ok {
+		return project.NewHost(compose.File{Path: d.path(composeFile)}, "", nil).Fingerprints(names), nil
+	}
+	return h.project.Fingerprints(names), nil
 }
 
 func (h *host) spec() state.Spec {

@@ -29,6 +29,9 @@ import (
 
 // Host is the project directory of one host. It is safe for concurrent use.
 type Host struct {
+	// Survey calls Fingerprints on a host of the cluster. If it is nil, only this host's copies count.
+	Survey func(ctx context.Context, h state.Host, names []string) (map[string]state.Fingerprint, error)
+
 	file       compose.File
 	dir        string
 	recordPath string

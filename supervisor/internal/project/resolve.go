@@ -26,20 +26,32 @@ type sources struct {
 	environ, defaults map[string]string
 	// overrides come from a client. The daemon's overrides are applied after them.
 	overrides []string
+	// directories and expected are as in compose.Gathering.
+	directories, expected func(path string) bool
+}
+
+// identifier returns the function that computes the IDs of files and variables.
+func (h *Host) identifier(ctx context.Context) (func(content []byte) string, error) {
+	key, err := h.secret(ctx)
+	if err != nil {
+		return nil, keyError{err}
+	}
+	return func(content []byte) string {
+		mac := hmac.New(sha256.New, key)
+		mac.Write(content)
+		return hex.EncodeToString(mac.Sum(nil)[:16])
+	}, nil
 }
 
 // gather resolves a compose file as if it were stored at the daemon's path. Relative paths
 // therefore mean the same wherever a deploy comes from, and data stays in place.
 func (h *Host) gather(ctx context.Context, text []byte, s sources) (spec state.Spec, warnings, consulted []string, err error) {
-	key, err := h.secret(ctx)
-	if err != nil {
-		return spec, nil, nil, keyError{err}
+	g := compose.Gathering{
+		Options:  compose.Options{Environ: pairsOf(s.environ), Dir: h.dir, FS: s.files},
+		Defaults: pairsOf(s.defaults), Directories: s.directories, Expected: s.expected,
 	}
-	g := compose.Gathering{Defaults: pairsOf(s.defaults), Options: compose.Options{Environ: pairsOf(s.environ), Dir: h.dir, FS: s.files}}
-	g.Identify = func(content []byte) string {
-		mac := hmac.New(sha256.New, key)
-		mac.Write(content)
-		return hex.EncodeToString(mac.Sum(nil)[:16])
+	if g.Identify, err = h.identifier(ctx); err != nil {
+		return spec, nil, nil, err
 	}
 	for _, name := range slices.Concat(s.overrides, h.file.Overrides) {
 		if path := h.path(name); !slices.Contains(g.Overrides, path) {
@@ -115,14 +127,23 @@ func dotEnvOf(data []byte) map[string]string {
 
 // Resolve resolves a deployed compose file. The files that the bundle lacks come from the
 // active revision, or else from this host. The bundle is nil for a client that sends only
-// the text.
+// the text. If the bundle would replace newer values, the error is an *exchange.Error.
 func (h *Host) Resolve(ctx context.Context, c state.Cluster, text []byte, b *state.Bundle) (state.Spec, []string, error) {
+	identify, err := h.identifier(ctx)
+	if err != nil {
+		return state.Spec{}, nil, err
+	}
 	h.mu.Lock()
 	r, err := h.load()
 	s := h.hostSources(c.Spec, r)
 	h.mu.Unlock()
+	s.directories = h.storesDirectory(ctx, c, b)
+	t := h.newTracer(c, r, s.files, b, identify)
 	if err == nil && b != nil {
 		err = h.addBundle(&s, *b, c.Spec, r)
+	}
+	if err == nil && b != nil && b.Checkout != nil {
+		err = h.addCheckout(&s, t)
 	}
 	if err != nil {
 		return state.Spec{}, nil, err
@@ -132,11 +153,44 @@ func (h *Host) Resolve(ctx context.Context, c state.Cluster, text []byte, b *sta
 		return spec, nil, err
 	}
 	warnings = append(warnings, h.keepData(c.Spec, spec.Inputs)...)
-	if b == nil {
-		return spec, warnings, nil
+	if b != nil {
+		notes, err := h.unsent(*b, *spec.Inputs)
+		if err = errors.Join(err, h.checkOutgrown(c, *b, *spec.Inputs)); err != nil {
+			return spec, nil, err
+		}
+		warnings = slices.Concat(warnings, notes, h.stillWritable(c.Spec, b, *spec.Inputs))
 	}
-	notes, err := h.unsent(*b, *spec.Inputs)
-	return spec, append(warnings, notes...), err
+	return spec, warnings, t.trace(spec.Inputs)
+}
+
+// addCheckout adds a client's directories to sources that have its files.
+func (h *Host) addCheckout(s *sources, t *tracer) error {
+	k := t.bundle.Checkout
+	for _, d := range k.Directories {
+		if err := checkFile(d); err != nil {
+			return err
+		}
+	}
+	s.expected = func(path string) bool {
+		for name, content := range k.Mounts {
+			if h.path(name) == path {
+				return content.HasContent()
+			}
+		}
+		return false
+	}
+	// In this host's own directory, the view already has every change.
+	if t.place != onHost && s.directories != nil {
+		h.addDirectories(s.files, *t.bundle, t.mayRemove)
+	}
+	return nil
+}
+
+func checkFile(f state.BundleFile) error {
+	if f.Name == "" || strings.ContainsRune(f.Name, 0) || f.Mode > 0o777 || f.UID < 0 || f.GID < 0 {
+		return fmt.Errorf("project file %q: expected a name, permission bits and an owner that is not negative", f.Name)
+	}
+	return nil
 }
 
 // addBundle puts a client's files and variables in the place of the cluster's.
@@ -150,8 +204,8 @@ func (h *Host) addBundle(s *sources, b state.Bundle, active state.Spec, r record
 		}
 	}
 	for _, f := range b.Files {
-		if f.Name == "" || strings.ContainsRune(f.Name, 0) || f.Mode > 0o777 || f.UID < 0 || f.GID < 0 {
-			return fmt.Errorf("project file %q: expected a name, permission bits and an owner that is not negative", f.Name)
+		if err := checkFile(f); err != nil {
+			return err
 		}
 		path := h.path(f.Name)
 		// A deploy from the daemon's own directory sends the private mode of its files.
@@ -169,11 +223,19 @@ func (h *Host) addBundle(s *sources, b state.Bundle, active state.Spec, r record
 
 // unsent returns a warning about the files that did not come from the client.
 func (h *Host) unsent(b state.Bundle, in state.Inputs) (warnings []string, err error) {
-	var taken, unseen []string
+	var taken, unseen, kept []string
 	for _, f := range in.Files {
 		is := func(name string) bool { return h.path(name) == h.path(f.Name) }
 		sent := slices.ContainsFunc(b.Files, func(sent state.BundleFile) bool { return is(sent.Name) })
 		if sent || f.Kind == state.InputSeed || f.Kind == state.InputKey || filepath.IsAbs(f.Name) || slices.ContainsFunc(h.file.Overrides, is) {
+			continue
+		}
+		if root := h.rootOf(in.Directories, f.Name); root != "" && f.Kind == state.InputMount {
+			if h.sendsDirectory(&b, h.path(root)) {
+				kept = append(kept, f.Name)
+			} else if !slices.Contains(taken, root) {
+				taken = append(taken, root)
+			}
 			continue
 		}
 		taken = append(taken, f.Name)
@@ -186,6 +248,10 @@ func (h *Host) unsent(b state.Bundle, in state.Inputs) (warnings []string, err e
 	}
 	if len(taken) > 0 {
 		warnings = append(warnings, "the cluster's copy is used for files that were not sent: "+strings.Join(taken, ", "))
+	}
+	if len(kept) > 0 {
+		warnings = append(warnings, "these files stay in their directories, because you have never deployed them; "+
+			"to remove one, add --overwrite FILE: "+strings.Join(kept, ", "))
 	}
 	return warnings, nil
 }
@@ -204,6 +270,8 @@ func (h *Host) keepData(active state.Spec, in *state.Inputs) (warnings []string)
 		}
 		switch {
 		case f.Kind != state.InputSeed:
+		case !disk.exists() && !h.mirrors(h.path(f.Name)):
+			warnings = append(warnings, f.Name+" is mounted writable and is outside the project directory, so it is not created; copy it to the service's host")
 		case stored && old.Kind == state.InputSeed:
 			f = old
 		case disk.exists() && !stored:
@@ -229,7 +297,15 @@ func (h *Host) ResolveEdit(ctx context.Context, c state.Cluster, text string) (s
 	if err != nil {
 		return state.Spec{}, nil, err
 	}
+	identify, err := h.identifier(ctx)
+	if err != nil {
+		return state.Spec{}, nil, err
+	}
+	s.directories = h.storesDirectory(ctx, c, nil)
 	spec, warnings, consulted, err := h.gather(ctx, []byte(text), s)
+	if err == nil {
+		err = h.newTracer(c, r, s.files, nil, identify).trace(spec.Inputs)
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.watch(&h.consulted, consulted)
@@ -302,12 +378,16 @@ func (h *Host) WithImages(ctx context.Context, c state.Cluster, text []byte, ima
 	}
 	spec := declared(c.Spec)
 	spec.Source, spec.Revision = string(text), 0
+	if spec.Inputs != nil {
+		spec.Inputs = new(*spec.Inputs)
+		spec.Inputs.Unstored = nil
+	}
 	for name, s := range spec.Services {
 		if k := &s.Container; k.Named != "" {
 			k.Image, k.Named, k.Digest = k.Named, "", ""
 		}
 		now := parsed.Services[name]
-		s.PullPolicy = now.PullPolicy
+		s.PullPolicy, s.HasBuild = now.PullPolicy, now.HasBuild
 		// A service that extends a named one changes too.
 		if image := now.Container.Image; image != s.Container.Image && slices.Contains(slices.Collect(maps.Values(images)), image) {
 			s.Container.Image, s.Database = image, now.Database

@@ -66,7 +66,7 @@ func TestFailedFirstDeployLeavesTheHostsFiles(t *testing.T) {
 	a, first := upgraded(t)
 	client := newDirectory(t, shop())
 	client.write("conf/my.conf", "broken")
-	second, _ := a.deploy(client.request())
+	second, _ := a.deploy(overwriting(client.request(), "conf/my.conf"))
 	wantRolled(t, first, second, "web")
 	a.wantMounted("web", "/conf", "broken", 0o644)
 	a.cluster.Must(t, state.RollBack{Revision: 2, To: 1, Failed: true})

@@ -5,13 +5,15 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // view is this host's root file system with some files replaced. It maps absolute paths
-// to their files, or to nil for files that are hidden.
+// to their files, or to nil for files that are hidden. A directory has fs.ModeDir in its mode.
 type view map[string]*state.BundleFile
 
 // Open implements fs.FS.
@@ -38,6 +40,39 @@ func (v view) Stat(name string) (fs.FileInfo, error) {
 	return fileInfo{*f}, nil
 }
 
+// ReadDir implements fs.ReadDirFS. It merges the view's entries with those on disk.
+func (v view) ReadDir(name string) ([]fs.DirEntry, error) {
+	entries, err := fs.ReadDir(os.DirFS("/"), name)
+	if _, replaced := v["/"+name]; err != nil && !replaced {
+		return nil, err
+	}
+	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
+		_, replaced := v[path.Join("/", name, e.Name())]
+		return replaced
+	})
+	for at, f := range v {
+		if f != nil && path.Dir(at) == "/"+name {
+			named := *f
+			named.Name = at
+			entries = append(entries, fs.FileInfoToDirEntry(fileInfo{named}))
+		}
+	}
+	slices.SortFunc(entries, func(a, b fs.DirEntry) int { return strings.Compare(a.Name(), b.Name()) })
+	return entries, nil
+}
+
+func (v view) putDirectory(path string, d state.BundleFile) {
+	d.Mode |= uint32(fs.ModeDir)
+	v[path] = &d
+}
+
+// hideIfEmpty hides a directory that has no files at any depth.
+func (v view) hideIfEmpty(dir string) {
+	if files, _ := list(v, dir); len(files) == 0 {
+		v[dir] = nil
+	}
+}
+
 type openFile struct {
 	*bytes.Reader
 	info fileInfo
@@ -59,13 +94,13 @@ func (i fileInfo) Name() string { return path.Base(i.file.Name) }
 func (i fileInfo) Size() int64 { return int64(len(i.file.Data)) }
 
 // Mode implements fs.FileInfo.
-func (i fileInfo) Mode() fs.FileMode { return fs.FileMode(i.file.Mode).Perm() }
+func (i fileInfo) Mode() fs.FileMode { return fs.FileMode(i.file.Mode) & (fs.ModeDir | fs.ModePerm) }
 
 // ModTime implements fs.FileInfo.
 func (fileInfo) ModTime() time.Time { return time.Time{} }
 
 // IsDir implements fs.FileInfo.
-func (fileInfo) IsDir() bool { return false }
+func (i fileInfo) IsDir() bool { return i.Mode().IsDir() }
 
 // Sys implements fs.FileInfo.
 func (i fileInfo) Sys() any { return i.file }
@@ -75,6 +110,13 @@ func (h *Host) revisionView(spec state.Spec) view {
 	v := view{}
 	if spec.Inputs == nil {
 		return v
+	}
+	files, dirs := h.extras(spec)
+	for _, name := range slices.Concat(files, dirs) {
+		v[h.path(name)] = nil
+	}
+	for _, d := range spec.Inputs.Directories {
+		v.putDirectory(h.path(d.Name), d.BundleFile)
 	}
 	for _, f := range spec.Inputs.Files {
 		v[h.path(f.Name)] = &f.BundleFile
@@ -90,6 +132,7 @@ func (h *Host) editedView(spec state.Spec, r record) view {
 		// The directory has yet to follow the revision, which will override any edit.
 		return v
 	}
+	removable := h.removable(spec)
 	for name, was := range r.Files {
 		path := h.path(name)
 		disk := readDisk(path)
@@ -97,7 +140,7 @@ func (h *Host) editedView(spec state.Spec, r record) view {
 		switch {
 		case stored && (disk.stamp == was.stamp || f.Kind == state.InputSeed):
 		case !disk.exists():
-			if stored && isParsed(f.Kind) {
+			if stored && (isParsed(f.Kind) || removable(f)) {
 				v[path] = nil
 			}
 		case disk.data == nil, !stored && was.Given == permissions{}:
@@ -108,5 +151,6 @@ func (h *Host) editedView(spec state.Spec, r record) view {
 			v[path] = new(disk.Perm.file(name, disk.data))
 		}
 	}
+	h.editDirectories(v, spec, r)
 	return v
 }
