@@ -262,6 +262,9 @@ func (c *caller) admitBody(body any) error {
 	if d.Restore != nil {
 		c.note("restore_from", sink.Redact(d.Restore.Location))
 	}
+	if d.Project != nil && d.Project.Checkout != nil && len(d.Project.Checkout.Overwrite) > 0 {
+		c.note("overwrite", strings.Join(d.Project.Checkout.Overwrite, ","))
+	}
 	if d.Confirm != nil && len(d.Confirm.Storage) > 0 {
 		c.note("change_storage", strings.Join(d.Confirm.Storage, ","))
 	}

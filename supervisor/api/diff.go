@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 
 	"github.com/supervisord/supervisord/supervisor/internal/dbversion"
@@ -59,7 +60,7 @@ func (s *server) dryRun(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, &Error{Status: http.StatusConflict, Message: "the deploy would be rejected: " + reasonOf(err)}
 	}
-	d.Warnings = append(warnings, d.Warnings...)
+	d.Warnings = append(warnings, slices.DeleteFunc(d.Warnings, func(w string) bool { return slices.Contains(warnings, w) })...)
 	return d, nil
 }
 
@@ -98,7 +99,9 @@ func specOfRevision(c state.Cluster, text string) (state.Spec, error) {
 
 // DryRun returns what a deploy would change.
 func (c *Client) DryRun(ctx context.Context, d Deploy) (Diff, error) {
-	return postWithoutTimeout[Diff](ctx, c, "v1/deploy/dry-run", d)
+	diff, warnings, err := postDeploy[Diff](ctx, c, "v1/deploy/dry-run", d)
+	diff.Warnings = append(diff.Warnings, warnings...)
+	return diff, err
 }
 
 // Diff compares two retained revisions. If from is the active revision, the result

@@ -25,9 +25,14 @@ is valid, that every host has or can pull the images, and that the cluster has
 enough capacity. Without -f, --image or --pull, it uses docker-compose.prod.yml.
 
 With -f, the entire project is deployed: variables, .env, env files, secrets,
-configs and small files that are mounted read-only. They are read as docker
-compose reads them, from the file's directory and your environment. A file that
-is not there is taken from the cluster. --image alone changes only images.
+configs, and small files and directories that are mounted read-only. They are
+read as docker compose reads them, from the file's directory and your
+environment. A file that is not there is taken from the cluster. --image alone
+changes only images.
+
+If your copy of a variable or file would replace a value that was last set on a
+host, or bring back a value that someone else has replaced, the deploy is
+rejected. Update or remove your copy, or confirm it with --overwrite NAME.
 
 Instances are replaced according to deploy.update_config. By default, a new
 instance starts before the old one stops. Autoscaled instance counts are
@@ -52,16 +57,18 @@ removed. Run "supervisord promote" to roll out the canary, or "supervisord
 abort" to remove it.
 
 With --build, the images of all services with a build key are first built on
-this machine. Each build gets a unique tag so that you can roll back to it. With
---url or --context, the images are built for the host's platform, and the layers
-that the host lacks are uploaded. --upload does the same for images that you
-have already built and name with --image. Other hosts copy them from that host.`
+this machine. Each build gets a unique tag so that you can roll back to it, and
+a service keeps its last build until you build it again. With --url or
+--context, the images are built for the host's platform, and the layers that the
+host lacks are uploaded. --upload does the same for images that you have already
+built and name with --image. Other hosts copy them from that host.`
 
 // deployFlags are the flags of deploy.
 type deployFlags struct {
 	*progress.Watch
 	file, canary             string
 	images, overrides        []string
+	overwrite                []string
 	build, noCache, noBackup bool
 	only, pull, resume       bool
 	upload, dryRun           bool
@@ -174,7 +181,7 @@ func (f *deployFlags) deploy(ctx context.Context, client *api.Client, d api.Depl
 
 // resumeRelease deploys the active revision again, if its release is paused.
 func (f *deployFlags) resumeRelease(ctx context.Context) error {
-	changes := f.file != "" || f.canary != "" || len(f.images)+len(f.overrides) > 0 || f.confirm.confirmed() != nil
+	changes := f.file != "" || f.canary != "" || len(f.images)+len(f.overrides)+len(f.overwrite) > 0 || f.confirm.confirmed() != nil
 	if changes || f.build || f.pull || f.upload || f.only || f.dryRun {
 		return cli.Usage(errors.New("--resume continues the active revision unchanged, and cannot be combined with a file, images or --dry-run"))
 	}

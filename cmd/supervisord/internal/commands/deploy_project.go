@@ -20,6 +20,7 @@ import (
 
 func (f *deployFlags) registerOverrides(c *cobra.Command) {
 	c.Flags().StringArrayVar(&f.overrides, "override", nil, "compose `FILE` to merge over the first, as with a second -f of docker compose; can be repeated")
+	c.Flags().StringArrayVar(&f.overwrite, "overwrite", nil, "deploy your copy of the variable, file or directory `NAME`, even if the cluster's is newer; can be repeated")
 }
 
 // collect reads the variables and files that the compose file uses. It returns nil if there
@@ -28,6 +29,9 @@ func (f *deployFlags) collect(ctx context.Context, text string) (*state.Bundle, 
 	if text == "" {
 		if len(f.overrides) > 0 {
 			return nil, cli.Usage(errors.New("--override requires -f FILE"))
+		}
+		if len(f.overwrite) > 0 {
+			return nil, cli.Usage(errors.New("--overwrite requires -f FILE"))
 		}
 		return nil, nil
 	}
@@ -39,6 +43,7 @@ func (f *deployFlags) collect(ctx context.Context, text string) (*state.Bundle, 
 	for _, w := range c.Warnings {
 		fmt.Fprintln(f.Err, "warning:", w)
 	}
+	c.Bundle.Checkout.Overwrite = f.overwrite
 	return &c.Bundle, nil
 }
 

@@ -122,7 +122,7 @@ func meanings() map[string]string {
 		"x-ingress.strip_prefix":         "strip the matched prefix before forwarding the request",
 		"x-ingress.canonical_host":       "one of `hosts`; requests for the other hostnames are redirected to it (308)",
 		"x-ingress.allow":                "allowed addresses and networks; all others get 403",
-		"x-ingress.basic_auth":           "`htpasswd` file that nginx can read on every host; unauthenticated requests get 401. The application does not see the password",
+		"x-ingress.basic_auth":           "`htpasswd` file, which is deployed if its path is relative and must be on every host otherwise; unauthenticated requests get 401. The application does not see the password",
 		"x-ingress.request_headers":      "request headers to send to the application; an empty value removes a header",
 		"x-ingress.response_headers":     "response headers that override the application's; an empty value removes a header",
 		"x-schedule.cron":                "when the service runs; `x-schedule: \"0 4 * * *\"` is the same as `cron` alone",
