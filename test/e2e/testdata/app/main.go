@@ -44,8 +44,8 @@ func main() {
 	mux := http.NewServeMux()
 	for path, h := range map[string]http.HandlerFunc{
 		"/": echo, "/socket": socket, "/chat.Chat/Talk": talk, "/status/{status}": status, "/hang": hang, "/abort": abort, "/headers": headers, "/die": die, "/long": long,
-		"/me":   func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Header.Get("Cookie")) },
-		"/page": page, "/assets/{name}": asset,
+		"/me":     func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Header.Get("Cookie")) },
+		"/insert": insert, "/page": page, "/assets/{name}": asset,
 		"/up": func(http.ResponseWriter, *http.Request) {},
 
 		"/health/{instance}": health,
