@@ -221,7 +221,12 @@ func (s *stack) deploy(version string) {
 	must(s.t, os.WriteFile(file, []byte(s.file(version)), 0o644))
 	s.run("deploy", "-f", file)
 	s.serves(version)
-	// The oldest release reports success while the previous instances still drain.
+	s.awaitRemoval()
+}
+
+// awaitRemoval waits for the containers of the previous revision, which may outlast a deploy.
+func (s *stack) awaitRemoval() {
+	s.t.Helper()
 	s.eventually("the previous instances are gone", func() error {
 		if n := len(s.containerIDs("web")); n != 2 {
 			return fmt.Errorf("%d containers run", n)

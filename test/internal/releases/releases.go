@@ -21,6 +21,8 @@ const (
 	// Format7 is the last release with state format 7, before revisions were encrypted
 	// and included the project's files.
 	Format7 = "b5e9cb1"
+	// Format9 is the last release with state format 9, before revisions included directories.
+	Format9 = "b9557ea4"
 	// Baseline is the first release with a compatibility promise.
 	Baseline = "c7aaaa7"
 	// Oldest is the oldest release with certificates and backups.
