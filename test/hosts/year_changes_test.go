@@ -21,13 +21,13 @@ func yearChanges() []yearKind {
 			s.rollBack(func(p yearProject) bool { return p.app != s.project.app && p.sameDatabase(s.project) }, s.deployApp)
 		}},
 		{"scale-app", 1, true, (*yearStep).scaleApp},
-		{"deploy-db", 1, false, (*yearStep).deployDatabase},
-		{"rollback-db", 1, false, func(s *yearStep) {
+		{"deploy-db", 1, true, (*yearStep).deployDatabase},
+		{"rollback-db", 1, true, func(s *yearStep) {
 			s.rollBack(func(p yearProject) bool { return p.password == s.project.password && !p.sameDatabase(s.project) }, s.deployDatabase)
 		}},
-		{"parameter", 1, false, func(s *yearStep) { s.deploy(s.withOtherLimit()) }},
-		{"alter-system", 1, false, (*yearStep).alterSystem},
-		{"password", 1, false, (*yearStep).changePassword},
+		{"parameter", 1, true, func(s *yearStep) { s.deploy(s.withOtherLimit()) }},
+		{"alter-system", 1, true, (*yearStep).alterSystem},
+		{"password", 1, true, (*yearStep).changePassword},
 		{"switch", 2, false, (*yearStep).switchPrimary},
 		{"drain", 1, false, (*yearStep).drainHost},
 		{"move-db", 1, false, func(s *yearStep) { s.moveData("db") }},

@@ -105,11 +105,13 @@ func (l *ledger) works(h *hosts.Host, start time.Time) error {
 // read returns a service's process and IDs, after the writes that were sent before a time have ended.
 func (s *yearStep) read(l *ledger, after time.Time) (process string, found map[int]bool) {
 	s.Helper()
+	tries := -1
 	s.until("read "+l.service, func(ctx context.Context) error {
+		tries++
 		for slices.ContainsFunc(l.since(after.Add(-time.Minute)), func(w ledgerWrite) bool { return w.sent.Before(after) && w.ended.IsZero() }) {
 			time.Sleep(50 * time.Millisecond)
 		}
-		text, err := l.request(ctx, http.MethodGet, s.pick(s.Hosts).IP, "", 30*time.Second)
+		text, err := l.request(ctx, http.MethodGet, s.Hosts[tries%len(s.Hosts)].IP, "", 30*time.Second)
 		if err == nil {
 			process, text, _ = strings.Cut(text, "\n")
 			found, err = parseIDs(text)
@@ -166,7 +168,7 @@ func (s *yearStep) checkEvents() {
 // checkStatus compares the settled status with the servers, and reports what compareStatus has found.
 func (s *yearStep) checkStatus() {
 	s.Helper()
-	const settings = "SELECT string_agg(setting, ' ' ORDER BY name) FROM pg_settings WHERE name IN ('max_connections')"
+	const settings = "SHOW max_connections"
 	s.until("the servers are as the status reports", func(ctx context.Context) error {
 		primary, standby, _ := s.pair()
 		for h, want := range map[*hosts.Host]string{primary: "f|1", standby: "t|0"} {
@@ -249,12 +251,12 @@ func (s *yearStep) randomMoment(recent bool) time.Time {
 // restoreRandomMoment starts to restore a random moment to the copy. awaitCopy has the result.
 func (s *yearStep) restoreRandomMoment() {
 	s.Helper()
-	at, on, home, ctx := s.randomMoment(false), s.pick(s.Hosts), s.home("copy"), s.root.Context()
+	at, home, ctx := s.randomMoment(false), s.home("copy"), s.root.Context()
 	s.note("restoring %s to the copy; the windows are %s", clockTime(at), describeWindows(yearQuery(s, getDatabases).Continuous[0].Windows))
 	result, db := make(chan error, 1), s.db
 	s.copied = result
 	s.workers.Go(func() {
-		out, err := attempt(ctx, on, "backup", "restore", "db", "--at", at.UTC().Format(time.RFC3339Nano), "--to", "service:copy", "--yes")
+		out, err := attempt(ctx, home, "backup", "restore", "db", "--at", at.UTC().Format(time.RFC3339Nano), "--to", "service:copy", "--yes")
 		if err == nil {
 			out, err = psql(ctx, home, "copy", "shop", "SELECT id FROM sales")
 		}
@@ -265,7 +267,9 @@ func (s *yearStep) restoreRandomMoment() {
 		if err == nil {
 			err = db.judge(found, at, at, time.Time{})
 		}
-		result <- err
+		const tidy = `ls /var/lib/docker/volumes | grep _copy_before_ | xargs -r docker volume rm`
+		_, kept := home.Exec(ctx, "sh", "-c", tidy)
+		result <- errors.Join(err, kept)
 	})
 }
 

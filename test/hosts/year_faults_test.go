@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/test/internal/hosts"
 )
@@ -15,14 +16,14 @@ import (
 // yearFaults returns the events that nobody plans, and maintenance without a drain.
 func yearFaults() []yearKind {
 	return []yearKind{
-		{"kill-primary", 1, false, func(s *yearStep) { s.killHost(s.home("db")) }},
-		{"kill-host", 1, false, func(s *yearStep) { s.killHost(s.pick(s.without(s.home("db")))) }},
-		{"freeze", 1, false, (*yearStep).freezeHost},
+		{"kill-primary", 1, true, func(s *yearStep) { s.killHost(s.home("db")) }},
+		{"kill-host", 1, true, func(s *yearStep) { s.killHost(s.pick(s.without(s.home("db")))) }},
+		{"freeze", 1, true, (*yearStep).freezeHost},
 		{"power-loss", 1, false, (*yearStep).losePower},
-		{"reboot", 1, false, (*yearStep).rebootHost},
-		{"docker-restart", 1, false, func(s *yearStep) { s.inject("the engine restarts") }},
+		{"reboot", 1, true, (*yearStep).rebootHost},
+		{"docker-restart", 1, true, func(s *yearStep) { s.inject("the engine restarts") }},
 		{"firewall-reload", 1, false, func(s *yearStep) { s.inject("the firewall is flushed") }},
-		{"firewall-restart", 1, false, func(s *yearStep) { s.inject("the firewall is loaded anew") }},
+		{"firewall-restart", 1, true, func(s *yearStep) { s.inject("the firewall is loaded anew") }},
 		{"bucket-outage", 1, false, (*yearStep).loseBucket},
 	}
 }
@@ -31,7 +32,10 @@ func yearFaults() []yearKind {
 func (s *yearStep) affects(h *hosts.Host) {
 	s.Helper()
 	services := s.dataOn(h)
-	s.note("%s has the data of %v, and %s leads", h.Name, services, s.leader().Name)
+	if slices.Contains(services, "copy") {
+		s.awaitCopy()
+	}
+	s.note("%s has the data of %v, and %s leads", h.Name, services, yearQuery(s, (*api.Client).Status).Raft.Leader)
 	s.announce(append(services, "app")...)
 }
 

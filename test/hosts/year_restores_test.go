@@ -12,6 +12,7 @@ import (
 
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/problems"
+	"github.com/supervisord/supervisord/test/internal/hosts"
 )
 
 // yearRestores returns each kind of restore. The restore to another service follows every step.
@@ -26,6 +27,7 @@ func yearRestores() []yearKind {
 		{"restore-test", 1, false, func(s *yearStep) { s.operate("backup", "verify", "db", "--at", "latest") }},
 		{"rollback-with-data", 1, false, (*yearStep).rollBackWithData},
 		{"recover", 1, false, (*yearStep).recoverData},
+		{"rebuild", 1, false, (*yearStep).rebuild},
 	}
 }
 
@@ -55,7 +57,11 @@ func (s *yearStep) backupAfter(l *ledger, start time.Time) (b api.Backup) {
 // later writes. The replacement started at start and has just ended.
 func (s *yearStep) replaced(l *ledger, start, from, to time.Time) {
 	s.Helper()
-	end := time.Now()
+	s.replacedUntil(l, start, time.Now(), from, to)
+}
+
+func (s *yearStep) replacedUntil(l *ledger, start, end, from, to time.Time) {
+	s.Helper()
 	if l == s.db {
 		// This also checks that the command returned only when the database served.
 		s.resetPassword()
@@ -168,4 +174,51 @@ func (s *yearStep) recoverData() {
 		// A scheduled backup may be newer.
 		s.replaced(l, start, taken[l].Began, start)
 	}
+}
+
+// rebuild loses every host, and restores the project from the bucket with one command.
+func (s *yearStep) rebuild() {
+	from := map[*ledger]time.Time{s.cache: s.backUp(s.cache).Began, s.uploads: s.backUp(s.uploads).Began}
+	// The archive must have the current password.
+	s.until("the archive reaches this step", func(context.Context) error {
+		windows := yearQuery(s, getDatabases).Continuous[0].Windows
+		if from[s.db] = windows[len(windows)-1].To; from[s.db].Before(s.start) {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+	location := "s3://shop/prod/" + yearQuery(s, (*api.Client).Status).Cluster
+	key := strings.TrimSpace(s.exec(s.Hosts[0], "supervisord", "backup", "key"))
+	s.announce("app", "db", "cache", "uploads")
+	s.onAll(func(ctx context.Context, h *hosts.Host) error {
+		_, err := h.Exec(ctx, "systemctl", "disable", "supervisord")
+		return err
+	})
+	start := time.Now()
+	s.onAll(replaceHost)
+	lost, first := time.Now(), s.Hosts[0]
+	s.formCluster()
+	s.operateOn(first, "backup", "list", "s3://shop/prod")
+	s.must(first.Write(s.Context(), "/etc/supervisord/next.yml", s.text(s.project)))
+	s.operateOn(first, "up", "-f", "/etc/supervisord/next.yml", "--restore-from", location, "--signed-by", key)
+	end := time.Now()
+	for _, l := range s.ledgers {
+		s.replacedUntil(l, start, end, from[l], lost)
+	}
+	s.recordRevision()
+}
+
+// replaceHost leaves a host with only its images, the binary and the keys of the backups.
+func replaceHost(ctx context.Context, h *hosts.Host) error {
+	const wipe = `docker ps -aq | xargs -r docker rm -fv; docker volume ls -q | xargs -r docker volume rm; docker network prune -f
+rm -rf /var/lib/supervisord /etc/nginx/supervisord.d/* ` + yearFile + `
+/root/supervisord install; systemctl restart nginx`
+	err := h.Kill(ctx)
+	if err == nil {
+		err = h.PowerOn(ctx)
+	}
+	if err == nil {
+		_, err = h.Exec(ctx, "sh", "-ec", wipe)
+	}
+	return err
 }

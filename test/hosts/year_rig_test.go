@@ -4,6 +4,7 @@ package hosts_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -309,7 +310,13 @@ func yearQuery[T any](s *yearStep, request func(*api.Client, context.Context) (T
 // pair returns the hosts of the primary and the standby, and the remaining host.
 func (s *yearStep) pair() (primary, standby, third *hosts.Host) {
 	s.Helper()
-	p := s.await(s.Hosts[0], "a standby", func(p api.Standby) bool { return p.Host != "" })
+	var p api.Standby
+	s.until("a standby", func(context.Context) error {
+		if p = yearQuery(s, getDatabases).Standbys[0]; p.Host == "" {
+			return errors.New(p.State)
+		}
+		return nil
+	})
 	primary, standby = s.host(p.Primary), s.host(p.Host)
 	return primary, standby, slices.DeleteFunc(s.without(primary), func(h *hosts.Host) bool { return h == standby })[0]
 }
@@ -360,14 +367,6 @@ func (s *yearStep) sql(statements ...string) string {
 	out, err := psql(s.Context(), s.home("db"), "db", "shop", statements...)
 	s.must(err)
 	return out
-}
-
-// tidy removes the volumes that restores and failovers have kept, as an operator would.
-func (s *yearStep) tidy() {
-	s.onAll(func(ctx context.Context, h *hosts.Host) error {
-		_, err := h.Exec(ctx, "sh", "-c", `ls /var/lib/docker/volumes | grep _before_ | xargs -r docker volume rm`)
-		return err
-	})
 }
 
 func (s *yearStep) diagnose() {

@@ -88,12 +88,11 @@ func (s *yearStep) take(kind yearKind) {
 	kind.run(s)
 	s.note("the step is done")
 	s.settle()
+	s.awaitCopy()
+	s.restoreRandomMoment()
 	s.checkStores()
 	s.checkEvents()
 	s.checkStatus()
-	s.awaitCopy()
-	s.tidy()
-	s.restoreRandomMoment()
 }
 
 // repair accepts what a failed step has left, so that later steps do not report it again.
