@@ -26,6 +26,11 @@ func yearChanges() []yearKind {
 			s.rollBack(func(p yearProject) bool { return p.password == s.project.password && !p.sameDatabase(s.project) }, s.deployDatabase)
 		}},
 		{"parameter", 1, true, func(s *yearStep) { s.deploy(s.withOtherLimit()) }},
+		{"broken-parameter", 1, true, func(s *yearStep) {
+			p := s.project
+			p.connections += 50
+			s.deployBroken(p)
+		}},
 		{"alter-system", 1, true, (*yearStep).alterSystem},
 		{"password", 1, true, (*yearStep).changePassword},
 		{"switch", 2, false, (*yearStep).switchPrimary},
@@ -134,8 +139,9 @@ func (s *yearStep) withOtherLimit() yearProject {
 	return p
 }
 
+// alterSystem changes another such setting, on the primary only.
 func (s *yearStep) alterSystem() {
-	s.sql(fmt.Sprintf("ALTER SYSTEM SET work_mem = '%dMB'", 2+s.rand.IntN(8)))
+	s.sql(fmt.Sprintf("ALTER SYSTEM SET max_locks_per_transaction = %d", 65+s.rand.IntN(64)))
 	s.announce("db")
 	s.operate("restart", "db")
 }

@@ -23,7 +23,7 @@ func yearFaults() []yearKind {
 		{"reboot", 1, true, (*yearStep).rebootHost},
 		{"docker-restart", 1, true, func(s *yearStep) { s.inject("the engine restarts") }},
 		{"firewall-reload", 1, false, func(s *yearStep) { s.inject("the firewall is flushed") }},
-		{"firewall-restart", 1, true, func(s *yearStep) { s.inject("the firewall is loaded anew") }},
+		{"firewall-restart", 1, true, (*yearStep).restartFirewall},
 		{"bucket-outage", 1, false, (*yearStep).loseBucket},
 	}
 }
@@ -115,6 +115,16 @@ func (s *yearStep) inject(name string) {
 	s.exec(h, "sh", "-ec", "systemctl reset-failed\n"+f.begin)
 	time.Sleep(f.lasts)
 	s.exec(h, "sh", "-ec", f.end)
+}
+
+// restartFirewall drops Docker's rules on the primary's host, as a restart of nftables does, and
+// follows the advice of the status.
+func (s *yearStep) restartFirewall() {
+	h := s.home("db")
+	s.affects(h)
+	s.exec(h, "nft", "flush", "ruleset")
+	defer s.exec(h, "sh", "-ec", "systemctl reset-failed; systemctl restart docker")
+	s.awaitReport(s.pick(s.Hosts), problems.LinkDown)
 }
 
 // loseBucket fails all requests to the bucket until the status reports it.
