@@ -98,6 +98,11 @@ func (r *round) dependencyTrial(site state.Service, good state.Spec) releaseTria
 	slices.SortStableFunc(t.suspects, func(a, b state.Service) int { return cmpBool(!a.Stateful, !b.Stateful) })
 	all := r.Responses[site.Name]
 	t.old, t.fresh = all[:len(all)-len(from(all, r.Cluster.Rollout.Began))], from(all, first)
+	if len(t.suspects) > 0 && t.suspects[0].Stateful && site.Hash != good.Services[site.Name].Hash {
+		// The site's old instances may be unable to use the new database, as after a change of its
+		// password. A pause would leave them serving, and the release replaces them.
+		t.fresh = slices.DeleteFunc(slices.Clone(t.fresh), func(s Second) bool { return s.Definition != site.Hash })
+	}
 	return t
 }
 

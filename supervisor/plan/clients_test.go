@@ -261,6 +261,35 @@ func TestClientsJudgeServiceBehindProxy(t *testing.T) {
 	}
 }
 
+// The old instances of an application fail once their database has restarted with a new password.
+func TestClientsJudgeDatabaseByNewInstances(t *testing.T) {
+	services := func(app, db string) []state.Service {
+		site, database := shop("app", app, 2), web(db, 1)
+		site.DependsOn = []state.Dependency{{Service: "db"}}
+		database.Name, database.Stateful = "db", true
+		return []state.Service{site, database}
+	}
+	for _, tc := range []struct {
+		app  string
+		want state.ReleaseState
+	}{{"v2", state.ReleaseHealthy}, {"v1", state.ReleasePaused}} {
+		v := visit(t, 1, services("v1", "d1")...)
+		v.serve(30)
+		v.startup = 20 * time.Second
+		v.behave = func(i state.Instance) (b behavior) {
+			for db := range v.Of("db") {
+				if db.Revision == "d2" && i.Revision == "v1" {
+					b.errors = 1
+				}
+			}
+			return b
+		}
+		if got, why := v.deploy(services(tc.app, "d2")...); got != tc.want {
+			t.Errorf("with app %s, the release is %s (%s), want %s", tc.app, got, why, tc.want)
+		}
+	}
+}
+
 func TestClientsJudgeRenamedService(t *testing.T) {
 	v := visit(t, 1, shop("web", "v1", 2))
 	v.serve(30)
