@@ -25,7 +25,7 @@ func (r *Releases) prepare(ctx context.Context, c state.Cluster, d exchange.Depl
 	} else if kept, more := lastBuilds(c.Spec, spec, d.Images); len(kept)+len(more) > 0 && c.Supports(state.CheckoutFormat) {
 		maps.Copy(kept, d.Images)
 		d.Images, notes = kept, append(notes, more...)
-		if spec, warnings, err = r.specOf(ctx, c, d); err != nil {
+		if spec, warnings, err = r.specWithBuilds(ctx, c, d, spec); err != nil {
 			return spec, nil, withNotes(err, notes)
 		}
 	}
@@ -46,6 +46,23 @@ func (r *Releases) prepare(ctx context.Context, c state.Cluster, d exchange.Depl
 		err = r.CheckVersions(ctx, c, spec)
 	}
 	return spec, warnings, err
+}
+
+// specWithBuilds is specOf for a deploy that has gained the last builds. The other services keep their
+// images from before, which a service without an image key would lose through a merge key or extends.
+func (r *Releases) specWithBuilds(ctx context.Context, c state.Cluster, d exchange.Deploy, before state.Spec) (state.Spec, []string, error) {
+	spec, warnings, err := r.specOf(ctx, c, d)
+	images := maps.Clone(d.Images)
+	for name, s := range spec.Services {
+		if own := imageOf(before.Services[name]); images[name] == "" && imageOf(s) != own {
+			images[name] = own
+		}
+	}
+	if err != nil || len(images) == len(d.Images) {
+		return spec, warnings, err
+	}
+	d.Images = images
+	return r.specOf(ctx, c, d)
 }
 
 func changesNothing(c state.Cluster, spec state.Spec, d exchange.Deploy) bool {
@@ -69,6 +86,16 @@ func withTag(image string) string {
 	return image
 }
 
+// buildOf returns a build of an image that any service of a spec runs, or "". A renamed service keeps that build.
+func buildOf(spec state.Spec, image string) string {
+	for _, name := range slices.Sorted(maps.Keys(spec.Services)) {
+		if last := imageOf(spec.Services[name]); builtFrom(last) == image {
+			return last
+		}
+	}
+	return ""
+}
+
 // lastBuilds returns the active builds for the services that would otherwise get whatever their plain
 // image name means on a host. A build has only a unique tag, so that name is missing or older code.
 func lastBuilds(active, spec state.Spec, given map[string]string) (images map[string]string, notes []string) {
@@ -86,6 +113,8 @@ func lastBuilds(active, spec state.Spec, given map[string]string) (images map[st
 		if s.HasBuild && builds[image] == "" {
 			if builds[image] = ""; builtFrom(last) == image {
 				builds[image] = last
+			} else if last == "" {
+				builds[image] = buildOf(active, image)
 			}
 		}
 	}
