@@ -62,7 +62,30 @@ func (g *gatherer) isConfiguration(name string) bool {
 		}
 	}
 	expected := g.options.Expected != nil && g.options.Expected(name)
-	return (g.inProject(name) || g.supplied(name) || expected) && !g.usage.local[name] && g.writer(name, true) == ""
+	return (g.inProject(name) || g.supplied(name) || expected) && !g.usage.local[name] && g.writer(name, true) == "" &&
+		!HoldsData(g.spec, name)
+}
+
+// HoldsData reports whether a path on the hosts overlaps a directory that a spec writes to without a
+// bind mount: the device of a volume, or a backup target.
+func HoldsData(spec state.Spec, name string) bool {
+	var written []string
+	for _, v := range spec.Volumes {
+		written = append(written, v.Options["device"])
+	}
+	for _, s := range spec.Services {
+		if s.Backup != nil {
+			written = append(written, s.Backup.To...)
+		}
+	}
+	for _, d := range spec.Databases {
+		if d.Backup != nil {
+			written = append(written, d.Backup.To...)
+		}
+	}
+	return slices.ContainsFunc(written, func(dir string) bool {
+		return path.IsAbs(dir) && (isIn(path.Clean(dir), name) || isIn(name, path.Clean(dir)))
+	})
 }
 
 // carryDirectory stores a directory with all of its files, and reports whether it is stored.

@@ -40,9 +40,10 @@ func overlaps(m state.Mount, path string) bool {
 	return within(path, source) || within(source, path)
 }
 
-// isWritable reports whether containers of a spec can write to any part of a directory.
+// isWritable reports whether containers or backups of a spec can write to any part of a directory.
 func isWritable(spec state.Spec, path string) bool {
-	return slices.ContainsFunc(bindMounts(spec), func(m state.Mount) bool { return !m.ReadOnly && overlaps(m, path) })
+	return compose.HoldsData(spec, path) ||
+		slices.ContainsFunc(bindMounts(spec), func(m state.Mount) bool { return !m.ReadOnly && overlaps(m, path) })
 }
 
 // holdsData reports whether the directory with a path was stored, and a later revision let containers write to it.

@@ -57,7 +57,7 @@ func list(root fs.FS, dir string) (files, dirs []string) {
 func (h *Host) extras(spec state.Spec) (files, dirs []string) {
 	stored := directoriesOf(spec)
 	for _, d := range stored {
-		if h.rootOf(stored, d.Name) != d.Name {
+		if h.rootOf(stored, d.Name) != d.Name || !within(h.path(d.Name), h.dir) {
 			continue
 		}
 		found, below := list(os.DirFS("/"), h.path(d.Name))
@@ -116,16 +116,16 @@ func (h *Host) editDirectories(v view, spec state.Spec, r record) {
 
 // addDirectories merges a client's directories into a view that has the client's files. It removes
 // the files that the client lacks and may remove; the others stay, as files that are not sent do.
-func (h *Host) addDirectories(v view, b state.Bundle, mayRemove func(name string) bool) {
+func (h *Host) addDirectories(v view, b state.Bundle, directories []state.BundleFile, mayRemove func(name string) bool) {
 	sent := map[string]bool{}
 	for _, f := range b.Files {
 		sent[h.path(f.Name)] = true
 	}
-	for _, d := range b.Checkout.Directories {
+	for _, d := range directories {
 		sent[h.path(d.Name)] = true
-		v.putDirectory(h.path(d.Name), d)
+		h.putDirectory(v, d)
 	}
-	for _, d := range b.Checkout.Directories {
+	for _, d := range directories {
 		files, dirs := list(v, h.path(d.Name))
 		for _, path := range files {
 			named := slices.ContainsFunc(b.Missing, func(name string) bool { return h.path(name) == path })

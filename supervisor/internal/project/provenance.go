@@ -3,8 +3,10 @@ package project
 import (
 	"cmp"
 	"fmt"
+	"io/fs"
 	"maps"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -116,12 +118,15 @@ func (t *tracer) valuesOf(name string, kind state.InputKind, data []byte) map[sl
 }
 
 // clustersCopy returns the content that a deploy of a file would replace, or nil. What an earlier revision
-// left in the project directory does not count.
+// left in the project directory does not count, nor do the host's files in a directory outside the project.
 func (t *tracer) clustersCopy(name string) []byte {
-	if f, replaced := t.base[t.path(name)]; replaced && f == nil {
+	if f, replaced := t.base[t.path(name)]; replaced && (f == nil || fs.FileMode(f.Mode).IsDir()) {
 		return nil
 	} else if replaced {
 		return append([]byte{}, f.Data...)
+	}
+	if !within(t.path(name), t.dir) && t.sendsDirectory(t.bundle, filepath.Dir(t.path(name))) {
+		return nil
 	}
 	disk, was := readDisk(t.path(name)), t.record.Files[name]
 	if was.Stored && was.Written && was.stamp == disk.stamp {

@@ -180,8 +180,9 @@ func (h *Host) addCheckout(s *sources, t *tracer) error {
 		return false
 	}
 	// In this host's own directory, the view already has every change.
-	if t.place != onHost && s.directories != nil {
-		h.addDirectories(s.files, *t.bundle, t.mayRemove)
+	inView := func(d state.BundleFile) bool { return t.place == onHost && within(h.path(d.Name), h.dir) }
+	if s.directories != nil {
+		h.addDirectories(s.files, *t.bundle, slices.DeleteFunc(slices.Clone(k.Directories), inView), t.mayRemove)
 	}
 	return nil
 }

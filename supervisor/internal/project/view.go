@@ -40,11 +40,17 @@ func (v view) Stat(name string) (fs.FileInfo, error) {
 	return fileInfo{*f}, nil
 }
 
+// opaque marks a directory whose entries on disk are hidden.
+const opaque = uint32(fs.ModeIrregular)
+
 // ReadDir implements fs.ReadDirFS. It merges the view's entries with those on disk.
 func (v view) ReadDir(name string) ([]fs.DirEntry, error) {
 	entries, err := fs.ReadDir(os.DirFS("/"), name)
-	if _, replaced := v["/"+name]; err != nil && !replaced {
+	switch dir, replaced := v["/"+name]; {
+	case err != nil && !replaced:
 		return nil, err
+	case dir != nil && dir.Mode&opaque != 0:
+		entries = nil
 	}
 	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
 		_, replaced := v[path.Join("/", name, e.Name())]
@@ -61,8 +67,13 @@ func (v view) ReadDir(name string) ([]fs.DirEntry, error) {
 	return entries, nil
 }
 
-func (v view) putDirectory(path string, d state.BundleFile) {
-	d.Mode |= uint32(fs.ModeDir)
+// putDirectory adds a stored directory to a view. Outside the project directory, the host's directory
+// of that name is unrelated: a client's ../ssl is the host's /etc/ssl.
+func (h *Host) putDirectory(v view, d state.BundleFile) {
+	path := h.path(d.Name)
+	if d.Mode |= uint32(fs.ModeDir); !within(path, h.dir) {
+		d.Mode |= opaque
+	}
 	v[path] = &d
 }
 
@@ -116,7 +127,7 @@ func (h *Host) revisionView(spec state.Spec) view {
 		v[h.path(name)] = nil
 	}
 	for _, d := range spec.Inputs.Directories {
-		v.putDirectory(h.path(d.Name), d.BundleFile)
+		h.putDirectory(v, d.BundleFile)
 	}
 	for _, f := range spec.Inputs.Files {
 		v[h.path(f.Name)] = &f.BundleFile
