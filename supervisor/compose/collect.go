@@ -20,6 +20,9 @@ type Collection struct {
 	Bundle state.Bundle
 	// Warnings names the files of the project that are not in the bundle.
 	Warnings []string
+	// Local holds the warnings about the project's keys, with the client's paths. A daemon
+	// reports the same warnings with its own paths.
+	Local []Warning
 }
 
 // clientRoot is the directory under which Collect sees the client's file system for
@@ -79,6 +82,10 @@ func (p *parser) collect(overrides []string) (c Collection, err error) {
 		c.Bundle.Missing = append(c.Bundle.Missing, p.clientName(name))
 	}
 	c.Bundle.Incomplete, c.Bundle.Checkout = p.incomplete(), p.checkout(in)
+	for _, w := range p.sortedWarnings() {
+		w.File = strings.TrimPrefix(w.File, clientRoot)
+		c.Local = append(c.Local, w)
+	}
 	for _, f := range p.left {
 		c.Warnings = append(c.Warnings, p.clientName(f.name)+" is not sent because "+f.why)
 	}

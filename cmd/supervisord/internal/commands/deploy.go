@@ -75,6 +75,8 @@ type deployFlags struct {
 	confirm                  confirmFlags
 	// invalid holds the problems that up found, if the cluster's files may solve them.
 	invalid error
+	// local holds the project's warnings with this machine's paths.
+	local []compose.Warning
 }
 
 // Deploy returns the deploy command.
@@ -144,6 +146,9 @@ func (f *deployFlags) request(ctx context.Context) (d api.Deploy, err error) {
 	if f.build && (f.file == "" || f.file == "-") {
 		return d, cli.Usage(errors.New("--build requires -f FILE with the build keys of the images to build"))
 	}
+	if f.noCache && !f.build {
+		fmt.Fprintln(f.Err, "warning: --no-cache has no effect without --build")
+	}
 	if f.upload && len(d.Images) == 0 {
 		return d, cli.Usage(errors.New("--upload requires --image"))
 	}
@@ -159,7 +164,7 @@ func (f *deployFlags) request(ctx context.Context) (d api.Deploy, err error) {
 
 func (f *deployFlags) deploy(ctx context.Context, client *api.Client, d api.Deploy) error {
 	begun, err := progress.WithPulls(ctx, f.Watch, client, func() (api.Deployed, error) { return f.send(ctx, client, d) })
-	f.citeLocalFiles(ctx, begun.Warnings)
+	f.citeLocalFiles(begun.Warnings)
 	printInputChanges(f.Err, "changed", begun)
 	switch {
 	case err != nil:
@@ -227,7 +232,7 @@ func composeText(stdin io.Reader, file string) (string, error) {
 	case "":
 		return "", nil
 	case "-":
-		data, err = compose.Read("standard input", stdin)
+		data, err = compose.Read(stdinName, stdin)
 	default:
 		data, err = compose.ReadFile(file)
 	}

@@ -29,7 +29,9 @@ type dockerContext struct {
 // for DOCKER_HOST or the default socket. Docker Desktop, Colima and rootless Docker publish
 // their addresses only as contexts.
 func localDocker(ctx context.Context, e cli.Env) (string, error) {
-	if host, _ := e.Lookup("DOCKER_HOST"); host != "" {
+	if host, _ := e.Lookup("DOCKER_HOST"); strings.HasPrefix(host, "ssh://") {
+		return "", cli.Invalid(errors.New("DOCKER_HOST needs SSH, which is not supported; unset it to use this machine's Docker"))
+	} else if host != "" {
 		return "", nil
 	}
 	active, err := activeDockerContext(ctx, e.Environ)

@@ -36,14 +36,18 @@ func (f *deployFlags) collect(ctx context.Context, text string) (*state.Bundle, 
 		return nil, nil
 	}
 	// The directory of "-" is the current one.
-	c, err := compose.Collect(ctx, f.file, []byte(text), compose.Options{Environ: f.Environ, Dir: filepath.Dir(f.file), Overrides: f.overrides})
+	name := f.file
+	if name == "-" {
+		name = stdinName
+	}
+	c, err := compose.Collect(ctx, name, []byte(text), compose.Options{Environ: f.Environ, Dir: filepath.Dir(f.file), Overrides: f.overrides})
 	if err != nil {
 		return nil, cli.Invalid(err)
 	}
 	for _, w := range c.Warnings {
 		fmt.Fprintln(f.Err, "warning:", w)
 	}
-	c.Bundle.Checkout.Overwrite = f.overwrite
+	c.Bundle.Checkout.Overwrite, f.local = f.overwrite, c.Local
 	return &c.Bundle, nil
 }
 

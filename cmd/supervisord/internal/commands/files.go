@@ -71,19 +71,14 @@ func overrideFlag(c *cobra.Command) *[]string {
 }
 
 // citeLocalFiles makes the daemon's warnings cite the local files instead of the host's copies.
-func (f *deployFlags) citeLocalFiles(ctx context.Context, warnings []string) {
-	if len(warnings) == 0 || f.file == "" || f.file == "-" {
-		return
-	}
-	local, err := compose.Load(ctx, f.file, compose.Options{Environ: f.Environ, Overrides: f.overrides})
-	if err != nil {
-		return // The project is complete only with the cluster's files.
-	}
+func (f *deployFlags) citeLocalFiles(warnings []string) {
+	// Several files may have the same warning at the same position, so each is used once.
+	local := slices.Clone(f.local)
 	for n, text := range warnings {
-		for _, w := range local.Warnings {
-			if strings.HasSuffix(text, strings.TrimPrefix(w.String(), w.File)) {
-				warnings[n] = w.String()
-			}
+		same := func(w compose.Warning) bool { return strings.HasSuffix(text, strings.TrimPrefix(w.String(), w.File)) }
+		if at := slices.IndexFunc(local, same); at >= 0 {
+			warnings[n] = local[at].String()
+			local = slices.Delete(local, at, at+1)
 		}
 	}
 }

@@ -84,6 +84,9 @@ func Plan(e cli.Env) *cobra.Command {
 		if f.since < time.Minute || f.since > 24*time.Hour {
 			return cli.Usage(fmt.Errorf("--since %s: must be between 1m and 24h", f.since))
 		}
+		if f.perInstance != 0 && f.requests == "" {
+			fmt.Fprintln(e.Err, "warning: --per-instance has no effect without --requests")
+		}
 		project, err := loadProject(cmd.Context(), e.In, f.file, compose.Options{Environ: e.Environ, Overrides: *overrides})
 		if err != nil {
 			return cli.Invalid(err)

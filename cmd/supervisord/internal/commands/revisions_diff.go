@@ -56,7 +56,7 @@ func (f *deployFlags) preview(ctx context.Context, client *api.Client, d api.Dep
 	if err != nil {
 		return err
 	}
-	f.citeLocalFiles(ctx, diff.Warnings)
+	f.citeLocalFiles(diff.Warnings)
 	for _, w := range diff.Warnings {
 		fmt.Fprintln(f.Err, "warning:", w)
 	}
