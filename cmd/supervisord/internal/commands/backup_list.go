@@ -32,11 +32,15 @@ has a project yet, this machine reads it with the compose file's bucket settings
 		ValidArgsFunction: cli.Names(e, cli.Services),
 	}
 	c.Flags().StringVarP(&file, "file", "f", "", "with a LOCATION, the compose file that has the bucket settings")
+	overrides := overrideFlag(c)
 	p := cli.NewPrinter(e, c)
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		ctx, name := cmd.Context(), strings.Join(args, "")
+		if file == "" && len(*overrides) > 0 {
+			return cli.Usage(errors.New("--override requires -f FILE"))
+		}
 		if strings.Contains(name, "/") {
-			stored, err := storedIn(ctx, e, file, name)
+			stored, err := storedIn(ctx, e, file, *overrides, name)
 			if err != nil {
 				return err
 			}

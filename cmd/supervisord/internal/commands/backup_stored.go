@@ -19,7 +19,7 @@ import (
 
 // storedIn lists a location through the daemon. If file is set, or if no daemon has a project and
 // with it the settings for a bucket, this machine reads the location.
-func storedIn(ctx context.Context, e cli.Env, file, location string) (stored exchange.StoredBackups, err error) {
+func storedIn(ctx context.Context, e cli.Env, file string, overrides []string, location string) (stored exchange.StoredBackups, err error) {
 	listed := false
 	if file == "" {
 		err = e.WithClient(func(client *api.Client) error {
@@ -40,7 +40,7 @@ func storedIn(ctx context.Context, e cli.Env, file, location string) (stored exc
 	}
 	var settings state.BackupSettings
 	if file != "" {
-		project, err := compose.Load(ctx, file, compose.Options{Environ: e.Environ})
+		project, err := loadProject(ctx, e.In, file, compose.Options{Environ: e.Environ, Overrides: overrides})
 		if err != nil {
 			return stored, cli.Invalid(err)
 		}

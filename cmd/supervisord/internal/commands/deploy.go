@@ -113,7 +113,7 @@ func Deploy(e cli.Env) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVarP(&f.file, "file", "f", "", "compose file, or - for standard input with the project in the current directory")
+	c.Flags().StringVarP(&f.file, "file", "f", "", fileUsage)
 	f.registerOverrides(c)
 	c.Flags().StringArrayVar(&f.images, "image", nil, "set a service's image, as SERVICE=IMAGE; can be repeated")
 	c.Flags().BoolVar(&f.only, "only", false, "with --image, do not change other services that share the image")

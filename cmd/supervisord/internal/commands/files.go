@@ -20,7 +20,7 @@ const fileUsage = "the compose file, or - for standard input with the project in
 // mergeRepeatedFiles makes a repeated -f mean --override in c and its subcommands.
 func mergeRepeatedFiles(c *cobra.Command) {
 	if file, override := c.Flags().Lookup("file"), c.Flags().Lookup("override"); file != nil && override != nil {
-		file.Value, file.Usage = &cli.FirstFile{Value: file.Value, Overrides: override.Value}, fileUsage
+		file.Value = &cli.FirstFile{Value: file.Value, Overrides: override.Value}
 	}
 	for _, sub := range c.Commands() {
 		mergeRepeatedFiles(sub)
