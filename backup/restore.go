@@ -29,7 +29,7 @@ func Identities(file string) (Keys, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoKey, err)
 	}
-	ids, err := age.ParseIdentities(bytes.NewReader(text))
+	ids, err := age.ParseIdentities(bytes.NewReader(textfile.TrimLines(text)))
 	if err != nil {
 		// The parser's error may quote part of the secret file.
 		return nil, fmt.Errorf("%w: %s is not an age identity file", ErrNoKey, file)

@@ -51,6 +51,15 @@ func Decode(data []byte) ([]byte, error) {
 	return data, nil
 }
 
+// TrimLines removes the spaces and tabs around each line, which copying and pasting adds.
+func TrimLines(text []byte) []byte {
+	lines := bytes.Split(text, []byte("\n"))
+	for n, line := range lines {
+		lines[n] = bytes.Trim(line, " \t\r")
+	}
+	return bytes.Join(lines, []byte("\n"))
+}
+
 // Read returns the decoded content of a file. Its errors name the file.
 func Read(name string) ([]byte, error) {
 	data, err := os.ReadFile(name)

@@ -18,11 +18,11 @@ func (o ownFiles) users(at *lbconfig.Access) shape {
 		}
 		o.text(&at.Users)(r, p, v)
 		r.usage.use(absolute(o.dir, v.text), state.InputSecret)
-		// nginx would take a byte order mark for a part of the first name.
+		// nginx would take a byte order mark for a part of the first name, and spaces for a part of a hash.
 		text, err := textfile.Decode([]byte(at.Users.Text))
 		if err != nil {
 			r.at(p, v, v.written()+": "+err.Error(), wantUTF8)
 		}
-		at.Users.Text = string(text)
+		at.Users.Text = string(textfile.TrimLines(text))
 	}
 }

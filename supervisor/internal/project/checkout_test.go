@@ -203,7 +203,7 @@ func TestRevisionHasUsersAndKnownContentIsOmitted(t *testing.T) {
 	a := newHost(t, replicatest.New(t, "a"), "a", nil).start()
 	spec, _ := a.deploy(newDirectory(t, map[string]string{
 		composeFile: `services: {web: {image: app, volumes: ["./big.txt:/big:ro"], x-ingress: {hosts: [_], port: 80, basic_auth: users}}}`,
-		"users":     "\ufeffu:hash\n", "big.txt": strings.Repeat("x", 200<<10),
+		"users":     "\ufeffu:hash \n", "big.txt": strings.Repeat("x", 200<<10),
 	}).request())
 	if got := spec.Services["web"].Ingress.Users.Text; got != "u:hash\n" {
 		t.Errorf("the users are %q", got)
