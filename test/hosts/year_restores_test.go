@@ -198,9 +198,11 @@ func (s *yearStep) rebuild() {
 	s.onAll(replaceHost)
 	lost, first := time.Now(), s.Hosts[0]
 	s.formCluster()
-	s.operateOn(first, "backup", "list", "s3://shop/prod")
-	s.must(first.Write(s.Context(), "/etc/supervisord/next.yml", s.text(s.project)))
-	s.operateOn(first, "up", "-f", "/etc/supervisord/next.yml", "--restore-from", location, "--signed-by", key)
+	s.must(first.Write(s.Context(), "/root/docker-compose.prod.yml", s.text(s.project)))
+	if out := s.operateOn(first, "backup", "list", "s3://shop/prod"); !strings.Contains(out, location+"/db") {
+		s.Errorf("RESTORE: the list lacks %s/db", location)
+	}
+	s.operateOn(first, "up", "--restore-from", location, "--signed-by", key)
 	end := time.Now()
 	for _, l := range s.ledgers {
 		s.replacedUntil(l, start, end, from[l], lost)

@@ -250,7 +250,7 @@ func attempt(ctx context.Context, h *hosts.Host, args ...string) (string, error)
 	ctx, cancel := context.WithTimeout(ctx, yearWait)
 	defer cancel()
 	for {
-		out, err := h.Exec(ctx, append([]string{"sh", "-c", `exec supervisord "$@" 2>&1`, "sh"}, args...)...)
+		out, err := h.Exec(ctx, append([]string{"sh", "-c", `cd /root && exec supervisord "$@" 2>&1`, "sh"}, args...)...)
 		if err == nil || ctx.Err() != nil || !strings.Contains(err.Error(), "exit status 6") && !busyText.MatchString(out) {
 			return out, err
 		}
@@ -337,7 +337,9 @@ func (s *yearStep) dataOn(h *hosts.Host) []string {
 func (s *yearStep) home(service string) *hosts.Host {
 	s.Helper()
 	if service == "db" {
-		return s.host(yearQuery(s, getDatabases).Standbys[0].Primary)
+		if all := yearQuery(s, getDatabases).Standbys; len(all) > 0 {
+			return s.host(all[0].Primary)
+		}
 	}
 	for _, h := range yearQuery(s, (*api.Client).Status).Hosts {
 		if slices.Contains(h.Data, service) {
