@@ -30,6 +30,8 @@ const (
 	// it grows to askSlowly.
 	askAgain  = 100 * time.Millisecond
 	askSlowly = 400 * time.Millisecond
+	// probeEvery is the interval between checks that a gateway accepts new connections.
+	probeEvery = 30 * time.Second
 	// maxClientHandshakes limits the concurrent handshakes with gateways. When a
 	// database returns, all its clients reconnect together and would otherwise
 	// use so much CPU that none completes in time.
@@ -163,7 +165,15 @@ func (s *standIn) ask(ctx context.Context, e *endpoint) error {
 	defer c.NetConn().Close()
 	stop := context.AfterFunc(ctx, func() { _ = c.NetConn().Close() })
 	defer stop()
-	for {
+	for probed := time.Now(); ; {
+		// A firewall that has lost its rules may still pass established connections.
+		if time.Since(probed) >= probeEvery {
+			fresh, err := dial(ctx, handshakeTimeout, e.Gateway)
+			if err != nil {
+				return err
+			}
+			_, probed = fresh.Close(), time.Now()
+		}
 		var a answer
 		if err := errors.Join(c.SetReadDeadline(time.Now().Add(3*beatEvery)), receive(c, &a)); err != nil {
 			return err

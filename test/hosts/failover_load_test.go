@@ -38,15 +38,17 @@ func loadHeavily(p *pairScene, primary, _, third *hosts.Host) {
 }
 
 // flushFirewall removes the NAT rules that the primary's containers need to reach other hosts.
-func flushFirewall(p *pairScene, primary, _, third *hosts.Host) {
-	p.exec(primary, "sh", "-c", "iptables -t nat -F POSTROUTING; docker restart -t 0 $(docker ps -q -f name=supervisord-link-db-ro)")
+// Established connections continue.
+func flushFirewall(p *pairScene, primary, standby, third *hosts.Host) {
+	p.exec(primary, "sh", "-ec", "iptables-save -t nat >/tmp/nat; iptables -t nat -F POSTROUTING")
 	p.awaitProblem(third, func(found problems.Problem) bool {
-		return found.Key == problems.LinkDown && found.Subject == "host "+primary.Name
+		return found.Key == problems.LinkDown && found.Subject == "host "+primary.Name && found.Service == "db-ro" &&
+			strings.Contains(found.Summary, " on "+standby.Name+": ")
 	})
 	p.Log(p.exec(third, "supervisord", "status"))
 	if out := p.exec(third, "sh", "-c", "! supervisord data switch db 2>&1"); !strings.Contains(out, "clients on "+primary.Name) {
 		p.Errorf("the switch: %s", out)
 	}
-	p.exec(primary, "systemctl", "restart", "docker")
-	p.Log(p.exec(third, "supervisord", "status"))
+	p.exec(primary, "sh", "-c", "iptables-restore </tmp/nat")
+	p.awaitQuery(primary, "db-ro", inRecovery, "t")
 }

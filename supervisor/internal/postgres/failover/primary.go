@@ -243,8 +243,9 @@ func (t turn) join() Action {
 		return t.complain(why)
 	}
 	standby, _ := t.Cluster.StandbyOf(t.Service)
-	if t.Now.Before(t.rejoin) || !t.heard.Equal(t.Now) || !s.Streaming || s.Flushed+nearly < t.Server.Position ||
-		t.delaying() || t.instance.Phase != state.Ready || standby.Phase != state.Ready {
+	// A change of the limits is in the WAL from before the primary's start, and may pause the replay.
+	if s.Replayed < t.started || t.Now.Before(t.rejoin) || !t.heard.Equal(t.Now) || !s.Streaming ||
+		s.Flushed+nearly < t.Server.Position || t.delaying() || t.instance.Phase != state.Ready || standby.Phase != state.Ready {
 		return Action{}
 	}
 	return t.step(state.StepJoin, "")

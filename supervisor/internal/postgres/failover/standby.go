@@ -40,7 +40,7 @@ func (t turn) standby() Action {
 	case p.Switch.Phase == state.SwitchStopping:
 		return t.handOver()
 	}
-	return firstOf(t.raiseLimits, t.failOver, t.reportFitness, t.prepareHandOver)
+	return firstOf(t.reportFitness, t.raiseLimits, t.failOver, t.prepareHandOver)
 }
 
 // prepareHandOver writes the standby's dirty pages while the primary still serves, so that the
@@ -81,7 +81,7 @@ func (t turn) reportFitness() Action {
 		// The promotion ends a pause.
 	case !t.Cluster.SuitsFiles(t.Cluster.Spec.Services[t.Service], t.pair.Primary, t.Host):
 		why = "its host has another CPU architecture than the primary's"
-	case !t.Server.Limits.Covers(t.neededLimits()):
+	case !t.Server.Limits.Covers(t.neededLimits()) && t.pair.Standby.Limits.Covers(t.neededLimits()):
 		why = "a limit such as max_connections is lower than on the primary; end the service's command with postgres and its options"
 	case t.Server.Paused:
 		why = "its replay is paused, by pg_wal_replay_pause() or because it needs a higher limit such as max_connections"
