@@ -71,7 +71,7 @@ func (a *archived) start(t testing.TB, keys string) *archived {
 func (a *archived) configure(keys string) {
 	a.t.Helper()
 	// Replication needs a password here, unlike with the image's defaults.
-	err := a.WriteCompose(fmt.Sprintf(`services:
+	err := a.WriteCompose(dbtest.ForPostgresImage(fmt.Sprintf(`services:
   %s:
     image: %s
     command: %s
@@ -81,7 +81,7 @@ func (a *archived) configure(keys string) {
 %svolumes: {data: {}, more: {}}
 x-supervisor:
   backup: {s3: {endpoint: %q, credentials_file: %s}, age_identity_file: %s}
-`, a.db, dbtest.PostgresImage(a.t), a.server, dbPassword, a.key.Recipient(), keys, a.more, a.s3, filepath.Join(a.Dir, "s3"), filepath.Join(a.Dir, "age.key")))
+`, a.db, dbtest.PostgresImage(a.t), a.server, dbPassword, a.key.Recipient(), keys, a.more, a.s3, filepath.Join(a.Dir, "s3"), filepath.Join(a.Dir, "age.key"))))
 	if err != nil {
 		a.t.Fatal(err)
 	}

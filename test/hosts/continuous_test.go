@@ -77,7 +77,7 @@ func (s *scene) startPostgres(site string) {
 	for _, h := range s.Hosts {
 		s.exec(h, "sh", "-ec", s3Keys)
 	}
-	s.must(first.Write(s.Context(), "/etc/supervisord/docker-compose.prod.yml", fmt.Sprintf(site, image)))
+	s.must(first.Write(s.Context(), "/etc/supervisord/docker-compose.prod.yml", dbtest.ForPostgresImage(fmt.Sprintf(site, image))))
 	s.exec(first, "systemctl", "start", "supervisord")
 	s.awaitOutput(first, "db-1", "docker", "ps")
 	join := s.exec(first, "supervisord", "init", "--token-hosts", "2")

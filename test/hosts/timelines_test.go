@@ -29,7 +29,7 @@ func TestRestoreAcrossFailover(t *testing.T) {
 	}
 	second := p.host(p.await(first, "a standby", func(s api.Standby) bool { return s.Host != "" }).Host)
 	// Now that the standby has a host, the receiver goes to the third and never has to move.
-	p.deployText(first, fmt.Sprintf(continuousSite+standbyKey, dbtest.PostgresImage(t)))
+	p.deployText(first, dbtest.ForPostgresImage(fmt.Sprintf(continuousSite+standbyKey, dbtest.PostgresImage(t))))
 	var base time.Time
 	p.awaitArchive(first, func(b api.ContinuousBackup) bool { base = b.LastBaseBackup; return b.OffHost && b.Streaming })
 	const chainSlots = "SELECT count(*) FROM pg_replication_slots WHERE slot_name ~ '_wal_'"

@@ -36,7 +36,21 @@ func Image(t testing.TB) string {
 // the volume /var/lib/postgresql/data and stops on SIGINT.
 func PostgresImage(t testing.TB) string {
 	t.Helper()
+	if image := os.Getenv(postgresVariable); image != "" {
+		return image
+	}
 	return derive(t, "postgres", nil, postgresConfig()...)
+}
+
+// postgresVariable selects an image with the layout of PostgreSQL 18, as built by .ci/databases.
+const postgresVariable = "TEST_POSTGRES_IMAGE"
+
+// ForPostgresImage moves the data volumes in a compose file to where PostgresImage expects them.
+func ForPostgresImage(file string) string {
+	if os.Getenv(postgresVariable) == "" {
+		return file
+	}
+	return strings.ReplaceAll(file, "/var/lib/postgresql/data", "/var/lib/postgresql")
 }
 
 func postgresConfig() []string {
