@@ -175,13 +175,13 @@ func TestHostBootedFromSnapshot(t *testing.T) {
 	}
 }
 
-// TestUpgradeNeedsNoReconciliation replaces the latest release while it has WAL that it has
+// TestUpgradeNeedsNoReconciliation replaces a release without ledgers while it has WAL that it has
 // uploaded but not recorded, and a dump that it has forgotten.
 func TestUpgradeNeedsNoReconciliation(t *testing.T) {
 	testenv.Full(t)
 	t.Parallel()
 	a := newArchived(t, "upgraded")
-	a.binary = releases.Binary(t, releases.Latest)
+	a.binary = releases.Binary(t, releases.Format8)
 	a.start(t, "continuous: true, keep: {last: 1}, verify: never")
 	a.sql("CREATE TABLE t AS SELECT 1 AS n")
 	a.awaitBase(time.Time{})

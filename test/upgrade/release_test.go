@@ -28,7 +28,7 @@ func startRelease(t *testing.T) releasing {
 	t.Parallel()
 	currentBinary(t)
 	control := script.New(t)
-	r := releasing{newStack(t, releases.Binary(t, releases.Latest)), control}
+	r := releasing{newStack(t, releases.Binary(t, releases.Format8)), control}
 	r.control.Open("migrate-v1")
 	r.control.Open("web-v1")
 	r.prepare("v1")

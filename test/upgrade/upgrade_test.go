@@ -21,6 +21,11 @@ func TestUpgradeFromLatestRelease(t *testing.T) { testUpgrade(t, releases.Latest
 
 func TestUpgradeFromBaselineRelease(t *testing.T) { testUpgrade(t, releases.Baseline, "") }
 
+func TestUpgradeFromFormat8Release(t *testing.T) {
+	testenv.Full(t)
+	testUpgrade(t, releases.Format8, "")
+}
+
 func TestUpgradeFromFormat7Release(t *testing.T) {
 	testenv.Full(t)
 	testUpgrade(t, releases.Format7, "")

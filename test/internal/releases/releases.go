@@ -17,7 +17,10 @@ import (
 const (
 	// Latest is the release that the API and upgrade tests compare with. Advance it
 	// after each release, and keep the previous value in Compatible.
-	Latest = "f2c5d376"
+	Latest = "b9557ea4"
+	// Format8 is the last release with state format 8, before releases recorded their stages and
+	// backups had ledgers.
+	Format8 = "f2c5d376"
 	// Format7 is the last release with state format 7, before revisions were encrypted
 	// and included the project's files.
 	Format7 = "b5e9cb1"
@@ -30,7 +33,7 @@ const (
 )
 
 // Compatible returns the releases whose Go API this version must keep, oldest first.
-func Compatible() []string { return []string{Baseline, Format7, Latest} }
+func Compatible() []string { return []string{Baseline, Format7, Format8, Latest} }
 
 // Root returns the root directory of the checkout.
 func Root(t testing.TB) string {
