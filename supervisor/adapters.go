@@ -23,11 +23,9 @@ import (
 	"github.com/supervisord/supervisord/supervisor/engine"
 	"github.com/supervisord/supervisord/supervisor/engine/relays"
 	"github.com/supervisord/supervisord/supervisor/exchange"
-	"github.com/supervisord/supervisord/supervisor/health"
 	"github.com/supervisord/supervisord/supervisor/images"
 	"github.com/supervisord/supervisord/supervisor/membership"
 	"github.com/supervisord/supervisord/supervisor/network"
-	"github.com/supervisord/supervisord/supervisor/probe"
 	"github.com/supervisord/supervisord/supervisor/relay"
 	"github.com/supervisord/supervisord/supervisor/release"
 	"github.com/supervisord/supervisord/supervisor/replica"
@@ -79,32 +77,6 @@ func (unavailableError) Is(target error) bool { return target == agent.ErrUnavai
 
 // Unwrap returns the underlying error.
 func (e unavailableError) Unwrap() error { return e.error }
-
-// prober runs the health checks that the compose file defines for a service.
-type prober struct{ *probe.Prober }
-
-// Probe implements agent.Prober.
-func (p prober) Probe(ctx context.Context, s state.Service, c agent.Container) (applies bool, err error) {
-	check, ok := health.CheckOf(s, c.Address, c.IP)
-	if !ok {
-		return false, nil
-	}
-	_, err = p.Prober.Probe(ctx, check)
-	return true, err
-}
-
-// Redirect implements agent.RedirectFinder. A failed check is not a redirect, and the
-// regular checks report it.
-func (p prober) Redirect(ctx context.Context, s state.Service, c agent.Container) string {
-	check, ok := health.CheckOf(s, c.Address, c.IP)
-	if !ok || s.Ingress == nil || check.Path == "" || s.Ingress.Health.Status != "" {
-		return ""
-	}
-	if result, err := p.Prober.Probe(ctx, check); err == nil && result.Status/100 == 3 {
-		return fmt.Sprintf("%s: status %d", check.Path, result.Status)
-	}
-	return ""
-}
 
 // pull pulls a tag from its registry and returns the image that it now names.
 func (s *Supervisor) pull(ctx context.Context, image string) (state.Pin, error) {
