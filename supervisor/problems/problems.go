@@ -81,7 +81,7 @@ type View struct {
 
 // Find returns the current problems, most severe first. A problem based on a
 // fluctuating metric is included only from when the leader raises its alert
-// until the alert is cleared.
+// until the alert is cleared, unless most of a service's requests fail.
 func Find(v View) []Problem {
 	found := map[string]Problem{}
 	var all []Problem
@@ -94,7 +94,7 @@ func Find(v View) []Problem {
 		if p.Key == CrashLoop && missing[p.Subject] {
 			continue // covered by the other problem
 		}
-		if RuleOf(v.Cluster.Spec, p.Key).Measured {
+		if RuleOf(v.Cluster.Spec, p.Key).Measured && !v.cannotWait(p) {
 			found[state.Alert{Key: string(p.Key), Subject: p.Subject}.ID()] = p
 			continue
 		}

@@ -246,6 +246,18 @@ func TestFindProblems(t *testing.T) {
 			facts(v, func(f *problems.Facts) { f.Use = problems.Use{CPU: 1, Memory: 1, Disk: 1} })
 			clients(v, 10, 10)
 		}, nil},
+		{"most requests have failed for seconds", func(v *problems.View) {
+			clients(v, 10, 8)
+			failingFor(v, 6*time.Second)
+		}, []string{"error service web: 80% of requests to web fail"}},
+		{"some requests have failed for seconds", func(v *problems.View) {
+			clients(v, 10, 2)
+			failingFor(v, 6*time.Second)
+		}, nil},
+		{"most requests have just failed", func(v *problems.View) {
+			clients(v, 10, 8)
+			failingFor(v, time.Second)
+		}, nil},
 		{"errors and slow answers", func(v *problems.View) {
 			v.Cluster.Spec.Alerts = map[string]state.AlertRule{"latency": {Above: 1.5}}
 			clients(v, 10, 1)
@@ -323,4 +335,10 @@ func TestProblemStartTimes(t *testing.T) {
 	if len(all) != 1 || !all[0].Since.Equal(now.Add(time.Second)) {
 		t.Errorf("problems %+v", all)
 	}
+}
+
+// failingFor records when the requests to web began to fail.
+func failingFor(v *problems.View, d time.Duration) {
+	id := state.Alert{Key: string(problems.ErrorRatio), Subject: "service web"}.ID()
+	v.Cluster.Onsets = v.Cluster.Onsets.Put(id, state.Onset{Since: v.Now.Add(-d)})
 }
