@@ -2,6 +2,7 @@ package commands
 
 import (
 	"fmt"
+	"math"
 	"strings"
 	"time"
 
@@ -12,18 +13,34 @@ import (
 )
 
 func serviceRows(services []api.Service, now time.Time) [][]console.Cell {
-	rows := [][]console.Cell{console.Cells("SERVICE", "STATE", "READY", "BOUNDS", "CPU", "MEMORY", "NOTE")}
+	rows := [][]console.Cell{console.Cells("SERVICE", "STATE", "READY", "BOUNDS", "CPU", "MEMORY", "REQ/S", "ERRORS", "NOTE")}
 	for _, v := range services {
 		bounds := "–"
 		if v.Autoscaled {
 			bounds = fmt.Sprintf("%d–%d", v.Min, v.Max)
 		}
+		requests, failed := requestCells(v.Traffic)
 		rows = append(rows, []console.Cell{
 			{Text: v.Name}, stateCell(v), readyCell(v), {Text: bounds}, {Text: console.PercentOf(v.CPU)}, {Text: console.PercentOf(v.Memory)},
-			{Text: serviceNote(v, now), As: console.Faint},
+			requests, failed, {Text: serviceNote(v, now), As: console.Faint},
 		})
 	}
 	return rows
+}
+
+// requestCells returns a service's requests per second, and the percentage that fails.
+func requestCells(t *api.Traffic) (requests, failed console.Cell) {
+	requests, failed = console.Cell{Text: "–"}, console.Cell{Text: "–"}
+	if t == nil {
+		return requests, failed
+	}
+	if requests.Text = fmt.Sprintf("%.0f", math.Ceil(t.Requests)); t.Requests > 0 {
+		failed.Text = fmt.Sprintf("%.0f%%", math.Ceil(100*min(1, t.Errors/t.Requests)))
+	}
+	if t.Errors > 0 {
+		failed.As = console.Bad
+	}
+	return requests, failed
 }
 
 // isCalm reports whether a service needs no attention.
