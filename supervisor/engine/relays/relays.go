@@ -44,7 +44,8 @@ const (
 // externalNetwork is the network that relays use for traffic to and from other hosts,
 // since the compose file's networks may be internal. Docker takes a container's
 // default route from the network whose name sorts first, and changing the route
-// would break connections, so this name sorts before all others.
+// would break connections, so this name sorts before all others. Docker prefers a network
+// with IPv6 even so, which GwPriority prevents from version 28 on.
 const externalNetwork = "0-supervisord"
 
 // Paths and the gateway port inside a relay's container.
@@ -132,7 +133,7 @@ func (e *Engine) Start(ctx context.Context, r network.Relay) error {
 		if err != nil {
 			return err
 		}
-		first := &dockernet.NetworkingConfig{EndpointsConfig: map[string]*dockernet.EndpointSettings{externalNetwork: {}}}
+		first := &dockernet.NetworkingConfig{EndpointsConfig: map[string]*dockernet.EndpointSettings{externalNetwork: {GwPriority: 1}}}
 		made, err := api.ContainerCreate(ctx, config, host, first, nil, r.Name)
 		if err != nil {
 			return fmt.Errorf("create it: %w", err)
@@ -179,8 +180,8 @@ func (e *Engine) translate(r network.Relay, image string) (*container.Config, *c
 		NetworkMode:    externalNetwork,
 		RestartPolicy:  container.RestartPolicy{Name: container.RestartPolicyUnlessStopped},
 		ReadonlyRootfs: true,
-		// The service's ports may be below 1024.
-		CapDrop: []string{"ALL"}, CapAdd: []string{"NET_BIND_SERVICE"}, SecurityOpt: []string{"no-new-privileges"},
+		// The service's ports may be below 1024. SELinux would deny access to the directories.
+		CapDrop: []string{"ALL"}, CapAdd: []string{"NET_BIND_SERVICE"}, SecurityOpt: []string{"no-new-privileges", "label=disable"},
 		LogConfig: container.LogConfig{Type: "json-file", Config: map[string]string{"max-size": "1m", "max-file": "2"}},
 		Mounts: []mount.Mount{
 			{Type: mount.TypeBind, Source: e.Dirs.Path(r.Definition), Target: ownDir},
