@@ -124,6 +124,8 @@ type Agent struct {
 	// suspects holds the instances to check ahead of schedule.
 	suspects suspicions
 	outage   outage
+	// ooms holds the IDs of the instances in which a process was killed for memory.
+	ooms chan string
 }
 
 // New returns an agent. Call Run to start it.
@@ -140,6 +142,7 @@ func New(o Options) *Agent {
 		view:     newView(),
 		ports:    newPorts(),
 		wake:     make(chan struct{}, 1),
+		ooms:     make(chan string, oomBacklog),
 		launches: newStarter(),
 		prepare:  preparer{engine: o.Engine, turn: make(chan struct{}, 1)},
 		outage:   outage{since: time.Now()},
@@ -159,6 +162,7 @@ func (a *Agent) Run(ctx context.Context) error {
 			g.Go(func() error { return a.reach.run(ctx, a) })
 		}
 		g.Go(func() error { return withoutEngine{a, map[string]int{}}.run(ctx) })
+		g.Go(func() error { return a.reportOOMs(ctx) })
 		return a.loop(ctx)
 	})
 	return g.Wait()
@@ -236,6 +240,9 @@ func (a *Agent) watch(ctx context.Context) error {
 				// A container that exited just before the stream connected may
 				// still be listed as running.
 				a.view.listBy(time.Now().Add(listLag))
+			}
+			if e.Kind == OOM {
+				a.noteOOM(e.Instance)
 			}
 			a.view.event(e, time.Now())
 			a.poke()

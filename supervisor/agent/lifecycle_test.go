@@ -187,3 +187,17 @@ func TestPartitionedHostRevivesCrashedWorker(t *testing.T) {
 		}
 	}
 }
+
+func TestProcessKilledForMemoryIsReportedIfItsContainerSurvives(t *testing.T) {
+	onHost(t, behaving(agenttest.Behaviour{}), agenttest.BalancerOptions{}, func(r *rig) {
+		survivor, victim := r.ready("web", 1), r.ready("web", 2)
+		for range 100 {
+			r.engine.OOMChild(survivor.Container)
+		}
+		r.engine.OOM(victim.Container)
+		time.Sleep(time.Minute)
+		if got := r.events(state.EventProcessKilled); len(got) != 1 || got[0].Instance != survivor.Name {
+			t.Errorf("events: %+v", got)
+		}
+	})
+}

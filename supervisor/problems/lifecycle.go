@@ -2,6 +2,8 @@ package problems
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -95,4 +97,36 @@ func (v View) stuckHint(name string) string {
 		replace = fmt.Sprintf("supervisord stop %s and supervisord start %s, or deploy a fix", name, name)
 	}
 	return fmt.Sprintf("check its progress with supervisord logs %s; if it is stuck, run %s", name, replace)
+}
+
+// A service is out of memory after oomReports reports of killed processes within oomWindow.
+const (
+	oomReports = 3
+	oomWindow  = 10 * time.Minute
+)
+
+// outOfMemory returns a problem for each service whose current instances keep losing processes.
+func (v View) outOfMemory() (all []Problem) {
+	kills := map[string][]state.Event{}
+	for e := range v.Cluster.Events.Values() {
+		if e.Kind != state.EventProcessKilled || v.Now.Sub(e.At) > oomWindow {
+			continue
+		}
+		for i := range v.Cluster.Of(e.Service) {
+			// The replacement of an instance takes its name.
+			if i.Name == e.Instance && i.Active() && !e.At.Before(i.PlacedAt) {
+				kills[e.Service] = append(kills[e.Service], e)
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(kills)) {
+		if its := kills[name]; len(its) >= oomReports {
+			all = append(all, Problem{
+				Key: OutOfMemory, Severity: state.SeverityWarning, Subject: "service " + name, Since: its[0].At,
+				Summary: fmt.Sprintf("processes of %s are repeatedly killed for running out of memory, last in %s", name, its[len(its)-1].Instance),
+				Hint:    "raise its memory limit, or run fewer workers in each instance",
+			})
+		}
+	}
+	return all
 }

@@ -54,6 +54,13 @@ func TestLifecycleProblems(t *testing.T) {
 			addJob(v, hourly, state.JobRun{Next: now.Add(time.Hour)})
 			v.Pending = map[string]string{"task": "no host has enough memory"}
 		}, []problems.Key{problems.ActionPending}},
+		{"workers keep being killed", func(v *problems.View) { killWorkers(v, 0, time.Minute, 5*time.Minute) }, []problems.Key{problems.OutOfMemory}},
+		{"workers are rarely killed", func(v *problems.View) { killWorkers(v, 0, time.Minute, time.Hour) }, nil},
+		{"workers of a replaced instance were killed", func(v *problems.View) {
+			i := killWorkers(v, time.Minute, 2*time.Minute, 3*time.Minute)
+			i.PlacedAt = now
+			v.Cluster.Instances = v.Cluster.Instances.Put(i.ID, i)
+		}, nil},
 		{"database starts slowly", func(v *problems.View) {
 			put(&v.Cluster, state.Instance{Service: "db", Slot: 1, Host: "a", Phase: state.Starting, SlowStart: "LOADING"})
 		}, []problems.Key{problems.ServiceDown, problems.SlowStart}},
@@ -84,4 +91,18 @@ func TestOrdinaryScaleOutRaisesNoAlert(t *testing.T) {
 	if raised := w.Look(v).Raised; len(raised) != 1 || raised[0].Key != string(problems.ServiceIncomplete) {
 		t.Errorf("raised after five minutes: %+v", raised)
 	}
+}
+
+// killWorkers records that processes in an instance of web were killed at these times in the past.
+func killWorkers(v *problems.View, ago ...time.Duration) (i state.Instance) {
+	for i = range v.Cluster.Of("web") {
+		break
+	}
+	i.PlacedAt = now.Add(-24 * time.Hour)
+	v.Cluster.Instances = v.Cluster.Instances.Put(i.ID, i)
+	for _, d := range ago {
+		e := state.Event{Kind: state.EventProcessKilled, Service: "web", Instance: i.Name, At: now.Add(-d)}
+		v.Cluster.Events = v.Cluster.Events.Put("kill "+d.String(), e)
+	}
+	return i
 }

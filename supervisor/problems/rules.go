@@ -77,6 +77,7 @@ func rules() map[Key]Rule {
 		JobFailed:          {},
 		JobMissed:          {},
 		SlowStart:          {},
+		OutOfMemory:        {},
 		ServiceExited:      {Above: state.DefaultWorkerUptime.Seconds(), Unit: Seconds},
 		ActionPending:      {For: 10 * time.Minute},
 		ImageMissing:       {For: time.Minute},

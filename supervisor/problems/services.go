@@ -51,6 +51,8 @@ const (
 	JobMissed Key = "job_missed"
 	// SlowStart reports that a stateful instance is still starting after its start timeout.
 	SlowStart Key = "slow_start"
+	// OutOfMemory means that processes in running instances are repeatedly killed for memory.
+	OutOfMemory Key = "out_of_memory"
 	// ServiceExited reports that a long-running service without a restart policy exited
 	// with code 0 and stays down.
 	ServiceExited Key = state.WorkerExitedAlert
@@ -74,7 +76,7 @@ func (v View) services() (all []Problem) {
 	for _, name := range slices.Sorted(maps.Keys(v.Cluster.Spec.Services)) {
 		all = append(all, v.service(name)...)
 	}
-	return append(all, v.slowStarts()...)
+	return slices.Concat(all, v.slowStarts(), v.outOfMemory())
 }
 
 func (v View) service(name string) (all []Problem) {

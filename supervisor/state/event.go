@@ -181,6 +181,8 @@ const (
 	EventInstanceSlow EventKind = "instance_slow"
 	// EventInstanceKilled reports that an instance was killed instead of stopping cleanly.
 	EventInstanceKilled EventKind = "instance_killed"
+	// EventProcessKilled reports that a process was killed for memory in an instance that keeps running.
+	EventProcessKilled EventKind = "process_killed"
 	// EventJobWaiting reports that a job waits for the backup or restore task in Object.
 	EventJobWaiting EventKind = "job_waiting"
 )

@@ -93,6 +93,7 @@ func examples() []state.Event {
 		web(state.Event{Kind: state.EventInstanceFailed, Reason: "exit code 137", Role: state.RoleCanary}),
 		web(state.Event{Kind: state.EventInstanceGone, Duration: 3 * time.Second}),
 		web(state.Event{Kind: state.EventInstanceSlow, Severity: state.SeverityWarning, Duration: time.Minute, Reason: "connection refused"}),
+		web(state.Event{Kind: state.EventProcessKilled, Severity: state.SeverityWarning}),
 		web(state.Event{Kind: state.EventInstanceKilled, Severity: state.SeverityWarning, Reason: "it did not exit within its grace period of 10s"}),
 		web(state.Event{Kind: state.EventInstanceKilled, Severity: state.SeverityError, Reason: "it ran out of memory while it was stopping"}),
 		{Kind: state.EventJobWaiting, Service: "migrate", Object: "db.12", Reason: "waiting for the backup of db to finish"},

@@ -11,6 +11,8 @@ func lifecycle(e state.Event) string {
 	switch e.Kind {
 	case state.EventInstanceSlow:
 		return fmt.Sprintf("%s is still starting after %s and is left running because it is stateful: %s", e.Instance, state.Brief(e.Duration), e.Reason)
+	case state.EventProcessKilled:
+		return "a process in " + e.Instance + " ran out of memory and was killed; the instance keeps running"
 	case state.EventInstanceKilled:
 		sentence := withReason(e.Instance+" was killed", e.Reason)
 		if e.Severity == state.SeverityError {

@@ -17,6 +17,13 @@ func (e *Engine) Crash(id string, code int) bool { return e.kill(id, code, false
 // OOM kills a running container as the OOM killer would.
 func (e *Engine) OOM(id string) bool { return e.kill(id, 137, true) }
 
+// OOMChild kills a process in a container, which keeps running.
+func (e *Engine) OOMChild(id string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.emit(e.containers[id], agent.Event{Kind: agent.OOM})
+}
+
 func (e *Engine) kill(id string, code int, oom bool) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
