@@ -199,5 +199,12 @@ func TestProcessKilledForMemoryIsReportedIfItsContainerSurvives(t *testing.T) {
 		if got := r.events(state.EventProcessKilled); len(got) != 1 || got[0].Instance != survivor.Name {
 			t.Errorf("events: %+v", got)
 		}
+		for range 3600 {
+			r.engine.OOMChild(survivor.Container)
+			time.Sleep(time.Second)
+		}
+		if n := len(r.events(state.EventProcessKilled)); n < 18 || n > 30 {
+			t.Errorf("%d events in an hour of kills", n)
+		}
 	})
 }

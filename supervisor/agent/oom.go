@@ -13,6 +13,10 @@ const (
 	oomSettle = 2 * time.Second
 	// oomPause is the least interval between the reports of one host.
 	oomPause = 8 * time.Second
+	// After oomBurst reports of a service, one in oomEvery keeps its problem raised without
+	// displacing other events.
+	oomBurst = 3
+	oomEvery = 3 * time.Minute
 	// oomBacklog is the number of kills that are remembered meanwhile.
 	oomBacklog = 64
 )
@@ -28,6 +32,8 @@ func (a *Agent) noteOOM(instance string) {
 // reportOOMs reports the processes that the kernel kills inside containers that keep running, such as
 // the workers of Gunicorn or Celery. The exit of a container is reported as its failure.
 func (a *Agent) reportOOMs(ctx context.Context) error {
+	// reported maps a service to the times of its last reports.
+	reported := map[string][]time.Time{}
 	for {
 		hit := map[string]bool{}
 		select {
@@ -43,7 +49,7 @@ func (a *Agent) reportOOMs(ctx context.Context) error {
 			hit[<-a.ooms] = true
 		}
 		for instance := range hit {
-			a.reportOOM(ctx, instance)
+			a.reportOOM(ctx, instance, reported)
 		}
 		if err := ctxtime.Sleep(ctx, oomPause); err != nil {
 			return err
@@ -51,13 +57,16 @@ func (a *Agent) reportOOMs(ctx context.Context) error {
 	}
 }
 
-func (a *Agent) reportOOM(ctx context.Context, instance string) {
+func (a *Agent) reportOOM(ctx context.Context, instance string, reported map[string][]time.Time) {
 	c, _ := a.Replica.Current()
 	i, known := c.Instances.Get(instance)
 	container, exists := a.view.get(instance)
-	if !known || !exists || !container.Running {
+	last := reported[i.Service]
+	tooMany := len(last) == oomBurst && time.Since(last[0]) < oomBurst*oomEvery && time.Since(last[oomBurst-1]) < oomEvery
+	if !known || !exists || !container.Running || tooMany {
 		return
 	}
+	reported[i.Service] = append(last[max(0, len(last)-oomBurst+1):], time.Now())
 	e := state.Event{Kind: state.EventProcessKilled, Severity: state.SeverityWarning, Service: i.Service, Instance: i.Name, Host: a.Host}
 	if err := a.report(ctx, state.Note{Event: e}); err != nil && ctx.Err() == nil {
 		a.Log.WarnContext(ctx, "cannot report that a process ran out of memory", "instance", i.Name, "err", err)

@@ -254,9 +254,9 @@ func TestFindProblems(t *testing.T) {
 			clients(v, 10, 2)
 			failingFor(v, 6*time.Second)
 		}, nil},
-		{"most requests have just failed", func(v *problems.View) {
-			clients(v, 10, 8)
-			failingFor(v, time.Second)
+		{"the rare requests of an idle service fail", func(v *problems.View) {
+			clients(v, 0.2, 0.2)
+			failingFor(v, 6*time.Second)
 		}, nil},
 		{"errors and slow answers", func(v *problems.View) {
 			v.Cluster.Spec.Alerts = map[string]state.AlertRule{"latency": {Above: 1.5}}

@@ -298,17 +298,15 @@ func responseProblems(v View, name string) (all []Problem) {
 	return all
 }
 
-// outageAfter is how long requests must have failed before a service whose requests mostly fail has a problem.
-const outageAfter = 5 * time.Second
-
-// cannotWait reports whether a problem must be shown although its alert is not due yet.
+// cannotWait reports whether a problem must be shown although its alert is not due yet. That is the
+// case if most requests fail, at least one a second, and errors have lasted long enough to be recorded.
 func (v View) cannotWait(p Problem) bool {
-	onset, recorded := v.Cluster.Onsets.Get(p.ID())
+	_, recorded := v.Cluster.Onsets.Get(p.ID())
 	if _, raised := v.Cluster.Alerts.Get(p.ID()); p.Key != ErrorRatio || raised || !recorded {
 		return false
 	}
 	r := served.RatesOf(v.Cluster, v.Samples, p.Service)
-	return r.Errors > r.Requests/2 && v.Now.Sub(onset.Since) >= outageAfter
+	return r.Errors > r.Requests/2 && r.Errors >= 1
 }
 
 func (v View) anyReady(name string) bool {

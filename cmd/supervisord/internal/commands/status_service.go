@@ -35,9 +35,11 @@ func requestCells(t *api.Traffic) (requests, failed console.Cell) {
 		return requests, failed
 	}
 	if requests.Text = fmt.Sprintf("%.0f", math.Ceil(t.Requests)); t.Requests > 0 {
-		failed.Text = fmt.Sprintf("%.0f%%", math.Ceil(100*min(1, t.Errors/t.Requests)))
+		failed.Text = fmt.Sprintf("%.0f%%", 100*min(1, t.Errors/t.Requests))
 	}
-	if t.Errors > 0 {
+	if failed.Text == "0%" && t.Errors > 0 {
+		failed.Text = "<1%"
+	} else if t.Errors > 0 {
 		failed.As = console.Bad
 	}
 	return requests, failed
