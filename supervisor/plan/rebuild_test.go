@@ -60,6 +60,10 @@ func TestRebuildRestoresAllDataBeforeAnyInstanceStarts(t *testing.T) {
 	w := rebuilding(t, backedUpIn("db", "postgres", volumeOf("db")), backedUpIn("files", state.EngineFiles, volumeOf("files")), web("v1", 1))
 	w.restores("db", "files")
 	db := w.endRecovery("db", "")
+	other := state.BeginRebuild{RebuildSource: state.RebuildSource{Location: "s3://staging"}}
+	if _, errs := state.Apply(w.Cluster, w.Index+1, state.Proposal{At: w.now, Commands: []state.Command{other}}); !errors.Is(errs[0], state.ErrRefused) {
+		t.Errorf("the rebuild continues from another location: %v", errs[0])
+	}
 	// A long restore misses no deadline.
 	w.now = w.now.Add(5 * time.Hour)
 	w.restores("files")

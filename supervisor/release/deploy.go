@@ -180,7 +180,7 @@ func confirmed(c state.Cluster, spec state.Spec, d exchange.Deploy) error {
 			return &exchange.Error{Status: http.StatusConflict, Message: e.Error(), Hint: "a canary cannot change storage or the project; deploy that change first"}
 		}
 	}
-	if err := checkGroups(c, spec); err != nil {
+	if err := cmp.Or(checkRestorable(spec, d), checkGroups(c, spec)); err != nil {
 		return err
 	}
 	if e := c.CheckChange(spec, d.Confirm); e != nil {

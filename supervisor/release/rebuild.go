@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/supervisord/supervisord/backup/sink"
 	"github.com/supervisord/supervisord/supervisor/exchange"
@@ -44,7 +45,31 @@ func (r *Releases) rebuild(d exchange.Deploy) []state.Command {
 	return []state.Command{state.BeginRebuild{RebuildSource: *d.Restore, By: r.author(d)}}
 }
 
-// rebuildWarnings names the storage that a rebuild leaves empty.
+// checkRestorable returns an error if a rebuild would start a database empty although it has backups.
+func checkRestorable(spec state.Spec, d exchange.Deploy) error {
+	for _, name := range spec.BackedUp() {
+		s, isService := spec.Services[name]
+		dumped := isService && !s.Backup.SwapsStorage()
+		if d.Restore != nil && dumped && len(spec.DatabaseStorage(name)) == 0 && len(sharedStorage(spec, name)) == 0 {
+			return &exchange.Error{
+				Status: http.StatusConflict, Message: name + " cannot be restored before it starts, because the compose file gives its data no volume",
+				Hint: "mount a named volume where the server stores its data",
+			}
+		}
+	}
+	return nil
+}
+
+// sharedStorage returns the writable storage of a service that belongs to no single host.
+func sharedStorage(spec state.Spec, service string) []state.Mount {
+	s := spec.Services[service]
+	return slices.DeleteFunc(slices.Clone(s.Container.Mounts), func(m state.Mount) bool {
+		local := slices.ContainsFunc(spec.DataOf(service), m.Overlaps) && !slices.Contains(s.SharedMounts, m.Source)
+		return local || m.ReadOnly || m.Source == "" || m.Type == "tmpfs" || strings.HasSuffix(m.Source, "/docker.sock")
+	})
+}
+
+// rebuildWarnings names the data that a rebuild does not restore.
 func rebuildWarnings(spec state.Spec, d exchange.Deploy) (warnings []string) {
 	if d.Restore == nil {
 		return nil
@@ -52,6 +77,16 @@ func rebuildWarnings(spec state.Spec, d exchange.Deploy) (warnings []string) {
 	for _, name := range slices.Sorted(maps.Keys(spec.Services)) {
 		for _, place := range spec.Unprotected(name) {
 			warnings = append(warnings, fmt.Sprintf("%s of %s is in no backup, so it is not restored", place, name))
+		}
+	}
+	const advice = "is not restored; if it was lost too, use supervisord backup restore"
+	for _, name := range spec.BackedUp() {
+		shared := sharedStorage(spec, name)
+		for _, m := range shared {
+			warnings = append(warnings, fmt.Sprintf("%s of %s is shared by all hosts and %s", m.Place(), name, advice))
+		}
+		if len(shared) == 0 && !spec.Services[name].RestoresData() {
+			warnings = append(warnings, fmt.Sprintf("the data of %s belongs to no host and %s", name, advice))
 		}
 	}
 	return warnings

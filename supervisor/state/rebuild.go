@@ -33,15 +33,15 @@ type Rebuild struct {
 // Active reports whether a rebuild is in progress.
 func (r Rebuild) Active() bool { return r.Location != "" }
 
-// restoresData reports whether a recovery can restore the data of a service from its backups.
-func (s Service) restoresData() bool {
+// RestoresData reports whether a recovery can restore the data of a service from its backups.
+func (s Service) RestoresData() bool {
 	return s.Backup != nil && (s.Stateful || s.OneHost && s.Backup.SwapsStorage())
 }
 
 // AwaitsRebuild reports whether the rebuild has yet to restore a service.
 func (c Cluster) AwaitsRebuild(service string) bool {
 	_, restored := c.Homes.Get(service)
-	return c.Rebuild.Active() && !restored && c.Spec.Services[service].restoresData()
+	return c.Rebuild.Active() && !restored && c.Spec.Services[service].RestoresData()
 }
 
 // Unrestored returns the services that the rebuild has yet to restore, sorted by name.
@@ -71,8 +71,26 @@ func (cmd BeginRebuild) apply(ch *change) error {
 	if err := ch.CanRebuild(); err != nil {
 		return refuse("%s", err)
 	}
+	if service := ch.rebuilt(); service != "" && cmd.Location != ch.Rebuild.Location {
+		return refuse("%s is already restored from %s, or is being restored; a rebuild cannot mix locations", service, ch.Rebuild.Location)
+	}
 	ch.Rebuild = Rebuild{RebuildSource: cmd.RebuildSource, By: cmd.By, Began: ch.now}
 	return nil
+}
+
+// rebuilt returns a service that the rebuild has restored or is restoring, or "".
+func (c Cluster) rebuilt() string {
+	for t := range c.Tasks.Values() {
+		if t.rebuilds() {
+			return t.Service
+		}
+	}
+	for r := range c.TaskResults.Values() {
+		if r.rebuilds() && r.Error == "" {
+			return r.Service
+		}
+	}
+	return ""
 }
 
 // FinishRebuild lets the release start its instances.

@@ -103,7 +103,7 @@ const maxRecoveryBackups = 10
 // RecoveryBackups returns the backups that a recovery of a service tries on a
 // host, newest first. One of them may be the end of a continuous backup.
 func (c Cluster) RecoveryBackups(service, host string) []BackupRecord {
-	if !c.Spec.Services[service].restoresData() {
+	if !c.Spec.Services[service].RestoresData() {
 		return nil
 	}
 	all := slices.DeleteFunc(slices.Collect(c.BackupsOf(service)), func(r BackupRecord) bool { return !r.ReadableOn(host) })

@@ -36,14 +36,32 @@ func (k *Runner) rebuild(ctx context.Context, c state.Cluster, w *work, cmd *sta
 		return fmt.Errorf("the continuous backup in %s cannot be restored to its end: %s%s", stored.Location, stored.ArchiveProblem, orEmpty(*t))
 	case !stored.Found():
 		return fmt.Errorf("%s has no usable backup%s%s", stored.Location, noted(stored.Problems), orEmpty(*t))
-	case stored.ContinuousUntil.After(stored.Newest):
-		t.Backup, stored.Problems = state.Point{Service: t.Service}.ID(), nil
-	default:
-		t.Backup, t.Backups = stored.Backups[0], stored.Backups[1:min(len(stored.Backups), 1+maxFallbacks)]
 	}
-	err = k.kindOf(c, *t).recover(ctx, c, chosen, cmd)
+	replay := func() error {
+		t.Backup, t.Backups = state.Point{Service: t.Service}.ID(), nil
+		return k.kindOf(c, *t).recover(ctx, c, chosen, cmd)
+	}
+	if backups := newerThanArchive(stored); len(backups) == 0 {
+		err = replay()
+	} else {
+		t.Backup, t.Backups = backups[0], backups[1:min(len(backups), 1+maxFallbacks)]
+		err = k.kindOf(c, *t).recover(ctx, c, chosen, cmd)
+		if err != nil && isBackupFault(err) && !stored.ContinuousUntil.IsZero() {
+			stored.Problems = append(stored.Problems, fmt.Sprintf("skipped %s: %s", t.Backup, errorSummary(err)))
+			err = replay()
+		}
+	}
 	cmd.Fallback, cmd.Detail = cmp.Or(cmd.Fallback, t.Backup), cmd.Detail+noted(stored.Problems)
 	return err
+}
+
+// newerThanArchive returns the backups that began after the end of the continuous backup, newest first.
+func newerThanArchive(s exchange.StoredService) []string {
+	if !s.Newest.After(s.ContinuousUntil) {
+		return nil
+	}
+	end := state.BackupID(s.Service, s.ContinuousUntil, 0)
+	return slices.DeleteFunc(slices.Clone(s.Backups), func(id string) bool { return id != s.Backups[0] && byAge(id, end) < 0 })
 }
 
 // orEmpty returns the hint for a service that has nothing to restore.
@@ -67,8 +85,8 @@ func (k *Runner) awaitProject(ctx context.Context, revision uint64) error {
 	return nil
 }
 
-// locate finds the backups of a task's service. The task's location determines the cluster. A
-// service that is not backed up to that location is looked for in its own targets.
+// locate finds the backups of a task's service. The task's location determines the cluster. The
+// service's own targets are searched too, because they may have newer backups of that cluster.
 func (k *Runner) locate(ctx context.Context, spec state.Spec, t state.Task) (exchange.StoredService, error) {
 	if spec.BackupOf(t.Service) == nil {
 		return exchange.StoredService{}, notBacked(t.Service)
@@ -82,21 +100,28 @@ func (k *Runner) locate(ctx context.Context, spec state.Spec, t state.Task) (exc
 	if err != nil {
 		return exchange.StoredService{}, err
 	}
-	if at := slices.IndexFunc(all, func(s exchange.StoredService) bool { return s.Cluster == cluster && s.Service == t.Service }); at >= 0 {
-		return all[at], nil
-	}
+	copies := slices.DeleteFunc(all, func(s exchange.StoredService) bool { return s.Cluster != cluster || s.Service != t.Service })
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
+	var unread []string
 	for _, target := range spec.BackupOf(t.Service).To {
 		own, err := stores.listTarget(ctx, strings.TrimRight(target, "/"), backup.Place{Cluster: cluster, Service: t.Service})
-		if err != nil {
-			return exchange.StoredService{}, fmt.Errorf("list %s: %w", target, err)
-		}
-		if len(own) > 0 {
-			return own[0], nil
+		if copies = append(copies, own...); err != nil {
+			// The disaster may have taken this target too.
+			unread = append(unread, fmt.Sprintf("cannot list %s: %s", target, errorSummary(err)))
 		}
 	}
-	return exchange.StoredService{}, fmt.Errorf("cluster %s has no backup of %s in %s%s", cluster, t.Service, t.From, orEmpty(t))
+	if len(copies) == 0 {
+		return exchange.StoredService{}, fmt.Errorf("cluster %s has no backup of %s in %s%s%s", cluster, t.Service, t.From, noted(unread), orEmpty(t))
+	}
+	best := slices.MaxFunc(copies, func(a, b exchange.StoredService) int { return newestData(a).Compare(newestData(b)) })
+	best.Problems = append(best.Problems, unread...)
+	return best, nil
+}
+
+// newestData returns the time up to which a service can be restored.
+func newestData(s exchange.StoredService) time.Time {
+	return slices.MaxFunc([]time.Time{s.Newest, s.ContinuousUntil}, time.Time.Compare)
 }
 
 // onlyCluster returns the one cluster that has usable backups in a location. The cluster that wrote
@@ -111,7 +136,7 @@ func onlyCluster(location string, all []exchange.StoredService) (string, error) 
 			continue
 		}
 		dir := strings.TrimSuffix(s.Location, "/"+s.Service)
-		cluster, newest[dir] = s.Cluster, slices.MaxFunc([]time.Time{newest[dir], s.Newest, s.ContinuousUntil}, time.Time.Compare)
+		cluster, newest[dir] = s.Cluster, slices.MaxFunc([]time.Time{newest[dir], newestData(s)}, time.Time.Compare)
 	}
 	switch len(newest) {
 	case 0:

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/supervisor/exchange"
@@ -106,6 +107,21 @@ func TestListLocation(t *testing.T) {
 	for _, location := range []string{"", "/", "relative/path", "s3://key:hunter2@bucket", "s3://missing"} {
 		if _, err := (Orders{Runner: o.b}).ListLocation(t.Context(), location); err == nil || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%q: %v", location, err)
+		}
+	}
+}
+
+func TestRebuildNeverPrefersAnOlderDumpToTheArchive(t *testing.T) {
+	noon := time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
+	dumps := []string{state.BackupID("db", noon, 20), state.BackupID("db", noon.Add(-24*time.Hour), 9)}
+	for until, want := range map[time.Time][]string{
+		{}:                        dumps,
+		noon.Add(-48 * time.Hour): dumps,
+		noon.Add(-time.Second):    dumps[:1],
+		noon.Add(time.Second):     nil,
+	} {
+		if got := newerThanArchive(exchange.StoredService{Service: "db", Backups: dumps, Newest: noon, ContinuousUntil: until}); !slices.Equal(got, want) {
+			t.Errorf("with an archive until %s: %v, want %v", until, got, want)
 		}
 	}
 }

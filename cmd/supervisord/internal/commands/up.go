@@ -20,6 +20,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/compose"
 	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/systemd"
 )
 
 // defaultFile is the default compose file of up.
@@ -94,7 +95,11 @@ func (f *deployFlags) upRequest(ctx context.Context) (d api.Deploy, spec *state.
 }
 
 func (f *deployFlags) up(ctx context.Context, client *api.Client, d api.Deploy, spec *state.Spec) error {
-	if err := f.ensureDaemon(ctx, client); err != nil {
+	err := f.ensureDaemon(ctx, client)
+	if stopped, ok := errors.AsType[*noDaemonError](err); ok && stopped.installed && d.Restore != nil {
+		return cli.Refused("the daemon is not running, and would start "+systemd.DefaultConfig+" without its data",
+			"move the project's files to another directory, and run this command there")
+	} else if err != nil {
 		return err
 	}
 	if err := f.prepareImages(ctx, client, d.Images); err != nil {
