@@ -68,6 +68,10 @@ func (l ServerLimits) AddTo(argv []string) []string {
 		}
 		return append(slices.Clone(argv[:last]), script+" "+strings.Join(l.arguments(), " "))
 	}
+	if slices.ContainsFunc(argv, func(word string) bool { return path.Base(word) == "su" || path.Base(word) == "runuser" }) {
+		// These take postgres as a user's name, and -c as their own option.
+		return argv
+	}
 	for k, word := range argv {
 		options := k < last && strings.HasPrefix(argv[k+1], "-")
 		// The official entrypoint passes options without a program to postgres.

@@ -21,6 +21,7 @@ func TestLimitsAreAddedWhereTheServerStarts(t *testing.T) {
 		"sh,-c,exec docker-entrypoint.sh postgres \\\n -N 9 \\\n -c fsync=on\n": "script",
 		"sh,-c,postgres -c fsync=on | tee log":                                  "",
 		"sh,-c,chown postgres /data && /start":                                  "",
+		"su,postgres,-c,postgres -D /data":                                      "",
 		"gosu,postgres,/start":                                                  "",
 	} {
 		argv := strings.Split(text, ",")

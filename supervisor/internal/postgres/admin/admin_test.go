@@ -127,3 +127,12 @@ func TestConnectsWhileNoConnectionIsFree(t *testing.T) {
 		return err
 	})
 }
+
+func TestStandbyRetentionFitsTheDisk(t *testing.T) {
+	for _, space := range []int64{400 << 20, 1 << 30, 10 << 30, 100 << 30} {
+		limit := admin.Status{MaxWAL: 16 << 30}.StandbyRetention(space)
+		if limit > space*3/4 || limit < space/5 || !admin.IsStandbyRetention(limit) {
+			t.Errorf("with %d MiB of space, a slot may retain %d MiB", space>>20, limit>>20)
+		}
+	}
+}

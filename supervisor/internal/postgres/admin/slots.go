@@ -50,9 +50,14 @@ const (
 )
 
 // StandbyRetention returns how much WAL a standby's slot may retain: about half of space, which is
-// the free space plus the WAL that is retained already. The server needs max_wal_size anyway.
+// the free space plus the WAL that is retained already. It allows max_wal_size, which the server
+// needs anyway, if that fits or if space is 0 because it is unknown.
 func (s Status) StandbyRetention(space int64) int64 {
 	limit := max(space/2, int64(s.MaxWAL))
+	if space > 0 {
+		// The result is rounded up by less than a step.
+		limit = max(0, min(limit, space*3/4-retentionStep))
+	}
 	return limit - limit%retentionStep + retentionMark
 }
 

@@ -40,9 +40,9 @@ func (w *worker) observe(ctx context.Context, c state.Cluster, p state.Pair) fai
 	if w.server == nil {
 		w.server, w.connected, timeout = admin.Connect(ctx, w.Engine, i.Container, portOf(c, i)), time.Now(), startTimeout
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	query, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	status, err := w.server.Status(ctx)
+	status, err := w.server.Status(query)
 	if err != nil {
 		w.disconnect()
 		return failover.Server{Error: summary(err)}
@@ -51,17 +51,25 @@ func (w *worker) observe(ctx context.Context, c state.Cluster, p state.Pair) fai
 	if !status.Recovery && p.Switch.Phase == "" && time.Since(w.measured) >= diskEvery {
 		w.measureDisk(ctx, status)
 	}
-	return failover.Server{Instance: i.ID, Status: status, WALSpace: w.walSpace}
+	return failover.Server{Instance: i.ID, Status: status, WALSpace: w.walSpace.Load()}
 }
 
+// measureDisk updates walSpace. Only the first measurement is awaited, because commits may be
+// waiting for the worker's next decision.
 func (w *worker) measureDisk(ctx context.Context, status admin.Status) {
+	first, server := w.measured.IsZero(), w.server
 	w.measured = time.Now()
-	free, _, err := w.server.Disk(ctx, status.Directory)
-	if err != nil {
-		w.log.WarnContext(ctx, "cannot measure the space for WAL, retrying", "err", err)
-		return
+	w.measuring.Go(func() {
+		free, _, err := server.Disk(ctx, status.Directory)
+		if err == nil {
+			w.walSpace.Store(max(1, free+status.Slots.Retained()))
+		} else if ctx.Err() == nil {
+			w.log.WarnContext(ctx, "cannot measure the space for WAL, retrying", "err", err)
+		}
+	})
+	if first {
+		w.measuring.Wait()
 	}
-	w.walSpace = max(1, free+status.Slots.Retained())
 }
 
 func (w *worker) disconnect() {

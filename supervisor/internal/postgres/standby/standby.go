@@ -7,6 +7,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
@@ -165,8 +166,9 @@ type worker struct {
 	// checkpointer is nil unless it is needed.
 	checkpointer *checkpointer
 	// walSpace is failover.Server.WALSpace, and measured is the time of the last attempt to get it.
-	walSpace int64
-	measured time.Time
+	walSpace  atomic.Int64
+	measured  time.Time
+	measuring sync.WaitGroup
 	// server is nil while there is no connection. connected is the connection's start, and
 	// reserve is admin.Status.Reserve.
 	server    *admin.Server
@@ -192,7 +194,7 @@ func (w *worker) await(ctx context.Context) {
 // run works until ctx is canceled. While the pair has no server on this host, it only waits
 // for changes of the state.
 func (w *worker) run(ctx context.Context) {
-	defer func() { w.disconnect(); w.clone.stop(); w.stopCheckpointer() }()
+	defer func() { w.disconnect(); w.clone.stop(); w.stopCheckpointer(); w.measuring.Wait() }()
 	var waiting []chan struct{}
 	for ctx.Err() == nil {
 		c, changed := w.Cluster.Current()
