@@ -25,7 +25,7 @@ var writeOldLog = flag.Bool("write-old-log", false, "write the log of this versi
 // new one instead.
 func TestOldLogsGiveTheStateTheyGave(t *testing.T) {
 	if *writeOldLog {
-		keepOldLog(t, filepath.Join("testdata", "v9-stages"))
+		keepOldLog(t, filepath.Join("testdata", "v10-rebuild"))
 	}
 	logs, err := filepath.Glob("testdata/v*.log")
 	if err != nil || len(logs) == 0 {
@@ -115,7 +115,7 @@ func keepOldLog(t *testing.T, path string) {
 			t.Fatal(errs)
 		}
 	}
-	commitStages(commit)
+	commitRebuild(commit)
 	if err := os.WriteFile(path+".log", log.Bytes(), 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -124,26 +124,19 @@ func keepOldLog(t *testing.T, path string) {
 	}
 }
 
-// commitStages commits a release that passes through every command of format 9.
-func commitStages(commit func(...state.Command)) {
-	spec := func(hash string) state.Spec {
-		return state.Spec{Hash: hash, Services: map[string]state.Service{
-			"web": {Name: "web", Hash: hash, Replicas: 1, Container: state.Container{Image: "web:" + hash}},
-			"db":  {Name: "db", Hash: hash, Replicas: 1, Stateful: true, Backup: &state.Backup{Engine: "postgres", BeforeDeploy: true}},
-		}}
-	}
-	commit(state.CreateCluster{ID: "c1"}, state.RegisterHost{Name: "a", Address: "127.0.0.1", CPUs: 2, Memory: 4 << 30, Format: 9})
-	commit(state.SetSpec{By: "a deploy", Spec: spec("1"), BackedUp: true})
-	commit(state.Place{Service: "db", Slot: 1, Host: "a", Revision: "1", Why: "wanted", Desired: 1})
-	commit(state.FinishRollout{Revision: 1, Full: true})
-	commit(state.RestartService{Service: "web", By: "root"}, state.FailRestart{Service: "web", Why: "no progress"})
-	commit(state.SetSpec{By: "an edit", Spec: spec("2"), Base: 1})
-	commit(state.AdvanceStage{Service: "web", Revision: 2, Stage: state.StageBackups})
-	commit(state.Place{Service: "web", Slot: 1, Host: "a", Revision: "1", Why: "wanted", Fallback: true})
-	commit(state.Fail{ID: "web-1.8", Reason: "no such image"})
-	commit(state.Drain{ID: "db-1.3", Why: "outdated"}, state.Gone{ID: "db-1.3"})
-	commit(state.PauseRollout{Revision: 2, Why: "failed"})
-	commit(state.ResumeRollout{Revision: 2, By: "root"}, state.SkipReleaseBackup{Revision: 2, Service: "db", Why: "waived"})
-	commit(state.AdvanceStage{Service: "web", Revision: 2, Stage: state.StageReplacement, Left: 1})
-	commit(state.StallRollout{Revision: 2, Why: "no progress"})
+// commitRebuild commits a rebuild whose first recovery fails.
+func commitRebuild(commit func(...state.Command)) {
+	spec := state.Spec{Hash: "1", Services: map[string]state.Service{
+		"db": {Name: "db", Hash: "1", Replicas: 1, Stateful: true, Backup: &state.Backup{Engine: "postgres"}},
+	}}
+	source := state.RebuildSource{Location: "s3://bucket", SignedBy: "key"}
+	from := state.RestoreOptions{From: source.Location, SignedBy: source.SignedBy, Trust: true}
+	restore := state.BeginTask{Kind: state.TaskRecover, Service: "db", Host: "a", RestoreOptions: from}
+	commit(state.CreateCluster{ID: "c1"}, state.RegisterHost{Name: "a", Address: "127.0.0.1", CPUs: 2, Memory: 4 << 30, Format: 10})
+	commit(state.BeginRebuild{RebuildSource: source, By: "root"}, state.SetSpec{By: "a deploy", Spec: spec, BackedUp: true})
+	commit(restore)
+	commit(state.FinishTask{ID: "db.3", Service: "db", Error: "access denied"})
+	commit(state.ResumeRollout{Revision: 1, By: "root"}, restore)
+	commit(state.FinishTask{ID: "db.5", Service: "db", Fallback: "db@latest"})
+	commit(state.FinishRebuild{})
 }
