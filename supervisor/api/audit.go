@@ -14,7 +14,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/supervisord/supervisord/backup/sink"
 	"github.com/supervisord/supervisord/supervisor/session"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -260,7 +259,7 @@ func (c *caller) admitBody(body any) error {
 		c.note("project", "true")
 	}
 	if d.Restore != nil {
-		c.note("restore_from", sink.Redact(d.Restore.Location))
+		c.note("restore", "true")
 	}
 	if d.Project != nil && d.Project.Checkout != nil && len(d.Project.Checkout.Overwrite) > 0 {
 		c.note("overwrite", strings.Join(d.Project.Checkout.Overwrite, ","))
