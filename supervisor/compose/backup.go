@@ -291,14 +291,6 @@ func readRoleEndpoint(r *report, p place, v *value) string {
 	return v.text
 }
 
-func readAbsolute(r *report, p place, v *value) string {
-	str(r, p, v)
-	if !r.isBad(p) && !filepath.IsAbs(v.text) {
-		r.at(p, v, v.written(), "an absolute path")
-	}
-	return v.text
-}
-
 func readEndpoint(r *report, p place, v *value) string {
 	str(r, p, v)
 	u, err := url.Parse(v.text)
