@@ -56,6 +56,8 @@ func TestBuildSupportsBuildKitFeatures(t *testing.T) {
 		Context: filepath.Join(dir, "src"), Dockerfile: "../web.Dockerfile", Tags: []string{tag},
 		Args: map[string]string{"WHO": "web"}, Secrets: map[string]string{"token": filepath.Join(dir, "token")},
 		Tell: func(line string) { mu.Lock(); defer mu.Unlock(); told = append(told, line) },
+		// A secret is no part of the cache key, so an earlier run would supply its own.
+		NoCache: true,
 	}
 	id, err := build.Image(t.Context(), "", o)
 	if err != nil {
