@@ -436,8 +436,19 @@ func noDescriptors(t *testing.T, s *sites) {
 	}
 	s.eventually("the daemon is healthy again", func() string {
 		h, err := s.Client.Monitoring(s.ctx)
-		if err != nil || h.Overall != "healthy" {
+		if err != nil || h.Nginx == nil {
 			return fmt.Sprintf("%+v %v", h, err)
+		}
+		for _, status := range []string{h.System.Status, h.Engine.Status, h.Nginx.Status, h.Raft.Status} {
+			if status != "healthy" {
+				return fmt.Sprintf("%+v", h)
+			}
+		}
+		for _, p := range h.Problems {
+			// The test itself makes every request to this service fail.
+			if p.Severity != state.SeverityInfo && p.ID() != "error_ratio service bound"+s.mark {
+				return p.Summary
+			}
 		}
 		return ""
 	})
