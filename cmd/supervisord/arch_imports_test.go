@@ -39,6 +39,7 @@ func mayImport() map[string][]string {
 		"supervisor/compose/draft": {"internal/textfile", "supervisor/compose", "supervisor/compose/internal/proxyconf", "supervisor/state"},
 
 		"supervisor/compose/internal/proxyconf": nil,
+		"supervisor/internal/stateformat":       nil,
 		// Values that hosts exchange and that the API returns.
 		"supervisor/exchange": {"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/plan", "supervisor/problems", "supervisor/state"},
 		// The daemon's components do not import each other, except that engine

@@ -166,6 +166,8 @@ func importRule(s source) []string {
 		own, ok := strings.CutPrefix(p, module+"/")
 		switch {
 		case !ok:
+		case own == "supervisor/internal/stateformat":
+			// The package has only constants and imports nothing, so it adds no dependency.
 		case forTests(own):
 			found = append(found, s.whole("%s is for tests only", own))
 		case !slices.Contains(allowed, own):

@@ -11,6 +11,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/tick"
 )
@@ -188,7 +189,7 @@ func (a *Agent) awaitReady(ctx context.Context, s state.Service, i state.Instanc
 // whether that succeeded.
 func (a *Agent) reportSlowStart(ctx context.Context, i state.Instance, limit time.Duration, check error) bool {
 	var cmd state.Command = state.ReportSlowStart{ID: i.ID, Reason: check.Error()}
-	if c, _ := a.Replica.Current(); !c.Supports(6) {
+	if c, _ := a.Replica.Current(); !c.Supports(stateformat.Lifecycle) {
 		cmd = state.Note{Event: state.Event{
 			Kind: state.EventInstanceSlow, Severity: state.SeverityWarning, Service: i.Service, Instance: i.Name, Host: i.Host,
 			Reason: check.Error(), Duration: limit,

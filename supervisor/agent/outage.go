@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/tick"
 )
@@ -101,7 +102,7 @@ func (w withoutEngine) run(ctx context.Context) error {
 // failed after repeated refusals. This does not count against its service.
 func (w withoutEngine) look(ctx context.Context, c state.Cluster, i state.Instance) error {
 	s, _ := c.ServiceOf(i)
-	if s.HasHome() || i.Phase != state.Ready || i.Address == "" || i.IsAdopted() || !c.Supports(3) || w.cutOff() != nil {
+	if s.HasHome() || i.Phase != state.Ready || i.Address == "" || i.IsAdopted() || !c.Supports(stateformat.Operations) || w.cutOff() != nil {
 		return nil
 	}
 	short, cancel := context.WithTimeout(ctx, reachTimeout)

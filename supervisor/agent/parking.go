@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -61,7 +62,7 @@ func (p *Agent) park(ctx context.Context, c state.Cluster, op Op) error {
 	}
 	p.setPaused(op.Container, true)
 	cmd := state.Park{ID: op.Instance.ID}
-	if op.Instance.Phase == state.Draining && c.Supports(4) {
+	if op.Instance.Phase == state.Draining && c.Supports(stateformat.Files) {
 		cmd.UnroutedIndex = op.Instance.PhaseIndex
 	}
 	return p.commit(ctx, cmd)

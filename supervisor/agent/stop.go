@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -83,7 +84,7 @@ func killReason(k Container) string {
 
 func (a *Agent) reportKill(ctx context.Context, c state.Cluster, i state.Instance, reason string) error {
 	kill := state.ReportKill{ID: i.ID, Reason: reason}
-	if !c.Supports(6) {
+	if !c.Supports(stateformat.Lifecycle) {
 		return a.report(ctx, state.Note{Event: kill.Event(c, i)})
 	}
 	return a.report(ctx, kill)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -25,14 +26,14 @@ func (a *Agent) work(ctx context.Context, c state.Cluster, op Op) error {
 	case OpRecord:
 		return a.recordStorage(ctx, c, op)
 	case OpFail:
-		return a.commit(ctx, state.Fail{ID: op.Instance.ID, Reason: op.Why, Stopped: (op.Container.Stopped || op.Container.Unseen) && c.Supports(3)})
+		return a.commit(ctx, state.Fail{ID: op.Instance.ID, Reason: op.Why, Stopped: (op.Container.Stopped || op.Container.Unseen) && c.Supports(stateformat.Operations)})
 	case OpComplete:
 		if err := a.commit(ctx, state.Complete{ID: op.Instance.ID}); err != nil {
 			return err
 		}
 		return a.lastLines(ctx, op)
 	case OpHealth:
-		return a.commit(ctx, state.ReportHealth{ID: op.Instance.ID, Unhealthy: op.Why, Slow: op.Slow && c.Supports(3)})
+		return a.commit(ctx, state.ReportHealth{ID: op.Instance.ID, Unhealthy: op.Why, Slow: op.Slow && c.Supports(stateformat.Operations)})
 	case OpRelimit:
 		return a.resize(ctx, c, op)
 	case OpRetire:

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -18,7 +19,7 @@ const (
 // failedLogs returns the logs that hosts have saved of a service's failed instances, or
 // of all services if service is empty.
 func failedLogs(c state.Cluster, service string) (parts []part) {
-	if !c.Supports(7) {
+	if !c.Supports(stateformat.Names) {
 		return nil
 	}
 	// An instance that has not been removed yet still has its own log.

@@ -7,12 +7,13 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/session"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // onceFormat is the first format whose hosts run one-off containers.
-const onceFormat = 7
+const onceFormat = stateformat.Names
 
 // serveOnce serves a session whose order is a one-off container.
 func (s *server) serveOnce(w http.ResponseWriter, r *http.Request, q *session.Request) {

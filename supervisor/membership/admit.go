@@ -13,6 +13,7 @@ import (
 	"github.com/supervisord/supervisord/raftstore"
 	"github.com/supervisord/supervisord/raftstore/pki"
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -83,7 +84,7 @@ func (h JoinHandler) admit(ctx context.Context, b admitBody) (admitAnswer, error
 		return admitAnswer{}, fmt.Errorf("certificate: %w", err)
 	}
 	admission := state.Admit{Token: token.ID, Server: b.Server, Host: b.Host}
-	if c.Supports(3) {
+	if c.Supports(stateformat.Operations) {
 		if admission.Serial, admission.Expires, err = serialAndExpiry(cert); err != nil {
 			return admitAnswer{}, fmt.Errorf("certificate: %w", err)
 		}

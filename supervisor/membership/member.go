@@ -14,6 +14,7 @@ import (
 	"github.com/supervisord/supervisord/raftstore"
 	"github.com/supervisord/supervisord/raftstore/pki"
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/tick"
 )
@@ -254,7 +255,7 @@ func (m *Member) certify(ctx context.Context, c state.Cluster) error {
 		}
 	}
 	_, known := c.HostCertificates.Get(serial)
-	if _, member := c.HostOfServer(m.Self.Server); known || !member || !c.Supports(3) {
+	if _, member := c.HostOfServer(m.Self.Server); known || !member || !c.Supports(stateformat.Operations) {
 		return nil
 	}
 	return m.Cluster.Propose(ctx, state.KeepHostCertificate{Serial: serial, Server: m.Self.Server, Expires: expires})

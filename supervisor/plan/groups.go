@@ -5,11 +5,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // groupFormat is the format with which storage groups move together.
-const groupFormat = 9
+const groupFormat = stateformat.Stages
 
 // chooseHost is Rooms.Choose on the home of a service's storage group. The first instance of a
 // group chooses that home, so it takes a host that suits all members.

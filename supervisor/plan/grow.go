@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -133,7 +134,7 @@ func (r *round) place(s state.Service) bool {
 	}
 	cmd := state.Place{Service: s.Name, Slot: r.freeSlot(s), Host: host, Revision: s.Hash, Why: why}
 	cmd.Fallback = s.Hash != r.Cluster.Spec.Services[s.Name].Hash
-	if scale, _ := r.Cluster.Scales.Get(s.Name); r.Cluster.Supports(5) {
+	if scale, _ := r.Cluster.Scales.Get(s.Name); r.Cluster.Supports(stateformat.Facts) {
 		cmd.Desired = scale.Wanted()
 	}
 	if !r.do(cmd, why) {

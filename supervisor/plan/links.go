@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -43,7 +44,7 @@ func Links(c state.Cluster) map[string][]Link {
 		return links
 	}
 	// An older daemon would not open its gateway for a shared link.
-	hosts, upgraded := residents(c), c.Supports(7)
+	hosts, upgraded := residents(c), c.Supports(stateformat.Names)
 	for _, name := range slices.Sorted(maps.Keys(c.Spec.Services)) {
 		s := c.Spec.Services[name]
 		networks := named(s)

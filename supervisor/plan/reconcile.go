@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -267,7 +268,7 @@ func (r *round) shrink(s state.Service, want int) {
 		cmd := state.Drain{ID: victim.ID, Why: why}
 		if victim.Phase == state.Ready {
 			cmd.KeepReady, cmd.Park = want, want > 0 && r.mayPark(s, victim)
-			if r.Cluster.Supports(2) {
+			if r.Cluster.Supports(stateformat.Tasks) {
 				cmd.Desired = want
 			}
 		}

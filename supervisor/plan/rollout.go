@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -44,7 +45,7 @@ func (r *round) finishRollout() {
 			return
 		}
 	}
-	cmd := state.FinishRollout{Revision: ro.Revision, Verify: r.Cluster.Supports(6)}
+	cmd := state.FinishRollout{Revision: ro.Revision, Verify: r.Cluster.Supports(stateformat.Lifecycle)}
 	for _, name := range ro.Services {
 		s, defined := r.Cluster.Spec.Services[name]
 		if defined && (r.stages[name] != state.StageVerdict && stopped(r.Cluster, name) == "" || !r.converged(s)) {

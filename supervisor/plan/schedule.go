@@ -7,13 +7,14 @@ import (
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // backups starts the due backups, restore tests and prunes, and fails the tasks
 // of lost hosts.
 func (r *round) backups() {
-	if !r.Cluster.Supports(2) {
+	if !r.Cluster.Supports(stateformat.Tasks) {
 		// Hosts on older versions could not apply these commands.
 		return
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -96,7 +97,7 @@ func start(v View, p Problem, rule Rule) time.Time {
 
 // track raises a current problem if it has lasted for hold, or updates its record.
 func (w *Watch) track(c *Changes, v View, p Problem, hold time.Duration) {
-	id, current := p.ID(), v.Cluster.Supports(8)
+	id, current := p.ID(), v.Cluster.Supports(stateformat.Sealed)
 	a := state.Alert{Key: string(p.Key), Subject: p.Subject, Severity: p.Severity, Summary: p.Summary, Hint: p.Hint, Since: w.seen[id].from}
 	if current {
 		a.Cause, a.FirstStart = p.Cause, p.firstStart
@@ -144,11 +145,11 @@ func (w *Watch) expire(c *Changes, v View) {
 		}
 		if a, raised := v.Cluster.Alerts.Get(id); raised {
 			cmd := state.ClearAlert{Key: a.Key, Subject: a.Subject}
-			if v.Cluster.Supports(8) {
+			if v.Cluster.Supports(stateformat.Sealed) {
 				cmd.Ended = w.seen[id].last
 			}
 			c.Cleared, c.commands = append(c.Cleared, a), append(c.commands, cmd)
-		} else if _, recorded := v.Cluster.Onsets.Get(id); recorded && v.Cluster.Supports(8) {
+		} else if _, recorded := v.Cluster.Onsets.Get(id); recorded && v.Cluster.Supports(stateformat.Sealed) {
 			c.commands = append(c.commands, state.RecordOnset{ID: id})
 		}
 		delete(w.seen, id)

@@ -8,6 +8,7 @@ import (
 	"reflect"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -23,7 +24,9 @@ type Projects interface {
 }
 
 // storesProjects reports whether revisions include their files and variables.
-func (r *Releases) storesProjects(c state.Cluster) bool { return r.Projects != nil && c.Supports(8) }
+func (r *Releases) storesProjects(c state.Cluster) bool {
+	return r.Projects != nil && c.Supports(stateformat.Sealed)
+}
 
 // resolve returns the spec of a deploy, whose images are already set in text.
 func (r *Releases) resolve(ctx context.Context, c state.Cluster, text []byte, d exchange.Deploy) (spec state.Spec, warnings []string, err error) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/supervisord/supervisord/raftstore"
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -159,7 +160,7 @@ func (c *Cluster) register(ctx context.Context) error {
 // must be able to register in any cluster.
 func (c *Cluster) registration(now state.Cluster) state.RegisterHost {
 	self := c.self
-	if !now.Supports(6) {
+	if !now.Supports(stateformat.Lifecycle) {
 		self.Platform = ""
 	}
 	return self

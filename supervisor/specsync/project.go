@@ -7,6 +7,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -40,7 +41,9 @@ type pending struct {
 	resolved *Edit
 }
 
-func (s *Sync) hasProject(c state.Cluster) bool { return s.Project != nil && c.Supports(8) }
+func (s *Sync) hasProject(c state.Cluster) bool {
+	return s.Project != nil && c.Supports(stateformat.Sealed)
+}
 
 // follow brings the project's files up to date, and reports conflicts.
 func (s *Sync) follow(ctx context.Context, c state.Cluster) error {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -65,4 +66,4 @@ func (s *Sync) reinterpreted(ctx context.Context, c state.Cluster, spec state.Sp
 }
 
 // factsSince is a format in which events have a severity and names.
-const factsSince = 5
+const factsSince = stateformat.Facts

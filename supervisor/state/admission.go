@@ -3,6 +3,8 @@ package state
 import (
 	"slices"
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // Authority is the PEM-encoded CA that issues the hosts' certificates. Its key
@@ -268,9 +270,9 @@ func (cmd Admit) format() int { return formatIf(cmd.Serial != "") }
 // format 3 field, and 1 otherwise.
 func formatIf(says bool) int {
 	if says {
-		return 3
+		return stateformat.Operations
 	}
-	return 1
+	return stateformat.Initial
 }
 
 func (cmd RevokeToken) apply(ch *change) error {

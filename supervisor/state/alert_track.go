@@ -1,6 +1,10 @@
 package state
 
-import "time"
+import (
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
+)
 
 // Onset is the start of a problem that has not lasted long enough to be raised. It is
 // replicated so that a change of leader does not restart the wait.
@@ -55,14 +59,14 @@ func (cmd UpdateAlert) apply(ch *change) error {
 
 func (cmd RaiseAlert) format() int {
 	if cmd.Alert.Cause != "" || cmd.Alert.FirstStart {
-		return 8
+		return stateformat.Sealed
 	}
-	return 3
+	return stateformat.Operations
 }
 
 func (cmd ClearAlert) format() int {
 	if !cmd.Ended.IsZero() {
-		return 8
+		return stateformat.Sealed
 	}
-	return 3
+	return stateformat.Operations
 }

@@ -1,10 +1,14 @@
 package state
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
+)
 
 // CheckoutFormat is the format that stores directories, htpasswd files and the provenance of values
 // with a revision, and that omits known contents from the Raft log.
-const CheckoutFormat = 10
+const CheckoutFormat = stateformat.Checkouts
 
 // Checkout describes the directory that a client deploys from.
 type Checkout struct {

@@ -4,13 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // Format is the version of the command set that this daemon supports. A daemon
 // cannot apply a command that it does not support, so a command is proposed
 // only once every host in the cluster supports it. During a rolling upgrade,
 // new features wait for the last host.
-const Format = 10
+const Format = stateformat.Capacity
 
 // Supports reports whether every host supports a format. Fields that require
 // the format take effect only then.
@@ -67,7 +69,7 @@ func (cmd Place) format() int {
 		return StageFormat
 	}
 	if cmd.Desired > 0 {
-		return 5
+		return stateformat.Facts
 	}
 	return formatIf(cmd.Spare)
 }
@@ -76,14 +78,14 @@ func (cmd Drain) format() int { return formatIf(cmd.Park) }
 
 func (cmd Park) format() int {
 	if cmd.UnroutedIndex != 0 {
-		return 4
+		return stateformat.Files
 	}
-	return 1
+	return stateformat.Initial
 }
 
 func (cmd RegisterHost) format() int {
 	if cmd.Platform != "" {
-		return 6
+		return stateformat.Lifecycle
 	}
-	return 1
+	return stateformat.Initial
 }

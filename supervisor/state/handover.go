@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // Predecessors returns the earlier definitions of the other services whose host names
@@ -46,7 +47,7 @@ func (ch *change) awaitSites(old Spec, pending bool) {
 	for name, s := range old.Services {
 		changed = changed || !reflect.DeepEqual(s.Ingress, ch.Spec.Services[name].Ingress)
 	}
-	if changed && ch.Supports(7) {
+	if changed && ch.Supports(stateformat.Names) {
 		ch.Rollout.Routes = ch.index
 	}
 }

@@ -2,6 +2,8 @@ package state
 
 import (
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // ReportHealth records why a ready instance fails its health checks. An empty
@@ -70,7 +72,7 @@ func (cmd Suspect) apply(ch *change) error {
 		ch.event(Event{Kind: EventCheckTrusted, Service: cmd.Service, Instance: was.Instance, Duration: ch.now.Sub(was.Since)})
 	default:
 		s := Suspicion{Service: cmd.Service, Why: cmd.Why, Since: ch.now}
-		if ch.Supports(8) {
+		if ch.Supports(stateformat.Sealed) {
 			s.Instance = cmd.Instance
 		}
 		ch.Suspicions = ch.Suspicions.Put(cmd.Service, s)

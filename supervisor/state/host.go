@@ -4,6 +4,8 @@ import (
 	"maps"
 	"strings"
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // Host is a host of the cluster, identified by name.
@@ -175,7 +177,7 @@ func (cmd RegisterHost) apply(ch *change) error {
 	if _, denied := ch.Denied.Get(cmd.Server); denied && cmd.Server != "" {
 		return refuse("server %s was removed from the cluster", cmd.Server)
 	}
-	if ch.SealsSpecs && cmd.Format < 8 {
+	if ch.SealsSpecs && cmd.Format < stateformat.Sealed {
 		return refuse("host %s runs %s, which cannot read encrypted revisions; upgrade it first", cmd.Name, cmd.Version)
 	}
 	if cmd.Format < CheckoutFormat && ch.storesCheckouts() {

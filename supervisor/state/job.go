@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // Job marks a service that runs to completion. Exit code 0 completes it, and it
@@ -129,7 +131,7 @@ func (ch jobs) markDue(old Spec, back bool) {
 			}
 			continue
 		}
-		if s.Worker() && ch.Supports(6) {
+		if s.Worker() && ch.Supports(stateformat.Lifecycle) {
 			ch.demandWorker(s, back)
 			continue
 		}
@@ -200,7 +202,7 @@ func (cmd Complete) apply(ch *change) error {
 	ch.event(completed)
 	ch.enter(i, Done, "")
 	ch.Failures = ch.Failures.Delete(i.Service)
-	if s.Worker() && ch.Supports(6) {
+	if s.Worker() && ch.Supports(stateformat.Lifecycle) {
 		jobs{ch}.completeWorker(s, i)
 		return nil
 	}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // Default grace periods, for services without stop_grace_period.
@@ -106,15 +108,15 @@ func (cmd FinishRollout) format() int {
 		return StageFormat
 	}
 	if cmd.Verify {
-		return 6
+		return stateformat.Lifecycle
 	}
-	return 1
+	return stateformat.Initial
 }
 
 // awaitAddedReplicas adds the services whose deploy.replicas has increased to the
 // rollout, so that the release is not healthy before the new instances work.
 func (ch *change) awaitAddedReplicas(old Spec) {
-	if !ch.Supports(6) {
+	if !ch.Supports(stateformat.Lifecycle) {
 		return
 	}
 	for name, s := range ch.Spec.Services {

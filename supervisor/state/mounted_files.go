@@ -1,6 +1,10 @@
 package state
 
-import "maps"
+import (
+	"maps"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
+)
 
 // Compatible returns spec in a form that all hosts support, if only its
 // SharedMounts or MountedFiles prevent that. Before format 7, such a file made a service stateful,
@@ -12,7 +16,7 @@ func (c Cluster) Compatible(spec Spec) Spec {
 	spec.Services = maps.Clone(spec.Services)
 	for name, s := range spec.Services {
 		s.SharedMounts = nil
-		if len(s.MountedFiles) > 0 && !c.Supports(7) && s.Autoscale == nil && s.Replicas <= 1 {
+		if len(s.MountedFiles) > 0 && !c.Supports(stateformat.Names) && s.Autoscale == nil && s.Replicas <= 1 {
 			s.Stateful, s.MountedFiles = true, nil
 		}
 		spec.Services[name] = s

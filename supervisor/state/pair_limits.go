@@ -6,10 +6,12 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // FitnessFormat introduced the limits and the fitness of standbys.
-const FitnessFormat = 10
+const FitnessFormat = stateformat.Checkouts
 
 // ServerLimits are the PostgreSQL settings that must not be lower on a standby than in the WAL
 // that it replays. Otherwise its replay pauses, and it can neither start nor be promoted.

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // A rebuild fills a new cluster from the backups of a lost one. It starts with the first revision.
@@ -12,7 +14,7 @@ import (
 // Each service is restored by a recovery. A recovery that fails pauses the release.
 
 // rebuildFormat introduced rebuilds.
-const rebuildFormat = 10
+const rebuildFormat = stateformat.Checkouts
 
 // RebuildSource identifies the backups of a lost cluster.
 type RebuildSource struct {

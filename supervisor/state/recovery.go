@@ -4,10 +4,12 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // recoveryFormat introduced empty recoveries, fallback backups and Host.Superseded.
-const recoveryFormat = 6
+const recoveryFormat = stateformat.Lifecycle
 
 // SupersededData is the data of a service on a lost host after a recovery has
 // started the service on another host.

@@ -1,11 +1,13 @@
 package state
 
 import (
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // Settings holds the less common container settings of docker create. They
@@ -141,55 +143,35 @@ func (s Spec) siteOf(host string) (*lbconfig.Ingress, bool) {
 // older host would drop unknown fields and create different containers from the
 // same spec.
 func (s Spec) format() int {
-	if s.needsCheckoutFormat() {
-		return CheckoutFormat
+	services := slices.Collect(maps.Values(s.Services))
+	networks := slices.Collect(maps.Values(s.Networks))
+	hasJobTimeout := func(s Service) bool { return s.Job != nil && s.Job.Timeout > 0 }
+	hasFiles := func(s Service) bool { return len(s.Container.Files) > 0 }
+	hasAddressing := func(n Network) bool { return len(n.Pools) > 0 || n.IPAMDriver != "" || n.IPv6 }
+
+	switch {
+	case s.needsCheckoutFormat():
+		return stateformat.Checkouts
+	case s.Inputs != nil, s.addressNeedsFormat8(), s.Notify.UIURL != "":
+		return stateformat.Sealed
+	case s.backsUpStorage(), s.hasStandby(), s.backsUpContinuously():
+		return stateformat.Sealed
+	case s.routingNeedsFormat7(), s.namesNeedFormat7():
+		return stateformat.Names
+	case slices.ContainsFunc(services, hasJobTimeout), s.backupsNeedFormat6(), s.TLS.needsFormat6():
+		return stateformat.Lifecycle
+	case s.StatusPage != nil, slices.ContainsFunc(services, hasFiles):
+		return stateformat.Files
+	case slices.ContainsFunc(services, Service.needsOperationsFormat), slices.ContainsFunc(networks, hasAddressing):
+		return stateformat.Operations
 	}
-	if s.Inputs != nil {
-		return 8
-	}
-	if s.addressNeedsFormat8() || s.Notify.UIURL != "" {
-		return 8
-	}
-	if s.backsUpStorage() || s.hasStandby() {
-		return 8
-	}
-	if s.backsUpContinuously() {
-		return archiveFormat
-	}
-	if s.routingNeedsFormat7() {
-		return 7
-	}
-	if s.namesNeedFormat7() {
-		return 7
-	}
-	for _, service := range s.Services {
-		if service.Job != nil && service.Job.Timeout > 0 {
-			return 6
-		}
-	}
-	if s.backupsNeedFormat6() || s.TLS.needsFormat6() {
-		return 6
-	}
-	if s.StatusPage != nil {
-		return 4
-	}
-	for _, service := range s.Services {
-		if len(service.Container.Files) > 0 {
-			return 4
-		}
-	}
-	for _, service := range s.Services {
-		if service.Job != nil || service.OneHost || service.Container.newer() || service.Ingress != nil && service.Ingress.IsNew() ||
-			service.Autoscale != nil && service.Autoscale.OfService() {
-			return 3
-		}
-	}
-	for _, n := range s.Networks {
-		if len(n.Pools) > 0 || n.IPAMDriver != "" || n.IPv6 {
-			return 3
-		}
-	}
-	return 1
+	return stateformat.Initial
+}
+
+func (s Service) needsOperationsFormat() bool {
+	return s.Job != nil || s.OneHost || s.Container.newer() ||
+		s.Ingress != nil && s.Ingress.IsNew() ||
+		s.Autoscale != nil && s.Autoscale.OfService()
 }
 
 func (c Container) newer() bool {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // An update replaces the instances of a service. A deploy, an edit, a promotion, a
@@ -13,7 +15,7 @@ import (
 
 // StageFormat is the format that records the stages of updates, and that can start
 // instances of the last good revision during a release.
-const StageFormat = 9
+const StageFormat = stateformat.Stages
 
 // Stage is a step of a service's update.
 type Stage string

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // TaskKind is an operation on a service's backups or data.
@@ -149,7 +151,7 @@ func (cmd BeginTask) format() int {
 		return archiveFormat
 	}
 	if isRestoreCheck(cmd.To) {
-		return 6
+		return stateformat.Lifecycle
 	}
 	if cmd.Empty {
 		return recoveryFormat
@@ -159,7 +161,7 @@ func (cmd BeginTask) format() int {
 
 func (cmd FinishTask) format() int {
 	if cmd.Record != nil && cmd.Record.Unrestorable != "" {
-		return 6
+		return stateformat.Lifecycle
 	}
 	if cmd.Fallback != "" {
 		return recoveryFormat

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // Storage is a volume or host directory in which a service stores data. A record
@@ -150,7 +152,7 @@ func (s Service) dataDirectories() []string {
 // NeedsRecord reports whether RecordStorage would change the state for an
 // instance whose container has these mounts.
 func (c Cluster) NeedsRecord(i Instance, mounts []Mount) bool {
-	if len(mounts) == 0 || !c.Supports(6) {
+	if len(mounts) == 0 || !c.Supports(stateformat.Lifecycle) {
 		return false
 	}
 	for _, found := range c.storageIn(i, mounts) {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // Confirmation lists the steps of a spec change that an operator has confirmed.
@@ -149,7 +151,7 @@ func repository(s Service) string {
 func (c Cluster) heldStorage(service string) []Storage {
 	home, placed := c.Homes.Get(service)
 	scale, _ := c.Scales.Get(service)
-	if len(c.storageOf(service)) > 0 || !placed || c.Supports(6) && !scale.Stopped() && !c.unreported(service) {
+	if len(c.storageOf(service)) > 0 || !placed || c.Supports(stateformat.Lifecycle) && !scale.Stopped() && !c.unreported(service) {
 		return c.currentStorage(service)
 	}
 	var all []Storage

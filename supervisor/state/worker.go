@@ -3,6 +3,8 @@ package state
 import (
 	"fmt"
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // A worker is a service without a restart policy, ports or a health check. It may be
@@ -128,7 +130,7 @@ func (ch jobs) completeWorker(s Service, i Instance) {
 // reports whether the service was such a worker.
 func (ch jobs) resumeWorker(service string) bool {
 	last, _ := ch.Jobs.Get(service)
-	if !ch.Spec.Services[service].Worker() || last.State != JobCompleted || !ch.Supports(6) {
+	if !ch.Spec.Services[service].Worker() || last.State != JobCompleted || !ch.Supports(stateformat.Lifecycle) {
 		return false
 	}
 	ch.Jobs = ch.Jobs.Put(service, JobRun{

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/internal/witness"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -106,7 +107,7 @@ func taken(ctx context.Context, targets []backup.Target, p backup.Place, id stri
 }
 
 // proofSince is the state format that proofs and trusted restores require.
-const proofSince = 3
+const proofSince = stateformat.Operations
 
 // truncateList truncates a list for storage in the state.
 func truncateList(all []string) []string {
@@ -134,7 +135,7 @@ func record(c state.Cluster, m backup.Manifest, signer backup.Signer, copies []b
 		r.Signer = signer.String()
 		r.Databases, r.Left = truncateList(r.Databases), truncateList(m.Content.Left)
 	}
-	if c.Supports(6) {
+	if c.Supports(stateformat.Lifecycle) {
 		r.Drop = c.DropIn(*r, !slices.ContainsFunc(m.Content.Tables, func(t backup.Table) bool { return t.Uncounted }))
 	}
 	for _, c := range copies {

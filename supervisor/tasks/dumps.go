@@ -14,6 +14,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -149,7 +150,7 @@ func (k dumpKind) replace(ctx context.Context, db dump.Engine, all []archive, w 
 }
 
 // unrestorableSince is the format that records why a backup cannot be restored.
-const unrestorableSince = 6
+const unrestorableSince = stateformat.Lifecycle
 
 // noteUnrestorable adds to a backup's result why its server could not restore it. The
 // backup itself is kept, because it can still be restored elsewhere.

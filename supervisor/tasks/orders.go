@@ -10,6 +10,7 @@ import (
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/pitr"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -51,7 +52,7 @@ func (b Orders) BeginTask(ctx context.Context, o exchange.TaskOrder) (state.Task
 	}
 	before := c.Index
 	cmds := []state.Command{cmd}
-	if c.Supports(6) {
+	if c.Supports(stateformat.Lifecycle) {
 		// An operator never waits for a scheduled restore test.
 		cmds = []state.Command{state.PostponeRestoreTest{Service: service}, cmd}
 	}
@@ -186,7 +187,7 @@ func notBackedUp(service, why string) error {
 func (b Orders) BeginWhenFree(ctx context.Context, o exchange.TaskOrder) (state.Task, error) {
 	for {
 		c, changed := b.Runner.Cluster.Current()
-		if running, busy := c.Tasks.Get(o.Service); !busy || running.IsScheduledRestoreTest() && c.Supports(6) {
+		if running, busy := c.Tasks.Get(o.Service); !busy || running.IsScheduledRestoreTest() && c.Supports(stateformat.Lifecycle) {
 			t, err := b.BeginTask(ctx, o)
 			if now, _ := b.Runner.Cluster.Current(); err == nil || !errors.Is(err, state.ErrRefused) || now.Tasks.Len() == 0 {
 				return t, err

@@ -10,11 +10,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // fallbackSince is the format that can record which backup a recovery fell back to.
-const fallbackSince = 6
+const fallbackSince = stateformat.Lifecycle
 
 // newestFirst returns the backup that a recovery on a host tries first, and the
 // older ones to fall back to. The host must be able to read at least one.

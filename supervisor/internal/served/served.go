@@ -17,6 +17,7 @@ import (
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -72,7 +73,7 @@ type Rates struct {
 // RatesOf returns a service's current traffic. While hosts of an earlier version are in
 // the cluster, only the instances' traffic is complete.
 func RatesOf(c state.Cluster, samples map[string]autoscale.Sample, service string) (r Rates) {
-	if s, ok := samples[Key(service)]; ok && c.Supports(8) {
+	if s, ok := samples[Key(service)]; ok && c.Supports(stateformat.Sealed) {
 		return Rates{Requests: s.Use[autoscale.Requests], Errors: s.Errors, P95: s.Use[autoscale.LatencyP95]}
 	}
 	for i := range c.Of(service) {

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -38,7 +39,7 @@ const (
 	// warningsTimeout limits how long an unresponsive engine delays a deploy.
 	warningsTimeout = 10 * time.Second
 	// firstFormat is the first format whose daemons can describe the event.
-	firstFormat = 7
+	firstFormat = stateformat.Names
 )
 
 // Warnings returns the warnings for a deploy of spec.

@@ -1,0 +1,29 @@
+// Package stateformat names the formats of the replicated state. A command or field takes effect
+// only once every host supports the format that introduced it.
+package stateformat
+
+// Each format is named after its main addition. The numbers are stored, so they never change.
+const (
+	// Initial has hosts, instances and rollouts.
+	Initial = 1
+	// Tasks adds backups, certificates, canaries, adoption and health reports.
+	Tasks = 2
+	// Operations adds jobs, parking, restarts, moves, alerts and the records of host certificates.
+	Operations = 3
+	// Files adds files in containers, the status page and corrections of the cluster time.
+	Files = 4
+	// Facts adds the severity and names of events, and the count that a placement was planned for.
+	Facts = 5
+	// Lifecycle adds workers, storage records, recoveries, platforms, and reports of slow starts and kills.
+	Lifecycle = 6
+	// Names adds stable addresses, one-off containers and the logs of failed instances.
+	Names = 7
+	// Sealed adds encrypted revisions with project files, API tokens, standbys and continuous backups.
+	Sealed = 8
+	// Stages adds the stages of releases, storage groups, backup ledgers and timelines.
+	Stages = 9
+	// Checkouts adds directories in revisions, rebuilds and the fitness of standbys.
+	Checkouts = 10
+	// Capacity adds the capacity estimates of the autoscaler.
+	Capacity = 11
+)
