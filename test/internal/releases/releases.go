@@ -17,7 +17,7 @@ import (
 const (
 	// Latest is the release that the API and upgrade tests compare with. Advance it
 	// after each release, and keep the previous value in Compatible.
-	Latest = "b9557ea4"
+	Latest = "2fcc2d82"
 	// Format8 is the last release with state format 8, before releases recorded their stages and
 	// backups had ledgers.
 	Format8 = "f2c5d376"
@@ -33,7 +33,7 @@ const (
 )
 
 // Compatible returns the releases whose Go API this version must keep, oldest first.
-func Compatible() []string { return []string{Baseline, Format7, Format8, Latest} }
+func Compatible() []string { return []string{Baseline, Format7, Format8, Format9, Latest} }
 
 // Root returns the root directory of the checkout.
 func Root(t testing.TB) string {
