@@ -142,6 +142,9 @@ func (r *simRelays) Ask(_ context.Context, definition string) (s relay.Status, e
 	for _, e := range config.Endpoints {
 		s.Endpoints = append(s.Endpoints, relay.EndpointStatus{Instance: e.Instance, Problem: r.reach(e)})
 	}
+	for _, i := range config.Instances {
+		s.Endpoints = append(s.Endpoints, relay.EndpointStatus{Instance: i.ID})
+	}
 	return s, nil
 }
 

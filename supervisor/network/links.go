@@ -12,7 +12,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/relay"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -175,6 +174,8 @@ func (n *Network) reconcile(ctx context.Context, c state.Cluster) error {
 	if all == n.done && (len(wanted) == 0 || time.Since(n.doneAt) < reconcileEvery-time.Second) {
 		return nil
 	}
+	// A pass that fails may have removed some of the previous relays.
+	n.done = ""
 	if err := n.run(ctx, c, wanted); err != nil {
 		return err
 	}
@@ -224,8 +225,11 @@ func (n *Network) run(ctx context.Context, c state.Cluster, wanted []Relay) erro
 
 // ensureRelay ensures that a relay is running and attached to all its networks.
 func (n *Network) ensureRelay(ctx context.Context, r Relay, there []Container) error {
-	k := slices.IndexFunc(there, func(k Container) bool { return k.Definition == r.Definition && k.Running })
-	if k < 0 || there[k].Unnamed && !r.Unnamed || !n.answers(ctx, r) {
+	k := slices.IndexFunc(there, func(k Container) bool { return k.Definition == r.Definition })
+	if k < 0 || !there[k].Running || there[k].Unnamed && !r.Unnamed || n.unresponsive(ctx, r) {
+		if k >= 0 {
+			n.withdraw(there[k])
+		}
 		n.Log.InfoContext(ctx, "starting a relay", "container", r.Name, "service", r.Service, "address", r.Publish)
 		if err := n.Engine.Start(ctx, r); err != nil {
 			return fmt.Errorf("start %s: %w", r.Name, err)
@@ -242,20 +246,24 @@ func (n *Network) ensureRelay(ctx context.Context, r Relay, there []Container) e
 	return nil
 }
 
-// answers reports whether a relay returns its status, which it cannot if its
-// directory was removed. It retries briefly because the relay may have just
-// started.
-func (n *Network) answers(ctx context.Context, r Relay) bool {
-	const within, every = 3 * time.Second, 50 * time.Millisecond
-	for end := time.Now().Add(within); time.Now().Before(end); {
-		if _, err := n.Control.Ask(ctx, r.Definition); err == nil {
-			return true
-		}
-		if ctxtime.Sleep(ctx, every) != nil {
-			return false
-		}
+// silentFor is how long a running relay may fail to return its status. A relay on a busy host
+// still serves, and replacing the relay would cut its connections.
+const silentFor = 30 * time.Second
+
+// unresponsive reports whether a relay has not returned its status for silentFor, for example
+// because its directory was removed.
+func (n *Network) unresponsive(ctx context.Context, r Relay) bool {
+	_, err := n.Control.Ask(ctx, r.Definition)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	since, silent := n.silent[r.Definition]
+	switch {
+	case err == nil:
+		delete(n.silent, r.Definition)
+	case !silent:
+		n.silent[r.Definition] = time.Now()
 	}
-	return false
+	return err != nil && silent && time.Since(since) >= silentFor
 }
 
 // gatewayFor returns the gateway attached to all networks of the given
@@ -304,15 +312,20 @@ func (n *Network) retire(ctx context.Context, c state.Cluster, k Container) erro
 	if k.Running && err == nil && (comes || carries) {
 		return errBusy
 	}
+	// An instance that was placed during this pass may already rely on the relay.
+	n.withdraw(k)
+	latest, _ := n.Cluster.Current()
+	for _, l := range n.links.of(latest)[n.Host] {
+		if n.localProxy(latest, l).Definition == k.Definition {
+			return errBusy
+		}
+	}
 	n.Log.InfoContext(ctx, "removing an unused relay", "container", k.Name, "connections", s.Open)
 	if err := n.Engine.Remove(ctx, k.ID); err != nil {
 		return fmt.Errorf("remove %s: %w", k.Name, err)
 	}
 	delete(n.unused, k.ID)
-	n.mu.Lock()
-	delete(n.awaited, k.Definition)
-	n.mu.Unlock()
 	return n.Control.Forget(k.Definition)
 }
 
-var errBusy = errors.New("an unused relay still has connections")
+var errBusy = errors.New("a relay is still in use")

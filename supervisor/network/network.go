@@ -1,13 +1,11 @@
 package network
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -133,6 +131,9 @@ type Network struct {
 	listed bool
 	// statuses holds the last status of each local proxy, by container ID.
 	statuses map[string]lastStatus
+	// silent maps the definition of each running relay that does not respond to the time of
+	// the first failed query.
+	silent map[string]time.Time
 	// trouble maps each unreachable remote service to the time it became
 	// unreachable.
 	trouble map[string]time.Time
@@ -166,7 +167,10 @@ func (l *linkCache) of(c state.Cluster) map[string][]plan.Link {
 
 // New returns a Network. Call Run to start it.
 func New(o Options) *Network {
-	return &Network{Options: o, awaited: map[string]bool{}, unused: map[string]time.Time{}, statuses: map[string]lastStatus{}}
+	return &Network{
+		Options: o, awaited: map[string]bool{}, statuses: map[string]lastStatus{},
+		unused: map[string]time.Time{}, silent: map[string]time.Time{},
+	}
 }
 
 // Run manages the relays until ctx is canceled. The relays keep running
@@ -221,67 +225,6 @@ func (n *Network) each(ctx context.Context, every time.Duration, do func(context
 	}
 }
 
-// awaitLinks is how long the first instance waits for a remote service that it
-// may use.
-const awaitLinks = 10 * time.Second
-
-// Await blocks until the remote services that a service needs are reachable by
-// name, so that a starting instance finds them. The error lists the services
-// that are still unreachable. The instance may start without them, and later
-// instances do not wait for them again.
-func (n *Network) Await(ctx context.Context, service string) error {
-	const every = 20 * time.Millisecond
-	for end := time.Now().Add(awaitLinks); ; {
-		missing := n.missing(ctx, service)
-		if len(missing) == 0 {
-			return nil
-		}
-		if time.Now().After(end) {
-			n.mu.Lock()
-			defer n.mu.Unlock()
-			services := make([]string, 0, len(missing))
-			for _, r := range missing {
-				n.awaited[r.Definition] = true
-				services = append(services, r.Service)
-			}
-			return fmt.Errorf("%s: services on other hosts cannot be reached yet", strings.Join(services, ", "))
-		}
-		if err := ctxtime.Sleep(ctx, every); err != nil {
-			return err
-		}
-	}
-}
-
-// missing returns the local proxies that a service needs and that cannot reach
-// an instance yet.
-func (n *Network) missing(ctx context.Context, service string) []Relay {
-	c, _ := n.Cluster.Current()
-	var missing []Relay
-	for _, l := range n.links.of(c)[n.Host] {
-		if l.Shared || !plan.Needs(c.Spec, service, cmp.Or(l.Pair, l.Service)) {
-			continue
-		}
-		r := n.localProxy(c, l)
-		n.mu.Lock()
-		awaited := n.awaited[r.Definition]
-		n.mu.Unlock()
-		if awaited {
-			continue
-		}
-		// A load balancer can only use a proxy whose address is known.
-		_, listed := n.running(r.Definition)
-		s, err := n.Control.Ask(ctx, r.Definition)
-		if err != nil || !listed || !slices.ContainsFunc(s.Endpoints, func(e relay.EndpointStatus) bool { return e.Problem == "" }) {
-			missing = append(missing, r)
-			continue
-		}
-		n.mu.Lock()
-		n.awaited[r.Definition] = true
-		n.mu.Unlock()
-	}
-	return missing
-}
-
 // usedWithin is the time allowed for a new connection to complete its first
 // query.
 const usedWithin = 250 * time.Millisecond
@@ -329,8 +272,7 @@ func pendingRelay(ctx context.Context, n *Network) string {
 	links := n.links.of(c)
 	for _, l := range links[n.Host] {
 		s, err := n.Control.Ask(ctx, n.localProxy(c, l).Definition)
-		reached := slices.ContainsFunc(s.Endpoints, func(e relay.EndpointStatus) bool { return e.Problem == "" })
-		if err != nil || !reached && len(ready(c, l.Service, n.Host))+len(l.Instances) > 0 {
+		if err != nil || !reaches(s.Endpoints) && len(ready(c, l.Service, n.Host))+len(l.Instances) > 0 {
 			return fmt.Sprintf("the local proxy for %s cannot reach it: %v", l.Service, err)
 		}
 	}

@@ -63,7 +63,7 @@ func (n *Network) measure(ctx context.Context, c state.Cluster) error {
 // brokenPath returns why a local proxy cannot reach a remote instance, or "". Other instances may
 // hide that from clients until they fail. A lost host is a problem of its own.
 func brokenPath(c state.Cluster, l plan.Link, endpoints []relay.EndpointStatus) string {
-	works := slices.ContainsFunc(endpoints, func(e relay.EndpointStatus) bool { return e.Problem == "" })
+	works := reaches(endpoints)
 	for _, e := range endpoints {
 		at := slices.IndexFunc(l.Instances, func(i state.Instance) bool { return i.ID == e.Instance })
 		switch {
