@@ -21,7 +21,7 @@ func mayImport() map[string][]string {
 		"supervisor/seal":            nil,
 		"supervisor/tick":            nil,
 		"supervisor/session":         nil,
-		"supervisor/relay":           {"internal/ctxtime", "raftstore/pki"},
+		"supervisor/relay":           {"internal/ctxtime", "internal/vip", "raftstore/pki"},
 		"supervisor/mirror":          nil,
 		"supervisor/compose/values":  nil,
 		// The replicated state holds policies and sites as values.

@@ -11,18 +11,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Message types, attributes and a status bit from linux/netfilter/nfnetlink_conntrack.h and
-// nf_conntrack_common.h.
+// Message types, attributes, status bits and TCP states from the headers in linux/netfilter.
 const (
 	ctGet    = unix.NFNL_SUBSYS_CTNETLINK<<8 | 1
 	ctDelete = unix.NFNL_SUBSYS_CTNETLINK<<8 | 2
 
-	attrOriginal, attrReply, attrStatus = 1, 2, 3
-	attrTupleIP, attrTupleProtocol      = 1, 2
-	attrSourceIPv4, attrSourceIPv6      = 1, 3
-	attrProtocolNumber                  = 1
+	attrOriginal, attrReply, attrStatus, attrProtocolInfo   = 1, 2, 3, 4
+	attrTupleIP, attrTupleProtocol                          = 1, 2
+	attrSourceIPv4, attrSourceIPv6                          = 1, 3
+	attrDestinationIPv4, attrDestinationIPv6                = 2, 4
+	attrProtocolNumber, attrSourcePort, attrDestinationPort = 1, 2, 3
+	attrInfoTCP, attrTCPState                               = 1, 1
 
-	statusSeenReply = 1 << 1
+	statusSeenReply, statusDNAT  = 1 << 1, 1 << 5
+	tcpEstablished, tcpCloseWait = 3, 5
 )
 
 // flow is a connection tracking entry.
@@ -30,9 +32,10 @@ type flow struct {
 	// key is a message body that identifies the entry.
 	key      []byte
 	protocol uint8
-	// target is the address that the flow was sent to.
-	target  netip.Addr
-	replied bool
+	// client is the leg on which the flow arrived, and target is the leg on which it was sent on.
+	client, target Leg
+	// open is set for a TCP connection that at most one side has closed.
+	replied, translated, open bool
 }
 
 // forgetFlows makes the kernel choose a new target for flows whose target is no longer
@@ -48,21 +51,28 @@ func forgetFlows(c Config) error {
 	var stale [][]byte
 	err := eachFlow(func(f flow) {
 		switch isTCP := f.protocol == unix.IPPROTO_TCP; {
-		case isTCP && (f.replied || slices.Contains(tcp, f.target)):
-		case !isTCP && slices.Contains(other, f.target):
+		case isTCP && (f.replied || slices.Contains(tcp, f.target.Peer.Addr())):
+		case !isTCP && slices.Contains(other, f.target.Peer.Addr()):
 		default:
 			stale = append(stale, f.key)
 		}
 	})
-	if err != nil || len(stale) == 0 {
+	if err != nil {
 		return err
+	}
+	return deleteFlows(stale)
+}
+
+func deleteFlows(keys [][]byte) error {
+	if len(keys) == 0 {
+		return nil
 	}
 	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	for _, key := range stale {
+	for _, key := range keys {
 		_, err := conn.Execute(netlink.Message{Header: netlink.Header{Type: ctDelete, Flags: netlink.Request | netlink.Acknowledge}, Data: key})
 		if err != nil && !errors.Is(err, unix.ENOENT) {
 			return err
@@ -141,10 +151,18 @@ func parseFlow(body []byte) (f flow, err error) {
 		switch d.Type() {
 		case attrOriginal:
 			original = d.Bytes()
+			f.client, f.protocol = parseTuple(d)
 		case attrReply:
-			d.Nested(f.parseReply)
+			f.target, _ = parseTuple(d)
 		case attrStatus:
 			f.replied = d.Uint32()&statusSeenReply != 0
+			f.translated = d.Uint32()&statusDNAT != 0
+		case attrProtocolInfo:
+			eachField(d, func(part uint16, field *netlink.AttributeDecoder) {
+				if part == attrInfoTCP && field.Type() == attrTCPState {
+					f.open = field.Uint8() >= tcpEstablished && field.Uint8() <= tcpCloseWait
+				}
+			})
 		}
 	}
 	if err := d.Err(); err != nil {
@@ -155,24 +173,42 @@ func parseFlow(body []byte) (f flow, err error) {
 	return f, err
 }
 
-// parseReply reads the protocol and the source of the reply direction.
-func (f *flow) parseReply(tuple *netlink.AttributeDecoder) error {
-	for tuple.Next() {
-		part := tuple.Type()
-		if part != attrTupleIP && part != attrTupleProtocol {
-			continue
+// parseTuple reads one direction of a flow, as its packets arrive.
+func parseTuple(d *netlink.AttributeDecoder) (leg Leg, protocol uint8) {
+	var source, destination netip.Addr
+	var sourcePort, destinationPort uint16
+	eachField(d, func(part uint16, field *netlink.AttributeDecoder) {
+		switch kind := field.Type(); {
+		case part == attrTupleIP && (kind == attrSourceIPv4 || kind == attrSourceIPv6):
+			source, _ = netip.AddrFromSlice(field.Bytes())
+		case part == attrTupleIP && (kind == attrDestinationIPv4 || kind == attrDestinationIPv6):
+			destination, _ = netip.AddrFromSlice(field.Bytes())
+		case part == attrTupleProtocol && kind == attrProtocolNumber:
+			protocol = field.Uint8()
+		case part == attrTupleProtocol && kind == attrSourcePort:
+			sourcePort = field.Uint16()
+		case part == attrTupleProtocol && kind == attrDestinationPort:
+			destinationPort = field.Uint16()
 		}
-		tuple.Nested(func(d *netlink.AttributeDecoder) error {
-			for d.Next() {
-				switch field := d.Type(); {
-				case part == attrTupleIP && (field == attrSourceIPv4 || field == attrSourceIPv6):
-					f.target, _ = netip.AddrFromSlice(d.Bytes())
-				case part == attrTupleProtocol && field == attrProtocolNumber:
-					f.protocol = d.Uint8()
-				}
+	})
+	leg.Local, leg.Peer = netip.AddrPortFrom(destination, destinationPort), netip.AddrPortFrom(source, sourcePort)
+	return leg, protocol
+}
+
+// eachField visits the attributes two levels below the current one. d.Err reports failures.
+func eachField(d *netlink.AttributeDecoder, visit func(part uint16, field *netlink.AttributeDecoder)) {
+	d.Nested(func(parts *netlink.AttributeDecoder) error {
+		for parts.Next() {
+			if parts.TypeFlags()&netlink.Nested == 0 {
+				continue
 			}
-			return nil
-		})
-	}
-	return nil
+			parts.Nested(func(fields *netlink.AttributeDecoder) error {
+				for fields.Next() {
+					visit(parts.Type(), fields)
+				}
+				return nil
+			})
+		}
+		return nil
+	})
 }

@@ -80,7 +80,6 @@ func install(own []netip.Prefix, c Config) error {
 
 // forwardTranslated adds the rules that do not depend on the targets.
 func (t table) forwardTranslated() {
-	const statusDNAT = 1 << 5
 	drop := []expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}}
 	// A target is on the client's network and would otherwise respond to the client directly.
 	postrouting := t.chain("postrouting", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, nftables.ChainPriorityNATSource)

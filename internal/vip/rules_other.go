@@ -13,3 +13,12 @@ func forgetFlows(Config) error { return errors.ErrUnsupported }
 
 // SetRedirects requires Linux.
 func SetRedirects([]Redirect) error { return errors.ErrUnsupported }
+
+// Forward requires Linux.
+func Forward(netip.Addr, []int) error { return errors.ErrUnsupported }
+
+// CountForwarded requires Linux.
+func CountForwarded() (int, error) { return 0, errors.ErrUnsupported }
+
+// DropForwarded requires Linux.
+func DropForwarded() ([]Leg, error) { return nil, errors.ErrUnsupported }

@@ -182,3 +182,6 @@ type Redirect struct {
 	To    netip.Addr `json:"to"`
 	Ports []int      `json:"ports"`
 }
+
+// Leg is the part of a forwarded connection between this network namespace and one of its ends.
+type Leg struct{ Local, Peer netip.AddrPort }

@@ -26,6 +26,7 @@ func (n *Network) localProxy(c state.Cluster, l plan.Link) Relay {
 	}
 	r := Relay{Service: l.Service, Identity: n.Identity, Networks: networks, Definition: definition(c, l.Service, networks)}
 	r.Name = "supervisord-link-" + l.Service + "-" + r.Definition
+	r.Direct = c.Spec.Services[l.Service].Database != nil
 	return r
 }
 
@@ -56,6 +57,8 @@ func (n *Network) configure(_ context.Context, c state.Cluster) error {
 		config := relay.Config{Endpoints: endpoints(c, l), Instances: n.reachable(ready(c, l.Service, n.Host)), RemoteFirst: l.Shared}
 		if l.Pair != "" {
 			config.Instances, config.Fallback, config.Exclusive = n.reachable(l.Local), l.Fallback, true
+			// The read-only name needs the proxy to choose between two servers.
+			config.Direct = l.Pair == l.Service
 		}
 		if l.Held {
 			config.Hold = holdFor

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -72,6 +73,9 @@ type Relay struct {
 	Networks []state.Attachment
 	// Unnamed is set for a local proxy that joins Networks without aliases.
 	Unnamed bool
+	// Direct allows a local proxy to obey relay.Config.Direct. It is set for every database, whose
+	// proxies stay if it gets a standby.
+	Direct bool
 }
 
 // Container is a relay as reported by Docker.
@@ -245,10 +249,35 @@ func (n *Network) Leave(ctx context.Context, container string) error {
 	if !known || !plan.Held(c, i.Service) {
 		return nil
 	}
+	if err := n.awaitIndirect(ctx, c, i); err != nil {
+		return err
+	}
 	if err := n.Engine.Refuse(ctx, container); err != nil {
 		return fmt.Errorf("refuse new connections to %s: %w", i.Name, err)
 	}
 	return ctxtime.Sleep(ctx, usedWithin)
+}
+
+// awaitIndirect blocks until the kernel no longer forwards new connections to an instance. Only a
+// connection that reaches the local proxy's listener can be held.
+func (n *Network) awaitIndirect(ctx context.Context, c state.Cluster, i state.Instance) error {
+	const every = 20 * time.Millisecond
+	links := n.links.of(c)[n.Host]
+	k := slices.IndexFunc(links, func(l plan.Link) bool { return l.Service == i.Service && l.Pair != "" })
+	if k < 0 {
+		return nil
+	}
+	for end := time.Now().Add(awaitLinks); time.Now().Before(end); {
+		// A proxy that is not running forwards nothing, but a busy proxy does.
+		s, err := n.Control.Ask(ctx, n.localProxy(c, links[k]).Definition)
+		if s.Direct != i.ID && !errors.Is(err, os.ErrDeadlineExceeded) {
+			return nil
+		}
+		if err := ctxtime.Sleep(ctx, every); err != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("the local proxy may still forward new connections to %s", i.Name)
 }
 
 // Settle blocks until all relays that this host needs are running, so that

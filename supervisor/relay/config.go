@@ -36,6 +36,9 @@ type Config struct {
 	Fallback string `json:"fallback,omitempty"`
 	// Exclusive makes a local proxy reset the connections to instances that others have replaced.
 	Exclusive bool `json:"exclusive,omitempty"`
+	// Direct makes the kernel forward a local proxy's connections if its only instance is on this
+	// host. The proxy needs its own network namespace and CAP_NET_ADMIN for that.
+	Direct bool `json:"direct,omitempty"`
 	// Forwards lists the hops of a relay that runs with Options.Tunnel.
 	Forwards []Forward `json:"forwards,omitempty"`
 }

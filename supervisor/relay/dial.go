@@ -2,8 +2,12 @@ package relay
 
 import (
 	"context"
+	"errors"
 	"net"
+	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // deadPeerTimeout is the time after which a dead peer host is detected, whether
@@ -22,7 +26,17 @@ func dial(ctx context.Context, within time.Duration, address string) (net.Conn, 
 
 // listen listens on a TCP address. A connection is closed if its peer dies.
 func listen(ctx context.Context, address string) (net.Listener, error) {
-	l := net.ListenConfig{KeepAliveConfig: keepAlive()}
+	return listenWith(ctx, net.ListenConfig{}, address)
+}
+
+// sharePort lets a local proxy send from a port that it listens on; see resetPeer.
+func sharePort(_, _ string, raw syscall.RawConn) (err error) {
+	closed := raw.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, 1) })
+	return errors.Join(closed, err)
+}
+
+func listenWith(ctx context.Context, l net.ListenConfig, address string) (net.Listener, error) {
+	l.KeepAliveConfig = keepAlive()
 	on, err := l.Listen(ctx, "tcp", address)
 	if err != nil {
 		return nil, err

@@ -60,9 +60,20 @@ func Run(ctx context.Context, o Options) error {
 		return g.Wait()
 	}
 	s := newStandIn(o.Bind, t, o.Log, stats)
-	g.Go(func() error { return follow(ctx, o.Dir, o.Log, func(c Config) { s.apply(ctx, c) }) })
-	g.Go(func() error { return serveStatus(ctx, status, s.status) })
+	direct := &directPath{log: o.Log}
+	apply := func(c Config) {
+		s.apply(ctx, c)
+		if err := direct.apply(ctx, c); err != nil {
+			// Docker restarts the proxy in a new network namespace, without the stale rules.
+			g.Go(func() error { return fmt.Errorf("stop forwarding to a replaced instance: %w", err) })
+		}
+	}
+	g.Go(func() error { return follow(ctx, o.Dir, o.Log, apply) })
+	g.Go(func() error { return serveStatus(ctx, status, func() Status { return direct.addTo(ctx, s.status()) }) })
 	err = g.Wait()
+	if failed := direct.close(ctx); failed != nil {
+		o.Log.ErrorContext(ctx, "cannot close the forwarded connections", "err", failed)
+	}
 	s.close()
 	s.running.Wait()
 	return err

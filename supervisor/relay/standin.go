@@ -243,7 +243,7 @@ func (s *standIn) listen(ctx context.Context) {
 		if s.listeners[port] != nil || ctx.Err() != nil {
 			continue
 		}
-		l, err := listen(ctx, net.JoinHostPort(s.bind, strconv.Itoa(port)))
+		l, err := listenWith(ctx, net.ListenConfig{Control: sharePort}, net.JoinHostPort(s.bind, strconv.Itoa(port)))
 		if err != nil {
 			s.log.ErrorContext(ctx, "cannot listen on a port of the service", "port", port, "err", err)
 			continue

@@ -25,6 +25,9 @@ type Status struct {
 	// Ports lists the ports that a local proxy listens on. It is empty while the
 	// proxy waits for its instances to open their first port.
 	Ports []int `json:"ports,omitempty"`
+	// Direct is the ID of the instance to which the kernel forwards new connections. Such
+	// connections count only in Open.
+	Direct string `json:"direct,omitempty"`
 	// Endpoints lists a local proxy's instances.
 	Endpoints []EndpointStatus `json:"endpoints,omitempty"`
 }

@@ -335,8 +335,8 @@ func measureThroughput(p *pairScene, primary, _, third *hosts.Host) {
 		p.must(err)
 		return out
 	}
-	tps := func(name string) float64 {
-		found := regexp.MustCompile(`tps = ([\d.]+)`).FindStringSubmatch(pgbench(name, "-n", "-c", "8", "-T", "4"))
+	tps := func(name string, args []string) float64 {
+		found := regexp.MustCompile(`tps = ([\d.]+)`).FindStringSubmatch(pgbench(name, append(args, "-n", "-T", "3")...))
 		if found == nil {
 			p.Fatal("pgbench reported no throughput")
 		}
@@ -347,12 +347,15 @@ func measureThroughput(p *pairScene, primary, _, third *hosts.Host) {
 	pgbench("plain", "-i", "-s", "4", "-q")
 	pgbench("db", "-i", "-s", "4", "-q")
 	p.settle()
-	var ratios []float64
-	for range 5 {
-		plain, paired := tps("plain"), tps("db")
-		p.Logf("%.0f transactions per second with a standby, %.0f without", paired, plain)
-		ratios = append(ratios, paired/plain)
+	for _, args := range [][]string{{"-S", "-c", "4"}, {"-c", "8"}} {
+		var ratios []float64
+		for range 7 {
+			plain, paired := tps("plain", args), tps("db", args)
+			p.Logf("%.0f transactions per second with a standby, %.0f without", paired, plain)
+			ratios = append(ratios, paired/plain)
+		}
+		slices.Sort(ratios)
+		p.Logf("RESULT pgbench %s with a standby has %.2f of the throughput without (%.2f to %.2f)",
+			args, ratios[3], ratios[0], ratios[6])
 	}
-	slices.Sort(ratios)
-	p.Logf("RESULT pgbench with a standby has %.2f of the throughput without (%.2f to %.2f)", ratios[2], ratios[0], ratios[4])
 }
