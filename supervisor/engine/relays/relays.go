@@ -191,6 +191,10 @@ func (e *Engine) translate(r network.Relay, image string) (*container.Config, *c
 	if r.Unnamed {
 		config.Labels[labelUnnamed] = "true"
 	}
+	if r.Direct {
+		host.CapAdd = append(host.CapAdd, "NET_ADMIN")
+		host.Sysctls = map[string]string{"net.ipv4.ip_forward": "1"}
+	}
 	if r.Publish == "" {
 		return config, host, nil
 	}
