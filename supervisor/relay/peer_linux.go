@@ -20,6 +20,7 @@ const (
 //
 // TCP_USER_TIMEOUT would also reset a connection whose peer is alive but does not read.
 func watchPeer(c *net.TCPConn) {
+	limitProbeInterval(c)
 	var peer peerWatch
 	var check func()
 	check = func() {
@@ -33,6 +34,19 @@ func watchPeer(c *net.TCPConn) {
 		}
 	}
 	time.AfterFunc(peerCheckEvery, check)
+}
+
+// limitProbeInterval keeps the probes of a closed window frequent, so that the death of a peer that
+// had stopped reading is detected as quickly as any other. Linux before 6.15 rejects the option,
+// and lets the interval grow to two minutes.
+func limitProbeInterval(c *net.TCPConn) {
+	const tcpRTOMaxMS, interval = 44, deadPeerTimeout / 3
+	if raw, err := c.SyscallConn(); err == nil {
+		// Control fails only if the connection is closed.
+		_ = raw.Control(func(fd uintptr) {
+			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, tcpRTOMaxMS, int(interval.Milliseconds()))
+		})
+	}
 }
 
 func tcpInfo(c *net.TCPConn) (info *unix.TCPInfo, err error) {
