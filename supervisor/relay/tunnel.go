@@ -29,7 +29,9 @@ type Forward struct {
 	Listen string `json:"listen"`
 	// To is the destination if it is on this host.
 	To string `json:"to,omitempty"`
-	// Otherwise the destination is the loopback port Port of the instance Via, whose
+	// Batch is how long data from To may wait, so that the client gets fewer and larger pieces.
+	Batch time.Duration `json:"batch,omitempty"`
+	// Without To, the destination is the loopback port Port of the instance Via, whose
 	// network namespace has a relay that listens on TapPort.
 	Via     Endpoint `json:"via,omitzero"`
 	TapPort int      `json:"tap_port,omitempty"`
@@ -167,7 +169,11 @@ func listenLocal(ctx context.Context, address string) (net.Listener, error) {
 func (f *forwarder) dial(ctx context.Context, w Forward) (net.Conn, error) {
 	if w.To != "" {
 		d := net.Dialer{Timeout: handshakeTimeout}
-		return d.DialContext(ctx, networkOf(w.To), w.To)
+		c, err := d.DialContext(ctx, networkOf(w.To), w.To)
+		if err != nil || w.Batch == 0 {
+			return c, err
+		}
+		return &batched{Conn: c, pause: func() error { return ctxtime.Sleep(ctx, w.Batch) }}, nil
 	}
 	if f.trust == nil {
 		return nil, errors.New("this host has no certificate")
@@ -215,6 +221,36 @@ func (f *forwarder) enter(ctx context.Context, c net.Conn, e Endpoint, port int)
 	return private, nil
 }
 
+// batched is a connection that pauses whenever its reader has caught up. A backlog is read at
+// full speed.
+type batched struct {
+	net.Conn
+	pause    func() error
+	caughtUp bool
+}
+
+// Read implements net.Conn.
+func (b *batched) Read(p []byte) (int, error) {
+	if b.caughtUp {
+		if err := b.pause(); err != nil {
+			return 0, err
+		}
+	}
+	n, err := b.Conn.Read(p)
+	b.caughtUp = n < len(p)
+	return n, err
+}
+
+// CloseWrite forwards the end of the client's data.
+func (b *batched) CloseWrite() error { return closeWrite(b.Conn) }
+
+func closeWrite(c net.Conn) error {
+	if half, ok := c.(interface{ CloseWrite() error }); ok {
+		return half.CloseWrite()
+	}
+	return errors.ErrUnsupported
+}
+
 // tunneled is a TLS connection that closes without notifications, which could block.
 type tunneled struct {
 	*tls.Conn
@@ -232,8 +268,7 @@ func join(ctx context.Context, a, b net.Conn) {
 	stop := context.AfterFunc(ctx, hangUp)
 	defer stop()
 	carry := func(to, from net.Conn) {
-		_, err := io.Copy(to, from)
-		if half, ok := to.(interface{ CloseWrite() error }); err != nil || !ok || half.CloseWrite() != nil {
+		if _, err := io.Copy(to, from); err != nil || closeWrite(to) != nil {
 			hangUp()
 		}
 	}

@@ -55,7 +55,10 @@ func TestTunnel(t *testing.T) {
 	w.run(relay.Options{Identity: home, Listen: gateway}, relay.Config{Instances: []relay.Instance{{ID: "db.1", IP: "127.0.0.92"}}})
 	w.run(relay.Options{Tunnel: true, Identity: home, Listen: fmt.Sprintf("127.0.0.92:%d", tapPort)}, relay.Config{
 		Instances: []relay.Instance{{ID: "db.1", IP: "127.0.0.90"}},
-		Forwards:  []relay.Forward{{Listen: near, To: fmt.Sprintf("127.0.0.90:%d", port)}},
+		Forwards: []relay.Forward{
+			{Listen: near, To: fmt.Sprintf("127.0.0.90:%d", port)},
+			{Listen: near + "-batched", To: fmt.Sprintf("127.0.0.90:%d", port), Batch: 20 * time.Millisecond},
+		},
 	})
 	forward := func(socket, server string) relay.Forward {
 		return relay.Forward{Listen: socket, Via: relay.Endpoint{Instance: "db.1", Gateway: gateway, Server: server}, TapPort: tapPort, Port: port}
@@ -68,7 +71,7 @@ func TestTunnel(t *testing.T) {
 	w.run(relay.Options{Tunnel: true, Identity: w.identity(other, "b")}, relay.Config{Forwards: []relay.Forward{forward(foreign, "a")}})
 
 	text := strings.Repeat("0123456789", 100_000)
-	for _, socket := range []string{near, far} {
+	for _, socket := range []string{near, near + "-batched", far} {
 		awaitTunnel(t, socket, func() bool { return throughSocket(socket, text) == "db:"+text })
 	}
 	for _, socket := range []string{foreign, wrong} {

@@ -27,6 +27,10 @@ func primary(c state.Cluster, service string) (state.Instance, bool) {
 
 func tunnelName(service string) string { return "wal-" + service }
 
+// receiverBatch keeps a receiver on the database's host from syncing the same disk again for each
+// commit. The delay risks no data, because the slot retains the WAL on that host meanwhile.
+const receiverBatch = 20 * time.Millisecond
+
 // Tunnels returns the tunnels from the receivers to their databases.
 func Tunnels(c state.Cluster) (all []tunnel.Tunnel) {
 	for a := range c.Archives.Values() {
@@ -37,6 +41,7 @@ func Tunnels(c state.Cluster) (all []tunnel.Tunnel) {
 			continue
 		}
 		u := tunnel.Tunnel{Name: tunnelName(a.Service), Host: c.HomeOf(s), Service: a.Service, Port: admin.Port(s)}
+		u.Batch = receiverBatch
 		// A stopping instance still sends its last WAL.
 		for i := range c.Replicas(a.Service) {
 			if (u.Host == "" || i.Host == u.Host) && (i.Phase == state.Ready || u.Instance == "" && i.Container != "") {

@@ -44,6 +44,8 @@ type Tunnel struct {
 	// IntoPort of its network namespace.
 	Into     string
 	IntoPort int
+	// Batch is relay.Forward.Batch. It applies only if From is the target's host.
+	Batch time.Duration
 }
 
 const (
@@ -172,6 +174,8 @@ func (t *Tunnels) reconcile(ctx context.Context, c state.Cluster, wanted []Tunne
 	if all == t.synced && time.Since(t.syncedAt) < listEvery {
 		return nil
 	}
+	// A pass that fails may have removed some of the previous relays.
+	t.synced = ""
 	if err := sidecar.Sync(ctx, t.Engine, specs); err != nil {
 		return err
 	}
@@ -259,7 +263,8 @@ func (t *Tunnels) tap(c state.Cluster, wanted []Tunnel, l Local) (tap planned, n
 		}
 		needed = true
 		if u.From == t.Host {
-			tap.config.Forwards = append(tap.config.Forwards, relay.Forward{Listen: socketOf(u), To: loopback(u.Port)})
+			local := relay.Forward{Listen: socketOf(u), To: loopback(u.Port), Batch: u.Batch}
+			tap.config.Forwards = append(tap.config.Forwards, local)
 		} else {
 			tap.config.Instances, tap.config.Denied = []relay.Instance{{ID: l.Instance, IP: "127.0.0.1"}}, denied(c)
 		}
