@@ -29,6 +29,8 @@ type label struct {
 	Timeline uint32 `json:"timeline,omitempty"`
 	// Diverged is set if the backup is from a stale state that no operator had reconciled.
 	Diverged bool `json:"diverged,omitempty"`
+	// Architecture is the server's CPU architecture. Backups of earlier versions have none.
+	Architecture string `json:"architecture,omitempty"`
 }
 
 // labelKey is the key of the label in backup.Content.Settings.
@@ -141,7 +143,7 @@ func (v *Archiver) writeBase(ctx context.Context, service, container string, h s
 	a, _ := c.Archives.Get(service)
 	_, forked := forkedChain(a)
 	d := &baseDumper{server: p, label: label{Chain: h.ID, Source: h.Source, Signer: h.Signer, Diverged: forked && c.Unreconciled()}}
-	d.label.Timeline = h.LastTimeline().ID
+	d.label.Timeline, d.label.Architecture = h.LastTimeline().ID, architectureOf(s)
 	m, copies, err := backup.Job{
 		Place: place, ID: id, Recipients: s.Backup.EncryptTo, Targets: targets, Dumper: d, Signer: signer,
 		LowPriority: s.Backup.LowPriority, Hold: true, Stall: c.Spec.Backup.StallTimeout, Now: v.Cluster.Now,

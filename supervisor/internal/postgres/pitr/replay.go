@@ -39,8 +39,8 @@ type Replay struct {
 	chain   state.Chain
 	// bases are the base backups to try, in order.
 	bases []state.BaseBackup
-	// diverged is the set of the chains of a foreign archive that a stale state has started.
-	diverged map[string]bool
+	// labels maps each chain of a foreign archive to the label of its newest base backup.
+	labels map[string]label
 	// listed has the pieces of the chain.
 	listed []piece
 	keys   backup.Keys
@@ -101,6 +101,9 @@ func (r *Replay) Probe(ctx context.Context, keys backup.Keys) (err error) {
 func (r *Replay) Run(ctx context.Context, s state.Service, identity string, scratch Scratch) (detail string, err error) {
 	if r.Task.SignedBy != "" && r.Task.SignedBy != r.chain.Signer {
 		return "", backup.ErrSignature
+	}
+	if err := r.checkArchitecture(s); err != nil {
+		return "", err
 	}
 	// Without keys, only an encrypted file fails, and then with this error.
 	var keyErr error

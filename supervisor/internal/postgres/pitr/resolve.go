@@ -125,7 +125,7 @@ func (r *Replay) resolveForeign(ctx context.Context) error {
 		return fmt.Errorf("list the base backups in %s: %w", t, err)
 	}
 	var skipped error
-	r.diverged = map[string]bool{}
+	r.labels = map[string]label{}
 	for _, file := range slices.Sorted(slices.Values(files)) {
 		if id, ok := strings.CutSuffix(file, ".json"); ok {
 			skipped = errors.Join(skipped, r.addForeign(ctx, t, name, id))
@@ -148,9 +148,9 @@ func (r *Replay) resolveForeign(ctx context.Context) error {
 // checkOneHistory returns an error if both a stale state and the original have archived the point.
 func (r *Replay) checkOneHistory(target string) error {
 	original := r.archive
-	original.Chains = slices.DeleteFunc(slices.Clone(original.Chains), func(h state.Chain) bool { return r.diverged[h.ID] })
+	original.Chains = slices.DeleteFunc(slices.Clone(original.Chains), func(h state.Chain) bool { return r.labels[h.ID].Diverged })
 	other, bases := original.Starts(r.at, time.Time{})
-	if !r.diverged[r.chain.ID] || len(bases) == 0 {
+	if !r.labels[r.chain.ID].Diverged || len(bases) == 0 {
 		return nil
 	}
 	location := func(h state.Chain) string {
@@ -175,7 +175,7 @@ func (r *Replay) addForeign(ctx context.Context, t backup.Target, target, id str
 		return fmt.Errorf("%s is not a base backup", id)
 	}
 	// The newest base backup of a chain comes last, and decides.
-	r.diverged[l.Chain] = l.Diverged
+	r.labels[l.Chain] = l
 	b := state.BaseBackup{ID: id, Start: l.Start, End: l.End, Ended: l.Ended, Copies: []string{target}}
 	if b.Proof, err = m.Proof(); err != nil {
 		return err
