@@ -20,6 +20,8 @@ type Config struct {
 	// sites without a reload; see the function Instances. It requires the Lua
 	// module. If it is "", the servers are written into the configuration.
 	Instances string
+	// Direct lists shorter routes to servers. It has no effect without Instances.
+	Direct []DirectRoute
 	// Texts is the directory for operator-supplied files, which is the same on
 	// every host; see the function Texts. Empty selects the default for a
 	// system nginx.
@@ -130,6 +132,9 @@ type Ingress struct {
 	// it, so that a slow client does not occupy the instance. Streamed responses
 	// are then delayed.
 	BufferResponses bool `json:"buffer_responses,omitempty"`
+	// StreamResponses disables buffering. If neither field is set, an nginx with the
+	// Lua module buffers only downloads.
+	StreamResponses bool `json:"stream_responses,omitempty"`
 	// ZoneLimit is the number of requests in flight at which a near server is full.
 	// Once all near servers are, requests also go to the others. 0 disables the
 	// preference, and nil means DefaultZoneLimit.

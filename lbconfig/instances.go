@@ -49,6 +49,13 @@ func Instances(c Config) []byte {
 			list(fmt.Sprintf("_d%d.%s", n, site.Service), servers)
 		}
 	}
+	// So do the direct routes.
+	for _, route := range c.Direct {
+		if entry := route.entry(); entry != "" {
+			b.WriteString(entry)
+			lines += directRouteLines
+		}
+	}
 	fmt.Fprintf(&b, "end %d\n", lines)
 	return []byte(b.String())
 }

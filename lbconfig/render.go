@@ -17,8 +17,14 @@ var templateFiles embed.FS
 //go:embed templates/balancer.lua
 var balancer string
 
+//go:embed templates/downloads.lua
+var downloads string
+
 var templates = template.Must(template.New("").
-	Funcs(template.FuncMap{"q": quote, "time": nginxTime, "in": in, "of": of, "balancer": func() string { return balancer }, "lookalikes": lookalikes, "list": list}).
+	Funcs(template.FuncMap{
+		"q": quote, "time": nginxTime, "in": in, "of": of, "lookalikes": lookalikes, "list": list,
+		"balancer": func() string { return balancer }, "downloads": func() string { return downloads },
+	}).
 	ParseFS(templateFiles, "templates/*.tmpl"))
 
 // Render returns the common file, one file per site and the MainFile, sorted by

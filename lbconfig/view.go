@@ -99,6 +99,8 @@ type siteView struct {
 	Gateway *gatewayView
 	// Buffer is Ingress.BufferResponses.
 	Buffer bool
+	// BufferDownloads is set if the headers of each response decide whether it is buffered.
+	BufferDownloads bool
 	// Closed makes all requests get a 503.
 	Closed bool
 	ownView
@@ -156,6 +158,9 @@ func viewOf(site Site, l listeners, c Config) siteView {
 		v.Next, v.Assets = ring(v.Servers, sortedServers(site.Leaving)), viewOfAssets(site)
 	}
 	v.RetriesMissing = v.Dynamic && !v.GRPC
+	// A location has only one header filter, so a custom filter takes precedence.
+	customFilter := strings.Contains(ingress.Directives.Text, "header_filter_by_lua")
+	v.BufferDownloads = v.Dynamic && !v.GRPC && !v.Buffer && !ingress.StreamResponses && !customFilter
 	if r := ingress.RateLimit; r != nil {
 		v.Rate, v.Burst = rate(r.PerSecond), r.Burst
 	}

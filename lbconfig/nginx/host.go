@@ -121,13 +121,34 @@ func (h Host) Version(ctx context.Context) (string, error) { return askVersion(c
 // OldWorkers returns the number of workers that are only finishing requests
 // from before a reload.
 func (h Host) OldWorkers() (int, error) {
-	master, err := h.master()
+	old, err := h.oldWorkers()
+	return len(old), err
+}
+
+// OldWorkersSince is like OldWorkers, but omits workers that started before the given process.
+func (h Host) OldWorkersSince(pid int) (int, error) {
+	since, err := startOf(pid)
 	if err != nil {
 		return 0, err
 	}
+	old, err := h.oldWorkers()
+	n := 0
+	for _, worker := range old {
+		// A worker without a start time has just exited.
+		if started, err := startOf(worker); err == nil && started >= since {
+			n++
+		}
+	}
+	return n, err
+}
+
+func (h Host) oldWorkers() ([]int, error) {
+	master, err := h.master()
+	if err != nil {
+		return nil, err
+	}
 	defer func() { _ = master.Release() }()
-	old, err := workersOf(master.Pid, finishing)
-	return len(old), err
+	return workersOf(master.Pid, finishing)
 }
 
 // Instances queries the status server.

@@ -66,7 +66,11 @@ func httpStream(w http.ResponseWriter, r *http.Request) {
 
 func TestStreamsArriveAsTheyAreSent(t *testing.T) {
 	t.Parallel()
-	p, root := startNginx(t), t.TempDir()
+	bothWays(t, testStreamsArriveAsTheyAreSent)
+}
+
+func testStreamsArriveAsTheyAreSent(t *testing.T, p *private) {
+	root := t.TempDir()
 	testenv.WriteFiles(t, root, map[string]string{"index.php": phpStream})
 	plain := backend(t, "", httpStream)
 	servers := map[string]string{

@@ -3,6 +3,7 @@
 -- the list; nginx reads the file when it starts and when the daemon notifies it. An
 -- incomplete list is rejected, and the previous list stays active.
 local balancer = require "ngx.balancer"
+local ffi = require "ffi"
 local shared = ngx.shared.supervisord_instances
 local M = {}
 
@@ -13,6 +14,10 @@ local POINTS = 160
 
 local file
 local version, sites = nil, {}
+-- published maps the address of a direct route to the instance's published address.
+local published = {}
+
+ffi.cdef [[int supervisord_access(const char *path, int mode) __asm__("access");]]
 
 local function group()
     return { servers = {}, total = 0, by_address = {} }
@@ -20,6 +25,7 @@ end
 
 local function add(to, host, port, weight)
     local s = { host = host, port = tonumber(port), address = host .. ":" .. port, weight = tonumber(weight), current = 0 }
+    s.peer = s -- where requests are sent: s itself, or its direct route
     to.total = to.total + s.weight
     s.upto = to.total
     to.servers[#to.servers + 1] = s
@@ -97,13 +103,50 @@ local function load()
     return ngx.crc32_long(text)
 end
 
--- site returns a service's entry in the latest list.
+-- attach_routes points instances at their direct routes. The site "_rPID.INTERFACE" lists
+-- the published address of an instance, and then the address of its container.
+local function attach_routes(all)
+    local routes = {}
+    published = {}
+    for name, pair in pairs(all) do
+        local pid, interface = name:match("^_r(%d+)%.(.+)$")
+        if pid and #pair.servers == 2 then
+            local address, route = pair.servers[1].address, pair.servers[2]
+            route.process, route.interface = "/proc/" .. pid, "/sys/class/net/" .. interface
+            routes[address], published[route.address] = route, address
+        end
+    end
+    for _, site in pairs(all) do
+        for _, of in ipairs({ site, site.groups.server, site.groups.canary }) do
+            for _, s in ipairs(of.servers) do
+                s.peer = routes[s.address] or s
+            end
+        end
+    end
+end
+
+-- intact reports whether a route's container still has its address. Docker releases the
+-- address only after it has deleted the interface. The process exits earlier, and
+-- connections would hang in between. The result holds until nginx updates its clock.
+local function intact(route)
+    local now = ngx.now()
+    if route.checked ~= now then
+        if ffi.C.supervisord_access(route.process, 0) ~= 0 or ffi.C.supervisord_access(route.interface, 0) ~= 0 then
+            return false
+        end
+        route.checked = now
+    end
+    return true
+end
+
+-- find returns a service's entry in the latest list.
 local function find(name)
     local now = shared:get("version")
     if now ~= version then
         local all = parse(shared:get("list") or "")
         if all then
             sites, version = all, now
+            attach_routes(all)
             for _, site in pairs(all) do
                 -- Workers must not all begin with the same instance.
                 local stable, canary = site.groups.server, site.groups.canary
@@ -158,7 +201,7 @@ end
 
 -- weigh looks up the requests in flight of an instance, by its weight.
 local function weigh(s)
-    s.load = (shared:get(s.address) or 0) / s.weight
+    s.load = (shared:get(s.peer.address) or 0) / s.weight
     return s.load
 end
 
@@ -200,7 +243,7 @@ local function in_turn(site)
 end
 
 local function full(s, limit)
-    return (shared:get(s.address) or 0) >= limit
+    return (shared:get(s.peer.address) or 0) >= limit
 end
 
 -- zoned applies a method to the instances in this host's zone, or to all if those are full.
@@ -274,7 +317,11 @@ function choose.hash(site, key)
     return (site.ring[low] or site.ring[1]).server
 end
 
-local function send(s)
+local function send(instance)
+    if instance.peer ~= instance and not intact(instance.peer) then
+        instance.peer = instance
+    end
+    local s = instance.peer
     -- A subrequest, such as a background update of the cache, has no log phase that
     -- would remove it from the count.
     if not ngx.is_subrequest then
@@ -287,13 +334,14 @@ local function send(s)
     end
 end
 
--- attempts maps the address of each instance that was tried to its status. It also
--- returns the last address.
+-- attempts maps the published address of each instance that was tried to its status.
+-- It also returns the last address.
 local function attempts()
     local tried, last = {}, nil
     local statuses = (ngx.var.upstream_status or ""):gmatch("[%d-]+")
     for address in (ngx.var.upstream_addr or ""):gmatch("[%[%]%x:.]+:%d+") do
-        tried[address], last = statuses() or "-", address
+        last = published[address] or address
+        tried[last] = statuses() or "-"
     end
     return tried, last
 end
