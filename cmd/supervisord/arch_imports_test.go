@@ -65,8 +65,8 @@ func mayImport() map[string][]string {
 		"supervisor/health":             {"lbconfig", "supervisor/exchange", "supervisor/probe", "supervisor/state", "supervisor/tick"},
 		"supervisor/agent":              {"internal/ctxtime", "lbconfig", "supervisor/internal/redact", "supervisor/state", "supervisor/tick"},
 		"supervisor/network":            {"internal/ctxtime", "supervisor/plan", "supervisor/relay", "supervisor/state", "supervisor/tick"},
-		"supervisor/engine/relays":      {"internal/selfimage", "internal/vip", "supervisor/engine", "supervisor/internal/names", "supervisor/internal/sidecar", "supervisor/network", "supervisor/relay", "supervisor/state"},
-		"supervisor/engine":             {"internal/imagestream", "internal/quote", "internal/volumetool", "supervisor/adoption", "supervisor/agent", "supervisor/engine/progress", "supervisor/exchange", "supervisor/release", "supervisor/session", "supervisor/state"},
+		"supervisor/engine/relays":      {"internal/selfimage", "internal/vip", "supervisor/engine", "supervisor/engine/internal/helper", "supervisor/internal/names", "supervisor/internal/sidecar", "supervisor/network", "supervisor/relay", "supervisor/state"},
+		"supervisor/engine":             {"internal/imagestream", "internal/quote", "internal/volumetool", "supervisor/adoption", "supervisor/agent", "supervisor/engine/internal/helper", "supervisor/engine/progress", "supervisor/exchange", "supervisor/release", "supervisor/session", "supervisor/state"},
 		"supervisor/peer":               {"lbconfig/accesslog", "supervisor/exchange", "supervisor/session", "supervisor/state"},
 		"supervisor/api/page":           nil,
 		"supervisor/api/signin":         nil,
@@ -111,6 +111,8 @@ func mayImport() map[string][]string {
 
 		"supervisor/engine/progress": {"supervisor/exchange"},
 		"supervisor/engine/build":    {"supervisor/engine", "supervisor/engine/progress"},
+
+		"supervisor/engine/internal/helper": nil,
 
 		"supervisor/internal/served": {"autoscale", "lbconfig", "lbconfig/accesslog", "supervisor/state"},
 

@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -19,6 +18,7 @@ import (
 	"github.com/docker/docker/api/types/volume"
 
 	"github.com/supervisord/supervisord/supervisor/agent"
+	"github.com/supervisord/supervisord/supervisor/engine/internal/helper"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -236,27 +236,17 @@ func (d Data) renew(ctx context.Context, name string) error {
 func (d Data) withDataContainer(ctx context.Context, task string, spec state.Spec, service string, config container.Config, write bool, do func(id string) error) (err error) {
 	s := spec.Services[service].Container
 	config.Labels = map[string]string{LabelScratch: d.engine.cluster, LabelTask: task}
-	c := creation{
-		config: &config,
-		// The mounts carry the SELinux labels of the service's own containers.
-		host: &container.HostConfig{NetworkMode: "none", ReadonlyRootfs: config.Entrypoint != nil, SecurityOpt: []string{"label=disable"}},
-	}
+	c := helper.Spec{Config: config, ServiceData: true, WritableRoot: config.Entrypoint == nil}
 	var places []state.Mount
 	for _, m := range spec.DataOf(service) {
 		places = append(places, state.Mount{Type: m.Type, Source: m.Source, Target: dataPath(m), ReadOnly: !write, NoCopy: m.Type == "volume", MustExist: m.MustExist})
 	}
-	if c.host.Mounts, c.host.Binds, err = mounts(places); err != nil {
+	if c.Mounts, c.Binds, err = mounts(places); err != nil {
 		return err
 	}
 	late, cancel := outlive(ctx, settleFor)
 	defer cancel()
-	name := "svd-data-" + strings.ToLower(rand.Text()[:10])
-	id, err := d.engine.createOnce(late, name, c)
-	if noImage(err) {
-		if err = acquire(ctx, d.engine, s.Source()); err == nil {
-			id, err = d.engine.createOnce(late, name, c)
-		}
-	}
+	id, err := d.engine.fetchAndCreateHelper(ctx, late, c, s.Source())
 	if err == nil {
 		defer func() { err = errors.Join(err, d.engine.delete(late, id)) }()
 		err = do(id)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/mount"
 
 	"github.com/supervisord/supervisord/internal/volumetool"
 	"github.com/supervisord/supervisord/supervisor/agent"
@@ -119,15 +120,14 @@ func (d Data) guardContainer(ctx context.Context, task string, paused []string) 
 	if err != nil {
 		return "", err
 	}
-	c.config.Labels[labelPauses] = strings.Join(paused, ",")
+	c.Config.Labels[labelPauses] = strings.Join(paused, ",")
 	socket, local := strings.CutPrefix(d.engine.api().DaemonHost(), "unix://")
 	if local {
-		host := *c.host
-		host.UsernsMode = "host"
-		if host.Mounts, _, err = mounts([]state.Mount{{Type: "bind", Source: socket, Target: guardSocket, MustExist: true}}); err != nil {
-			return "", err
-		}
-		if id, err = d.start(ctx, creation{config: c.config, host: &host}); err == nil || ctx.Err() != nil {
+		guard := c
+		// The socket may belong to another account.
+		guard.ServiceData, guard.Capabilities = false, []string{"DAC_OVERRIDE"}
+		guard.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: socket, Target: guardSocket}}
+		if id, err = d.start(ctx, guard); err == nil || ctx.Err() != nil {
 			return id, err
 		}
 		d.engine.log.WarnContext(ctx, "cannot mount Docker's socket", "socket", socket, "err", err)

@@ -3,7 +3,6 @@ package engine
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"path"
@@ -16,6 +15,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 
 	"github.com/supervisord/supervisord/supervisor/agent"
+	"github.com/supervisord/supervisord/supervisor/engine/internal/helper"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -163,19 +163,19 @@ func (e *Engine) checkExists(ctx context.Context, image string, storage []state.
 	if _, err := e.requireStorage(ctx, l); err != nil {
 		return err
 	}
-	host := &container.HostConfig{NetworkMode: "none"}
+	h := helper.Spec{ServiceData: true}
 	for n, s := range storage {
 		if s.Type == string(mount.TypeBind) && !isTemporary(s) {
-			host.Mounts = append(host.Mounts, mount.Mount{Type: mount.TypeBind, Source: s.Source, Target: path.Join(dataRoot, strconv.Itoa(n)), ReadOnly: true})
+			h.Mounts = append(h.Mounts, mount.Mount{Type: mount.TypeBind, Source: s.Source, Target: path.Join(dataRoot, strconv.Itoa(n)), ReadOnly: true})
 		}
 	}
-	if len(host.Mounts) == 0 {
+	if len(h.Mounts) == 0 {
 		return nil
 	}
 	late, cancel := outlive(ctx, settleFor)
 	defer cancel()
-	config := &container.Config{Image: image, Cmd: []string{"-"}, Labels: map[string]string{LabelScratch: e.cluster}}
-	id, err := createBare(late, e, "svd-data-"+strings.ToLower(rand.Text()[:10]), creation{config: config, host: host})
+	h.Config = container.Config{Image: image, Cmd: []string{"-"}, Labels: map[string]string{LabelScratch: e.cluster}}
+	id, err := e.createHelper(late, h)
 	if err != nil {
 		return missingDirectory(l, err)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/docker/docker/api/types/volume"
 
 	"github.com/supervisord/supervisord/internal/volumetool"
+	"github.com/supervisord/supervisord/supervisor/engine/internal/helper"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -35,19 +36,20 @@ func (d Data) StartHelper(ctx context.Context, task, image string, places []stat
 	return id, nil
 }
 
-func (d Data) helper(ctx context.Context, task, image string, places []state.Mount) (c creation, err error) {
-	c.config = &container.Config{
+func (d Data) helper(ctx context.Context, task, image string, places []state.Mount) (c helper.Spec, err error) {
+	c.ServiceData = true
+	c.Config = container.Config{
 		Image: image, Entrypoint: []string{"/bin/sh", "-c", "while :; do sleep 3600; done"}, User: "0:0",
 		Labels: map[string]string{LabelScratch: d.engine.cluster, LabelTask: task},
 	}
-	// The mounts carry the SELinux labels of the service's own containers.
-	c.host = &container.HostConfig{NetworkMode: "host", SecurityOpt: []string{"label=disable"}}
 	if image == "" {
-		c.config.Entrypoint, c.host.NetworkMode, c.host.ReadonlyRootfs = []string{"/supervisord", volumetool.Command}, "none", true
-		if c.config.Image, err = d.tool(ctx); err != nil {
-			return c, err
-		}
-	} else if c.config.Hostname, err = helperHostname(); err != nil {
+		c.Config.Entrypoint = []string{"/supervisord", volumetool.Command}
+		c.Config.Image, err = d.tool(ctx)
+	} else {
+		c.Network, c.WritableRoot = "host", true
+		c.Config.Hostname, err = helperHostname()
+	}
+	if err != nil {
 		return c, err
 	}
 	places = slices.Clone(places)
@@ -63,7 +65,7 @@ func (d Data) helper(ctx context.Context, task, image string, places []state.Mou
 			return c, fmt.Errorf("%s does not exist", m.Place())
 		}
 	}
-	c.host.Mounts, c.host.Binds, err = mounts(places)
+	c.Mounts, c.Binds, err = mounts(places)
 	return c, err
 }
 
@@ -77,17 +79,31 @@ func helperHostname() (string, error) {
 	return fmt.Sprintf("supervisord-%x", sha256.Sum256([]byte(name)))[:24], nil
 }
 
+// createHelper creates a temporary helper container with a random name.
+func (e *Engine) createHelper(ctx context.Context, h helper.Spec) (id string, err error) {
+	short, cancel := e.withTimeout(ctx)
+	defer cancel()
+	h.Name = "svd-data-" + strings.ToLower(rand.Text()[:10])
+	return helper.Create(short, e.api(), h)
+}
+
+// fetchAndCreateHelper is like createHelper, but fetches a missing image from source. Canceling
+// ctx interrupts only the fetch.
+func (e *Engine) fetchAndCreateHelper(ctx, late context.Context, h helper.Spec, source string) (id string, err error) {
+	if id, err = e.createHelper(late, h); !noImage(err) {
+		return id, err
+	}
+	if err := acquire(ctx, e, source); err != nil {
+		return "", err
+	}
+	return e.createHelper(late, h)
+}
+
 // start creates and starts a helper container. On error it leaves nothing behind.
-func (d Data) start(ctx context.Context, c creation) (id string, err error) {
+func (d Data) start(ctx context.Context, c helper.Spec) (id string, err error) {
 	late, cancel := outlive(ctx, settleFor)
 	defer cancel()
-	name := "svd-data-" + strings.ToLower(rand.Text()[:10])
-	id, err = d.engine.createOnce(late, name, c)
-	if noImage(err) {
-		if err = acquire(ctx, d.engine, c.config.Image); err == nil {
-			id, err = d.engine.createOnce(late, name, c)
-		}
-	}
+	id, err = d.engine.fetchAndCreateHelper(ctx, late, c, c.Config.Image)
 	if err != nil {
 		return "", err
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/docker/docker/client"
 
 	"github.com/supervisord/supervisord/internal/vip"
+	"github.com/supervisord/supervisord/supervisor/engine/internal/helper"
 	"github.com/supervisord/supervisord/supervisor/internal/names"
 )
 
@@ -73,42 +74,35 @@ func (e balancers) Start(ctx context.Context, b names.Balancer) error {
 		return err
 	}
 	return e.relays.withClient(ctx, func(ctx context.Context, api *client.Client) error {
-		config, host := e.translate(b, image)
-		first := &dockernet.NetworkingConfig{EndpointsConfig: map[string]*dockernet.EndpointSettings{b.Networks[0].Network: {Aliases: b.Networks[0].Aliases}}}
-		made, err := api.ContainerCreate(ctx, config, host, first, nil, balancerName(b))
-		if err != nil {
-			return fmt.Errorf("create %s: %w", balancerName(b), err)
-		}
-		if err = join(ctx, api, made.ID, b.Networks[1:]); err == nil {
-			err = api.ContainerStart(ctx, made.ID, container.StartOptions{})
-		}
-		if err != nil {
-			return errors.Join(fmt.Errorf("start %s: %w", balancerName(b), err), remove(context.WithoutCancel(ctx), api, made.ID))
+		if err := launch(ctx, api, e.translate(b, image), b.Networks[1:]); err != nil {
+			return fmt.Errorf("start %s: %w", balancerName(b), err)
 		}
 		return nil
 	})
 }
 
-// translate converts a load balancer to Docker's form. It has no restart policy, because it
+// translate describes a load balancer's container. It has no restart policy, because it
 // has no targets until the daemon sets them.
-func (e balancers) translate(b names.Balancer, image string) (*container.Config, *container.HostConfig) {
-	config := &container.Config{
-		Image: image, Entrypoint: []string{program, "relay"}, Cmd: []string{"--balance", "--dir", ownDir},
-		Env:    []string{"GOMAXPROCS=1", "GOGC=25"},
-		Labels: map[string]string{labelBalancer: e.dir, labelRelay: "", labelService: b.Service, labelDefinition: b.Definition},
-	}
-	host := &container.HostConfig{
-		NetworkMode: container.NetworkMode(b.Networks[0].Network), ReadonlyRootfs: true,
-		// SELinux would deny access to the directory.
-		CapDrop: []string{"ALL"}, CapAdd: []string{"NET_ADMIN"}, SecurityOpt: []string{"no-new-privileges", "label=disable"},
-		Sysctls:   map[string]string{"net.ipv4.ip_forward": "1"},
-		LogConfig: container.LogConfig{Type: "json-file", Config: map[string]string{"max-size": "1m"}},
-		Mounts:    []mount.Mount{{Type: mount.TypeBind, Source: e.path(b), Target: ownDir}},
+func (e balancers) translate(b names.Balancer, image string) helper.Spec {
+	h := helper.Spec{
+		Name: balancerName(b),
+		Config: container.Config{
+			Image: image, Entrypoint: []string{program, "relay"}, Cmd: []string{"--balance", "--dir", ownDir},
+			Env: []string{"GOMAXPROCS=1", "GOGC=25"},
+			Labels: map[string]string{
+				labelBalancer: e.dir, labelRelay: "", labelService: b.Service, labelDefinition: b.Definition,
+			},
+		},
+		Network:      container.NetworkMode(b.Networks[0].Network),
+		Endpoint:     &dockernet.EndpointSettings{Aliases: b.Networks[0].Aliases},
+		Capabilities: []string{"NET_ADMIN"},
+		Sysctls:      map[string]string{"net.ipv4.ip_forward": "1"},
+		Mounts:       []mount.Mount{{Type: mount.TypeBind, Source: e.path(b), Target: ownDir}},
 	}
 	if _, err := os.Stat("/proc/sys/net/ipv6"); err == nil {
-		host.Sysctls["net.ipv6.conf.all.forwarding"] = "1"
+		h.Sysctls["net.ipv6.conf.all.forwarding"] = "1"
 	}
-	return config, host
+	return h
 }
 
 // Remove implements names.Engine.

@@ -10,6 +10,8 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/client"
 	"github.com/docker/docker/pkg/stdcopy"
+
+	"github.com/supervisord/supervisord/supervisor/engine/internal/helper"
 )
 
 // Refuse implements network.Engine.
@@ -30,24 +32,21 @@ func (e *Engine) runIn(ctx context.Context, id string, args ...string) error {
 		if c.HostConfig.NetworkMode.IsHost() {
 			return errors.New("it uses the host network, so the host would be affected too")
 		}
-		config := &container.Config{Image: image, Entrypoint: []string{program, "relay"}, Cmd: args, AttachStderr: true}
-		host := &container.HostConfig{
-			NetworkMode: container.NetworkMode("container:" + id), AutoRemove: true, ReadonlyRootfs: true,
-			CapDrop: []string{"ALL"}, CapAdd: []string{"NET_ADMIN"}, SecurityOpt: []string{"no-new-privileges"},
-			LogConfig: container.LogConfig{Type: "none"},
-		}
-		made, err := api.ContainerCreate(ctx, config, host, nil, nil, "")
+		created, err := helper.Create(ctx, api, helper.Spec{
+			Config:  container.Config{Image: image, Entrypoint: []string{program, "relay"}, Cmd: args, AttachStderr: true},
+			Network: container.NetworkMode("container:" + id), Capabilities: []string{"NET_ADMIN"}, AutoRemove: true,
+		})
 		if err != nil {
 			return fmt.Errorf("create a helper container: %w", err)
 		}
-		said, err := run(ctx, api, made.ID)
+		said, err := run(ctx, api, created)
 		if err == nil {
 			return nil
 		}
 		err = fmt.Errorf("%w %s", err, said)
 		// Auto-removal skips a container that never started, and may already be
 		// in progress for one that did.
-		if left := remove(context.WithoutCancel(ctx), api, made.ID); !cerrdefs.IsConflict(left) {
+		if left := remove(context.WithoutCancel(ctx), api, created); !cerrdefs.IsConflict(left) {
 			err = errors.Join(err, left)
 		}
 		return err

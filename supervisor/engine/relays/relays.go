@@ -26,6 +26,7 @@ import (
 	"github.com/docker/go-connections/nat"
 
 	"github.com/supervisord/supervisord/supervisor/engine"
+	"github.com/supervisord/supervisord/supervisor/engine/internal/helper"
 	"github.com/supervisord/supervisord/supervisor/network"
 	"github.com/supervisord/supervisord/supervisor/relay"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -129,25 +130,28 @@ func (e *Engine) Start(ctx context.Context, r network.Relay) error {
 		if err := os.MkdirAll(e.Dirs.Path(r.Definition), 0o700); err != nil {
 			return err
 		}
-		config, host, err := e.translate(r, image)
+		h, err := e.translate(r, image)
 		if err != nil {
 			return err
 		}
-		first := &dockernet.NetworkingConfig{EndpointsConfig: map[string]*dockernet.EndpointSettings{externalNetwork: {GwPriority: 1}}}
-		made, err := api.ContainerCreate(ctx, config, host, first, nil, r.Name)
-		if err != nil {
-			return fmt.Errorf("create it: %w", err)
-		}
-		err = join(ctx, api, made.ID, r.Networks)
-		if err == nil {
-			err = api.ContainerStart(ctx, made.ID, container.StartOptions{})
-		}
-		if err != nil {
-			late := context.WithoutCancel(ctx)
-			return errors.Join(err, api.ContainerRemove(late, made.ID, container.RemoveOptions{Force: true}))
-		}
-		return nil
+		return launch(ctx, api, h, r.Networks)
 	})
+}
+
+// launch creates a helper container, connects it to more networks and starts it. On error it
+// leaves nothing behind.
+func launch(ctx context.Context, api *client.Client, h helper.Spec, more []state.Attachment) error {
+	id, err := helper.Create(ctx, api, h)
+	if err != nil {
+		return fmt.Errorf("create it: %w", err)
+	}
+	if err = join(ctx, api, id, more); err == nil {
+		err = api.ContainerStart(ctx, id, container.StartOptions{})
+	}
+	if err != nil {
+		return errors.Join(err, remove(context.WithoutCancel(ctx), api, id))
+	}
+	return nil
 }
 
 // clear removes our relay with the given name.
@@ -167,46 +171,44 @@ func (e *Engine) clear(ctx context.Context, api *client.Client, name string) err
 	return nil
 }
 
-// translate converts a relay to Docker's form.
-func (e *Engine) translate(r network.Relay, image string) (*container.Config, *container.HostConfig, error) {
+// translate describes a relay's container.
+func (e *Engine) translate(r network.Relay, image string) (helper.Spec, error) {
 	seconds := stopGraceSeconds
-	config := &container.Config{
-		Image: image, Entrypoint: []string{program, "relay"},
-		Cmd:         []string{"--dir", ownDir, "--identity", identityDir},
-		Labels:      map[string]string{labelRelay: string(e.Dirs), labelService: r.Service, labelDefinition: r.Definition},
-		StopTimeout: &seconds,
-	}
-	host := &container.HostConfig{
-		NetworkMode:    externalNetwork,
-		RestartPolicy:  container.RestartPolicy{Name: container.RestartPolicyUnlessStopped},
-		ReadonlyRootfs: true,
-		// The service's ports may be below 1024. SELinux would deny access to the directories.
-		CapDrop: []string{"ALL"}, CapAdd: []string{"NET_BIND_SERVICE"}, SecurityOpt: []string{"no-new-privileges", "label=disable"},
-		LogConfig: container.LogConfig{Type: "json-file", Config: map[string]string{"max-size": "1m", "max-file": "2"}},
+	h := helper.Spec{
+		Name: r.Name, Restart: true,
+		Config: container.Config{
+			Image: image, Entrypoint: []string{program, "relay"},
+			Cmd:         []string{"--dir", ownDir, "--identity", identityDir},
+			Labels:      map[string]string{labelRelay: string(e.Dirs), labelService: r.Service, labelDefinition: r.Definition},
+			StopTimeout: &seconds,
+		},
+		Network: externalNetwork, Endpoint: &dockernet.EndpointSettings{GwPriority: 1},
+		// The service's ports may be below 1024.
+		Capabilities: []string{"NET_BIND_SERVICE"},
 		Mounts: []mount.Mount{
 			{Type: mount.TypeBind, Source: e.Dirs.Path(r.Definition), Target: ownDir},
 			{Type: mount.TypeBind, Source: r.Identity, Target: identityDir, ReadOnly: true},
 		},
 	}
 	if r.Unnamed {
-		config.Labels[labelUnnamed] = "true"
+		h.Config.Labels[labelUnnamed] = "true"
 	}
 	if r.Direct {
-		host.CapAdd = append(host.CapAdd, "NET_ADMIN")
-		host.Sysctls = map[string]string{"net.ipv4.ip_forward": "1"}
+		h.Capabilities = append(h.Capabilities, "NET_ADMIN")
+		h.Sysctls = map[string]string{"net.ipv4.ip_forward": "1"}
 	}
 	if r.Publish == "" {
-		return config, host, nil
+		return h, nil
 	}
 	at, err := netip.ParseAddrPort(r.Publish)
 	if err != nil {
-		return nil, nil, fmt.Errorf("address of the gateway: %w", err)
+		return h, fmt.Errorf("address of the gateway: %w", err)
 	}
 	port := nat.Port(gatewayPort + "/tcp")
-	config.Cmd = append(config.Cmd, "--listen", ":"+gatewayPort)
-	config.ExposedPorts = nat.PortSet{port: {}}
-	host.PortBindings = nat.PortMap{port: {{HostIP: at.Addr().String(), HostPort: fmt.Sprint(at.Port())}}}
-	return config, host, nil
+	h.Config.Cmd = append(h.Config.Cmd, "--listen", ":"+gatewayPort)
+	h.Config.ExposedPorts = nat.PortSet{port: {}}
+	h.Ports = nat.PortMap{port: {{HostIP: at.Addr().String(), HostPort: fmt.Sprint(at.Port())}}}
+	return h, nil
 }
 
 // Join implements network.Engine.
@@ -233,8 +235,10 @@ func (e *Engine) Remove(ctx context.Context, id string) error {
 	})
 }
 
+// remove removes a helper container and the empty volumes that its image declares.
 func remove(ctx context.Context, api *client.Client, id string) error {
-	if err := api.ContainerRemove(ctx, id, container.RemoveOptions{Force: true}); err != nil && !cerrdefs.IsNotFound(err) {
+	err := api.ContainerRemove(ctx, id, container.RemoveOptions{Force: true, RemoveVolumes: true})
+	if err != nil && !cerrdefs.IsNotFound(err) {
 		return fmt.Errorf("remove it: %w", err)
 	}
 	return nil

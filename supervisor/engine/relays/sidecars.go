@@ -2,16 +2,15 @@ package relays
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 
-	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/client"
 
+	"github.com/supervisord/supervisord/supervisor/engine/internal/helper"
 	"github.com/supervisord/supervisord/supervisor/internal/sidecar"
 )
 
@@ -45,74 +44,62 @@ func (e sidecars) List(ctx context.Context) (all []sidecar.Container, err error)
 
 // Start implements sidecar.Engine.
 func (e sidecars) Start(ctx context.Context, s sidecar.Spec) error {
-	name := s.Name + "-" + s.Definition()
+	h := e.translate(s)
 	err := e.relays.withClient(ctx, func(ctx context.Context, api *client.Client) (err error) {
-		config, host := e.translate(s)
 		switch {
 		case s.Outside:
-			config.Image, err = e.relays.prepare(ctx, api)
+			h.Config.Image, err = e.relays.prepare(ctx, api)
 		case s.Image == "":
-			config.Image, err = e.relays.Image(ctx)
+			h.Config.Image, err = e.relays.Image(ctx)
 		}
 		if err != nil {
 			return err
 		}
 		if s.Image != "" {
-			config.Image, config.Entrypoint = s.Image, s.Command
+			h.Config.Image, h.Config.Entrypoint = s.Image, s.Command
 		}
-		made, err := api.ContainerCreate(ctx, config, host, nil, nil, name)
-		if err != nil {
-			return err
-		}
-		if err := api.ContainerStart(ctx, made.ID, container.StartOptions{}); err != nil {
-			return errors.Join(err, e.Remove(context.WithoutCancel(ctx), made.ID))
-		}
-		return nil
+		return launch(ctx, api, h, nil)
 	})
 	if err != nil {
-		return fmt.Errorf("start %s: %w", name, err)
+		return fmt.Errorf("start %s: %w", h.Name, err)
 	}
 	return nil
 }
 
-// translate converts a helper container to Docker's form, except for its image.
-func (e sidecars) translate(s sidecar.Spec) (*container.Config, *container.HostConfig) {
+// translate describes a helper container, except for its image.
+func (e sidecars) translate(s sidecar.Spec) helper.Spec {
 	seconds := stopGraceSeconds
-	config := &container.Config{
-		// The mounted directories belong to the daemon's account.
-		Entrypoint: append([]string{program}, s.Command...), Env: s.Env, User: daemonUser(), StopTimeout: &seconds,
-		Labels:      map[string]string{labelSidecar: e.dir, labelRelay: "", labelDefinition: s.Definition()},
-		Healthcheck: &container.HealthConfig{Test: []string{"NONE"}},
-	}
-	host := &container.HostConfig{
-		NetworkMode: "none", ReadonlyRootfs: true, RestartPolicy: container.RestartPolicy{Name: container.RestartPolicyUnlessStopped},
-		// SELinux would deny access to the directories.
-		CapDrop: []string{"ALL"}, SecurityOpt: []string{"no-new-privileges", "label=disable"},
-		LogConfig: container.LogConfig{Type: "json-file", Config: map[string]string{"max-size": "1m", "max-file": "2"}},
+	h := helper.Spec{
+		Name: s.Name + "-" + s.Definition(), Restart: true,
+		Config: container.Config{
+			// The mounted directories belong to the daemon's account.
+			Entrypoint: append([]string{program}, s.Command...), Env: s.Env, User: daemonUser(), StopTimeout: &seconds,
+			Labels: map[string]string{labelSidecar: e.dir, labelRelay: "", labelDefinition: s.Definition()},
+		},
 	}
 	if s.Firewall {
-		host.CapAdd = []string{"NET_ADMIN"}
+		h.Capabilities = []string{"NET_ADMIN"}
 	}
 	switch {
 	case s.Outside:
-		host.NetworkMode = externalNetwork
+		h.Network = externalNetwork
 	case s.Inside != "":
 		// The other container is not running yet when Docker restarts its containers.
-		host.NetworkMode, host.RestartPolicy = container.NetworkMode("container:"+s.Inside), container.RestartPolicy{}
+		h.Network, h.Restart = container.NetworkMode("container:"+s.Inside), false
 	}
 	for _, m := range s.Mounts {
-		host.Mounts = append(host.Mounts, mount.Mount{Type: mount.TypeBind, Source: m.Source, Target: m.Target, ReadOnly: m.ReadOnly})
+		h.Mounts = append(h.Mounts, mount.Mount{Type: mount.TypeBind, Source: m.Source, Target: m.Target, ReadOnly: m.ReadOnly})
 	}
-	return config, host
+	return h
 }
 
 func daemonUser() string { return fmt.Sprintf("%d:%d", os.Geteuid(), os.Getegid()) }
 
-// Remove implements sidecar.Engine. It also removes the empty volumes that an image declares.
+// Remove implements sidecar.Engine.
 func (e sidecars) Remove(ctx context.Context, id string) error {
 	return e.relays.withClient(ctx, func(ctx context.Context, api *client.Client) error {
-		if err := api.ContainerRemove(ctx, id, container.RemoveOptions{Force: true, RemoveVolumes: true}); err != nil && !cerrdefs.IsNotFound(err) {
-			return fmt.Errorf("remove helper container %.12s: %w", id, err)
+		if err := remove(ctx, api, id); err != nil {
+			return fmt.Errorf("helper container %.12s: %w", id, err)
 		}
 		return nil
 	})
