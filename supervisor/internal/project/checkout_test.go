@@ -38,6 +38,18 @@ func wantText(t *testing.T, text string, want ...string) {
 	}
 }
 
+func TestConflictOmitsTheLinesOfAWrappedSecret(t *testing.T) {
+	t.Parallel()
+	files := shop()
+	files[".env"] += "KEY=bWFya2Vy\nMk7qAAAA\nMk7qBB==\nMk7qCCC=\nDEBUG=\n"
+	a := newHost(t, replicatest.New(t, "a"), "a", files).start()
+	a.revision(1)
+	text := a.rejected(newDirectory(t, shop()).request(), "DEBUG in .env, KEY in .env, a line without a value in .env (")
+	if strings.Contains(text, "Mk7q") {
+		t.Errorf("%q has a part of the secret", text)
+	}
+}
+
 func TestDeployKeepsValuesSetOnAHost(t *testing.T) {
 	t.Parallel()
 	a := newHost(t, replicatest.New(t, "a"), "a", shop()).start()

@@ -72,6 +72,8 @@ type tracer struct {
 	// dotEnv has the provenance of the cluster's variables in .env.
 	dotEnv    map[string]state.Provenance
 	conflicts []conflict
+	// fragments is the set of the variables that messages must not name; see isFragment.
+	fragments map[slot]bool
 }
 
 // conflict is a value that a client may not replace without naming flag in --overwrite.
@@ -83,7 +85,7 @@ type conflict struct {
 func (h *Host) newTracer(c state.Cluster, r record, base view, b *state.Bundle, identify func([]byte) string) *tracer {
 	t := &tracer{
 		Host: h, cluster: c, record: r, base: maps.Clone(base), bundle: b, place: unknownPlace, identify: identify,
-		next: map[string]state.Provenance{}, dotEnv: map[string]state.Provenance{},
+		next: map[string]state.Provenance{}, dotEnv: map[string]state.Provenance{}, fragments: map[slot]bool{},
 	}
 	switch {
 	case b == nil, b.Checkout != nil && resolved(b.Checkout.Dir) == resolved(h.dir):
@@ -110,11 +112,21 @@ func (t *tracer) valuesOf(name string, kind state.InputKind, data []byte) map[sl
 	case kind == state.InputEnv:
 		for variable, value := range compose.EnvFileValues(data) {
 			all[slot{variable, name}] = t.id([]byte(value))
+			if isFragment(variable, value) {
+				t.fragments[slot{variable, name}] = true
+			}
 		}
 	default:
 		all[slot{file: name}] = t.id(data)
 	}
 	return all
+}
+
+// isFragment reports whether a variable may be a line of a wrapped secret. Such a line parses as a name
+// without a value, or with base64 padding as its value.
+func isFragment(name, value string) bool {
+	conventional := strings.Trim(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZ_") == ""
+	return !conventional && (strings.Trim(value, "=") == "" || value == "${"+name+"}")
 }
 
 // clustersCopy returns the content that a deploy of a file would replace, or nil. What an earlier revision
@@ -377,10 +389,13 @@ func (t *tracer) rejection() error {
 	names := map[string][]string{}
 	var flags, reasons []string
 	for _, c := range t.conflicts {
+		if t.fragments[c.slot] {
+			c.variable = "a line without a value"
+		}
 		names[c.why], flags = append(names[c.why], c.slot.String()), append(flags, "--overwrite "+c.flag)
 	}
 	for _, why := range slices.Sorted(maps.Keys(names)) {
-		all := slices.Sorted(slices.Values(names[why]))
+		all := slices.Compact(slices.Sorted(slices.Values(names[why])))
 		if len(all) > maxNamed {
 			all = append(all[:maxNamed], fmt.Sprintf("%d more", len(all)-maxNamed))
 		}
