@@ -55,6 +55,8 @@ func fixtures() []fixture {
 		{6, "fa05b27", 6, 3, true, "06bef367cbaa2586"},
 		{7, "b5e9cb1", 6, 3, true, "6a1414079c12bcf3"},
 		{8, "308ea91", 6, 3, true, "60ab33dfe45283fc"},
+		{9, "b9557ea4", 6, 3, true, "b35f22125f1a4320"},
+		{10, "2fcc2d82", 6, 3, true, "5e2ccb92fded3ec2"},
 	}
 }
 
