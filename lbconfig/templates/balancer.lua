@@ -214,7 +214,9 @@ local choose = {}
 
 local function least(site)
     local servers, lowest = site.servers, math.huge
-    if #servers <= COMPARED then
+    if #servers == 1 then
+        return servers[1]
+    elseif #servers <= COMPARED then
         for n = 1, #servers do
             lowest = math.min(lowest, weigh(servers[n]))
         end
