@@ -35,3 +35,18 @@ func TestGatewayKeys(t *testing.T) {
 		}
 	}
 }
+
+func TestBufferResponsesHasThreeStates(t *testing.T) {
+	for key, want := range map[string][2]bool{
+		"": {}, "buffer_responses: true": {true, false}, "buffer_responses: false": {false, true},
+	} {
+		text := "services:\n  web:\n    image: web\n    x-ingress: {hosts: [a.test], port: 80, " + key + "}\n"
+		p, err := Parse(t.Context(), "/acme/compose.yml", []byte(text), Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if in := p.Spec.Services["web"].Ingress; [2]bool{in.BufferResponses, in.StreamResponses} != want {
+			t.Errorf("%q: buffer %t, stream %t", key, in.BufferResponses, in.StreamResponses)
+		}
+	}
+}

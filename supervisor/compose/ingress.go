@@ -95,7 +95,7 @@ func readIngress(r *report, p place, v *value, own ownFiles) *ingress {
 		"canonical_host":   into(&in.Canonical, readText),
 		"request_headers":  readHeaders(&in.RequestHeaders),
 		"response_headers": readHeaders(&in.ResponseHeaders),
-		"buffer_responses": into(&in.BufferResponses, readBool),
+		"buffer_responses": readBuffering(&in.Ingress),
 
 		"max_response_headers": into(&in.MaxResponseHeaders, readSize),
 	}}.check(r, p, v)
@@ -113,6 +113,14 @@ func readIngress(r *report, p place, v *value, own ownFiles) *ingress {
 		return nil
 	}
 	return &in
+}
+
+// readBuffering reads buffer_responses, whose default is neither true nor false.
+func readBuffering(in *lbconfig.Ingress) shape {
+	return func(r *report, p place, v *value) {
+		in.BufferResponses = readBool(r, p, v)
+		in.StreamResponses = !in.BufferResponses
+	}
 }
 
 func readPort(r *report, p place, v *value) int { return int(readInt(r, p, v, 1, 65535)) }

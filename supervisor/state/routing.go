@@ -13,3 +13,14 @@ func (s Spec) routingNeedsFormat7() bool {
 	}
 	return false
 }
+
+// disablesBuffering reports whether a site has "buffer_responses: false", which an older
+// host would drop from the spec.
+func (s Spec) disablesBuffering() bool {
+	for _, service := range s.Services {
+		if service.Ingress != nil && service.Ingress.StreamResponses {
+			return true
+		}
+	}
+	return false
+}

@@ -150,6 +150,8 @@ func (s Spec) format() int {
 	hasAddressing := func(n Network) bool { return len(n.Pools) > 0 || n.IPAMDriver != "" || n.IPv6 }
 
 	switch {
+	case s.disablesBuffering():
+		return stateformat.Capacity
 	case s.needsCheckoutFormat():
 		return stateformat.Checkouts
 	case s.Inputs != nil, s.addressNeedsFormat8(), s.Notify.UIURL != "":

@@ -90,7 +90,7 @@ func meanings() map[string]string {
 		"x-ingress.fastcgi.root":            "document root inside the container (default `/var/www/html`)",
 		"x-ingress.fastcgi.index":           "front controller, relative to `root` (default `index.php`)",
 		"x-ingress.fastcgi.scripts":         "other scripts that clients may run, such as `/cron.php`, `/*.php` or `/wp-admin/` (default: none)",
-		"x-ingress.buffer_responses":        "buffer responses in nginx so that slow clients do not occupy an instance; delays streamed responses",
+		"x-ingress.buffer_responses":        "`true` buffers all responses, which delays streams, and `false` none (default: only downloads)",
 		"x-ingress.nginx":                   "file with custom nginx directives for the site's server block",
 		"x-ingress.error_pages.502":         "error page for when an instance is unreachable or drops the connection",
 		"x-ingress.error_pages.503":         "error page for when the site has no ready instance",
