@@ -246,6 +246,9 @@ type Service struct {
 	// their limits. They are omitted if no instance has been sampled.
 	CPU    *float64 `json:"cpu,omitempty"`
 	Memory *float64 `json:"memory,omitempty"`
+	// MemoryBytes is the same mean in bytes. MemoryLimit is omitted if the service has no limit.
+	MemoryBytes int64 `json:"memory_bytes,omitzero"`
+	MemoryLimit int64 `json:"memory_limit,omitzero"`
 	// LastOut and LastIn are the times of the last scale-out and scale-in
 	// decisions.
 	LastOut time.Time `json:"last_out,omitzero"`
@@ -268,6 +271,8 @@ type Service struct {
 	// Exposure is why the service's data would be lost with its host. It is omitted
 	// if the service has no data, or has backups away from the host.
 	Exposure state.Exposure `json:"exposure,omitempty"`
+	// ExposureNote explains Exposure in a sentence.
+	ExposureNote string `json:"exposure_note,omitempty"`
 	// Unprotected names the service's volumes and directories that are in no backup.
 	Unprotected []string `json:"unprotected,omitempty"`
 	// Recovery is present while the host with the service's data is lost.

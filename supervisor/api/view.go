@@ -110,10 +110,14 @@ func (v view) service(name string) Service {
 	if run, ok := v.Jobs.Get(name); ok && (s.Once() || exited && !exit.Unexpected) {
 		out.Job = &run
 	}
-	out.CPU, out.Memory = v.meanUsage(name)
+	out.CPU, out.Memory, out.MemoryBytes = v.meanUsage(name)
+	out.MemoryLimit = s.Container.Resources.MemoryLimit
 	out.Backup = v.backupStatus(name)
 	out.Exposure, out.Recovery = v.ExposureOf(name), v.recovery(name)
 	out.Unprotected = v.Unprotected(name)
+	if out.Exposure != "" {
+		out.ExposureNote = wording.Exposure(name, out.Exposure, out.Unprotected)
+	}
 	s.Name = name
 	v.summarize(&out, s)
 	return out
@@ -141,18 +145,19 @@ func (p *Phases) add(phase state.Phase) {
 }
 
 // meanUsage returns the mean CPU and memory usage of a service's ready instances.
-func (v view) meanUsage(name string) (cpu, memory *float64) {
+func (v view) meanUsage(name string) (cpu, memory *float64, memoryBytes int64) {
 	var n, c, m float64
 	for i := range v.Replicas(name) {
 		if sample, ok := v.local.Samples[i.ID]; ok && v.phaseOf(i) == state.Ready {
 			n, c, m = n+1, c+sample.Use[autoscale.CPU], m+sample.Use[autoscale.Memory]
+			memoryBytes += int64(sample.MemoryBytes)
 		}
 	}
 	if n == 0 {
-		return nil, nil
+		return nil, nil, 0
 	}
 	c, m = c/n, m/n
-	return &c, &m
+	return &c, &m, memoryBytes / int64(n)
 }
 
 func (v view) failures(name string) *Failures {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/supervisord/supervisord/supervisor/capacity"
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/served"
 )
 
 // Recorded implements api.Backend. Every subject has a load that rises and
@@ -35,7 +36,8 @@ func (b *Backend) Recorded(_ context.Context, q exchange.RecordedQuery) (exchang
 			exchange.ColumnCPU: 1.8, exchange.ColumnMemory: 1, exchange.ColumnDisk: .5, exchange.ColumnMeasured: 2,
 			exchange.ColumnRequests: 100, exchange.ColumnErrors: 2, exchange.Column2xx: 90, exchange.Column3xx: 3, exchange.Column4xx: 5, exchange.Column5xx: 2,
 			exchange.ColumnInFlight: 10, exchange.ColumnQueued: 4, exchange.ColumnReady: 2, exchange.ColumnWanted: 2,
-			exchange.ColumnReceived: 1 << 20, exchange.ColumnSent: 2 << 20, exchange.ColumnNetworkErrors: 0,
+			served.ColumnMemoryBytes: 1 << 30,
+			exchange.ColumnReceived:  1 << 20, exchange.ColumnSent: 2 << 20, exchange.ColumnNetworkErrors: 0,
 			exchange.ColumnCPUPressure: .1, exchange.ColumnMemoryPressure: 0, exchange.ColumnIOPressure: .3,
 		} {
 			figures := make([]exchange.Figure, q.Steps)

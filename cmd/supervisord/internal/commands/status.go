@@ -1,7 +1,6 @@
 package commands
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -17,6 +16,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/supervisor/wording"
 )
 
 // statusAnswer is the output of the status command.
@@ -230,19 +230,8 @@ func printExposures(s console.Screen, exposures map[string]exposure) {
 		s.Printf("\n")
 	}
 	for _, service := range slices.Sorted(maps.Keys(exposures)) {
-		places := cmp.Or(strings.Join(exposures[service].unprotected, ", "), "its data")
-		why := "there is no backup of " + places + "; add x-backup with an s3:// target, and with engine: files unless it is a database"
-		switch exposures[service].kind {
-		case state.ExposurePartialBackup:
-			why = "its backups omit " + places + "; add that to x-backup.volumes"
-		case state.ExposureLocalBackup:
-			why = "its backups are stored only on the same host; add an s3:// target to x-backup.to"
-		case state.ExposureWritableFile:
-			why = "it mounts a writable file from that host; if the service does not change the file, add :ro and copy the file to all hosts"
-		case state.ExposureNoKey:
-			why = "no host can decrypt its backups; set x-supervisor.backup.age_identity_file before a recovery"
-		}
-		s.Paragraph(fmt.Sprintf("note: %s cannot be recovered if its host is lost: %s", service, why), console.Faint)
+		e := exposures[service]
+		s.Paragraph("note: "+wording.Exposure(service, e.kind, e.unprotected), console.Faint)
 	}
 }
 
@@ -337,7 +326,7 @@ func instanceRows(instances []api.Instance, now time.Time) [][]console.Cell {
 	for _, i := range instances {
 		cpu, memory := "–", "–"
 		if i.Sample != nil {
-			cpu, memory = console.Percent(i.Sample.Use[autoscale.CPU]), console.Percent(i.Sample.Use[autoscale.Memory])
+			cpu, memory = console.Percent(i.Sample.Use[autoscale.CPU]), console.Bytes(int64(i.Sample.MemoryBytes))
 		}
 		phase := console.Cell{Text: string(i.Phase), As: console.Warn}
 		switch {

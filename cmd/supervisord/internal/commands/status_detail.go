@@ -105,7 +105,7 @@ func serviceFacts(v api.Service, now time.Time) [][2]string {
 		add("requests", "%s, %s errors, p95 %s", cells[0], cells[1], cells[2])
 	}
 	if v.CPU != nil {
-		add("usage", "CPU %s, memory %s", console.PercentOf(v.CPU), console.PercentOf(v.Memory))
+		add("usage", "CPU %s, memory %s", console.PercentOf(v.CPU), memoryUsage(v))
 	}
 	if v.Schedule != nil {
 		add("schedule", "%s", strings.TrimSpace(v.Schedule.Cron+" "+v.Schedule.Timezone))

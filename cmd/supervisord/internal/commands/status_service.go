@@ -21,11 +21,20 @@ func serviceRows(services []api.Service, now time.Time) [][]console.Cell {
 		}
 		requests, failed := requestCells(v.Traffic)
 		rows = append(rows, []console.Cell{
-			{Text: v.Name}, stateCell(v), readyCell(v), {Text: bounds}, {Text: console.PercentOf(v.CPU)}, {Text: console.PercentOf(v.Memory)},
+			{Text: v.Name}, stateCell(v), readyCell(v), {Text: bounds}, {Text: console.PercentOf(v.CPU)}, {Text: memoryUsage(v)},
 			requests, failed, {Text: serviceNote(v, now), As: console.Faint},
 		})
 	}
 	return rows
+}
+
+// memoryUsage returns a service's mean memory usage as a percentage of its limit, or in
+// bytes if it has no limit.
+func memoryUsage(v api.Service) string {
+	if v.MemoryLimit == 0 && v.MemoryBytes > 0 {
+		return console.Bytes(v.MemoryBytes)
+	}
+	return console.PercentOf(v.Memory)
 }
 
 // requestCells returns a service's requests per second, and the percentage that fails.

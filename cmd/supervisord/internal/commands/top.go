@@ -138,7 +138,7 @@ func loadRows(a statusAnswer) [][]console.Cell {
 		}
 		rows = append(rows, slices.Concat(
 			[]console.Cell{{Text: v.Name}, stateCell(v), readyCell(v)},
-			console.Cells(console.PercentOf(v.CPU), console.PercentOf(v.Memory), traffic[0], traffic[1], inFlight, traffic[2]),
+			console.Cells(console.PercentOf(v.CPU), memoryUsage(v), traffic[0], traffic[1], inFlight, traffic[2]),
 			[]console.Cell{{Text: serviceNote(v, a.At), As: console.Faint}},
 		))
 	}

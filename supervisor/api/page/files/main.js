@@ -14,6 +14,7 @@ async function navigated() {
   if (code) await signInWithCode(code).catch((err) => sessionNotice.set(errorText(err)));
 }
 
+document.getElementById("load-error").remove();
 addEventListener("hashchange", navigated);
 await navigated();
 watchSession();

@@ -10,15 +10,16 @@ const line = (metric, label, color, style = {}) => ({ metric, label, color, ...s
 
 // A chart has its lines, and the metric to show for each instance. A quiet chart is
 // omitted while all its values are zero.
-function containerCharts({ absolute, ofService }) {
-  const eachNote = absolute ? "" : "% of limit";
-  const note = !ofService ? eachNote : absolute ? "total of all instances" : "mean, % of limit";
-  const usage = (title, metric, color, unit) => ({ title, unit, note, eachNote, each: metric, lines: [line(metric, title, color, { fill: true })] });
+function containerCharts({ absolute, ofService, memoryLimit }) {
+  function usage(title, metric, color, unit) {
+    const [eachNote, serviceNote] = unit === units.percent ? ["% of limit", "mean, % of limit"] : ["", "total of all instances"];
+    return { title, unit, note: ofService ? serviceNote : eachNote, eachNote, each: metric, lines: [line(metric, title, color, { fill: true })] };
+  }
   return [
     { title: "Requests", unit: units.rate, each: "requests", lines: [line("requests", "All", "series-1", { fill: true }), line("requests_4xx", "4xx", "warn", { quiet: true }), line("errors", "5xx", "bad", { quiet: true })] },
     { title: "Latency", unit: units.latency, each: "latency_p95", eachNote: "p95", lines: [line("latency_p50", "p50", "series-2"), line("latency_p95", "p95", "series-1"), line("latency_p99", "p99", "series-4")] },
     absolute ? usage("CPU", "cpu_cores", "series-1", units.cores) : usage("CPU", "cpu", "series-1", units.percent),
-    absolute ? usage("Memory", "memory_bytes", "series-2", units.bytes) : usage("Memory", "memory", "series-2", units.percent),
+    absolute || !memoryLimit ? usage("Memory", "memory_bytes", "series-2", units.bytes) : usage("Memory", "memory", "series-2", units.percent),
     ofService && { title: "Instances", unit: units.count, lines: [line("serving", "Serving", "series-1", { stepped: true, fill: true }), line("wanted", "Desired", "muted", { stepped: true, dashed: true })] },
     { title: "Concurrency", unit: units.count, each: "in_flight", eachNote: "requests in flight", lines: [line("in_flight", "In flight", "series-1", { fill: true }), line("queued", "Queued", "series-3", { quiet: true })] },
     ofService && { title: "Custom metric", unit: units.number, note: "entire service", lines: [line("own_metric", "Value", "series-4", { fill: true })] },
@@ -39,11 +40,11 @@ const maxLines = 24;
 export const Incomplete = ({ reasons }) => reasons?.length > 0 && html`<${Notice} tone="warn">The charts are incomplete: ${reasons.join("; ")}.<//>`;
 
 // Metrics shows the charts of one subject. kind is "service", "instance" or "host", and
-// instances are the names of a service's instances.
-export function Metrics({ kind, name, instances = [] }) {
+// instances are the names of a service's instances. Without a memoryLimit, memory is in bytes.
+export function Metrics({ kind, name, instances = [], memoryLimit }) {
   const query = useQuery();
   const range = useRange();
-  const charts = kind === "host" ? hostCharts : containerCharts({ absolute: query.units === "absolute", ofService: kind === "service" });
+  const charts = kind === "host" ? hostCharts : containerCharts({ absolute: query.units === "absolute", ofService: kind === "service", memoryLimit });
   const split = query.by === "instance" ? [...new Set(instances)].slice(0, maxLines) : [];
   const whole = useSeries({ [kind]: name }, charts.flatMap((c) => c.lines.map((l) => l.metric)), range);
   const each = useSeries(split.length > 0 ? { instance: split.join(",") } : null, charts.flatMap((c) => c.each ?? []), range);

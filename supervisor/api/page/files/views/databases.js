@@ -8,7 +8,7 @@ import { useGet } from "../core/poll.js";
 import { Ago, Empty, Header, Link, Loaded, Meter, NotFound, Notice, Panel, Stale, Stat, State, Stats, Time } from "../parts/basics.js";
 import { Problems } from "../parts/problems.js";
 import { Table } from "../parts/table.js";
-import { Archive, Standby } from "./protection.js";
+import { Archive, Exposure, Standby } from "./protection.js";
 
 // storesOf joins databases, backups and services by name into {name, load, backup, service}.
 function storesOf({ databases = [], external = [], services }) {
@@ -135,6 +135,7 @@ export function Database({ name }) {
       ${backup && html`<${ActionButton} action=${backUp(name)} primary />`}
     <//>
     <${Problems} problems=${status.problems.filter((p) => p.service === name || p.subject === "backups of " + name)} limit=${1} />
+    <${Exposure} service=${service} />
     ${store.load?.error && html`<${Notice} tone="warn">The database cannot be queried: ${store.load.error}<//>`}
     ${backup?.task && html`<${Notice} tone="busy">${format.capitalize(backup.task.kind.replace("drill", "restore test"))} in progress, started by ${backup.task.by} <${Ago} at=${backup.task.began} />.<//>`}
     <${Stats}>

@@ -55,11 +55,11 @@ export function Instances() {
     <//>`;
 }
 
-const Figures = ({ instance: { sample, ...i } }) => html`
+const Figures = ({ instance: { sample, ...i }, memoryLimit }) => html`
   <${Stats}>
     <${Stat} label="CPU" note=${format.cores(sample?.cpu_cores)}>${format.percent(sample?.cpu)}<//>
     <${Stat} label="Throttled" note="periods at the CPU limit">${format.percent(sample?.throttled)}<//>
-    <${Stat} label="Memory" note=${format.bytes(sample?.memory_bytes)}>${format.percent(sample?.memory)}<//>
+    <${Stat} label="Memory" note=${memoryLimit ? format.percent(sample?.memory) + " of limit" : "no limit"}>${format.bytes(sample?.memory_bytes)}<//>
     <${Stat} label="Age" note=${`${i.phase} for ${format.age(i.phase_at)}`}>${format.age(i.placed_at)}<//>
   <//>`;
 
@@ -72,6 +72,7 @@ export function Instance({ name, tab }) {
   const i = result.data?.instances.findLast((one) => one.name === name);
   const service = i?.service ?? name.replace(/-\d+$/, "");
   const { services, problems } = useStatus();
+  const memoryLimit = services.find((s) => s.name === service)?.memory_limit;
   const parent = services.some((s) => s.name === service) ? [["services", service], service] : [["instances"], "Instances"];
   const detail = i && html`
     <span>Host <${Link} to=${["hosts", i.host]} /></span>
@@ -87,6 +88,6 @@ export function Instance({ name, tab }) {
         <${Tabs} base=${["instances", name]} tabs=${tabs} current=${tab} query=${rangeQuery(query)} />
         ${tab === "logs" ? html`<${Logs} service=${service} instance=${name} />`
           : tab === "events" ? html`<${Panel}><${Events} filter=${{ instance: name, limit: 1000 }} /><//>`
-          : html`${i && html`<${Figures} instance=${i} />`}<${Metrics} kind="instance" name=${name} />`}`}
+          : html`${i && html`<${Figures} instance=${i} memoryLimit=${memoryLimit} />`}<${Metrics} kind="instance" name=${name} memoryLimit=${memoryLimit} />`}`}
     <//>`;
 }

@@ -65,7 +65,7 @@ const Count = ({ service: s }) => html`
 const columnsWith = (trend) => [
   { title: "Service", class: "name", sort: (s) => s.name, cell: (s) => html`<${Link} to=${["services", s.name]} title=${s.name} />` },
   { title: "State", sort: urgency, cell: (s) => html`<${State} state=${s.state} title=${s.state_reason} />` },
-  { title: "Address", class: "medium grow clip", sort: (s) => s.hostnames?.[0], cell: (s) => html`<${Address} service=${s} />` },
+  { title: "Address", class: "medium grow prose", sort: (s) => s.hostnames?.[0], cell: (s) => html`<${Address} service=${s} />` },
   { title: "Version", class: "wide version", sort: (s) => format.version(s.image), cell: (s) => html`<code title=${s.image}>${format.version(s.image)}</code>` },
   { title: "Instances", sort: (s) => s.serving, cell: (s) => html`<${Count} service=${s} />` },
   {
@@ -81,7 +81,10 @@ const columnsWith = (trend) => [
     cell: (s) => html`<${Trend} service=${s} value=${format.latency(s.traffic?.latency_p95)} points=${trend(s).p95} tone="second" />`,
   },
   { title: "CPU", numeric: true, class: "wide metered", sort: (s) => s.cpu, cell: (s) => html`<${Meter} share=${s.cpu} />` },
-  { title: "Memory", numeric: true, class: "wide metered", sort: (s) => s.memory, cell: (s) => html`<${Meter} share=${s.memory} />` },
+  {
+    title: "Memory", numeric: true, class: "wide metered", sort: (s) => s.memory,
+    cell: (s) => (s.memory_limit ? html`<${Meter} share=${s.memory} />` : html`<${Meter} label=${format.bytes(s.memory_bytes)} />`),
+  },
 ];
 
 function Services({ services }) {

@@ -1,7 +1,11 @@
 // A database's standby and continuous backup.
 import * as format from "../core/format.js";
 import { html } from "../core/html.js";
-import { Ago, Facts, Link, Panel, State, Time } from "../parts/basics.js";
+import { Ago, Facts, Link, Notice, Panel, State, Time } from "../parts/basics.js";
+
+// Exposure warns if a service's data would be lost with its host.
+export const Exposure = ({ service }) => service?.exposure_note && !service.recovery && html`
+  <${Notice} tone="warn">${service.exposure_note}.<//>`;
 
 const standbyTones = { synchronous: "good", asynchronous: "warn", building: "busy", promoting: "busy" };
 

@@ -14,6 +14,8 @@ import { signals, usesModel } from "./signals.js";
 
 const changeKinds = ["scaled_out", "scaled_in", "held", "released", "service_stopped", "service_started"];
 
+const startupText = (seconds) => `About ${format.duration(Math.max(1, seconds))} until a new instance takes its share of the load`;
+
 function Decision({ title, sentence, decision: d, pending, turns = [], tools }) {
   const turn = (t) => {
     const signal = signals.find((s) => s.metric === t.metric);
@@ -25,7 +27,7 @@ function Decision({ title, sentence, decision: d, pending, turns = [], tools }) 
       <p class="sentence">${sentence}</p>
       <${Facts} of=${[
         ["Calculation", d?.formula && html`<code>${d.formula}</code>`],
-        ["Time to serve", d?.time_to_serve ? format.latency(d.time_to_serve / 1e9) : null],
+        ["Startup time", d?.time_to_serve > 0 && startupText(d.time_to_serve / 1e9)],
         ["Waiting", format.localTimes(pending)],
         ...turns.map(turn),
       ]} />

@@ -15,6 +15,7 @@ import { Metrics } from "../parts/metrics.js";
 import { Problems } from "../parts/problems.js";
 import { InstanceTable } from "./instances.js";
 import { Job } from "./jobs.js";
+import { Exposure } from "./protection.js";
 import { Scaling } from "./scaling.js";
 
 // errorShare returns the fraction of requests that failed, which is unknown without requests.
@@ -46,7 +47,9 @@ const Figures = ({ service: s }) => html`
       <${Stat} label="Errors" note="5xx responses" tone=${errorTone(s.traffic)}>${format.percent(errorShare(s.traffic))}<//>
       <${Stat} label="Latency" note="p95">${format.latency(s.traffic?.latency_p95)}<//>`}
     <${Stat} label="CPU" note="mean, % of limit">${format.percent(s.cpu)}<//>
-    <${Stat} label="Memory" note="mean, % of limit">${format.percent(s.memory)}<//>
+    ${s.memory_limit
+      ? html`<${Stat} label="Memory" note=${"mean, of " + format.bytes(s.memory_limit)}>${format.percent(s.memory)}<//>`
+      : html`<${Stat} label="Memory" note="mean, no limit">${format.bytes(s.memory_bytes)}<//>`}
   <//>`;
 
 export function Configuration({ detail: { image, ingress, definition: d } }) {
@@ -90,7 +93,7 @@ function Tab({ service: s, tab }) {
     case "configuration": return html`<${Loaded} result=${result}>${(detail) => html`<${Configuration} detail=${detail} />`}<//>`;
     default: return html`
       <${Figures} service=${s} />
-      <${Metrics} kind="service" name=${s.name} instances=${instances} />
+      <${Metrics} kind="service" name=${s.name} instances=${instances} memoryLimit=${s.memory_limit} />
       <${Panel} title="Instances" note=${result.data && instances.length}><${Loaded} result=${result}>${(detail) => html`<${InstanceTable} instances=${detail.instances} />`}<//><//>`;
   }
 }
@@ -118,6 +121,7 @@ export function Service({ name, tab }) {
       <${ActionButton} action=${actions.deploy(s)} primary />
     <//>
     <${Problems} problems=${status.problems.filter((p) => p.service === name)} limit=${1} />
+    <${Exposure} service=${s} />
     ${s.stopped && html`<${Notice}>Stopped by ${s.stopped.by}, <${Ago} at=${s.stopped.since} />.<//>`}
     ${s.pending && s.state !== "down" && html`<${Notice}>Waiting: ${format.localTimes(s.pending)}<//>`}
     <${Tabs} base=${["services", name]} tabs=${tabs} current=${tab} query=${rangeQuery(query)} />
