@@ -2,7 +2,7 @@
 # systemd service (systemd/supervisord.service). docker-compose.yml shows the
 # host access that the container needs.
 #
-#   docker build --build-arg VERSION="$(git describe --tags --always)" -t supervisord .
+#   docker build -t supervisord .
 
 FROM golang:1.26 AS build
 WORKDIR /src
@@ -10,7 +10,7 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-ARG VERSION=devel
+ARG VERSION
 RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=${VERSION}" -o /supervisord ./cmd/supervisord
 
 FROM scratch

@@ -1,7 +1,10 @@
 # make demo and make test install what they need on a fresh Debian machine with Go.
 
 GO      ?= go
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo devel)
+NUMBER  := $(shell sed -n 's/^const versionNumber = "\(.*\)"/\1/p' cmd/supervisord/internal/cli/version.go)
+COMMIT  := $(shell git describe --always --abbrev=8 --exclude '*' --dirty=.dirty 2>/dev/null)
+RELEASE := $(shell git describe --tags --exact-match --match 'v$(NUMBER)' --dirty=+dirty 2>/dev/null)
+VERSION ?= $(or $(RELEASE),$(NUMBER)$(addprefix +,$(COMMIT)))
 LDFLAGS := -s -w -X main.version=$(VERSION)
 
 # All builds share these settings, and with them the build cache.
@@ -10,9 +13,8 @@ export CGO_ENABLED := 0
 export GO
 
 HOSTS   := ./test/hosts
-# The release tag without its v prefix, or else the commit time, which sorts correctly.
-RELEASE := $(shell git describe --tags --exact-match 2>/dev/null | sed 's/^v//')
-DEBVERSION ?= $(or $(RELEASE),0~$(shell TZ=UTC git log -1 --format=%cd --date=format-local:%Y%m%d%H%M%S 2>/dev/null || echo 0))
+# The commit time orders the packages that have the same version number.
+DEBVERSION ?= $(NUMBER)+$(shell TZ=UTC git log -1 --format=%cd --date=format-local:%Y%m%d%H%M%S 2>/dev/null || echo 0)
 
 .PHONY: all build deb release publish vulncheck demo test test-full test-hosts test-vm test-databases unit lint bench soak chaos sim docs clean
 
@@ -33,7 +35,7 @@ release:
 
 # Uploads the files of make release as a draft GitHub release of the current tag.
 publish:
-	@test -n '$(RELEASE)' || { echo 'the current commit has no tag' >&2; exit 2; }
+	@test -n '$(RELEASE)' || { echo 'the current commit lacks the tag v$(NUMBER)' >&2; exit 2; }
 	cd dist && gh release create '$(VERSION)' --draft --verify-tag --generate-notes SHA256SUMS $$(awk '{print $$2}' SHA256SUMS)
 
 # Checks the code against Go's vulnerability database, which needs the network.

@@ -2,9 +2,15 @@ package cli
 
 import (
 	"cmp"
+	"fmt"
+	"regexp"
 	"runtime"
 	"runtime/debug"
+	"strings"
 )
+
+// versionNumber is the newest version in docs/compatibility.md. The Makefile reads it here.
+const versionNumber = "0.11.0"
 
 // VersionInfo describes the version and build of this binary.
 type VersionInfo struct {
@@ -21,13 +27,18 @@ func (e Env) ReadVersion() VersionInfo {
 	return versionOf(e.Version, info)
 }
 
-// versionOf prefers the version set at build time, then the module version,
-// then the commit.
-func versionOf(told string, build *debug.BuildInfo) VersionInfo {
-	v := VersionInfo{Version: told, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
-	if build == nil {
-		v.Version = cmp.Or(told, "devel")
-		return v
+// pseudoVersion matches the module version that Go gives to an untagged commit.
+var pseudoVersion = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{12})(\+dirty)?$`)
+
+// versionOf returns the version that was set at build time, or else the version number
+// with the commit as its build metadata, as in 0.11.0+0123abcd.
+func versionOf(linked string, build *debug.BuildInfo) VersionInfo {
+	v := VersionInfo{Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
+	build = cmp.Or(build, &debug.BuildInfo{})
+	// After go install MODULE@COMMIT, only the module version has the commit.
+	pseudo := pseudoVersion.FindStringSubmatch(build.Main.Version)
+	if pseudo != nil {
+		v.Commit = pseudo[1]
 	}
 	for _, s := range build.Settings {
 		switch s.Key {
@@ -37,21 +48,18 @@ func versionOf(told string, build *debug.BuildInfo) VersionInfo {
 			v.Modified = s.Value == "true"
 		}
 	}
-	fromModule := build.Main.Version
-	if fromModule == "(devel)" {
-		fromModule = ""
+	tagged := pseudo == nil && strings.HasPrefix(build.Main.Version, "v")
+	switch {
+	case linked != "":
+		v.Version = linked
+	case tagged:
+		v.Version = build.Main.Version
+	case v.Commit == "":
+		v.Version = versionNumber
+	case v.Modified:
+		v.Version = fmt.Sprintf("%s+%.8s.dirty", versionNumber, v.Commit)
+	default:
+		v.Version = fmt.Sprintf("%s+%.8s", versionNumber, v.Commit)
 	}
-	v.Version = cmp.Or(told, fromModule, shortCommit(v), "devel")
 	return v
-}
-
-func shortCommit(v VersionInfo) string {
-	if v.Commit == "" {
-		return ""
-	}
-	short := v.Commit[:min(len(v.Commit), 12)]
-	if v.Modified {
-		short += "-dirty"
-	}
-	return short
 }

@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"os"
 	"runtime/debug"
+	"strings"
 	"testing"
 )
 
@@ -18,15 +20,27 @@ func TestVersionPrefersMostSpecificBuildInfo(t *testing.T) {
 	}{
 		{"told by the linker", "1.2.3", built("v1.0.0", "abc", "false"), "1.2.3"},
 		{"of the module", "", built("v1.0.0", "abc", "false"), "v1.0.0"},
-		{"of the commit", "", built("(devel)", "0123456789abcdef", "false"), "0123456789ab"},
-		{"of a changed tree", "", built("(devel)", "0123456789abcdef", "true"), "0123456789ab-dirty"},
-		{"none", "", built("(devel)", "", ""), "devel"},
-		{"no information at all", "", nil, "devel"},
+		{"of the commit", "", built("(devel)", "0123456789abcdef", "false"), versionNumber + "+01234567"},
+		{"of a changed tree", "", built("(devel)", "0123456789abcdef", "true"), versionNumber + "+01234567.dirty"},
+		{"go install", "", &debug.BuildInfo{Main: debug.Module{Version: "v0.0.0-20260301120000-0123456789ab"}}, versionNumber + "+01234567"},
+		{"after a tag", "", built("v0.1.1-0.20260301120000-0123456789ab+dirty", "0123456789abcdef", "true"), versionNumber + "+01234567.dirty"},
+		{"none", "", built("(devel)", "", ""), versionNumber},
+		{"no information at all", "", nil, versionNumber},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if got := versionOf(c.told, c.build).Version; got != c.want {
 				t.Errorf("%s, want %s", got, c.want)
 			}
 		})
+	}
+}
+
+func TestVersionNumberIsDocumented(t *testing.T) {
+	page, err := os.ReadFile("../../../../docs/compatibility.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if row := "| " + versionNumber + " | This version |"; !strings.Contains(string(page), row) {
+		t.Errorf("the table of versions lacks the row %q", row)
 	}
 }
