@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+
+	"github.com/supervisord/supervisord/internal/excerpt"
 )
 
 // tools runs shell scripts where the database runs.
@@ -34,22 +36,9 @@ func (t tools) cleanup(ctx context.Context) (context.Context, context.CancelFunc
 // maxStderr is the number of bytes retained from a tool's error output.
 const maxStderr = 2000
 
-// words retains the tail of a tool's error output.
-type words struct{ text []byte }
-
-func (w *words) Write(p []byte) (int, error) {
-	w.text = append(w.text, p...)
-	if over := len(w.text) - maxStderr; over > 0 {
-		w.text = append(w.text[:0], w.text[over:]...)
-	}
-	return len(p), nil
-}
-
-func (w *words) String() string { return strings.TrimSpace(strings.ToValidUTF8(string(w.text), "?")) }
-
 // run runs a script with arguments, which must not be secret.
 func (t tools) run(ctx context.Context, script string, stdin io.Reader, stdout io.Writer, args ...string) error {
-	said := &words{}
+	var stderr excerpt.TailWriter
 	// A session sends blank lines while it is idle, which are not progress.
 	if _, session := stdin.(*typed); stdin != nil && !session {
 		stdin = countingReader{stdin, t.moved}
@@ -58,14 +47,14 @@ func (t tools) run(ctx context.Context, script string, stdin io.Reader, stdout i
 		stdout = countingWriter{stdout, t.moved}
 	}
 	code, err := t.at.Exec(ctx, Command{
-		Argv: append([]string{"sh", "-c", script, "sh"}, args...), Env: t.env(), Stdin: stdin, Stdout: stdout, Stderr: said,
+		Argv: append([]string{"sh", "-c", script, "sh"}, args...), Env: t.env(), Stdin: stdin, Stdout: stdout, Stderr: &stderr,
 	})
 	t.moved.Add(1)
 	switch {
 	case err != nil:
 		return err
 	case code != 0:
-		return &ToolError{code, said.String()}
+		return &ToolError{code, excerpt.Tail(strings.TrimSpace(stderr.String()), maxStderr)}
 	}
 	return nil
 }

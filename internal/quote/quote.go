@@ -7,14 +7,15 @@ import (
 	"html"
 	"regexp"
 	"strings"
-	"unicode"
+
+	"github.com/supervisord/supervisord/internal/excerpt"
 )
 
 // Open and Close enclose output. Ellipsis marks where it was truncated.
 const (
 	Open     = "«"
 	Close    = "»"
-	Ellipsis = "…"
+	Ellipsis = excerpt.Ellipsis
 )
 
 // maxRunes is the maximum length of quoted output.
@@ -35,7 +36,7 @@ func Output(text string) string {
 		}
 		text = html.UnescapeString(title[1])
 	}
-	line := []rune(printable(text))
+	line := []rune(unmarked(text))
 	if len(line) > maxRunes {
 		return Open + string(line[:maxRunes]) + Ellipsis + Close
 	}
@@ -44,24 +45,16 @@ func Output(text string) string {
 
 // Tail is like Output, but returns up to limit runes from the end.
 func Tail(text string, limit int) string {
-	line := []rune(printable(text))
+	line := []rune(unmarked(text))
 	if len(line) > limit {
 		return Open + Ellipsis + string(line[len(line)-limit:]) + Close
 	}
 	return Open + string(line) + Close
 }
 
-func printable(text string) string {
-	text = strings.Map(func(r rune) rune {
-		switch {
-		case r == '«' || r == '»':
-			return '"'
-		case !unicode.IsPrint(r):
-			return ' '
-		}
-		return r
-	}, strings.ToValidUTF8(text, "?"))
-	return strings.Join(strings.Fields(text), " ")
+// unmarked returns text as one printable line that cannot close its quotation.
+func unmarked(text string) string {
+	return strings.NewReplacer(Open, `"`, Close, `"`).Replace(excerpt.Line(text))
 }
 
 // quoted also matches output whose closing mark was truncated.

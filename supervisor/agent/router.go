@@ -6,9 +6,9 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/excerpt"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/internal/redact"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -87,10 +87,7 @@ func (r *router) failed(ctx context.Context, c state.Cluster, why error) error {
 		return why
 	}
 	const longest = 1000
-	text := strings.ToValidUTF8(redact.Of(c).Text(why.Error()), "?")
-	if len(text) > longest {
-		text = strings.ToValidUTF8(text[:longest], "") + "…"
-	}
+	text := excerpt.Head(redact.Of(c).Text(why.Error()), longest)
 	return errors.Join(why, r.report(ctx, state.ConfirmRoutes{Host: r.Host, Error: text, Rejected: h.RejectedSites}))
 }
 

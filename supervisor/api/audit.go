@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/excerpt"
 	"github.com/supervisord/supervisord/supervisor/session"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -135,23 +136,15 @@ func (s *server) record(r *http.Request, status int) {
 	}
 	s.Audit.Record(r.Context(), state.AuditEntry{
 		At: s.Now().UTC(), Who: cmp.Or(c.name, "unknown"), From: c.from, Host: s.backend.Local().Host, Status: status,
-		Action: shorten(r.Method+" "+r.URL.EscapedPath(), maxAuditText), Detail: shorten(strings.Join(c.details, " "), maxAuditText),
+		Action: excerpt.Head(r.Method+" "+r.URL.EscapedPath(), maxAuditText), Detail: excerpt.Head(strings.Join(c.details, " "), maxAuditText),
 	})
-}
-
-// shorten truncates text to about limit bytes.
-func shorten(text string, limit int) string {
-	if len(text) <= limit {
-		return text
-	}
-	return strings.ToValidUTF8(text[:limit], "") + "…"
 }
 
 var plainValue = regexp.MustCompile(`^[\w.,:/@=+-]+$`)
 
 // note adds a parameter to the request's audit entry. It must not be secret.
 func (c *caller) note(name, value string) {
-	if value = shorten(value, maxAuditValue); !plainValue.MatchString(value) {
+	if value = excerpt.Head(value, maxAuditValue); !plainValue.MatchString(value) {
 		value = strconv.Quote(value)
 	}
 	c.details = append(c.details, name+"="+value)
@@ -294,5 +287,5 @@ func (c *caller) attribute(claim string) string {
 	if who == "" || who == c.name || who == "the web UI" && c.kind == kindSession || numberedUser.MatchString(who) {
 		return action + c.name
 	}
-	return fmt.Sprintf("%s%s (client user %q)", action, c.name, shorten(who, maxClaim))
+	return fmt.Sprintf("%s%s (client user %q)", action, c.name, excerpt.Head(who, maxClaim))
 }

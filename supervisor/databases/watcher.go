@@ -7,11 +7,11 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/supervisord/supervisord/backup/dump"
+	"github.com/supervisord/supervisord/internal/excerpt"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -173,7 +173,7 @@ func (w *Watcher) watch(ctx context.Context, id string, s server) {
 		}
 		d.At = w.Cluster.Now()
 		if err != nil {
-			d.Error = strings.Join(strings.Fields(strings.ToValidUTF8(err.Error(), "?")), " ")
+			d.Error = excerpt.Line(err.Error())
 		}
 		w.keep(id, d)
 		if failures++; err == nil {

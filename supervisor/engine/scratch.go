@@ -17,6 +17,7 @@ import (
 	"github.com/docker/docker/pkg/stdcopy"
 
 	"github.com/supervisord/supervisord/supervisor/agent"
+	"github.com/supervisord/supervisord/supervisor/internal/redact"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -249,28 +250,7 @@ func (e *Engine) ScratchLog(ctx context.Context, id string) (string, error) {
 	if err != nil {
 		return "", failure(ctx, err, "read the log of container %s", id)
 	}
-	return logExcerpt(text.String(), c.Config.Env), nil
-}
-
-var (
-	secretVariable = regexp.MustCompile(`(?i)^\w*(pass|pwd|secret|token|auth|key)\w*=(.+)$`)
-	// secretInLog matches the log lines in which servers and entrypoints print passwords.
-	secretInLog = regexp.MustCompile(`(?i)(root password:|requirepass|masterauth|identified by|password ').*`)
-)
-
-// logExcerpt shortens a log to fit into an event, and removes the secrets in env.
-func logExcerpt(log string, env []string) string {
-	const most = 400
-	for _, v := range env {
-		if found := secretVariable.FindStringSubmatch(v); found != nil && len(found[2]) > 3 && !strings.Contains(v, "_FILE=") {
-			log = strings.ReplaceAll(log, found[2], "[redacted]")
-		}
-	}
-	log = strings.Join(strings.Fields(secretInLog.ReplaceAllString(log, "$1 [redacted]")), " ")
-	if len(log) > most {
-		log = "…" + log[len(log)-most:]
-	}
-	return strings.ToValidUTF8(log, "")
+	return redact.Output(text.String(), c.Config.Env), nil
 }
 
 // Scratches returns this cluster's scratch containers on this host, as a map

@@ -44,11 +44,3 @@ func TestScratchContainerGetsConfigurationButNoData(t *testing.T) {
 		t.Errorf("mounts (-want +got):\n%s", diff)
 	}
 }
-
-func TestScratchLogHasNoSecrets(t *testing.T) {
-	const log = "GENERATED ROOT PASSWORD: r4ndom\n>>> 'requirepass \"a b\" c'\nlogin with hunter2 failed\ncannot read /run/pw\n"
-	const want = "GENERATED ROOT PASSWORD: [redacted] >>> 'requirepass [redacted] login with [redacted] failed cannot read /run/pw"
-	if got := logExcerpt(log, []string{"POSTGRES_PASSWORD=hunter2", "MYSQL_PASSWORD_FILE=/run/pw", "USER=login"}); got != want {
-		t.Errorf("excerpt = %q\nwant      %q", got, want)
-	}
-}

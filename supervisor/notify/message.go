@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/excerpt"
 	"github.com/supervisord/supervisord/supervisor/internal/redact"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/wording"
@@ -133,13 +134,5 @@ func clean(text string, most int) string {
 		}
 		return r
 	}, strings.ToValidUTF8(text, "?"))
-	if len(text) <= most {
-		return text
-	}
-	const end = "…"
-	cut := most - len(end)
-	for cut > 0 && text[cut]&0xc0 == 0x80 {
-		cut--
-	}
-	return text[:cut] + end
+	return excerpt.Head(text, most)
 }

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/supervisord/supervisord/internal/excerpt"
 	"github.com/supervisord/supervisord/internal/quote"
 )
 
@@ -66,11 +67,11 @@ func (p *Prober) askGRPC(ctx context.Context, c Check) error {
 	}
 	switch {
 	case res.StatusCode != http.StatusOK || status == "":
-		return badAnswer("%s: %s: not a gRPC server", doing, printable(res.Status))
+		return badAnswer("%s: %s: not a gRPC server", doing, excerpt.Line(res.Status))
 	case status == "12":
 		return badAnswer("%s: the server has no health service (grpc.health.v1.Health)", doing)
 	case status != "0":
-		return badAnswer("%s: status %s: %s", doing, printable(status), quote.Output(text))
+		return badAnswer("%s: status %s: %s", doing, excerpt.Line(status), quote.Output(text))
 	}
 	return servingStatus(doing, body)
 }

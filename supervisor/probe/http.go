@@ -11,8 +11,8 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"unicode"
 
+	"github.com/supervisord/supervisord/internal/excerpt"
 	"github.com/supervisord/supervisord/internal/quote"
 )
 
@@ -82,16 +82,16 @@ func checkResponse(ctx context.Context, doing string, res *http.Response, c Chec
 		// Ignore read errors. The status is already bad.
 		body, _ := io.ReadAll(io.LimitReader(res.Body, maxQuote))
 		if len(body) == 0 {
-			return badAnswer("%s: %s", doing, printable(res.Status))
+			return badAnswer("%s: %s", doing, excerpt.Line(res.Status))
 		}
-		return badAnswer("%s: %s: %s", doing, printable(res.Status), quote.Output(string(body)))
+		return badAnswer("%s: %s: %s", doing, excerpt.Line(res.Status), quote.Output(string(body)))
 	}
 	body, err := io.ReadAll(io.LimitReader(res.Body, maxBody))
 	if err != nil {
-		return classify(ctx, fmt.Sprintf("%s: %s: body", doing, printable(res.Status)), err, ErrBadAnswer)
+		return classify(ctx, fmt.Sprintf("%s: %s: body", doing, excerpt.Line(res.Status)), err, ErrBadAnswer)
 	}
 	if !bytes.Contains(body, []byte(c.Pass.Body)) {
-		return badAnswer("%s: %s: the body does not contain %q: %s", doing, printable(res.Status), c.Pass.Body, quote.Output(string(body)))
+		return badAnswer("%s: %s: the body does not contain %q: %s", doing, excerpt.Line(res.Status), c.Pass.Body, quote.Output(string(body)))
 	}
 	return nil
 }
@@ -103,15 +103,4 @@ func kindOf(err error) error {
 		return ErrRefused
 	}
 	return ErrBadAnswer
-}
-
-// printable makes untrusted text safe for a log line.
-func printable(s string) string {
-	s = strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return ' '
-	}, strings.ToValidUTF8(s, "?"))
-	return strings.Join(strings.Fields(s), " ")
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+
+	"github.com/supervisord/supervisord/internal/excerpt"
 )
 
 // Constants of the MySQL and MariaDB protocol; see
@@ -98,7 +100,7 @@ func judgeMySQL(at string, p []byte) error {
 	if code == mysqlTooMany || at == "login" && code != mysqlShutdown {
 		return nil
 	}
-	return badAnswer("%s: error %d: %s", at, code, printable(string(text)))
+	return badAnswer("%s: error %d: %s", at, code, excerpt.Line(string(text)))
 }
 
 // loginMySQL returns a HandshakeResponse41 without a password.

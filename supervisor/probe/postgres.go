@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/supervisord/supervisord/internal/excerpt"
 )
 
 // The role and database that a check uses. Nearly every server has them, which
@@ -66,5 +68,5 @@ func judgePostgres(m *pgproto3.ErrorResponse) error {
 	case strings.HasPrefix(m.Code, "28"), strings.HasPrefix(m.Code, "3D"), m.Code == "42501", m.Code == postgresTooMany:
 		return nil
 	}
-	return badAnswer("%s (SQLSTATE %s)", printable(m.Message), printable(m.Code))
+	return badAnswer("%s (SQLSTATE %s)", excerpt.Line(m.Message), excerpt.Line(m.Code))
 }

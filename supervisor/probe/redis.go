@@ -7,6 +7,7 @@ import (
 	"net"
 	"strings"
 
+	"github.com/supervisord/supervisord/internal/excerpt"
 	"github.com/supervisord/supervisord/internal/quote"
 )
 
@@ -33,5 +34,5 @@ func askRedis(conn net.Conn) error {
 	case word == "+PONG", word == "-NOAUTH", word == "-NOPERM", line == "-ERR max number of clients reached":
 		return nil
 	}
-	return badAnswer("PING: %s", printable(line))
+	return badAnswer("PING: %s", excerpt.Line(line))
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -14,7 +13,9 @@ import (
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump"
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/internal/excerpt"
 	"github.com/supervisord/supervisord/internal/quote"
+	"github.com/supervisord/supervisord/supervisor/internal/redact"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -74,46 +75,15 @@ func rejectsData(err error) bool {
 
 // runCommand runs the command that an x-backup key specifies.
 func (k commandFormat) runCommand(ctx context.Context, container string, s state.Service, key string, c dump.Command) error {
-	var output tail
+	var output excerpt.TailWriter
 	if c.Stderr = &output; c.Stdout == nil {
 		c.Stdout = &output
 	}
 	code, err := k.runWatched(ctx, container, c)
 	if err == nil && code != 0 {
-		err = &commandError{key, code, withoutSecrets(output.String(), slices.Concat(s.Container.Environment, c.Argv))}
+		err = &commandError{key, code, redact.Output(output.String(), slices.Concat(s.Container.Environment, c.Argv))}
 	}
 	return err
-}
-
-// tail stores the end of a command's output.
-type tail struct{ text []byte }
-
-func (t *tail) Write(p []byte) (int, error) {
-	const most = 4096
-	t.text = append(t.text, p[max(0, len(p)-most):]...)
-	t.text = slices.Delete(t.text, 0, max(0, len(t.text)-most))
-	return len(p), nil
-}
-
-func (t *tail) String() string { return string(t.text) }
-
-var (
-	secretSetting = regexp.MustCompile(`(?i)(?:pass|pwd|secret|token|auth|key)\w*[= ]["']?([^\s"']{4,})`)
-	secretInURL   = regexp.MustCompile(`(://[^:/@\s]*:)[^@\s]+@`)
-)
-
-// withoutSecrets shortens output for an event, and removes the passwords that occur in it or in
-// the given variables and arguments.
-func withoutSecrets(output string, settings []string) string {
-	for _, found := range secretSetting.FindAllStringSubmatch(strings.Join(settings, " "), -1) {
-		output = strings.ReplaceAll(output, found[1], "[redacted]")
-	}
-	output = strings.Join(strings.Fields(secretInURL.ReplaceAllString(output, "${1}[redacted]@")), " ")
-	const most = 400
-	if len(output) > most {
-		output = "…" + output[len(output)-most:]
-	}
-	return strings.ToValidUTF8(output, "")
 }
 
 // extract runs the restore command in a temporary container of the service that has the given

@@ -18,7 +18,9 @@ import (
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump"
 	"github.com/supervisord/supervisord/backup/sink"
+	"github.com/supervisord/supervisord/internal/excerpt"
 	"github.com/supervisord/supervisord/internal/volumetool"
+	"github.com/supervisord/supervisord/supervisor/internal/redact"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -167,7 +169,7 @@ const resticIncomplete = 3
 
 // resticOutput collects the standard error of restic.
 type resticOutput struct {
-	tail
+	excerpt.TailWriter
 	line       []byte
 	unreadable bool
 }
@@ -181,7 +183,7 @@ func (o *resticOutput) Write(p []byte) (int, error) {
 			o.line = o.line[:0]
 		}
 	}
-	return o.tail.Write(p)
+	return o.TailWriter.Write(p)
 }
 
 func (e *resticError) Error() string {
@@ -198,7 +200,7 @@ func (r repository) run(ctx context.Context, out io.Writer, args ...string) erro
 	c := dump.Command{Argv: slices.Concat(r.program, args), Env: r.env, Stdout: cmp.Or[io.Writer](out, &output), Stderr: &output}
 	code, err := r.helper.tools.runWatched(ctx, r.helper.id, c)
 	if err == nil && code != 0 {
-		err = &resticError{args[0], code, withoutSecrets(output.String(), r.env), output.unreadable}
+		err = &resticError{args[0], code, redact.Output(output.String(), r.env), output.unreadable}
 	}
 	return err
 }
@@ -248,9 +250,9 @@ func (r repository) backup(ctx context.Context, t state.Task, trees []string) (s
 	for _, tree := range trees {
 		args = append(args, "--exclude="+tree+"/lost+found", "--exclude="+tree+"/"+volumetool.ReservedPrefix+"*")
 	}
-	var out tail
+	var out excerpt.TailWriter
 	for attempt := 1; ; attempt++ {
-		out = tail{}
+		out = excerpt.TailWriter{}
 		err := r.run(ctx, &out, append(args, trees...)...)
 		failed, ok := errors.AsType[*resticError](err)
 		incomplete := ok && failed.code == resticIncomplete

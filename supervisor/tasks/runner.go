@@ -10,13 +10,13 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump"
+	"github.com/supervisord/supervisord/internal/excerpt"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/tick"
@@ -288,14 +288,7 @@ func (k *Runner) do(ctx context.Context, c state.Cluster, w *work) (cmd state.Fi
 
 // errorSummary formats an error for storage in the state: on one line and limited in
 // length.
-func errorSummary(err error) string {
-	const most = 800
-	text := strings.Join(strings.Fields(strings.ToValidUTF8(err.Error(), "?")), " ")
-	if runes := []rune(text); len(runes) > most {
-		text = string(runes[:most]) + "…"
-	}
-	return text
-}
+func errorSummary(err error) string { return excerpt.Error(err, 800) }
 
 // report commits a task's result, retrying as long as necessary.
 func (k *Runner) report(ctx context.Context, c state.Cluster, w *work, cmd state.FinishTask) (done bool) {

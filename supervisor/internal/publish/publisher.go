@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/excerpt"
 	"github.com/supervisord/supervisord/supervisor/internal/dnszone"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -147,7 +148,7 @@ func (t *term) act(ctx context.Context, c state.Cluster, plan state.PlanPublicat
 
 // report logs a failure and returns its text for the state.
 func (t *term) report(ctx context.Context, failure error) string {
-	text := fmt.Sprintf("%.500s", strings.ReplaceAll(strings.ToValidUTF8(failure.Error(), "?"), "\n", "; "))
+	text := excerpt.Head(strings.ReplaceAll(failure.Error(), "\n", "; "), 500)
 	log := t.Logger
 	if hook, ok := errors.AsType[*hookError](failure); ok {
 		log = log.With("output", fmt.Sprintf("%.500s", hook.output))

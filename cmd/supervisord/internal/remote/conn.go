@@ -14,6 +14,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/supervisord/supervisord/internal/excerpt"
 )
 
 const (
@@ -23,8 +25,6 @@ const (
 	exitTimeout = time.Second
 	// noticeDelay is how long ssh must wait after a message before the message is shown.
 	noticeDelay = 500 * time.Millisecond
-	// maxMessages is the number of bytes retained from the end of ssh's standard error.
-	maxMessages = 2 << 10
 )
 
 // conn is a connection through an ssh process.
@@ -33,7 +33,7 @@ type conn struct {
 	// in and out are ssh's standard input and output.
 	in, out  *os.File
 	reader   *bufio.Reader
-	messages tail
+	messages excerpt.TailWriter
 	// kill stops the process. exited is closed when the process is gone and status is set.
 	kill   context.CancelFunc
 	exited chan struct{}
@@ -177,26 +177,6 @@ func (c *conn) SetDeadline(t time.Time) error {
 }
 func (c *conn) SetReadDeadline(t time.Time) error  { return c.out.SetReadDeadline(t) }
 func (c *conn) SetWriteDeadline(t time.Time) error { return c.in.SetWriteDeadline(t) }
-
-// tail retains the end of what is written to it.
-type tail struct {
-	mu   sync.Mutex
-	text []byte
-}
-
-func (t *tail) Write(p []byte) (int, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.text = append(t.text, p...)
-	t.text = t.text[max(0, len(t.text)-maxMessages):]
-	return len(p), nil
-}
-
-func (t *tail) String() string {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return string(t.text)
-}
 
 // hintedError is an error with advice on fixing it.
 type hintedError struct {

@@ -7,12 +7,12 @@ import (
 	"log/slog"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/internal/excerpt"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/admin"
 	"github.com/supervisord/supervisord/supervisor/internal/sidecar"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -207,11 +207,4 @@ func (v *Archiver) password(ctx context.Context) (string, error) {
 }
 
 // summary formats an error for the state: on one line and limited in length.
-func summary(err error) string {
-	const most = 500
-	text := []rune(strings.Join(strings.Fields(strings.ToValidUTF8(err.Error(), "?")), " "))
-	if len(text) > most {
-		return string(text[:most]) + "…"
-	}
-	return string(text)
-}
+func summary(err error) string { return excerpt.Error(err, 500) }

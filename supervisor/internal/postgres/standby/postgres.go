@@ -3,9 +3,9 @@ package standby
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/excerpt"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/admin"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/failover"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -124,8 +124,4 @@ func execute(ctx context.Context, s *admin.Server, a failover.Action) error {
 }
 
 // summary formats an error for the state.
-func summary(err error) string {
-	const most = 300
-	text := []rune(strings.Join(strings.Fields(strings.ToValidUTF8(err.Error(), "?")), " "))
-	return string(text[:min(len(text), most)])
-}
+func summary(err error) string { return excerpt.Error(err, 300) }

@@ -1,0 +1,40 @@
+package redact
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/supervisord/supervisord/internal/excerpt"
+)
+
+// maxOutput is the length of a program's output in an event, in bytes.
+const maxOutput = 400
+
+const credentialName = `(?:pass|pwd|secret|token|auth|key)\w*`
+
+var (
+	credentialVariable = regexp.MustCompile(`(?is)^\w*` + credentialName + `=(.{4,})$`)
+	credentialArgument = regexp.MustCompile(`(?i)` + credentialName + `[= ]["']?([^\s"']{4,})`)
+	fileVariable       = regexp.MustCompile(`^\w+_FILE=\S*$`)
+	// printedPassword matches the lines in which servers and entrypoints print passwords.
+	printedPassword = regexp.MustCompile(`(?i)(root password:|requirepass|masterauth|identified by|password ').*`)
+)
+
+// Output returns the end of a program's output as one line without credentials. Settings
+// are the program's variables and arguments. Unlike Secrets, which applies to every message,
+// Output also removes short passwords and ordinary words.
+func Output(output string, settings []string) string {
+	settings = slices.DeleteFunc(slices.Clone(settings), fileVariable.MatchString)
+	found := credentialArgument.FindAllStringSubmatch(strings.Join(settings, " "), -1)
+	for _, setting := range settings {
+		found = append(found, credentialVariable.FindAllStringSubmatch(setting, 1)...)
+	}
+	// One credential may be part of a longer one.
+	slices.SortFunc(found, func(a, b []string) int { return len(b[1]) - len(a[1]) })
+	for _, match := range found {
+		output = strings.ReplaceAll(output, match[1], Mark)
+	}
+	output = printedPassword.ReplaceAllString(withoutURLPasswords(output), "$1 "+Mark)
+	return excerpt.Tail(excerpt.Line(output), maxOutput)
+}
