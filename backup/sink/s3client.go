@@ -21,6 +21,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
+
+	"github.com/supervisord/supervisord/internal/ctxtime"
 )
 
 // connect creates s.client with settings that all supported stores accept.
@@ -93,7 +95,7 @@ func (s *S3) backoff(attempt int, err error) (time.Duration, error) {
 	if attempt >= otherAttempts && status != http.StatusServiceUnavailable && status != http.StatusTooManyRequests {
 		return 0, err
 	}
-	return s.retryDelay << min(max(attempt-1, 0), 6), nil
+	return ctxtime.Backoff(max(attempt, 1), s.retryDelay, 64*s.retryDelay), nil
 }
 
 // statusOf returns the HTTP status of a failed request, or 0.

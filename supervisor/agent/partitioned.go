@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -73,10 +74,7 @@ func (r revivals) due(id string, now time.Time) bool {
 	if ok && now.Sub(was.last) > 2*reviveLongest {
 		was = revival{}
 	}
-	wait := time.Duration(0)
-	if was.times > 0 {
-		wait = min(reviveFirst<<min(was.times-1, 10), reviveLongest)
-	}
+	wait := ctxtime.Backoff(was.times, reviveFirst, reviveLongest)
 	if now.Sub(was.last) < wait {
 		return false
 	}

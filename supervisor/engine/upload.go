@@ -12,6 +12,7 @@ import (
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/image"
 
+	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/internal/imagestream"
 )
 
@@ -73,10 +74,9 @@ func (e *Engine) ReceiveImage(ctx context.Context, name string, from io.Reader) 
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	stalled := time.AfterFunc(loadStallTimeout, func() { cancel(fmt.Errorf("the engine made no progress for %s", loadStallTimeout)) })
-	defer stalled.Stop()
+	stalled := fmt.Errorf("the engine made no progress for %s", loadStallTimeout)
+	ctx, stall := ctxtime.WithStall(ctx, loadStallTimeout, stalled)
+	defer stall.Stop()
 	base, err := e.omittedLayers(ctx, u.Omitted)
 	if err != nil {
 		return err
@@ -84,7 +84,7 @@ func (e *Engine) ReceiveImage(ctx context.Context, name string, from io.Reader) 
 	archive, to := io.Pipe()
 	written := make(chan error, 1)
 	go func() {
-		err := u.Archive(watchedWriter{to, stalled}, name, base)
+		err := u.Archive(io.MultiWriter(stall, to), name, base)
 		to.CloseWithError(err)
 		written <- err
 	}()
@@ -97,17 +97,6 @@ func (e *Engine) ReceiveImage(ctx context.Context, name string, from io.Reader) 
 		return context.Cause(ctx)
 	}
 	return err
-}
-
-// watchedWriter restarts a stall timer on each write.
-type watchedWriter struct {
-	io.Writer
-	stalled *time.Timer
-}
-
-func (w watchedWriter) Write(p []byte) (int, error) {
-	w.stalled.Reset(loadStallTimeout)
-	return w.Writer.Write(p)
 }
 
 // omittedLayers returns the source of the layers that an upload omits, or nil if Docker

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -222,7 +223,7 @@ func (st *standing) fail(err error) {
 	}
 	st.Error = err.Error()
 	st.Failed++
-	st.retry = now.Add(max(failureOf(err).wait, min(maxRetry, firstRetry<<min(st.tries, 10))))
+	st.retry = now.Add(max(failureOf(err).wait, ctxtime.Backoff(st.tries+1, firstRetry, maxRetry)))
 	st.tries++
 }
 

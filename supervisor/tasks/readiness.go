@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -42,10 +43,10 @@ func (k *Runner) RecoveryFailures() map[string]string {
 // standbyCheck is the last result of one check. The check is repeated when it is due
 // or when its input changes.
 type standbyCheck struct {
-	input   string
-	due     time.Time
-	backoff time.Duration
-	err     error
+	input    string
+	due      time.Time
+	failures int
+	err      error
 }
 
 // run repeats the check if necessary. After a failure, the delay doubles from
@@ -60,11 +61,11 @@ func (s *standbyCheck) run(ctx context.Context, input string, timeout, maxRetry 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if s.err = check(ctx); s.err == nil {
-		s.due, s.backoff = time.Now().Add(readinessInterval), 0
+		s.due, s.failures = time.Now().Add(readinessInterval), 0
 		return
 	}
-	s.backoff = min(max(2*s.backoff, readinessRetry), maxRetry)
-	s.due = time.Now().Add(s.backoff)
+	s.failures++
+	s.due = time.Now().Add(ctxtime.Backoff(s.failures, readinessRetry, maxRetry))
 }
 
 // standby holds the checks for one service.

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/internal/excerpt"
 	"github.com/supervisord/supervisord/supervisor/internal/dnszone"
 	"github.com/supervisord/supervisord/supervisor/problems"
@@ -74,9 +75,9 @@ type term struct {
 	health map[string]health
 	// last is the last update that was attempted. It is repeated at due, or never if
 	// due is zero.
-	last    update
-	due     time.Time
-	backoff time.Duration
+	last     update
+	due      time.Time
+	failures int
 }
 
 // update is the input of one update of the address.
@@ -99,7 +100,7 @@ func (t *term) step(ctx context.Context, v problems.View) error {
 	chosen := slices.DeleteFunc(candidates(c), func(h state.Host) bool { return !slices.Contains(plan.Hosts, h.Name) })
 	u := update{*c.Spec.PublicAddress, plan.Hosts, addresses(chosen)}
 	if !reflect.DeepEqual(u, t.last) {
-		t.backoff = 0
+		t.failures = 0
 	} else if slices.Equal(plan.Owned, c.Publication.Owned) && (t.due.IsZero() || v.Now.Before(t.due)) {
 		return nil
 	}
@@ -114,9 +115,9 @@ func (t *term) step(ctx context.Context, v problems.View) error {
 	result := state.FinishPublication{Hosts: plan.Hosts}
 	var due time.Time
 	if failure != nil {
-		t.backoff = min(max(2*t.backoff, firstRetry), lastRetry)
-		result.Error, due = t.report(ctx, failure), v.Now.Add(t.backoff)
-	} else if t.backoff = 0; len(u.settings.Exec) == 0 {
+		t.failures++
+		result.Error, due = t.report(ctx, failure), v.Now.Add(t.backoff())
+	} else if t.failures = 0; len(u.settings.Exec) == 0 {
 		current := addresses(candidates(c))
 		result.Released = slices.DeleteFunc(slices.Clone(plan.Owned), func(ip netip.Addr) bool { return slices.Contains(current, ip) })
 		due = v.Now.Add(recheckEvery)
@@ -146,6 +147,8 @@ func (t *term) act(ctx context.Context, c state.Cluster, plan state.PlanPublicat
 	return syncRecords(ctx, z, a, addresses(chosen), plan.Owned)
 }
 
+func (t *term) backoff() time.Duration { return ctxtime.Backoff(t.failures, firstRetry, lastRetry) }
+
 // report logs a failure and returns its text for the state.
 func (t *term) report(ctx context.Context, failure error) string {
 	text := excerpt.Head(strings.ReplaceAll(failure.Error(), "\n", "; "), 500)
@@ -153,6 +156,6 @@ func (t *term) report(ctx context.Context, failure error) string {
 	if hook, ok := errors.AsType[*hookError](failure); ok {
 		log = log.With("output", fmt.Sprintf("%.500s", hook.output))
 	}
-	log.WarnContext(ctx, "cannot update the public address", "err", text, "retry_in", t.backoff)
+	log.WarnContext(ctx, "cannot update the public address", "err", text, "retry_in", t.backoff())
 	return text
 }
