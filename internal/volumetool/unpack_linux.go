@@ -15,6 +15,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/supervisord/supervisord/internal/xattr"
 )
 
 // restore extracts the input into empty trees, reads them back and compares their checksums.
@@ -178,7 +180,7 @@ func (u *unpacker) beginTree(name string, h *tar.Header) error {
 }
 
 func (s *session) clearAttributes(f *os.File) error {
-	w := walker{session: s, scratch: make([]byte, 64<<10)}
+	w := walker{session: s, scratch: make([]byte, xattr.BufferSize)}
 	all, err := w.attributes(int(f.Fd()), f.Name())
 	for name := range all {
 		err = errors.Join(err, unix.Fremovexattr(int(f.Fd()), name))
@@ -307,7 +309,7 @@ func setMetadata(f *os.File, h *tar.Header) error {
 	}
 	for key, value := range h.PAXRecords {
 		name, ok := strings.CutPrefix(key, attributePrefix)
-		if ok && !portable(name) {
+		if ok && !xattr.Portable(name) {
 			return invalid("the extended attribute %.200q is not allowed", name)
 		}
 		if ok {

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/supervisord/supervisord/internal/xattr"
 )
 
 // entry describes a file of any type. Its fields are exported for gob.
@@ -275,41 +277,18 @@ func extents(fd int, size int64) (all []extent, err error) {
 	return all, nil
 }
 
-// portable reports whether an extended attribute is archived. SELinux labels and file
-// system internals are not.
-func portable(attribute string) bool {
-	return strings.HasPrefix(attribute, "user.") || strings.HasPrefix(attribute, "system.posix_acl_") || attribute == "security.capability"
-}
-
 func (w *walker) attributes(fd int, name string) (all map[string]string, err error) {
-	n, err := unix.Flistxattr(fd, w.scratch)
-	if errors.Is(err, unix.ENOTSUP) || vanished(err) {
+	all, err = xattr.OfFile(fd, w.scratch)
+	if vanished(err) {
 		return nil, nil
 	}
-	if err != nil {
-		return nil, fmt.Errorf("list extended attributes: %w", err)
-	}
-	for attribute := range strings.SplitSeq(string(w.scratch[:n]), "\x00") {
-		if !portable(attribute) {
-			continue
-		}
+	for attribute := range all {
 		if strings.Contains(attribute, "=") {
 			w.omitted.add(`extended attributes with "=" in their names are omitted`, name)
-			continue
+			delete(all, attribute)
 		}
-		n, err := unix.Fgetxattr(fd, attribute, w.scratch)
-		if errors.Is(err, unix.ENODATA) {
-			continue
-		}
-		if err != nil {
-			return nil, fmt.Errorf("read extended attribute %s: %w", attribute, err)
-		}
-		if all == nil {
-			all = map[string]string{}
-		}
-		all[attribute] = string(w.scratch[:n])
 	}
-	return all, nil
+	return all, err
 }
 
 // notes counts remarks about files, and remembers the first file for each remark.

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"golang.org/x/sys/unix"
+	"github.com/supervisord/supervisord/internal/xattr"
 )
 
 // blockSize is the unit in which files are compared and sent.
@@ -136,28 +136,15 @@ func describe(root, name string) (e entry, of inode, err error) {
 	return e, of, err
 }
 
-// attributes returns the extended attributes that are portable between hosts:
-// ACLs, capabilities and user attributes.
+// attributes returns a file's portable extended attributes in the stream's encoding.
 func attributes(path string) (map[string][]byte, error) {
-	names := make([]byte, 64<<10)
-	n, err := unix.Llistxattr(path, names)
-	if errors.Is(err, unix.ENOTSUP) || err == nil && n == 0 {
-		return nil, nil
-	}
+	found, err := xattr.OfPath(path, make([]byte, xattr.BufferSize))
 	if err != nil {
-		return nil, fmt.Errorf("attributes of %s: %w", path, err)
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	all := map[string][]byte{}
-	for _, name := range split(names[:n]) {
-		if !portable(name) {
-			continue
-		}
-		value := make([]byte, 64<<10)
-		n, err := unix.Lgetxattr(path, name, value)
-		if err != nil {
-			return nil, fmt.Errorf("attribute %s of %s: %w", name, path, err)
-		}
-		all[name] = value[:n:n]
+	for name, value := range found {
+		all[name] = []byte(value)
 	}
 	return all, nil
 }

@@ -11,7 +11,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -101,14 +100,4 @@ func (s *sender) send(path string) error {
 		}
 		return s.out.Encode(piece{At: at, Data: data})
 	})
-}
-
-func split(names []byte) []string {
-	return strings.FieldsFunc(string(names), func(r rune) bool { return r == 0 })
-}
-
-// portable reports whether an attribute should be copied. It excludes SELinux
-// labels and file system internals.
-func portable(attribute string) bool {
-	return strings.HasPrefix(attribute, "user.") || strings.HasPrefix(attribute, "system.posix_acl_") || attribute == "security.capability"
 }
