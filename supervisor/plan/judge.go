@@ -2,7 +2,6 @@ package plan
 
 import (
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
@@ -53,9 +52,7 @@ const (
 
 // Judge compares a canary with the stable instances by their fractions of
 // errors and of slow requests. A difference counts if it is both large enough
-// to matter and statistically significant, by a one-sided two-proportion z-test
-// with pooled variance (see the NIST/SEMATECH e-Handbook of Statistical
-// Methods, section 7.3.3).
+// to matter and statistically significant, by the same test as in a rollout.
 func Judge(t Trial) Verdict {
 	c, s := t.Canary, t.Stable
 	if c.Sent() < judgeLeast || s.Sent() < judgeLeast {
@@ -64,10 +61,10 @@ func Judge(t Trial) Verdict {
 	errors := fmt.Sprintf("%s of %d requests to the canary failed, %s of %d to the others",
 		percent(c.ErrorRate()), c.Requests, percent(s.ErrorRate()), s.Requests)
 	if c.Errors >= judgeErrors && c.ErrorRate()-s.ErrorRate() > judgeMoreErrors &&
-		zOf(c.Errors, c.Requests, s.Errors, s.Requests) > judgeZ {
+		significance(fraction{c.Errors, c.Requests}, fraction{s.Errors, s.Requests}) > judgeZ {
 		return Verdict{Known: true, Worse: true, Why: errors}
 	}
-	within, n := slowFrom(s)
+	within, n := slowFrom(s.Percentile(judgeQuantile), judgeFactor, judgeMargin)
 	slowC, timedC := slowOf(c, n)
 	slowS, timedS := slowOf(s, n)
 	if timedC < judgeLeast || timedS < judgeLeast {
@@ -75,17 +72,16 @@ func Judge(t Trial) Verdict {
 	}
 	shareC, shareS := float64(slowC)/float64(timedC), float64(slowS)/float64(timedS)
 	slow := fmt.Sprintf("%s of its requests take longer than %s, %s of the others'", percent(shareC), state.Brief(within), percent(shareS))
-	if shareC-shareS > judgeMoreSlow && zOf(slowC, timedC, slowS, timedS) > judgeZ {
+	if shareC-shareS > judgeMoreSlow && significance(fraction{slowC, timedC}, fraction{slowS, timedS}) > judgeZ {
 		return Verdict{Known: true, Worse: true, Why: "the canary is slower: " + slow}
 	}
 	return Verdict{Known: true, Why: errors + "; " + slow}
 }
 
-// slowFrom returns the latency above which a request is slow, and the bucket
-// with that upper bound.
-func slowFrom(stable accesslog.Counts) (within time.Duration, bucket int) {
-	usual := stable.Percentile(judgeQuantile)
-	least := max(time.Duration(judgeFactor*float64(usual)), usual+judgeMargin)
+// slowFrom returns the latency above which a request is slow, and the bucket with that upper
+// bound. It exceeds the usual latency of the old instances by both a factor and a margin.
+func slowFrom(usual time.Duration, factor float64, margin time.Duration) (within time.Duration, bucket int) {
+	least := max(time.Duration(factor*float64(usual)), usual+margin)
 	for accesslog.Bound(bucket) < least {
 		bucket++
 	}
@@ -98,17 +94,6 @@ func slowFrom(stable accesslog.Counts) (within time.Duration, bucket int) {
 func slowOf(c accesslog.Counts, bucket int) (slow, of uint64) {
 	abandoned := accesslog.Counts{Buckets: c.Abandoned}.Slower(bucket)
 	return c.Slower(bucket) + abandoned, c.Timed() + abandoned
-}
-
-// zOf returns the z-score by which a/n exceeds b/m, under the hypothesis that
-// the two proportions are equal.
-func zOf(a, n, b, m uint64) float64 {
-	p := float64(a+b) / float64(n+m)
-	deviation := math.Sqrt(p * (1 - p) * (1/float64(n) + 1/float64(m)))
-	if n == 0 || m == 0 || deviation == 0 {
-		return 0
-	}
-	return (float64(a)/float64(n) - float64(b)/float64(m)) / deviation
 }
 
 func percent(share float64) string { return fmt.Sprintf("%.3g%%", 100*share) }

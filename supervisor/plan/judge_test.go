@@ -112,3 +112,10 @@ func TestCanaryVerdictCountsAbandonedRequests(t *testing.T) {
 		}
 	}
 }
+
+// At the stable error rate of 0.5%, one good canary in 500 has three errors in 50 requests.
+func TestCanaryVerdictDoesNotOverstateFewErrors(t *testing.T) {
+	if v := plan.Judge(plan.Trial{Stable: counted(5000, 25, 0), Canary: counted(50, 3, 0)}); v.Worse {
+		t.Errorf("got %+v", v)
+	}
+}

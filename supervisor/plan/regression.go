@@ -79,11 +79,8 @@ func slowSymptom(old []Second, slowStart time.Duration) symptom {
 	for _, s := range old {
 		all.Absorb(accesslog.Counts{Buckets: s.Buckets, Fine: s.Fine, Abandoned: s.Abandoned})
 	}
-	usual, bucket := all.Waited(judgeQuantile), 0
-	for accesslog.Bound(bucket) < max(slowFactor*usual, usual+slowExcess) {
-		bucket++
-	}
-	what := "took longer than " + state.Brief(accesslog.Bound(bucket))
+	within, bucket := slowFrom(all.Waited(judgeQuantile), slowFactor, slowExcess)
+	what := "took longer than " + state.Brief(within)
 	return symptom{what: what, margin: slowMargin, persists: slowPersists + slowStart, count: func(s Second) fraction {
 		if s.Overloaded {
 			return fraction{}
@@ -161,7 +158,7 @@ func (y symptom) worse(old, window []Second, z float64) string {
 }
 
 // significance returns the number of standard deviations by which two fractions differ,
-// as the square root of the G-test statistic. Unlike zOf, it does not overstate a few
+// as the square root of the G-test statistic. Unlike a z-test, it does not overstate a few
 // bad requests in a small sample.
 func significance(a, b fraction) float64 {
 	likelihood := func(f fraction) (sum float64) {
