@@ -12,9 +12,23 @@ import (
 // limits returns the maximum size of each kind of declaration. Tests are exempt.
 func limits() map[string]int {
 	return map[string]int{
-		"interface": 5,  // methods
-		"function":  60, // lines
+		"interface": 5,   // methods
+		"function":  100, // lines
+		"branching": 60,  // lines of a function with more than flatBranches branches
 	}
+}
+
+// flatBranches is the number of conditions and loops up to which a function reads as a list.
+const flatBranches = 10
+
+func branches(f *ast.FuncDecl) (n int) {
+	for node := range ast.Preorder(f) {
+		switch node.(type) {
+		case *ast.IfStmt, *ast.ForStmt, *ast.RangeStmt, *ast.SwitchStmt, *ast.TypeSwitchStmt, *ast.SelectStmt:
+			n++
+		}
+	}
+	return n
 }
 
 // sizes returns all measured sizes, keyed by "kind name".
@@ -32,7 +46,11 @@ func sizes(all []source) map[string]int {
 					receiver := s.pkg + "." + receiverOf(d.Recv.List[0].Type)
 					name = receiver + "." + d.Name.Name
 				}
-				sizes["function "+name] = s.set.Position(d.End()).Line - s.set.Position(d.Pos()).Line + 1
+				kind := "function "
+				if branches(d) > flatBranches {
+					kind = "branching function "
+				}
+				sizes[kind+name] = s.set.Position(d.End()).Line - s.set.Position(d.Pos()).Line + 1
 			case *ast.GenDecl:
 				for _, spec := range d.Specs {
 					if t, ok := spec.(*ast.TypeSpec); ok {
@@ -81,12 +99,18 @@ func TestArchLimits(t *testing.T) {
 }
 
 func TestArchLimitsCanFail(t *testing.T) {
-	long := "func (t *T) long() {\n" + strings.Repeat("\n", 60) + "}\n"
+	long := "func (t *T) long() {\n" + strings.Repeat("\n", 100) + "}\n" +
+		"func flat() {\n" + strings.Repeat("\n", 60) + "}\n" +
+		"func tangled() {\n" + strings.Repeat("if true {}\n", 60) + "}\n"
 	s, err := parse("supervisor", "a.go", []byte("package x\ntype T struct{}\ntype I interface{ A(); B(); C(); D(); E(); F() }\n"+long))
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := []string{"function supervisor.T.long: 62, want at most 60", "interface supervisor.I: 6, want at most 5"}
+	want := []string{
+		"branching function supervisor.tangled: 62, want at most 60",
+		"function supervisor.T.long: 102, want at most 100",
+		"interface supervisor.I: 6, want at most 5",
+	}
 	if got := oversized(sizes([]source{s})); !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
