@@ -39,6 +39,17 @@ func (s *site) scale(ready, parked int) (last []api.Instance) {
 	return last
 }
 
+// lateResumptions counts the parked instances that did not resume in time.
+func (s *site) lateResumptions() (late int) {
+	for _, e := range s.eventsAbout(s.name, state.EventInstanceFailed) {
+		timedOut := strings.Contains(e.Reason, context.DeadlineExceeded.Error()) || strings.Contains(e.Reason, "no response in time")
+		if timedOut && strings.Contains(e.Reason, "could not resume") {
+			late++
+		}
+	}
+	return late
+}
+
 func TestParkedInstancesServeAgainAndLoseNothing(t *testing.T) {
 	t.Parallel()
 	s := startNamed(t, "parked", parking)
@@ -49,7 +60,9 @@ func TestParkedInstancesServeAgainAndLoseNothing(t *testing.T) {
 	for _, i := range s.instances() {
 		containers[i.Container] = true
 	}
-	for range 3 {
+	// Three rounds must resume every container. A round is repeated only if the machine stalled
+	// beyond the timeout for resuming, after which an instance is replaced by design.
+	for clean, replaced := 0, 0; clean < 3; {
 		parked := s.scale(1, 2)
 		for _, i := range parked {
 			out, err := rig.Docker(s.ctx, "inspect", "--format", "{{.State.Paused}}", i.Container)
@@ -58,25 +71,20 @@ func TestParkedInstancesServeAgainAndLoseNothing(t *testing.T) {
 			}
 		}
 		s.scale(3, 0)
+		before := replaced
+		for _, i := range s.instances() {
+			if !containers[i.Container] {
+				replaced++
+			}
+			containers[i.Container] = true
+		}
+		if replaced == before {
+			clean++
+		} else if late := s.lateResumptions(); replaced > late || late > 2 {
+			t.Fatalf("%d instances were replaced, and %d resumptions timed out", replaced, late)
+		}
 	}
 	lossless(t, end())
-	// On a slow machine, an instance that does not resume in time is replaced.
-	late, anew := 0, 0
-	for _, e := range s.eventsAbout(s.name, state.EventInstanceFailed) {
-		timedOut := strings.Contains(e.Reason, context.DeadlineExceeded.Error()) || strings.Contains(e.Reason, "no response in time")
-		if timedOut && strings.Contains(e.Reason, "could not resume") {
-			late++
-		}
-	}
-	for _, i := range s.instances() {
-		if !containers[i.Container] {
-			anew++
-		}
-		containers[i.Container] = true
-	}
-	if anew > late || late > 2 {
-		t.Errorf("%d instances were started anew, and %d of 6 resumptions timed out", anew, late)
-	}
 	// A new definition also replaces parked instances.
 	s.scale(2, 1)
 	s.write(built.image, strings.ReplaceAll(parking, `"0.5"`, `"0.4"`)+"\n    stop_grace_period: 9s")

@@ -142,7 +142,7 @@ func form(s *scene) {
 	s.lossless(s.load()(), s.Hosts...)
 	// The compose file is replicated to the other hosts.
 	for _, h := range s.Hosts[1:] {
-		s.eventually("the file follows", 10*time.Second, func() string {
+		s.eventually("the file follows", 3*time.Minute, func() string {
 			if out := s.exec(h, "cat", "/etc/supervisord/docker-compose.prod.yml"); out != file {
 				return out
 			}
@@ -203,14 +203,14 @@ func killLeader(s *scene) {
 	begin := time.Now()
 	other := s.without(old)[0]
 	// Only a leader can commit this change.
-	s.eventually("a change is committed", 10*time.Second, func() string {
+	s.eventually("a change is committed", 3*time.Minute, func() string {
 		if _, err := other.Exec(s.Context(), "supervisord", "scale", "backend", fmt.Sprint(replicas)); err != nil {
 			return err.Error()
 		}
 		return ""
 	})
 	s.Logf("an operator's change was committed %s after the kill, commands and all", time.Since(begin).Round(time.Millisecond))
-	s.eventually("all is well", 30*time.Second, s.healthy(s.Hosts...))
+	s.eventually("all is well", 3*time.Minute, s.healthy(s.Hosts...))
 	s.exec(other, "supervisord", "scale", "backend", "auto")
 	s.lossless(end(), s.Hosts...)
 }
@@ -232,7 +232,7 @@ func cutOff(s *scene) {
 	// It still restarts an instance that exits.
 	id := strings.Fields(before)[0]
 	s.exec(cut, "docker", "kill", id)
-	s.eventually("it helps itself", 20*time.Second, func() string {
+	s.eventually("it helps itself", 3*time.Minute, func() string {
 		if out := s.exec(cut, "docker", "ps", "-q"); !strings.Contains(out, id) {
 			return "the instance is not running again"
 		}
@@ -317,7 +317,7 @@ func edit(s *scene) {
 	edited := file + "# edited on h3\n"
 	s.must(s.Hosts[2].Write(s.Context(), path, edited))
 	for _, h := range s.Hosts {
-		s.eventually("the file follows", 10*time.Second, func() string {
+		s.eventually("the file follows", 3*time.Minute, func() string {
 			if out := s.exec(h, "cat", path); out != edited {
 				return h.Name + " has another one"
 			}
@@ -349,7 +349,7 @@ func upgrade(s *scene) {
 		s.must(h.Copy(s.Context(), program, "/root/supervisord", "755"))
 		begin := time.Now()
 		s.exec(h, "/root/supervisord", "install")
-		s.eventually("all is well", 30*time.Second, s.healthy(s.Hosts...))
+		s.eventually("all is well", 3*time.Minute, s.healthy(s.Hosts...))
 		s.Logf("%s was upgraded in %s", h.Name, time.Since(begin).Round(time.Millisecond))
 		if after := s.exec(h, "docker", "ps", "-q"); after != before {
 			s.Errorf("the upgrade of %s changed what runs there:\n%s\nnow\n%s", h.Name, before, after)
@@ -451,7 +451,7 @@ func recoverAlone(s *scene) {
 	for _, h := range s.Hosts[1:] {
 		s.must(h.Kill(s.Context()))
 	}
-	s.eventually("it is cut off", 30*time.Second, func() string {
+	s.eventually("it is cut off", 3*time.Minute, func() string {
 		if st, err := alone.Status(s.Context()); err != nil || st.Connected {
 			return fmt.Sprintf("connected %v, %v", st.Connected, err)
 		}

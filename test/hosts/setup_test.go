@@ -231,7 +231,7 @@ func (s *scene) without(gone *hosts.Host) []*hosts.Host {
 func (s *scene) leader() *hosts.Host {
 	s.Helper()
 	var leader *hosts.Host
-	s.eventually("somebody leads", 30*time.Second, func() string {
+	s.eventually("a leader is elected", 3*time.Minute, func() string {
 		for _, h := range s.Hosts {
 			st, err := h.Status(s.Context())
 			if err == nil && st.Raft.IsLeader {

@@ -64,9 +64,7 @@ func testUpgrade(t *testing.T, release, topLevelKeys string) {
 	endLoad := s.load()
 	s.upgrade(current)
 	s.wantRevision(3)
-	if testenv.IsFull() {
-		s.run("backup", "verify", manual.Record.ID)
-	}
+	s.run("backup", "verify", manual.Record.ID)
 	s.run("backup", "now", db)
 	s.wantRevision(3)
 	if now := s.containers("web", "site", db); now != all {
