@@ -107,6 +107,8 @@ type Rehearsed struct {
 }
 
 // CertsOf returns the status of a state's certificates at the given time.
+//
+// Deprecated: Use Client.Certs.
 func CertsOf(c state.Cluster, now time.Time) Certs { return view{Cluster: c, now: now.UTC()}.certs() }
 
 // CertsHealth returns the health status of a state's certificates with a

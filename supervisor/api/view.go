@@ -333,6 +333,8 @@ func (v view) problems() []problems.Problem {
 }
 
 // Symptoms returns the input from which problems are derived, for a backend at a time.
+//
+// Deprecated: Use the problems that Client.Status returns.
 func Symptoms(b Backend, now time.Time) problems.View { return newView(b, now).symptoms() }
 
 func (v view) symptoms() problems.View {

@@ -28,6 +28,8 @@ func insertEntry(data []byte, mapping *yaml.Node, entry string) []byte {
 }
 
 // AddKeys inserts lines before the first key of a service.
+//
+// Deprecated: Use draft.Convert, SetImage or SetAutoscale to edit a file.
 func AddKeys(file string, data []byte, service string, lines []string) ([]byte, error) {
 	of, err := serviceNode(file, data, service)
 	if err != nil {
@@ -41,6 +43,8 @@ func AddKeys(file string, data []byte, service string, lines []string) ([]byte, 
 
 // RemoveKey removes a service's key and the lines of its value. It returns
 // ErrCannotEdit if the service inherits the key.
+//
+// Deprecated: Use draft.Convert, SetImage or SetAutoscale to edit a file.
 func RemoveKey(file string, data []byte, service, key string) ([]byte, error) {
 	of, err := serviceNode(file, data, service)
 	if err != nil {

@@ -54,7 +54,7 @@ func follows(t *testing.T, k *replicatest.Cluster, h *fileHost) (stop func()) {
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = New(h.name, k, file, log).Run(ctx, edits) })
 	wg.Go(func() {
-		_ = WatchInputs(ctx, watch.SpecsWithInputs(compose.File{Path: h.file, Environ: h.environ}), file, edits, log)
+		_ = WatchInputs(ctx, watch.SpecsWithMore(compose.File{Path: h.file, Environ: h.environ}, nil), file, edits, log)
 	})
 	var once sync.Once
 	stop = func() { once.Do(func() { cancel(); wg.Wait() }) }

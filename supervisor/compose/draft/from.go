@@ -31,6 +31,8 @@ type Source struct {
 
 // From is like Convert for a file whose other files are not available. The spec
 // is the parsed text.
+//
+// Deprecated: Use Convert.
 func From(file string, text []byte, spec state.Spec, o Options) (File, error) {
 	return convert(Source{File: file, Text: text, Project: &compose.Project{Spec: spec}}, o, func([]byte) error { return nil })
 }

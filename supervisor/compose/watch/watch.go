@@ -332,6 +332,8 @@ func (w *watch) updateWatches() {
 
 // Specs returns a function that calls changed with the file's current spec, and
 // again on each change, until ctx is canceled. The spec is nil if err is set.
+//
+// Deprecated: Use SpecsWithMore.
 func Specs(file compose.File) func(ctx context.Context, changed func(spec *state.Spec, warnings []string, err error)) error {
 	return func(ctx context.Context, changed func(spec *state.Spec, warnings []string, err error)) error {
 		return SpecsWithInputs(file)(ctx, func(spec *state.Spec, _ map[string]string, warnings []string, err error) {
@@ -341,12 +343,14 @@ func Specs(file compose.File) func(ctx context.Context, changed func(spec *state
 }
 
 // SpecsWithInputs is like Specs, and also passes compose.Project.Inputs.
+//
+// Deprecated: Use SpecsWithMore.
 func SpecsWithInputs(file compose.File) func(context.Context, func(spec *state.Spec, inputs map[string]string, warnings []string, err error)) error {
 	return SpecsWithMore(file, nil)
 }
 
-// SpecsWithMore is like SpecsWithInputs, and also reports changes of the files that more
-// returns.
+// SpecsWithMore returns a function that calls changed with the file's spec and inputs, and
+// again when the project or a file that more returns changes. The spec is nil if err is set.
 func SpecsWithMore(file compose.File, more More) func(context.Context, func(spec *state.Spec, inputs map[string]string, warnings []string, err error)) error {
 	return func(ctx context.Context, changed func(*state.Spec, map[string]string, []string, error)) error {
 		return watchWith(ctx, file, more, func(p *compose.Project, err error) {
