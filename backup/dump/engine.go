@@ -153,11 +153,15 @@ func newDriver(o Options, at Execer) (driver, error) {
 // ErrCannotRestore or ErrReplica and names the remedy. Other implementations of Engine
 // pass unless they have a CheckRestore method.
 func CheckRestore(ctx context.Context, e Engine, c backup.Content) error {
-	checker, ok := e.(interface {
-		CheckRestore(context.Context, backup.Content) error
-	})
+	checker, ok := e.(restoreChecker)
 	if !ok {
 		return nil
 	}
 	return checker.CheckRestore(ctx, c)
 }
+
+type restoreChecker interface {
+	CheckRestore(context.Context, backup.Content) error
+}
+
+var _ restoreChecker = watched{}

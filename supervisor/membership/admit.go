@@ -112,7 +112,7 @@ func (h JoinHandler) catchUp(ctx context.Context) error {
 	const within, every = 10 * time.Second, 50 * time.Millisecond
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	replica, ok := h.cluster.(interface{ Settled() bool })
+	replica, ok := h.cluster.(settler)
 	for ok && !replica.Settled() {
 		if ctxtime.Sleep(ctx, every) != nil {
 			return errors.New("the daemon has just started and has not caught up with the cluster; retry, or join through another host")
@@ -187,3 +187,6 @@ func known(c state.Cluster, server string) bool {
 	_, ok := c.HostOfServer(server)
 	return ok
 }
+
+// settler is a Cluster that reports whether it has caught up with the Raft log.
+type settler interface{ Settled() bool }

@@ -71,7 +71,7 @@ func Recover(ctx context.Context, o RecoverOptions, r Machine) (Recovered, error
 	if err != nil {
 		return Recovered{}, err
 	}
-	if sealed, ok := r.(interface{ UseCipher(state.Cipher) }); ok {
+	if sealed, ok := r.(cipherUser); ok {
 		sealed.UseCipher(seal.New(o.StateDir))
 	}
 	alone := []raftstore.Member{{ID: id, Address: m.Advertise, Voter: true}}
@@ -89,3 +89,6 @@ func Recover(ctx context.Context, o RecoverOptions, r Machine) (Recovered, error
 	}
 	return out, nil
 }
+
+// cipherUser is a state machine that can read encrypted entries.
+type cipherUser interface{ UseCipher(state.Cipher) }
