@@ -36,6 +36,20 @@ func (d Data) StartHelper(ctx context.Context, task, image string, places []stat
 	return id, nil
 }
 
+// StartSwapHelper is like StartHelper without an image, for a helper that renames volumes and
+// directories. Their parent directories belong to the host's root, even with userns-remap.
+func (d Data) StartSwapHelper(ctx context.Context, task string, places []state.Mount) (id string, err error) {
+	c, err := d.helper(ctx, task, "", places)
+	if err == nil {
+		c.HostUsers = true
+		id, err = d.start(ctx, c)
+	}
+	if err != nil {
+		return "", failure(ctx, err, "start a helper container")
+	}
+	return id, nil
+}
+
 func (d Data) helper(ctx context.Context, task, image string, places []state.Mount) (c helper.Spec, err error) {
 	c.ServiceData = true
 	c.Config = container.Config{

@@ -79,6 +79,10 @@ func (h *dirHost) Prepare(ctx context.Context, _ string, spec state.Spec, servic
 
 func (*dirHost) Clear(context.Context, state.Spec, string) ([]string, error) { return nil, nil }
 
+func (h *dirHost) StartSwapHelper(ctx context.Context, task string, mounts []state.Mount) (string, error) {
+	return h.StartHelper(ctx, task, "", mounts)
+}
+
 func (h *dirHost) StartHelper(_ context.Context, _, _ string, mounts []state.Mount) (string, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

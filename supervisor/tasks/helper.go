@@ -31,7 +31,7 @@ type storage interface {
 	Users(ctx context.Context, storage []state.Mount, instances bool) (writers, readers []string, err error)
 }
 
-// volumes creates and removes Docker volumes.
+// volumes creates, swaps and removes Docker volumes.
 type volumes interface {
 	// VolumePath returns a volume's directory, which is "" unless it is a plain local volume.
 	VolumePath(ctx context.Context, name string) (dir string, exists bool, err error)
@@ -40,6 +40,8 @@ type volumes interface {
 	RemoveVolume(ctx context.Context, name string) error
 	// RemoveTemporary removes the temporary volumes of a task, or of all tasks if task is "".
 	RemoveTemporary(ctx context.Context, task string) error
+	// StartSwapHelper is like StartHelper without an image, for a helper that may rename volumes.
+	StartSwapHelper(ctx context.Context, task string, mounts []state.Mount) (id string, err error)
 }
 
 // storageOf returns the storage operations of Options.Data, or nil if it has none.

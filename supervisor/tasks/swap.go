@@ -97,7 +97,15 @@ func (k swapper) swapTool(ctx context.Context, task string, op volumetool.Op, pl
 		}
 		r.Swaps, mounts = append(r.Swaps, p.Swap), append(mounts, p.Mounts...)
 	}
-	return k.tool(ctx, task, mounts, r)
+	if k.storage == nil {
+		return volumetool.Result{}, errNoStorage
+	}
+	id, err := k.storage.StartSwapHelper(ctx, task, mounts)
+	if err != nil {
+		return volumetool.Result{}, serverError{err}
+	}
+	defer k.removeScratch(ctx, id)
+	return helper{tools: k.hostTools, id: id}.tool(ctx, r, nil, nil)
 }
 
 // swapIn replaces storage of a service with what fill writes. fill gets empty storage with the

@@ -22,6 +22,8 @@ type Spec struct {
 	// works on the daemon's files: it has the host's user IDs and only the listed Capabilities.
 	ServiceData  bool
 	Capabilities []string
+	// HostUsers gives a helper with ServiceData the host's user IDs.
+	HostUsers    bool
 	WritableRoot bool
 	Mounts       []mount.Mount
 	Binds        []string
@@ -70,7 +72,7 @@ func (s Spec) hostConfig() *container.HostConfig {
 	}
 	// With userns-remap, a remapped root cannot open the daemon's files, and Docker denies it the
 	// host's network. Without userns-remap, this mode has no effect.
-	if !s.ServiceData || s.Network.IsHost() {
+	if !s.ServiceData || s.HostUsers || s.Network.IsHost() {
 		host.UsernsMode = "host"
 	}
 	return host
