@@ -385,7 +385,7 @@ func (k *Collector) Samples() map[string]autoscale.Sample {
 			s.Errors = f.errors
 			all[id] = s
 		} else if _, ok := served.Service(id); ok {
-			s = autoscale.Sample{Instance: id, At: k.now(), Errors: f.errors}
+			s = autoscale.Sample{Instance: id, At: k.now(), Errors: served.FailureRate(f.requests, f.errors, f.counts)}
 			f.into(&s.Use)
 			// The rate must cover the same window as the errors.
 			s.Use[autoscale.Requests] = f.requests
