@@ -229,7 +229,7 @@ func (e *Engine) start(ctx, late context.Context, l agent.Launch, c creation, id
 				return agent.Container{}, fmt.Errorf("start: %w", held)
 			}
 		}
-		return agent.Container{}, fmt.Errorf("start: %w", err)
+		return agent.Container{}, fmt.Errorf("start: %w", e.withAddressHolder(short, l.Spec.Networks, err))
 	}
 	// Keep a running container even if the daemon is shutting down, so that a
 	// migration is not interrupted and run again.

@@ -134,8 +134,8 @@ func (e *Engine) replaceable(ctx context.Context, n network.Summary) (attached [
 
 // updateNetwork re-creates an unused network whose settings differ from its definition,
 // because Docker cannot change a network.
-func (e *Engine) updateNetwork(ctx context.Context, want state.Network, got network.Summary) error {
-	keys := networkDifferences(want, got)
+func (e *Engine) updateNetwork(ctx context.Context, want state.Network, r reservation, got network.Summary) error {
+	keys := r.differences(want, got)
 	if len(keys) == 0 {
 		return nil
 	}
@@ -148,7 +148,7 @@ func (e *Engine) updateNetwork(ctx context.Context, want state.Network, got netw
 	if err == nil {
 		if err = e.api().NetworkRemove(ctx, got.ID); err != nil {
 			err = fmt.Errorf("remove it to change %s: %w", strings.Join(keys, ", "), err)
-		} else if err = e.createNetwork(ctx, want); err != nil {
+		} else if err = e.createNetwork(ctx, want, r); err != nil {
 			err = errors.Join(err, e.restoreNetwork(ctx, got))
 		}
 	}

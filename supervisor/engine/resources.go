@@ -25,8 +25,9 @@ func (e *Engine) Prepare(ctx context.Context, spec state.Spec) error {
 	short, cancel := e.withTimeout(ctx)
 	defer cancel()
 	for _, key := range slices.Sorted(maps.Keys(spec.Networks)) {
-		if err := e.prepareNetwork(short, spec.Networks[key]); err != nil {
-			return failure(ctx, err, "network %s", spec.Networks[key].Name)
+		n := spec.Networks[key]
+		if err := e.prepareNetwork(short, n, reservationOf(spec, n.Name)); err != nil {
+			return failure(ctx, err, "network %s", n.Name)
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(spec.Volumes)) {
@@ -37,17 +38,17 @@ func (e *Engine) Prepare(ctx context.Context, spec state.Spec) error {
 	return nil
 }
 
-func (e *Engine) prepareNetwork(ctx context.Context, n state.Network) error {
+func (e *Engine) prepareNetwork(ctx context.Context, n state.Network, r reservation) error {
 	existing, found, err := e.findNetwork(ctx, n.Name)
 	switch {
 	case err != nil:
 		return fmt.Errorf("inspect it: %w", err)
 	case found:
-		return e.updateNetwork(ctx, n, existing)
+		return e.updateNetwork(ctx, n, r, existing)
 	case n.External:
 		return fmt.Errorf("it is external and does not exist on this host: create it, or remove external")
 	}
-	return e.createNetwork(ctx, n)
+	return e.createNetwork(ctx, n, r)
 }
 
 func (e *Engine) findNetwork(ctx context.Context, name string) (n network.Summary, found bool, err error) {
@@ -60,9 +61,13 @@ func (e *Engine) findNetwork(ctx context.Context, name string) (n network.Summar
 	return list[at], true, nil
 }
 
-func (e *Engine) createNetwork(ctx context.Context, n state.Network) error {
+func (e *Engine) createNetwork(ctx context.Context, n state.Network, r reservation) error {
+	n, ranges := r.applyTo(n)
 	options := network.CreateOptions{Driver: n.Driver, Internal: n.Internal, Options: n.Options, Labels: e.withLabel(n.Labels), IPAM: ipam(n)}
 	options.Labels[labelSettings] = strings.Join(settingNames(n), "\n")
+	if len(ranges) > 0 {
+		options.Labels[labelRanges] = strings.Join(ranges, "\n")
+	}
 	if n.IPv6 {
 		options.EnableIPv6 = &n.IPv6
 	}

@@ -26,7 +26,7 @@ func (e *Engine) Unapplied(ctx context.Context, spec state.Spec) ([]string, erro
 	defer cancel()
 	all := unsupportedSettings(spec, e.api().ClientVersion())
 	for _, key := range slices.Sorted(maps.Keys(spec.Networks)) {
-		message, err := e.unappliedNetwork(short, spec.Networks[key])
+		message, err := e.unappliedNetwork(short, spec, spec.Networks[key])
 		if err != nil {
 			return nil, failure(ctx, err, "inspect network %s", spec.Networks[key].Name)
 		}
@@ -46,12 +46,12 @@ func (e *Engine) Unapplied(ctx context.Context, spec state.Spec) ([]string, erro
 	return all, nil
 }
 
-func (e *Engine) unappliedNetwork(ctx context.Context, want state.Network) (string, error) {
+func (e *Engine) unappliedNetwork(ctx context.Context, spec state.Spec, want state.Network) (string, error) {
 	got, found, err := e.findNetwork(ctx, want.Name)
 	if !found {
 		return "", err
 	}
-	keys := networkDifferences(want, got)
+	keys := reservationOf(spec, want.Name).differences(want, got)
 	if len(keys) == 0 {
 		return "", nil
 	}

@@ -1,0 +1,125 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"time"
+
+	cerrdefs "github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/filters"
+	"github.com/docker/docker/api/types/network"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+const (
+	// networksEvery is the interval at which the state is checked for networks that have become unused.
+	networksEvery = 5 * time.Second
+	// networksRetry is the interval at which Docker is checked even if the state has not changed.
+	networksRetry = time.Minute
+)
+
+// NetworkGC removes the networks that this cluster has created and no longer uses. By default,
+// Docker has subnets for only about 30 networks.
+type NetworkGC struct {
+	Engine  *Engine
+	Current func() (state.Cluster, <-chan struct{})
+	// Connected reports whether the state is current.
+	Connected func() bool
+}
+
+// Run removes unused networks until ctx is canceled.
+func (g NetworkGC) Run(ctx context.Context) error {
+	var last map[string]bool
+	var swept time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(networksEvery):
+		}
+		needed := g.needed()
+		if maps.Equal(needed, last) && time.Since(swept) < networksRetry {
+			continue
+		}
+		last, swept = needed, time.Now()
+		if err := g.Sweep(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, ErrUnavailable) {
+			g.Engine.log.WarnContext(ctx, "cannot remove an unused network, retrying", "err", err)
+		}
+	}
+}
+
+// needed returns the names of the networks to retain, or nil if all must be retained.
+func (g NetworkGC) needed() map[string]bool {
+	c, _ := g.Current()
+	// Until a release ends, the last good revision may start instances.
+	if !g.Connected() || c.Spec.Revision == 0 || c.Rollout.Revision != 0 || c.Canary.Active() {
+		return nil
+	}
+	names := map[string]bool{}
+	for _, n := range c.Spec.Networks {
+		names[n.Name] = true
+	}
+	for r := range c.Releases.Values() {
+		for _, n := range r.Spec.Networks {
+			// A rollback would not create an external network again.
+			if n.External {
+				names[n.Name] = true
+			}
+		}
+	}
+	for i := range c.Instances.Values() {
+		if i.Phase != state.Done && i.Revision != c.Spec.Services[i.Service].Hash && !c.OnLostHost(i) {
+			own, _ := c.OwnDefinition(i)
+			for _, a := range own.Container.Networks {
+				names[a.Network] = true
+			}
+		}
+	}
+	return names
+}
+
+// Sweep removes the unused networks once. It leaves those that another tool's container is attached to.
+func (g NetworkGC) Sweep(ctx context.Context) error {
+	e := g.Engine
+	// The state is read under the lock, so that it includes every revision that has been prepared.
+	e.preparing.Lock()
+	defer e.preparing.Unlock()
+	needed := g.needed()
+	if needed == nil {
+		return nil
+	}
+	short, cancel := e.withTimeout(ctx)
+	defer cancel()
+	ours := filters.NewArgs(filters.Arg("label", LabelCluster+"="+e.cluster))
+	list, err := e.api().NetworkList(short, network.ListOptions{Filters: ours})
+	if err != nil {
+		return failure(ctx, err, "list networks")
+	}
+	for _, n := range list {
+		if needed[n.Name] {
+			continue
+		}
+		if failed := g.remove(short, n); failed != nil {
+			err = errors.Join(err, fmt.Errorf("network %s: %w", n.Name, failed))
+		}
+	}
+	return err
+}
+
+func (g NetworkGC) remove(ctx context.Context, n network.Summary) error {
+	attached, unused, err := g.Engine.replaceable(ctx, n)
+	if !unused {
+		return err
+	}
+	if _, err := g.Engine.disconnectAll(ctx, n, attached); err != nil {
+		return err
+	}
+	if err := g.Engine.api().NetworkRemove(ctx, n.ID); err != nil && !cerrdefs.IsNotFound(err) {
+		return err
+	}
+	g.Engine.log.InfoContext(ctx, "removed an unused network", "network", n.Name)
+	return nil
+}
