@@ -51,12 +51,18 @@ func (m *images) look(ctx context.Context, c state.Cluster, host string, has fun
 	m.at, m.missing = time.Now(), missing
 }
 
-// checks returns a failing check for each missing image.
-func (m *images) checks() (all []check) {
-	for _, name := range slices.Sorted(maps.Keys(m.missing)) {
-		instance := m.missing[name]
+// checks returns a failing check for each missing image, including those that ofJobs returns.
+func (m *images) checks(ofJobs func() map[string]string) (all []check) {
+	details := map[string]string{}
+	if ofJobs != nil {
+		maps.Copy(details, ofJobs())
+	}
+	for name, instance := range m.missing {
+		details[name] = instance + " uses it, and no new instance can start there"
+	}
+	for _, name := range slices.Sorted(maps.Keys(details)) {
 		all = append(all, check{"image:" + name, func(context.Context) (string, string) {
-			return exchange.Degraded, instance + " uses it, and no new instance can start there"
+			return exchange.Degraded, details[name]
 		}})
 	}
 	return all

@@ -23,7 +23,7 @@ func TestAnImageThatIsGoneIsFound(t *testing.T) {
 	}
 	var m images
 	m.look(t.Context(), c, "a", func(_ context.Context, ref string) (bool, error) { return ref == "api:1-0123456789ab", nil })
-	if all := m.checks(); len(all) != 1 || all[0].name != "image:web:1" {
+	if all := m.checks(nil); len(all) != 1 || all[0].name != "image:web:1" {
 		t.Errorf("checks %+v", all)
 	}
 }

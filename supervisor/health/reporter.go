@@ -39,7 +39,9 @@ type Options struct {
 	// HasImage reports whether Docker has an image. If it is nil, images are
 	// not checked.
 	HasImage func(ctx context.Context, image string) (bool, error)
-	Cluster  Cluster
+	// MissingJobImages maps each image that a scheduled job lacks to a description. It may be nil.
+	MissingJobImages func() map[string]string
+	Cluster          Cluster
 	// Address returns the published address and the container IP of an instance
 	// on this host. It returns false if the instance has no container.
 	Address func(instance string) (address, ip string, ok bool)
@@ -171,7 +173,7 @@ func (p *Reporter) runChecks(ctx context.Context) exchange.HealthReport {
 	}
 	c, _ := p.Cluster.Current()
 	p.images.look(ctx, c, p.Host, p.HasImage)
-	checks = append(checks, p.images.checks()...)
+	checks = append(checks, p.images.checks(p.MissingJobImages)...)
 	checks = append(checks, p.paths.checks(c)...)
 	checks = append(checks, p.recoveryChecks()...)
 	r := exchange.HealthReport{At: p.Cluster.Now(), Overall: exchange.Healthy, Components: make([]exchange.Component, len(checks))}

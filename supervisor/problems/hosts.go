@@ -32,7 +32,7 @@ const (
 	// LoopStalled means that a host's daemon is running but making no progress.
 	LoopStalled  Key = "loop_stalled"
 	DatabaseDown Key = "database_down"
-	// ImageMissing means that the image of a running instance is gone, so no
+	// ImageMissing means that the image of a running instance or a scheduled job is gone, so no
 	// new instance can start.
 	ImageMissing Key = "image_missing"
 )
