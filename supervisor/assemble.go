@@ -164,8 +164,8 @@ type Parts struct {
 	archiver *pitr.Options
 	// pairs holds the options of the component that operates PostgreSQL standbys. Nil disables it.
 	pairs *standby.Options
-	// saveLog is agent.Options.SaveLog.
-	saveLog func(ctx context.Context, instance, container string) error
+	// logs stores the logs of removed instances. It may be nil.
+	logs *instances.SavedLogs
 }
 
 // Node is one host's part of the cluster, without the edges that only a real
@@ -335,7 +335,10 @@ func (n *Node) agentOptions(p Parts, log *slog.Logger) agent.Options {
 		Host: p.Self.Name, Address: p.Self.Address, Listen: p.Listen, Status: p.Status,
 		Engine: p.Engine, Balance: p.Balance, Prober: p.Prober, Connections: p.Connections, HasFiles: p.HasFiles,
 		Replica: n.cluster, Report: n.cluster, Connected: n.cluster.Connected, Now: n.cluster.Now,
-		SaveLog: p.saveLog, Log: log,
+		Log: log,
+	}
+	if p.logs != nil {
+		o.SaveLog, o.SaveStoppedLog = p.logs.SaveFailed, p.logs.SaveStopped
 	}
 	if p.Peers != nil {
 		o.Ping = func(ctx context.Context, h state.Host) error {

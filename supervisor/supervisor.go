@@ -52,7 +52,8 @@ type Supervisor struct {
 	store     *raftstore.Store
 	engine    *engine.Engine
 	pulls     images.Tracker
-	failed    instances.FailedLogs
+	logs      *instances.SavedLogs
+	jobImages *images.JobImages
 	sampler   *sample.Sampler
 	access    sample.AccessLogs
 	listeners *listen.Listeners
@@ -180,7 +181,16 @@ func (s *Supervisor) openEngine(ctx context.Context, cluster string) error {
 	if err != nil {
 		return fmt.Errorf("container engine: %w", err)
 	}
-	fetch.Engine, s.failed.Tail = s.engine, engineLogs(s.engine)
+	fetch.Engine = s.engine
+	s.logs = &instances.SavedLogs{
+		Dir: filepath.Join(s.options.StateDir, "logs"), Tail: engineLogs(s.engine),
+		Key: func(ctx context.Context) ([]byte, error) {
+			return s.node.certs.Derive(ctx, "logs of removed instances")
+		},
+	}
+	s.jobImages = &images.JobImages{
+		Host: s.options.Host, Cluster: s.replica, Has: engine.HasPinned(s.engine), Fetch: s.engine.Fetch,
+	}
 	return nil
 }
 
@@ -246,7 +256,7 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 		tunnels:   s.tunnelOptions(own),
 		releases:  &release.Releases{File: s.file, Projects: s.project.host, Names: s.pins().Names, Images: s.engine, Pin: s.pins().Pin, Pull: s.pull, ImageEnvironment: s.imageEnvironment, ImageVolumes: engine.Names{Engine: s.engine}.Volumes, Unapplied: s.unapplied().Warnings, Survey: s.survey},
 		project:   s.project.host,
-		saveLog:   s.failed.Save,
+		logs:      s.logs,
 	}
 	if s.wire != nil {
 		parts.Network, parts.pairs = s.networkOptions(own), s.pairOptions(own)
@@ -269,7 +279,7 @@ func (s *Supervisor) reporter(p *probe.Prober) *health.Reporter {
 		return info.DataRoot, err
 	}
 	o := health.Options{
-		Host: s.options.Host, HasImage: engine.HasPinned(s.engine),
+		Host: s.options.Host, HasImage: engine.HasPinned(s.engine), MissingJobImages: s.jobImages.Missing,
 		Cluster: s.replica, Nginx: s.options.Nginx.Status, Routing: s.balance.Routing, Uncounted: s.balance.Uncounted,
 		LimitReached: s.balance.LimitReached, UntrustedProxy: s.balance.UntrustedProxy, Raft: s.raft,
 		Engine: s.engine.Ping, Machine: sample.NewMachine(s.options.StateDir, dataRoot).Measure,
@@ -305,7 +315,8 @@ func (s *Supervisor) Run(ctx context.Context) error {
 		s.health.Run, s.history.Run, s.announce, s.store.Watch, s.engine.OneOffs().Sweep,
 		volumes.Meter{Host: s.options.Host, Cluster: s.node.cluster, Engine: s.engine, Log: log.With("part", "volumes")}.Run,
 		func(ctx context.Context) error { return s.unapplied().Run(ctx, s.node.cluster) },
-		images.NewGC(s.replica, removeImage(s.engine), log.With("part", "images")).Run,
+		images.NewGC(s.replica, removeImage(s.engine), log.With("part", "images")).Run, s.jobImages.Run,
+		engine.NetworkGC{Engine: s.engine, Current: s.replica.Current, Connected: s.node.cluster.Connected}.Run,
 	)
 	if s.member != nil {
 		parts = append(parts, s.member.Run, s.serveHosts, s.handOver)

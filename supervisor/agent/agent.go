@@ -83,6 +83,8 @@ type Options struct {
 	// SaveLog stores the log of a failed instance, by name, before its container is
 	// removed. It may be nil.
 	SaveLog func(ctx context.Context, instance, container string) error
+	// SaveStoppedLog is like SaveLog, for an instance that has not failed.
+	SaveStoppedLog func(ctx context.Context, instance, container string) error
 	// Connected reports whether this host's copy of the state can be trusted to
 	// be current. If it is nil, the state is always trusted.
 	Connected func() bool

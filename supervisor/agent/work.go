@@ -320,6 +320,7 @@ func (a *Agent) end(ctx context.Context, c state.Cluster, op Op) error {
 				return err
 			}
 		}
+		a.saveLog(ctx, c, op)
 		if err := a.discard(ctx, op.Container); err != nil {
 			return err
 		}
@@ -329,6 +330,21 @@ func (a *Agent) end(ctx context.Context, c state.Cluster, op Op) error {
 		a.prepare.again()
 	}
 	return a.commit(ctx, state.Gone{ID: op.Instance.ID})
+}
+
+// saveLog saves the log of an exited container. A failure does not delay the container's removal.
+func (a *Agent) saveLog(ctx context.Context, c state.Cluster, op Op) {
+	save := a.SaveStoppedLog
+	if op.Instance.Phase == state.Failed {
+		save = a.SaveLog
+	}
+	logging := definitionOf(c, op.Instance, op.Container).Container.Logging
+	if save == nil || logging != nil && logging.Driver == "none" {
+		return
+	}
+	if err := save(ctx, op.Instance.Name, op.Container.ID); err != nil && ctx.Err() == nil {
+		a.Log.WarnContext(ctx, "cannot save the log of an instance", "instance", op.Instance.Name, "err", err)
+	}
 }
 
 // stillUnrouted checks again that an instance may be stopped. The state that the
@@ -356,11 +372,6 @@ func (a *Agent) discard(ctx context.Context, c Container) error {
 
 // clear records a failed instance's last log lines and removes its remains.
 func (a *Agent) clear(ctx context.Context, c state.Cluster, op Op) error {
-	if a.SaveLog != nil && op.Container.ID != "" {
-		if err := a.SaveLog(ctx, op.Instance.Name, op.Container.ID); err != nil {
-			a.Log.WarnContext(ctx, "cannot save the log of a failed instance", "instance", op.Instance.Name, "err", err)
-		}
-	}
 	if err := a.lastLines(ctx, op); err != nil {
 		return err
 	}

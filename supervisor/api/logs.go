@@ -7,6 +7,7 @@ import (
 	"iter"
 	"net/http"
 	"sync"
+	"time"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -29,7 +30,7 @@ func (s *server) logs(w http.ResponseWriter, r *http.Request) {
 	q, err := readLogRequest(r)
 	all := instanceLogs
 	if err == nil {
-		all, err = logParts(r, c, name)
+		all, err = logParts(r, c, name, q.Since)
 	}
 	if err != nil {
 		s.fail(w, r, err)
@@ -105,12 +106,15 @@ func (p part) of(q LogQuery) LogQuery {
 	return p.log
 }
 
+// logLister lists the logs of a service, or of all services if service is empty.
+type logLister = func(c state.Cluster, service string) iter.Seq[part]
+
 // logParts returns a function that lists the logs selected by a request.
-func logParts(r *http.Request, c state.Cluster, service string) (func(c state.Cluster, service string) iter.Seq[part], error) {
+func logParts(r *http.Request, c state.Cluster, service string, since time.Time) (logLister, error) {
 	s, ok := c.Spec.Services[service]
 	// The list is fixed now, because a stream follows later instances while they run.
-	failed := failedLogs(c, service)
-	if !ok && service != "" && len(failed) == 0 {
+	saved := savedLogs(c, service, since)
+	if !ok && service != "" && len(saved) == 0 {
 		return nil, noService(service)
 	}
 	ofNginx, err := boolParam(r, "nginx")
@@ -118,7 +122,7 @@ func logParts(r *http.Request, c state.Cluster, service string) (func(c state.Cl
 	case err != nil:
 		return nil, err
 	case !ofNginx:
-		return withFailed(failed), nil
+		return withSaved(saved), nil
 	case ok && s.Ingress == nil:
 		return nil, &Error{Status: http.StatusConflict, Message: "nginx sends no requests to " + service, Hint: "nginx only sends requests to services with x-ingress"}
 	}

@@ -143,6 +143,8 @@ type LogQuery struct {
 	// Failed is the name of a failed instance whose log Host has saved. It requires
 	// format 7.
 	Failed string `json:"failed,omitempty"`
+	// Stopped is like Failed, for an instance that was removed without failing. It requires format 11.
+	Stopped string `json:"stopped,omitempty"`
 	// Service, if set, limits nginx's lines to the requests for that service.
 	Service string `json:"service,omitempty"`
 	Follow  bool   `json:"follow"`

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -24,6 +23,8 @@ const (
 
 // FailedLogs holds the end of the logs of this host's latest failed instances, whose
 // containers have been removed. Logs may contain secrets, so they stay in memory.
+//
+// Deprecated: Use SavedLogs.
 type FailedLogs struct {
 	// Tail writes the log of a container.
 	Tail func(ctx context.Context, container string, q exchange.LogQuery, stdout, stderr io.Writer) error
@@ -54,27 +55,6 @@ func (f *FailedLogs) Save(ctx context.Context, instance, container string) error
 	f.logs = append(f.logs, failedLog{instance, string(text)})
 	f.logs = slices.Delete(f.logs, 0, max(0, len(f.logs)-maxFailed))
 	return nil
-}
-
-// write writes the log that q selects, or nothing if it is no longer retained.
-func (f *FailedLogs) write(q exchange.LogQuery, out io.Writer) error {
-	var lines []string
-	for line := range strings.Lines(f.text(q.Failed)) {
-		stamp, rest, _ := strings.Cut(line, " ")
-		at, err := time.Parse(time.RFC3339Nano, stamp)
-		switch {
-		case err == nil && at.Before(q.Since):
-		case err == nil && !q.Timestamps:
-			lines = append(lines, rest)
-		default:
-			lines = append(lines, line)
-		}
-	}
-	if q.Tail > 0 {
-		lines = lines[max(0, len(lines)-q.Tail):]
-	}
-	_, err := io.WriteString(out, strings.Join(lines, ""))
-	return err
 }
 
 func (f *FailedLogs) text(instance string) string {

@@ -33,7 +33,8 @@ type Local struct {
 	Use func(ctx context.Context, q exchange.PointsQuery) ([]exchange.Point, error)
 	// Tail writes the log of a container.
 	Tail func(ctx context.Context, container string, q exchange.LogQuery, stdout, stderr io.Writer) error
-	// Failed may be nil.
+	// Saved has the logs of removed instances. If it is nil, Failed is used, which may be nil too.
+	Saved  *SavedLogs
 	Failed *FailedLogs
 	// Nginx writes one of this host's nginx logs.
 	Nginx func(ctx context.Context, q exchange.LogQuery, out io.Writer) error
@@ -55,8 +56,11 @@ func (l Local) Logs(ctx context.Context, q exchange.LogQuery, stdout, stderr io.
 	if q.Nginx != "" {
 		return l.Nginx(ctx, q, stdout)
 	}
-	if q.Failed != "" {
-		return l.Failed.write(q, stdout)
+	if q.Failed != "" || q.Stopped != "" {
+		if l.Saved == nil {
+			return writeSelected(l.Failed.text(q.Failed), q, stdout)
+		}
+		return l.Saved.write(ctx, q, stdout)
 	}
 	c, _ := l.Cluster.Current()
 	i, ok := c.Instances.Get(q.Instance)
@@ -133,7 +137,7 @@ func (a All) Points(ctx context.Context, q exchange.PointsQuery) ([]exchange.Poi
 // Logs writes the log of an instance, or one of a host's nginx logs.
 func (a All) Logs(ctx context.Context, q exchange.LogQuery, stdout, stderr io.Writer) error {
 	h, ok := a.remoteHostOf(q.Instance)
-	if q.Nginx != "" || q.Failed != "" {
+	if q.Nginx != "" || q.Failed != "" || q.Stopped != "" {
 		h, ok = a.remoteHost(q.Host)
 	}
 	if ok {

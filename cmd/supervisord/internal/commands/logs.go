@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 	"time"
 
@@ -36,7 +37,8 @@ func Logs(e cli.Env) *cobra.Command {
 		Long: `Show the logs of a service or a single instance. With no argument, show the logs
 of all services. Lines are merged by time and prefixed with the instance name.
 -f follows new lines, including those from instances that start later. The
-last lines of a service's recently failed instances are included.
+last lines of instances that failed, were replaced or were scaled in within the
+last hour are included. --since reaches further back.
 
 "logs nginx" shows the nginx access and error logs of every host, prefixed with
 the host name; --service limits them to one service. Instances receive each
@@ -103,6 +105,9 @@ func printLogs(ctx context.Context, e cli.Env, name string, q logsFlags) error {
 	})
 }
 
+// instancePattern matches the name of an instance, and captures its service.
+var instancePattern = regexp.MustCompile(`^(.+)-\d+$`)
+
 // showLogs prints the logs of the named service or, if there is none, of the
 // named instance.
 func showLogs(ctx context.Context, client *api.Client, name string, q api.LogsQuery, out *logLines) error {
@@ -122,6 +127,13 @@ func showLogs(ctx context.Context, client *api.Client, name string, q api.LogsQu
 	}
 	if name == "nginx" {
 		return showNginx(ctx, client, "", q, out)
+	}
+	if removed := instancePattern.FindStringSubmatch(name); removed != nil {
+		// The log of a removed instance gets no new lines.
+		out.only, q.Follow = name, false
+		if failed := client.Logs(ctx, removed[1], q, out); out.found || failed != nil && !errors.Is(failed, api.ErrNotFound) {
+			return failed
+		}
 	}
 	return cli.AboutService(ctx, client, name, err)
 }
@@ -145,7 +157,9 @@ func showNginx(ctx context.Context, client *api.Client, service string, q api.Lo
 type logLines struct {
 	out io.Writer
 	// only is the instance whose lines are printed, or empty for all.
-	only   string
+	only string
+	// found is set once that instance has had a line.
+	found  bool
 	filter logfilter.Filter
 	// stamped is set if each text starts with a timestamp.
 	stamped bool
@@ -195,6 +209,7 @@ func stampOf(text string) string {
 
 func (l *logLines) line(line string) error {
 	name, text, _ := strings.Cut(line, " | ")
+	l.found = l.found || name == l.only
 	switch {
 	case l.only != "" && name != l.only && name != daemonPrefix:
 		return nil

@@ -51,7 +51,7 @@ func kinds() map[problems.Key]string {
 		problems.SlowStart:           "a stateful instance is still starting after `x-deploy.ready_within`",
 		problems.ServiceExited:       "a service without `restart` exited with code 0 after running for longer than `above`",
 		problems.ActionPending:       "other work is due but blocked",
-		problems.ImageMissing:        "the image of a running instance is missing from its host",
+		problems.ImageMissing:        "the image of a running instance or a scheduled job is missing from its host",
 		problems.CertificateMissing:  "a hostname has no valid certificate",
 		problems.CertificateExpiring: "a certificate is overdue for renewal",
 		problems.ConnectionsHigh:     "a database is near its connection limit",

@@ -1,0 +1,70 @@
+package api
+
+import (
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// Unless a request has a start time, a service's log includes the instances that were removed
+// within savedLogsAge, of which at most maxFailedLogs have failed.
+const (
+	maxFailedLogs = 3
+	savedLogsAge  = time.Hour
+)
+
+// savedLogs returns the logs that hosts have saved of a service's removed instances, or of all
+// services if service is empty. since may be zero.
+func savedLogs(c state.Cluster, service string, since time.Time) (parts []part) {
+	seen, failures := map[part]bool{}, map[string]int{}
+	recent := since.IsZero()
+	for i := range c.Instances.Values() {
+		// The last failure under this name still has its container.
+		if i.Phase == state.Failed && recent {
+			seen[failedLog(i.Name, i.Host)] = true
+		}
+	}
+	for _, e := range slices.Backward(c.EventsAfter(0)) {
+		p, saved := savedLogOf(c, e)
+		host, known := c.Hosts.Get(e.Host)
+		if !saved || seen[p] || !known || host.IsLost() || service != "" && e.Service != service {
+			continue
+		}
+		// A job's log is the log of its last run.
+		earlierRun := !p.failed && c.Spec.Services[e.Service].Once()
+		tooMany := p.failed && failures[e.Service] == maxFailedLogs
+		if recent && (earlierRun || tooMany || c.Time.Sub(e.At) > savedLogsAge) {
+			continue
+		}
+		parts, seen[p] = append(parts, p), true
+		if p.failed {
+			failures[e.Service]++
+		}
+	}
+	return parts
+}
+
+// savedLogOf returns the saved log of an event's instance, if the event leads to its removal.
+func savedLogOf(c state.Cluster, e state.Event) (part, bool) {
+	switch e.Kind {
+	case state.EventInstanceFailed:
+		return failedLog(e.Instance, e.Host), c.Supports(stateformat.Names)
+	case state.EventInstanceGone, state.EventInstanceKilled, state.EventInstanceParked:
+		return part{name: e.Instance, log: LogQuery{Stopped: e.Instance, Host: e.Host}}, c.Supports(stateformat.Capacity)
+	}
+	return part{}, false
+}
+
+func failedLog(instance, host string) part {
+	return part{name: instance, log: LogQuery{Failed: instance, Host: host}, failed: true}
+}
+
+// withSaved returns a function like instanceLogs that also lists the given logs.
+func withSaved(saved []part) logLister {
+	return func(c state.Cluster, service string) iter.Seq[part] {
+		return slices.Values(slices.AppendSeq(slices.Clone(saved), instanceLogs(c, service)))
+	}
+}

@@ -1,0 +1,222 @@
+package instances
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/aes"
+	"crypto/cipher"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/exchange"
+)
+
+const (
+	// A saved log has at most maxSavedLines lines and maxSavedBytes bytes.
+	maxSavedLines = 5000
+	maxSavedBytes = 1 << 20
+	// A host retains at most maxSavedLogs logs with maxSavedTotal bytes.
+	maxSavedLogs  = 1000
+	maxSavedTotal = 64 << 20
+	// maxSavedPerName keeps a crash loop or a frequent job from displacing all other logs.
+	maxSavedPerName = 10
+)
+
+// SavedLogs stores the end of the logs of the containers that this host has removed. Logs may
+// contain secrets, so the files are encrypted.
+type SavedLogs struct {
+	Dir string
+	// Tail writes the log of a container.
+	Tail func(ctx context.Context, container string, q exchange.LogQuery, stdout, stderr io.Writer) error
+	// Key returns the AES key of the files.
+	Key func(ctx context.Context) ([]byte, error)
+
+	// mu serializes changes to Dir.
+	mu sync.Mutex
+}
+
+// seriesOf returns the part of a file name that the successive instances with one name and
+// outcome share. The complete name is SERIES@CONTAINER.
+func seriesOf(instance string, failed bool) string {
+	if failed {
+		return instance + ".failed"
+	}
+	return instance + ".stopped"
+}
+
+// SaveFailed stores the log of a failed instance under the instance's name.
+func (s *SavedLogs) SaveFailed(ctx context.Context, instance, container string) error {
+	return s.save(ctx, seriesOf(instance, true), container)
+}
+
+// SaveStopped is like SaveFailed, for an instance that has not failed.
+func (s *SavedLogs) SaveStopped(ctx context.Context, instance, container string) error {
+	return s.save(ctx, seriesOf(instance, false), container)
+}
+
+// save stores the log of an instance's container, and removes the oldest logs beyond the limits.
+func (s *SavedLogs) save(ctx context.Context, series, container string) error {
+	ctx, cancel := context.WithTimeout(ctx, saveTimeout)
+	defer cancel()
+	var end logEnd
+	if err := s.Tail(ctx, container, exchange.LogQuery{Tail: maxSavedLines, Timestamps: true}, &end, &end); err != nil {
+		return err
+	}
+	aead, err := s.cipher(ctx)
+	if err != nil {
+		return err
+	}
+	end.trim()
+	name := series + "@" + container
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := s.store(name, aead.Seal(nil, nil, end.text, []byte(name))); err != nil {
+		return fmt.Errorf("store the log: %w", err)
+	}
+	return s.prune()
+}
+
+// store writes a file without syncing it, which would delay every replacement. A file that a
+// power loss has damaged fails to decrypt.
+func (s *SavedLogs) store(name string, content []byte) error {
+	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
+		return err
+	}
+	partial := filepath.Join(s.Dir, "partial")
+	if err := os.WriteFile(partial, content, 0o600); err != nil {
+		return err
+	}
+	// The file system's own timestamps are too coarse to order the files.
+	if err := os.Chtimes(partial, time.Time{}, time.Now()); err != nil {
+		return err
+	}
+	return os.Rename(partial, filepath.Join(s.Dir, name))
+}
+
+func (s *SavedLogs) prune() error {
+	files, err := s.list("")
+	var size int64
+	count, perSeries := 0, map[string]int{}
+	for _, f := range slices.Backward(files) {
+		series, _, _ := strings.Cut(f.Name(), "@")
+		if perSeries[series] == maxSavedPerName || count == maxSavedLogs || size+f.Size() > maxSavedTotal {
+			err = errors.Join(err, os.Remove(filepath.Join(s.Dir, f.Name())))
+			continue
+		}
+		perSeries[series]++
+		count, size = count+1, size+f.Size()
+	}
+	return err
+}
+
+// list returns the files whose names start with prefix, oldest first.
+func (s *SavedLogs) list(prefix string) (files []fs.FileInfo, err error) {
+	entries, err := os.ReadDir(s.Dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("list the saved logs: %w", err)
+	}
+	for _, entry := range entries {
+		if !strings.HasPrefix(entry.Name(), prefix) {
+			continue
+		}
+		info, err := entry.Info()
+		if err != nil {
+			return nil, fmt.Errorf("list the saved logs: %w", err)
+		}
+		files = append(files, info)
+	}
+	slices.SortFunc(files, func(a, b fs.FileInfo) int { return a.ModTime().Compare(b.ModTime()) })
+	return files, nil
+}
+
+// write writes the saved lines that q selects. If q has no start time, it selects only the last
+// instance with the name. An unreadable file does not hide the others.
+func (s *SavedLogs) write(ctx context.Context, q exchange.LogQuery, out io.Writer) error {
+	s.mu.Lock()
+	files, err := s.list(seriesOf(cmp.Or(q.Failed, q.Stopped), q.Failed != "") + "@")
+	s.mu.Unlock()
+	if len(files) == 0 {
+		return err
+	}
+	if q.Since.IsZero() {
+		files = files[len(files)-1:]
+	}
+	aead, err := s.cipher(ctx)
+	if err != nil {
+		return err
+	}
+	var text strings.Builder
+	var unreadable error
+	for _, f := range files {
+		content, err := os.ReadFile(filepath.Join(s.Dir, f.Name()))
+		if err == nil {
+			content, err = aead.Open(nil, nil, content, []byte(f.Name()))
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			unreadable = fmt.Errorf("read the saved log %s: %w", f.Name(), err)
+		} else if len(content) > 0 {
+			text.Write(bytes.TrimSuffix(content, []byte("\n")))
+			text.WriteByte('\n')
+		}
+	}
+	return errors.Join(writeSelected(text.String(), q, out), unreadable)
+}
+
+func (s *SavedLogs) cipher(ctx context.Context) (cipher.AEAD, error) {
+	key, err := s.Key(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("get the key of the saved logs: %w", err)
+	}
+	block, err := aes.NewCipher(key)
+	if err != nil {
+		return nil, fmt.Errorf("use the key of the saved logs: %w", err)
+	}
+	return cipher.NewGCMWithRandomNonce(block)
+}
+
+// logEnd is a writer that retains only the end of its input.
+type logEnd struct{ text []byte }
+
+func (e *logEnd) Write(p []byte) (int, error) {
+	if e.text = append(e.text, p...); len(e.text) > 2*maxSavedBytes {
+		e.trim()
+	}
+	return len(p), nil
+}
+
+// trim drops lines from the start until at most maxSavedBytes remain.
+func (e *logEnd) trim() {
+	if excess := len(e.text) - maxSavedBytes; excess > 0 {
+		_, e.text, _ = bytes.Cut(e.text[excess:], []byte("\n"))
+	}
+}
+
+// writeSelected writes the lines of text that q selects. Each line starts with a timestamp.
+func writeSelected(text string, q exchange.LogQuery, out io.Writer) error {
+	var lines []string
+	for line := range strings.Lines(text) {
+		stamp, rest, _ := strings.Cut(line, " ")
+		at, err := time.Parse(time.RFC3339Nano, stamp)
+		switch {
+		case err == nil && at.Before(q.Since):
+		case err == nil && !q.Timestamps:
+			lines = append(lines, rest)
+		default:
+			lines = append(lines, line)
+		}
+	}
+	if q.Tail > 0 {
+		lines = lines[max(0, len(lines)-q.Tail):]
+	}
+	_, err := io.WriteString(out, strings.Join(lines, ""))
+	return err
+}

@@ -1,0 +1,76 @@
+package instances
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/exchange"
+)
+
+// savedIn returns logs in which each container prints padding and then its ID, without a final newline.
+func savedIn(dir, padding string) *SavedLogs {
+	return &SavedLogs{
+		Dir: dir, Key: func(context.Context) ([]byte, error) { return make([]byte, 32), nil },
+		Tail: func(_ context.Context, container string, _ exchange.LogQuery, out, _ io.Writer) error {
+			_, err := io.WriteString(out, padding+"2026-03-01T12:00:00Z "+container)
+			return err
+		},
+	}
+}
+
+func TestSavedLogsSurviveARestart(t *testing.T) {
+	dir, ctx, always := t.TempDir(), t.Context(), time.Unix(0, 0)
+	logs := savedIn(dir, "")
+	err := errors.Join(logs.SaveStopped(ctx, "web-1", "older"), logs.SaveFailed(ctx, "web-1", "crashed"),
+		logs.SaveStopped(ctx, "web-1", "newer"), logs.SaveStopped(ctx, "web-1", "newer"), logs.SaveStopped(ctx, "web-10", "other"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	restarted := Local{Saved: savedIn(dir, "")}
+	for q, want := range map[exchange.LogQuery]string{
+		{Stopped: "web-1"}:                         "newer\n",
+		{Stopped: "web-1", Since: always}:          "older\nnewer\n",
+		{Stopped: "web-1", Since: always, Tail: 1}: "newer\n",
+		{Failed: "web-1"}:                          "crashed\n",
+		{Stopped: "web-2"}:                         "",
+	} {
+		var got strings.Builder
+		if err := restarted.Logs(ctx, q, &got, io.Discard); err != nil || got.String() != want {
+			t.Errorf("%+v: %q, %v, want %q", q, &got, err, want)
+		}
+	}
+	file := filepath.Join(dir, "web-1.stopped@older")
+	if content, err := os.ReadFile(file); err != nil || strings.Contains(string(content), "older") {
+		t.Errorf("the file is not encrypted: %q, %v", content, err)
+	}
+	if err := os.Truncate(file, 3); err != nil {
+		t.Fatal(err)
+	}
+	var got strings.Builder
+	err = restarted.Logs(ctx, exchange.LogQuery{Stopped: "web-1", Since: always}, &got, io.Discard)
+	if err == nil || got.String() != "newer\n" {
+		t.Errorf("with a damaged file: %q, %v", &got, err)
+	}
+}
+
+func TestSavedLogsStayWithinTheirLimits(t *testing.T) {
+	logs := savedIn(t.TempDir(), strings.Repeat(strings.Repeat("x", 999)+"\n", 1100))
+	for n := range 80 {
+		// The last instances all have one name, as in a crash loop.
+		if err := logs.SaveFailed(t.Context(), fmt.Sprint("web-", min(n, 60)), fmt.Sprint(n)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for prefix, want := range map[string]int{"": 64, "web-0.": 0, "web-6.": 1, "web-60.": 10, "web-60.failed@79": 1} {
+		if files, err := logs.list(prefix); err != nil || len(files) != want {
+			t.Errorf("%d files start with %q, want %d: %v", len(files), prefix, want, err)
+		}
+	}
+}
