@@ -83,7 +83,7 @@ func (k *checker) minority(h *simHost, d agenttest.Deed) {
 	if alone < notices || d.By == agenttest.Outside || k.latest.Hosts.Len() == 2 {
 		return
 	}
-	if d.Kind == agenttest.Stopping || d.Kind == agenttest.Created {
+	if d.Kind == agenttest.Stopping && !k.detached(d.Container) || d.Kind == agenttest.Created {
 		k.sim.violated("10 minority: %s has been without the majority for %s and begins to %s %s", h.name, alone, d.Kind, d.Container.Instance)
 	}
 }
@@ -109,7 +109,7 @@ func (k *checker) stopping(h *simHost, d agenttest.Deed, sends, working bool) {
 	}
 	if i.Active() {
 		// A launch that failed halfway undoes its work.
-		if !(i.Phase == state.Assigned && d.By == agenttest.ByUndo) {
+		if !(i.Phase == state.Assigned && d.By == agenttest.ByUndo) && !k.detached(d.Container) {
 			k.sim.violated("5 nothing is undone: %s is %s and is stopped (%s)", i.ID, i.Phase, d.By)
 		}
 		return

@@ -375,6 +375,9 @@ func (k *checker) placed(next state.Cluster, cmd state.Place) {
 		k.placedGlobal(next, s, cmd.Host)
 		return
 	}
+	if cmd.Owner != "" {
+		return // the state admits one sidecar for each owner
+	}
 	if cmd.Spare {
 		s := next.Spec.Services[cmd.Service]
 		scale, _ := next.Scales.Get(cmd.Service)
@@ -424,6 +427,10 @@ func (k *checker) placed(next state.Cluster, cmd state.Place) {
 func (k *checker) drained(c, next state.Cluster, cmd state.Drain) {
 	i, _ := c.Instances.Get(cmd.ID)
 	s, wanted := c.Spec.Services[i.Service]
+	if i.Owner != "" {
+		k.drainedSidecar(c, i)
+		return
+	}
 	if s.Global {
 		k.drainedGlobal(next, s, i)
 		return
@@ -455,6 +462,9 @@ func (k *checker) failed(c state.Cluster, now time.Time, cmd state.Fail) {
 	}
 	if s := c.Spec.Services[i.Service]; s.Scheduled() && s.Job.Timeout > 0 && now.Sub(i.PhaseAt) >= s.Job.Timeout {
 		return
+	}
+	if i.Owner != "" && cmd.Stopped {
+		return // its owner was restarted
 	}
 	_, runs := k.running[i.Container]
 	until, troubled := k.troubled[i.Container]

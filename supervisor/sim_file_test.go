@@ -26,6 +26,8 @@ type simFile struct {
 	jobImage    string // image of a job and its dependent, if any
 	plainImage  string // of a worker without a restart policy; "" for none
 	globalImage string // of two global services; "" for none
+	// ownerImage and sidecarImage are the images of a service and its sidecar, if any.
+	ownerImage, sidecarImage string
 	// memory is the memory limit of web and db in MiB.
 	memory int64
 	// park is how long instances of web stay parked. 0 disables parking.
@@ -87,6 +89,9 @@ func (f simFile) spec() state.Spec {
 	}
 	if f.jobImage != "" {
 		maps.Copy(services, f.jobs())
+	}
+	if f.ownerImage != "" {
+		maps.Copy(services, f.sidecars())
 	}
 	if f.globalImage != "" {
 		maps.Copy(services, f.globals())

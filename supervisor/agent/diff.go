@@ -183,64 +183,77 @@ func Diff(want state.Cluster, here Local) []Op {
 	return ops
 }
 
+// diffOne returns the next operation on an instance, and whether it is due. c is zero unless exists is set.
 func diffOne(want state.Cluster, here Local, i state.Instance, c Container, exists bool) (Op, bool) {
-	op, host := Op{Instance: i, Container: c}, here.Host
-	if i.IsAdopted() && (!exists || i.Phase == state.Assigned) {
+	op := Op{Instance: i, Container: c}
+	switch {
+	case i.IsAdopted() && (!exists || i.Phase == state.Assigned):
 		op.Kind = OpMeet
 		return op, true
-	}
-	switch i.Phase {
-	case state.Assigned:
+	case i.Phase == state.Assigned:
 		op.begin(want, exists)
+		return op, op.Kind != OpLaunch || !here.awaitsOwner(i)
+	case i.Phase == state.Draining, i.Phase == state.Failed:
+		return diffLeaving(want, here, op)
+	case i.Phase == state.Done:
+		return op, false
+	case !exists:
+		op.Kind, op.Why = OpFail, "its container was removed outside supervisord"
 		return op, true
-	case state.Starting, state.Ready, state.Parked:
-		switch {
-		case !exists:
-			op.Kind, op.Why = OpFail, "its container was removed outside supervisord"
-			return op, true
-		case !c.Running && here.restarts(c) && want.Spec.Services[i.Service].Alone():
-			// Nothing can replace it until it is gone.
-			return op, false
-		case !c.Running:
-			op.ended(want)
-			return op, true
-		case c.PID == 0:
-			op.Kind = OpInspect
-			return op, true
-		case i.Returning():
-			op.Kind = OpUnpark
-			return op, true
-		case i.Role == state.RoleSpare && i.Phase != state.Starting:
-			// It has just become healthy or was unpaused manually.
-			op.Kind = OpPark
-			return op, (!c.Paused || i.Phase != state.Parked) && !state.StaleSite(want, i.Service, host)
-		}
-		if i.Resizing && want.Spec.Services[i.Service].Hash == i.Revision {
-			op.Kind = OpRelimit
-			return op, true
-		}
-		if found := healthFinding(here, c); i.Phase == state.Ready && i.Role != state.RoleJob && (found.Why != "" && i.Unhealthy == "" || found.Why == "" && i.Unhealthy != "" && here.Healthy[i.ID]) {
-			op.Kind, op.Why, op.Slow = OpHealth, found.Why, found.Slow
-			return op, true
-		}
-	case state.Draining:
-		op.Kind, op.End = OpRetire, drainEnd(want, here, i)
-		if i.Parking && exists && c.Running {
-			op.Kind = OpPark
-		}
-		// Without a running container there is nothing to wait for. Otherwise,
-		// wait until no nginx routes to it or the drain times out.
-		return op, !exists || !c.Running || want.Unrouted(i, host) || !here.Now.Before(op.End)
-	case state.Failed:
-		// An unhealthy instance may still be busy, so it gets the same drain
-		// time.
-		op.Kind, op.End = OpClear, drainEnd(want, here, i)
-		if exists && !c.Running && here.restarts(c) {
-			return op, false
-		}
-		return op, !exists || !c.Running || want.Unrouted(i, host) || !here.Now.Before(op.End)
+	case c.Running:
+		return diffRunning(want, here, op)
+	case here.restarts(c) && want.Spec.Services[i.Service].Alone():
+		// Nothing can replace it until it is gone.
+		return op, false
 	}
-	return op, false
+	op.ended(want)
+	return op, true
+}
+
+// diffRunning is diffOne for a starting, ready or parked instance whose container is running.
+func diffRunning(want state.Cluster, here Local, op Op) (Op, bool) {
+	i, c := op.Instance, op.Container
+	found := healthFinding(here, c)
+	turnedUnhealthy := found.Why != "" && i.Unhealthy == ""
+	recovered := found.Why == "" && i.Unhealthy != "" && here.Healthy[i.ID]
+	switch {
+	case c.PID == 0:
+		op.Kind = OpInspect
+	case here.detached(i, c):
+		// Like a manual stop, this does not count against the sidecar.
+		op.Kind, op.Why, op.Container.Stopped = OpFail, ownerRestarted, true
+	case i.Returning():
+		op.Kind = OpUnpark
+	case i.Role == state.RoleSpare && i.Phase != state.Starting:
+		// It has just become healthy or was unpaused manually.
+		op.Kind = OpPark
+		parked := c.Paused && i.Phase == state.Parked
+		return op, !parked && !state.StaleSite(want, i.Service, here.Host)
+	case i.Resizing && want.Spec.Services[i.Service].Hash == i.Revision:
+		op.Kind = OpRelimit
+	case i.Phase == state.Ready && i.Role != state.RoleJob && (turnedUnhealthy || recovered):
+		op.Kind, op.Why, op.Slow = OpHealth, found.Why, found.Slow
+	}
+	return op, op.Kind != ""
+}
+
+// diffLeaving is diffOne for a draining or failed instance. An instance that has failed its health
+// check may still be busy, so both get the drain time.
+func diffLeaving(want state.Cluster, here Local, op Op) (Op, bool) {
+	i, c := op.Instance, op.Container
+	op.End = drainEnd(want, here, i)
+	switch {
+	case i.Phase == state.Failed:
+		op.Kind = OpClear
+	case i.Parking && c.Running:
+		op.Kind = OpPark
+	default:
+		op.Kind = OpRetire
+	}
+	if c.Running {
+		return op, want.Unrouted(i, here.Host) || !here.Now.Before(op.End)
+	}
+	return op, i.Phase == state.Draining || !here.restarts(c)
 }
 
 // begin launches an assigned instance unless its container already exists.
@@ -328,6 +341,10 @@ func diffPartitioned(want state.Cluster, here Local) []Op {
 		case !serves:
 		case c.Running && c.PID == 0:
 			op.Kind = OpInspect
+			ops = append(ops, op)
+		case here.awaitsOwner(i):
+		case c.Running && here.CutOff >= reviveAfter && here.detached(i, c):
+			op.Kind, op.Why = OpRevive, ownerRestarted
 			ops = append(ops, op)
 		case !c.Running && here.CutOff >= reviveAfter && !isJobRun(want, i) && !completed(want, i, c) && !mayBeReplaced(want, i):
 			op.Kind, op.Why = OpRevive, exitReason(c)

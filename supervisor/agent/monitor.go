@@ -155,6 +155,9 @@ func (a *Agent) awaitReady(ctx context.Context, s state.Service, i state.Instanc
 	slow := false
 	for wait := startFirst; ; wait = min(wait*3/2, startLongest) {
 		err := a.check(ctx, s, c)
+		if err == nil {
+			err = a.checkSidecars(i)
+		}
 		var cmd state.Command
 		switch {
 		case ctx.Err() != nil:

@@ -142,7 +142,7 @@ func (a *Agent) launch(ctx context.Context, c state.Cluster, i state.Instance) e
 		return err
 	}
 	container, err := a.create(ctx, c, s, i)
-	if errors.Is(err, ErrCutOff) {
+	if errors.Is(err, ErrCutOff) || errors.Is(err, errOwnerNotRunning) {
 		return err
 	}
 	if err != nil {
@@ -214,6 +214,9 @@ func (a *Agent) create(ctx context.Context, c state.Cluster, s state.Service, i 
 	l.Storage, l.Spec.Networks = c.NeededStorage(a.Host, s), a.networksOf(c, s)
 	if p, _ := c.Pairs.Get(i.Service); i.Role == state.RoleStandby {
 		l.Limits = p.Standby.Limits
+	}
+	if i.Owner != "" {
+		return a.launchSidecar(ctx, l, i.Owner)
 	}
 	if s.Ingress == nil {
 		return a.Engine.Launch(ctx, l)
@@ -435,6 +438,12 @@ func (a *Agent) revive(ctx context.Context, c state.Cluster, op Op) error {
 		return fmt.Errorf("start %s again: %w", op.Instance.Name, err)
 	}
 	a.Log.WarnContext(ctx, "restarting an exited instance locally because there is no leader", "instance", op.Instance.Name, "why", op.Why)
+	if op.Container.Running {
+		// A sidecar joins its owner's new network namespace only when it starts.
+		if _, err := a.stopContainer(ctx, op.Container, definitionOf(c, op.Instance, op.Container).GracePeriod()); err != nil {
+			return err
+		}
+	}
 	if err := a.Engine.Start(ctx, op.Container.ID); err != nil {
 		return fmt.Errorf("start %s again: %w", op.Instance.Name, err)
 	}

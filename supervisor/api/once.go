@@ -52,7 +52,7 @@ func hostForOnce(c state.Cluster, o session.Once, local string) (string, error) 
 	case home != "" && o.Host != "" && o.Host != home:
 		return conflict("omit --on", "the data of %s is on %s", s.Name, home)
 	}
-	name := cmp.Or(home, o.Host, nearestHost(c, s, local))
+	name := cmp.Or(home, o.Host, nearestHost(c, c.Spec.Services[cmp.Or(s.SidecarOf(), s.Name)], local))
 	switch h, ok := c.Hosts.Get(name); {
 	case name == "":
 		return conflict("specify a host with --on", "no host is eligible for %s", s.Name)

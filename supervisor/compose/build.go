@@ -56,6 +56,7 @@ func (b *builder) spec(name string) state.Spec {
 		spec.Services[name] = b.service(name)
 	}
 	if b.project != nil {
+		b.sidecars(spec)
 		b.linkAliases(spec.Services)
 		b.resources(&spec)
 		b.storageBackups(spec)

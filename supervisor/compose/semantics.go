@@ -239,7 +239,7 @@ func (b *builder) checkLimits(p place, s state.Service) {
 // ports.
 func (b *builder) checkReachable(p place, config types.ServiceConfig) {
 	at := p.child("x-ingress")
-	if config.NetworkMode == "bridge" {
+	if config.NetworkMode == "bridge" || strings.HasPrefix(config.NetworkMode, types.ServicePrefix) {
 		return
 	}
 	if config.NetworkMode != "" {

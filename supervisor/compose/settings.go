@@ -226,12 +226,13 @@ func namespace(r *report, p place, v *value) {
 }
 
 func networkMode(r *report, p place, v *value) {
-	const want = "a shared network, where the services reach each other by name; use a VPN through a proxy (HTTP_PROXY)"
-	if strings.HasPrefix(v.text, types.ServicePrefix) || strings.HasPrefix(v.text, types.ContainerPrefix) {
-		r.at(p, v, v.written()+": the other container may be replaced, and its network goes with it", want)
-		return
+	owner, sidecar := strings.CutPrefix(v.text, types.ServicePrefix)
+	switch {
+	case strings.HasPrefix(v.text, types.ContainerPrefix):
+		r.at(p, v, v.written()+": the other container may be replaced, and its network goes with it", "service:NAME")
+	case !sidecar || !servicePattern.MatchString(owner):
+		oneOf("host", "none", "bridge", "service:NAME")(r, p, v)
 	}
-	oneOf("host", "none", "bridge")(r, p, v)
 }
 
 func volumesFrom(r *report, p place, v *value) {

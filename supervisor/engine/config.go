@@ -99,7 +99,7 @@ func (c *creation) attach(l agent.Launch) error {
 	first := l.Spec.Networks[0]
 	mode := container.NetworkMode(first.Network)
 	c.host.NetworkMode = mode
-	if mode.IsHost() || mode.IsNone() {
+	if mode.IsHost() || mode.IsNone() || mode.IsContainer() {
 		if len(l.Spec.Networks) > 1 {
 			return fmt.Errorf("network %q cannot be combined with others", first.Network)
 		}

@@ -71,6 +71,11 @@ func oneOffOf(c state.Cluster, o session.Once) (one OneOff, readOnly []string, e
 	}
 	one = OneOff{Spec: c.Spec, Service: s.Name, Container: s.Container, Command: o.Command}
 	one.Storage = c.NeededStorage(o.Host, s)
+	if s.SidecarOf() != "" {
+		if one.Container.Networks, err = ownerNetwork(c, s, o.Host); err != nil {
+			return one, nil, err
+		}
+	}
 	if o.Entrypoint != nil {
 		one.Container.Entrypoint = []string{*o.Entrypoint}
 	}
@@ -86,6 +91,16 @@ func oneOffOf(c state.Cluster, o session.Once) (one OneOff, readOnly []string, e
 		}
 	}
 	return one, readOnly, nil
+}
+
+// ownerNetwork returns the network namespace of an instance of a sidecar's owner on a host.
+func ownerNetwork(c state.Cluster, s state.Service, host string) ([]state.Attachment, error) {
+	for i := range c.Replicas(s.SidecarOf()) {
+		if i.Host == host && i.Active() && i.Container != "" {
+			return []state.Attachment{{Network: "container:" + i.Container}}, nil
+		}
+	}
+	return nil, fmt.Errorf("%s shares the network of %s, which is not running on %s", s.Name, s.SidecarOf(), host)
 }
 
 // guardsData reports whether a service's data must have only one writer. A job

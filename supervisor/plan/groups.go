@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,7 +16,7 @@ const groupFormat = stateformat.Stages
 // chooseHost is Rooms.Choose on the home of a service's storage group. The first instance of a
 // group chooses that home, so it takes a host that suits all members.
 func (r *round) chooseHost(s state.Service, avoid string) (host, why string) {
-	if home := r.Cluster.HostFor(s); home != "" || len(s.Container.Mounts) == 0 {
+	if home := cmp.Or(r.Cluster.HostFor(s), r.sidecarHome(s)); home != "" || len(s.Container.Mounts) == 0 {
 		return r.free.Choose(s, home, avoid)
 	}
 	group := r.Cluster.Spec.StorageGroupOf(s.Name)
@@ -44,15 +45,15 @@ func groupMemory(c state.Cluster, services []string) (total int64) {
 	return total
 }
 
-// follows is state.Cluster.HostFor, cached for the checks of each instance.
+// follows is state.Cluster.HostFor of a service or its sidecars, cached for the checks of each instance.
 func (r *round) follows(s state.Service) string {
 	if len(s.Container.Mounts) == 0 {
-		return ""
+		return r.sidecarHome(s)
 	}
 	key := s.Name + " " + s.Hash
 	home, known := r.followed[key]
 	if !known {
-		home = r.Cluster.HostFor(s)
+		home = cmp.Or(r.Cluster.HostFor(s), r.sidecarHome(s))
 		r.followed[key] = home
 	}
 	return home

@@ -124,10 +124,10 @@ func (r *round) awaitsStart(s state.Service) string {
 func (r *round) place(s state.Service) bool {
 	host, why := r.choose(s)
 	if host == "" {
-		if on := r.evictParked(s); on != "" {
+		if on := r.evictParked(r.withSidecars(s)); on != "" {
 			why = "parked instances on " + on + " are being removed to free memory"
 		} else if s.Hash == r.Cluster.Spec.Services[s.Name].Hash {
-			why = cmp.Or(r.makeRoom(s), why)
+			why = cmp.Or(r.makeRoom(r.withSidecars(s)), why)
 		}
 		r.Pending[s.Name] = why
 		return false
@@ -143,11 +143,13 @@ func (r *round) place(s state.Service) bool {
 		return false
 	}
 	r.free[host].take(s.Name, s)
+	r.reserveForSidecars()
 	return true
 }
 
 // choose returns the host on which a new instance of a service would be placed.
 func (r *round) choose(s state.Service) (host, why string) {
+	s = r.withSidecars(s)
 	if s.Global {
 		return r.chooseGlobal(s)
 	}

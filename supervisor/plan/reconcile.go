@@ -17,8 +17,19 @@ func (r *round) reconcileAll() {
 	slices.SortStableFunc(names, func(a, b string) int {
 		return cmpBool(r.stages[a] == state.StageReplacement, r.stages[b] == state.StageReplacement)
 	})
+	r.retireOrphanedSidecars()
+	r.reserveForSidecars()
+	var sidecars []state.Service
 	for _, name := range names {
-		r.reconcile(r.Cluster.Spec.Services[name])
+		if s := r.Cluster.Spec.Services[name]; s.SidecarOf() != "" {
+			sidecars = append(sidecars, s)
+		} else {
+			r.reconcile(s)
+		}
+	}
+	r.releaseSidecarMemory()
+	for _, s := range sidecars {
+		r.reconcile(s)
 	}
 	// Spares get only the memory that no service needs.
 	for _, name := range names {
@@ -73,6 +84,14 @@ func (r *round) reconcile(s state.Service) {
 // converge replaces unwanted instances and places missing ones, from the given definition.
 func (r *round) converge(s state.Service, want int) {
 	r.resize(s)
+	if s.SidecarOf() != "" {
+		r.retireSidecars(s)
+		r.placeSidecars(s)
+		return
+	}
+	// An anonymous volume can make a sidecar stateful after the file was loaded.
+	s.Update.StopFirst = s.Update.StopFirst || r.hasStatefulSidecar(s)
+	r.followSidecars(s)
 	if !r.held(s) {
 		r.spread(s, want)
 	}
@@ -141,7 +160,7 @@ func (r *round) unwanted(s state.Service, i state.Instance) string {
 	if onlyLocal(r.Cluster, h, i) {
 		return "other hosts cannot reach it at " + i.Address
 	}
-	if s.HasHome() {
+	if s.HasHome() || i.Owner != "" {
 		return ""
 	}
 	if home := r.follows(s); home == i.Host {

@@ -138,6 +138,9 @@ func (r *round) complete(s state.Service) bool {
 // unplaced returns how many instances the autoscaler wants beyond those that fit. A release
 // does not wait for the load to fall, if the service has its minimum.
 func (r *round) unplaced(s state.Service) int {
+	if owner := s.SidecarOf(); owner != "" {
+		s = r.Cluster.Spec.Services[owner]
+	}
 	scale, _ := r.Cluster.Scales.Get(s.Name)
 	active := r.count(s).active
 	if s.Autoscale == nil || active >= scale.Wanted() || active < max(1, s.Autoscale.Min) || !r.Cluster.Supports(state.StageFormat) {

@@ -145,6 +145,11 @@ func (r *round) roomWithout(host string, gone []state.Instance) *Room {
 	for _, i := range gone {
 		room.Memory += memoryOf(r.Cluster, i)
 		room.Instances[i.Service]--
+		for _, s := range r.sidecarsOf(i.Service) {
+			if sidecar, _ := r.Cluster.SidecarIn(i, s.Name); sidecar.Active() {
+				room.Memory += memoryOf(r.Cluster, sidecar)
+			}
+		}
 	}
 	for _, i := range r.parkedOn(host) {
 		room.Memory += memoryOf(r.Cluster, i)
@@ -181,6 +186,7 @@ func (r *round) fitsInTheEnd(s state.Service) bool {
 // otherwise the reason to leave it running.
 func (r *round) replaceable(s state.Service, i state.Instance) string {
 	host, why := r.choose(s)
+	s = r.withSidecars(s)
 	if i.Revision == s.Hash || i.IsAdopted() || r.Cluster.Rollout.Back || host != "" && !s.Global || r.fitsWithout(s, i.Host, []state.Instance{i}) {
 		return ""
 	}
@@ -208,7 +214,7 @@ func Short(c state.Cluster, next state.Spec) map[string]string {
 		switch {
 		case s.Hash == old.Hash, known && scale.Wanted() == 0, !known && s.Replicas == 0:
 			continue
-		case known && (s.Stateful || s.Update.StopFirst || growInPlace(c, next, name)):
+		case known && (s.Stateful || s.Update.StopFirst || s.SidecarOf() != "" || growInPlace(c, next, name)):
 			continue
 		}
 		host, why := r.chooseHost(s, "")

@@ -88,6 +88,11 @@ type round struct {
 	// moving maps the ID of each instance that should move to another host to
 	// the reason.
 	moving map[string]string
+	// owners caches the services that have sidecars in the spec with ownersRevision.
+	owners         map[string][]state.Service
+	ownersRevision uint64
+	// sidecarMemory maps a host to the memory that is set aside for sidecars.
+	sidecarMemory map[string]int64
 	// panics is the set of services with too many unhealthy instances to remove
 	// them.
 	panics map[string]bool
@@ -113,7 +118,8 @@ type round struct {
 func newRound(v View) *round {
 	return &round{
 		View: v, moving: map[string]string{}, panics: map[string]bool{}, relieved: map[string]bool{}, fits: map[[2]string]bool{},
-		doubts: map[string]string{}, stages: map[string]state.Stage{}, waits: map[string]string{},
+		sidecarMemory: map[string]int64{},
+		doubts:        map[string]string{}, stages: map[string]state.Stage{}, waits: map[string]string{},
 		makingRoom: map[string]bool{}, followed: map[string]string{},
 		Result: Result{
 			Decisions: map[string]autoscale.Decision{},

@@ -25,6 +25,14 @@ func (r *round) awaitsDependents(service string, since time.Time) bool {
 			continue
 		}
 		own, _ := r.Cluster.OwnDefinition(i)
+		if _, owns := r.Cluster.SidecarIn(i, service); owns && (!defined || stopped(r.Cluster, i.Service) != "") {
+			r.wake(until)
+			return true
+		}
+		// A sidecar stops after its owner, even if it depends on the owner.
+		if own.SidecarOf() == service {
+			continue
+		}
 		if slices.ContainsFunc(own.DependsOn, func(d state.Dependency) bool { return d.Service == service }) {
 			r.wake(until)
 			return true

@@ -33,6 +33,7 @@ func Apply(c Cluster, index uint64, p Proposal) (Cluster, []error) {
 			errs[i] = fmt.Errorf("%s: %w", reportedKind(cmd), err)
 		}
 		ch.followHosts(cmd)
+		ch.followOwners(cmd)
 		ch.followPairs(cmd)
 	}
 	return ch.Cluster, errs
@@ -292,6 +293,10 @@ func (cmd Hold) apply(ch *change) error {
 	switch {
 	case s.Global:
 		return refuse("%s is global and runs one instance on each eligible host; change deploy.placement, or stop the service", cmd.Service)
+	case s.SidecarOf() != "":
+		return refuse("%s runs once beside each instance of %s; scale that service instead", cmd.Service, s.SidecarOf())
+	case n > 1 && slices.ContainsFunc(ch.Spec.Sidecars(s.Name), func(sidecar Service) bool { return sidecar.Stateful }):
+		return refuse("%s has a stateful sidecar and can only have 0 or 1 instances", cmd.Service)
 	case n < 0:
 		return refuse("%d is not a valid number of instances", n)
 	case s.Declared != nil && !s.Declared.Stateful && n > 1:

@@ -227,6 +227,8 @@ type Instance struct {
 	// Address stays empty without an ingress.
 	Container string `json:"container,omitempty"`
 	Address   string `json:"address,omitempty"`
+	// Owner is the ID of the instance whose network namespace a sidecar shares. It requires format 11.
+	Owner string `json:"owner,omitempty"`
 	// Adopted is set if another tool created the container; see Adoption.
 	Adopted Adoption `json:"adopted,omitzero"`
 	// Reason explains the current phase.

@@ -111,6 +111,9 @@ type Place struct {
 	// Fallback means that Revision is the service's Cluster.Fallback instead. It requires
 	// format 9.
 	Fallback bool `json:"fallback,omitempty"`
+	// Owner is the name of the instance that a sidecar joins. Its ID is unknown if the same
+	// entry places it. It requires format 11.
+	Owner string `json:"owner,omitempty"`
 }
 
 // Observe advances an instance to Starting or Ready, as observed by its host.

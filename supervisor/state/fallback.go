@@ -35,7 +35,7 @@ func (c Cluster) Fallback(service string) (Service, bool) {
 	}
 	old = c.WithStorage(Spec{Project: c.Spec.Project, Services: map[string]Service{service: old}}).Services[service]
 	sameKind := old.Global == now.Global && old.Once() == now.Once() && old.Scheduled() == now.Scheduled() &&
-		old.HasStandby() == now.HasStandby()
+		old.HasStandby() == now.HasStandby() && old.SidecarOf() == now.SidecarOf()
 	// Without a record, the new definition may have run before all hosts supported the format.
 	if !sameKind || old.ownsStorage() && !recorded || old.HasHome() && !keepsData(old, now) {
 		return Service{}, false

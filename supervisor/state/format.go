@@ -65,6 +65,9 @@ func (c Cluster) CanPropose(cmd Command) error {
 func (cmd Fail) format() int { return formatIf(cmd.Stopped) }
 
 func (cmd Place) format() int {
+	if cmd.Owner != "" {
+		return stateformat.Capacity
+	}
 	if cmd.Fallback {
 		return StageFormat
 	}

@@ -32,10 +32,15 @@ func (cmd Place) apply(ch *change) error {
 	if scale, _ := ch.Scales.Get(cmd.Service); scale.Wanted() < cmd.Desired {
 		return refuse("the desired count of %s is now %d, not %d", cmd.Service, scale.Wanted(), cmd.Desired)
 	}
+	owner, err := ch.ownerFor(s, cmd)
+	if err != nil {
+		return err
+	}
 	i, err := ch.place(s, cmd)
 	if err != nil {
 		return err
 	}
+	i.Owner = owner
 	switch {
 	case s.Once():
 		i.Role = RoleJob
@@ -69,7 +74,7 @@ func (ch *change) place(s Service, cmd Place) (Instance, error) {
 		return Instance{}, refuse("the primary of %s is being switched", cmd.Service)
 	case h.IsLost():
 		return Instance{}, refuse("host %s is lost", h.Name)
-	case h.Draining && home == "":
+	case h.Draining && home == "" && cmd.Owner == "":
 		return Instance{}, refuse("host %s is being drained", h.Name)
 	case home != "" && home != h.Name:
 		return Instance{}, refuse("the data of %s is on %s", cmd.Service, home)

@@ -152,6 +152,8 @@ func (s Spec) format() int {
 	switch {
 	case s.disablesBuffering():
 		return stateformat.Capacity
+	case slices.ContainsFunc(services, func(s Service) bool { return s.SidecarOf() != "" }):
+		return stateformat.Capacity
 	case s.needsCheckoutFormat():
 		return stateformat.Checkouts
 	case s.Inputs != nil, s.addressNeedsFormat8(), s.Notify.UIURL != "":

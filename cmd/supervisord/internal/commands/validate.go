@@ -43,6 +43,8 @@ type validateService struct {
 	Max      int    `json:"max,omitzero"`
 	Stateful bool   `json:"stateful"`
 	Global   bool   `json:"global,omitempty"`
+	// SidecarOf is the service whose instances each get one instance of this service.
+	SidecarOf string `json:"sidecar_of,omitempty"`
 	// Exposure is why the service's data would be lost with its host, if it would.
 	Exposure state.Exposure `json:"exposure,omitempty"`
 	// Unprotected names the volumes and directories that are in no backup.
@@ -122,6 +124,9 @@ func validationOf(file string, project *compose.Project, err error) (validation,
 
 func validatedOf(s state.Service) validateService {
 	out := validateService{Name: s.Name, Image: s.Container.Image, Replicas: s.Replicas, Stateful: s.Stateful, Global: s.Global}
+	if out.SidecarOf = s.SidecarOf(); out.SidecarOf != "" {
+		out.Replicas = 1
+	}
 	if s.Autoscale != nil {
 		out.Min, out.Max = s.Autoscale.Min, s.Autoscale.Max
 	}
@@ -164,6 +169,9 @@ func printValid(s console.Screen, v validation) {
 		count := strconv.Itoa(service.Replicas)
 		if service.Global {
 			count = "1 per host"
+		}
+		if service.SidecarOf != "" {
+			count = "1 per " + service.SidecarOf
 		}
 		if service.Max > 0 {
 			count = fmt.Sprintf("%d–%d, starts with %d", service.Min, service.Max, service.Replicas)

@@ -87,6 +87,10 @@ func (s *service) addServices() {
 	if s.onNetwork("none") {
 		s.note("network_mode", "every pod has a network; deny its traffic with a NetworkPolicy")
 	}
+	if owner := s.SidecarOf(); owner != "" {
+		s.note("network_mode", "pods cannot share a network; move this container into the pod of %s", owner)
+		return
+	}
 	if s.Once() || s.onNetwork("none") {
 		return
 	}
