@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,19 +12,26 @@ import (
 
 	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/health"
+	"github.com/supervisord/supervisord/supervisor/internal/direct"
 	"github.com/supervisord/supervisord/supervisor/probe"
 	"github.com/supervisord/supervisord/supervisor/sample"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // prober runs the health checks that the compose file defines for a service.
-type prober struct{ *probe.Prober }
+type prober struct {
+	*probe.Prober
+	routes *direct.Routes
+}
 
 // Probe implements agent.Prober.
 func (p prober) Probe(ctx context.Context, s state.Service, c agent.Container) (applies bool, err error) {
 	check, ok := health.CheckOf(s, c.Address, c.IP)
 	if !ok {
 		return false, nil
+	}
+	if route, ok := p.routes.To(ctx, c); ok && check.Address == route.Published {
+		return true, p.probeDirectly(ctx, check, route.Address)
 	}
 	if check.Kind == probe.TCP && check.Address == c.Address {
 		if err := p.listens(ctx, check, c, s.Ingress.Port); err != nil {
@@ -32,6 +40,22 @@ func (p prober) Probe(ctx context.Context, s state.Service, c agent.Container) (
 	}
 	_, err = p.Prober.Probe(ctx, check)
 	return true, err
+}
+
+// probeDirectly runs the check of a published port at the container's own address. The
+// published port must be open too, because nginx may use either.
+func (p prober) probeDirectly(ctx context.Context, check probe.Check, address string) error {
+	published := check.Address
+	// An application may accept a loopback address as its host name, but not the container's.
+	check.Address, check.Request.Host = address, cmp.Or(check.Request.Host, published)
+	if err := p.Check(ctx, check); err != nil {
+		return err
+	}
+	conn, err := (&net.Dialer{Timeout: check.Timeout}).DialContext(ctx, "tcp", published)
+	if err != nil {
+		return fmt.Errorf("the published port is closed: %w", err)
+	}
+	return conn.Close()
 }
 
 // listens returns an error if nothing listens on a container's port. A TCP check of the published

@@ -7,6 +7,7 @@ import (
 
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/agent"
+	"github.com/supervisord/supervisord/supervisor/internal/direct"
 	"github.com/supervisord/supervisord/supervisor/probe"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -24,7 +25,7 @@ func TestDefaultCheckPassesOnlyOnceTheApplicationListens(t *testing.T) {
 	proxy := listen("127.0.43.1:0")
 	c := agent.Container{Address: proxy.String(), IP: "127.0.43.2", PID: os.Getpid()}
 	s := state.Service{Ingress: &lbconfig.Ingress{Port: proxy.Port}}
-	p := prober{probe.New()}
+	p := prober{probe.New(), &direct.Routes{}}
 	if applies, err := p.Probe(t.Context(), s, c); !applies || err == nil {
 		t.Fatalf("the check passes before the application listens: %v, %v", applies, err)
 	}

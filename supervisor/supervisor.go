@@ -25,6 +25,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/idle"
 	"github.com/supervisord/supervisord/supervisor/images"
 	"github.com/supervisord/supervisord/supervisor/instances"
+	"github.com/supervisord/supervisord/supervisor/internal/direct"
 	"github.com/supervisord/supervisord/supervisor/internal/redact"
 	"github.com/supervisord/supervisord/supervisor/internal/served"
 	"github.com/supervisord/supervisord/supervisor/internal/symptoms"
@@ -224,22 +225,24 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 		return err
 	}
 	p := probe.New()
+	routes := &direct.Routes{Host: o.Host, Network: direct.Kernel{}, Inspect: s.engine.Inspect, Log: o.Log}
+	traffic := direct.Traffic{Routes: routes, Logs: s.access, Sockets: sample.InFlight}
 	s.balance = balance.New(balance.Options{
 		Binary: o.Nginx.Binary, PIDFile: o.Nginx.PIDFile, ErrorLog: o.Nginx.ErrorLog, AccessLog: o.Nginx.AccessLog, Conf: o.Nginx.Conf, Dir: o.Nginx.Dir,
 		Status: o.Nginx.Status, AlwaysReload: o.Nginx.AlwaysReload, Cluster: s.replica, Log: o.Log.With("part", "nginx"),
-		Container: func(name string) nginx.Container { return nginxIn{s.engine.NginxContainer(name)} },
+		Container: func(name string) nginx.Container { return nginxIn{s.engine.NginxContainer(name)} }, Routes: routes,
 	})
 	s.history = history.NewRecorder(history.RecorderOptions{
 		Dir: filepath.Join(o.StateDir, "history"), Host: o.Host, Cluster: s.replica,
 		Machine: func() exchange.Machine { return s.health.MachineUse() }, Log: o.Log.With("part", "history"),
 	})
 	s.health = s.reporter(p)
-	own, responses := s.relays(), &served.Counter{Logs: s.access, Current: s.replica.Current}
+	own, responses := s.relays(), &served.Counter{Logs: traffic, Current: s.replica.Current}
 	parts := Parts{
 		Self: self, Listen: o.Nginx.Listen, Status: o.Nginx.Status, Grace: o.HostGrace,
 		Log: s.store, Replica: s.replica, Peers: s.peers(),
 		Engine: s.engine, HasFiles: s.engine.HasFiles, Balance: s.balance,
-		Prober: prober{p}, Sampler: s.sampler, Access: responses.Read, Connections: sample.Connections, InFlight: sample.InFlight,
+		Prober: prober{p, routes}, Sampler: s.sampler, Access: responses.Read, Connections: s.connections, InFlight: traffic.InFlight,
 		File: specsync.NewDiskFile(o.Config, o.StateDir), Others: s.engine,
 		Certs:     &certs.CertifierOptions{Keys: s.keys, NginxDir: o.Nginx.Dir, ListenTLS: o.Nginx.ListenTLS, Challenges: s.listeners.Challenge, Pages: s.publicPage()},
 		Tasks:     &tasks.Options{Containers: databaseContainers{s.engine}, Data: engine.NewData(s.engine, own.Image), Getenv: o.Getenv, Notes: filepath.Join(o.StateDir, "tasks"), Cache: filepath.Join(o.StateDir, "cache"), Machine: witness.Fingerprint(), HasProject: s.project.host.Follows},

@@ -133,6 +133,8 @@ type Container struct {
 	// Address is the "IP:port" of the published ingress port, or "" if there is
 	// none.
 	Address string
+	// Port is the container port that Address leads to, or 0 if it is unknown.
+	Port int
 	// IP is the container's address on its first network. IPs holds its
 	// addresses on all networks.
 	IP  string

@@ -30,6 +30,8 @@ type logFormat struct {
 	router lbconfig.Router
 	// names maps an address to the instance that has it, and since when.
 	names map[string]named
+	// routes may be nil.
+	routes Routes
 }
 
 type named struct {
@@ -37,8 +39,8 @@ type named struct {
 	since time.Time
 }
 
-func formOf(c state.Cluster, errors bool) logFormat {
-	f := logFormat{errors: errors, names: map[string]named{}}
+func formOf(c state.Cluster, routes Routes, errors bool) logFormat {
+	f := logFormat{errors: errors, routes: routes, names: map[string]named{}}
 	var sites []lbconfig.Site
 	for name, s := range c.Spec.Services {
 		if s.Ingress != nil {
@@ -64,6 +66,9 @@ func (f logFormat) read(text []byte) line {
 	}
 	var asked []string
 	for _, address := range e.Addresses() {
+		if f.routes != nil {
+			address = f.routes.PublishedAt(address, e.Time)
+		}
 		// Another instance may have had the address before.
 		if i, ok := f.names[address]; ok && !e.Time.Before(i.since) {
 			address = i.name

@@ -49,7 +49,7 @@ type logReader struct {
 // refreshFormat refreshes the known instances and sites.
 func (r *logReader) refreshFormat() {
 	c, _ := r.Cluster.Current()
-	r.form = formOf(c, r.query.Nginx == exchange.NginxErrors)
+	r.form = formOf(c, r.Routes, r.query.Nginx == exchange.NginxErrors)
 }
 
 func (r *logReader) run(ctx context.Context) error {

@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"time"
 
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/nginx"
@@ -37,7 +38,16 @@ type Options struct {
 	Cluster      Cluster
 	// Container returns the nginx in the named container.
 	Container func(name string) nginx.Container
-	Log       *slog.Logger
+	// Routes may be nil, in which case nginx uses only published addresses.
+	Routes Routes
+	Log    *slog.Logger
+}
+
+// Routes provides the direct routes to this host's instances.
+type Routes interface {
+	All(ctx context.Context, c state.Cluster) []lbconfig.DirectRoute
+	// PublishedAt translates an address that nginx logged to the instance's published address.
+	PublishedAt(address string, at time.Time) string
 }
 
 // Nginx is this host's nginx. It is safe for concurrent use.
@@ -54,7 +64,26 @@ func New(o Options) *Nginx { return &Nginx{Options: o} }
 
 // Apply implements agent.LoadBalancer.
 func (b *Nginx) Apply(ctx context.Context, cfg lbconfig.Config) (lbconfig.Outcome, error) {
+	if b.Routes != nil {
+		c, _ := b.Cluster.Current()
+		cfg.Direct = b.Routes.All(ctx, c)
+	}
 	return b.currentApplier().Apply(ctx, cfg)
+}
+
+// OutdatedWorkers counts the old workers that may still send a request to the container
+// with the given process, although it has left the configuration. A worker does so when a
+// slow upload completes. With the Lua module, old workers use the current instances.
+func (b *Nginx) OutdatedWorkers(pid int) int {
+	if !b.currentApplier().Mode().Reloads {
+		return 0
+	}
+	n, err := nginx.Host{PIDFile: b.PIDFile}.OldWorkersSince(pid)
+	if err != nil {
+		// nginx is stopped or runs in a container, or the instance has exited.
+		b.Log.Debug("cannot count nginx's old workers", "err", err)
+	}
+	return n
 }
 
 func (b *Nginx) currentApplier() *nginx.Applier {

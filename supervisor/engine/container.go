@@ -255,6 +255,7 @@ func describe(c container.InspectResponse) (agent.Container, error) {
 		Paused:      c.State.Paused,
 		Health:      health(c.State.Health),
 		Address:     address(c),
+		Port:        nat.Port(c.Config.Labels[LabelPort]).Int(),
 		IP:          firstIP(c),
 		IPs:         allIPs(c),
 		Mounts:      dataMounts(c),

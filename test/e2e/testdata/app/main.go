@@ -29,6 +29,9 @@ func main() {
 	if os.Getenv("LEAK") != "" {
 		leak()
 	}
+	if os.Getenv("PLAIN") != "" {
+		log.Fatal(servePlain(name))
+	}
 	if os.Getenv("NAMED") != "" {
 		log.Fatal(serveNamed(name))
 	}
