@@ -137,7 +137,7 @@ chaos:
 
 # The benchmarks.
 bench: build
-	./.ci/install test
+	./.ci/install bench
 	$(GO) test -run '^$$' -bench . -benchmem -timeout 60m ./...
 
 # The daemon's CPU and memory usage with 40 containers, at rest and under load.

@@ -1,0 +1,255 @@
+package e2e_test
+
+import (
+	"bytes"
+	"crypto/tls"
+	"flag"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/supervisord/supervisord/internal/demo"
+	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/supervisor/api"
+	"github.com/supervisord/supervisord/supervisor/certs/certstest"
+)
+
+var (
+	throughputBefore = flag.String("throughput.before", "", "another supervisord binary for BenchmarkThroughput")
+	throughputKamal  = flag.String("throughput.kamal", "", "a kamal-proxy binary for BenchmarkThroughput")
+	throughputTurn   = flag.Duration("throughput.turn", 2*time.Second, "the duration of one run of wrk, in whole seconds")
+)
+
+const (
+	throughputFile = `services:
+  NAME-http:
+    image: IMAGE
+    environment: {PLAIN: "1"}
+    deploy: {replicas: 2}
+    x-ingress: {hosts: [http.localhost], port: 4000}
+  NAME-https:
+    image: IMAGE
+    environment: {PLAIN: "1"}
+    deploy: {replicas: 2}
+    x-ingress: {hosts: [https.localhost], port: 4000, tls: manual}
+`
+	// The other proxies get keep-alive connections and access logs, and nothing else.
+	plainNginxConf = `daemon off; worker_processes auto; pid DIR/pid;
+events { worker_connections 4096; }
+http {
+    access_log DIR/access.log combined buffer=64k flush=100ms;
+    keepalive_requests 10000;
+    proxy_buffer_size 16k; proxy_buffers 16 16k;
+    upstream app { server FIRST; server SECOND; keepalive 64; }
+    server {
+        listen LISTEN SSL;
+        ssl_certificate DIR/both.pem; ssl_certificate_key DIR/both.pem; ssl_protocols TLSv1.2 TLSv1.3;
+        location / { proxy_pass http://app; proxy_http_version 1.1; proxy_set_header Connection ""; }
+    }
+}
+`
+	haproxyConf = `global
+    maxconn 1000
+listen app
+    mode http
+    log stdout format raw local0
+    option httplog
+    timeout connect 2s
+    timeout client 60s
+    timeout server 60s
+    bind LISTEN SSL CRT
+    balance roundrobin
+    server first FIRST
+    server second SECOND
+`
+)
+
+// throughputRig holds the proxies that BenchmarkThroughput compares.
+type throughputRig struct {
+	pathSite
+	cert, key string
+	// proxies maps a URL scheme to the proxies that serve it.
+	proxies map[string][]measuredProxy
+}
+
+type measuredProxy struct{ name, address string }
+
+// BenchmarkThroughput runs wrk against supervisord with its default settings, and against
+// other proxies that use the addresses of the same containers. The proxies take turns in
+// each iteration. The results are medians, and a ratio compares turns of one iteration.
+func BenchmarkThroughput(b *testing.B) {
+	binary, _ := build(b)
+	authority := certstest.NewAuthority(b)
+	r := &throughputRig{proxies: map[string][]measuredProxy{}}
+	r.cert, r.key = authority.Issue(b, "https.localhost")
+	r.pathSite = r.startDaemon(b, "ours", binary)
+	if *throughputBefore != "" {
+		r.startDaemon(b, "before", *throughputBefore)
+	}
+	for _, scheme := range []string{"http", "https"} {
+		r.startOthers(scheme)
+		for _, p := range r.proxies[scheme] {
+			r.awaitProxy(p, scheme, &tls.Config{ServerName: "https.localhost", RootCAs: authority.Pool()})
+		}
+		for _, size := range []string{"small", "large"} {
+			b.Run(scheme+"/"+size, func(b *testing.B) { compareProxies(b, r.proxies[scheme], scheme, size) })
+		}
+	}
+}
+
+func (r *throughputRig) startDaemon(b *testing.B, name, binary string) pathSite {
+	s := pathSite{site: newSite(b, binary, "")}
+	// Tests run one worker. The daemon's first reload restores the default.
+	conf := (&demo.PrivateNginx{Dir: filepath.Join(s.Dir, "nginx")}).Conf()
+	text, err := os.ReadFile(conf)
+	s.check(err)
+	text = bytes.Replace(text, []byte("worker_processes 1;"), []byte("worker_processes auto;"), 1)
+	s.check(os.WriteFile(conf, text, 0o644))
+	s.check(s.WriteCompose(strings.NewReplacer("NAME", name, "IMAGE", buildApp(b)).Replace(throughputFile)))
+	s.check(s.Start(s.ctx))
+	s.ready(4)
+	_, err = s.Client.ImportCert(s.ctx, "https.localhost", api.ImportCert{Cert: r.cert, Key: r.key})
+	s.check(err)
+	r.proxies["http"] = append(r.proxies["http"], measuredProxy{name, s.Public})
+	r.proxies["https"] = append(r.proxies["https"], measuredProxy{name, s.Secure})
+	return s
+}
+
+func (r *throughputRig) startOthers(scheme string) {
+	var servers []string
+	for _, i := range r.instances() {
+		if i.Service == "ours-"+scheme {
+			const format = "{{range .NetworkSettings.Networks}}{{.IPAddress}}:4000{{end}}"
+			servers = append(servers, r.docker("inspect", "-f", format, i.Name))
+		}
+	}
+	dir, ssl, crt := r.t.TempDir(), "", ""
+	if scheme == "https" {
+		ssl, crt = "ssl", "crt "+dir+"/both.pem"
+	}
+	configure := func(name, text string) string {
+		address := testenv.FreeAddress(r.t)
+		r.proxies[scheme] = append(r.proxies[scheme], measuredProxy{name, address})
+		values := strings.NewReplacer(
+			"DIR", dir, "LISTEN", address, "SSL", ssl, "CRT", crt, "FIRST", servers[0], "SECOND", servers[1])
+		testenv.WriteFiles(r.t, dir, map[string]string{name: values.Replace(text)})
+		return filepath.Join(dir, name)
+	}
+	testenv.WriteFiles(r.t, dir, map[string]string{"both.pem": r.cert + r.key})
+	r.spawn(exec.Command(testenv.Tool(r.t, "nginx"), "-e", "stderr", "-c", configure("nginx", plainNginxConf)))
+	r.spawn(exec.Command(testenv.Tool(r.t, "haproxy"), "-f", configure("haproxy", haproxyConf)))
+	if *throughputKamal != "" {
+		r.startKamal(scheme, dir, servers)
+	}
+}
+
+func (r *throughputRig) startKamal(scheme, dir string, servers []string) {
+	command := func(args ...string) *exec.Cmd {
+		cmd := exec.Command(*throughputKamal, args...)
+		cmd.Env = []string{"HOME=" + dir, "XDG_RUNTIME_DIR=" + dir}
+		return cmd
+	}
+	run := []string{"run"}
+	for _, listener := range []string{"http", "https"} {
+		address := testenv.FreeAddress(r.t)
+		_, port, _ := net.SplitHostPort(address)
+		run = append(run, "--"+listener+"-port", port)
+		if listener == scheme {
+			r.proxies[scheme] = append(r.proxies[scheme], measuredProxy{"kamal", address})
+		}
+	}
+	r.spawn(command(run...))
+	deploy := []string{"deploy", "app", "--target", strings.Join(servers, ","), "--host", scheme + ".localhost"}
+	if pem := dir + "/both.pem"; scheme == "https" {
+		deploy = append(deploy, "--tls", "--tls-certificate-path", pem, "--tls-private-key-path", pem)
+	}
+	r.eventually("configure kamal-proxy", func() string {
+		if out, err := command(deploy...).CombinedOutput(); err != nil {
+			return fmt.Sprintf("%v: %s", err, out)
+		}
+		return ""
+	})
+}
+
+// spawn runs a proxy until the benchmark ends, with its standard output in a file.
+func (r *throughputRig) spawn(cmd *exec.Cmd) {
+	log, err := os.Create(filepath.Join(r.t.TempDir(), "log"))
+	r.check(err)
+	defer log.Close()
+	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, os.Stderr, demo.ChildProcess(syscall.SIGTERM)
+	r.check(cmd.Start())
+	r.t.Cleanup(func() {
+		r.check(cmd.Process.Signal(syscall.SIGTERM))
+		_ = cmd.Wait() // reports the signal
+	})
+}
+
+func (r *throughputRig) awaitProxy(p measuredProxy, scheme string, trust *tls.Config) {
+	req, err := http.NewRequestWithContext(r.ctx, http.MethodGet, scheme+"://"+p.address, nil)
+	r.check(err)
+	req.Host = scheme + ".localhost"
+	r.eventually("wait for "+p.name, func() string {
+		resp, err := (&http.Transport{TLSClientConfig: trust, DisableKeepAlives: true}).RoundTrip(req)
+		if err != nil {
+			return err.Error()
+		}
+		defer resp.Body.Close()
+		return strings.TrimPrefix(resp.Status, "200 OK")
+	})
+}
+
+func compareProxies(b *testing.B, proxies []measuredProxy, scheme, size string) {
+	results := map[string][]float64{}
+	record := func(unit string, value float64) { results[unit] = append(results[unit], value) }
+	for b.Loop() {
+		rates := map[string]float64{}
+		for _, p := range proxies {
+			_, port, _ := net.SplitHostPort(p.address)
+			rate, p99 := runWrk(b, fmt.Sprintf("%s://%[1]s.localhost:%s/%s", scheme, port, size))
+			rates[p.name] = rate
+			record(p.name+"-req/s", rate)
+			record(p.name+"-p99-ms", p99.Seconds()*1000)
+		}
+		for name, rate := range rates {
+			if name != "ours" {
+				record("ours/"+name, rates["ours"]/rate)
+			}
+		}
+		proxies = slices.Concat(proxies[1:], proxies[:1])
+	}
+	for unit, values := range results {
+		slices.Sort(values)
+		b.ReportMetric(values[len(values)/2], unit)
+	}
+	b.ReportMetric(0, "ns/op")
+}
+
+var wrkResult = regexp.MustCompile(`(?s)\n +99% +(\S+).*Requests/sec: +(\S+)`)
+
+func runWrk(b *testing.B, url string) (rate float64, p99 time.Duration) {
+	out, err := exec.CommandContext(b.Context(), testenv.Tool(b, "wrk"), "--threads", "1", "--connections", "32",
+		"--duration", fmt.Sprint(throughputTurn.Seconds()), "--latency", "--script", "testdata/loopback.lua",
+		url).CombinedOutput()
+	text := string(out)
+	match := wrkResult.FindStringSubmatch(text)
+	if err != nil || match == nil || strings.Contains(text, "Non-2xx") || strings.Contains(text, "Socket errors") {
+		b.Fatalf("wrk: %v\n%s", err, text)
+	}
+	if p99, err = time.ParseDuration(match[1]); err == nil {
+		rate, err = strconv.ParseFloat(match[2], 64)
+	}
+	if err != nil {
+		b.Fatalf("wrk: %v\n%s", err, text)
+	}
+	return rate, p99
+}
