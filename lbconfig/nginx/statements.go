@@ -4,6 +4,7 @@ import (
 	"iter"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -86,15 +87,19 @@ func matches(root, pattern string) []string {
 
 // tokens yields the words of a configuration without quotes and comments. The
 // second value is true for unquoted words, for which "{", "}" and ";" are
-// syntax.
+// syntax. Lua blocks appear empty.
 func tokens(text string) iter.Seq2[string, bool] {
 	return func(yield func(string, bool) bool) {
+		lua := false
 		for text = strings.TrimLeft(text, " \t\r\n"); text != ""; text = strings.TrimLeft(text, " \t\r\n") {
 			switch c := text[0]; c {
 			case '#':
 				_, text, _ = strings.Cut(text, "\n")
 			case '{', '}', ';':
-				text = text[1:]
+				if text = text[1:]; lua && c == '{' {
+					text = skipLua(text)
+				}
+				lua = false
 				if !yield(string(c), true) {
 					return
 				}
@@ -105,12 +110,42 @@ func tokens(text string) iter.Seq2[string, bool] {
 				}
 			default:
 				word := text[:endOfWord(text)]
+				lua = lua || strings.HasSuffix(word, "_by_lua_block")
 				if text = text[len(word):]; !yield(word, true) {
 					return
 				}
 			}
 		}
 	}
+}
+
+// luaLongBracket matches the start of a long string or comment.
+var luaLongBracket = regexp.MustCompile(`^(?:--)?\[(=*)\[`)
+
+// skipLua returns the text from the brace that closes a Lua block. Lua has its own
+// strings and comments, and "#" is an operator.
+func skipLua(text string) string {
+	for depth := 0; text != ""; {
+		long := luaLongBracket.FindStringSubmatch(text)
+		switch c := text[0]; {
+		case long != nil:
+			_, text, _ = strings.Cut(text, "]"+long[1]+"]")
+		case strings.HasPrefix(text, "--"):
+			_, text, _ = strings.Cut(text, "\n")
+		case c == '"' || c == '\'':
+			_, text = quoted(text[1:], c)
+		case c == '}' && depth == 0:
+			return text
+		case c == '}':
+			depth, text = depth-1, text[1:]
+		case c == '{':
+			depth, text = depth+1, text[1:]
+		default:
+			text = text[1:]
+		}
+		text = strings.TrimLeftFunc(text, func(r rune) bool { return !strings.ContainsRune(`[-"'{}`, r) })
+	}
+	return ""
 }
 
 // endOfWord returns the end of an unquoted word. Braces after a "$" are part of
