@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/internal/excerpt"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -390,10 +391,7 @@ func (a *Agent) lastLines(ctx context.Context, op Op) error {
 		case err != nil:
 			a.Log.WarnContext(ctx, "cannot read the last log lines", "instance", op.Instance.Name, "err", err)
 		case len(tail) > 0:
-			text := strings.ToValidUTF8(strings.Join(headlines(tail, lines), " | "), "?")
-			if len(text) > longest {
-				text = "…" + strings.ToValidUTF8(text[len(text)-longest:], "")
-			}
+			text := excerpt.Tail(strings.Join(headlines(tail, lines), " | "), longest)
 			e := state.Event{Kind: state.EventInstanceLog, Service: op.Instance.Service, Instance: op.Instance.Name,
 				Host: a.Host, Detail: text}
 			return a.report(ctx, state.Note{Event: e})

@@ -14,6 +14,7 @@ import (
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/api/types/network"
 
+	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/engine/progress"
 	"github.com/supervisord/supervisord/supervisor/exchange"
@@ -288,19 +289,18 @@ func (e *Engine) Pull(ctx context.Context, ref string, tell func(exchange.ImageL
 }
 
 func (e *Engine) pull(ctx context.Context, ref, platform string, tell func(exchange.ImageLayer)) error {
-	limited, cancel := context.WithCancel(ctx)
-	defer cancel()
-	stalled := time.AfterFunc(e.pullTimeout, cancel)
-	defer stalled.Stop()
+	stalled := fmt.Errorf("%w: pulling %s made no progress for %s", agent.ErrNoImage, ref, e.pullTimeout)
+	limited, stall := ctxtime.WithStall(ctx, e.pullTimeout, stalled)
+	defer stall.Stop()
 	e.log.InfoContext(ctx, "pulling an image that is not on this host", "image", ref)
-	err := e.pullImage(limited, ref, platform, progress.OnChange(func() { stalled.Reset(e.pullTimeout) }, progress.Layers(tell)))
+	err := e.pullImage(limited, ref, platform, progress.OnChange(stall.Progress, progress.Layers(tell)))
 	switch {
 	case err == nil:
 		return nil
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case limited.Err() != nil:
-		return fmt.Errorf("%w: pulling %s made no progress for %s", agent.ErrNoImage, ref, e.pullTimeout)
+		return stalled
 	}
 	return fmt.Errorf("%w: pull %s: %w", agent.ErrNoImage, ref, err)
 }

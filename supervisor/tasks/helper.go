@@ -11,6 +11,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump"
+	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/internal/volumetool"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -118,17 +119,15 @@ func (k *hostTools) quietLimit() time.Duration {
 
 // runWatched runs a command in a container, and gives up if it stalls.
 func (k *hostTools) runWatched(ctx context.Context, id string, c dump.Command) (exitCode int, err error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
 	limit := k.quietLimit()
-	timer := time.AfterFunc(limit, func() { cancel(fmt.Errorf("%s %w: no progress for %s", c.Argv[0], dump.ErrStalled, limit)) })
-	defer timer.Stop()
-	progress := onWrite(func() { timer.Reset(limit) })
+	stalled := fmt.Errorf("%s %w: no progress for %s", c.Argv[0], dump.ErrStalled, limit)
+	ctx, stall := ctxtime.WithStall(ctx, limit, stalled)
+	defer stall.Stop()
 	if c.Stdin != nil {
-		c.Stdin = io.TeeReader(c.Stdin, progress)
+		c.Stdin = io.TeeReader(c.Stdin, stall)
 	}
-	c.Stdout = io.MultiWriter(cmp.Or[io.Writer](c.Stdout, io.Discard), progress)
-	c.Stderr = io.MultiWriter(cmp.Or[io.Writer](c.Stderr, io.Discard), progress)
+	c.Stdout = io.MultiWriter(cmp.Or[io.Writer](c.Stdout, io.Discard), stall)
+	c.Stderr = io.MultiWriter(cmp.Or[io.Writer](c.Stderr, io.Discard), stall)
 	if exitCode, err = k.Containers.Run(ctx, id, c); err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
