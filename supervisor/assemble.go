@@ -198,17 +198,31 @@ type Node struct {
 	releases   *release.Releases
 	health     hostHealth
 	notifier   *notify.Sender
-	// whileLeading are the loops that run alongside the planner on the leader. It is
-	// a pointer because Node was released as a comparable type.
-	whileLeading *[]func(context.Context) error
-	started      time.Time
+	// optional is a pointer because Node was released as a comparable type.
+	optional *optionalLoops
+	started  time.Time
+}
+
+// optionalLoops lists the loops of the components that a node may lack.
+type optionalLoops struct {
+	always, whileLeading []func(context.Context) error
+}
+
+// addLoop adds a loop that runs as long as the node.
+func (n *Node) addLoop(run func(context.Context) error) {
+	n.optional.always = append(n.optional.always, run)
+}
+
+// addLeaderLoops adds loops that run alongside the planner while this host is the leader.
+func (n *Node) addLeaderLoops(loops ...func(context.Context) error) {
+	n.optional.whileLeading = append(n.optional.whileLeading, loops...)
 }
 
 // Assemble connects the components of one host without starting them. If Certs
 // is set, the caller must Close the node.
 func Assemble(p Parts) *Node {
 	part := func(name string) *slog.Logger { return p.Logger.With("part", name) }
-	n := &Node{whileLeading: new([]func(context.Context) error), log: p.Log, peers: p.Peers, health: p.health, started: time.Now()}
+	n := &Node{optional: &optionalLoops{}, log: p.Log, peers: p.Peers, health: p.health, started: time.Now()}
 	n.cluster = replica.NewCluster(replica.Options{Replica: p.Replica, Log: p.Log, Peers: p.Peers, Self: p.Self, Logger: part("cluster")})
 	host := p.Self.Name
 	n.assembleAgentHelpers(p)
@@ -220,6 +234,7 @@ func Assemble(p Parts) *Node {
 		o.Host, o.Cluster, o.Log = host, n.cluster, part("databases")
 		o.Addresses = func() map[string]string { return addressesOf(n.agent.Containers(), n.network) }
 		n.databases = databases.NewWatcher(o)
+		n.addLoop(n.databases.Run)
 		looked = n.databases.Fresh
 	}
 	if p.Runtime != nil {
@@ -227,6 +242,7 @@ func Assemble(p Parts) *Node {
 			Host: host, Cluster: n.cluster, Runtime: p.Runtime, Log: part("metrics"),
 			Addresses: func() map[string]string { return runningAt(n.agent.Containers()) },
 		})
+		n.addLoop(n.metrics.Run)
 	}
 	if p.releases != nil {
 		r := *p.releases
@@ -243,6 +259,7 @@ func Assemble(p Parts) *Node {
 	n.sync = n.newSync(p)
 	if p.Others != nil {
 		n.discovery = adoption.NewDiscovery(host, n.cluster, p.Others, part("adoption"))
+		n.addLoop(n.discovery.Run)
 		n.candidates = adoption.NewCandidates(host, n.cluster, p.Others, probeForeign(p.Prober), p.Peers)
 	}
 	return n
@@ -256,6 +273,7 @@ func (n *Node) assembleAgentHelpers(p Parts) {
 		o := *p.Certs
 		o.Host, o.Cluster, o.Log, o.Peers, o.Logger = host, n.cluster, p.Log, p.Peers, part("certs")
 		n.certs = certs.NewCertifier(o)
+		n.addLoop(n.certs.Run)
 	}
 	n.assembleNames(p)
 	n.assembleTunnels(p)
@@ -267,6 +285,7 @@ func (n *Node) assembleAgentHelpers(p Parts) {
 		o.Containers = n.tunnelTargets
 		o.Tunneled = func(c state.Cluster) []state.Instance { return tunnel.Served(wantedTunnels(c), host) }
 		n.network = network.New(o)
+		n.addLoop(n.network.Run)
 	}
 	if p.Tasks != nil {
 		o := *p.Tasks
@@ -278,6 +297,7 @@ func (n *Node) assembleAgentHelpers(p Parts) {
 			o.Links = n.network.Settle
 		}
 		n.tasks = tasks.NewRunner(o)
+		n.addLoop(n.tasks.Run)
 	}
 	n.assembleArchiver(p)
 }
@@ -291,6 +311,7 @@ func (n *Node) assembleLeader(p Parts) {
 	}
 	if n.standby = n.newStandby(p); n.standby != nil {
 		o.Inherit = n.standby.HandOver
+		n.addLoop(n.standby.Run)
 	}
 	if n.releases != nil {
 		o.Reachable = n.releases.Reachable
@@ -303,7 +324,7 @@ func (n *Node) assembleLeader(p Parts) {
 		previewer := &forecast.Previewer{Cluster: n.cluster, History: p.recorded, Decisions: decisions, Log: log}
 		o.Memory = memory.Found
 		o.Outlook = func() (map[string]int, time.Time) { found := days.Outlook(); return found.Needed, found.FullAt }
-		*n.whileLeading = append(*n.whileLeading, memory.Lead, days.Lead, previewer.Lead)
+		n.addLeaderLoops(memory.Lead, days.Lead, previewer.Lead)
 	}
 	if n.health != nil {
 		log := p.Logger.With("part", "notify")
@@ -311,9 +332,9 @@ func (n *Node) assembleLeader(p Parts) {
 			Host: p.Self.Name, Cluster: n.cluster, Alive: n.alive, UIURL: p.uiURL, Log: log,
 			Problems: func() []problems.Problem { return problems.Find(n.symptoms()) },
 		})
-		*n.whileLeading = append(*n.whileLeading, notify.Watcher{Look: n.symptoms, Log: proposer, Logger: log}.Lead, n.notifier.Lead)
+		n.addLeaderLoops(notify.Watcher{Look: n.symptoms, Log: proposer, Logger: log}.Lead, n.notifier.Lead)
 		publisher := publish.Publisher{Cluster: n.cluster, Look: n.symptoms, Log: proposer, Logger: p.Logger.With("part", "publish")}
-		*n.whileLeading = append(*n.whileLeading, publisher.Lead)
+		n.addLeaderLoops(publisher.Lead)
 	}
 	n.leader = lead.New(o)
 }
@@ -411,45 +432,12 @@ func (n *Node) loops(edits <-chan specsync.Edit) []func(context.Context) error {
 		func(ctx context.Context) error { return n.sync.Run(ctx, edits) },
 		func(ctx context.Context) error { return n.log.WhileLeader(ctx, n.leader.Lead) },
 	}
-	if len(*n.whileLeading) > 0 {
+	if len(n.optional.whileLeading) > 0 {
 		parts = append(parts, func(ctx context.Context) error {
-			return n.log.WhileLeader(ctx, func(ctx context.Context) error { return runAll(ctx, *n.whileLeading...) })
+			return n.log.WhileLeader(ctx, func(ctx context.Context) error { return runAll(ctx, n.optional.whileLeading...) })
 		})
 	}
-	if n.standby != nil {
-		parts = append(parts, n.standby.Run)
-	}
-	if n.discovery != nil {
-		parts = append(parts, n.discovery.Run)
-	}
-	if n.certs != nil {
-		parts = append(parts, n.certs.Run)
-	}
-	if n.tasks != nil {
-		parts = append(parts, n.tasks.Run)
-	}
-	if n.network != nil {
-		parts = append(parts, n.network.Run)
-	}
-	if n.names != nil {
-		parts = append(parts, n.names.Run)
-	}
-	if n.archiver != nil {
-		parts = append(parts, n.archiver.Run)
-	}
-	if n.pairs != nil {
-		parts = append(parts, n.pairs.Run)
-	}
-	if n.tunnels != nil {
-		parts = append(parts, n.tunnels.Run)
-	}
-	if n.databases != nil {
-		parts = append(parts, n.databases.Run)
-	}
-	if n.metrics != nil {
-		parts = append(parts, n.metrics.Run)
-	}
-	return parts
+	return append(parts, n.optional.always...)
 }
 
 // runAll runs loops concurrently. The first error cancels the others and is returned.

@@ -24,4 +24,5 @@ func (n *Node) assembleArchiver(p Parts) {
 	o.Containers, o.FetchImage, o.Target, o.Signer = n.tasks.Containers, n.tasks.FetchImage, n.tasks.Target, n.tasks.Signer
 	o.SocketDir, o.Derive, o.Machine = n.tunnels.Dir, n.certs.Derive, n.tasks.Machine
 	n.archiver = pitr.New(o)
+	n.addLoop(n.archiver.Run)
 }

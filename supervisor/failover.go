@@ -31,6 +31,7 @@ func (n *Node) assemblePairs(p Parts) {
 	o.Host, o.Cluster, o.Log = p.Self.Name, n.cluster, p.Logger.With("part", "standby")
 	o.Containers, o.TunnelDir = n.tunnels.Containers, n.tunnels.Dir
 	n.pairs = standby.New(o)
+	n.addLoop(n.pairs.Run)
 }
 
 // pairEngine adapts Docker for package standby. Its helpers are scratch containers.

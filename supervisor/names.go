@@ -28,6 +28,7 @@ func (n *Node) assembleNames(p Parts) {
 	o.Host, o.Cluster, o.Prepare, o.Log = p.Self.Name, n.cluster, p.Engine.Prepare, p.Logger.With("part", "names")
 	o.Containers, o.Proxy, o.Relays = n.namedContainers, n.proxy, n.relayAddresses
 	n.names = names.New(o)
+	n.addLoop(n.names.Run)
 }
 
 func (n *Node) namedContainers() (all []names.Local, listed bool) {

@@ -45,6 +45,7 @@ func (n *Node) assembleTunnels(p Parts) {
 		return all, listed
 	}
 	n.tunnels = tunnel.New(o)
+	n.addLoop(n.tunnels.Run)
 }
 
 // tunnelTargets returns the containers on this host that the gateway and tunnels can lead to.
