@@ -119,7 +119,7 @@ function Viewer({ service, instance, instances, nginx, children }) {
         <${Empty} title=${filtered ? "No lines match" : "No log lines"}>
           ${filtered
             ? html`<button type="button" onClick=${() => setQuery({ q: null, level: null })}>Clear the filters</button>`
-            : "Logs are available while a container exists, and for an hour after an instance has failed."}
+            : "Logs are available while a container exists. The last lines of recent instances are saved."}
         <//>`}
     </section>`;
 }
