@@ -59,7 +59,7 @@ func mayImport() map[string][]string {
 		"supervisor/databases":          {"internal/excerpt", "backup/dump", "supervisor/exchange", "supervisor/plan", "supervisor/state"},
 		"supervisor/certs":              {"internal/textfile", "lbconfig", "supervisor/exchange", "supervisor/internal/dnszone", "supervisor/internal/hook", "supervisor/plan", "supervisor/seal", "supervisor/state"},
 		"supervisor/adoption":           {"supervisor/exchange", "supervisor/state"},
-		"supervisor/balance":            {"lbconfig", "lbconfig/accesslog", "lbconfig/logfile", "lbconfig/nginx", "supervisor/exchange", "supervisor/state"},
+		"supervisor/balance":            {"internal/excerpt", "lbconfig", "lbconfig/accesslog", "lbconfig/logfile", "lbconfig/nginx", "supervisor/exchange", "supervisor/state"},
 		"supervisor/instances":          {"supervisor/exchange", "supervisor/session", "supervisor/state"},
 		"supervisor/idle":               {"supervisor/exchange", "supervisor/state", "supervisor/tick"},
 		"supervisor/images":             {"supervisor/exchange", "supervisor/state"},

@@ -8,6 +8,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/supervisord/supervisord/internal/excerpt"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -123,11 +124,4 @@ func (f logFormat) readError(text string) line {
 
 // printable replaces non-printable characters, so that client input cannot
 // control a terminal.
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return unicode.ReplacementChar
-	}, text)
-}
+func printable(text string) string { return excerpt.Printable(text, unicode.ReplacementChar) }
