@@ -90,7 +90,7 @@ func (d *decider) Count(l autoscaletest.Look) int {
 	if span := int(d.policy.Span()/d.Every()) + 2; len(d.frames) > 2*span {
 		d.frames = append(d.frames[:0], d.frames[len(d.frames)-span:]...)
 	}
-	d.usable = autoscale.UsableCores(d.usable, d.policy, d.frames)
+	d.usable = autoscale.Estimate{Cores: d.usable}.After(d.policy, d.frames, d.ofHost).Cores
 	d.footprint = d.footprint.After(d.policy, f)
 	in := autoscale.Input{
 		Now: now, Policy: d.policy, Desired: l.Desired, Ready: l.Ready, Starting: l.Desired - l.Ready,

@@ -29,6 +29,8 @@ func Decide(input Input) Decision {
 	c := consider(input)
 	c.byLoad()
 	c.foresee()
+	c.limitByConnections()
+	c.describe()
 	if c.Hold != nil {
 		c.d.To, c.d.Limits, c.d.Until = c.d.Wanted, nil, time.Time{}
 		c.d.limit(ReasonOperator, *c.Hold)
@@ -62,10 +64,11 @@ func consider(input Input) evaluation {
 	c := evaluation{Input: input}
 	c.Policy = c.Policy.resolved()
 	c.modeled, c.bands = c.Policy.modeled(), c.Policy.thresholds()
-	if c.MemoryNotShared && (c.modeled || c.bands != Bands{Memory: c.bands[Memory]}) {
-		// Memory that does not depend on the count is ignored unless it is all
-		// there is.
-		c.bands[Memory], c.Policy.Bands[Memory] = Band{}, Band{}
+	if c.MemoryNotShared {
+		// Memory that does not depend on the count is only shown, if it is all there is.
+		if c.bands[Memory] = (Band{}); c.modeled || c.bands != (Bands{}) {
+			c.Policy.Bands[Memory] = Band{}
+		}
 	}
 	if c.modeled && c.Policy.Bands[CPU] == (Band{}) {
 		c.Policy.Bands[CPU] = defaultBands()[CPU]
@@ -88,7 +91,7 @@ func consider(input Input) evaluation {
 		c.d.Blind = newest.Blind && c.Policy.OfService()
 		c.h.frames = c.h.last(input.Policy.Span())
 		c.queues = queuesOf(c.h)
-		c.capacity, c.demand = c.queues.capacity(c.UsableCores), c.queues.demand(c.TimeToServe)
+		c.capacity, c.demand = c.queues.capacity(c.UsableCores, c.OfHost[CPU]), c.queues.demand(c.TimeToServe)
 		if c.modeled && !c.OfHost[Memory] {
 			c.byMemory = c.h.byMemory()
 		}
@@ -139,7 +142,7 @@ func (c *evaluation) byLoad() {
 		c.d.Reason = ReasonAtMax
 	case c.Ready == 0 && c.Starting > 0, c.Ready > 0 && c.d.Warming > 0 && c.d.Counted+c.d.Missing == 0:
 		c.d.hold(ReasonWarmingUp)
-	case c.Ready == 0 || c.d.Counted == 0 || c.out.frames < 2:
+	case c.Ready == 0 || c.d.Counted == 0 || c.out.frames < 2 && (c.capacity.queueFrom < 0 || len(c.h.frames) < 2):
 		c.d.hold(ReasonMetricsMissing)
 	default:
 		if votes := c.votesOut(); len(votes) > 0 {
@@ -210,10 +213,11 @@ func (c *evaluation) shrinkByThresholds(model vote) {
 	}
 }
 
-// diagnose replaces the reason for an unchanged count if requests are slow and
-// more instances do not help.
+// diagnose replaces the reason if more instances do not help.
 func (c *evaluation) diagnose() {
 	switch {
+	case !c.modeled && c.bands == Bands{}:
+		c.d.Reason, c.d.Metric, c.d.Until = ReasonMemoryNotShared, Memory.String(), time.Time{}
 	case c.d.Changes() || !c.modeled || c.d.Reason == ReasonHostFull:
 	case c.futileFor(CPU) == ReasonBottleneck:
 		c.d.Reason, c.d.Until = ReasonBottleneck, time.Time{}

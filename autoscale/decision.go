@@ -45,6 +45,8 @@ type Decision struct {
 	// is set if the model decided, or if it replaced the utilization of a
 	// saturated CPU.
 	Arriving float64 `json:"arriving,omitzero"`
+	// Basis holds the observations that explain the decision.
+	Basis Basis `json:"basis,omitzero"`
 	// Scheduled holds the bounds of the schedule entry that was active.
 	Scheduled Scheduled `json:"scheduled,omitzero"`
 	// Until is the end of the cooldown if Reason is ReasonCooldown.
@@ -53,6 +55,21 @@ type Decision struct {
 	//
 	// Deprecated: Use Measures.
 	CPU, Memory Measure `json:"-"`
+}
+
+// Basis holds the observations behind a decision. It is zero in decisions of earlier
+// versions.
+type Basis struct {
+	// Requests is the service's request rate per second, and Waiting the number of
+	// requests that queue.
+	Requests float64 `json:"requests,omitzero"`
+	Waiting  int     `json:"waiting,omitzero"`
+	// Needed is the model's count for the current load without headroom.
+	Needed int `json:"needed,omitzero"`
+	// PeakFor is how much longer a past peak calls for headroom, or 0 if none does.
+	PeakFor time.Duration `json:"peak_for,omitzero"`
+	// Connections is set if a database's connections limited the count.
+	Connections ConnectionBound `json:"connections,omitzero"`
 }
 
 // ByModel is the Metric of a decision that the queueing model made.
@@ -107,7 +124,7 @@ type Record struct {
 
 // Algorithm identifies the rules of Decide. It is incremented whenever the same
 // input can lead to a different decision.
-const Algorithm = 1
+const Algorithm = 2
 
 // Replay recomputes the decision of r. If r.Algorithm equals Algorithm, the
 // result equals r.Decision.
@@ -169,6 +186,8 @@ const (
 	// ReasonBottleneck means that requests are waiting, and that more instances
 	// did not serve more of them.
 	ReasonBottleneck Reason = "bottleneck"
+	// ReasonConnections means that a database has no connections for more instances.
+	ReasonConnections Reason = "database_connections"
 	// ReasonLatencyUnmet means that the latency objective is missed, and that
 	// more headroom did not change that.
 	ReasonLatencyUnmet Reason = "latency_unmet"

@@ -48,3 +48,11 @@ func fillDeprecated(merged []Frame, parts [][]Frame) []Frame {
 	}
 	return merged
 }
+
+// UsableCores returns the confirmed capacity of an instance without a CPU limit, in
+// cores. before is the result for the previous frame.
+//
+// Deprecated: Use Estimate.After.
+func UsableCores(before float64, p Policy, frames []Frame) float64 {
+	return Estimate{Cores: before}.After(p, frames, true).Cores
+}

@@ -13,7 +13,7 @@
 //
 // # The model
 //
-// A policy with the default thresholds or a latency objective is sized by a
+// A policy without thresholds, or with a latency objective, is sized by a
 // queueing model:
 //
 //	load     = the CPU that the arriving requests need
@@ -22,7 +22,7 @@
 //	wanted   = Erlang C for (load + margin) / capacity
 //
 // An instance is full at its CPU limit, at the usage at which requests queue
-// (see [UsableCores]), or at the usage at which its memory runs out.
+// (see [Estimate]), or at the usage at which its memory runs out.
 //
 // # Thresholds
 //
@@ -42,8 +42,8 @@
 // A frame represents the sampling interval that ends with it, and belongs to a
 // window if the midpoint of that interval does. Windows end at the newest
 // frame, which must not be stale, that is, older than both 5s and three
-// sampling intervals. Scaling out requires at least two frames. Scaling in
-// requires four in five frames of In.Window plus In.Stabilization.
+// sampling intervals. Scaling out requires at least two frames unless requests queue.
+// Scaling in requires four in five frames of In.Window plus In.Stabilization.
 //
 // # Missing data
 //
@@ -60,7 +60,8 @@
 // is min, rollouts, full hosts, queues, stabilization, overload, cooldown, max
 // step. A Desired outside [Min, Max], which a policy edit can cause, moves to the
 // bound immediately. If new instances take a minute or more to serve, the result
-// is raised to Input.Foreseen. A count set by an operator overrides all rules.
+// is raised to Input.Foreseen. Input.Connections then limits any scale-out.
+// A count set by an operator overrides all rules.
 //
 // The file docs/scaling-algorithm.md in the repository has the details.
 package autoscale

@@ -10,8 +10,8 @@ const (
 	// footprint.
 	sameMemory = 0.05
 	// footprintGrowth is the factor by which the service must have scaled out
-	// without a change in memory usage. footprintFor is how long that must
-	// last, because clients take a while to reach new instances.
+	// without a change in memory usage, unless it reaches its maximum. footprintFor is
+	// how long that must last, because clients take a while to reach new instances.
 	footprintGrowth = 1.5
 	footprintFor    = 30 * time.Second
 )
@@ -50,7 +50,7 @@ func (f Footprint) After(p Policy, next Frame) Footprint {
 		return Footprint{}
 	case !same(f.before) || next.ready() <= f.fewest:
 		return Footprint{before: use, fewest: next.ready()}
-	case float64(next.Counted) < footprintGrowth*float64(f.fewest):
+	case float64(next.Counted) < footprintGrowth*float64(f.fewest) && next.Counted != p.Max:
 		f.grown = time.Time{}
 	case f.grown.IsZero():
 		f.grown = next.At

@@ -101,8 +101,10 @@ type Input struct {
 	// further instances. Both are 0 if none is parked.
 	Parked      int           `json:"parked,omitzero"`
 	TimeToStart time.Duration `json:"time_to_start,omitzero"`
-	// UsableCores is the result of the UsableCores function for earlier frames.
+	// UsableCores is Estimate.Cores for the earlier frames.
 	UsableCores float64 `json:"usable_cores,omitzero"`
+	// Connections is the tightest bound that a database sets, or zero if none is known.
+	Connections ConnectionBound `json:"connections,omitzero"`
 	// HostsFull is set if no host has spare CPU for another instance, so more
 	// instances would only compete for the same CPU.
 	HostsFull bool `json:"hosts_full,omitzero"`
@@ -120,6 +122,17 @@ type Input struct {
 	// Rolling is set during a rollout, which defers scaling in but not scaling
 	// out.
 	Rolling bool `json:"rolling,omitzero"`
+}
+
+// ConnectionBound is the number of instances that a database has connections for.
+type ConnectionBound struct {
+	Database string `json:"database"`
+	// Limit is the connection limit for all clients, and PerInstance the number of
+	// connections that an instance of the service holds.
+	Limit       int `json:"limit"`
+	PerInstance int `json:"per_instance"`
+	// Instances is the count that fits alongside the other clients and a reserve.
+	Instances int `json:"instances"`
 }
 
 // timeToReturn returns the time it takes to undo the removal of an instance.

@@ -25,8 +25,6 @@ func (d *Decision) adopt(v vote) {
 // "" if they would. On full hosts, they add no CPU, but they do add memory.
 func (c *evaluation) futileFor(m Metric) Reason {
 	switch from := c.capacity.queueFrom; {
-	case m == Memory && c.MemoryNotShared:
-		return ReasonMemoryNotShared
 	case m != Memory && c.HostsFull:
 		return ReasonHostFull
 	case (m == CPU || m == InFlight) && from >= 0 && c.queues.stuck(from, len(c.queues.frames)-1):
@@ -80,7 +78,7 @@ func (c *evaluation) scaleOut(votes []vote) {
 // the reason if the count changes.
 func (c *evaluation) scaleIn(v vote, reason Reason) {
 	d := &c.d
-	v.wanted = min(v.wanted, c.Desired)
+	v.wanted = min(max(1, v.wanted), c.Desired)
 	d.adopt(v)
 	switch {
 	case d.limit(ReasonAtMin, max(d.To, c.min)):
@@ -92,7 +90,8 @@ func (c *evaluation) scaleIn(v vote, reason Reason) {
 		d.hold(ReasonHostFull)
 	case c.capacity.queueFrom >= 0:
 		d.hold(ReasonQueueing)
-	case !c.h.covers(in, c.Policy.In.span()) || v.stood >= c.Desired:
+	case !c.h.covers(in, c.Policy.In.span()) || v.stood >= c.Desired,
+		c.Now.Sub(c.capacity.queuedAt) < min(time.Minute, c.Policy.In.span()):
 		d.hold(ReasonStabilizing)
 	default:
 		d.limit(ReasonStabilizing, max(d.To, v.stood))
@@ -127,6 +126,16 @@ func (c *evaluation) pace(reason Reason) {
 	}
 	d.limit(ReasonMaxStep, max(d.To, d.From-c.Policy.In.MaxStep.from(d.From)))
 	d.Reason = reason
+}
+
+// limitByConnections cuts a scale-out to what a database has connections for. It never
+// removes an instance, and the minimum takes precedence.
+func (c *evaluation) limitByConnections() {
+	if most := max(c.Connections.Instances, c.Desired, c.min); c.Connections.Database != "" && c.d.To > most {
+		if c.d.Basis.Connections = c.Connections; c.d.limit(ReasonConnections, most) {
+			c.d.Reason = ReasonConnections
+		}
+	}
 }
 
 // unready returns the number of desired instances that are not serving. They

@@ -2,6 +2,7 @@ package autoscale
 
 import (
 	"math"
+	"slices"
 	"time"
 )
 
@@ -26,6 +27,8 @@ type demand struct {
 	levels []float64
 	// cost is the CPU time of a request in seconds, or 0 if unknown.
 	cost float64
+	// idle is the usage of an instance without requests, which is no load.
+	idle float64
 }
 
 // demand estimates the arriving load. It equals the CPU usage while instances
@@ -33,14 +36,17 @@ type demand struct {
 // is the request rate times the cost of a request before the queue. The same
 // applies while new instances may still be spending CPU on their start.
 func (q *queues) demand(timeToServe time.Duration) demand {
-	d := demand{levels: make([]float64, len(q.frames))}
+	d := demand{levels: make([]float64, len(q.frames)), idle: q.idleCores()}
 	every := q.every.Seconds()
 	keep, weight := 1-min(0.1, every/costOver.Seconds()), min(0.5, every/smoothOver.Seconds())
 	var cpu, requests, level, previous, waited float64
 	learned, warmAfter := 0, q.count(timeToServe)
 	for i := range q.frames {
 		f := &q.frames[i]
-		load, waiting, rate := q.served(i), q.waiting(i), f.Use[Requests]
+		// Unmeasured instances count like the others, and those that just joined as idle.
+		busy := max(0, f.cores()-d.idle)
+		load := busy * float64(min(f.ready(), q.frames[max(0, i-1)].ready()))
+		waiting, rate := q.waiting(i), f.Use[Requests]
 		counted := d.cost > 0 && !f.Blind && rate > 0
 		warm := min(f.ready()-f.Warming, q.frames[max(0, i-warmAfter)].ready())
 		switch {
@@ -51,7 +57,7 @@ func (q *queues) demand(timeToServe time.Duration) demand {
 		case counted && waiting+waited > 0:
 			load = d.cost * rate
 		case counted && warm < f.ready():
-			load = min(load, max(d.cost*rate, f.cores()*float64(warm)))
+			load = min(load, max(d.cost*rate, busy*float64(warm)))
 		case waiting+waited == 0 && f.showsCost():
 			cpu, requests = keep*cpu+load, keep*requests+rate
 			if learned++; learned >= leastCostFrames {
@@ -94,6 +100,8 @@ const (
 	// history counts as at least riseOver long, so that one early rise is not
 	// taken as typical.
 	riseFactor, riseOver = 5, 2 * time.Minute
+	// peakFor is how long a peak is remembered unless it recurs.
+	peakFor = 6 * time.Minute
 	// abovePeak is how far the margin may reach beyond the highest load so far.
 	abovePeak = 1.05
 	// peakFactor is the multiple of the peak's latest growth that is expected
@@ -106,18 +114,34 @@ const (
 	slowLeast, slowMost = 0.15, 0.5
 )
 
+// peak returns the highest load that may recur, and for how much longer it counts. A
+// peak is forgotten after peakFor, unless it is one of several separate bursts.
+func (d demand) peak(h *history) (float64, time.Duration) {
+	span, top, quiet, first := peakFor, slices.Max(d.levels), true, len(d.levels)
+	for i, level := range d.levels {
+		if quiet = quiet || level < top/8; quiet && level > top/4 {
+			if quiet, first = false, min(first, i); i-first > h.count(riseOver) {
+				span = modelSpan
+			}
+		}
+	}
+	levels := d.levels[max(0, len(d.levels)-h.count(span)):]
+	peak := slices.Max(levels)
+	return peak, span - time.Duration(len(levels)-slices.Index(levels, peak))*h.every
+}
+
 // margin returns the capacity to hold in addition to load until more instances
 // can serve. It covers the rises that were typical within that time, up to
 // little beyond the recent peak, and a rise that is in progress.
 func (d demand) margin(load float64, h *history, reaction time.Duration) float64 {
 	last, frames := len(d.levels)-1, h.count(reaction)
-	var squares, peak, peakBefore, step float64
+	var squares, peakBefore, step float64
 	for i, level := range d.levels {
 		if rise := level - d.levels[max(0, i-frames)]; rise > 0 {
 			squares += rise * rise
 		}
-		if peak = max(peak, level); i <= max(0, last-frames) {
-			peakBefore = peak
+		if i <= max(0, last-frames) {
+			peakBefore = max(peakBefore, level)
 		} else {
 			step = max(step, level-d.levels[i-1])
 		}
@@ -132,6 +156,7 @@ func (d demand) margin(load float64, h *history, reaction time.Duration) float64
 		before := d.levels[last-part]
 		ahead = max(ahead, min(slowMost*slow*now, trendFactor*parts*min(now-before, before-d.levels[last-2*part])))
 	}
+	peak, _ := d.peak(h)
 	return max(slowLeast*slow*load, min(riseFactor*typical, abovePeak*peak-load), min(now, load)+ahead-load)
 }
 

@@ -17,6 +17,8 @@ const (
 	// risingWithin is the time within which a second scale-out shows a lasting
 	// rise.
 	risingWithin = time.Minute
+	// pauseFor is how long instances may stall before more are tried.
+	pauseFor = 20 * time.Second
 	// unprovenStep is the factor by which a scale-in may raise the usage of an
 	// instance above what it has handled.
 	unprovenStep = 1.15
@@ -44,7 +46,18 @@ func staff(load, takes float64) int {
 // perInstance returns the cores that a fully used instance stands for.
 func (c *evaluation) perInstance() float64 {
 	cores := cmp.Or(c.capacity.usable, c.capacity.limit)
-	return min(cores, cmp.Or(c.byMemory, cores))
+	cores = max(cores, min(c.capacity.limit, (1-flat)*c.oneAtATime()))
+	cores = min(cores, cmp.Or(c.byMemory, cores))
+	return max(cores-c.demand.idle, cores/10)
+}
+
+// oneAtATime returns the usage of an instance that serves one request after another,
+// which every instance can do, or 0 if it is unknown.
+func (c *evaluation) oneAtATime() float64 {
+	if c.queues.usual <= c.demand.cost {
+		return 0
+	}
+	return c.demand.cost / c.queues.usual
 }
 
 // size returns the count for a load in cores, and its formula.
@@ -78,6 +91,11 @@ func (c *evaluation) arriving() (now, stood float64) {
 func (c *evaluation) backlog(load float64) float64 {
 	from, newest := c.capacity.queueFrom, c.queues.newest()
 	if from < 0 || !newest.AtLimit() && c.queues.standing(from, len(c.queues.frames)-1) {
+		return 0
+	}
+	before := &c.queues.frames[max(0, from-c.h.count(queueProof))]
+	if newest.At.Sub(before.At) < pauseFor && newest.ready() <= before.ready() && newest.cores() < before.cores()/2 {
+		// The instances wait for something else, such as a lock.
 		return 0
 	}
 	holders := c.queues.frames[from].ready()
@@ -131,14 +149,12 @@ func (c *evaluation) modelIn() vote {
 	// An instance may saturate anywhere above the usage that it has shown,
 	// unless that is less than one request at a time and its memory is ample.
 	// Approach that in steps.
-	safe := 1.0
-	if c.demand.cost > 0 && c.queues.usual > c.demand.cost {
-		safe = c.demand.cost / c.queues.usual
-	}
+	safe := cmp.Or(c.oneAtATime(), 1)
 	if c.byMemory == 0 && !c.OfHost[Memory] && c.queues.newest().Use[Memory] > ampleMemory {
 		safe = 0
 	}
-	if safe = max(safe, unprovenStep*c.capacity.proven); c.capacity.usable == 0 && safe > 0 && safe < nearLimit*c.capacity.limit {
+	safe = max(safe, unprovenStep*(c.capacity.proven-c.demand.idle))
+	if c.capacity.usable == 0 && safe > 0 && safe < nearLimit*c.capacity.limit {
 		if n := min(instances(high, safe), c.Desired-1); n > v.wanted {
 			v.wanted, v.formula = n, fmt.Sprintf("min(ceil(%.2f cores / %.2f proven), %d − 1)", high, safe, c.Desired)
 		}

@@ -49,6 +49,9 @@ type Policy struct {
 	// default, 50% to 80% of the CPU limit, selects the queueing model. The
 	// upper threshold of a latency is an objective for that model.
 	Bands Bands `json:"inline,omitzero"`
+	// ExplicitCPU is set if an operator wrote the values of the default CPU band,
+	// which then are thresholds.
+	ExplicitCPU bool `json:"explicit_cpu,omitzero"`
 	// SampleEvery is the sampling interval. The default is 1s and the minimum
 	// is 250ms.
 	SampleEvery time.Duration `json:"sample_every"`
@@ -81,22 +84,22 @@ type Band struct {
 // maximum. The lower threshold is half of the maximum.
 func UpTo(most float64) Band { return Band{Above: most, Below: most / 2} }
 
-// modeled reports whether the queueing model sizes the service. It does if the
-// policy has the default thresholds or a latency objective.
-func (p Policy) modeled() bool { return p.Bands == defaultBands() || p.looks(Metric.isLatency) }
+// Automatic reports whether the policy has no thresholds, so that the queueing model
+// alone sizes the service.
+func (p Policy) Automatic() bool { return p.thresholds() == Bands{} }
+
+// modeled reports whether the queueing model has a vote.
+func (p Policy) modeled() bool { return p.Automatic() || p.looks(Metric.isLatency) }
 
 // thresholds returns the bands that an operator has set as thresholds. Latency
 // is an objective, and the default CPU band stands for the model.
 func (p Policy) thresholds() Bands {
-	for m := range metrics {
-		if m.isLatency() {
-			p.Bands[m] = Band{}
-		}
-	}
-	if p.Bands == defaultBands() {
+	bands := orDeprecated(p.Bands, p.CPU, p.Memory)
+	clear(bands[LatencyP50 : LatencyP99+1])
+	if bands == defaultBands() && !p.ExplicitCPU {
 		return Bands{}
 	}
-	return p.Bands
+	return bands
 }
 
 // OfClients reports whether the policy uses a request metric.

@@ -204,6 +204,8 @@ func TestReasonMatchesDecision(t *testing.T) {
 		case ReasonBelowThreshold, ReasonSurplus:
 			most := in.Policy.WithDefaults().In.atPaceOf(1).MaxStep
 			ok = step < 0 && -step <= most.from(d.From)
+		case ReasonMemoryNotShared:
+			ok = in.MemoryNotShared && step <= 0
 		case ReasonForeseen:
 			ok = d.To == min(in.Foreseen, in.Policy.Max)
 		case ReasonAtMin:

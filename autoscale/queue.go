@@ -84,12 +84,6 @@ func (f *Frame) cores() float64 {
 	return f.Use[CPU]
 }
 
-// served returns the cores that all instances used in frame i. Unmeasured
-// instances count like the others, and those that just joined as idle.
-func (h *history) served(i int) float64 {
-	return h.frames[i].cores() * float64(min(h.frames[i].ready(), h.frames[max(0, i-1)].ready()))
-}
-
 // steady returns the mean usage of an instance in the frames [from, to), up to
 // the first change of the count, and the number of frames in that mean.
 func (h *history) steady(from, to int, count func(*Frame) int) (cores float64, n int) {

@@ -54,11 +54,14 @@ func (d Decision) because() string {
 		}
 		return fmt.Sprintf("%s, which calls for %d, but more instances would not help: no host has spare CPU", d.aboveThreshold(), d.Wanted)
 	case ReasonMemoryNotShared:
-		return fmt.Sprintf("%s, which calls for %d, but more instances would not help: usage per instance does not depend on their number", d.aboveThreshold(), d.Wanted)
+		memory := d.Measures[Memory]
+		return memory.is(Memory, share(memory.Out)) + " regardless of the instance count, so its threshold is ignored"
+	case ReasonConnections:
+		return fmt.Sprintf("%s, but %s", d.demandForMore(), d.Basis.Connections)
 	case ReasonWarmingUp:
 		return d.onTheWay()
 	case ReasonMetricsMissing:
-		return d.unknown()
+		return d.unknown() + d.waiting("; ")
 	case ReasonWouldOverload:
 		return fmt.Sprintf("%s, but with one instance fewer, peaks would come too close to the scale-out threshold of %s for %s", d.belowThreshold(), d.upperLine(), d.Metric)
 	case ReasonBursts:
@@ -183,7 +186,7 @@ func (d Decision) bound(name string) string {
 	case d.Changes():
 		return fmt.Sprintf("its %s is %d", name, d.To)
 	case d.Reason == ReasonAtMax:
-		return fmt.Sprintf("%s, which calls for %d, but %d is its %s", d.aboveThreshold(), d.Wanted, d.To, name)
+		return fmt.Sprintf("%s, which calls for %s, but %d is its %s", d.aboveThreshold(), d.breakdown(d.Wanted), d.To, name)
 	default:
 		return fmt.Sprintf("%s, but %d is its %s", d.belowThreshold(), d.To, name)
 	}
@@ -191,7 +194,8 @@ func (d Decision) bound(name string) string {
 
 func (d Decision) onTheWay() string {
 	if d.Metric == "" {
-		return fmt.Sprintf("none of its instances has served long enough to be measured (%d warming up, %d starting)", d.Warming, d.Starting)
+		return fmt.Sprintf("none of its instances has served long enough to be measured (%d warming up, %d starting)%s",
+			d.Warming, d.Starting, d.waiting("; "))
 	}
 	return fmt.Sprintf("%s, which calls for %d, and enough are running or starting (%d ready, %d of them warming up, %d starting)",
 		d.aboveThreshold(), d.Wanted, d.Ready, d.Warming, d.Starting)
@@ -233,6 +237,8 @@ func (d Decision) cuts() string {
 			fmt.Fprintf(&b, ", %d over the stabilization window", l.To)
 		case ReasonWouldOverload:
 			fmt.Fprintf(&b, ", %d to handle peaks", l.To)
+		case ReasonConnections:
+			fmt.Fprintf(&b, ", but %s", d.Basis.Connections)
 		case ReasonBursts:
 			fmt.Fprintf(&b, ", %d for the next burst", l.To)
 		}

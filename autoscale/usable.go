@@ -1,6 +1,8 @@
 package autoscale
 
 import (
+	"cmp"
+	"math"
 	"slices"
 	"time"
 )
@@ -21,121 +23,183 @@ const (
 	oneCoreFor = 15 * time.Second
 	// idleRate is the requests per second up to which an instance counts as idle.
 	idleRate = 1
-	// usableDrift is the fraction per hour by which an unconfirmed capacity
-	// rises while it determines the count. An estimate from a bad moment must
-	// not last forever.
-	usableDrift = 0.15
+	// guessFor is how long an unconfirmed capacity applies.
+	guessFor = 3 * time.Minute
+	// While a capacity determines the count, it is retested by raising it by
+	// usableDrift per hour, or by inheritedDrift after a deploy.
+	usableDrift, inheritedDrift = 0.15, 2
 )
 
-// UsableCores estimates from a service's frames how many cores an instance can
-// use. It returns 0 if there is no evidence that this is less than the limit or
-// the host allows. before is the result for the previous frame.
-//
-// An instance is saturated if requests queue, whatever limits it. A single
-// thread then uses one of eight cores, and four workers that mostly wait for a
-// database may use half a core. If requests are not measured, steady usage of
-// one core counts as evidence.
-func UsableCores(before float64, p Policy, frames []Frame) float64 {
+// Estimate is the confirmed capacity of an instance: its CPU usage when requests
+// queue, whatever limits it. A single thread uses one of eight cores, and four
+// workers that mostly wait for a database may use half a core.
+type Estimate struct {
+	// Cores is 0 if there is no evidence of a capacity below the CPU limit.
+	Cores float64 `json:"cores,omitzero"`
+	// Inherited is set if the evidence is from an earlier version of the service.
+	Inherited bool `json:"inherited,omitzero"`
+}
+
+// After returns the estimate updated with the newest of a service's frames. ofHost
+// is set if the instances have no CPU limit.
+func (e Estimate) After(p Policy, frames []Frame, ofHost bool) Estimate {
 	if len(frames) == 0 {
-		return before
+		return e
 	}
 	h := historyUntil(frames[len(frames)-1].At, frames, p.resolved())
 	h.frames = h.last(p.Span())
 	q := queuesOf(h)
-	c := q.capacity(before)
-	if !c.confirmed && h.newest().cores() > c.usable/2 {
-		c.usable *= 1 + usableDrift*h.every.Hours()
+	c, drift := q.capacity(e.Cores, ofHost), usableDrift
+	if c.measured || c.confirmed == 0 {
+		return Estimate{Cores: c.confirmed}
 	}
-	return c.usable
+	if e.Inherited {
+		drift = inheritedDrift
+	}
+	if f := h.newest(); f.cores() > e.Cores/2 && f.ready() > p.Min {
+		e.Cores *= 1 + drift*h.every.Hours()
+	}
+	return e
 }
 
 // capacity is what the frames show about the cores that one instance can use.
 type capacity struct {
 	// limit is the CPU limit, or the host's cores. usable is the usage at which
-	// requests queue, or 0 if none below the limit is known. proven is the
-	// highest sustained usage, which fades with age.
-	limit, usable, proven float64
-	// confirmed is set if a queue in the frames showed the usable cores.
-	confirmed bool
+	// requests queue, or 0 if none below the limit is known: a recent guess, or
+	// else confirmed. proven is the highest sustained usage, which fades with age.
+	limit, usable, confirmed, proven float64
+	// measured is set if the frames hold the evidence for confirmed.
+	measured bool
 	// queueFrom is the first frame of the current queue, or -1 if there is none.
 	queueFrom int
+	// queuedAt is when requests had last been queueing for queueProof.
+	queuedAt time.Time
 }
 
-// capacity learns from each queue in the history, starting with the usable
-// cores that were known before.
-func (q *queues) capacity(before float64) capacity {
-	c := capacity{limit: 1, usable: before, queueFrom: -1}
-	sustained, rate, weight := 0.0, 0.0, min(0.5, float64(q.every)/float64(queueProof))
-	futile, single, fade := false, 0, 1-float64(q.every)/float64(modelSpan)
+// capacity learns from each queue in the history, starting with the cores that
+// were confirmed before.
+func (q *queues) capacity(before float64, ofHost bool) capacity {
+	c := capacity{limit: 1, confirmed: before, queueFrom: -1}
+	weight, fade := min(0.5, float64(q.every)/float64(queueProof)), 1-float64(q.every)/float64(modelSpan)
+	var sustained, guess, earlier float64
+	var futile, evident bool
+	var single, guessed int
 	for i := range q.frames {
 		f := &q.frames[i]
-		if f.CPUs > 0 {
-			c.limit = f.CPUs
-		}
-		if sustained += weight * (f.cores() - sustained); sustained > (1+flat)*c.usable {
-			c.usable = 0
-		}
+		c.limit = cmp.Or(f.CPUs, c.limit)
+		sustained += weight * (f.cores() - sustained)
 		c.proven = max(fade*c.proven, sustained)
-		if single++; f.Use[Requests] > 0 || f.Blind || f.CPUs == 0 || f.cores() > 1.05 || f.cores() < 1-flat {
+		if single++; !f.singleThreaded(ofHost) {
 			single = 0
 		} else if single >= q.count(oneCoreFor) && sustained >= oneCore {
-			c.usable, c.confirmed = 1, true
+			guess, guessed, evident = 1, i, ofHost
 		}
 		if q.waiting(i) == 0 {
-			c.queueFrom, futile = -1, false
+			if evident && guess > 0 {
+				c.confirmed, c.measured = guess, true
+			}
+			c.queueFrom, futile, evident = -1, false, false
 		} else if c.queueFrom < 0 {
-			c.queueFrom = i
-		} else if lasted := i + 1 - c.queueFrom; !futile && lasted%q.count(queueProof) == 0 {
-			futile = c.learn(q, i)
+			if c.queueFrom = i; i-guessed > q.count(time.Minute) {
+				earlier = guess
+			}
+		} else if (i+1-c.queueFrom)%q.count(queueProof) == 0 {
+			c.queuedAt = f.At
+			if futile = futile || q.stuck(c.queueFrom, i); futile {
+				guess = 0
+			} else if cores, sure := q.plateau(c.queueFrom, i, c.proven, earlier); cores > 0 {
+				guess, guessed, evident = cores, i, sure
+			}
 		}
-		// What an instance uses with almost no requests is its idle usage, not its
-		// capacity. The requests in flight are then long polls or downloads.
-		rate += weight * (f.Use[Requests] - rate)
-		if rate <= idleRate*float64(f.ready()) && f.Use[InFlight] > 0 && f.Queued == 0 && c.usable < leastCPU && sustained >= (1-flat)*c.usable {
-			c.usable = 0
-		}
+		guess, c.confirmed = c.unrefuted(guess, sustained), c.unrefuted(c.confirmed, sustained)
 	}
-	if c.usable > nearLimit*c.limit {
-		c.usable = 0
+	if c.usable = c.confirmed; guess > 0 && len(q.frames)-guessed <= q.count(guessFor) {
+		c.usable = guess
 	}
 	return c
 }
 
-// learn takes the usage during the current queue, up to frame i, as the usable
-// cores. It reports whether the queue has a cause outside of the instances.
-func (c *capacity) learn(q *queues, i int) (futile bool) {
-	if q.stuck(c.queueFrom, i) {
-		c.usable = 0
-		return true
+// unrefuted returns cores, or 0 if instances use more or their limit explains the queue.
+func (c *capacity) unrefuted(cores, usage float64) float64 {
+	if usage > (1+flat)*cores || cores > nearLimit*c.limit {
+		return 0
 	}
-	// If the instances have done much more before, something slows them down.
-	cores, n := q.steady(c.queueFrom, min(i+1, c.queueFrom+q.count(time.Minute)), func(f *Frame) int { return f.Counted })
-	if n >= q.count(queueProof) && cores >= (1-flat)*c.proven && !q.standing(c.queueFrom, i) {
-		c.usable, c.confirmed = max(cores, c.proven), true
+	return cores
+}
+
+// singleThreaded reports whether instances whose requests are not measured use one
+// core. A higher CPU limit suggests more threads, so the usage must then match closely.
+func (f *Frame) singleThreaded(ofHost bool) bool {
+	cores := f.cores()
+	near := ofHost && cores >= 1-flat && cores <= 1.05 || cores >= 0.98 && cores <= 1.02
+	return near && f.Use[Requests] == 0 && !f.Blind && f.CPUs > 0
+}
+
+// plateau returns the usage of an instance during the queue in the frames [from, i],
+// or 0 if that is no capacity. evident is set if the instances were the limit: they
+// did more than before, and yet requests piled up, waited in an accept queue, or queued
+// again when the usage rose to an earlier guess. A slow dependency lowers the usage, or
+// adds a constant delay.
+func (q *queues) plateau(from, i int, proven, earlier float64) (cores float64, evident bool) {
+	f, to := &q.frames[i], min(i+1, from+q.count(time.Minute))
+	cores, n := q.steady(from, to, func(f *Frame) int { return f.Counted })
+	// The requests in flight at an idle service are long polls or downloads.
+	idle := f.Queued == 0 && cores < leastCPU && f.Use[Requests] <= idleRate*float64(f.ready())
+	if n < q.count(queueProof) || idle || q.standing(from, i) || cores < (1-flat)*proven {
+		return 0, false
 	}
-	return false
+	_, n = q.steady(from, to, (*Frame).ready)
+	last := from + n - 1
+	piled := q.waiting(last)-q.waiting(from+n/3) > chance*math.Sqrt(q.frames[last].Use[InFlight])
+	before, _ := q.steady(max(0, from-q.count(time.Minute)), from, func(*Frame) int { return 0 })
+	again := cores > 1.05*before && math.Abs(cores-earlier) < flat*earlier
+	return max(cores, proven), cores > before && (piled || again || q.frames[last].Queued > float64(f.ready()))
+}
+
+// line accumulates a least-squares fit.
+type line struct{ n, x, y, xx, xy, yy float64 }
+
+func (l *line) add(x, y float64) {
+	l.n, l.x, l.y, l.xx, l.xy, l.yy = l.n+1, l.x+x, l.y+y, l.xx+x*x, l.xy+x*y, l.yy+y*y
+}
+
+// fit returns the line. ok is set if it rises and explains most of the variance.
+func (l *line) fit() (intercept, slope float64, ok bool) {
+	const leastFit = 0.7
+	xx, xy, yy := l.xx-l.x*l.x/l.n, l.xy-l.x*l.y/l.n, l.yy-l.y*l.y/l.n
+	return (l.y - xy/xx*l.x) / l.n, xy / xx, xy > epsilon && xy*xy >= leastFit*xx*yy
 }
 
 // byMemory returns the cores that an instance uses when its memory is nearly
 // full, or 0 if memory is ample or does not follow the load. It fits a line to
 // the frames. A fixed footprint, a leak and a heap that never shrinks do not fit.
 func (h *history) byMemory() float64 {
-	const full, leastFit = 0.9, 0.7
-	var n, x, y, xx, xy, yy, most float64
+	const full = 0.9
+	l, most := line{}, 0.0
 	for i := range h.frames {
 		if f := &h.frames[i]; f.Counted > 0 && f.Warming == 0 {
-			cores, memory := f.cores(), f.Use[Memory]
-			n, x, y, most = n+1, x+cores, y+memory, max(most, memory)
-			xx, xy, yy = xx+cores*cores, xy+cores*memory, yy+memory*memory
+			l.add(f.cores(), f.Use[Memory])
+			most = max(most, f.Use[Memory])
 		}
 	}
-	xx, xy, yy = xx-x*x/n, xy-x*y/n, yy-y*y/n
-	if most <= ampleMemory || n < float64(h.count(leastSpan)) || xy <= epsilon || xy*xy < leastFit*xx*yy {
-		return 0
-	}
 	// Memory that is nearly full at a low load is mostly a footprint.
-	if slope := xy / xx; y/n-slope*x/n < full-flat {
-		return x/n + (full-y/n)/slope
+	if base, slope, ok := l.fit(); ok && most > ampleMemory && int(l.n) >= h.count(leastSpan) && base < full-flat {
+		return (full - base) / slope
+	}
+	return 0
+}
+
+// idleCores returns the usage of an instance without requests, or 0 if the frames do
+// not show it. It fits the rate to the usage, so that noise lowers the result.
+func (q *queues) idleCores() float64 {
+	var l line
+	for i := range q.frames {
+		if f := &q.frames[i]; f.Counted > 0 && f.Warming == 0 && !f.Blind && !f.AtLimit() && q.waiting(i) == 0 {
+			l.add(f.cores(), f.Use[Requests]/float64(f.ready()))
+		}
+	}
+	if rate, slope, ok := l.fit(); ok && int(l.n) >= q.count(leastSpan) {
+		return max(0, -rate/slope)
 	}
 	return 0
 }

@@ -3,6 +3,7 @@ package autoscale
 import (
 	"math"
 	"testing"
+	"time"
 )
 
 // The instances run on an eight-core host and can use some or all of the cores.
@@ -44,7 +45,8 @@ func TestUsableCores(t *testing.T) {
 		{"it was learned before, and is wrong", 1, frames(60, 3, 50, few), 0},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			if got := UsableCores(tc.before, policy(), tc.frames); math.Abs(got-tc.want) > 1e-3 {
+			q := queuesOf(history{frames: tc.frames, every: time.Second})
+			if got := q.capacity(tc.before, true).usable; math.Abs(got-tc.want) > 1e-3 {
 				t.Errorf("got %g, want %g", got, tc.want)
 			}
 		})

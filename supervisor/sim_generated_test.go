@@ -25,9 +25,7 @@ var (
 // knownDefects maps the invariants that open defects violate to the reason. Their violations
 // are counted, and fail no test.
 func knownDefects() map[string]string {
-	return map[string]string{
-		"scales-in/model": "the default model learns a low capacity from slow responses, and keeps headroom long after a spike",
-	}
+	return map[string]string{}
 }
 
 // TestSimGenerated plays generated scenarios, and shrinks the first one that violates each

@@ -268,7 +268,7 @@ func (w *world) checkScaling(c state.Cluster, s state.Service) {
 		busy, idle = rate/band.Above, 0.4
 	}
 	kind := "thresholds"
-	if policy.Bands == (autoscale.Policy{}).WithDefaults().Bands {
+	if policy.Automatic() {
 		kind, idle = "model", 0.35
 	}
 	detail := func() string {

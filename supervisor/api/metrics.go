@@ -352,6 +352,7 @@ func reasons(given autoscale.Reason) []string {
 		string(autoscale.ReasonOperator), string(autoscale.ReasonSaturated), string(autoscale.ReasonStabilizing), string(autoscale.ReasonSurplus),
 		string(autoscale.ReasonWarmingUp), string(autoscale.ReasonWithinBand), string(autoscale.ReasonWouldOverload),
 		string(autoscale.ReasonBottleneck), string(autoscale.ReasonLatencyUnmet), string(autoscale.ReasonQueueing),
+		string(autoscale.ReasonConnections),
 	}
 	if !slices.Contains(all, string(given)) {
 		all = append(all, string(given))

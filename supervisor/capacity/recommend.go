@@ -121,7 +121,7 @@ func maximum(p autoscale.Policy, needs []float64) Advice {
 // the load.
 func threshold(ctx context.Context, p autoscale.Policy, l Load, today Outcome) Advice {
 	now := p.WithDefaults().Bands[autoscale.CPU]
-	if p.WithDefaults().Bands == (autoscale.Policy{}).WithDefaults().Bands && today.Late <= fewLate {
+	if p.WithDefaults().Bands == (autoscale.Policy{}).WithDefaults().Bands && !p.ExplicitCPU && today.Late <= fewLate {
 		// A threshold would replace the model, which also covers workers and memory.
 		return advise("x-autoscale.cpu", "the default", "the default",
 			fmt.Sprintf("on the busiest recorded day, automatic sizing uses %.1f instance-hours with %s of the work late", today.InstanceHours, percent(today.Late)))

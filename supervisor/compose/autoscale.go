@@ -75,6 +75,7 @@ func readAutoscale(r *report, p place, v *value) (out scaling) {
 	if v.get("unpark") != nil && parking.For == 0 && parking.Spares == 0 {
 		r.path(p.child("unpark"), "no instance is ever parked", "park (how long instances stay parked) or spares")
 	}
+	policy.ExplicitCPU = v.get("cpu") != nil && policy.Automatic()
 	full := policy.WithDefaults()
 	if len(r.errs) > before || !r.policy(p, full.Validate()) {
 		return scaling{}

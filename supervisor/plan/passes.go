@@ -107,7 +107,7 @@ func actingPasses() []Pass {
 	return []Pass{
 		{
 			Name: "scale", Reads: []Fact{FactFrames, FactDays, FactRoom, FactStages}, Writes: []Fact{FactDecisions},
-			Commands: []state.Command{state.ScaleTo{}},
+			Commands: []state.Command{state.ScaleTo{}, state.RecordCapacity{}},
 			run:      each((*round).scale),
 		}, {
 			Name:     "removed services",

@@ -8,6 +8,7 @@ import (
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/capacity"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -24,6 +25,10 @@ type View struct {
 	// UsableCores maps service name to the cores that an instance can use, if
 	// that is less than its CPU limit or its host allows.
 	UsableCores map[string]float64
+	// Capacities maps service name to the estimate to replicate, which may be zero.
+	Capacities map[string]state.Capacity
+	// Connections lists the usage of each database's connections.
+	Connections []ConnectionUsage
 	// Traffic maps instance ID to the requests from all hosts' nginx within the
 	// last TrafficWindow. Trials maps each canary service to its trial.
 	Traffic map[string]accesslog.Counts
@@ -187,6 +192,7 @@ func (r *round) scale(s state.Service) {
 		},
 		TimeToServe: r.TimeToServe[s.Name],
 		UsableCores: r.UsableCores[s.Name],
+		Connections: r.connectionBound(s.Name),
 		Foreseen:    r.Foreseen[s.Name],
 		Rolling:     r.Cluster.Canary.Of(s.Name) || r.holdsCount(s),
 	}
@@ -204,6 +210,10 @@ func (r *round) scale(s state.Service) {
 	d := autoscale.Decide(in)
 	r.Decisions[s.Name] = d
 	r.Records[s.Name] = autoscale.Record{Input: in, Decision: d, Algorithm: autoscale.Algorithm}
+	r.recordCapacity(scale)
+	if !r.Cluster.Supports(stateformat.Capacity) {
+		d.Basis = autoscale.Basis{}
+	}
 	if d.Changes() {
 		r.do(state.ScaleTo{Service: s.Name, Decision: d}, string(d.Reason))
 	}

@@ -265,6 +265,13 @@ func atMax(v View, name string) []Problem {
 			Hint:    "make the slow requests faster, or raise x-autoscale.latency",
 		}}
 	}
+	if d.Reason == autoscale.ReasonConnections && d.Wanted > d.To {
+		return []Problem{{
+			Key: ServiceAtMax, Severity: state.SeverityWarning, Subject: "service " + name,
+			Summary: fmt.Sprintf("%s needs %s, but %s", name, instances(d.Wanted), d.Basis.Connections),
+			Hint:    "use smaller connection pools, or raise the database's connection limit",
+		}}
+	}
 	if !ok || d.Reason != autoscale.ReasonAtMax || d.Wanted <= d.To {
 		return nil
 	}

@@ -128,6 +128,8 @@ type Scale struct {
 	// Decision is the decision that set Desired. It is zero if the spec or an
 	// operator set it.
 	Decision autoscale.Decision `json:"decision,omitzero"`
+	// Capacity is the confirmed capacity of an instance. It requires format 11.
+	Capacity Capacity `json:"capacity,omitzero"`
 }
 
 // FailureStreak counts a service's consecutive failures, for backoff.

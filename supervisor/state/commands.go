@@ -57,6 +57,7 @@ var definitions = []definition{
 	define[SignOutBrowsers]("sign_out_browsers", stateformat.Sealed),
 	define[RecordAudit]("record_audit", stateformat.Sealed),
 
+	define[RecordCapacity]("record_capacity", stateformat.Capacity),
 	define[ScaleTo]("scale_to", stateformat.Initial),
 	define[Hold]("hold", stateformat.Initial),
 	define[StopService]("stop_service", stateformat.Operations),

@@ -25,7 +25,7 @@ var writeOldLog = flag.Bool("write-old-log", false, "write the log of this versi
 // new one instead.
 func TestOldLogsGiveTheStateTheyGave(t *testing.T) {
 	if *writeOldLog {
-		keepOldLog(t, filepath.Join("testdata", "v10-rebuild"))
+		keepOldLog(t, filepath.Join("testdata", "v11-capacity"))
 	}
 	logs, err := filepath.Glob("testdata/v*.log")
 	if err != nil || len(logs) == 0 {
@@ -115,7 +115,7 @@ func keepOldLog(t *testing.T, path string) {
 			t.Fatal(errs)
 		}
 	}
-	commitRebuild(commit)
+	commitCapacity(commit)
 	if err := os.WriteFile(path+".log", log.Bytes(), 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -124,19 +124,15 @@ func keepOldLog(t *testing.T, path string) {
 	}
 }
 
-// commitRebuild commits a rebuild whose first recovery fails.
-func commitRebuild(commit func(...state.Command)) {
-	spec := state.Spec{Hash: "1", Services: map[string]state.Service{
-		"db": {Name: "db", Hash: "1", Replicas: 1, Stateful: true, Backup: &state.Backup{Engine: "postgres"}},
-	}}
-	source := state.RebuildSource{Location: "s3://bucket", SignedBy: "key"}
-	from := state.RestoreOptions{From: source.Location, SignedBy: source.SignedBy, Trust: true}
-	restore := state.BeginTask{Kind: state.TaskRecover, Service: "db", Host: "a", RestoreOptions: from}
-	commit(state.CreateCluster{ID: "c1"}, state.RegisterHost{Name: "a", Address: "127.0.0.1", CPUs: 2, Memory: 4 << 30, Format: 10})
-	commit(state.BeginRebuild{RebuildSource: source, By: "root"}, state.SetSpec{By: "a deploy", Spec: spec, BackedUp: true})
-	commit(restore)
-	commit(state.FinishTask{ID: "db.3", Service: "db", Error: "access denied"})
-	commit(state.ResumeRollout{Revision: 1, By: "root"}, restore)
-	commit(state.FinishTask{ID: "db.5", Service: "db", Fallback: "db@latest"})
-	commit(state.FinishRebuild{})
+// commitCapacity commits a capacity estimate, which the next revision inherits.
+func commitCapacity(commit func(...state.Command)) {
+	spec := func(hash string) state.Spec {
+		return state.Spec{Hash: hash, Services: map[string]state.Service{"web": {Name: "web", Hash: hash, Replicas: 1}}}
+	}
+	record := state.RecordCapacity{Service: "web", Capacity: state.Capacity{Revision: "1"}}
+	record.Capacity.Estimate.Cores = 0.4
+	commit(state.CreateCluster{ID: "c1"}, state.RegisterHost{Name: "a", Address: "127.0.0.1", CPUs: 2, Format: 11})
+	commit(state.SetSpec{Spec: spec("1")}, record)
+	record.Capacity.Revision, record.Capacity.Estimate.Inherited = "2", true
+	commit(state.SetSpec{Spec: spec("2"), Base: 1}, record)
 }

@@ -150,7 +150,7 @@ func (s Spec) format() int {
 	hasAddressing := func(n Network) bool { return len(n.Pools) > 0 || n.IPAMDriver != "" || n.IPv6 }
 
 	switch {
-	case s.disablesBuffering():
+	case s.disablesBuffering(), slices.ContainsFunc(services, Service.hasExplicitCPU):
 		return stateformat.Capacity
 	case slices.ContainsFunc(services, func(s Service) bool { return s.SidecarOf() != "" }):
 		return stateformat.Capacity

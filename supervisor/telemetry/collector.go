@@ -7,7 +7,6 @@ import (
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
-	"github.com/supervisord/supervisord/supervisor/capacity"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/history"
 	"github.com/supervisord/supervisord/supervisor/internal/served"
@@ -50,29 +49,10 @@ type Collector struct {
 	starts *history.Starts
 	// learned is keyed by service name.
 	learned map[string]learned
+	// databases is keyed by the names of the database and its instance.
+	databases map[string]databaseSample
 	// responses is the evidence on which releases are judged.
 	responses responses
-}
-
-// learned is what the frames have shown about the instances of one service
-// definition: the number of cores that each can use, and the fraction of its
-// memory limit that it always uses. Zero means unknown.
-type learned struct {
-	hash      string
-	cores     float64
-	footprint autoscale.Footprint
-}
-
-// footprints returns the services whose memory usage did not fall when they
-// scaled out.
-func footprints(all map[string]learned) map[string]capacity.Memory {
-	found := map[string]capacity.Memory{}
-	for name, known := range all {
-		if known.footprint.Use > 0 {
-			found[name] = capacity.Memory{NotShared: true, Use: known.footprint.Use}
-		}
-	}
-	return found
 }
 
 // NewCollector returns an empty Collector. now returns the cluster time.
@@ -108,6 +88,7 @@ func (k *Collector) reset(now time.Time) {
 	k.facts, k.noEngine = map[string]problems.Facts{}, map[string]string{}
 	k.frames, k.parts = history.New(), map[string]map[string][]autoscale.Frame{}
 	k.inherited, k.past = nil, map[string][]autoscale.Frame{}
+	k.databases = map[string]databaseSample{}
 	k.began, k.looked = now, now
 	k.starts, k.responses = history.NewStarts(k.began), responses{}
 	k.traffic, k.demand, k.learned = traffic{}, clients{}, map[string]learned{}
@@ -138,6 +119,7 @@ func (k *Collector) Report(r exchange.Report) {
 	k.responses.add(r.Traffic)
 	k.traffic.add(now, r.Traffic)
 	k.demand.add(now, r)
+	k.recordDatabases(now, r.Databases)
 }
 
 // sameClock is the largest change in the offset between two clocks that does
@@ -172,7 +154,8 @@ func (k *Collector) Recalled(host string, m exchange.Memory) {
 func (k *Collector) View(c state.Cluster) (v plan.View, late time.Time) {
 	late = k.gather(c)
 	v = plan.View{Now: k.now(), Cluster: c, Frames: k.framesOf(c), Contact: k.contacts(c), TimeToServe: k.timesToServe(c)}
-	v.UsableCores, v.Memory = k.resources()
+	k.addLearned(&v)
+	v.Connections = k.connectionUsage(c)
 	v.Traffic, v.Trials = k.clients(c)
 	v.NoEngine, v.Hosts, v.Clocks = k.withoutEngine(), k.hostUse(c), k.clocksOf()
 	v.BrokenLinks = k.brokenLinks()
@@ -230,13 +213,7 @@ func (k *Collector) gather(c state.Cluster) (late time.Time) {
 		k.demand.complete(&f, seen, c, s, "")
 		k.frames.RecordFrame(name, f)
 		k.watchStarts(c, name)
-		known := k.learned[name]
-		if known.hash != s.Hash {
-			known = learned{hash: s.Hash}
-		}
-		known.cores = autoscale.UsableCores(known.cores, *s.Autoscale, k.frames.Frames(name))
-		known.footprint = known.footprint.After(*s.Autoscale, f)
-		k.learned[name] = known
+		k.learn(c, s, f)
 	}
 	maps.DeleteFunc(k.learned, func(name string, _ learned) bool { return c.Spec.Services[name].Autoscale == nil })
 	k.starts.Keep(func(id string) bool { _, ok := c.Instances.Get(id); return ok })
@@ -272,20 +249,6 @@ func (k *Collector) timesToServe(c state.Cluster) map[string]time.Duration {
 		}
 	}
 	return times
-}
-
-// resources returns, per service, the number of cores that an instance can use
-// if that is below its limit, and the memory footprint if there is one.
-func (k *Collector) resources() (map[string]float64, map[string]capacity.Memory) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	cores := map[string]float64{}
-	for name, known := range k.learned {
-		if known.cores > 0 {
-			cores[name] = known.cores
-		}
-	}
-	return cores, footprints(k.learned)
 }
 
 // slowStart returns the time that a service's instances took to become ready,

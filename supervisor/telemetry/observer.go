@@ -175,6 +175,9 @@ func (o *Observer) observe(ctx context.Context, now time.Time, c state.Cluster) 
 // Counting takes longer than all other measurements.
 const inFlightMaxAge, idleInFlightMaxAge = 2500 * time.Millisecond, 5500 * time.Millisecond
 
+// possibleQueue is the number of requests in flight at which an instance may have a queue.
+const possibleQueue = 4
+
 // inFlight returns the number of requests that this host has sent to each
 // instance and that await a response, keyed by instance ID. It returns nil if
 // the numbers are unknown.
@@ -185,6 +188,12 @@ func (o *Observer) inFlight(ctx context.Context, now time.Time, c state.Cluster,
 	lasts := inFlightMaxAge
 	if len(o.waiting) == 0 && r.Traffic != nil && len(r.Traffic) == 0 {
 		lasts = idleInFlightMaxAge
+	}
+	for id, n := range o.waiting {
+		// The arrival rate includes the growth of a queue, so an old count would make it jump.
+		if i, _ := c.Instances.Get(id); n >= possibleQueue && c.Spec.Services[i.Service].Autoscale != nil {
+			lasts = 0
+		}
 	}
 	if o.waiting != nil && now.Sub(o.counted).Abs() < lasts && !scaledByInFlight(c.Spec) && !nearCPULimit(c, r.Samples) {
 		return o.waiting

@@ -76,14 +76,19 @@ func Edit(p autoscale.Policy, values map[string]float64) (autoscale.Policy, map[
 		}
 	}
 	for _, t := range thresholds() {
-		if err := t.edit(&p.Bands[t.metric], values, text); err != nil {
+		// Any value replaces automatic sizing, even if it equals the default band.
+		automatic := t.metric == autoscale.CPU && p.Automatic() && values[t.above]+values[t.below] > 0
+		if err := t.edit(&p.Bands[t.metric], automatic, values, text); err != nil {
 			return p, nil, err
 		}
+	}
+	if text["cpu.scale_out_above"] != "" && p.Automatic() {
+		p.ExplicitCPU = true
 	}
 	return p, text, p.Validate()
 }
 
-func (t threshold) edit(band *autoscale.Band, values map[string]float64, text map[string]string) error {
+func (t threshold) edit(band *autoscale.Band, force bool, values map[string]float64, text map[string]string) error {
 	edited := *band
 	if x, ok := values[t.above]; ok && t.below == "" {
 		edited = autoscale.UpTo(x)
@@ -94,7 +99,7 @@ func (t threshold) edit(band *autoscale.Band, values map[string]float64, text ma
 		edited.Below = x
 	}
 	switch {
-	case t.format(edited.Above) == t.format(band.Above) && t.format(edited.Below) == t.format(band.Below):
+	case !force && t.format(edited.Above) == t.format(band.Above) && t.format(edited.Below) == t.format(band.Below):
 		return nil
 	case *band == autoscale.Band{}:
 		return fmt.Errorf("the service does not scale on %s; add that threshold to the compose file", t.metric)

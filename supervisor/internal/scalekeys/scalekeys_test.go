@@ -39,3 +39,11 @@ func TestEditRejectsInvalidValues(t *testing.T) {
 		}
 	}
 }
+
+func TestDefaultValuesReplaceAutomaticSizing(t *testing.T) {
+	values := map[string]float64{"cpu.scale_out_above": .8, "cpu.scale_in_below": .5}
+	p, text, err := scalekeys.Edit(autoscale.Policy{Min: 1, Max: 4}, values)
+	if err != nil || p.Automatic() || len(text) != 2 {
+		t.Errorf("got %+v, %v, %v", p, text, err)
+	}
+}

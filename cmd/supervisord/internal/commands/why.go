@@ -94,7 +94,7 @@ func printWhy(s console.Screen, x explanation, formula bool) {
 	}
 	if d := x.Latest; d != nil && formula {
 		s.Printf("\n")
-		s.Table(measureRows(*d))
+		s.Table(measureRows(*d, x.Policy != nil && x.Policy.Automatic()))
 		add("decided", console.Stamp(d.At))
 		add("count", fmt.Sprintf("was %d, the load needs %d, decided %d", d.From, d.Wanted, d.To))
 		add("formula", formulaLine(*d))
@@ -137,7 +137,7 @@ func printWhy(s console.Screen, x explanation, formula bool) {
 
 // measureRows returns a table of the policy's metrics, with their averages over
 // the scale-out and scale-in windows.
-func measureRows(d autoscale.Decision) [][]console.Cell {
+func measureRows(d autoscale.Decision, automatic bool) [][]console.Cell {
 	rows := [][]console.Cell{console.Cells("METRIC", "SHORT AVERAGE", "LONG AVERAGE", "OUT ABOVE", "IN BELOW")}
 	for m, measure := range d.Measures {
 		if measure.Band != (autoscale.Band{}) {
@@ -146,7 +146,7 @@ func measureRows(d autoscale.Decision) [][]console.Cell {
 			switch {
 			case m >= autoscale.LatencyP50 && m <= autoscale.LatencyP99:
 				above, below = above+" (objective)", "-"
-			case m == autoscale.CPU && d.Metric == autoscale.ByModel && band == (autoscale.Policy{}).WithDefaults().Bands[m]:
+			case m == autoscale.CPU && automatic && band == (autoscale.Policy{}).WithDefaults().Bands[m]:
 				above, below = "automatic", "automatic"
 			}
 			rows = append(rows, console.Cells(m.String(), m.Beside(measure.Out, band.Above), m.Beside(measure.In, band.Below), above, below))
@@ -184,6 +184,7 @@ func limitsLine(limits []autoscale.Limit) string {
 		autoscale.ReasonHostFull:      "because no host has spare CPU",
 		autoscale.ReasonDeploying:     "because a rollout is in progress",
 		autoscale.ReasonOperator:      "because an operator set the count",
+		autoscale.ReasonConnections:   "because a database has no connections for more instances",
 		autoscale.ReasonQueueing:      "because requests are waiting",
 	}
 	var parts []string

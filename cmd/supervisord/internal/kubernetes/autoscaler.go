@@ -24,7 +24,7 @@ func (s *service) addAutoscaler() {
 	if len(metrics) == 0 {
 		metrics = s.metric(autoscale.CPU, defaults.Bands[autoscale.CPU].Above)
 	}
-	if p.Bands == defaults.Bands {
+	if p.Bands == defaults.Bands && !p.ExplicitCPU {
 		s.note("x-autoscale", "an HPA scales by CPU alone, so it misses requests that queue for workers; check its target under load")
 	} else {
 		s.note("x-autoscale", "an HPA has one target for both directions, which is set to the threshold for scaling out")

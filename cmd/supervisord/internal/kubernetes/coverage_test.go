@@ -25,6 +25,8 @@ func meaningless() map[string]string {
 
 		"Inputs": deployed, "Services.Container.Mounts.Copy": deployed,
 
+		"Services.Autoscale.ExplicitCPU": "marks the CPU band as written; the band is converted either way",
+
 		"Services.Declared": deployed, "Services.Container.Named": deployed, "Services.Container.Digest": deployed,
 		"Services.Database.Address": external, "Services.Database.Backup": external, "Services.Database.Login": external,
 		"Services.Database.Name": "repeats the service's name", "Services.Database.Engine": "only selects the default port",

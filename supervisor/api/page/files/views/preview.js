@@ -15,8 +15,10 @@ const maxSpan = 86400_000;
 
 function fieldsOf(policy) {
   const bound = (key, label) => ({ key, label, factor: 1, suffix: "", step: 1, value: policy[key] });
+  // Automatic sizing has no CPU thresholds, so their fields are empty.
+  const valueOf = (s, k) => (s.metric === "cpu" && usesModel(policy) ? "" : Number((policy[s.metric][k.field] * k.factor).toFixed(6)));
   const thresholds = signals.filter((s) => policy[s.metric]).flatMap((s) => s.keys.map((k) => (
-    { ...k, label: `${s.title}, ${k.label}`, step: "any", value: Number((policy[s.metric][k.field] * k.factor).toFixed(6)) }
+    { ...k, label: `${s.title}, ${k.label}`, step: "any", value: valueOf(s, k) }
   )));
   return [bound("min", "Min instances"), bound("max", "Max instances"), ...thresholds];
 }
@@ -67,6 +69,7 @@ function Form({ service, policy, range }) {
   const [run, setRun] = useState({});
   const changed = fields.filter((f) => typed[f.key] && Number(typed[f.key]) !== f.value);
   const values = Object.fromEntries(changed.map((f) => [f.key, Number(typed[f.key]) / f.factor]));
+  const leavesModel = changed.some((f) => f.value === "");
   const key = JSON.stringify(values);
   // A result is hidden once the form no longer has its values.
   const { busy, preview, error } = run.key === key ? run : {};
@@ -82,21 +85,22 @@ function Form({ service, policy, range }) {
       finish({ error: err });
     }
   }
-  const changes = changed.map((f) => `${f.label}: ${f.value}${f.suffix} → ${typed[f.key]}${f.suffix}`);
+  const changes = changed.map((f) => `${f.label}: ${f.value === "" ? "automatic" : f.value + f.suffix} → ${typed[f.key]}${f.suffix}`);
   return html`
     <${Panel} title="Try other settings" note=${range.span > maxSpan ? "on the last 24 hours of the time range" : "on the load in the time range"} padded>
       <form class="preview-form" onSubmit=${simulate}>
         ${fields.map((f) => html`
           <label class="field">
             ${f.label}${f.suffix && ` (${f.suffix})`}
-            <input type="number" name=${f.key} required min="0" step=${f.step} value=${typed[f.key] ?? f.value} onInput=${({ target: { value } }) => setTyped((old) => ({ ...old, [f.key]: value }))} />
+            <input type="number" name=${f.key} required=${f.value !== "" || leavesModel} placeholder=${f.value === "" ? "automatic" : null}
+              min="0" step=${f.step} value=${typed[f.key] ?? f.value} onInput=${({ target: { value } }) => setTyped((old) => ({ ...old, [f.key]: value }))} />
           </label>`)}
         <div class="buttons">
           <button class=${preview ? "" : "primary"} disabled=${busy}>${busy ? "Simulating…" : "Preview"}</button>
           ${changed.length > 0 && error?.status !== 400 && html`<${ActionButton} action=${applyScaling(service, values, changes)} primary=${Boolean(preview)} />`}
         </div>
       </form>
-      ${usesModel(policy) && html`<p class="muted">With the default CPU values, a queueing model sets the count. Other values act as thresholds.</p>`}
+      ${usesModel(policy) && html`<p class="muted">The count is sized automatically. Enter both CPU values to use thresholds instead.</p>`}
       ${error && html`<${Notice} tone="bad">${format.errorText(error)}<//>`}
       ${preview && html`<${Result} preview=${preview} />`}
     <//>`;

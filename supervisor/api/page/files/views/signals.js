@@ -20,7 +20,7 @@ export const signals = [
   { metric: "own_metric", title: "Custom metric", note: "per instance", unit: units.number, perInstance: true, keys: upTo("metric.per_instance", "per instance") },
 ];
 
-// usesModel reports whether a policy has the default thresholds, apart from latency
+// usesModel reports whether a policy has no thresholds, apart from latency
 // objectives. The queueing model then sizes the service.
 export const usesModel = (policy) => signals.every((s) => s.objective || s.metric === "cpu" || !policy[s.metric])
-  && policy.cpu?.scale_out_above === 0.8 && policy.cpu.scale_in_below === 0.5;
+  && !policy.explicit_cpu && policy.cpu?.scale_out_above === 0.8 && policy.cpu.scale_in_below === 0.5;

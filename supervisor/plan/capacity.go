@@ -1,0 +1,63 @@
+package plan
+
+import (
+	"math"
+
+	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// recordCapacity replicates a service's capacity estimate, unless it has only drifted slightly.
+func (r *round) recordCapacity(scale state.Scale) {
+	const tolerance = 0.1
+	learned, ok := r.Capacities[scale.Service]
+	stored := scale.Capacity
+	if math.Abs(learned.Estimate.Cores-stored.Estimate.Cores) <= tolerance*stored.Estimate.Cores {
+		stored.Estimate.Cores = learned.Estimate.Cores
+	}
+	if ok && learned != stored {
+		r.do(state.RecordCapacity{Service: scale.Service, Capacity: learned}, "capacity estimate changed")
+	}
+}
+
+// ConnectionUsage describes who holds the connections of a database server.
+type ConnectionUsage struct {
+	Database string
+	// Limit is the number of connections available to applications. Other is the number
+	// that no service accounts for.
+	Limit, Other int
+	// PerInstance maps service name to the connections of one instance.
+	PerInstance map[string]int
+}
+
+// spareConnections is the number of connections kept free for backups, migrations and operators.
+const spareConnections = 5
+
+// connectionBound returns the lowest count that a database of the service has connections for.
+// It uses the desired counts, so services that scale out in the same round share what is free.
+func (r *round) connectionBound(service string) (bound autoscale.ConnectionBound) {
+	for _, db := range r.Connections {
+		own := db.PerInstance[service]
+		if own == 0 {
+			continue
+		}
+		free := db.Limit - db.Other - spareConnections
+		for name, each := range db.PerInstance {
+			s, ok := r.Cluster.Spec.Services[name]
+			if !ok {
+				continue
+			}
+			// A rollout adds instances, and parked instances stay connected.
+			scale, _ := r.Cluster.Scales.Get(name)
+			count := r.surge(s, scale.Desired+1) + s.Parks().Spares
+			if name != service {
+				count = r.surge(s, scale.Desired) + scale.Desired + max(s.Parks().Spares, parkedOf(r.Cluster, s))
+			}
+			free -= each * count
+		}
+		if fit := max(0, free/own); bound.Database == "" || fit < bound.Instances {
+			bound = autoscale.ConnectionBound{Database: db.Database, Limit: db.Limit, PerInstance: own, Instances: fit}
+		}
+	}
+	return bound
+}

@@ -1,0 +1,116 @@
+package telemetry
+
+import (
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/plan"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// databaseMaxAge is how long a database's sample applies after its host last reported on it.
+const databaseMaxAge = 3 * time.Minute
+
+// databaseSample is the latest successful sample of a database server.
+type databaseSample struct {
+	sample   exchange.Database
+	reported time.Time
+	// usage is computed once, from the instances that ran when the sample arrived.
+	usage *plan.ConnectionUsage
+}
+
+// recordDatabases stores a host's samples. After a failure the previous sample stays,
+// because a database that has run out of connections cannot be queried.
+func (k *Collector) recordDatabases(now time.Time, samples []exchange.Database) {
+	for _, d := range samples {
+		key := d.Name + " " + d.Instance
+		known := k.databases[key]
+		if d.Error == "" && !d.At.Equal(known.sample.At) {
+			known = databaseSample{sample: d}
+		}
+		if known.reported = now; known.sample.Limit() > 0 {
+			k.databases[key] = known
+		}
+	}
+}
+
+// connectionUsage returns the usage of each database server with a connection limit.
+func (k *Collector) connectionUsage(c state.Cluster) (all []plan.ConnectionUsage) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	maps.DeleteFunc(k.databases, func(_ string, d databaseSample) bool { return k.now().Sub(d.reported) > databaseMaxAge })
+	for _, key := range slices.Sorted(maps.Keys(k.databases)) {
+		d := k.databases[key]
+		if d.usage == nil {
+			d.usage = attributeConnections(c, d.sample)
+			k.databases[key] = d
+		}
+		all = append(all, *d.usage)
+	}
+	return all
+}
+
+// attributeConnections divides a database's connections among the services. The server can
+// identify only the instances that connect directly. Relayed connections go first to the other
+// instances of those services, and then evenly to the other services that refer to the database.
+func attributeConnections(c state.Cluster, d exchange.Database) *plan.ConnectionUsage {
+	usage := &plan.ConnectionUsage{Database: d.Name, Limit: d.Limit(), Other: d.Connections, PerInstance: map[string]int{}}
+	hosts, identified, relayed := map[string]bool{}, map[string]bool{}, 0
+	for h := range c.Hosts.Values() {
+		hosts[h.Address] = d.Instance == ""
+	}
+	proxied := c.Spec.Services[d.Name].HasStandby()
+	for _, client := range d.Clients {
+		switch {
+		case client.Service != "":
+			usage.PerInstance[client.Service] = max(usage.PerInstance[client.Service], client.Connections)
+			usage.Other -= client.Connections
+			identified[client.Instance] = true
+		case client.OtherHosts || hosts[client.Address] || proxied && client.Address != "":
+			relayed += client.Connections
+		}
+	}
+	usage.Other -= relayed
+	var presumed []string
+	for i := range c.Instances.Values() {
+		direct := d.Instance != "" && i.Host == d.Host && !proxied
+		if direct || identified[i.Name] || i.Service == d.Name || i.Phase != state.Ready && i.Phase != state.Parked {
+			continue
+		}
+		if each := usage.PerInstance[i.Service]; each > 0 {
+			relayed = max(0, relayed-each)
+		} else if refersTo(c.Spec, i.Service, d.Name) {
+			presumed = append(presumed, i.Service)
+		}
+	}
+	if len(presumed) == 0 {
+		usage.Other += relayed
+	}
+	for _, service := range presumed {
+		usage.PerInstance[service] = (relayed + len(presumed) - 1) / len(presumed)
+	}
+	return usage
+}
+
+// refersTo reports whether a service depends on a database, or has its host name in a variable.
+func refersTo(spec state.Spec, service, database string) bool {
+	s, host := spec.Services[service], database
+	for _, dependency := range s.DependsOn {
+		if dependency.Service == database {
+			return true
+		}
+	}
+	for _, external := range spec.Databases {
+		if name, _, err := net.SplitHostPort(external.Address); err == nil && external.Name == database {
+			host = name
+		}
+	}
+	separates := func(r rune) bool { return strings.ContainsRune("=@:/;,? ", r) }
+	return slices.ContainsFunc(s.Container.Environment, func(variable string) bool {
+		return slices.Contains(strings.FieldsFunc(variable, separates), host)
+	})
+}

@@ -1,0 +1,60 @@
+package telemetry
+
+import (
+	"time"
+
+	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/supervisor/capacity"
+	"github.com/supervisord/supervisord/supervisor/plan"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// learned is what the frames have shown about the instances of one service definition.
+type learned struct {
+	state.Capacity
+	// since is when the definition became active. Earlier frames are no evidence about it.
+	since     time.Time
+	footprint autoscale.Footprint
+}
+
+// learn updates a service's estimates with its newest frame. A new leader starts with the
+// replicated capacity, and a new definition with the capacity of the previous definition.
+func (k *Collector) learn(c state.Cluster, s state.Service, f autoscale.Frame) {
+	known, ok := k.learned[s.Name]
+	if !ok {
+		scale, _ := c.Scales.Get(s.Name)
+		known.Capacity = scale.Capacity
+	}
+	if known.Revision != s.Hash {
+		inherited := autoscale.Estimate{Cores: known.Estimate.Cores, Inherited: true}
+		known = learned{Capacity: state.Capacity{Estimate: inherited, Revision: s.Hash}, since: f.At}
+	}
+	frames, unlimited := k.frames.Frames(s.Name), s.Container.Resources.CPULimit == 0
+	known.Estimate = known.Estimate.After(*s.Autoscale, frames[firstFrom(frames, known.since):], unlimited)
+	known.footprint = known.footprint.After(*s.Autoscale, f)
+	k.learned[s.Name] = known
+}
+
+// addLearned adds the services' capacities and memory footprints to a view.
+func (k *Collector) addLearned(v *plan.View) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	v.UsableCores, v.Capacities, v.Memory = map[string]float64{}, map[string]state.Capacity{}, footprints(k.learned)
+	for name, known := range k.learned {
+		if v.Capacities[name] = (state.Capacity{}); known.Estimate.Cores > 0 {
+			v.UsableCores[name], v.Capacities[name] = known.Estimate.Cores, known.Capacity
+		}
+	}
+}
+
+// footprints returns the services whose memory usage did not fall when they
+// scaled out.
+func footprints(all map[string]learned) map[string]capacity.Memory {
+	found := map[string]capacity.Memory{}
+	for name, known := range all {
+		if known.footprint.Use > 0 {
+			found[name] = capacity.Memory{NotShared: true, Use: known.footprint.Use}
+		}
+	}
+	return found
+}
