@@ -86,6 +86,7 @@ func contestants() []*contestant {
 // Autoscalers/true-pace uses default settings and real time instead; see truePace.
 func BenchmarkAutoscalers(b *testing.B) {
 	b.Run("true-pace", truePace)
+	b.Run("runtimes", runtimes)
 	loads := autoscaletest.Loads(1)[:1]
 	if dir := os.Getenv("SUPERVISORD_TRACES"); dir != "" {
 		recorded, err := autoscaletest.ReadLoads(dir)
@@ -114,12 +115,13 @@ func BenchmarkAutoscalers(b *testing.B) {
 	}
 }
 
-// contest starts the services and waits until all of them respond.
-func contest(b *testing.B, all []*contestant) *site {
+// contest starts the services and waits until all of them respond. others holds
+// the YAML of further services.
+func contest(b *testing.B, all []*contestant, others ...string) *site {
 	b.Helper()
 	binary, image := build(b)
 	s := newSite(b, binary, "1s")
-	text := "services:\n"
+	text := "services:\n" + strings.Join(others, "")
 	for _, c := range all {
 		text += fmt.Sprintf(`  %[1]s:
     image: %[2]s

@@ -1,0 +1,1 @@
+CREATE TABLE item AS SELECT 1 AS id;
