@@ -16,7 +16,7 @@ HOSTS   := ./test/hosts
 # The commit time orders the packages that have the same version number.
 DEBVERSION ?= $(NUMBER)+$(shell TZ=UTC git log -1 --format=%cd --date=format-local:%Y%m%d%H%M%S 2>/dev/null || echo 0)
 
-.PHONY: all build deb release publish vulncheck demo test test-full test-hosts test-vm test-databases unit lint bench soak chaos sim docs clean
+.PHONY: all build deb release publish vulncheck demo test test-full test-hosts test-vm test-databases unit lint lint-ui bench soak chaos sim docs clean
 
 all: build
 
@@ -84,10 +84,15 @@ test-databases:
 unit:
 	$(GO) test -vet=off -short -p 4 ./...
 
-lint:
+lint: lint-ui
 	@test -z "$$(gofmt -l .)" || { echo "not gofmt-clean:"; gofmt -l .; exit 1; }
 	$(GO) vet -tags hosts ./...
 	$(GO) tool staticcheck -tags hosts ./...
+
+# Type-checks and lints the web UI against the API's OpenAPI document.
+lint-ui:
+	./.ci/install lint
+	$(GO) run ./.ci/ui | node .ci/ui/lint.js
 
 # The simulation, with RUNS seeds of each kind: 1,000 take about a quarter of an hour on
 # two cores. Generated scenarios start at seed FIRST.

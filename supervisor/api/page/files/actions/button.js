@@ -6,9 +6,11 @@ import { Empty, Panel } from "../parts/basics.js";
 import { signIn } from "./catalog.js";
 
 // opened is the action whose dialog is open, or null.
+/** @type {Store<Action>} */
 export const opened = createStore(null);
 
 // ActionButton is hidden from callers who lack the action's role.
+/** @param {Props<{action: Action}>} props */
 export const ActionButton = ({ action, primary, small }) => useRole(action.role ?? "admin") && html`
   <button type="button" class=${classes(primary && "primary", small && "small")} onClick=${() => opened.set(action)}>${action.label}</button>`;
 

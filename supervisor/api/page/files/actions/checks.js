@@ -15,6 +15,7 @@ export const immediately = (text) => async () => done(text);
 
 const withWarnings = (text, warnings = []) => [text, ...warnings.map((warning) => `Warning: ${warning}.`)].join(" ");
 
+/** @param {api.Deployed} response */
 export const release = ({ release: { revision }, unchanged, warnings }) => async () => {
   if (unchanged) return done(withWarnings("Nothing changed: this configuration is already active.", warnings));
   const found = (await get("v1/revisions")).releases.find((r) => r.revision === revision);
@@ -32,6 +33,7 @@ export const release = ({ release: { revision }, unchanged, warnings }) => async
   return running(`Revision ${revision}: ${format.plural(left, "instance")} left to replace.`, (total - left) / total);
 };
 
+/** @param {api.Canary} response */
 export const canaryStart = ({ id }) => async () => {
   const k = await get("v1/canary");
   if (k.id !== id) return failed("Another canary has replaced this one.");
@@ -40,6 +42,7 @@ export const canaryStart = ({ id }) => async () => {
   return waiting.length > 0 ? running(`Starting ${waiting.join(", ")}.`) : done(`The canary receives ${format.percent(k.share)} of the requests.`);
 };
 
+/** @param {api.Canary} response */
 export const canaryEnd = ({ id }) => async () => {
   const k = await get("v1/canary");
   return k.id === id && k.instances.length > 0 ? running("Removing the canary's instances.") : done("The canary was aborted.");
@@ -47,8 +50,9 @@ export const canaryEnd = ({ id }) => async () => {
 
 // count waits until a service runs its desired number of instances. superseded returns a
 // reason if another change has replaced the request.
+/** @param {(now: api.Service) => string | false} superseded */
 export const count = (name, superseded) => async () => {
-  const s = await get(path`v1/services/${name}`);
+  const s = await get(path("v1/services/{name}", name));
   const { assigned, starting, ready, draining } = s.phases;
   if (superseded(s)) return failed(superseded(s));
   if (s.serving === s.desired && assigned + starting + ready + draining === s.desired) {
@@ -60,8 +64,9 @@ export const count = (name, superseded) => async () => {
   return running(`${s.serving} of ${s.desired} ready${s.pending ? ": " + s.pending : "."}`, s.serving / s.desired);
 };
 
+/** @param {api.Service} response */
 export const restart = ({ name, restart: { began } }) => async () => {
-  const s = await get(path`v1/services/${name}`);
+  const s = await get(path("v1/services/{name}", name));
   if (s.restart?.began !== began) return failed("Another restart has replaced this one.");
   if (s.restart.state === "done") return done(`${name} has restarted.`);
   if (s.restart.state !== "rolling") return failed(`The restart ended early: ${s.restart.why}`);
@@ -69,28 +74,32 @@ export const restart = ({ name, restart: { began } }) => async () => {
   return running(s.pending ?? `${format.plural(left, "instance")} left to replace.`, Math.max(0, 1 - left / s.desired));
 };
 
+/** @param {api.Service} response */
 export const job = ({ name, job: { due } }) => async () => {
-  const { job: run, pending } = await get(path`v1/services/${name}`);
+  const { job: run, pending } = await get(path("v1/services/{name}", name));
   if (run?.due !== due) return failed("Another run or a new definition has replaced this run.");
   if (run.state === "completed") return done(`${name} has completed.`);
   return run.state === "failed" ? failed(`${name} failed: ${run.why}`) : running(pending ?? `${name} is running.`);
 };
 
+/** @param {api.TaskAnswer} response */
 export const task = ({ task: { id } }, success) => async () => {
-  const { ended, result, progress } = await get(path`v1/tasks/${id}`);
+  const { ended, result, progress } = await get(path("v1/tasks/{id}", id));
   if (ended) return result.error ? failed(format.capitalize(result.error)) : done(result.detail ? `${success}: ${result.detail}.` : success + ".");
   if (!progress?.phase) return running("Starting…");
   return running(`${format.capitalize(progress.phase)}: ${format.bytes(progress.dumped_bytes)} in ${format.duration(progress.seconds)}.`);
 };
 
+/** @param {api.Host} response */
 export const drain = ({ name, instances: total }) => async () => {
-  const [host, { instances }] = await Promise.all([get(path`v1/hosts/${name}`), get("v1/instances")]);
+  const [host, { instances }] = await Promise.all([get(path("v1/hosts/{name}", name)), get("v1/instances")]);
   if (host.state !== "draining") return failed(`${name} is ${host.state}, not draining.`);
   const left = instances.filter((i) => i.host === name && !host.data?.includes(i.service)).length;
   if (left > 0) return running(`${format.plural(left, "instance")} left to move.`, Math.max(0, 1 - left / total));
   return done(`${name} is drained.${host.data ? ` Stateful services stay on it: ${host.data.join(", ")}.` : ""}`);
 };
 
+/** @param {api.Cert} before */
 export const renewal = (before) => async () => {
   const cert = (await get("v1/certs")).certs.find((c) => c.name === before.name);
   if (!cert) return failed("This hostname no longer uses TLS.");

@@ -23,17 +23,19 @@ function Field({ field: { name, label, help, options, value, ...input } }) {
 // Pulls shows the image downloads that a deploy is waiting for.
 function Pulls() {
   const pulls = useGet("v1/pulls", { every: 1000 }).data?.pulls?.filter((p) => !p.ended) ?? [];
+  /** @param {api.ExchangeImagePull} p */
   const done = (p) => (p.layers ?? []).filter((l) => ["complete", "present"].includes(l.phase)).length;
   return pulls.map((p) => html`<p class="muted">Pulling ${p.image} on ${p.host}: ${done(p)} of ${format.plural(p.layers?.length ?? 0, "layer")}</p>`);
 }
 
+/** @param {Props<{action: Action}>} props */
 function Confirmation({ action }) {
   const [busy, setBusy] = useState(false);
   const [error, setError] = useState(null);
   const close = () => opened.get() === action && opened.set(null);
   async function submit(event) {
     event.preventDefault();
-    const values = Object.fromEntries([...new FormData(event.target)].map(([name, value]) => [name, value.trim()]));
+    const values = Object.fromEntries([...new FormData(event.target)].map(([name, value]) => [name, String(value).trim()]));
     setBusy(true);
     setError(null);
     try {

@@ -6,6 +6,7 @@ import { createStore, useStore } from "../core/store.js";
 import { IconButton } from "../parts/basics.js";
 import { Icon } from "../parts/icon.js";
 
+/** @type {Store<{id: number, title: string, step: Step}[]>} */
 const operations = createStore([]);
 let lastID = 0;
 
@@ -17,6 +18,7 @@ export function report(title, step) {
 
 // track polls check, which returns a step: {state, text, fraction}. The state is
 // "running", "done" or "failed".
+/** @param {() => Promise<Step>} check */
 export function track(title, check) {
   const id = report(title, { state: "running", text: "Starting…" });
   const stop = poll(async () => {

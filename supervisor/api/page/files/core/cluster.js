@@ -7,6 +7,7 @@ import { identify, session } from "./session.js";
 import { createStore, useStore } from "./store.js";
 
 // cluster has the last status, and the error if the latest request failed.
+/** @type {Store<{status?: api.Status, error?: Failure}>} */
 export const cluster = createStore({});
 
 export const useStatus = () => useStore(cluster).status;
@@ -31,15 +32,18 @@ export function watchCluster() {
   }, 2000, 15_000);
 }
 
+/** @param {api.Service} service */
 export const isJob = (service) => Boolean(service.schedule) || ["scheduled", "pending", "running", "completed", "failed"].includes(service.state);
 
 // rootProblems returns the problems that have no other cause, each with its symptoms.
+/** @param {api.ProblemsProblem[]} problems */
 export function rootProblems(problems) {
   const ids = new Set(problems.map((p) => p.id));
   return problems.filter((p) => !ids.has(p.cause)).map((p) => ({ ...p, symptoms: problems.filter((other) => other.cause === p.id) }));
 }
 
 // verdict summarizes the cluster as {tone, label, headline}.
+/** @param {Props<{status: api.Status, error: Failure}>} props */
 export function verdict({ status, error }) {
   const say = (tone, label, headline = label) => ({ tone, label, headline });
   if (error || !status) return say("unknown", "No connection", "The cluster's state is unknown");

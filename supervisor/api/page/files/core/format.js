@@ -50,13 +50,15 @@ export const duration = ifKnown((seconds) => {
   return s < 86400 ? two(3600, "h", 60, "m") : two(86400, "d", 3600, "h");
 });
 
-export const age = (at) => duration((now() - new Date(at)) / 1000);
+const milliseconds = (at) => new Date(at).getTime();
 
-export const between = (from, to) => duration((new Date(to) - new Date(from)) / 1000);
+export const age = (at) => duration((now() - milliseconds(at)) / 1000);
+
+export const between = (from, to) => duration((milliseconds(to) - milliseconds(from)) / 1000);
 
 // relative shows the largest unit: "5m ago" or "in 2h".
 export function relative(at) {
-  const seconds = (new Date(at) - now()) / 1000;
+  const seconds = (milliseconds(at) - now()) / 1000;
   const [text] = duration(Math.abs(seconds)).split(" ");
   return seconds > 1 ? "in " + text : text + " ago";
 }
@@ -102,6 +104,7 @@ export function version(image) {
 }
 
 // errorText returns an error with its hint, as sentences.
+/** @param {Failure} err */
 export const errorText = (err) => [err.message, err.hint].filter(Boolean).map((text) => capitalize(text).replace(/\.?$/, ".")).join(" ");
 
 // matches reports whether the texts contain every word of a search.

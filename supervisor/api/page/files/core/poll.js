@@ -38,8 +38,9 @@ export function poll(task, every, whileHidden) {
 // useLoad returns {data, error} from load, which runs when key changes and then at an
 // interval. A null key loads nothing. After an error, data is the last result. With keep,
 // data also stays while the result for another key is loading.
+/** @type {<T>(key: string, load: () => Promise<T>, options?: {every?: number, keep?: boolean}) => Loading<T>} */
 export function useLoad(key, load, { every = 3000, keep = false } = {}) {
-  const [result, setResult] = useState({});
+  const [result, setResult] = useState(/** @type {Loading<any> & {key?: string}} */ ({}));
   const latest = useRef();
   latest.current = load;
   useEffect(() => {
@@ -63,4 +64,5 @@ export function useLoad(key, load, { every = 3000, keep = false } = {}) {
 }
 
 // useGet polls one URL.
+/** @type {<R extends keyof api.GET>(url: R, options?: {every?: number, keep?: boolean}) => Loading<api.GET[R]["response"]>} */
 export const useGet = (url, options) => useLoad(url, () => get(url), options);

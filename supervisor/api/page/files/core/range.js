@@ -22,6 +22,7 @@ export function useRange(fallback = "15m") {
 }
 
 // rangeQuery returns the parameters that carry the range over to another view.
+/** @param {Record<string, string>} query */
 export const rangeQuery = ({ range, from, to }) => ({ range, from, to });
 
 export const setPreset = (range) => setQuery({ range, from: null, to: null }, { push: true });
@@ -35,6 +36,7 @@ export function setPeriod(from, to) {
 }
 
 // seriesOf makes a response of v1/series convenient to draw. Times are in seconds.
+/** @param {api.SeriesAnswer} answer */
 export function seriesOf(answer) {
   const from = Date.parse(answer.from) / 1000;
   const step = answer.step_seconds;
@@ -50,6 +52,7 @@ export function seriesOf(answer) {
 }
 
 // useSeries polls the metrics of some subjects, such as {service: "web"}, in a range.
+/** @param {TimeRange} range */
 export function useSeries(subjects, metrics, range) {
   const query = subjects && { ...subjects, metric: metrics.join(",") };
   return useLoad(query && JSON.stringify([query, range.key]), async () => {

@@ -1,9 +1,10 @@
 // The signed-in identity. Its key is in localStorage, so a sign-in holds across tabs.
-import { ApiError, denials, get, getAs, send } from "./api.js";
+import { ApiError, denials, get, getAs, post, send } from "./api.js";
 import { poll, refresh } from "./poll.js";
 import { createStore, saved, useStore } from "./store.js";
 
 // session is the response of v1/whoami, or null before the first one.
+/** @type {Store<api.Identity>} */
 export const session = createStore(null);
 
 // sessionNotice explains why a sign-in failed or ended.
@@ -32,7 +33,7 @@ export async function identify() {
 
 // signInWithCode redeems the code of a link that supervisord ui printed.
 export async function signInWithCode(code) {
-  saved.set("key", (await send("POST", "v1/sign-in", { code })).key);
+  saved.set("key", (await post("v1/sign-in", { code })).key);
   await identify();
 }
 

@@ -1,6 +1,7 @@
 // Shared values that components subscribe to.
 import { useLayoutEffect, useState } from "./html.js";
 
+/** @type {<T>(value: T) => Store<T>} */
 export function createStore(value) {
   const listeners = new Set();
   return {
@@ -17,6 +18,7 @@ export function createStore(value) {
 }
 
 // useStore returns a store's value, and renders the component again when it changes.
+/** @type {<T>(store: Store<T>) => T} */
 export function useStore(store) {
   const [, setSeen] = useState(store.get());
   useLayoutEffect(() => {

@@ -6,7 +6,7 @@ export const themes = ["system", "light", "dark"];
 const systemDark = matchMedia("(prefers-color-scheme: dark)");
 
 // theme has the operator's choice, and the scheme that results from it.
-export const theme = createStore();
+export const theme = createStore({ choice: "system", scheme: "light" });
 
 function apply() {
   const choice = themes.includes(saved.get("theme")) ? saved.get("theme") : "system";
@@ -34,5 +34,5 @@ export function setFavicon(tone) {
   pen.fill(new Path2D("M16 1a15 15 0 1 0 0 30a15 15 0 1 0 0-30"));
   Object.assign(pen, { strokeStyle: color("surface"), lineWidth: 4, lineCap: "round", lineJoin: "round" });
   pen.stroke(new Path2D({ good: "M9 17l5 5l9-11", warn: "M16 8v9M16 24v0.1", bad: "M10 10l12 12M22 10l-12 12" }[tone] ?? "M10 16h12"));
-  document.querySelector("link[rel=icon]").href = canvas.toDataURL();
+  document.querySelector("link[rel=icon]").setAttribute("href", canvas.toDataURL());
 }

@@ -46,6 +46,7 @@ function restyle(before, parameters) {
 // spans splits a line into {text, classes}.
 export function spans(line) {
   const all = [];
+  /** @type {Record<string, string | number>} */
   let style = {};
   let start = 0;
   const add = (text) => {

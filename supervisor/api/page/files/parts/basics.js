@@ -94,6 +94,7 @@ export const Loaded = ({ result: { data, error }, children }) => html`
 
 // Stale warns that the parts which its children name were not updated. The page already
 // has a notice if the daemon is unreachable.
+/** @param {Props<{error: Failure}>} props */
 export const Stale = ({ error, children }) => error?.status > 0 && html`<${Notice} tone="warn">${children} may be out of date: ${error.message}.<//>`;
 
 export const NotFound = ({ title, parent, children }) => html`

@@ -18,6 +18,7 @@ export const latest = (points, step) => points.slice(-Math.max(2, Math.ceil(5 / 
 
 // Chart draws lines, each {label, points, color} with optional fill, dashed, stepped
 // and quiet, at times. limits are thresholds, and marks are events. onPick receives a clicked time.
+/** @param {Props<{lines: Line[], marks: Mark[]}>} props */
 export function Chart(props) {
   const { title, note, times, step, lines, unit, marks = [], limits, onPick, wide } = props;
   const element = useRef();

@@ -4,7 +4,7 @@ import { html, useLayoutEffect, useRef } from "../core/html.js";
 export function Dialog({ title, kind = "", onClose, children }) {
   const element = useRef();
   useLayoutEffect(() => {
-    const [dialog, opener] = [element.current, document.activeElement];
+    const [dialog, opener] = [element.current, /** @type {HTMLElement} */ (document.activeElement)];
     dialog.showModal();
     return () => {
       dialog.close();

@@ -1,5 +1,5 @@
 // The differences between two revisions: a summary by service, and the compose file's lines.
-import { get } from "../core/api.js";
+import { get, path } from "../core/api.js";
 import * as format from "../core/format.js";
 import { html } from "../core/html.js";
 import { useGet, useLoad } from "../core/poll.js";
@@ -49,7 +49,7 @@ function Hunks({ before, after }) {
 
 // FileDiff requires the admin role. Without from, it shows the entire file.
 export function FileDiff({ from, to }) {
-  const text = async (revision) => (revision ? (await get("v1/revisions/" + revision)).text : "");
+  const text = async (revision) => (revision ? (await get(path("v1/revisions/{revision}", revision))).text : "");
   const result = useLoad(`${from} ${to}`, () => Promise.all([text(from), text(to)]), { every: 0 });
   return html`<${Loaded} result=${result}>${([before, after]) => html`<${Hunks} before=${before} after=${after} />`}<//>`;
 }
@@ -63,6 +63,7 @@ const downtime = {
 
 const names = (change) => change && Object.entries(change).filter(([, all]) => all?.length).map(([how, all]) => `${how} ${all.join(", ")}`).join("; ");
 
+/** @param {Props<{change: api.DiffService}>} props */
 const ServiceChange = ({ change: s }) => html`
   <div class="change">
     <h3>${s.name} <${Tag}>${s.change}<//></h3>
@@ -77,6 +78,7 @@ const ServiceChange = ({ change: s }) => html`
     ]} />
   </div>`;
 
+/** @param {Props<{diff: api.DiffDiff}>} props */
 function Summary({ diff }) {
   const project = [
     ["Name", diff.project && `${diff.project.from} → ${diff.project.to}`],
@@ -94,4 +96,4 @@ function Summary({ diff }) {
 }
 
 // Changes requires the read role.
-export const Changes = ({ from, to }) => html`<${Loaded} result=${useGet(`v1/revisions/${from}/diff/${to}`, { every: 0 })}>${(diff) => html`<${Summary} diff=${diff} />`}<//>`;
+export const Changes = ({ from, to }) => html`<${Loaded} result=${useGet(path("v1/revisions/{from}/diff/{to}", from, to), { every: 0 })}>${(diff) => html`<${Summary} diff=${diff} />`}<//>`;

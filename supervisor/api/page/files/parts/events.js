@@ -17,10 +17,13 @@ export function useEvents(filter) {
 
 export const kindName = (kind) => format.capitalize(kind.replaceAll("_", " ").replace("drill", "restore test").replace("spec ", "compose file "));
 
+/** @param {api.StateEvent} event */
 const toneOf = (event) => ({ error: "bad", warning: "warn" })[event.severity] ?? "quiet";
 
+/** @param {Props<{event: api.StateEvent}>} props */
 const Kind = ({ event }) => (toneOf(event) === "quiet" ? html`<span class="muted">${kindName(event.kind)}</span>` : html`<${State} tone=${toneOf(event)}>${kindName(event.kind)}<//>`);
 
+/** @type {Column<api.StateEvent>[]} */
 const columns = [
   { title: "Time", class: "muted lead", cell: (e) => html`<${Time} at=${e.at} />` },
   { title: "Event", class: "lead", cell: (e) => html`<${Kind} event=${e} />` },
@@ -29,7 +32,7 @@ const columns = [
 
 export const EventTable = ({ events, limit, empty = "No events yet" }) => html`
   <div class="stacked">
-    <${Table} label="Events" columns=${columns} rows=${events} limit=${limit} rowKey=${(e) => e.seq ?? e.at + e.message} empty=${html`<${Empty} title=${empty} />`} />
+    <${Table} label="Events" columns=${columns} rows=${events} limit=${limit} rowKey=${(/** @type {api.StateEvent} */ e) => e.seq ?? e.at + e.message} empty=${html`<${Empty} title=${empty} />`} />
   </div>`;
 
 export const Events = ({ filter, keep = () => true, limit, empty }) => html`

@@ -49,6 +49,7 @@ function sourceColor(name) {
   return `var(--series-${((slot + 7) % 8) + 1})`;
 }
 
+/** @param {Props<{line: LogEntry}>} props */
 export function LogLine({ line, pattern }) {
   const text = line.text ?? "";
   const object = parseObject(text);

@@ -34,6 +34,7 @@ function patternOf(search) {
   }
 }
 
+/** @param {LogEntry[]} lines */
 function download(lines, name) {
   const text = lines.map((line) => `${line.at ?? ""} ${line.source} | ${stripEscapes(line.text ?? "")}\n`);
   const link = Object.assign(document.createElement("a"), { href: URL.createObjectURL(new Blob(text, { type: "text/plain" })), download: name + ".log" });
@@ -42,12 +43,15 @@ function download(lines, name) {
 }
 
 // Lines follows the end of the log. Scrolling up freezes it, so that lines stay in place.
+/** @param {Props<{lines: NumberedLogEntry[]}>} props */
 function Lines({ lines, search, wrap }) {
   const element = useRef();
   const [frozen, setFrozen] = useState(null);
+  /** @type {NumberedLogEntry[]} */
   const shown = frozen ?? lines;
   // Preact skips a row whose node it has already rendered.
   const rows = useMemo(() => ({ pattern: patternOf(search), of: new WeakMap() }), [search]);
+  /** @param {NumberedLogEntry} line */
   const row = (line) => rows.of.get(line) ?? rows.of.set(line, html`<${LogLine} key=${line.id} line=${line} pattern=${rows.pattern} />`).get(line);
   useLayoutEffect(() => {
     if (frozen) return undefined;
@@ -88,7 +92,7 @@ function Viewer({ service, instance, instances, nginx, children }) {
   const { lines, notices = [], omitted, error, connected } = useLog(key, () => {
     const [since, until] = range.bounds().map(format.iso);
     const period = !follow ? { since, until } : limited ? { since } : { tail: filtered ? searchDepth : maxLines };
-    return withQuery(service ? path`v1/logs/${service}` : "v1/logs", { ...filter, ...period, format: "json", limit: maxLines, follow, alive: follow });
+    return withQuery(service ? path("v1/logs/{service}", service) : "v1/logs", { ...filter, ...period, format: "json", limit: maxLines, follow, alive: follow });
   }, follow);
   const sources = [...new Set([...(instances ?? []), ...(lines ?? []).map((line) => line.source)])].sort((a, b) => a.localeCompare(b, "en", { numeric: true }));
   return html`

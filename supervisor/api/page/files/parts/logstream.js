@@ -12,6 +12,7 @@ const reconnectAfter = 3000;
 let lastID = 0;
 
 // insert adds a line by its time. Hosts deliver new lines with different delays.
+/** @type {(lines: NumberedLogEntry[], entry: LogEntry) => void} */
 function insert(lines, entry) {
   const at = entry.at ?? "";
   const order = at.slice(0, 19) + (at.match(/\.(\d+)/)?.[1] ?? "").padEnd(9, "0");
@@ -46,8 +47,9 @@ async function read(url, signal, publish) {
 // useLog returns {lines, notices, omitted, error, connected}. makeURL is called for each
 // connection, and key identifies its query. A followed log reconnects, and is closed
 // while the tab is in the background.
+/** @returns {{lines?: NumberedLogEntry[], notices?: string[], omitted?: number, error?: Failure, connected?: boolean}} */
 export function useLog(key, makeURL, follow) {
-  const [state, setState] = useState({});
+  const [state, setState] = useState(/** @type {ReturnType<typeof useLog> & {key?: string}} */ ({}));
   const active = useStore(visible) || !follow;
   useEffect(() => {
     if (!active) return undefined;

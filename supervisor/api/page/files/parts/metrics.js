@@ -44,11 +44,13 @@ export const Incomplete = ({ reasons }) => reasons?.length > 0 && html`<${Notice
 export function Metrics({ kind, name, instances = [], memoryLimit }) {
   const query = useQuery();
   const range = useRange();
+  /** @type {{lines: {metric: string}[], each?: string}[]} */
   const charts = kind === "host" ? hostCharts : containerCharts({ absolute: query.units === "absolute", ofService: kind === "service", memoryLimit });
   const split = query.by === "instance" ? [...new Set(instances)].slice(0, maxLines) : [];
   const whole = useSeries({ [kind]: name }, charts.flatMap((c) => c.lines.map((l) => l.metric)), range);
   const each = useSeries(split.length > 0 ? { instance: split.join(",") } : null, charts.flatMap((c) => c.each ?? []), range);
 
+  /** @param {Series} data */
   function draw(chart, data) {
     const lines = chart.lines.map((l) => ({ ...l, points: data.of(l.metric, name) })).filter((l) => hasData(l.points));
     if (lines.length === 0 || (chart.quiet && !lines.some((l) => l.points.some(Boolean)))) return [];
@@ -65,7 +67,7 @@ export function Metrics({ kind, name, instances = [], memoryLimit }) {
     <//>
     ${split.length === maxLines && instances.length > maxLines && html`<${Notice}>The charts show the first ${maxLines} of ${instances.length} instances.<//>`}
     <${Loaded} result=${{ data: whole.data, error: whole.error ?? each.error }}>
-      ${(data) => {
+      ${(/** @type {Series} */ data) => {
         const drawn = charts.flatMap((chart) => draw(chart, data));
         return html`
           <${Incomplete} reasons=${data.incomplete} />

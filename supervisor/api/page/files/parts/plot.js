@@ -18,6 +18,7 @@ export const units = {
   traffic: { format: format.bytesPerSecond, least: 2 ** 12, steps: binary },
 };
 
+/** @param {Mark} mark */
 export const markColor = (mark) => ({ error: "bad", warning: "warn" })[mark.severity] ?? (mark.kind.startsWith("scaled") ? "faint" : "series-4");
 
 function timeLabels(plot, ticks, axis, space, step) {

@@ -7,14 +7,17 @@ import { classes, html, useState } from "../core/html.js";
 import { Link, Tag, toneOf } from "./basics.js";
 import { Icon } from "./icon.js";
 
+/** @param {Props<{problem: api.ProblemsProblem}>} props */
 const Runbook = ({ problem }) => html`<a href=${"runbooks/" + encodeURIComponent(problem.key)} target="_blank">Runbook</a>`;
 
+/** @param {Props<{problem: api.ProblemsProblem}>} props */
 function Subject({ problem }) {
   if (problem.service) return html`<${Link} to=${["services", problem.service]}>Open ${problem.service}<//>`;
   const host = problem.subject.match(/^host (\S+)$/)?.[1];
   return host && html`<${Link} to=${["hosts", host]}>Open ${host}<//>`;
 }
 
+/** @param {Props<{problem: ReturnType<typeof rootProblems>[number]}>} props */
 function Problem({ problem: p }) {
   const tone = toneOf(p.severity);
   return html`

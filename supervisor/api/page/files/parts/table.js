@@ -10,13 +10,13 @@ function sorted(rows, column, descending) {
   if (!column) return rows;
   const missing = (value) => value === undefined || value === null || Number.isNaN(value);
   return rows.map((row) => [column.sort(row), row]).sort(([a], [b]) => {
-    if (missing(a) || missing(b)) return missing(a) - missing(b);
+    if (missing(a) || missing(b)) return Number(missing(a)) - Number(missing(b));
     return (typeof a === "string" ? collator.compare(a, b) : a - b) * (descending ? -1 : 1);
   }).map(([, row]) => row);
 }
 
 // useRows sorts and shortens rows. Views that need the visible rows call it themselves.
-export function useRows(columns, rows, { sortBy, limit = 100 } = {}) {
+export function useRows(columns, rows, { sortBy = "", limit = 100 } = {}) {
   const [order, setOrder] = useState({ title: sortBy, descending: false });
   const [all, setAll] = useState(false);
   const ordered = sorted(rows, columns.find((c) => c.sort && c.title === order.title), order.descending);
@@ -29,9 +29,12 @@ export function useRows(columns, rows, { sortBy, limit = 100 } = {}) {
   };
 }
 
+/** @param {{id?: string, name?: string}} row */
+const identity = (row) => row.id ?? row.name;
+
 // A column has a title and cell(row). It may have sort(row), numeric, and a class:
 // "wide" and "medium" hide it on narrower screens, and "grow" takes the spare width.
-export function Grid({ label, columns, view, rowKey, rowClass, empty }) {
+export function Grid({ label, columns, view, rowKey = identity, rowClass, empty }) {
   if (view.total === 0) return empty;
   const classOf = (c) => classes(c.class, c.numeric && "numeric");
   const heading = (c) => {

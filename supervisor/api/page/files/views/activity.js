@@ -1,5 +1,6 @@
 // The cluster-wide logs, events and audit trail.
 import { Restricted } from "../actions/button.js";
+import { withQuery } from "../core/api.js";
 import { useStatus } from "../core/cluster.js";
 import * as format from "../core/format.js";
 import { html, useState } from "../core/html.js";
@@ -13,6 +14,7 @@ import { PeriodDialog } from "../parts/range.js";
 import { Table } from "../parts/table.js";
 import { LogSource } from "./service.js";
 
+/** @param {{name: string}[]} items */
 const choices = (all, items) => [["", all], ...items.map((item) => [item.name, item.name])];
 
 export function AllLogs({ name }) {
@@ -50,11 +52,12 @@ export function AllEvents() {
     ${editing && html`<${PeriodDialog} from=${from} to=${to} onClose=${() => setEditing(false)} />`}
     <${Panel}>
       <${Loaded} result=${result}>
-        ${(events) => html`<${EventTable} events=${events.filter((e) => format.matches(q, [e.message, e.kind, kindName(e.kind)]))} empty=${filtered ? "No event matches" : undefined} />`}
+        ${(/** @type {api.StateEvent[]} */ events) => html`<${EventTable} events=${events.filter((e) => format.matches(q, [e.message, e.kind, kindName(e.kind)]))} empty=${filtered ? "No event matches" : undefined} />`}
       <//>
     <//>`;
 }
 
+/** @type {Column<api.StateAuditEntry>[]} */
 const auditColumns = [
   { title: "Time", class: "muted lead", cell: (e) => html`<${Time} at=${e.at} />` },
   { title: "Who", class: "lead", cell: (e) => e.who },
@@ -67,11 +70,11 @@ const AuditTable = () => {
   const { q } = useQuery();
   return html`
     <${Panel} title="Requests" tools=${html`<${Search} label="Filter requests" />`}>
-      <${Loaded} result=${useGet("v1/audit?limit=500", { every: 10_000 })}>
-        ${({ entries }) => html`
+      <${Loaded} result=${useGet(withQuery("v1/audit", { limit: 500 }), { every: 10_000 })}>
+        ${(/** @type {api.Audit} */ { entries }) => html`
           <div class="stacked">
             <${Table} label="Audit trail" columns=${auditColumns} rows=${entries.filter((e) => format.matches(q, [e.who, e.from, e.action, e.detail])).reverse()}
-              rowKey=${(e) => e.id} empty=${html`<${Empty} title=${q ? "No request matches" : "No changes have been requested yet"} />`} />
+              empty=${html`<${Empty} title=${q ? "No request matches" : "No changes have been requested yet"} />`} />
           </div>`}
       <//>
     <//>`;

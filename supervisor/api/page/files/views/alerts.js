@@ -9,6 +9,7 @@ import { Ago, Empty, Header, Loaded, Panel, State, Tag, Time } from "../parts/ba
 import { Problems } from "../parts/problems.js";
 import { Table } from "../parts/table.js";
 
+/** @type {Column<api.Alert>[]} */
 const alertColumns = [
   { title: "Severity", class: "lead", cell: (a) => html`<${State} state=${a.severity} />` },
   { title: "Since", class: "muted lead", cell: (a) => html`<${Time} at=${a.since} />` },
@@ -19,8 +20,10 @@ const alertColumns = [
   },
 ];
 
+/** @param {api.Alert[]} alerts */
 const worstFirst = (alerts) => ["error", "warning", "info"].flatMap((severity) => alerts.filter((a) => a.severity === severity));
 
+/** @type {Column<api.StateSilence>[]} */
 const silenceColumns = [
   { title: "Subject", class: "name lead", cell: (s) => s.subject },
   { title: "Until", class: "lead", cell: (s) => html`<${Time} at=${s.until} />` },
@@ -29,6 +32,7 @@ const silenceColumns = [
 ];
 
 // Only the leader has the delivery status.
+/** @returns {Column<api.ExchangeReceiver>[]} */
 const receiverColumns = (leads) => [
   { title: "Receiver", class: "name lead", cell: (r) => r.name },
   { title: "Type", class: "lead", cell: (r) => r.type },
@@ -52,10 +56,10 @@ export function Alerts() {
     <${Header} title="Alerts" detail="A problem that lasts becomes an alert, which is sent to the receivers."><${ActionButton} action=${{ ...silence(), label: "New silence", confirm: "Silence" }} /><//>
     <${Problems} problems=${problems} limit=${20} />
     <${Loaded} result=${useGet("v1/alerts")}>
-      ${({ alerts, silences, receivers }) => html`
-        <${List} title="Active alerts" columns=${alertColumns} rows=${worstFirst(alerts)} rowKey=${(a) => `${a.key} ${a.subject}`} empty="No active alerts" />
-        <${List} title="Silences" columns=${silenceColumns} rows=${silences} rowKey=${(s) => s.subject} empty="Nothing is silenced" />
-        <${List} title="Receivers" columns=${receiverColumns(raft.is_leader)} rows=${receivers} rowKey=${(r) => r.name} empty="No receivers"
+      ${(/** @type {api.Alerts} */ { alerts, silences, receivers }) => html`
+        <${List} title="Active alerts" columns=${alertColumns} rows=${worstFirst(alerts)} rowKey=${(/** @type {api.Alert} */ a) => `${a.key} ${a.subject}`} empty="No active alerts" />
+        <${List} title="Silences" columns=${silenceColumns} rows=${silences} rowKey=${(/** @type {api.StateSilence} */ s) => s.subject} empty="Nothing is silenced" />
+        <${List} title="Receivers" columns=${receiverColumns(raft.is_leader)} rows=${receivers} empty="No receivers"
           hint=${html`Set <code>x-supervisor.notify</code> to get alerts by email, Slack, PagerDuty or webhook.`} />`}
     <//>`;
 }

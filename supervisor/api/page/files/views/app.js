@@ -61,6 +61,7 @@ function Account() {
     </div>`;
 }
 
+/** @param {Props<{status: api.Status, shown: typeof sections}>} props */
 function Sidebar({ status, state, current, shown, onSearch }) {
   const [open, setOpen] = useState(false);
   return html`
@@ -82,6 +83,7 @@ function Sidebar({ status, state, current, shown, onSearch }) {
     </aside>`;
 }
 
+/** @param {Props<{status: api.Status}>} props */
 function Banners({ status, error }) {
   const notice = useStore(sessionNotice);
   const canary = useStore(route).section !== "revisions" && status?.canary;
@@ -104,6 +106,7 @@ function useShortcuts(search) {
       const slash = event.key === "/" && !event.target.closest("input, select");
       if (document.querySelector("dialog[open]") || !(slash || (event.key === "k" && (event.ctrlKey || event.metaKey)))) return;
       event.preventDefault();
+      /** @type {HTMLElement} */
       const filter = slash && document.querySelector("[data-search]");
       if (filter) filter.focus();
       else search();

@@ -9,12 +9,14 @@ import { Table } from "../parts/table.js";
 
 const states = { good: ["good", "Valid"], overdue: ["warn", "Renewal overdue"], none: ["bad", "Missing"], expired: ["bad", "Expired"] };
 
+/** @param {api.Cert} c */
 function note(c) {
   if (c.ordering) return "Ordering a certificate";
   if (c.error) return `${format.plural(c.failures ?? 1, "failed order")}: ${c.error}`;
   return c.waits ? format.capitalize(c.waits) : [c.issuer, c.imported && "imported"].filter(Boolean).join(", ");
 }
 
+/** @type {Column<api.Cert>[]} */
 const columns = [
   { title: "Hostname", class: "name lead", sort: (c) => c.name, cell: (c) => c.name },
   { title: "State", class: "lead", sort: (c) => c.state, cell: (c) => html`<${State} tone=${states[c.state]?.[0]}>${states[c.state]?.[1] ?? c.state}<//>` },
@@ -28,10 +30,10 @@ const columns = [
 export const Certificates = () => html`
   <${Header} title="Certificates" />
   <${Loaded} result=${useGet("v1/certs")}>
-    ${({ certs }) => html`
+    ${(/** @type {api.Certs} */ { certs }) => html`
       <${Panel}>
         <div class="stacked">
-          <${Table} label="Certificates" columns=${columns} rows=${certs} sortBy="Hostname" rowKey=${(c) => `${c.name} ${c.service}`}
+          <${Table} label="Certificates" columns=${columns} rows=${certs} sortBy="Hostname" rowKey=${(/** @type {api.Cert} */ c) => `${c.name} ${c.service}`}
             empty=${html`<${Empty} title="No service uses TLS">Set <code>x-ingress.tls</code> to get certificates automatically.<//>`} />
         </div>
       <//>`}

@@ -10,8 +10,12 @@ import { Problems } from "../parts/problems.js";
 import { Table } from "../parts/table.js";
 import { Archive, Exposure, Standby } from "./protection.js";
 
+/** @typedef {ReturnType<typeof storesOf>[number]} DataStore */
+
 // storesOf joins databases, backups and services by name into {name, load, backup, service}.
+/** @param {api.Status} response */
 function storesOf({ databases = [], external = [], services }) {
+  /** @type {api.BackupStatus[]} */
   const backups = [...services.flatMap((s) => s.backup ?? []), ...external];
   return [...new Set([...databases.map((d) => d.name), ...backups.map((b) => b.service)])].sort().map((name) => ({
     name,
@@ -23,25 +27,31 @@ function storesOf({ databases = [], external = [], services }) {
 
 const engines = { postgres: "PostgreSQL", mysql: "MySQL", mariadb: "MariaDB", redis: "Redis", files: "Files", command: "Command" };
 
+/** @param {DataStore} response */
 function engineOf({ load, backup }) {
   const engine = load?.engine ?? backup.engine;
   return [engines[engine] ?? engine, load?.version?.split(" ")[0]].filter(Boolean).join(" ");
 }
 
 // measured returns the metrics of a database that responds.
+/** @param {DataStore} store */
 const measured = (store) => (store.load && !store.load.error ? store.load : undefined);
 
 // available returns the number of connections that clients can open.
+/** @param {api.ExchangeDatabase} load */
 const available = (load) => (load?.max_connections ? load.max_connections - (load.reserved_connections ?? 0) : undefined);
 
+/** @param {api.ExchangeDatabase} load */
 const connections = (load) => (load ? `${format.integer(load.connections)}${available(load) ? " of " + format.integer(available(load)) : ""}` : format.none);
 
+/** @param {Props<{store: DataStore}>} props */
 function StoreState({ store: { service, load }, pill }) {
   if (service && service.state !== "healthy") return html`<${State} state=${service.state} title=${service.state_reason} pill=${pill} />`;
   if (load?.error) return html`<${State} tone="warn" title=${load.error} pill=${pill}>Cannot be queried<//>`;
   return html`<${State} state=${service || load ? "healthy" : "external"} pill=${pill} />`;
 }
 
+/** @param {Props<{backup: api.BackupStatus}>} props */
 function LastBackup({ backup }) {
   if (!backup) return html`<span class="muted">Not configured</span>`;
   if (backup.task?.kind === "backup") return html`<${State} state="running" />`;
@@ -49,6 +59,7 @@ function LastBackup({ backup }) {
   return backup.problem ? html`<${State} tone="warn" title=${backup.problem}>${last}<//>` : last;
 }
 
+/** @type {Column<DataStore>[]} */
 const columns = [
   { title: "Name", class: "name", sort: (s) => s.name, cell: (s) => html`<${Link} to=${["databases", s.name]} />` },
   { title: "State", cell: (s) => html`<${StoreState} store=${s} />` },
@@ -66,10 +77,11 @@ const columns = [
 export const Databases = () => html`
   <${Header} title="Databases" detail="Databases, and other services with backups" />
   <${Panel}>
-    <${Table} label="Databases" columns=${columns} rows=${storesOf(useStatus())} rowKey=${(s) => s.name}
+    <${Table} label="Databases" columns=${columns} rows=${storesOf(useStatus())}
       empty=${html`<${Empty} title="No databases">A service is a database if its image is a known one, or if it has <code>x-database</code>.<//>`} />
   <//>`;
 
+/** @param {Props<{backup: api.Backup}>} props */
 function BackupState({ backup: b }) {
   if (b.damaged || b.unrestorable) return html`<${State} tone="bad" title=${b.damaged || b.unrestorable}>${b.damaged ? "Damaged" : "Test failed"}<//>`;
   if (b.partial) return html`<${State} tone="warn" title=${"Missing in " + Object.keys(b.missing).join(", ")}>Partial<//>`;
@@ -77,8 +89,10 @@ function BackupState({ backup: b }) {
 }
 
 // Only SQL servers can hold a restored copy in addition to the original.
+/** @param {api.Backup} backup */
 const hasCopies = (backup) => ["postgres", "mysql", "mariadb"].includes(backup.engine);
 
+/** @type {Column<api.Backup>[]} */
 const backupColumns = [
   { title: "Taken", class: "lead", cell: (b) => html`<${Time} at=${b.began} />` },
   { title: "State", class: "lead", cell: (b) => html`<${BackupState} backup=${b} />` },
@@ -91,20 +105,23 @@ const backupColumns = [
 
 const Backups = ({ name }) => html`
   <${Loaded} result=${useGet("v1/backups")}>
-    ${({ backups }) => html`
+    ${(/** @type {api.Backups} */ { backups }) => html`
       <div class="stacked">
-        <${Table} label="Backups" columns=${backupColumns} rows=${backups.filter((b) => b.service === name)} limit=${15} rowKey=${(b) => b.id} empty=${html`<${Empty} title="No backups yet" />`} />
+        <${Table} label="Backups" columns=${backupColumns} rows=${backups.filter((b) => b.service === name)} limit=${15} empty=${html`<${Empty} title="No backups yet" />`} />
       </div>`}
   <//>`;
 
+/** @param {api.ExchangeDatabaseClient} c */
 const clientName = (c) => c.instance || c.service || (c.other_hosts ? "Other hosts" : c.address || "Local");
 
+/** @type {Column<api.ExchangeDatabaseClient>[]} */
 const clientColumns = [
   { title: "Client", class: "grow", cell: (c) => (c.instance ? html`<${Link} to=${["instances", c.instance]} />` : clientName(c)) },
   { title: "Connections", numeric: true, cell: (c) => c.connections },
-  ...["active", "idle", "idle in transaction"].map((state) => ({ title: format.capitalize(state), numeric: true, class: "medium", cell: (c) => c.states?.[state] ?? 0 })),
+  ...["active", "idle", "idle in transaction"].map((state) => ({ title: format.capitalize(state), numeric: true, class: "medium", cell: (/** @type {api.ExchangeDatabaseClient} */ c) => c.states?.[state] ?? 0 })),
 ];
 
+/** @type {Column<api.ExchangeDatabaseReplica>[]} */
 const replicaColumns = [
   { title: "Replica", class: "grow", cell: (r) => r.address },
   { title: "State", cell: (r) => r.state },
@@ -118,8 +135,8 @@ function Activity({ name }) {
   return html`
     <${Stale} error=${error}>The standby, replicas and clients<//>
     ${standby && html`<${Standby} standby=${standby} />`}
-    ${load?.replicas && html`<${Panel} title="Replicas"><${Table} label="Replicas" columns=${replicaColumns} rows=${load.replicas} rowKey=${(r) => r.address} /><//>`}
-    ${load?.clients && html`<${Panel} title="Clients"><${Table} label="Clients" columns=${clientColumns} rows=${load.clients} limit=${15} rowKey=${(c) => clientName(c) + c.address} /><//>`}`;
+    ${load?.replicas && html`<${Panel} title="Replicas"><${Table} label="Replicas" columns=${replicaColumns} rows=${load.replicas} rowKey=${(/** @type {api.ExchangeDatabaseReplica} */ r) => r.address} /><//>`}
+    ${load?.clients && html`<${Panel} title="Clients"><${Table} label="Clients" columns=${clientColumns} rows=${load.clients} limit=${15} rowKey=${(/** @type {api.ExchangeDatabaseClient} */ c) => clientName(c) + c.address} /><//>`}`;
 }
 
 export function Database({ name }) {

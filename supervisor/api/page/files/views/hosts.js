@@ -12,8 +12,10 @@ import { Problems } from "../parts/problems.js";
 import { Table } from "../parts/table.js";
 import { InstanceTable } from "./instances.js";
 
+/** @type {(title: string, key: keyof api.HostUsage, hide?: string) => Column<api.Host>} */
 const usage = (title, key, hide = "") => ({ title, numeric: true, class: "metered " + hide, sort: (h) => h.usage?.[key], cell: (h) => html`<${Meter} share=${h.usage?.[key]} />` });
 
+/** @type {Column<api.Host>[]} */
 const columns = [
   { title: "Host", class: "name", sort: (h) => h.name, cell: (h) => html`<${Link} to=${["hosts", h.name]} />` },
   { title: "State", sort: (h) => h.state, cell: (h) => html`<${State} state=${h.state} />${h.lost_since && html`<span class="muted"> for ${format.age(h.lost_since)}</span>`}` },
@@ -26,8 +28,9 @@ const columns = [
   usage("Disk", "disk", "medium"),
 ];
 
-export const HostTable = ({ hosts }) => html`<${Table} label="Hosts" columns=${columns} rows=${hosts} sortBy="Host" rowKey=${(h) => h.name} rowClass=${(h) => "row-" + toneOf(h.state)} />`;
+export const HostTable = ({ hosts }) => html`<${Table} label="Hosts" columns=${columns} rows=${hosts} sortBy="Host" rowClass=${(/** @type {api.Host} */ h) => "row-" + toneOf(h.state)} />`;
 
+/** @type {Column<api.Link>[]} */
 const linkColumns = [
   { title: "Service", class: "grow", cell: (l) => l.service || "Inbound from other hosts" },
   { title: "State", cell: (l) => html`<${State} state=${l.problem ? "down" : "healthy"} title=${l.problem} />` },
@@ -38,6 +41,7 @@ const linkColumns = [
   { title: "Connect p95", numeric: true, class: "medium", cell: (l) => format.latency(l.connect_p95) },
 ];
 
+/** @type {Column<api.ExchangeComponent>[]} */
 const checkColumns = [
   { title: "Check", class: "lead name", cell: (c) => ({ system: "System", engine: "Docker", raft: "Raft" })[c.name] ?? c.name },
   { title: "State", class: "lead", cell: (c) => html`<${State} state=${c.status} />` },
@@ -51,14 +55,15 @@ export function Hosts() {
     <${Header} title="Hosts" />
     <${Panel}><${HostTable} hosts=${hosts} /><//>
     ${checks.length > 0 && html`
-      <${Panel} title=${"Health checks on " + host}><div class="stacked"><${Table} label="Health checks" columns=${checkColumns} rows=${checks} rowKey=${(c) => c.name} /></div><//>`}
+      <${Panel} title=${"Health checks on " + host}><div class="stacked"><${Table} label="Health checks" columns=${checkColumns} rows=${checks} /></div><//>`}
     ${links?.length > 0 && html`
-      <${Panel} title=${`Connections between ${host} and other hosts`}><${Table} label="Connections" columns=${linkColumns} rows=${links} rowKey=${(l) => l.service ?? ""} /><//>`}`;
+      <${Panel} title=${`Connections between ${host} and other hosts`}><${Table} label="Connections" columns=${linkColumns} rows=${links} rowKey=${(/** @type {api.Link} */ l) => l.service ?? ""} /><//>`}`;
 }
 
 const HostInstances = ({ name }) => html`
-  <${Loaded} result=${useGet("v1/instances")}>${({ instances }) => html`<${InstanceTable} instances=${instances.filter((i) => i.host === name)} />`}<//>`;
+  <${Loaded} result=${useGet("v1/instances")}>${(/** @type {api.Instances} */ { instances }) => html`<${InstanceTable} instances=${instances.filter((i) => i.host === name)} />`}<//>`;
 
+/** @param {Props<{host: api.Host}>} props */
 const Details = ({ host: h }) => html`
   <${Panel} title="Details" padded>
     <${Facts} of=${[

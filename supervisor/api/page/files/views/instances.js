@@ -12,19 +12,23 @@ import { Metrics } from "../parts/metrics.js";
 import { Problems } from "../parts/problems.js";
 import { Table } from "../parts/table.js";
 
+/** @param {api.Instance} i */
 function stateOf(i) {
   if (i.phase === "ready") return i.unhealthy ? "unhealthy" : i.role === "job" ? "running" : "ready";
   return i.phase === "done" ? "completed" : i.phase;
 }
 
 // In other phases, the reason is why the instance was placed on its host.
+/** @param {api.Instance} i */
 const reasonOf = (i) => i.unhealthy || (["draining", "failed"].includes(i.phase) ? i.reason : i.slow_start);
 
+/** @param {Props<{instance: api.Instance}>} props */
 const Status = ({ instance: i, pill }) => html`
   <${State} state=${stateOf(i)} title=${reasonOf(i)} pill=${pill} />
   ${i.canary && html`<${Tag}>canary<//>`}
   ${i.outdated && !i.canary && html`<${Tag} title="Runs an earlier definition">outdated<//>`}`;
 
+/** @type {Column<api.Instance>[]} */
 const columns = [
   { title: "Instance", class: "name", sort: (i) => i.name, cell: (i) => html`<${Link} to=${["instances", i.name]} />` },
   { title: "State", sort: (i) => ["bad", "warn", "busy", "good", "idle"].indexOf(toneOf(stateOf(i))), cell: (i) => html`<${Status} instance=${i} />` },
@@ -36,7 +40,7 @@ const columns = [
 ];
 
 export const InstanceTable = ({ instances, empty = "No instances" }) => html`
-  <${Table} label="Instances" columns=${columns} rows=${instances} sortBy="Instance" rowKey=${(i) => i.id} rowClass=${(i) => "row-" + toneOf(stateOf(i))} empty=${html`<${Empty} title=${empty} />`} />`;
+  <${Table} label="Instances" columns=${columns} rows=${instances} sortBy="Instance" rowClass=${(i) => "row-" + toneOf(stateOf(i))} empty=${html`<${Empty} title=${empty} />`} />`;
 
 // A service that is down has no row, so its problem is shown above the list.
 export function Instances() {
@@ -45,7 +49,7 @@ export function Instances() {
     <${Header} title="Instances" />
     <${Problems} problems=${useStatus().problems.filter((p) => p.service && p.severity === "error")} />
     <${Loaded} result=${useGet("v1/instances")}>
-      ${({ instances }) => {
+      ${(/** @type {api.Instances} */ { instances }) => {
         const found = instances.filter((i) => format.matches(q, [i.name, i.host, stateOf(i), i.role]));
         return html`
           <${Panel} title="Containers" note=${q ? `${found.length} of ${instances.length}` : found.length} tools=${html`<${Search} label="Filter by name, host or state" />`}>
@@ -55,6 +59,7 @@ export function Instances() {
     <//>`;
 }
 
+/** @param {Props<{instance: api.Instance}>} props */
 const Figures = ({ instance: { sample, ...i }, memoryLimit }) => html`
   <${Stats}>
     <${Stat} label="CPU" note=${format.cores(sample?.cpu_cores)}>${format.percent(sample?.cpu)}<//>

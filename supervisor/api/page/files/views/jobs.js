@@ -13,10 +13,14 @@ import { Problems } from "../parts/problems.js";
 import { Table } from "../parts/table.js";
 import { Configuration } from "./service.js";
 
+/** @param {api.JobRun} run */
 const took = (run) => (run?.started && run.ended ? format.between(run.started, run.ended) : format.none);
+/** @param {api.Service} job */
 const lastRun = (job) => job.last_run?.ended ?? job.last_run?.started;
+/** @param {Props<{job: api.Service}>} props */
 const Run = ({ job, ...rest }) => html`<${ActionButton} action=${job.stopped ? start(job) : runJob(job)} ...${rest} />`;
 
+/** @type {Column<api.Service>[]} */
 const columns = [
   { title: "Job", class: "name", sort: (j) => j.name, cell: (j) => html`<${Link} to=${["jobs", j.name]} />` },
   { title: "State", sort: (j) => j.state, cell: (j) => html`<${State} state=${j.state} title=${j.last_run?.reason} />` },
@@ -28,12 +32,12 @@ const columns = [
 ];
 
 export const JobTable = ({ jobs, limit }) => html`
-  <${Table} label="Jobs" columns=${columns} rows=${jobs} sortBy="Job" limit=${limit} rowKey=${(j) => j.name} rowClass=${(j) => "row-" + toneOf(j.state)}
+  <${Table} label="Jobs" columns=${columns} rows=${jobs} sortBy="Job" limit=${limit} rowClass=${(/** @type {api.Service} */ j) => "row-" + toneOf(j.state)}
     empty=${html`<${Empty} title="No jobs">Add <code>x-schedule</code> to a service to run it on a schedule.<//>`} />`;
 
 export const Jobs = () => html`<${Header} title="Jobs" /><${Panel}><${JobTable} jobs=${useStatus().services.filter(isJob)} /><//>`;
 
-const JobConfiguration = ({ name }) => html`<${Loaded} result=${useGet(path`v1/services/${name}`)}>${(detail) => html`<${Configuration} detail=${detail} />`}<//>`;
+const JobConfiguration = ({ name }) => html`<${Loaded} result=${useGet(path("v1/services/{name}", name))}>${(detail) => html`<${Configuration} detail=${detail} />`}<//>`;
 
 const tabs = [["", "Runs"], ["logs", "Logs"], ["configuration", "Configuration"]];
 
@@ -53,7 +57,7 @@ export function Job({ name, tab }) {
       <${Stat} label="Next run" note=${schedule?.next && format.time(schedule.next)}><${Ago} at=${schedule?.next} /><//>
       <${Stat} label="Schedule" note=${schedule?.timezone}>${schedule?.cron ?? "On deploy"}<//>
     <//>
-    <${Panel} title="History"><${Events} filter=${{ service: name, limit: 1000 }} keep=${(e) => !["instance_ready", "instance_gone"].includes(e.kind)} empty="No runs among the recent events" /><//>`;
+    <${Panel} title="History"><${Events} filter=${{ service: name, limit: 1000 }} keep=${(/** @type {api.StateEvent} */ e) => !["instance_ready", "instance_gone"].includes(e.kind)} empty="No runs among the recent events" /><//>`;
   return html`
     <${Header} title=${name} parent=${parent} state=${html`<${State} state=${job.state} pill />`} detail=${html`<code>${job.image}</code>`}>
       <${ActionButton} action=${deploy(job)} />

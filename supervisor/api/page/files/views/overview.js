@@ -25,11 +25,13 @@ const trendBatch = 50;
 
 // useTrends returns a function from a service to its sparklines' points, the error of the
 // last update, and the reasons why the points are incomplete.
+/** @param {api.Service[]} services */
 function useTrends(services) {
   const names = services.filter((s) => s.hostnames).map((s) => s.name).sort();
   const { data, error } = useLoad(names.join(), async () => {
     const to = now();
     const period = { from: format.iso(to - trendSpan), to: format.iso(to), step: "10s", metric: "requests,errors,latency_p95" };
+    /** @type {Map<string, Record<string, number[]>>} */
     const all = new Map();
     let incomplete = [];
     for (let n = 0; n < names.length; n += trendBatch) {
@@ -46,15 +48,19 @@ function useTrends(services) {
     const trends = new Map([...all].map(([name, t]) => [name, { requests: t.requests.slice(start), errors: t.errors.slice(start), p95: t.p95.slice(start) }]));
     return { trends, incomplete };
   }, { every: names.length > trendBatch ? 30_000 : 10_000, keep: true });
-  return [(service) => data?.trends.get(service.name) ?? {}, error, data?.incomplete];
+  const trend = (/** @type {api.Service} */ service) => data?.trends.get(service.name) ?? {};
+  return { trend, error, incomplete: data?.incomplete };
 }
 
+/** @param {Props<{service: api.Service}>} props */
 const Trend = ({ service, value, points, least, tone }) => (service.hostnames
   ? html`<span class="trend"><span class=${tone}>${value}</span><${Sparkline} points=${points} least=${least} tone=${tone} /></span>`
   : html`<span class="trend muted"><span>${format.none}</span><span class="sparkline"></span></span>`);
 
+/** @param {api.Service} s */
 const urgency = (s) => ["down", "degraded", "starting", "updating", "healthy", "stopped"].indexOf(s.state);
 
+/** @param {Props<{service: api.Service}>} props */
 const Count = ({ service: s }) => html`
   <span class=${s.serving < s.desired ? "count " + toneOf(s.state) : "count"}>${s.serving}/${s.desired}</span>
   ${s.hold !== undefined
@@ -62,6 +68,7 @@ const Count = ({ service: s }) => html`
     : s.autoscaled && html`<${Tag} title=${`Autoscaled from ${s.min} to ${s.max} instances`}>${s.min}–${s.max}<//>`}`;
 
 // columnsWith takes a function that returns a service's trends.
+/** @type {(trend?: (s: api.Service) => Record<string, number[]>) => Column<api.Service>[]} */
 const columnsWith = (trend) => [
   { title: "Service", class: "name", sort: (s) => s.name, cell: (s) => html`<${Link} to=${["services", s.name]} title=${s.name} />` },
   { title: "State", sort: urgency, cell: (s) => html`<${State} state=${s.state} title=${s.state_reason} />` },
@@ -87,12 +94,13 @@ const columnsWith = (trend) => [
   },
 ];
 
+/** @param {Props<{services: api.Service[]}>} props */
 function Services({ services }) {
   const query = useQuery();
   const rows = services.filter((s) => (!query.state || s.state === query.state) && format.matches(query.q, [s.name, s.state, s.image, s.hostnames]));
   // Sorting needs no trends, and only the visible rows get them.
   const view = useRows(columnsWith(), rows, { sortBy: "State", limit: 30 });
-  const [trend, error, incomplete] = useTrends(view.shown);
+  const { trend, error, incomplete } = useTrends(view.shown);
   const states = [...new Set(services.map((s) => s.state))].sort().map((state) => [state, format.capitalize(state)]);
   const empty = services.length === 0
     ? html`<${Empty} title="No services yet">Write a compose file with <code>supervisord new</code>, and deploy it with <code>supervisord deploy</code>.<//>`
@@ -103,11 +111,12 @@ function Services({ services }) {
     <${Incomplete} reasons=${incomplete} />
     <${Panel} title="Services" note=${rows.length === services.length ? rows.length : `${rows.length} of ${services.length}`} tools=${tools}>
       <div class="services">
-        <${Grid} label="Services" columns=${columnsWith(trend)} view=${view} rowKey=${(s) => s.name} rowClass=${(s) => "row-" + toneOf(s.state)} empty=${empty} />
+        <${Grid} label="Services" columns=${columnsWith(trend)} view=${view} rowClass=${(/** @type {api.Service} */ s) => "row-" + toneOf(s.state)} empty=${empty} />
       </div>
     <//>`;
 }
 
+/** @param {Props<{status: api.Status}>} props */
 function Summary({ status, state }) {
   const traffic = { requests: 0, errors: 0 };
   const measured = status.services.filter((s) => s.traffic);

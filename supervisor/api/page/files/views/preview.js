@@ -13,9 +13,11 @@ import { signals, usesModel } from "./signals.js";
 // maxSpan is the longest period that the daemon simulates.
 const maxSpan = 86400_000;
 
+/** @param {api.AutoscalePolicy} policy */
 function fieldsOf(policy) {
   const bound = (key, label) => ({ key, label, factor: 1, suffix: "", step: 1, value: policy[key] });
   // Automatic sizing has no CPU thresholds, so their fields are empty.
+  /** @param {typeof signals[number]} s */
   const valueOf = (s, k) => (s.metric === "cpu" && usesModel(policy) ? "" : Number((policy[s.metric][k.field] * k.factor).toFixed(6)));
   const thresholds = signals.filter((s) => policy[s.metric]).flatMap((s) => s.keys.map((k) => (
     { ...k, label: `${s.title}, ${k.label}`, step: "any", value: valueOf(s, k) }
@@ -33,6 +35,7 @@ function yamlOf(keys) {
   return ["x-autoscale:", ...[...groups].map(([group, value]) => `  ${group}: ${Array.isArray(value) ? `{${value.join(", ")}}` : value}`)].join("\n");
 }
 
+/** @type {[string, (outcome: api.CapacityOutcome) => string][]} */
 const measures = [
   ["Instance-hours", (o) => o.instance_hours.toFixed(2)],
   ["Late requests", (o) => format.percent(o.late)],
@@ -40,6 +43,7 @@ const measures = [
   ["Changes", (o) => format.integer(o.changes)],
 ];
 
+/** @param {Props<{preview: api.SeriesPreview}>} props */
 function Result({ preview: p }) {
   const times = useMemo(() => p.current.map((_, n) => Date.parse(p.from) / 1000 + n * p.step_seconds), [p]);
   const columns = [
@@ -63,16 +67,20 @@ function Result({ preview: p }) {
     <p class="muted">Accuracy is ${p.confidence}. A request is late if it waits more than 500 ms for an instance.</p>`;
 }
 
+/** @type {{key?: string, busy?: boolean, preview?: api.SeriesPreview, error?: Failure}} */
+const noRun = {};
+
+/** @param {Props<{service: api.Service}>} props */
 function Form({ service, policy, range }) {
   const fields = fieldsOf(policy);
   const [typed, setTyped] = useState({});
-  const [run, setRun] = useState({});
+  const [run, setRun] = useState(noRun);
   const changed = fields.filter((f) => typed[f.key] && Number(typed[f.key]) !== f.value);
   const values = Object.fromEntries(changed.map((f) => [f.key, Number(typed[f.key]) / f.factor]));
   const leavesModel = changed.some((f) => f.value === "");
   const key = JSON.stringify(values);
   // A result is hidden once the form no longer has its values.
-  const { busy, preview, error } = run.key === key ? run : {};
+  const { busy, preview, error } = run.key === key ? run : noRun;
 
   async function simulate(event) {
     event.preventDefault();
@@ -80,7 +88,7 @@ function Form({ service, policy, range }) {
     const finish = (result) => setRun((old) => (old.key === key ? { key, ...result } : old));
     setRun({ key, busy: true });
     try {
-      finish({ preview: await get(withQuery(path`v1/decisions/${service.name}/preview`, { ...values, from: format.iso(Math.max(from, to - maxSpan)), to: format.iso(to) }), 180_000) });
+      finish({ preview: await get(withQuery(path("v1/decisions/{service}/preview", service.name), { ...values, from: format.iso(Math.max(from, to - maxSpan)), to: format.iso(to) }), 180_000) });
     } catch (err) {
       finish({ error: err });
     }

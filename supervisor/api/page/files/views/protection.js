@@ -4,16 +4,19 @@ import { html } from "../core/html.js";
 import { Ago, Facts, Link, Notice, Panel, State, Time } from "../parts/basics.js";
 
 // Exposure warns if a service's data would be lost with its host.
+/** @param {Props<{service: api.Service}>} props */
 export const Exposure = ({ service }) => service?.exposure_note && !service.recovery && html`
   <${Notice} tone="warn">${service.exposure_note}.<//>`;
 
 const standbyTones = { synchronous: "good", asynchronous: "warn", building: "busy", promoting: "busy" };
 
+/** @param {api.PrimarySwitch} change */
 function switchText(change) {
   const outcome = change.error ? `abandoned: ${change.error}` : change.ended ? html`<${Ago} at=${change.ended} />` : "in progress";
   return html`From ${change.from} to ${change.to} by ${change.by}, ${outcome}`;
 }
 
+/** @param {Props<{standby: api.Standby}>} props */
 export const Standby = ({ standby: s }) => html`
   <${Panel} title="Standby" padded>
     <${Facts} of=${[
@@ -26,11 +29,13 @@ export const Standby = ({ standby: s }) => html`
     ]} />
   <//>`;
 
+/** @param {Props<{archive: api.ContinuousBackup}>} props */
 function ArchiveState({ archive: a }) {
   if (!a.enabled) return html`<${State} tone="idle">Turned off<//>`;
   return a.streaming ? html`<${State} tone=${a.problem ? "warn" : "good"}>Streaming to ${a.receiver}<//>` : html`<${State} tone="warn">Not streaming<//>`;
 }
 
+/** @param {Props<{archive: api.ContinuousBackup}>} props */
 export const Archive = ({ archive: a }) => html`
   <${Panel} title="Continuous backup" padded>
     <${Facts} of=${[

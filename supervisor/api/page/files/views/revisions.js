@@ -11,19 +11,25 @@ import { Changes, FileDiff } from "../parts/diff.js";
 import { Table } from "../parts/table.js";
 import { InstanceTable } from "./instances.js";
 
+/** @typedef {api.Release & {previous?: api.Release}} LinkedRelease */
+
 // A release's state is the outcome of its rollout, not the health of the services today.
 const outcomes = { healthy: "Succeeded", rolling: "Rolling out" };
 
+/** @param {Props<{release: api.Release}>} props */
 const Outcome = ({ release: r, pill }) => html`<${State} state=${r.state} pill=${pill}>${outcomes[r.state]}<//>`;
 
+/** @param {Props<{release: api.Release}>} props */
 const RollBack = ({ release: r, ...rest }) => {
   const active = useStatus().spec.revision;
   return r.revision !== active && html`<${ActionButton} action=${rollBack(r.revision, active)} ...${rest} />`;
 };
 
 // newImages describes the images that differ from the previous revision.
+/** @param {LinkedRelease} r */
 const newImages = (r) => Object.entries(r.images).filter(([name, image]) => r.previous && r.previous.images[name] !== image).map(([name, image]) => `${name} ${format.version(image)}`).join(", ");
 
+/** @type {Column<LinkedRelease>[]} */
 const columns = [
   { title: "Revision", class: "name lead", cell: (r) => html`<${Link} to=${["revisions", r.revision]}>#${r.revision}<//>${r.in_force && html`<${Tag}>active<//>`}` },
   { title: "Rollout", class: "lead", cell: (r) => html`<${Outcome} release=${r} />` },
@@ -39,7 +45,9 @@ const columns = [
   { title: "", class: "tools", cell: (r) => html`<${RollBack} release=${r} small />` },
 ];
 
+/** @param {Props<{canary: api.Canary}>} props */
 function Canary({ canary: k }) {
+  /** @param {api.PlanVerdict} v */
   const verdict = (v) => (!v?.known
     ? html`<${State} tone="busy">${format.capitalize(v?.why || "not evaluated yet")}<//>`
     : html`<${State} tone=${v.worse ? "bad" : "good"}>${format.capitalize(v.why)}<//>`);
@@ -58,6 +66,7 @@ function Canary({ canary: k }) {
     <//>`;
 }
 
+/** @param {api.Release[]} releases */
 const withPrevious = (releases) => releases.map((r, n) => ({ ...r, previous: releases[n + 1] }));
 
 export function Revisions() {
@@ -66,10 +75,10 @@ export function Revisions() {
     <${Header} title="Revisions" />
     ${canary && html`<${Canary} canary=${canary} />`}
     <${Loaded} result=${useGet("v1/revisions")}>
-      ${({ releases }) => html`
+      ${(/** @type {api.Releases} */ { releases }) => html`
         <${Panel}>
           <div class="stacked">
-            <${Table} label="Revisions" columns=${columns} rows=${withPrevious(releases)} rowKey=${(r) => r.revision}
+            <${Table} label="Revisions" columns=${columns} rows=${withPrevious(releases)} rowKey=${(/** @type {api.Release} */ r) => r.revision}
               empty=${html`<${Empty} title="Nothing has been deployed yet">Run <code>supervisord deploy</code>.<//>`} />
           </div>
         <//>`}
@@ -81,6 +90,7 @@ const imageColumns = [
   { title: "Image", class: "grow prose", cell: ([, image]) => html`<code>${image}</code>` },
 ];
 
+/** @param {Props<{release: LinkedRelease}>} props */
 function Release({ release: r, parent }) {
   const from = r.previous?.revision;
   const detail = html`
@@ -104,7 +114,7 @@ export function Revision({ name }) {
   const parent = [["revisions"], "Revisions"];
   return html`
     <${Loaded} result=${useGet("v1/revisions")}>
-      ${({ releases }) => {
+      ${(/** @type {api.Releases} */ { releases }) => {
         const release = withPrevious(releases).find((r) => String(r.revision) === name);
         return release ? html`<${Release} release=${release} parent=${parent} />` : html`<${NotFound} title=${"Revision " + name} parent=${parent}>This revision does not exist or is no longer retained.<//>`;
       }}

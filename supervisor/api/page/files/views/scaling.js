@@ -16,7 +16,9 @@ const changeKinds = ["scaled_out", "scaled_in", "held", "released", "service_sto
 
 const startupText = (seconds) => `About ${format.duration(Math.max(1, seconds))} until a new instance takes its share of the load`;
 
+/** @param {Props<{decision: api.AutoscaleDecision}>} props */
 function Decision({ title, sentence, decision: d, pending, turns = [], tools }) {
+  /** @param {api.CapacityTurn} t */
   const turn = (t) => {
     const signal = signals.find((s) => s.metric === t.metric);
     const show = (signal?.unit ?? units.number).format;
@@ -35,17 +37,19 @@ function Decision({ title, sentence, decision: d, pending, turns = [], tools }) 
 }
 
 function PastDecision({ service, at, onClose }) {
-  const result = useGet(withQuery(path`v1/decisions/${service}/at`, { time: format.iso(at) }), { every: 0, keep: true });
+  const result = useGet(withQuery(path("v1/decisions/{service}/at", service), { time: format.iso(at) }), { every: 0, keep: true });
   const tools = html`<${IconButton} icon="close" label="Show the current decision" onClick=${onClose} />`;
   const sentence = result.error ? format.errorText(result.error) : (result.data?.sentence ?? "Loading…");
   return html`<${Decision} ...${result.data} title=${"Decision at " + format.time(at)} sentence=${sentence} tools=${tools} />`;
 }
 
+/** @param {Props<{policy: api.AutoscalePolicy, data: Series}>} props */
 function Charts({ name, policy, data, onPick }) {
   const ready = data.of("instances", name);
   const common = { times: data.times, step: data.step, marks: data.marks, onPick, wide: true };
   const used = signals.filter((s) => policy?.[s.metric]);
   const requests = data.of("requests", name);
+  /** @param {typeof signals[number]} s */
   const limitsOf = (s) => {
     // The queueing model sizes the service, so its default band is no threshold.
     if (s.metric === "cpu" && usesModel(policy)) return [];
@@ -69,17 +73,19 @@ function Charts({ name, policy, data, onPick }) {
     </div>`;
 }
 
+/** @returns {Column<Mark>[]} */
 const changeColumns = (onPick) => [
   { title: "Time", class: "muted lead", cell: (m) => html`<${Time} at=${m.at} />` },
   { title: "Reason", class: "grow prose", cell: (m) => m.message },
   { title: "", class: "tools", cell: (m) => m.kind.startsWith("scaled") && html`<button type="button" class="small" onClick=${() => onPick(Date.parse(m.at))}>Explain</button>` },
 ];
 
+/** @param {Props<{service: api.Service}>} props */
 export function Scaling({ service }) {
   const { name } = service;
   const range = useRange();
   const [picked, setPicked] = useState(null);
-  const explained = useGet(path`v1/decisions/${name}`, { every: 2000 });
+  const explained = useGet(path("v1/decisions/{service}", name), { every: 2000 });
   const series = useSeries({ service: name }, ["instances", "serving", "wanted", "forwarded", ...signals.map((s) => s.metric)], range);
   const explain = (at) => {
     setPicked(at);
@@ -87,18 +93,18 @@ export function Scaling({ service }) {
   };
   return html`
     <${Loaded} result=${explained}>
-      ${({ policy, sentence, latest, pending }) => html`
+      ${(/** @type {api.Explanation} */ { policy, sentence, latest, pending }) => html`
         ${picked
           ? html`<${PastDecision} service=${name} at=${picked} onClose=${() => setPicked(null)} />`
           : html`<${Decision} title="Current decision" sentence=${sentence} decision=${latest} pending=${pending} />`}
         <${RangePicker} range=${range} />
         <${Loaded} result=${series}>
-          ${(data) => html`
+          ${(/** @type {Series} */ data) => html`
             <${Charts} name=${name} policy=${policy} data=${data} onPick=${policy && explain} />
             <${Panel} title="Changes">
               <div class="stacked">
                 <${Table} label="Changes" columns=${changeColumns(explain)} rows=${data.marks.filter((m) => changeKinds.includes(m.kind)).reverse()} limit=${10}
-                  rowKey=${(m) => m.at + m.kind} empty=${html`<${Empty} title="The count did not change in this time range" />`} />
+                  rowKey=${(/** @type {Mark} */ m) => m.at + m.kind} empty=${html`<${Empty} title="The count did not change in this time range" />`} />
               </div>
             <//>`}
         <//>

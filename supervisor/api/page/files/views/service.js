@@ -19,11 +19,13 @@ import { Exposure } from "./protection.js";
 import { Scaling } from "./scaling.js";
 
 // errorShare returns the fraction of requests that failed, which is unknown without requests.
+/** @param {api.Traffic} traffic */
 export const errorShare = (traffic) => (traffic?.requests > 0 ? traffic.errors / traffic.requests : undefined);
 
 export const errorTone = (traffic) => (errorShare(traffic) >= 0.05 ? "bad" : errorShare(traffic) > 0 ? "warn" : "");
 
 // Address links to a service's first hostname, unless it is a pattern.
+/** @param {Props<{service: api.Service}>} props */
 export function Address({ service: { hostnames, tls } }) {
   if (!hostnames) return html`<span class="muted">${format.none}</span>`;
   const [name] = hostnames;
@@ -33,12 +35,14 @@ export function Address({ service: { hostnames, tls } }) {
   return html`<span title=${hostnames.join(", ")}>${first}${hostnames.length > 1 && html`<span class="muted"> +${hostnames.length - 1}</span>`}</span>`;
 }
 
+/** @param {api.Service} s */
 function countNote(s) {
   if (s.hold !== undefined) return `held at ${s.hold} by an operator`;
   if (s.autoscaled) return `autoscaled ${s.min}–${s.max}` + (s.phases.parked ? `, ${s.phases.parked} parked` : "");
   return s.stateful ? "stateful" : "fixed count";
 }
 
+/** @param {Props<{service: api.Service}>} props */
 const Figures = ({ service: s }) => html`
   <${Stats}>
     <${Stat} label="Instances" note=${countNote(s)} tone=${s.state === "down" && "bad"}>${s.serving}/${s.desired}<//>
@@ -52,6 +56,7 @@ const Figures = ({ service: s }) => html`
       : html`<${Stat} label="Memory" note="mean, no limit">${format.bytes(s.memory_bytes)}<//>`}
   <//>`;
 
+/** @param {Props<{detail: api.ServiceDetail}>} props */
 export function Configuration({ detail: { image, ingress, definition: d } }) {
   const list = (items) => items?.length > 0 && html`<ul class="plain">${items.map((item) => html`<li><code>${item}</code></li>`)}</ul>`;
   const { cpu_limit: cpu, memory_limit: memory, cpu_reservation: cpuReserved, memory_reservation: memoryReserved } = d.resources;
@@ -82,8 +87,9 @@ export function Configuration({ detail: { image, ingress, definition: d } }) {
 export const LogSource = () => html`
   <${Select} name="source" label="Source" options=${[["", "Containers"], ["nginx", "nginx"]]} onChange=${(source) => setQuery({ source, instance: null })} />`;
 
+/** @param {Props<{service: api.Service}>} props */
 function Tab({ service: s, tab }) {
-  const result = useGet(path`v1/services/${s.name}`, { every: 2000 });
+  const result = useGet(path("v1/services/{name}", s.name), { every: 2000 });
   const nginx = useQuery().source === "nginx";
   const instances = result.data?.instances.map((i) => i.name) ?? [];
   switch (tab) {
@@ -94,7 +100,7 @@ function Tab({ service: s, tab }) {
     default: return html`
       <${Figures} service=${s} />
       <${Metrics} kind="service" name=${s.name} instances=${instances} memoryLimit=${s.memory_limit} />
-      <${Panel} title="Instances" note=${result.data && instances.length}><${Loaded} result=${result}>${(detail) => html`<${InstanceTable} instances=${detail.instances} />`}<//><//>`;
+      <${Panel} title="Instances" note=${result.data && instances.length}><${Loaded} result=${result}>${(/** @type {api.ServiceDetail} */ detail) => html`<${InstanceTable} instances=${detail.instances} />`}<//><//>`;
   }
 }
 

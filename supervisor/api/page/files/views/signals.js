@@ -9,6 +9,7 @@ const band = (metric) => [
 const upTo = (key, label, suffix = "", factor = 1) => [{ key, field: "scale_out_above", label, factor, suffix }];
 
 // The series of a perInstance metric is the service's total, but its threshold applies to each instance.
+/** @type {{metric: string, title: string, note: string, unit: {format(n: number): string}, keys: ReturnType<typeof band>, series?: string, perInstance?: boolean, objective?: boolean}[]} */
 export const signals = [
   { metric: "cpu", title: "CPU", note: "mean, % of limit", unit: units.percent, keys: band("cpu") },
   { metric: "memory", title: "Memory", note: "mean, % of limit", unit: units.percent, keys: band("memory") },
@@ -22,5 +23,6 @@ export const signals = [
 
 // usesModel reports whether a policy has no thresholds, apart from latency
 // objectives. The queueing model then sizes the service.
+/** @param {api.AutoscalePolicy} policy */
 export const usesModel = (policy) => signals.every((s) => s.objective || s.metric === "cpu" || !policy[s.metric])
   && !policy.explicit_cpu && policy.cpu?.scale_out_above === 0.8 && policy.cpu.scale_in_below === 0.5;

@@ -1,0 +1,28 @@
+// Command ui prints the OpenAPI document, from which lint.js derives the web UI's types.
+package main
+
+import (
+	"fmt"
+	"log"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+
+	"github.com/supervisord/supervisord/supervisor/api"
+	"github.com/supervisord/supervisord/supervisor/api/apitest"
+	"github.com/supervisord/supervisord/supervisor/api/signin"
+)
+
+func main() {
+	backend := apitest.New()
+	handler, err := api.Handler(backend.API(), api.Options{Log: slog.Default(), Now: backend.Now, SignIns: &signin.Desk{}})
+	if err != nil {
+		log.Fatalf("create the API: %v", err)
+	}
+	response := httptest.NewRecorder()
+	handler.ServeHTTP(response, httptest.NewRequest(http.MethodGet, "http://localhost/v1/openapi.json", nil))
+	if response.Code != http.StatusOK {
+		log.Fatalf("get the OpenAPI document: status %d: %s", response.Code, response.Body)
+	}
+	fmt.Print(response.Body)
+}
