@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
-	"github.com/supervisord/supervisord/internal/vip"
+	"github.com/supervisord/supervisord/internal/helper/vip"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/internal/names"

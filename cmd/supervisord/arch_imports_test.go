@@ -23,7 +23,7 @@ func mayImport() map[string][]string {
 		"supervisor/seal":            nil,
 		"supervisor/tick":            nil,
 		"supervisor/session":         nil,
-		"supervisor/relay":           {"internal/ctxtime", "internal/vip", "raftstore/pki"},
+		"supervisor/relay":           {"internal/ctxtime", "internal/helper/vip", "raftstore/pki"},
 		"supervisor/mirror":          {"internal/xattr"},
 		"supervisor/compose/values":  nil,
 		// The replicated state holds policies and sites as values.
@@ -53,7 +53,7 @@ func mayImport() map[string][]string {
 		"supervisor/internal/dbversion": {"supervisor/state"},
 		"supervisor/specsync":           {"supervisor/internal/dbversion", "supervisor/internal/redact", "supervisor/state"},
 		"supervisor/telemetry":          {"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/exchange", "supervisor/history", "supervisor/plan", "supervisor/problems", "supervisor/internal/served", "supervisor/state", "supervisor/tick"},
-		"supervisor/tasks":              {"internal/excerpt", "supervisor/internal/redact", "backup", "backup/dump", "backup/sink", "internal/ctxtime", "internal/quote", "internal/volumetool", "supervisor/exchange", "supervisor/internal/postgres/pitr", "supervisor/internal/witness", "supervisor/plan", "supervisor/state", "supervisor/tick"},
+		"supervisor/tasks":              {"internal/excerpt", "supervisor/internal/redact", "backup", "backup/dump", "backup/sink", "internal/ctxtime", "internal/quote", "internal/helper/volumetool", "supervisor/exchange", "supervisor/internal/postgres/pitr", "supervisor/internal/witness", "supervisor/plan", "supervisor/state", "supervisor/tick"},
 		"supervisor/appmetric":          {"internal/excerpt", "internal/quote", "supervisor/internal/redact", "supervisor/state"},
 		"supervisor/statuspage":         {"supervisor/exchange", "supervisor/problems", "supervisor/internal/served", "supervisor/state"},
 		"supervisor/databases":          {"internal/excerpt", "backup/dump", "supervisor/exchange", "supervisor/plan", "supervisor/state"},
@@ -67,8 +67,8 @@ func mayImport() map[string][]string {
 		"supervisor/health":             {"lbconfig", "supervisor/exchange", "supervisor/probe", "supervisor/state", "supervisor/tick"},
 		"supervisor/agent":              {"internal/excerpt", "internal/ctxtime", "lbconfig", "supervisor/internal/redact", "supervisor/state", "supervisor/tick"},
 		"supervisor/network":            {"internal/ctxtime", "supervisor/plan", "supervisor/relay", "supervisor/state", "supervisor/tick"},
-		"supervisor/engine/relays":      {"internal/selfimage", "internal/vip", "supervisor/engine", "supervisor/engine/internal/helper", "supervisor/internal/names", "supervisor/internal/sidecar", "supervisor/network", "supervisor/relay", "supervisor/state"},
-		"supervisor/engine":             {"internal/ctxtime", "supervisor/internal/redact", "internal/imagestream", "internal/quote", "internal/volumetool", "supervisor/adoption", "supervisor/agent", "supervisor/engine/internal/helper", "supervisor/engine/progress", "supervisor/exchange", "supervisor/release", "supervisor/session", "supervisor/state"},
+		"supervisor/engine/relays":      {"internal/helper/selfimage", "internal/helper/vip", "supervisor/engine", "supervisor/engine/internal/helper", "supervisor/internal/names", "supervisor/internal/sidecar", "supervisor/network", "supervisor/relay", "supervisor/state"},
+		"supervisor/engine":             {"internal/ctxtime", "supervisor/internal/redact", "internal/imagestream", "internal/quote", "internal/helper/volumetool", "supervisor/adoption", "supervisor/agent", "supervisor/engine/internal/helper", "supervisor/engine/progress", "supervisor/exchange", "supervisor/release", "supervisor/session", "supervisor/state"},
 		"supervisor/peer":               {"lbconfig/accesslog", "supervisor/exchange", "supervisor/session", "supervisor/state"},
 		"supervisor/api/page":           nil,
 		"supervisor/api/signin":         nil,
@@ -90,13 +90,13 @@ func mayImport() map[string][]string {
 		"supervisor/internal/publish":         {"internal/ctxtime", "internal/excerpt", "supervisor/internal/dnszone", "supervisor/internal/hook", "supervisor/problems", "supervisor/state", "supervisor/tick"},
 
 		"supervisor/internal/project":           {"supervisor/compose", "supervisor/exchange", "supervisor/seal", "supervisor/state"},
-		"internal/lease":                        {"internal/ctxtime"},
+		"internal/helper/lease":                 {"internal/ctxtime"},
 		"supervisor/internal/postgres/admin":    {"backup/dump", "supervisor/state"},
 		"supervisor/internal/postgres/failover": {"supervisor/internal/postgres/admin", "supervisor/state"},
-		"supervisor/internal/postgres/standby":  {"internal/excerpt", "backup/dump", "internal/ctxtime", "internal/lease", "supervisor/internal/postgres/admin", "supervisor/internal/postgres/failover", "supervisor/internal/sidecar", "supervisor/internal/postgres/tunnel", "supervisor/state"},
+		"supervisor/internal/postgres/standby":  {"internal/excerpt", "backup/dump", "internal/ctxtime", "internal/helper/lease", "supervisor/internal/postgres/admin", "supervisor/internal/postgres/failover", "supervisor/internal/sidecar", "supervisor/internal/postgres/tunnel", "supervisor/state"},
 
-		"internal/vip":              nil,
-		"supervisor/internal/names": {"internal/ctxtime", "internal/vip", "supervisor/plan", "supervisor/state", "supervisor/tick"},
+		"internal/helper/vip":       nil,
+		"supervisor/internal/names": {"internal/ctxtime", "internal/helper/vip", "supervisor/plan", "supervisor/state", "supervisor/tick"},
 
 		"supervisor/internal/unapplied": {"supervisor/state"},
 		"internal/composebuild":         {"supervisor/compose", "supervisor/engine/build"},
@@ -105,7 +105,7 @@ func mayImport() map[string][]string {
 		"supervisor/internal/openapi":  {"autoscale"},
 		"supervisor/internal/peercred": nil,
 
-		"internal/volumetool": {"internal/xattr", "internal/ctxtime"},
+		"internal/helper/volumetool": {"internal/xattr", "internal/ctxtime"},
 
 		"supervisor/internal/redact": {"internal/excerpt", "internal/textfile", "internal/quote", "supervisor/state"},
 
@@ -137,10 +137,10 @@ func mayImport() map[string][]string {
 		},
 		"cmd/supervisord": {"cmd/supervisord/internal/commands"},
 		"cmd/supervisord/internal/commands": {"supervisor/wording",
-			"internal/textfile", "internal/volumetool", "internal/ctxtime", "cmd/supervisord/internal/cli", "cmd/supervisord/internal/console", "cmd/supervisord/internal/firewall",
+			"internal/textfile", "internal/helper/volumetool", "internal/ctxtime", "cmd/supervisord/internal/cli", "cmd/supervisord/internal/console", "cmd/supervisord/internal/firewall",
 			"cmd/supervisord/internal/preview", "cmd/supervisord/internal/progress", "cmd/supervisord/internal/ratefile",
 			"cmd/supervisord/internal/remote", "internal/imagestream",
-			"internal/composebuild", "internal/demo", "internal/lease", "internal/logfilter", "internal/rig", "internal/vip", "supervisor/tasks",
+			"internal/composebuild", "internal/demo", "internal/helper/lease", "internal/logfilter", "internal/rig", "internal/helper/vip", "supervisor/tasks",
 			"autoscale", "lbconfig", "systemd", "cmd/supervisord/internal/kubernetes",
 			"supervisor", "supervisor/api", "supervisor/capacity", "supervisor/compose", "supervisor/compose/draft",
 			"supervisor/engine", "supervisor/engine/build", "supervisor/exchange", "supervisor/idle", "supervisor/membership",
@@ -159,12 +159,12 @@ func mayImport() map[string][]string {
 
 		// The demo and the end-to-end tests set up a private installation and
 		// observe it through the API.
-		"internal/demo":      {"internal/selfimage", "lbconfig"},
-		"internal/selfimage": nil,
-		"internal/rig":       {"supervisor/api", "internal/ctxtime", "internal/demo", "internal/freeport"},
-		"internal/ctxtime":   nil,
-		"internal/freeport":  nil,
-		"internal/textfile":  nil,
+		"internal/demo":             {"internal/helper/selfimage", "lbconfig"},
+		"internal/helper/selfimage": nil,
+		"internal/rig":              {"supervisor/api", "internal/ctxtime", "internal/demo", "internal/freeport"},
+		"internal/ctxtime":          nil,
+		"internal/freeport":         nil,
+		"internal/textfile":         nil,
 
 		"internal/imagestream":     nil,
 		"supervisor/internal/diff": {"supervisor/state"},

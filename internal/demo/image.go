@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/selfimage"
+	"github.com/supervisord/supervisord/internal/helper/selfimage"
 )
 
 // Image builds the image of the demo's backend.

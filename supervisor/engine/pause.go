@@ -12,7 +12,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
 
-	"github.com/supervisord/supervisord/internal/volumetool"
+	"github.com/supervisord/supervisord/internal/helper/volumetool"
 	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/state"
 )

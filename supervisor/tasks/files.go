@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/backup"
-	"github.com/supervisord/supervisord/internal/volumetool"
+	"github.com/supervisord/supervisord/internal/helper/volumetool"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

@@ -18,7 +18,7 @@ import (
 	"github.com/johannesboyne/gofakes3"
 
 	"github.com/supervisord/supervisord/backup/dump"
-	"github.com/supervisord/supervisord/internal/volumetool"
+	"github.com/supervisord/supervisord/internal/helper/volumetool"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/state"
 )

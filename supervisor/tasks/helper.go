@@ -12,7 +12,7 @@ import (
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump"
 	"github.com/supervisord/supervisord/internal/ctxtime"
-	"github.com/supervisord/supervisord/internal/volumetool"
+	"github.com/supervisord/supervisord/internal/helper/volumetool"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

@@ -15,7 +15,7 @@ import (
 	"slices"
 
 	"github.com/supervisord/supervisord/backup"
-	"github.com/supervisord/supervisord/internal/volumetool"
+	"github.com/supervisord/supervisord/internal/helper/volumetool"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

@@ -19,7 +19,7 @@ import (
 	"github.com/supervisord/supervisord/backup/dump"
 	"github.com/supervisord/supervisord/backup/sink"
 	"github.com/supervisord/supervisord/internal/excerpt"
-	"github.com/supervisord/supervisord/internal/volumetool"
+	"github.com/supervisord/supervisord/internal/helper/volumetool"
 	"github.com/supervisord/supervisord/supervisor/internal/redact"
 	"github.com/supervisord/supervisord/supervisor/state"
 )

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/supervisord/supervisord/backup"
-	"github.com/supervisord/supervisord/internal/volumetool"
+	"github.com/supervisord/supervisord/internal/helper/volumetool"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )

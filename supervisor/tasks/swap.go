@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
-	"github.com/supervisord/supervisord/internal/volumetool"
+	"github.com/supervisord/supervisord/internal/helper/volumetool"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/volumetool"
+	"github.com/supervisord/supervisord/internal/helper/volumetool"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

@@ -7,7 +7,7 @@ import (
 	"path"
 	"regexp"
 
-	"github.com/supervisord/supervisord/internal/volumetool"
+	"github.com/supervisord/supervisord/internal/helper/volumetool"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

@@ -16,7 +16,7 @@ import (
 	dockernet "github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/client"
 
-	"github.com/supervisord/supervisord/internal/vip"
+	"github.com/supervisord/supervisord/internal/helper/vip"
 	"github.com/supervisord/supervisord/supervisor/engine/internal/helper"
 	"github.com/supervisord/supervisord/supervisor/internal/names"
 )

@@ -15,7 +15,7 @@ import (
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/client"
 
-	"github.com/supervisord/supervisord/internal/selfimage"
+	"github.com/supervisord/supervisord/internal/helper/selfimage"
 )
 
 // repository is the name of the relay image. Its tag is the hash of the binary.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
-	"github.com/supervisord/supervisord/internal/vip"
+	"github.com/supervisord/supervisord/internal/helper/vip"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )

@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/vip"
+	"github.com/supervisord/supervisord/internal/helper/vip"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

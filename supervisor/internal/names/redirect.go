@@ -19,7 +19,7 @@ import (
 
 	"github.com/google/renameio/v2"
 
-	"github.com/supervisord/supervisord/internal/vip"
+	"github.com/supervisord/supervisord/internal/helper/vip"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

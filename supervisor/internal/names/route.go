@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/vip"
+	"github.com/supervisord/supervisord/internal/helper/vip"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

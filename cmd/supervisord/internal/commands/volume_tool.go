@@ -4,7 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
-	"github.com/supervisord/supervisord/internal/volumetool"
+	"github.com/supervisord/supervisord/internal/helper/volumetool"
 )
 
 // volumeTool returns the command run by the containers that back up and restore files.

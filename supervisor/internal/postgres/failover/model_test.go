@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/lease"
+	"github.com/supervisord/supervisord/internal/helper/lease"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/admin"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/failover"
 	"github.com/supervisord/supervisord/supervisor/state"

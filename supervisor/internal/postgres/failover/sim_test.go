@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/lease"
+	"github.com/supervisord/supervisord/internal/helper/lease"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/failover"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"

@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/lease"
+	"github.com/supervisord/supervisord/internal/helper/lease"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/failover"
 	"github.com/supervisord/supervisord/supervisor/internal/sidecar"
 	"github.com/supervisord/supervisord/supervisor/state"
