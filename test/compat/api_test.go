@@ -38,15 +38,15 @@ func (a apidiff) export(dir, file string) {
 	releases.Run(a.t, dir, "env", "GOFLAGS="+os.Getenv("GOFLAGS")+" -trimpath -buildvcs=false", a.path, "-m", "-w", file, module)
 }
 
-var formatChange = regexp.MustCompile(`\.Format: value changed from (\d+) to (\d+)$`)
+var counterChange = regexp.MustCompile(`(?:\.Format|/autoscale\.Algorithm): value changed from (\d+) to (\d+)$`)
 
 // breaks returns the incompatible changes between two exported APIs. Constants named
-// Format may grow.
+// Format may grow, and so may autoscale.Algorithm, as their documentation says.
 func (a apidiff) breaks(old, current string) (changes []string) {
 	a.t.Helper()
 	for line := range strings.Lines(releases.Run(a.t, ".", a.path, "-m", "-incompatible", old, current)) {
 		line = strings.TrimPrefix(strings.TrimSpace(line), "- ")
-		if m := formatChange.FindStringSubmatch(line); m != nil {
+		if m := counterChange.FindStringSubmatch(line); m != nil {
 			from, _ := strconv.Atoi(m[1])
 			if to, _ := strconv.Atoi(m[2]); to > from {
 				continue
