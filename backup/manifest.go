@@ -61,7 +61,8 @@ type Content struct {
 	// single database, named in Database.
 	Databases []Database `json:"databases,omitempty"`
 	Database  string     `json:"database,omitempty"`
-	// Settings holds the settings for creating the database of a legacy backup.
+	// Settings holds the settings for creating the database of a legacy backup,
+	// and Job.Labels.
 	Settings map[string]string `json:"settings,omitempty"`
 	Tables   []Table           `json:"tables,omitempty"`
 	// Left lists what the server has but the dump omits, each by name and with

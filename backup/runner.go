@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"maps"
 	"path"
 	"strings"
 	"sync"
@@ -41,6 +42,8 @@ type Job struct {
 	// Targets all receive the archive concurrently.
 	Targets []Target
 	Dumper  Dumper
+	// Labels are added to the manifest's Content.Settings.
+	Labels map[string]string
 	// Signer signs the manifest. The zero value disables signing.
 	Signer Signer
 	// LowPriority limits compression to one core.
@@ -252,6 +255,11 @@ func (j Job) stream(ctx context.Context, m *Manifest, keys []age.Recipient, ends
 	}
 	if err := errors.Join(sealed.Close(), buffered.Flush()); err != nil {
 		return err
+	}
+	if len(j.Labels) > 0 {
+		settings := maps.Clone(j.Labels)
+		maps.Copy(settings, m.Content.Settings)
+		m.Content.Settings = settings
 	}
 	m.DumpSize, m.Size, m.SHA256 = counted.n.Load(), out.size, hex.EncodeToString(out.sum.Sum(nil))
 	return nil

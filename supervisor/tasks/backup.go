@@ -37,10 +37,12 @@ func (k *Runner) backup(ctx context.Context, c state.Cluster, w *work, cmd *stat
 		return err
 	}
 	k.sweep(ctx, c, w.task.Service, targets)
+	// The claim and the sweep may have found another copy of the state.
+	latest, _ := k.Cluster.Current()
 	job := backup.Job{
 		Place: p, ID: w.task.Backup, Recipients: b.EncryptTo, Targets: targets,
 		Signer: signer, LowPriority: b.LowPriority, Hold: true, Now: k.Cluster.Now, Progress: w.progress,
-		Stall: c.Spec.Backup.StallTimeout,
+		Stall: c.Spec.Backup.StallTimeout, Labels: historyLabels(latest),
 	}
 	if b.SwapsStorage() {
 		return storageKind{swapper{k.hostTools}}.take(ctx, w, job, cmd)

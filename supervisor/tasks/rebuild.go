@@ -24,7 +24,8 @@ func (k *Runner) rebuild(ctx context.Context, c state.Cluster, w *work, cmd *sta
 	if err := k.awaitProject(ctx, c.Spec.Revision); err != nil {
 		return err
 	}
-	stored, err := k.locate(ctx, c.Spec, w.task)
+	stores := catalog{stores: k.stores(), settings: c.Spec.Backup, signedBy: w.task.SignedBy}
+	stored, err := locate(ctx, stores, c.Spec, w.task)
 	if err != nil {
 		return err
 	}
@@ -44,7 +45,11 @@ func (k *Runner) rebuild(ctx context.Context, c state.Cluster, w *work, cmd *sta
 	if backups := newerThanArchive(stored); len(backups) == 0 {
 		err = replay()
 	} else {
-		t.Backup, t.Backups = backups[0], backups[1:min(len(backups), 1+maxFallbacks)]
+		var n int
+		if n, err = stores.oneHistory(ctx, stored, min(len(backups), 1+maxFallbacks)); err != nil {
+			return fmt.Errorf("%w%s", err, orEmpty(*t))
+		}
+		t.Backup, t.Backups = backups[0], backups[1:n]
 		err = k.kindOf(c, *t).recover(ctx, c, chosen, cmd)
 		if err != nil && isBackupFault(err) && !stored.ContinuousUntil.IsZero() {
 			stored.Problems = append(stored.Problems, fmt.Sprintf("skipped %s: %s", t.Backup, errorSummary(err)))
@@ -87,11 +92,10 @@ func (k *Runner) awaitProject(ctx context.Context, revision uint64) error {
 
 // locate finds the backups of a task's service. The task's location determines the cluster. The
 // service's own targets are searched too, because they may have newer backups of that cluster.
-func (k *Runner) locate(ctx context.Context, spec state.Spec, t state.Task) (exchange.StoredService, error) {
+func locate(ctx context.Context, stores catalog, spec state.Spec, t state.Task) (exchange.StoredService, error) {
 	if spec.BackupOf(t.Service) == nil {
 		return exchange.StoredService{}, notBacked(t.Service)
 	}
-	stores := catalog{stores: k.stores(), settings: spec.Backup, signedBy: t.SignedBy}
 	all, err := stores.list(ctx, t.From)
 	if err != nil {
 		return exchange.StoredService{}, err
@@ -114,9 +118,20 @@ func (k *Runner) locate(ctx context.Context, spec state.Spec, t state.Task) (exc
 	if len(copies) == 0 {
 		return exchange.StoredService{}, fmt.Errorf("cluster %s has no backup of %s in %s%s%s", cluster, t.Service, t.From, noted(unread), orEmpty(t))
 	}
-	best := slices.MaxFunc(copies, func(a, b exchange.StoredService) int { return newestData(a).Compare(newestData(b)) })
+	best := newestCopy(copies)
 	best.Problems = append(best.Problems, unread...)
 	return best, nil
+}
+
+// newestCopy returns the copy with the newest data. An unreadable archive may have later writes
+// than any dump, so that copy is returned unless another copy has a readable archive.
+func newestCopy(copies []exchange.StoredService) exchange.StoredService {
+	unreadable := slices.IndexFunc(copies, func(s exchange.StoredService) bool { return s.ArchiveProblem != "" })
+	readable := func(s exchange.StoredService) bool { return s.ArchiveProblem == "" && !s.ContinuousUntil.IsZero() }
+	if unreadable >= 0 && !slices.ContainsFunc(copies, readable) {
+		return copies[unreadable]
+	}
+	return slices.MaxFunc(copies, func(a, b exchange.StoredService) int { return newestData(a).Compare(newestData(b)) })
 }
 
 // newestData returns the time up to which a service can be restored.

@@ -36,6 +36,42 @@ func (o *outage) addCluster() {
 	}
 }
 
+// backUpOn takes a backup with host a's state on a machine.
+func (o *outage) backUpOn(machine, text string) {
+	a, source := o.newHost("a")
+	a.Machine, source.disk.text = machine, text
+	result := o.order(a, exchange.TaskOrder{Kind: state.TaskBackup, Service: "db"})
+	if o.backups[text] = result.Backup; result.Error != "" {
+		o.Fatal(result.Error)
+	}
+}
+
+// addClone lets a clone of host a write the newest backup.
+func (o *outage) addClone() {
+	o.backUpOn("original", "of the original")
+	o.backUpOn("clone", "of the clone")
+}
+
+func (o *outage) reconcileClone() {
+	o.addClone()
+	o.commit(state.ReconcileBackups{By: "root"})
+	o.backUpOn("clone", "reconciled")
+}
+
+func (o *outage) addCloneWithOwnTarget() {
+	o.backUpOn("original", "of the original")
+	o.c.Spec.Services["db"].Backup.To = []string{"s3://bucket/staging"}
+	o.backUpOn("clone", "first of the clone")
+	o.backUpOn("clone", "of the clone")
+}
+
+// addUnreadableArchive adds a second target, whose continuous backup has a damaged manifest.
+func (o *outage) addUnreadableArchive() {
+	o.c.Spec.Services["db"].Backup.To = []string{"s3://bucket", "s3://bucket/wal"}
+	_, err := o.objects.PutObject("bucket", "wal/c/db.wal/base.json", map[string]string{}, strings.NewReader("noise"), 5, nil)
+	o.check(err)
+}
+
 func publicKey(t *testing.T, seed byte) string {
 	signer, err := backup.NewSigner(slices.Repeat([]byte{seed}, 32))
 	if err != nil {
@@ -60,6 +96,14 @@ func TestRebuild(t *testing.T) {
 		{name: "fails for a wrong prefix", location: "s3://bucket/typo", says: "no usable backups"},
 		{name: "does not choose among clusters", location: "s3://bucket", prepare: (*outage).addCluster, says: "s3://bucket/second (data up to"},
 		{name: "uses the named cluster", location: "s3://bucket/c", prepare: (*outage).addCluster, has: "newest"},
+		{name: "does not prefer a clone", location: "s3://bucket", prepare: (*outage).addClone, says: "started on another machine"},
+		{name: "trusts a reconciled state", location: "s3://bucket", prepare: (*outage).reconcileClone, has: "reconciled"},
+		{
+			name: "does not fall back to a clone", location: "s3://bucket", says: "damaged",
+			prepare: func(o *outage) { o.reconcileClone(); o.damage("reconciled") },
+		},
+		{name: "uses a clone's own target", location: "s3://bucket/staging", prepare: (*outage).addCloneWithOwnTarget, has: "of the clone"},
+		{name: "does not ignore another target's archive", location: "s3://bucket", prepare: (*outage).addUnreadableArchive, says: "to its end"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
