@@ -27,8 +27,15 @@ SELECT coalesce(json_agg(name ORDER BY name), '[]') FROM pg_settings WHERE sourc
 
 // copies reports whether the task restores into another service, alongside the original.
 func (r *Replay) copies() bool {
-	service, ok := strings.CutPrefix(r.Task.To, "service:")
-	return ok && service != r.Task.Service
+	if service, ok := strings.CutPrefix(r.Task.To, "service:"); ok && service != r.Task.Service {
+		return true
+	}
+	// In a restore by location, the task's service is the destination. If the archive's service is
+	// gone, the destination is its successor.
+	c, _ := r.Cluster.Current()
+	source := strings.TrimSuffix(r.place.Service, ".wal")
+	_, exists := c.Spec.Services[source]
+	return exists && source != r.Task.Service
 }
 
 // detach separates a copy from the publishers and standbys of the original.

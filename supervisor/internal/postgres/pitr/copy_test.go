@@ -47,3 +47,16 @@ func TestCopyActsInPlaceOfNothing(t *testing.T) {
 	// This would fail if it contacted the publisher.
 	copied.sql("DROP SUBSCRIPTION feed")
 }
+
+func TestRestoreByLocationIntoAnotherServiceIsACopy(t *testing.T) {
+	s := newSite(t, "archive_mode = on", "archive_command = 'true'")
+	s.base()
+	s.archive()
+	task := s.byLocation()
+	s.restores(time.Time{}, task, "SHOW archive_mode", "on")
+	task.Service = "other"
+	s.restores(time.Time{}, task, "SHOW archive_mode", "off")
+	// The service was renamed.
+	delete(s.cluster.Spec.Services, "db")
+	s.restores(time.Time{}, task, "SHOW archive_mode", "on")
+}

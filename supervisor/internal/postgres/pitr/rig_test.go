@@ -1,6 +1,7 @@
 package pitr
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -229,7 +230,7 @@ func (s *site) base() {
 // restore replays a time into a new server. It completes the task, which may be empty.
 func (s *site) restore(at time.Time, task state.Task) (_ *process, detail string, err error) {
 	p := newProcess(s.t, s.primary.tools)
-	task.Service, task.Backup = "db", state.Point{Service: "db", At: at}.ID()
+	task.Service, task.Backup = cmp.Or(task.Service, "db"), state.Point{Service: "db", At: at}.ID()
 	r := &Replay{Task: task, Cluster: s, Containers: p, Progress: &backup.Progress{}}
 	r.Target = func(name string) backup.Target { return sink.NewDir(name) }
 	if err = r.Resolve(s.t.Context()); err == nil {
