@@ -216,5 +216,5 @@ func (g *gateway) connect(ctx context.Context, c *tls.Conn, r request) error {
 	if err != nil {
 		return err
 	}
-	return splice(near, privateSide(c), &g.stats.sent, &g.stats.received)
+	return splice(context.WithoutCancel(ctx), near, privateSide(c), &g.stats.sent, &g.stats.received)
 }

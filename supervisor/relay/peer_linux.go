@@ -1,11 +1,14 @@
 package relay
 
 import (
+	"context"
 	"errors"
 	"net"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/supervisord/supervisord/internal/ctxtime"
 )
 
 const (
@@ -46,6 +49,20 @@ func limitProbeInterval(c *net.TCPConn) {
 		_ = raw.Control(func(fd uintptr) {
 			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, tcpRTOMaxMS, int(interval.Milliseconds()))
 		})
+	}
+}
+
+// awaitSent blocks while a connection has data for which its peer's window has no space. Once a
+// socket is closed, the kernel discards such data when the probe interval reaches its limit.
+// watchPeer ends the wait if the peer dies.
+func awaitSent(ctx context.Context, c *net.TCPConn) error {
+	for pause := time.Millisecond; ; pause = min(2*pause, time.Second) {
+		if info, err := tcpInfo(c); err != nil || info.Notsent_bytes == 0 || info.State == unix.BPF_TCP_CLOSE {
+			return err
+		}
+		if err := ctxtime.Sleep(ctx, pause); err != nil {
+			return err
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package relay_test
 
 import (
+	"errors"
 	"io"
 	"net"
 	"strconv"
@@ -64,6 +65,23 @@ func TestPausedReadersKeepTheirConnection(t *testing.T) {
 	}
 	if err := all.Wait(); err != nil {
 		t.Error(err)
+	}
+}
+
+// The response fits into the kernel's buffers, so the relays are done while the client still pauses.
+func TestPausedReaderGetsTheEndOfAResponse(t *testing.T) {
+	t.Parallel()
+	near, far := throughRelays(t)
+	const size, pause = 512 << 10, 25 * time.Second
+	var all errgroup.Group
+	all.Go(func() error {
+		_, err := far.Write(make([]byte, size))
+		return errors.Join(err, far.CloseWrite(), near.CloseWrite())
+	})
+	time.Sleep(pause)
+	n, err := io.Copy(io.Discard, near)
+	if err := errors.Join(err, all.Wait()); err != nil || n != size {
+		t.Errorf("got %d of %d bytes: %v", n, size, err)
 	}
 }
 

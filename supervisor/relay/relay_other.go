@@ -3,6 +3,7 @@
 package relay
 
 import (
+	"context"
 	"errors"
 	"net"
 	"syscall"
@@ -14,3 +15,5 @@ func Refuse() error { return errors.ErrUnsupported }
 func gone(syscall.Conn) bool { return false }
 
 func watchPeer(*net.TCPConn) {}
+
+func awaitSent(context.Context, *net.TCPConn) error { return nil }

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -20,7 +21,8 @@ type side interface {
 	CloseWrite() error
 	// abort closes both directions immediately.
 	abort() error
-	hangUp()
+	// socket returns the TCP connection. Closing it sends no TLS notification, which could block.
+	socket() *net.TCPConn
 }
 
 // plain is a side without TLS.
@@ -40,7 +42,7 @@ func (p plain) take() (*piece, int, error) { return readPiece(p.raw) }
 // for complete.
 func (p plain) abort() error { return errors.Join(p.SetLinger(0), p.Close()) }
 
-func (p plain) hangUp() { _ = p.Close() }
+func (p plain) socket() *net.TCPConn { return p.TCPConn }
 
 // private is a side with TLS. All earlier messages on the connection must have
 // been read.
@@ -87,15 +89,13 @@ func (p *private) Write(b []byte) (n int, err error) {
 
 func (p *private) abort() error { return p.SetDeadline(time.Unix(1, 0)) }
 
-// hangUp closes the connection without a TLS close notification, which could
-// block.
-func (p *private) hangUp() { _ = p.below.Close() }
+func (p *private) socket() *net.TCPConn { return p.below.TCPConn }
 
 // splice copies data in both directions until both have ended. EOF is forwarded
 // as EOF. A failure on either side resets the other, so that a partial response
 // is never mistaken for a complete one. It adds the byte counts to sent and
 // received.
-func splice(near, far side, sent, received *atomic.Int64) error {
+func splice(ctx context.Context, near, far side, sent, received *atomic.Int64) error {
 	var wg sync.WaitGroup
 	var failed [2]error
 	carry := func(n int, to, from side, count *atomic.Int64) {
@@ -107,7 +107,10 @@ func splice(near, far side, sent, received *atomic.Int64) error {
 	wg.Go(func() { carry(0, far, near, sent) })
 	carry(1, near, far, received)
 	wg.Wait()
-	return errors.Join(failed[0], failed[1])
+	if err := errors.Join(failed[0], failed[1]); err != nil {
+		return err
+	}
+	return errors.Join(awaitSent(ctx, near.socket()), awaitSent(ctx, far.socket()))
 }
 
 // pass copies one direction and forwards its EOF.

@@ -300,7 +300,7 @@ func (s *standIn) pass(ctx context.Context, c *net.TCPConn, port int) error {
 		// response.
 		return errors.Join(err, c.SetLinger(0))
 	}
-	defer there.hangUp()
+	defer there.socket().Close()
 	defer s.leave(e)
 	s.stats.connected(time.Since(begin))
 	done := s.stats.opened()
@@ -310,7 +310,7 @@ func (s *standIn) pass(ctx context.Context, c *net.TCPConn, port int) error {
 		return err
 	}
 	defer s.carry([2]side{near, there}, e.Instance)()
-	return splice(near, there, &s.stats.sent, &s.stats.received)
+	return splice(ctx, near, there, &s.stats.sent, &s.stats.received)
 }
 
 // carry records an open connection until done is called.
