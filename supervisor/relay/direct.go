@@ -56,6 +56,10 @@ func (d *directPath) apply(ctx context.Context, c Config) error {
 		err = errors.New("the instance has no IPv4 address")
 	}
 	if err == nil {
+		// Without the module nf_conntrack_netlink, the connections could never be reset.
+		_, err = vip.CountForwarded()
+	}
+	if err == nil {
 		err = vip.Forward(address, wanted.Ports)
 	}
 	if err != nil {

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/nftables"
+
 	"github.com/supervisord/supervisord/supervisor/relay"
 )
 
@@ -20,7 +22,7 @@ import (
 const outsideIP, insideIP = "198.51.100.245", "198.51.100.246"
 
 // isolatedProxy runs the calling test again as a local proxy in a new network namespace.
-func isolatedProxy(w *world, dir string) (stop func()) {
+func isolatedProxy(w *world, dir string) (_ *os.Process, namespace *os.File) {
 	proxy := exec.CommandContext(w.Context(), os.Args[0], "-test.run=^"+w.Name()+"$")
 	proxy.Env = append(os.Environ(), "PROXY_DIR="+dir, "PROXY_IDENTITY="+w.identity(w.authority, "a"))
 	proxy.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
@@ -30,6 +32,18 @@ func isolatedProxy(w *world, dir string) (stop func()) {
 	}
 	// The exit status is irrelevant, because the end of the test kills the process.
 	w.Cleanup(func() { _ = proxy.Wait() })
+	// The open file keeps the link after the proxy's exit. Closing it would remove the link too late
+	// for the next test, which has the same addresses.
+	namespace, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", proxy.Process.Pid))
+	if err != nil {
+		w.Fatal(err)
+	}
+	w.Cleanup(func() {
+		remove := exec.Command("ip", "link", "delete", fmt.Sprint("direct", proxy.Process.Pid))
+		if err := errors.Join(remove.Run(), namespace.Close()); err != nil {
+			w.Error(err)
+		}
+	})
 	const script = `ip link add direct$1 type veth peer name eth0 netns $1
 ip addr add $2/30 dev direct$1; ip link set direct$1 up
 nsenter -t $1 -n sh -ec "ip addr add $3/30 dev eth0; ip link set eth0 up; echo 1 >/proc/sys/net/ipv4/ip_forward"`
@@ -37,18 +51,16 @@ nsenter -t $1 -n sh -ec "ip addr add $3/30 dev eth0; ip link set eth0 up; echo 1
 	if out, err := setup.CombinedOutput(); err != nil {
 		w.Fatalf("%v: %s", err, out)
 	}
-	return func() {
-		if err := proxy.Process.Signal(syscall.SIGTERM); err != nil {
-			w.Error(err)
-		}
-	}
+	return proxy.Process, namespace
 }
 
 // forwarded is a proxy in its own network namespace, and a server behind it.
 type forwarded struct {
 	*world
-	dir    string
-	server *net.TCPListener
+	dir       string
+	server    *net.TCPListener
+	proxy     *os.Process
+	namespace *os.File
 }
 
 func (f forwarded) port() int { return f.server.Addr().(*net.TCPAddr).Port }
@@ -109,31 +121,37 @@ func (f forwarded) expectReset(when string, ends ...net.Conn) {
 	}
 }
 
-func TestKernelForwardsToALocalPrimary(t *testing.T) {
+// newForwarded starts the proxy and the server. In the proxy's process, it does not return.
+func newForwarded(t *testing.T) forwarded {
 	if dir := os.Getenv("PROXY_DIR"); dir != "" {
 		ctx, stop := signal.NotifyContext(t.Context(), syscall.SIGTERM)
 		defer stop()
 		err := relay.Run(ctx, relay.Options{Dir: dir, Identity: os.Getenv("PROXY_IDENTITY"), Log: slog.Default()})
 		slog.Info("the proxy has exited", "err", err)
-		return
+		t.SkipNow()
 	}
 	if os.Getuid() != 0 {
 		t.Skip("network namespaces require root")
 	}
 	f := forwarded{world: newWorld(t), dir: t.TempDir()}
-	stop := isolatedProxy(f.world, f.dir)
+	f.proxy, f.namespace = isolatedProxy(f.world, f.dir)
 	var err error
 	if f.server, err = net.ListenTCP("tcp", &net.TCPAddr{IP: net.ParseIP(outsideIP)}); err != nil {
 		t.Fatal(err)
 	}
-	defer f.server.Close()
+	t.Cleanup(func() { _ = f.server.Close() })
 	if err := f.server.SetDeadline(time.Now().Add(5 * time.Minute)); err != nil {
 		t.Fatal(err)
 	}
-	connect := func() net.Conn { return f.send(f.own(dial(insideIP, f.port()))) }
+	return f
+}
 
+func (f forwarded) connect() net.Conn { return f.send(f.own(dial(insideIP, f.port()))) }
+
+func TestKernelForwardsToALocalPrimary(t *testing.T) {
+	f := newForwarded(t)
 	f.lead("old")
-	client, server := connect(), f.accept()
+	client, server := f.connect(), f.accept()
 	f.await(func(s relay.Status) bool { return s.Open == 1 && s.Sent == 0 })
 
 	// During a restart, open connections continue and new connections wait.
@@ -142,7 +160,7 @@ func TestKernelForwardsToALocalPrimary(t *testing.T) {
 	if _, err := client.Read(make([]byte, 1)); err != nil {
 		t.Fatal(err)
 	}
-	held := connect()
+	held := f.connect()
 	f.await(func(s relay.Status) bool { return s.Waiting == 1 })
 
 	// The successor has the same address.
@@ -153,7 +171,34 @@ func TestKernelForwardsToALocalPrimary(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	client, server = connect(), f.accept()
-	stop()
+	client, server = f.connect(), f.accept()
+	if err := f.proxy.Signal(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
 	f.expectReset("after the proxy's stop", client, server)
+}
+
+func TestProxyExitsIfItCannotStopForwarding(t *testing.T) {
+	f := newForwarded(t)
+	f.lead("old")
+	f.lead("")
+	pooled := f.connect()
+	f.lead("old")
+	f.accept()
+
+	// The proxy cannot redefine a chain that has no hook.
+	rules, err := nftables.New(nftables.WithNetNSFd(int(f.namespace.Fd())))
+	if err != nil {
+		t.Fatal(err)
+	}
+	table := &nftables.Table{Family: nftables.TableFamilyIPv4, Name: "supervisord_vip"}
+	rules.DelTable(table)
+	rules.AddChain(&nftables.Chain{Table: rules.AddTable(table), Name: "prerouting"})
+	if err := rules.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	f.configure(f.dir, relay.Config{Direct: true})
+	if _, err := io.ReadAll(pooled); errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Error("the proxy keeps running without its listeners")
+	}
 }

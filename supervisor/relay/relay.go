@@ -32,7 +32,11 @@ type Options struct {
 	Log    *slog.Logger
 }
 
-// Run runs a relay until ctx is canceled and its open connections have closed.
+// errStaleRules means that the kernel may still forward connections to a replaced instance.
+var errStaleRules = errors.New("stop forwarding to a replaced instance")
+
+// Run runs a relay until ctx is canceled and its open connections have closed. If Run fails for
+// another reason, the process must exit.
 func Run(ctx context.Context, o Options) error {
 	if o.Tunnel {
 		return runTunnel(ctx, o)
@@ -64,8 +68,7 @@ func Run(ctx context.Context, o Options) error {
 	apply := func(c Config) {
 		s.apply(ctx, c)
 		if err := direct.apply(ctx, c); err != nil {
-			// Docker restarts the proxy in a new network namespace, without the stale rules.
-			g.Go(func() error { return fmt.Errorf("stop forwarding to a replaced instance: %w", err) })
+			g.Go(func() error { return fmt.Errorf("%w: %w", errStaleRules, err) })
 		}
 	}
 	g.Go(func() error { return follow(ctx, o.Dir, o.Log, apply) })
@@ -75,7 +78,11 @@ func Run(ctx context.Context, o Options) error {
 		o.Log.ErrorContext(ctx, "cannot close the forwarded connections", "err", failed)
 	}
 	s.close()
-	s.running.Wait()
+	// Docker restarts the proxy in a new network namespace, without the stale rules. A pooled
+	// connection would delay that indefinitely.
+	if !errors.Is(err, errStaleRules) {
+		s.running.Wait()
+	}
 	return err
 }
 
