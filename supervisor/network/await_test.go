@@ -24,6 +24,8 @@ type slowHost struct {
 	relays      []network.Container
 	starts      int
 	silentUntil time.Time
+	// killed lists the services whose running proxies Start has replaced.
+	killed []string
 	// open maps a service to the number of connections of its proxy.
 	open map[string]int64
 }
@@ -40,6 +42,11 @@ func (h *slowHost) List(context.Context) (all []network.Container, _ error) {
 }
 
 func (h *slowHost) Start(ctx context.Context, r network.Relay) error {
+	h.locked(func() {
+		if slices.ContainsFunc(h.relays, func(k network.Container) bool { return k.ID == r.Name }) {
+			h.killed = append(h.killed, r.Service)
+		}
+	})
 	err := h.Remove(ctx, r.Name)
 	h.locked(func() {
 		h.starts++
@@ -77,9 +84,9 @@ func (h *slowHost) Ask(_ context.Context, definition string) (relay.Status, erro
 // and checks that both proxies run from the moment at which web may start.
 func runSlowHost(t *testing.T, h *slowHost) (c *cluster, launch func()) {
 	c, hosts := world(t)
-	cache := c.state.Spec.Services["db"]
-	cache.Name = "cache"
-	c.state.Spec.Services["cache"] = cache
+	db, cache := c.state.Spec.Services["db"], c.state.Spec.Services["db"]
+	db.Database, cache.Name = &state.Database{}, "cache"
+	c.state.Spec.Services["db"], c.state.Spec.Services["cache"] = db, cache
 	c.put("db", "a", state.Ready)
 	c.put("cache", "a", state.Ready)
 	options := hosts["b"].Options
@@ -138,6 +145,9 @@ func TestRelayIsReplacedOnlyAfterLongSilence(t *testing.T) {
 			h.locked(func() {
 				if h.starts != starts {
 					t.Errorf("silent for %s: %d starts, want %d", silence, h.starts, starts)
+				}
+				if slices.Contains(h.killed, "db") {
+					t.Error("the database's proxy had no chance to reset its connections")
 				}
 			})
 		})

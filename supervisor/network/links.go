@@ -233,6 +233,13 @@ func (n *Network) ensureRelay(ctx context.Context, r Relay, there []Container) e
 		if k >= 0 {
 			n.withdraw(there[k])
 		}
+		// Start would kill the proxy. The database would not notice the loss of the connections
+		// that the kernel forwards, and their transactions would keep their locks.
+		if k >= 0 && there[k].Running && r.Direct {
+			if err := n.Engine.Remove(ctx, there[k].ID); err != nil {
+				return fmt.Errorf("remove %s: %w", r.Name, err)
+			}
+		}
 		n.Log.InfoContext(ctx, "starting a relay", "container", r.Name, "service", r.Service, "address", r.Publish)
 		if err := n.Engine.Start(ctx, r); err != nil {
 			return fmt.Errorf("start %s: %w", r.Name, err)
