@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -244,43 +243,6 @@ func localContainers(all []agent.Container) []network.Local {
 		}
 	}
 	return running
-}
-
-// networkedEngine wraps an engine so that containers can reach services on other hosts by
-// name as soon as they start, and clients are routed away from a container
-// before it stops.
-type networkedEngine struct {
-	agent.Engine
-	network *network.Network
-	// connected returns false while this host is partitioned.
-	connected func() bool
-	log       *slog.Logger
-}
-
-// Launch implements agent.Runtime.
-func (e networkedEngine) Launch(ctx context.Context, l agent.Launch) (agent.Container, error) {
-	if err := e.network.Await(ctx, l.Service); err != nil {
-		if ctx.Err() != nil {
-			return agent.Container{}, ctx.Err()
-		}
-		e.log.WarnContext(ctx, "starting an instance whose dependencies may be unreachable", "instance", l.Instance, "err", err)
-	}
-	// The host may have been partitioned while it waited.
-	if !e.connected() {
-		return agent.Container{}, agent.ErrCutOff
-	}
-	return e.Engine.Launch(ctx, l)
-}
-
-// Stop implements agent.Runtime.
-func (e networkedEngine) Stop(ctx context.Context, id string, grace time.Duration) error {
-	if err := e.network.Leave(ctx, id); err != nil {
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		e.log.WarnContext(ctx, "clients may reach an instance that is shutting down", "err", err)
-	}
-	return e.Engine.Stop(ctx, id, grace)
 }
 
 // imageSource serves this host's images to other hosts.

@@ -21,6 +21,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/images"
 	"github.com/supervisord/supervisord/supervisor/instances"
 	"github.com/supervisord/supervisord/supervisor/internal/names"
+	"github.com/supervisord/supervisord/supervisor/internal/ordered"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/pitr"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/standby"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/tunnel"
@@ -176,7 +177,7 @@ type Node struct {
 	peers     Peers
 	agent     *agent.Agent
 	collector *telemetry.Collector
-	standby   *telemetry.Standby
+	frames    *telemetry.Standby
 	board     *databases.Board
 	observer  *telemetry.Observer
 	sender    *telemetry.Sender
@@ -309,9 +310,9 @@ func (n *Node) assembleLeader(p Parts) {
 		Host: p.Self.Name, Cluster: n.cluster, Log: proposer, Telemetry: n.collector, Databases: n.board.All,
 		Peers: p.Peers, Journal: p.Journal, HandOver: p.Log.HandOver, Grace: p.Grace, Logger: p.Logger.With("part", "leader"),
 	}
-	if n.standby = n.newStandby(p); n.standby != nil {
-		o.Inherit = n.standby.HandOver
-		n.addLoop(n.standby.Run)
+	if n.frames = n.newFrameCopier(p); n.frames != nil {
+		o.Inherit = n.frames.HandOver
+		n.addLoop(n.frames.Run)
 	}
 	if n.releases != nil {
 		o.Reachable = n.releases.Reachable
@@ -354,7 +355,7 @@ func (n *Node) newSync(p Parts) *specsync.Sync {
 func (n *Node) agentOptions(p Parts, log *slog.Logger) agent.Options {
 	o := agent.Options{
 		Host: p.Self.Name, Address: p.Self.Address, Listen: p.Listen, Status: p.Status,
-		Engine: p.Engine, Balance: p.Balance, Prober: p.Prober, Connections: p.Connections, HasFiles: p.HasFiles,
+		Balance: p.Balance, Prober: p.Prober, Connections: p.Connections, HasFiles: p.HasFiles,
 		Replica: n.cluster, Report: n.cluster, Connected: n.cluster.Connected, Now: n.cluster.Now,
 		Log: log,
 	}
@@ -373,15 +374,17 @@ func (n *Node) agentOptions(p Parts, log *slog.Logger) agent.Options {
 	if n.certs != nil {
 		o.Certify, o.Pages = n.certs, p.Certs.Challenges.Addr().String()
 	}
+	runtime := ordered.Engine{Engine: p.Engine, Connected: n.cluster.Connected, Log: log}
 	if n.names != nil {
-		o.Engine, o.Leave = balancedEngine{o.Engine, n}, n.names.Leave
+		runtime.Names, o.Leave = n.names, n.names.Leave
 	}
 	if n.network != nil {
-		o.Engine = networkedEngine{o.Engine, n.network, n.cluster.Connected, log}
+		runtime.Network = n.network
 	}
 	if n.pairs != nil {
-		o.Engine = releasingEngine{o.Engine, n.pairs}
+		runtime.Standbys = n.pairs
 	}
+	o.Engine = runtime
 	return o
 }
 

@@ -168,8 +168,8 @@ func (n *Node) services(servers membership.Servers, images peer.Images, logs pee
 	if n.tasks != nil {
 		s.Tasks, s.Data = n.tasks, tasks.Sender{Runner: n.tasks}
 	}
-	if n.standby != nil {
-		s.Frames = n.standby
+	if n.frames != nil {
+		s.Frames = n.frames
 	}
 	if n.certs != nil {
 		s.Certs = n.certs

@@ -6,9 +6,7 @@ import (
 	"errors"
 	"path/filepath"
 	"strings"
-	"time"
 
-	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/engine"
 	"github.com/supervisord/supervisord/supervisor/engine/relays"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/standby"
@@ -52,17 +50,4 @@ func (e pairEngine) RemoveHelpers(ctx context.Context, owner string) error {
 		}
 	}
 	return err
-}
-
-// releasingEngine wraps an engine so that a primary stops waiting for its standby before it
-// is stopped.
-type releasingEngine struct {
-	agent.Engine
-	pairs *standby.Standbys
-}
-
-// Stop implements agent.Runtime.
-func (e releasingEngine) Stop(ctx context.Context, id string, grace time.Duration) error {
-	e.pairs.BeforeStop(ctx, id)
-	return e.Engine.Stop(ctx, id, grace)
 }

@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"path/filepath"
 
-	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/engine/relays"
 	"github.com/supervisord/supervisord/supervisor/internal/names"
 	"github.com/supervisord/supervisord/supervisor/sample"
@@ -80,22 +79,4 @@ func parseAddresses(texts []string) (all []netip.Addr) {
 		}
 	}
 	return all
-}
-
-// balancedEngine wraps an engine so that the load balancers of service names run before a
-// container starts.
-type balancedEngine struct {
-	agent.Engine
-	node *Node
-}
-
-// Launch implements agent.Runtime.
-func (e balancedEngine) Launch(ctx context.Context, l agent.Launch) (agent.Container, error) {
-	l.Balanced = e.node.balanced(ctx, l.Service, l.Spec.Networks)
-	e.node.names.Update(ctx)
-	// The host may have been partitioned while it waited.
-	if !e.node.cluster.Connected() {
-		return agent.Container{}, agent.ErrCutOff
-	}
-	return e.Engine.Launch(ctx, l)
 }

@@ -119,13 +119,14 @@ func mayImport() map[string][]string {
 		"supervisor/internal/direct": {"lbconfig", "lbconfig/accesslog", "supervisor/agent", "supervisor/internal/served", "supervisor/state"},
 		"supervisor/internal/served": {"autoscale", "lbconfig", "lbconfig/accesslog", "supervisor/state"},
 
+		"supervisor/internal/ordered":  {"supervisor/agent", "supervisor/state"},
 		"supervisor/internal/symptoms": {"supervisor/exchange", "supervisor/problems", "supervisor/state"},
 
 		"supervisor": {
 			"supervisor/internal/redact",
 			"autoscale", "backup", "backup/dump", "lbconfig/accesslog", "lbconfig/nginx", "raftstore", "raftstore/pki", "raftstore/wire", "systemd",
 			"supervisor/internal/names", "supervisor/internal/postgres/pitr", "supervisor/internal/postgres/tunnel", "supervisor/internal/witness",
-			"supervisor/internal/publish",
+			"supervisor/internal/ordered", "supervisor/internal/publish",
 			"supervisor/internal/direct", "supervisor/internal/served",
 			"supervisor/adoption", "supervisor/agent", "supervisor/api", "supervisor/appmetric", "supervisor/balance", "supervisor/certs", "supervisor/compose", "supervisor/compose/watch", "supervisor/databases", "supervisor/engine", "supervisor/engine/relays",
 			"supervisor/exchange", "supervisor/forecast", "supervisor/health", "supervisor/history", "supervisor/idle", "supervisor/images", "supervisor/instances", "supervisor/internal/symptoms", "supervisor/lead", "supervisor/listen", "supervisor/membership", "supervisor/network", "supervisor/notify", "supervisor/peer",

@@ -25,9 +25,9 @@ var (
 	_ memberLog  = (*raftstore.Store)(nil)
 )
 
-// newStandby returns the component that copies the leader's frames while this
+// newFrameCopier returns the component that copies the leader's frames while this
 // host is a voter, or nil if the peers cannot provide them.
-func (n *Node) newStandby(p Parts) *telemetry.Standby {
+func (n *Node) newFrameCopier(p Parts) *telemetry.Standby {
 	peers, ok := p.Peers.(framePeers)
 	if !ok {
 		return nil
