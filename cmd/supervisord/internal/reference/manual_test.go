@@ -166,7 +166,7 @@ func TestDocsNamedTestsExist(t *testing.T) {
 			}
 		}
 	}
-	for _, name := range []string{"docs/guarantees.md", "docs/security.md"} {
+	for _, name := range []string{"docs/guarantees.md", "docs/reference/security.md"} {
 		promised, _, _ := strings.Cut(pages[filepath.Join(root, name)], "\n## Not guaranteed")
 		promises := bullet.FindAllString(promised, -1)
 		if len(promises) == 0 {
