@@ -91,6 +91,9 @@ type Options struct {
 	// created by the image are then not preserved when a restored database
 	// replaces them.
 	Fresh bool
+	// Copy is set if the server that the backup came from stays in use. Swap then disables
+	// the scheduled jobs of PostgreSQL databases, unless that server was a replica.
+	Copy bool
 	// Port is the port that the server listens on inside its container. Zero and the
 	// engine's default port both defer to the container's environment.
 	Port int

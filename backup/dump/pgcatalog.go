@@ -117,6 +117,7 @@ const pgFacts = `SELECT json_build_object('row', row_to_json(d), 'encoding', pg_
 	'comment', shobj_description(d.oid, 'pg_database'), 'tablespace', (SELECT spcname FROM pg_tablespace t WHERE t.oid = dattablespace),
 	'tablespaces', (SELECT json_agg(DISTINCT spcname) FROM pg_class c JOIN pg_tablespace t ON t.oid IN (c.reltablespace, dattablespace) WHERE spcname !~ '^pg_'),
 	'extensions', (SELECT json_agg(json_build_object('name', extname, 'version', extversion, 'schema', nspname)) FROM pg_extension JOIN pg_namespace n ON n.oid = extnamespace),
+	'replica', pg_is_in_recovery(),
 	'grants', (SELECT json_agg(json_build_object('to', CASE WHEN grantee = 0 THEN '' ELSE pg_get_userbyid(grantee) END, 'by', pg_get_userbyid(grantor),
 		'what', privilege_type, 'option', is_grantable) ORDER BY grantor <> datdba) FROM aclexplode(datacl)),
 	'settings', (SELECT json_agg(json_build_object('role', CASE WHEN setrole = 0 THEN '' ELSE pg_get_userbyid(setrole) END, 'config', setconfig)) FROM pg_db_role_setting WHERE setdatabase = d.oid))
@@ -150,6 +151,8 @@ type pgDatabase struct {
 	} `json:"settings"`
 	// Extensions is empty in backups that did not record them.
 	Extensions []pgExtension `json:"extensions"`
+	// Replica is set if the server was a replica. It is false in backups that did not record it.
+	Replica bool `json:"replica"`
 }
 
 type pgGrant struct {

@@ -28,7 +28,6 @@ func (e pgExtension) inBuiltinSchema() bool { return e.Schema == "public" || e.S
 
 // prepareExtensions readies an empty database for pg_restore.
 func (p *postgres) prepareExtensions(ctx context.Context, into string, all []pgExtension) error {
-	p.extensions[into] = all
 	// pg_cron goes first, because its step renames the database.
 	for _, name := range []string{pgCron, timescale} {
 		i := slices.IndexFunc(all, func(e pgExtension) bool { return e.Name == name })
@@ -92,16 +91,43 @@ func (p *postgres) finishExtensions(ctx context.Context, into string, all []pgEx
 	return nil
 }
 
+// copies reports whether a database is restored alongside its original. A replica's backup is
+// restored to another server in order to replace the primary's data.
+func (p *postgres) copies(d pgDatabase) bool { return p.Copy && !d.Replica }
+
+// disableJobs turns off the scheduled jobs of a loaded database, which the notes call name.
+func (p *postgres) disableJobs(ctx context.Context, loaded, name string) (notes []string) {
+	for _, e := range p.loaded[loaded].Extensions {
+		var disable string
+		switch e.Name {
+		case pgCron:
+			disable = "UPDATE cron.job SET active = false;"
+		case timescale:
+			// Lower IDs are the extension's own jobs.
+			disable = "SELECT " + quoteIdent(e.Schema) + ".alter_job(job_id, scheduled => false) " +
+				"FROM timescaledb_information.jobs WHERE job_id >= 1000;"
+		default:
+			continue
+		}
+		if _, err := p.sql(ctx, loaded, disable); err != nil {
+			notes = append(notes, fmt.Sprintf("cannot disable the %s jobs in the copy of %s: %v", e.Name, name, err))
+		} else {
+			notes = append(notes, fmt.Sprintf("the %s jobs in the copy of %s are disabled", e.Name, name))
+		}
+	}
+	return notes
+}
+
 // resumeExtensions restarts background jobs after a swap. The data is in place by then,
 // so it returns what is left to do as notes.
-func (p *postgres) resumeExtensions(ctx context.Context, database string, all []pgExtension) (notes []string) {
-	for _, e := range all {
+func (p *postgres) resumeExtensions(ctx context.Context, database string, d pgDatabase) (notes []string) {
+	for _, e := range d.Extensions {
 		switch {
 		case e.Name == timescale:
 			if _, err := p.sql(ctx, database, "SELECT "+quoteIdent(e.Schema)+".timescaledb_post_restore();"); err != nil {
 				notes = append(notes, fmt.Sprintf("timescaledb_post_restore() failed in database %s, so its jobs may not run: %v", database, err))
 			}
-		case e.Name == pgCron && !p.Fresh:
+		case e.Name == pgCron && !p.Fresh && !p.copies(d):
 			notes = append(notes, "restart the service so that pg_cron resumes its jobs")
 		}
 	}

@@ -72,7 +72,7 @@ func (p *postgres) Load(ctx context.Context, dump io.Reader, c backup.Content, i
 			return nil, fmt.Errorf("prepare the server: %w", err)
 		}
 	}
-	p.extensions = map[string][]pgExtension{}
+	p.loaded = map[string]pgDatabase{}
 	l := pgLoad{p: p, into: map[string]string{}, facts: map[string]pgDatabase{}}
 	spaces, err := p.global(ctx, "SELECT json_agg(spcname) FROM pg_tablespace")
 	if err == nil {
@@ -135,6 +135,7 @@ func (l *pgLoad) member(ctx context.Context, name string, r io.Reader) (err erro
 		if err := l.p.create(ctx, into, l.facts[database]); err != nil {
 			return err
 		}
+		l.p.loaded[into] = l.facts[database]
 		if err := l.p.prepareExtensions(ctx, into, l.facts[database].Extensions); err != nil {
 			return err
 		}

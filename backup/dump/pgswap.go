@@ -69,13 +69,16 @@ func (p *postgres) Swap(ctx context.Context, into string, c backup.Content) (str
 		if there[inUse] {
 			old = fit(inUse, kept+strings.TrimPrefix(into, RestorePrefix))
 		}
+		if p.copies(p.loaded[loaded]) {
+			notes = append(notes, p.disableJobs(ctx, loaded, inUse)...)
+		}
 		if err := p.swapOne(ctx, loaded, inUse, old); err != nil {
 			return "", err
 		}
 		if old != "" && !p.Fresh {
 			olds = append(olds, strconv.Quote(old))
 		}
-		notes = append(notes, p.resumeExtensions(ctx, inUse, p.extensions[loaded])...)
+		notes = append(notes, p.resumeExtensions(ctx, inUse, p.loaded[loaded])...)
 	}
 	return strings.Join(append([]string{keptAs(olds)}, notes...), "; "), nil
 }

@@ -17,8 +17,8 @@ import (
 // has no meta-commands that a dump could contain.
 type postgres struct {
 	tools
-	// extensions lists the extensions of each database that Load has created.
-	extensions map[string][]pgExtension
+	// loaded describes each database that Load has created.
+	loaded map[string]pgDatabase
 }
 
 func (*postgres) Extension() string { return ".tar" }

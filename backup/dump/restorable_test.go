@@ -168,6 +168,25 @@ func TestPgCronRestoresInPlace(t *testing.T) {
 		psql(db, "shop", "SELECT count(*) FROM t; SELECT schedule FROM cron.job; SELECT string_agg(datname, ',' ORDER BY datname) FROM pg_database WHERE NOT datistemplate"))
 }
 
+func TestCopyRunsNoCronJobs(t *testing.T) {
+	t.Parallel()
+	dbtest.Program(t, "/usr/lib/postgresql/*/lib/pg_cron.so")
+	db := dbtest.Postgres(t, "shared_preload_libraries=pg_cron", "cron.database_name=shop")
+	psql(db, "shop", "CREATE EXTENSION pg_cron; CREATE TABLE t AS SELECT 1 AS n; SELECT cron.schedule('0 3 29 2 *', 'SELECT 1');")
+	original := engineOf(t, "postgres", db)
+	b := take(t, original)
+	copied, err := dump.New(dump.Options{Engine: "postgres", Copy: true}, dump.Host{Env: db.Env})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if report := b.restore(t, copied, 1); !strings.HasSuffix(report, "jobs in the copy of shop are disabled") {
+		t.Errorf("Swap reports %q", report)
+	}
+	same(t, "the copy's job", "f", psql(db, "shop", "SELECT active FROM cron.job"))
+	b.restore(t, original, 2)
+	same(t, "the original's job", "t", psql(db, "shop", "SELECT active FROM cron.job"))
+}
+
 func TestScratchLoadReplacesATemplate(t *testing.T) {
 	t.Parallel()
 	db := dbtest.Postgres(t)

@@ -20,7 +20,7 @@ import (
 
 // take runs a backup job.
 func (k dumpKind) take(ctx context.Context, c state.Cluster, w *work, job backup.Job, cmd *state.FinishTask) error {
-	db, err := k.liveDatabase(c, w.task.Service)
+	db, err := k.liveDatabase(c, w.task.Service, false)
 	if err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func (k dumpKind) restore(ctx context.Context, c state.Cluster, w *work, cmd *st
 	if b == nil {
 		return notBacked(service)
 	}
-	db, err := k.liveDatabase(c, service)
+	db, err := k.liveDatabase(c, service, false)
 	if err != nil {
 		return err
 	}
@@ -106,6 +106,13 @@ func (k dumpKind) restore(ctx context.Context, c state.Cluster, w *work, cmd *st
 			cmd.Detail = fmt.Sprintf("%s restored to database %s%s", quantity(content.Rows(), "row"), name, noted(notes))
 		}
 		return err
+	}
+	// If the backup's service is gone, the destination is its successor.
+	source := all[0].manifest.Service
+	if _, exists := c.Spec.Services[source]; exists && source != service {
+		if db, err = k.liveDatabase(c, service, true); err != nil {
+			return err
+		}
 	}
 	got, err := k.replace(ctx, db, all, w)
 	if err == nil {

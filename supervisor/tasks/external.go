@@ -16,11 +16,12 @@ func notBacked(name string) error {
 
 // liveDatabase returns the tools for a live database. They run in the service's
 // container or, for an external database, on this host.
-func (k *hostTools) liveDatabase(c state.Cluster, name string) (dump.Engine, error) {
+// isCopy is dump.Options.Copy.
+func (k *hostTools) liveDatabase(c state.Cluster, name string, isCopy bool) (dump.Engine, error) {
 	if db, ok := c.Spec.ExternalDatabase(name); ok {
 		return dump.NewOutside(dump.Options{
 			Engine: db.Backup.Engine, Database: db.Backup.Database, LowPriority: db.Backup.LowPriority,
-			Cores: runtime.NumCPU(),
+			Cores: runtime.NumCPU(), Copy: isCopy,
 		}, dump.Outside{Address: db.Address, User: db.Login.User, File: db.Login.Credentials})
 	}
 	// The state in which the task was seen may be stale.
@@ -29,7 +30,7 @@ func (k *hostTools) liveDatabase(c state.Cluster, name string) (dump.Engine, err
 	if err != nil {
 		return nil, err
 	}
-	return k.database(c.Spec.Services[name], container, dump.Options{})
+	return k.database(c.Spec.Services[name], container, dump.Options{Copy: isCopy})
 }
 
 // scratchOf returns the definition of the containers for restore tests. That is
