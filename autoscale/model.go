@@ -11,6 +11,9 @@ const (
 	// acceptedWait is the time in seconds that at most lateShare of the requests
 	// should wait for an instance.
 	acceptedWait, lateShare = 0.2, 0.01
+	// lightLoad is the utilization up to which one instance suffices. For slow requests, the
+	// formula would add a second instance at 14%.
+	lightLoad = 0.45
 	// noticeAfter is the time it takes to notice a rise. assumedTimeToServe
 	// applies until a start has been measured.
 	noticeAfter, assumedTimeToServe = 3 * time.Second, 10 * time.Second
@@ -33,6 +36,9 @@ const (
 // Erlang C formula. One request keeps an instance busy for takes seconds.
 func staff(load, takes float64) int {
 	const most = 1 << 16
+	if load <= lightLoad {
+		return 1
+	}
 	wait, blocked := max(acceptedWait, 3*takes), 1.0
 	for n := 1.0; n < most; n++ {
 		blocked = load * blocked / (n + load*blocked)

@@ -54,12 +54,19 @@ func TestStaffIsTheLeastCountThatKeepsWaitsShort(t *testing.T) {
 		return busy / (sum + busy) * math.Exp(-(float64(n)-load)*max(acceptedWait, 3*takes)/takes)
 	}
 	for _, takes := range []float64{0.002, 0.02, 0.06, 2} {
-		for load := 0.05; load < 100; load *= 1.3 {
+		for load := 1.01 * lightLoad; load < 100; load *= 1.3 {
 			enough := func(n int) bool { return load <= saturation*float64(n) && late(n, load, takes) < lateShare }
 			if n := staff(load, takes); !enough(n) || enough(n-1) {
 				t.Errorf("%d instances for a load of %.2f at %gs per request", n, load, takes)
 			}
 		}
+	}
+}
+
+// The cost of these requests shows only on one instance, which must not undo the scale-in.
+func TestOneInstanceCarriesALightLoadOfSlowRequests(t *testing.T) {
+	if o := (app{rate: always(2.2), wait: always(0), cpu: 0.09, workers: 8}).run(t, 3, 400); o.last.To != 1 {
+		t.Error(o.last.Sentence("it"))
 	}
 }
 
