@@ -250,12 +250,31 @@ func TestLimitsLeadFromWantedToTheCount(t *testing.T) {
 	})
 }
 
+// genComparable generates an input, and the first frame that a test may change and still expect an
+// ordered result. Thresholds allow any change. The model learns the cost of a request, the capacity
+// and past peaks from its frames, so two of its decisions are comparable only after a common history.
+func genComparable(t *rapid.T) (in Input, from int) {
+	in = genInput(t)
+	if rapid.Bool().Draw(t, "thresholds") {
+		clear(in.Policy.Bands[LatencyP50 : LatencyP99+1])
+	} else if rapid.Bool().Draw(t, "automatic") {
+		in.Policy.Bands = Bands{}
+	}
+	if !in.Policy.modeled() {
+		return in, 0
+	}
+	ready := max(1, in.Ready)
+	load := float64(ready) * rapid.Float64Range(0.1, 0.85).Draw(t, "utilization")
+	in.Frames = repeat(120, waiting(ready, load, load))
+	return in, len(in.Frames) - rapid.IntRange(1, 60).Draw(t, "changed")
+}
+
 func TestMissingSamplesNeverScaleIn(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		in := genInput(t)
+		in, from := genComparable(t)
 		before := Decide(in)
 		lost := in.with(func(in *Input) {
-			for i := range in.Frames {
+			for i := from; i < len(in.Frames); i++ {
 				f := &in.Frames[i]
 				if n := rapid.IntRange(0, f.Counted).Draw(t, "lost"); rapid.Bool().Draw(t, "some") {
 					f.Counted -= n
@@ -273,7 +292,7 @@ func TestMissingSamplesNeverScaleIn(t *testing.T) {
 
 func TestMoreLoadNeverGivesFewer(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		in := genInput(t)
+		in, from := genComparable(t)
 		for i := range in.Frames {
 			// Without a limit, higher usage could prove that the instances are
 			// not saturated.
@@ -283,7 +302,7 @@ func TestMoreLoadNeverGivesFewer(t *testing.T) {
 		// More requests queued earlier would imply fewer arrivals since.
 		slices.Sort(factor)
 		more := in.with(func(in *Input) {
-			for i := range in.Frames {
+			for i := from; i < len(in.Frames); i++ {
 				for m := range in.Frames[i].Use {
 					in.Frames[i].Use[m] *= factor[i]
 				}
