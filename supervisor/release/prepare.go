@@ -33,6 +33,8 @@ func (r *Releases) prepare(ctx context.Context, c state.Cluster, d exchange.Depl
 	if spec, err = r.pin(ctx, c, spec, d); err != nil {
 		return spec, warnings, err
 	}
+	spec, unsupported := c.WithSupportedScaling(spec)
+	warnings = append(warnings, unsupported...)
 	if r.Unapplied != nil {
 		warnings = append(warnings, r.Unapplied(ctx, spec)...)
 	}

@@ -218,8 +218,8 @@ func (s *Sync) commitEdit(ctx context.Context, c state.Cluster, text string) err
 		return s.problem(ctx, c, edit.Err)
 	}
 	read := edit.Spec.Hash
-	spec := s.pin(ctx, c, *edit.Spec)
-	for _, w := range slices.Concat(edit.Warnings, state.PasswordWarnings(c.Spec, spec)) {
+	spec, unsupported := c.WithSupportedScaling(s.pin(ctx, c, *edit.Spec))
+	for _, w := range slices.Concat(edit.Warnings, unsupported, state.PasswordWarnings(c.Spec, spec)) {
 		s.log.WarnContext(ctx, "compose file", "warning", w)
 	}
 	if err := s.checkEdit(ctx, c, spec); err != nil {
