@@ -58,6 +58,8 @@ type Memory struct {
 	At time.Time `json:"at"`
 	// Frames maps service name to frames, oldest first.
 	Frames map[string][]autoscale.Frame `json:"frames"`
+	// Databases holds the latest successful samples of the host's databases.
+	Databases []Database `json:"databases,omitempty"`
 }
 
 // Round is the result of the leader's latest planning round.

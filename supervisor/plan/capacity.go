@@ -43,21 +43,33 @@ func (r *round) connectionBound(service string) (bound autoscale.ConnectionBound
 		}
 		free := db.Limit - db.Other - spareConnections
 		for name, each := range db.PerInstance {
-			s, ok := r.Cluster.Spec.Services[name]
-			if !ok {
-				continue
-			}
-			// A rollout adds instances, and parked instances stay connected.
-			scale, _ := r.Cluster.Scales.Get(name)
-			count := r.surge(s, scale.Desired+1) + s.Parks().Spares
-			if name != service {
-				count = r.surge(s, scale.Desired) + scale.Desired + max(s.Parks().Spares, parkedOf(r.Cluster, s))
-			}
-			free -= each * count
+			free -= each * r.connected(name, name == service)
 		}
 		if fit := max(0, free/own); bound.Database == "" || fit < bound.Instances {
 			bound = autoscale.ConnectionBound{Database: db.Database, Limit: db.Limit, PerInstance: own, Instances: fit}
 		}
 	}
 	return bound
+}
+
+// connected returns the number of a service's instances that need connections. For the service that is
+// scaling, it omits the desired count and the parked instances that a scale-out resumes.
+func (r *round) connected(name string, scaling bool) (count int) {
+	s, defined := r.Cluster.Spec.Services[name]
+	replicated := defined && s.Job == nil
+	for i := range r.Cluster.Of(name) {
+		// The desired count does not include these instances.
+		if i.Active() && (!replicated || i.Role == state.RoleCanary || i.Role == state.RoleJob) {
+			count++
+		}
+	}
+	if !replicated {
+		return count
+	}
+	// A rollout adds instances, and parked instances stay connected.
+	scale, _ := r.Cluster.Scales.Get(name)
+	if scaling {
+		return count + r.surge(s, scale.Desired+1) + s.Parks().Spares
+	}
+	return count + r.surge(s, scale.Desired) + scale.Desired + max(s.Parks().Spares, parkedOf(r.Cluster, s))
 }

@@ -49,8 +49,8 @@ type Collector struct {
 	starts *history.Starts
 	// learned is keyed by service name.
 	learned map[string]learned
-	// databases is keyed by the names of the database and its instance.
-	databases map[string]databaseSample
+	// databases bounds scale-outs by connections.
+	databases databaseSamples
 	// responses is the evidence on which releases are judged.
 	responses responses
 }
@@ -88,7 +88,7 @@ func (k *Collector) reset(now time.Time) {
 	k.facts, k.noEngine = map[string]problems.Facts{}, map[string]string{}
 	k.frames, k.parts = history.New(), map[string]map[string][]autoscale.Frame{}
 	k.inherited, k.past = nil, map[string][]autoscale.Frame{}
-	k.databases = map[string]databaseSample{}
+	k.databases = databaseSamples{}
 	k.began, k.looked = now, now
 	k.starts, k.responses = history.NewStarts(k.began), responses{}
 	k.traffic, k.demand, k.learned = traffic{}, clients{}, map[string]learned{}
@@ -119,7 +119,7 @@ func (k *Collector) Report(r exchange.Report) {
 	k.responses.add(r.Traffic)
 	k.traffic.add(now, r.Traffic)
 	k.demand.add(now, r)
-	k.recordDatabases(now, r.Databases)
+	k.databases.record(now, r.Databases)
 }
 
 // sameClock is the largest change in the offset between two clocks that does
@@ -144,6 +144,7 @@ func (k *Collector) Recalled(host string, m exchange.Memory) {
 			frames[n].At = frames[n].At.Add(-skew)
 		}
 	}
+	k.databases.record(k.now(), m.Databases)
 	k.parts[host], k.past = m.Frames, map[string][]autoscale.Frame{}
 }
 
@@ -252,11 +253,13 @@ func (k *Collector) timesToServe(c state.Cluster) map[string]time.Duration {
 }
 
 // slowStart returns the time that a service's instances took to become ready,
-// if that alone is long enough to justify starting them ahead of demand.
+// if that alone is long enough to call for more headroom.
 // Otherwise it returns 0, because the time does not include warm-up. A new
 // leader needs this fallback: it has observed no start, and never will if the
 // service does not change.
 func slowStart(c state.Cluster, service string) time.Duration {
+	// A shorter time would speed up scaling in, which needs a real measurement.
+	const slowFrom = 30 * time.Second
 	least := time.Duration(0)
 	for i := range c.Replicas(service) {
 		if i.Phase != state.Ready || i.IsAdopted() || !i.UnparkedAt.IsZero() {
@@ -266,7 +269,7 @@ func slowStart(c state.Cluster, service string) time.Duration {
 			least = took
 		}
 	}
-	if least < autoscale.ForeseenFrom {
+	if least < slowFrom {
 		return 0
 	}
 	return least

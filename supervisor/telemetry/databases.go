@@ -15,25 +15,42 @@ import (
 // databaseMaxAge is how long a database's sample applies after its host last reported on it.
 const databaseMaxAge = 3 * time.Minute
 
+// poolPeakFor is how long the largest size of a connection pool counts. Pools shrink while they are idle and
+// after a restart of the database, and grow back in the surge that also adds instances.
+const poolPeakFor = 10 * time.Minute
+
+// databaseSamples is keyed by the names of the database and its instance.
+type databaseSamples map[string]databaseSample
+
 // databaseSample is the latest successful sample of a database server.
 type databaseSample struct {
 	sample   exchange.Database
 	reported time.Time
 	// usage is computed once, from the instances that ran when the sample arrived.
 	usage *plan.ConnectionUsage
+	// pools holds the pool sizes of the samples within poolPeakFor.
+	pools []poolSize
 }
 
-// recordDatabases stores a host's samples. After a failure the previous sample stays,
+// poolSize is the number of connections that one instance of a service held.
+type poolSize struct {
+	at          time.Time
+	service     string
+	connections int
+}
+
+// record stores a host's samples and drops expired ones. After a failure the previous sample stays,
 // because a database that has run out of connections cannot be queried.
-func (k *Collector) recordDatabases(now time.Time, samples []exchange.Database) {
+func (all databaseSamples) record(now time.Time, samples []exchange.Database) {
+	maps.DeleteFunc(all, func(_ string, d databaseSample) bool { return now.Sub(d.reported).Abs() > databaseMaxAge })
 	for _, d := range samples {
 		key := d.Name + " " + d.Instance
-		known := k.databases[key]
+		known := all[key]
 		if d.Error == "" && !d.At.Equal(known.sample.At) {
-			known = databaseSample{sample: d}
+			known.sample, known.usage = d, nil
 		}
 		if known.reported = now; known.sample.Limit() > 0 {
-			k.databases[key] = known
+			all[key] = known
 		}
 	}
 }
@@ -42,16 +59,27 @@ func (k *Collector) recordDatabases(now time.Time, samples []exchange.Database) 
 func (k *Collector) connectionUsage(c state.Cluster) (all []plan.ConnectionUsage) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	maps.DeleteFunc(k.databases, func(_ string, d databaseSample) bool { return k.now().Sub(d.reported) > databaseMaxAge })
 	for _, key := range slices.Sorted(maps.Keys(k.databases)) {
 		d := k.databases[key]
 		if d.usage == nil {
 			d.usage = attributeConnections(c, d.sample)
+			d.applyPoolPeaks()
 			k.databases[key] = d
 		}
 		all = append(all, *d.usage)
 	}
 	return all
+}
+
+// applyPoolPeaks records the pool sizes of a new usage, and raises them to their recent peaks.
+func (d *databaseSample) applyPoolPeaks() {
+	d.pools = slices.DeleteFunc(d.pools, func(p poolSize) bool { return d.sample.At.Sub(p.at).Abs() > poolPeakFor })
+	for service, n := range d.usage.PerInstance {
+		d.pools = append(d.pools, poolSize{d.sample.At, service, n})
+	}
+	for _, p := range d.pools {
+		d.usage.PerInstance[p.service] = max(d.usage.PerInstance[p.service], p.connections)
+	}
 }
 
 // attributeConnections divides a database's connections among the services. The server can
@@ -78,7 +106,8 @@ func attributeConnections(c state.Cluster, d exchange.Database) *plan.Connection
 	var presumed []string
 	for i := range c.Instances.Values() {
 		direct := d.Instance != "" && i.Host == d.Host && !proxied
-		if direct || identified[i.Name] || i.Service == d.Name || i.Phase != state.Ready && i.Phase != state.Parked {
+		running := i.Phase != state.Assigned && (i.Active() || i.Phase == state.Parked || i.Phase == state.Draining)
+		if direct || identified[i.Name] || i.Service == d.Name || !running {
 			continue
 		}
 		if each := usage.PerInstance[i.Service]; each > 0 {

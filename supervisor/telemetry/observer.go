@@ -78,6 +78,8 @@ type Observer struct {
 	framedAt map[string]time.Time
 	last     time.Time
 	clients  clients
+	// databases retains the samples that a new leader needs before the next ones are due.
+	databases databaseSamples
 	// waiting maps instance ID to its requests in flight at time counted.
 	waiting map[string]int
 	counted time.Time
@@ -88,7 +90,7 @@ type Observer struct {
 
 // NewObserver returns an Observer. Call Run to start it.
 func NewObserver(o Options) *Observer {
-	return &Observer{Options: o, history: history.New(), framedAt: map[string]time.Time{}}
+	return &Observer{Options: o, history: history.New(), framedAt: map[string]time.Time{}, databases: databaseSamples{}}
 }
 
 // Run samples until ctx is canceled, at the shortest interval that any service
@@ -166,6 +168,7 @@ func (o *Observer) observe(ctx context.Context, now time.Time, c state.Cluster) 
 	o.frame(now, c, latest)
 	o.mu.Lock()
 	o.latest, o.last = latest, time.Now()
+	o.databases.record(now, r.Databases)
 	o.mu.Unlock()
 	o.Send(r)
 }
@@ -372,6 +375,11 @@ func (o *Observer) Recall(_ context.Context, span time.Duration) (exchange.Memor
 		if slices.ContainsFunc(frames, func(f autoscale.Frame) bool { return f != autoscale.Frame{At: f.At} }) {
 			m.Frames[name] = slices.Clone(frames)
 		}
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, key := range slices.Sorted(maps.Keys(o.databases)) {
+		m.Databases = append(m.Databases, o.databases[key].sample)
 	}
 	return m, nil
 }

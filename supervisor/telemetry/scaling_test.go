@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -160,5 +161,66 @@ func TestQueueIsCountedForEveryReport(t *testing.T) {
 		if got := o.inFlight(t.Context(), r.now.Add(time.Second), r.c, exchange.Report{}); len(got) > 0 {
 			t.Errorf("got the previous count: %v", got)
 		}
+	}
+}
+
+// pools returns a sample in which each instance holds the given number of 100 connections.
+func (r *scalingRig) pools(each int) exchange.Database {
+	db := exchange.Database{Name: "db", Instance: "db-1", Host: "a", At: r.now, MaxConnections: 100}
+	for i := range r.c.Instances.Values() {
+		db.Clients = append(db.Clients, exchange.DatabaseClient{Service: i.Service, Instance: i.Name, Connections: each})
+		db.Connections += each
+	}
+	return db
+}
+
+// bound plays one second, and returns the count of web that the database has connections for.
+func (r *scalingRig) bound(databases ...exchange.Database) int {
+	return r.run(1, 0.1, databases...).Records["web"].Input.Connections.Instances
+}
+
+func TestIdlePoolsCountWithTheirRecentPeak(t *testing.T) {
+	r := newScalingRig(t, state.Format)
+	if full, idle := r.bound(r.pools(10)), r.bound(r.pools(1)); full != 5 || idle != 5 {
+		t.Errorf("%d instances fit with full pools, and %d with idle pools", full, idle)
+	}
+	r.run(int(poolPeakFor.Seconds()), 0.1, r.pools(1))
+	if got := r.bound(r.pools(1)); got != 91 {
+		t.Errorf("%d instances fit after the peak has expired", got)
+	}
+}
+
+func TestCanaryCountsAgainstConnections(t *testing.T) {
+	r := newScalingRig(t, state.Format)
+	r.bound(r.pools(10))
+	v, _ := r.k.View(r.c)
+	canary := state.Instance{ID: "web-9.1", Service: "web", Host: "a", Role: state.RoleCanary, Phase: state.Ready}
+	v.Contact, v.Cluster.Instances = nil, r.c.Instances.Put(canary.ID, canary)
+	if got := plan.Round(v).Records["web"].Input.Connections.Instances; got != 4 {
+		t.Errorf("%d instances fit, expected 4", got)
+	}
+}
+
+func (r *scalingRig) Current() (state.Cluster, <-chan struct{}) { return r.c, nil }
+func (r *scalingRig) Now() time.Time                            { return r.now }
+func (r *scalingRig) ClockAhead() time.Duration                 { return 0 }
+
+// An exhausted database cannot be queried, so the new leader would get no sample of its own.
+func TestNewLeaderRecallsConnections(t *testing.T) {
+	r := newScalingRig(t, state.Format)
+	o := NewObserver(Options{Host: "a", Cluster: r, Send: r.k.Report})
+	o.Measure = func(context.Context, time.Time) ([]autoscale.Sample, error) { return nil, nil }
+	for _, db := range []exchange.Database{r.pools(10), {Name: "db", Instance: "db-1", Error: "too many clients"}} {
+		o.Databases = func() []exchange.Database { return []exchange.Database{db} }
+		o.observe(t.Context(), r.now, r.c)
+	}
+	r.k.Reset()
+	memory, err := o.Recall(t.Context(), time.Minute)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.k.Recalled("a", memory)
+	if got := r.bound(); got != 5 {
+		t.Errorf("%d instances fit, expected 5", got)
 	}
 }
