@@ -27,3 +27,15 @@ func Inbound(pid int, from []netip.Addr) (int, error) {
 	err = scanTables(proc, established+" "+closeWait, count)
 	return open, err
 }
+
+// Accepted counts the established TCP connections from the given addresses to a port of a
+// process's container.
+func Accepted(pid, port int, from []netip.Addr) (int, error) {
+	open := 0
+	err := scanTables(filepath.Join("/proc", strconv.Itoa(pid)), established, func(s tableSocket) {
+		if int(s.local.Port()) == port && slices.Contains(from, s.remote.Addr().Unmap()) {
+			open++
+		}
+	})
+	return open, err
+}

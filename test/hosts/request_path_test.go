@@ -67,3 +67,50 @@ func (s *scene) bypassesProxy(through *hosts.Host) func() string {
 		return ""
 	}
 }
+
+// TestDrainWaitsForRequestsFromOtherHosts holds a request that the kernel has forwarded to an
+// application that exits as soon as it is signaled.
+func TestDrainWaitsForRequestsFromOtherHosts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes long")
+	}
+	s := bootWith(t, 2, false)
+	s.install()
+	first, second := s.Hosts[0], s.Hosts[1]
+	s.exec(first, "mkdir", "-p", "/srv/shared")
+	s.must(first.Copy(s.Context(), s.build(module+"test/e2e/testdata/app", "app", ""), "/srv/shared/app", "755"))
+	s.must(first.Write(s.Context(), "/etc/supervisord/docker-compose.prod.yml", `services:
+  web:
+    image: `+image+`
+    entrypoint: [/shared/app]
+    environment: {PLAIN: "1"}
+    volumes: ["/srv/shared:/shared"]
+    x-ingress: {hosts: [_], port: 4000, drain: 10m, timeouts: {read: 10m}}
+`))
+	await := func(h *hosts.Host, script string) {
+		s.eventually(script, 3*time.Minute, func() string {
+			if _, err := h.Exec(s.Context(), "sh", "-ec", script); err != nil {
+				return err.Error()
+			}
+			return ""
+		})
+	}
+	join := strings.Fields(s.exec(first, "supervisord", "init"))
+	await(first, "curl -fs http://127.0.0.1/")
+	want := s.exec(first, "curl", "-fs", "http://127.0.0.1/")
+	s.exec(second, join...)
+	await(second, "curl -fs http://127.0.0.1/")
+	const connected = "ss -Htn state established 'dport >= :4000 and dport < :5000' | grep -q ."
+	await(second, "! "+connected)
+	s.exec(second, "systemd-run", "curl", "-s", "-o", "/root/response", "http://127.0.0.1/held?gate=/shared/gate")
+	await(second, connected)
+	s.exec(first, "systemd-run", "supervisord", "stop", "web")
+	await(second, "! curl -fs http://127.0.0.1/")
+	time.Sleep(5 * time.Second) // an idle instance would be stopped by now
+	s.exec(first, "touch", "/srv/shared/gate")
+	await(second, "test -s /root/response")
+	if got := s.exec(second, "cat", "/root/response"); got != want {
+		t.Errorf("the request got %q", got)
+	}
+	await(first, `test -z "$(docker ps -q -f name=web-1)"`)
+}
