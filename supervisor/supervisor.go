@@ -231,6 +231,7 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 		Binary: o.Nginx.Binary, PIDFile: o.Nginx.PIDFile, ErrorLog: o.Nginx.ErrorLog, AccessLog: o.Nginx.AccessLog, Conf: o.Nginx.Conf, Dir: o.Nginx.Dir,
 		Status: o.Nginx.Status, AlwaysReload: o.Nginx.AlwaysReload, Cluster: s.replica, Log: o.Log.With("part", "nginx"),
 		Container: func(name string) nginx.Container { return nginxIn{s.engine.NginxContainer(name)} }, Routes: routes,
+		Complete: compose.WithExplicitBuffering,
 	})
 	s.history = history.NewRecorder(history.RecorderOptions{
 		Dir: filepath.Join(o.StateDir, "history"), Host: o.Host, Cluster: s.replica,

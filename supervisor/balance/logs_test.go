@@ -154,3 +154,21 @@ func TestTheLogsOfAnNginxInAContainerAreInside(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// oneRoute leads to the instance of shop.
+type oneRoute struct{ balance.Routes }
+
+func (oneRoute) PublishedAt(address string, _ time.Time) string {
+	return strings.Replace(address, "172.18.0.2:80", "10.0.0.1:4000", 1)
+}
+
+func TestLogsNameTheInstanceAtAContainerAddress(t *testing.T) {
+	b := shop(t)
+	b.Routes = oneRoute{}
+	write(t, b.AccessLog, request(1, "/cart", 200, "172.18.0.3:80 : 172.18.0.2:80"))
+	var out bytes.Buffer
+	err := b.Logs(t.Context(), exchange.LogQuery{Nginx: exchange.NginxAccess}, &out)
+	if err != nil || !strings.Contains(out.String(), " instance=172.18.0.3:80,cart-1 ") {
+		t.Errorf("got %q, %v", &out, err)
+	}
+}

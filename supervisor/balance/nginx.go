@@ -38,6 +38,8 @@ type Options struct {
 	Cluster      Cluster
 	// Container returns the nginx in the named container.
 	Container func(name string) nginx.Container
+	// Complete adds the settings that an older revision has only in its compose file. It may be nil.
+	Complete func(sites []lbconfig.Site, source string) []lbconfig.Site
 	// Routes may be nil, in which case nginx uses only published addresses.
 	Routes Routes
 	Log    *slog.Logger
@@ -64,8 +66,11 @@ func New(o Options) *Nginx { return &Nginx{Options: o} }
 
 // Apply implements agent.LoadBalancer.
 func (b *Nginx) Apply(ctx context.Context, cfg lbconfig.Config) (lbconfig.Outcome, error) {
+	c, _ := b.Cluster.Current()
+	if b.Complete != nil {
+		cfg.Sites = b.Complete(cfg.Sites, c.Spec.Source)
+	}
 	if b.Routes != nil {
-		c, _ := b.Cluster.Current()
 		cfg.Direct = b.Routes.All(ctx, c)
 	}
 	return b.currentApplier().Apply(ctx, cfg)

@@ -7,9 +7,12 @@ import (
 )
 
 // Compatible returns spec in a form that all hosts support, if only its
-// SharedMounts or MountedFiles prevent that. Before format 7, such a file made a service stateful,
-// and a compose file that worked must stay deployable during an upgrade.
+// SharedMounts, MountedFiles or StreamResponses prevent that. Before format 7, a mounted file made a
+// service stateful. A compose file that worked must stay deployable during an upgrade.
 func (c Cluster) Compatible(spec Spec) Spec {
+	if !c.Supports(stateformat.Capacity) && spec.disablesBuffering() {
+		spec = spec.withoutStreamResponses()
+	}
 	if c.Supports(groupFormat) {
 		return spec
 	}

@@ -24,3 +24,18 @@ func (s Spec) disablesBuffering() bool {
 	}
 	return false
 }
+
+// withoutStreamResponses returns the spec as an older host stores it. The hash changes, so that the
+// same file is a new revision after the upgrade.
+func (s Spec) withoutStreamResponses() Spec {
+	services := map[string]Service{}
+	for name, service := range s.Services {
+		if service.Ingress != nil {
+			service.Ingress = new(*service.Ingress)
+			service.Ingress.StreamResponses = false
+		}
+		services[name] = service
+	}
+	s.Services, s.Hash = services, mix(s.Hash, "default buffering")
+	return s
+}

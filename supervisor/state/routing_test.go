@@ -77,3 +77,16 @@ func TestGlobalAndMountedFilesInTheState(t *testing.T) {
 		}
 	}
 }
+
+func TestUnbufferedSiteIsDeployableDuringAnUpgrade(t *testing.T) {
+	l := founded(t)
+	spec := state.Spec{Hash: "1", Services: map[string]state.Service{"web": {Ingress: &lbconfig.Ingress{StreamResponses: true}}}}
+	for _, format := range []int{10, state.Format} {
+		l.apply(state.RegisterHost{Name: "a", Address: "127.0.0.1", CPUs: 2, Memory: 4 << 30, Format: format})
+		got, upgraded := l.Compatible(spec), format == state.Format
+		stored := got.Services["web"].Ingress.StreamResponses
+		if err := l.CanPropose(state.SetSpec{Spec: got}); err != nil || stored != upgraded || got.Same(spec) != upgraded {
+			t.Errorf("format %d: stored %t with hash %s: %v", format, stored, got.Hash, err)
+		}
+	}
+}
