@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -57,6 +58,7 @@ func TestOnlyDownloadsAreBufferedByDefault(t *testing.T) {
 		{"a", "?Content-Disposition=Attachment%3B+filename=a", true},
 		{"a", "?Content-Type=text/csv%3B+charset=utf-8", true},
 		{"a", "?Content-Type=text/html", false},
+		{"a", "?Content-Length=2000000000", false}, // more than a temporary file holds
 		{"a", sized + "&X-Accel-Buffering=no", false},
 		{"a", sized + "&Content-Type=text/event-stream", false},
 		{"never", sized, false},
@@ -94,4 +96,14 @@ func checkBuffering(t *testing.T, url, host string, want bool) {
 	if n, err := io.Copy(io.Discard, resp.Body); finished != want || n != downloadSize {
 		t.Errorf("buffered: %t, want %t; %s with %d bytes: %v", finished, want, resp.Status, n, err)
 	}
+}
+
+func TestUnknownNginxServesDownloadsUnbuffered(t *testing.T) {
+	t.Parallel()
+	p := startNginx(t, func(base string) string {
+		return strings.Replace(base, "http {", "http {\nrewrite_by_lua_block { ngx.config.nginx_version = 9000000 }", 1)
+	})
+	p.change = append(p.change, withLua)
+	p.serve(site("a", backend(t, "", httpDownload)))
+	checkBuffering(t, "http://"+p.public+"/?Content-Type=text/csv", "a.test", false)
 }

@@ -6,6 +6,12 @@ local M = {}
 
 -- A smaller response fits in the buffers of nginx and its sockets.
 local LARGE = 128 * 1024
+-- The size limit of nginx's temporary files. Beyond it, nginx reads nothing from the instance until
+-- the client has received the entire file, and the instance's write timeout would cut the download.
+local LARGEST = 1024 * 1024 * 1024
+-- The structures below are the same in all releases from nginx 1.18 to 1.31. A wrong layout would
+-- crash the worker, so compare them with nginx's source before raising this.
+local FIRST_UNVERIFIED = 1032000
 
 -- Only an instance's X-Accel-Buffering header can change the buffering of one response, and
 -- the Lua module has no function for it. So this calls nginx's handler of that header.
@@ -29,6 +35,7 @@ M.value = "yes" -- the header points to it, so it must not be collected
 local header = ffi.new("supervisord_header", { 1, { #NAME, NAME }, { #M.value, M.value } })
 
 local function find_handler()
+    assert(ngx.config.nginx_version < FIRST_UNVERIFIED, "this nginx is newer than supervisord supports")
     local request = ffi.cast("supervisord_request *", get_request())
     assert(request.signature == SIGNATURE, "unknown request structure")
     local handlers = request.main_conf[ffi.C.supervisord_upstream_index]
@@ -67,7 +74,7 @@ end
 local function is_download()
     local length = tonumber(ngx.var.upstream_http_content_length)
     if length then
-        return length >= LARGE
+        return length >= LARGE and length <= LARGEST
     end
     local disposition = ngx.var.upstream_http_content_disposition
     return disposition and disposition:sub(1, 10):lower() == "attachment" or FILES[media_type()]
