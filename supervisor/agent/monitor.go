@@ -124,6 +124,10 @@ func (a *Agent) check(ctx context.Context, s state.Service, c Container) error {
 	if s.Once() {
 		return nil
 	}
+	// A restarted container has a new process, and another container may have its former address.
+	if now, _ := a.view.get(c.Instance); now.ID == c.ID && now.PID != 0 {
+		c = now
+	}
 	applies, err := a.Prober.Probe(ctx, s, c)
 	if applies {
 		return err
@@ -154,6 +158,8 @@ func (a *Agent) awaitReady(ctx context.Context, s state.Service, i state.Instanc
 	deadline := time.Now().Add(limit)
 	slow := false
 	for wait := startFirst; ; wait = min(wait*3/2, startLongest) {
+		// This comes first, so that a sidecar that becomes ready meanwhile gets another check.
+		extended := !s.Stateful && a.sidecarStarts(i)
 		err := a.check(ctx, s, c)
 		if err == nil {
 			err = a.checkSidecars(i)
@@ -164,7 +170,7 @@ func (a *Agent) awaitReady(ctx context.Context, s state.Service, i state.Instanc
 			return
 		case err == nil:
 			cmd = observed(i, state.Ready, c)
-		case isLocalResourceError(err), !time.Now().After(deadline):
+		case isLocalResourceError(err), !time.Now().After(deadline), extended:
 			// It may be ready, or still has time.
 		case slow:
 			wait = suspectEvery

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -129,6 +130,14 @@ type rig struct {
 	stop  func(cause error)
 	// closed holds the published addresses that Docker does not forward.
 	closed sync.Map
+	// probed is the container of the last health check.
+	probed atomic.Pointer[agent.Container]
+}
+
+// Probe implements agent.Prober.
+func (r *rig) Probe(ctx context.Context, s state.Service, c agent.Container) (applies bool, err error) {
+	r.probed.Store(&c)
+	return r.engine.Probe(ctx, s, c)
 }
 
 // newRig creates a host whose agent is not running yet.
@@ -151,7 +160,7 @@ func newRig(t *testing.T, e agenttest.Options, b agenttest.BalancerOptions) *rig
 func (r *rig) start() {
 	ctx, cancel := context.WithCancelCause(r.t.Context())
 	a := agent.New(agent.Options{
-		Host: "a", Address: "10.0.0.1", Engine: r.engine, Balance: r.balance, Prober: r.engine,
+		Host: "a", Address: "10.0.0.1", Engine: r.engine, Balance: r.balance, Prober: r,
 		Replica: r.state, Report: r.state, Listen: []string{"80"}, Status: "127.0.0.1:9371",
 		Connections: func(address string) (int, error) {
 			r.mu.Lock()

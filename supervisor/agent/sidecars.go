@@ -34,7 +34,8 @@ func (l Local) awaitsOwner(i state.Instance) bool {
 // detached reports whether a sidecar's owner has been restarted, which gave it a new network namespace.
 func (l Local) detached(i state.Instance, c Container) bool {
 	owner, running := l.ownerOf(i)
-	return running && !c.StartedAt.IsZero() && owner.StartedAt.After(c.StartedAt)
+	// If the clock has been set back, even a new sidecar appears to be older than its owner.
+	return running && !c.StartedAt.IsZero() && owner.StartedAt.After(c.StartedAt) && !owner.StartedAt.After(l.Now)
 }
 
 // launchSidecar launches a container in the network namespace of an instance.
@@ -61,4 +62,15 @@ func (a *Agent) checkSidecars(i state.Instance) error {
 		return fmt.Errorf("its sidecar %s is not ready", name)
 	}
 	return nil
+}
+
+// sidecarStarts reports whether a sidecar of an instance is still starting, which its own timeout limits.
+func (a *Agent) sidecarStarts(owner state.Instance) bool {
+	c, _ := a.Replica.Current()
+	for _, s := range c.Spec.Sidecars(owner.Service) {
+		if i, _ := c.SidecarIn(owner, s.Name); i.Phase == state.Assigned || i.Phase == state.Starting {
+			return true
+		}
+	}
+	return false
 }
