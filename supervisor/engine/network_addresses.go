@@ -60,7 +60,7 @@ func (r reservation) rangeFor(p state.Pool) (netip.Prefix, bool) {
 	// Upper halves come first, because fixed addresses are usually numbered from the bottom.
 	for queue := []netip.Prefix{subnet.Masked()}; ; queue = queue[1:] {
 		block := queue[0]
-		if hostBits := block.Addr().BitLen() - block.Bits(); 1<<min(hostBits, 30) < r.dynamic {
+		if !r.fits(block) {
 			return netip.Prefix{}, false
 		}
 		if !r.within(block) {
@@ -71,6 +71,12 @@ func (r reservation) rangeFor(p state.Pool) (netip.Prefix, bool) {
 		upper, _ := netip.AddrFromSlice(raw)
 		queue = append(queue, netip.PrefixFrom(upper, block.Bits()+1), netip.PrefixFrom(block.Addr(), block.Bits()+1))
 	}
+}
+
+// fits reports whether a block has room for all dynamic addresses.
+func (r reservation) fits(block netip.Prefix) bool {
+	hostBits := block.Addr().BitLen() - block.Bits()
+	return 1<<min(hostBits, 30) >= r.dynamic
 }
 
 func (r reservation) within(block netip.Prefix) bool {
@@ -101,23 +107,27 @@ func (r reservation) applyTo(n state.Network) (_ state.Network, added []string) 
 	return n, added
 }
 
-// differences is like networkDifferences, but accepts any added range that excludes the fixed addresses.
+// differences is like networkDifferences, but accepts any added range that is large enough and excludes
+// the fixed addresses.
 func (r reservation) differences(want state.Network, got network.Summary) []string {
 	added := strings.Fields(got.Labels[labelRanges])
-	exposed := false
+	exposed, outgrown := false, false
 	got.IPAM.Config = slices.Clone(got.IPAM.Config)
 	for i, pool := range got.IPAM.Config {
 		declared := slices.ContainsFunc(want.Pools, func(p state.Pool) bool { return samePool(p, pool) })
+		dynamic, err := netip.ParsePrefix(cmp.Or(pool.IPRange, pool.Subnet))
 		if slices.Contains(added, pool.IPRange) && !declared {
 			got.IPAM.Config[i].IPRange = ""
+			outgrown = outgrown || err == nil && !r.fits(dynamic)
 		}
-		dynamic, err := netip.ParsePrefix(cmp.Or(pool.IPRange, pool.Subnet))
 		_, avoidable := r.rangeFor(state.Pool{Subnet: pool.Subnet, Range: got.IPAM.Config[i].IPRange})
 		exposed = exposed || err == nil && avoidable && r.within(dynamic)
 	}
 	keys := networkDifferences(want, got)
 	if _, ranges := r.applyTo(want); exposed && len(ranges) > 0 {
 		keys = append(keys, "range of dynamic addresses (which includes a fixed address)")
+	} else if outgrown && !want.External {
+		keys = append(keys, "range of dynamic addresses (which is too small for all instances)")
 	}
 	return keys
 }

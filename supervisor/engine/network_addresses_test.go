@@ -42,3 +42,17 @@ func TestDynamicRangeExcludesFixedAddresses(t *testing.T) {
 		}
 	}
 }
+
+func TestOutgrownDynamicRangeIsADifference(t *testing.T) {
+	r, want := reserving("10.0.0.2"), state.Network{Pools: []state.Pool{{Subnet: "10.0.0.0/28"}}}
+	created, added := r.applyTo(want)
+	r.dynamic = 13
+	got := network.Summary{IPAM: *ipam(created), Labels: map[string]string{labelRanges: added[0]}}
+	if keys := r.differences(want, got); len(keys) != 1 {
+		t.Errorf("with %s for 13 addresses, the network differs in %q", added, keys)
+	}
+	created, _ = r.applyTo(want)
+	if keys := r.differences(want, network.Summary{IPAM: *ipam(created)}); len(keys) > 0 {
+		t.Errorf("the re-created network differs in %q", keys)
+	}
+}
