@@ -20,6 +20,10 @@ func (r *round) undecided(s state.Service) string {
 		for n, f := range found {
 			names = append(names, f.Name+" on "+hosts[n])
 		}
+		if s.SidecarOf() != "" {
+			return fmt.Sprintf("docker compose is running it: %s; a sidecar cannot be adopted, so adopt %s and then remove those containers",
+				strings.Join(names, ", "), s.SidecarOf())
+		}
 		return fmt.Sprintf("docker compose is running it: %s; adopt those containers (supervisord adopt), or start the service alongside them (supervisord adopt --ignore %s)", strings.Join(names, ", "), s.Name)
 	}
 	for range r.Cluster.Of(s.Name) {

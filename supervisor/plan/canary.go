@@ -67,8 +67,9 @@ func (r *round) placeCanariesOf(k state.Canary, s state.Service) {
 		}
 	}
 	want := canariesFor(k.Share, scale.Desired)
+	s = r.withSidecars(s)
 	for n := len(have); n < want; n++ {
-		host, why := r.free.Choose(s, r.Cluster.HostFor(s), avoided(r.Cluster, s.Name, r.Now))
+		host, why := r.free.Choose(s, r.follows(s), avoided(r.Cluster, s.Name, r.Now))
 		if host == "" {
 			r.Pending[s.Name] = "the canary is waiting: " + why
 			return

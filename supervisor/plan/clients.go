@@ -82,12 +82,15 @@ func (r *round) ownTrial(site state.Service, good state.Spec) releaseTrial {
 }
 
 // dependencyTrial compares a site's responses before and after new instances of its
-// dependencies became ready. It covers an application behind its own proxy.
+// dependencies or sidecars became ready. It covers an application behind its own proxy or a VPN.
 func (r *round) dependencyTrial(site state.Service, good state.Spec) releaseTrial {
 	t := releaseTrial{site: site}
 	var first time.Time
+	used := slices.Clone(r.sidecarsOf(site.Name))
 	for _, name := range dependencies(r.Cluster.Spec, site.Name) {
-		s := r.Cluster.Spec.Services[name]
+		used = append(append(used, r.Cluster.Spec.Services[name]), r.sidecarsOf(name)...)
+	}
+	for _, s := range used {
 		if oldest, _ := readyTimes(r.Cluster, s); r.judged(s, good) && !oldest.IsZero() {
 			t.suspects = append(t.suspects, s)
 			if first.IsZero() || oldest.Before(first) {
@@ -139,6 +142,10 @@ func (r *round) try(t releaseTrial) string {
 		if r.Now.Before(newest.Add(monitor + doubtFactor*test.persists)) {
 			for _, s := range t.suspects {
 				r.doubts[s.Name] = t.site.Name + ": " + doubt
+				if owner := s.SidecarOf(); owner != "" {
+					// A sidecar is rolled out by replacing its owner.
+					r.doubts[owner] = r.doubts[s.Name]
+				}
 			}
 		}
 		// A series of cold starts must not add up to a persistent regression.

@@ -41,7 +41,7 @@ func (r *round) heal(s state.Service) (suspicion string) {
 		switch {
 		case i.Phase != state.Ready:
 			continue
-		case i.Unhealthy != "" && !r.Cluster.HoldsData(i):
+		case i.Unhealthy != "" && !r.Cluster.HoldsData(i) && !r.statefulSidecarStarts(i):
 			unhealthy = append(unhealthy, i)
 			if r.busy(i) {
 				busy++

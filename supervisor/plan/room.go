@@ -216,6 +216,11 @@ func Short(c state.Cluster, next state.Spec) map[string]string {
 			continue
 		case known && (s.Stateful || s.Update.StopFirst || s.SidecarOf() != "" || growInPlace(c, next, name)):
 			continue
+		case known && r.hasStatefulSidecar(s):
+			continue
+		case known:
+			// The sidecars of a new service are counted under their own names.
+			s = r.withSidecars(s)
 		}
 		host, why := r.chooseHost(s, "")
 		if host != "" {

@@ -47,6 +47,41 @@ func (r *round) hasStatefulSidecar(s state.Service) bool {
 	return slices.ContainsFunc(r.sidecarsOf(s.Name), func(sidecar state.Service) bool { return sidecar.Stateful })
 }
 
+// statefulSidecarStarts reports whether a stateful sidecar of an instance is down or may still be starting.
+// The sidecar may be what responds to the instance's health check, and would be stopped with the instance.
+func (r *round) statefulSidecarStarts(owner state.Instance) bool {
+	for _, s := range r.sidecarsOf(owner.Service) {
+		if !s.Stateful {
+			continue
+		}
+		i, _ := r.Cluster.SidecarIn(owner, s.Name)
+		if i.Phase != state.Ready {
+			return true
+		}
+		// Without a health check, a sidecar is ready as soon as it runs.
+		if until := i.PhaseAt.Add(s.StartTimeout()); r.Now.Before(until) {
+			r.wake(until)
+			return true
+		}
+	}
+	return false
+}
+
+// outlastsOwner reports whether an instance of a stopped or removed sidecar must wait for its owner to leave.
+func (r *round) outlastsOwner(i state.Instance) bool {
+	owner, exists := r.Cluster.Instances.Get(i.Owner)
+	if !exists || r.Cluster.OnLostHost(owner) || owner.Phase == state.Failed {
+		return false
+	}
+	s, defined := r.Cluster.Spec.Services[owner.Service]
+	if !defined || stopped(r.Cluster, s.Name) != "" {
+		return true
+	}
+	// The owner's old definition still uses a removed sidecar. A successor may be waiting for its data, though.
+	_, remains := r.Cluster.Spec.Services[i.Service]
+	return !remains && owner.Revision != s.Hash && !r.Cluster.HoldsData(i)
+}
+
 // sidecarHome returns the host with the storage of a service's sidecars, or "".
 func (r *round) sidecarHome(s state.Service) (home string) {
 	for _, sidecar := range r.sidecarsOf(s.Name) {
@@ -91,11 +126,12 @@ func (r *round) followSidecars(s state.Service) {
 	}
 }
 
-// outdatedSidecar returns why a ready instance should be replaced along with a sidecar, or "".
+// outdatedSidecar returns why a ready instance should be replaced along with a sidecar, or "". That
+// requires an owner that waits for the sidecar, or all old pairs could leave before a new sidecar works.
 func (r *round) outdatedSidecar(owner state.Instance, sidecars []state.Service) string {
 	for _, s := range sidecars {
 		i, _ := r.Cluster.SidecarIn(owner, s.Name)
-		if owner.Phase != state.Ready || i.Phase != state.Ready || s.Update.StopFirst {
+		if owner.Phase != state.Ready || i.Phase != state.Ready || s.Update.StopFirst || !r.Cluster.Spec.OwnerAwaits(s) {
 			continue
 		}
 		if why := r.unwanted(s, i); why != "" {
@@ -152,7 +188,7 @@ func (r *round) placeSidecars(s state.Service) {
 		if _, taken := r.Cluster.SidecarIn(owner, s.Name); taken || !owner.Active() {
 			continue
 		}
-		why := cmp.Or(r.undecided(s), r.backoff(s))
+		why := cmp.Or(r.undecided(s), r.backoff(s), r.awaitsPorts(s, owner))
 		if r.count(s).active == 0 {
 			why = cmp.Or(why, r.awaitsStart(s))
 		}
@@ -169,6 +205,26 @@ func (r *round) placeSidecars(s state.Service) {
 	if scale, _ := r.Cluster.Scales.Get(s.Name); r.count(s).active < scale.Desired {
 		r.Pending[s.Name] = cmp.Or(r.Pending[s.Name], "waiting for an instance of "+s.SidecarOf()+" to share its network")
 	}
+}
+
+// awaitsPorts returns why a sidecar that a release adds cannot join an instance yet, or "". The owner's old
+// definition, or a sidecar that was renamed or removed, may listen on the same ports.
+func (r *round) awaitsPorts(s state.Service, owner state.Instance) string {
+	ro := r.Cluster.Rollout
+	good, retained := r.Cluster.Releases.Get(state.ReleaseKey(ro.Good))
+	added := retained && good.Spec.Services[s.Name].SidecarOf() != owner.Service
+	if !ro.Of(s.Name) || !added && !ro.Back {
+		return ""
+	}
+	if added && owner.Revision != r.Cluster.Spec.Services[owner.Service].Hash {
+		return "waiting for " + owner.Name + " to be replaced"
+	}
+	for i := range r.Cluster.Instances.Values() {
+		if i.Owner == owner.ID && r.Cluster.Spec.Services[i.Service].SidecarOf() != owner.Service {
+			return "waiting for " + i.Name + " to leave the network of " + owner.Name
+		}
+	}
+	return ""
 }
 
 // placeSidecar places one instance, or returns why it cannot.

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -17,9 +18,11 @@ func proxy(hash string) state.Service {
 
 // runPairs is like runToRest, but owners wait for their sidecars, and the definition "bad" fails. It
 // returns the lowest number of ready owners with a ready sidecar.
-func (w *world) runPairs() (least int) {
+func (w *world) runPairs() (least int) { return w.runPairsFor(40) }
+
+func (w *world) runPairsFor(rounds int) (least int) {
 	least = len(w.pairs())
-	for range 40 {
+	for range rounds {
 		w.round()
 		least = min(least, len(w.pairs()))
 		w.goneFromLiveHosts()
@@ -132,4 +135,175 @@ func TestSidecarsAreReleasedOnAFullHost(t *testing.T) {
 		pair := step[0] + "+" + step[1]
 		w.wantsPairs(pair + " " + pair)
 	}
+}
+
+// paired returns a world in which the services have been released.
+func paired(t *testing.T, services ...state.Service) *world {
+	w := newWorld(t)
+	w.release(services...)
+	w.runPairs()
+	return w
+}
+
+func specWith(services ...state.Service) state.Spec {
+	spec := state.Spec{Hash: "next", Services: map[string]state.Service{}}
+	for _, s := range services {
+		spec.Services[s.Name] = s
+	}
+	return spec
+}
+
+func (w *world) rejects(cmd state.Command, why string) {
+	w.t.Helper()
+	_, errs := state.Apply(w.Cluster, w.Index+1, state.Proposal{At: w.now, Commands: []state.Command{cmd}})
+	if err := state.Refused(errs); err == nil || !strings.Contains(err.Error(), why) {
+		w.t.Errorf("%T: got %v, want %q", cmd, err, why)
+	}
+}
+
+func TestClientsJudgeASidecarsRelease(t *testing.T) {
+	v := visit(t, 1, shop("web", "v1", 4), proxy("p1"))
+	v.serve(60)
+	v.behave = func(owner state.Instance) behavior {
+		if i, _ := v.SidecarIn(owner, "proxy"); i.Revision == "p2" {
+			return behavior{errors: 1}
+		}
+		return behavior{}
+	}
+	if is, why := v.deploy(shop("web", "v1", 4), proxy("p2")); !v.Rollout.Back || !slices.Contains(v.pairs(), "v1+p1") {
+		t.Errorf("the release is %s (%s), and leaves %q", is, why, v.pairs())
+	}
+}
+
+func TestRemovedSidecarServesOutdatedOwners(t *testing.T) {
+	w := paired(t, web("v1", 2), proxy("p1"))
+	w.release(web("v2", 2))
+	for range 10 {
+		w.round()
+		for owner := range w.Of("web") {
+			if i, _ := w.SidecarIn(owner, "proxy"); owner.Revision == "v1" && i.Phase != state.Ready {
+				t.Fatalf("%s is %s without its sidecar", owner.Name, owner.Phase)
+			}
+		}
+		w.gone()
+		w.ready()
+	}
+	w.wantsLayout("a:v2 a:v2")
+}
+
+func TestRenamedSidecarWaitsForItsPorts(t *testing.T) {
+	for _, owner := range []string{"v1", "v2"} {
+		former := proxy("p1")
+		former.Name = "former"
+		w := paired(t, web("v1", 1), former)
+		first := slices.Collect(w.Of("web"))[0]
+		w.release(web(owner, 1), proxy("p2"))
+		w.round()
+		if i, placed := w.SidecarIn(first, "proxy"); placed {
+			t.Errorf("%s starts alongside its predecessor", i.Name)
+		}
+		w.runPairs()
+		w.wantsPairs(owner + "+p2")
+	}
+}
+
+func TestAddedSidecarSkipsOutdatedOwners(t *testing.T) {
+	w := paired(t, web("v1", 2))
+	w.release(web("v2", 2), proxy("p1"))
+	w.round()
+	if got := w.layout(); got != "a:p1 a:v1 a:v1 a:v2" {
+		t.Errorf("the instances are %s", got)
+	}
+	w.runPairs()
+	w.wantsPairs("v2+p1 v2+p1")
+}
+
+func TestSidecarThatWaitsForItsOwnerIsReplacedOneAtATime(t *testing.T) {
+	old, next := proxy("p1"), proxy("p2")
+	old.DependsOn = []state.Dependency{{Service: "web", Healthy: true}}
+	next.DependsOn = old.DependsOn
+	w := paired(t, web("v1", 3), old)
+	w.release(web("v1", 3), next)
+	for range 10 {
+		w.round()
+		w.gone()
+		for i := range w.Of("web") {
+			if i.Phase == state.Assigned {
+				w.must(state.Observe{ID: i.ID, Phase: state.Ready})
+			}
+		}
+	}
+	if got := w.pairs(); len(got) != 2 {
+		t.Errorf("before any new sidecar is ready, the pairs are %q", got)
+	}
+	w.runPairs()
+	w.wantsPairs("v1+p2 v1+p2 v1+p2")
+}
+
+func TestUnhealthyOwnerWaitsForItsStatefulSidecar(t *testing.T) {
+	sidecar := proxy("p1")
+	sidecar.Stateful = true
+	w := paired(t, web("v1", 1), sidecar)
+	owner := slices.Collect(w.Of("web"))[0]
+	w.failNew("p1", "crashed")
+	w.gone()
+	w.must(state.ReportHealth{ID: owner.ID, Unhealthy: "connection refused"})
+	w.now = w.now.Add(10 * time.Second)
+	w.wants(w.round(), "place proxy-1 p1 on a")
+	w.ready()
+	w.wants(w.round())
+	w.runPairs()
+	if _, kept := w.Instances.Get(owner.ID); kept {
+		t.Error("the owner is still not replaced after the sidecar's start timeout")
+	}
+}
+
+func TestCanaryGetsSidecars(t *testing.T) {
+	sidecar := proxy("p1")
+	sidecar.Container.Resources.MemoryLimit = 2 << 30
+	w := paired(t, public("v1", 1), sidecar)
+	w.must(state.RegisterHost{Name: "small", Address: "10.0.0.2", CPUs: 4, Memory: 1 << 30, Format: state.Format})
+	w.startCanary(.1, public("v2", 1), sidecar)
+	w.runPairs()
+	if got := w.layout(); got != "a:p1 a:p1 a:v1 a:v2" {
+		t.Fatalf("the instances are %s", got)
+	}
+	w.must(state.Promote{Canary: w.Canary.ID, By: "a test"})
+	w.runPairs()
+	w.wantsPairs("v2+p1")
+}
+
+func TestNoCanaryRunsWithoutItsSidecar(t *testing.T) {
+	stateful := proxy("p1")
+	stateful.Stateful = true
+	for _, w := range []*world{paired(t, public("v1", 1)), paired(t, public("v1", 1), stateful)} {
+		next := specWith(public("v2", 1), stateful)
+		w.rejects(state.StartCanary{Spec: next, Base: w.Spec.Revision, Share: .1}, "new or stateful sidecar")
+	}
+}
+
+func TestCapacityCheckCountsSidecars(t *testing.T) {
+	sidecar := proxy("p1")
+	sidecar.Container.Resources.MemoryLimit = 5 << 30
+	w := paired(t, web("v1", 1), sidecar)
+	if short := plan.Short(w.Cluster, specWith(web("v2", 1), sidecar)); short["web"] == "" {
+		t.Error("a release is accepted although no second pair fits")
+	}
+}
+
+func TestAdoptedOwnerGetsANewSidecar(t *testing.T) {
+	w := surveyed(t, web("v1", 1), proxy("p1"))
+	w.sees("web", "proxy")
+	w.adopts("web")
+	w.runPairs()
+	w.rejects(state.Adopt{Containers: []state.Adoptee{{Service: "proxy", Host: "a", Container: "c", Name: "c"}}}, "is a sidecar")
+	w.rejects(state.FinishAdoption{}, "remove that container first")
+	w.sees()
+	w.runPairs()
+	w.wantsPairs("v1+p1")
+	w.must(state.FinishAdoption{})
+	if least := w.runPairs(); least != 1 || w.Takeovers.Len() > 0 {
+		t.Errorf("%d pairs served, and %d adoptions are unfinished", least, w.Takeovers.Len())
+	}
+	w.wantsPairs("v1+p1")
 }

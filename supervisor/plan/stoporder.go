@@ -18,6 +18,12 @@ func (r *round) awaitsDependents(service string, since time.Time) bool {
 	if !r.Now.Before(until) {
 		return false
 	}
+	for i := range r.Cluster.Of(service) {
+		if r.outlastsOwner(i) {
+			r.wake(until)
+			return true
+		}
+	}
 	for i := range r.Cluster.Instances.Values() {
 		_, defined := r.Cluster.Spec.Services[i.Service]
 		leaving := i.Phase == state.Draining || i.Active() && (!defined || stopped(r.Cluster, i.Service) != "")
@@ -25,10 +31,6 @@ func (r *round) awaitsDependents(service string, since time.Time) bool {
 			continue
 		}
 		own, _ := r.Cluster.OwnDefinition(i)
-		if _, owns := r.Cluster.SidecarIn(i, service); owns && (!defined || stopped(r.Cluster, i.Service) != "") {
-			r.wake(until)
-			return true
-		}
 		// A sidecar stops after its owner, even if it depends on the owner.
 		if own.SidecarOf() == service {
 			continue

@@ -94,10 +94,14 @@ func (v View) spec() (all []Problem) {
 		for n, f := range found {
 			names = append(names, f.Name+" on "+hosts[n])
 		}
+		hint := fmt.Sprintf("run supervisord adopt to adopt the containers, or supervisord adopt --ignore %s to start instances alongside them", t.Service)
+		if owner := c.Spec.Services[t.Service].SidecarOf(); owner != "" {
+			hint = "a sidecar cannot be adopted; adopt " + owner + ", and then remove these containers"
+		}
 		all = append(all, Problem{
 			Key: AdoptionPending, Severity: state.SeverityWarning, Subject: "service " + t.Service, Since: t.Since,
 			Summary: fmt.Sprintf("docker compose is running %s (%s), so supervisord does not start it", t.Service, strings.Join(names, ", ")),
-			Hint:    fmt.Sprintf("run supervisord adopt to adopt the containers, or supervisord adopt --ignore %s to start instances alongside them", t.Service),
+			Hint:    hint,
 		})
 	}
 	return all

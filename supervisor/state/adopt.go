@@ -100,6 +100,8 @@ func (ch *change) adoptable(a Adoptee) error {
 		return err
 	case vacated:
 		return refuse("the data of %s is being moved to another host", a.Service)
+	case s.SidecarOf() != "":
+		return refuse("%s is a sidecar; adopt %s and then remove this container, so that a new one starts", s.Name, s.SidecarOf())
 	case a.Container == "" || a.Name == "":
 		return refuse("a container requires an ID and a name")
 	case h.IsLost():
@@ -211,6 +213,13 @@ func (cmd FinishAdoption) apply(ch *change) error {
 	all = slices.DeleteFunc(all, func(i Instance) bool { return !i.Active() || i.Revision == RevisionAdopted })
 	if len(all) == 0 {
 		return refuse("no adopted instance is left to replace")
+	}
+	for _, i := range all {
+		for _, s := range ch.Spec.Sidecars(i.Service) {
+			if t, _ := ch.Takeovers.Get(s.Name); t.State == TakeoverWaiting {
+				return refuse("docker compose still runs %s in the network of %s; remove that container first", s.Name, i.Service)
+			}
+		}
 	}
 	for _, i := range all {
 		i.Revision = RevisionAdopted

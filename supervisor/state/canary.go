@@ -23,7 +23,7 @@ type Canary struct {
 	Began time.Time `json:"began"`
 	// Services lists the services that get canary instances, sorted. Held lists
 	// the changed services that must wait for promotion because they have no
-	// ingress or are stateful.
+	// ingress, are stateful, or have a new or stateful sidecar.
 	Services []string `json:"services"`
 	Held     []string `json:"held,omitempty"`
 	// Change describes the differences from the active spec.
@@ -106,6 +106,8 @@ func (c Cluster) CanaryServices(next Spec) (serving, held []string) {
 		s, old := next.Services[name], c.Spec.Services[name]
 		switch {
 		case s.Hash == old.Hash:
+		case c.canaryLacksSidecar(next, name):
+			held = append(held, name)
 		case old.Ingress != nil && s.Ingress != nil && !s.Stateful && !old.Stateful && !s.Global && !old.Global:
 			serving = append(serving, name)
 		default:
@@ -126,6 +128,8 @@ func (cmd StartCanary) apply(ch *change) error {
 		return refuse("a canary is already running: promote or abort it first")
 	case !(cmd.Share > 0 && cmd.Share <= MaxCanaryShare):
 		return refuse("a canary's share must be above 0 and at most %d%%", int(100*MaxCanaryShare))
+	case len(serving) == 0 && slices.ContainsFunc(held, func(name string) bool { return ch.canaryLacksSidecar(cmd.Spec, name) }):
+		return refuse("nothing to deploy as a canary: a service with a new or stateful sidecar cannot have one")
 	case len(serving) == 0:
 		return refuse("nothing to deploy as a canary: no stateless service with x-ingress has changed")
 	}

@@ -81,6 +81,15 @@ func (c Cluster) AwaitedSidecar(owner Instance) string {
 	return ""
 }
 
+// canaryLacksSidecar reports whether a canary of a service would run without one of its sidecars in next.
+// A canary gets the active revision's sidecars, and a stateful sidecar cannot run twice.
+func (c Cluster) canaryLacksSidecar(next Spec, owner string) bool {
+	return slices.ContainsFunc(next.Sidecars(owner), func(s Service) bool {
+		active := c.Spec.Services[s.Name]
+		return active.SidecarOf() != owner || active.Stateful
+	})
+}
+
 // ownerFor returns the ID of the instance that a placement joins, or "" if the service is no sidecar.
 func (ch *change) ownerFor(s Service, cmd Place) (id string, err error) {
 	if s.SidecarOf() == "" {
