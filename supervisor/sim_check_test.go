@@ -463,8 +463,8 @@ func (k *checker) failed(c state.Cluster, now time.Time, cmd state.Fail) {
 	if s := c.Spec.Services[i.Service]; s.Scheduled() && s.Job.Timeout > 0 && now.Sub(i.PhaseAt) >= s.Job.Timeout {
 		return
 	}
-	if i.Owner != "" && cmd.Stopped {
-		return // its owner was restarted
+	if sidecar, runs := k.running[i.Container]; runs && cmd.Stopped && k.detached(sidecar) {
+		return
 	}
 	_, runs := k.running[i.Container]
 	until, troubled := k.troubled[i.Container]
