@@ -24,7 +24,9 @@ type disturbance struct {
 	wait, polls, burn float64
 	// stopped serves nothing, lost drops the samples, and deploy keeps an instance warming up.
 	stopped, lost, deploy bool
-	from, seconds         int
+	// worsens raises wait and polls gradually.
+	worsens       bool
+	from, seconds int
 }
 
 // webApp is a service with noisy measurements, whose instances have a CPU limit of one core.
@@ -98,7 +100,10 @@ func (p webApp) run(t *testing.T, d disturbance, seconds int) (webApp, Decision)
 		}
 		var active disturbance
 		if s >= d.from && s < d.from+d.seconds {
-			active = d
+			if active = d; d.worsens {
+				part := float64(s+1-d.from) / float64(d.seconds)
+				active.wait, active.polls = part*d.wait, part*d.polls
+			}
 		}
 		p.serve(&f, p.rate(s), active, noise)
 		in.Frames, in.Rolling = append(in.Frames, f), active.deploy
@@ -124,6 +129,7 @@ func (p webApp) run(t *testing.T, d disturbance, seconds int) (webApp, Decision)
 
 func TestDisturbancesLeaveNoTrace(t *testing.T) {
 	const ends, judged = 300, 900
+	differ := func(a, b Decision) bool { return max(a.To-b.To, b.To-a.To) > 1 }
 	for seed := range uint64(*disturbanceRuns) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			p, r := randomWebApp(seed), rand.New(rand.NewPCG(seed, 3))
@@ -136,20 +142,27 @@ func TestDisturbancesLeaveNoTrace(t *testing.T) {
 				{name: "backup", wait: 0.1 * r.Float64()},
 				{name: "deploy", deploy: true, burn: 0.3 * r.Float64()},
 				{name: "lost samples", lost: true},
+				{name: "degrading dependency", wait: 2, worsens: true},
+				{name: "accumulating long requests", polls: 100, worsens: true},
 			} {
 				d.seconds = 4 + r.IntN(57)
 				d.from = ends - d.seconds
 				t.Run(d.name, func(t *testing.T) {
 					after, got := p.run(t, d, judged)
-					if max(got.To-calm.To, calm.To-got.To) <= 1 {
-						return
+					want := calm
+					if learned := max(after.learned, undisturbed.learned); learned > ends && differ(got, want) {
+						// The queue that first reveals a worker limit is a disturbance too. The runs reach it at
+						// different times, so the ten minutes start at the later one.
+						_, want = p.run(t, disturbance{}, learned+judged-ends)
+						after, got = p.run(t, d, learned+judged-ends)
 					}
-					if max(after.learned, undisturbed.learned) > judged-300 {
-						// A disturbance postpones scaling in, and with that the queue that reveals a worker limit.
-						t.Skip("one run is still recovering from first reaching its worker limit")
+					if differ(got, want) {
+						t.Errorf("%d instead of %d after %ds, with a capacity of %.2f: %s",
+							got.To, want.To, d.seconds, after.estimate.Cores, got.Formula)
 					}
-					t.Errorf("%d instead of %d after %ds, with a capacity of %.2f: %s",
-						got.To, calm.To, d.seconds, after.estimate.Cores, got.Formula)
+					if p.workers > 1000 && after.estimate.Cores > 0 {
+						t.Errorf("confirmed %.2f cores without a worker limit", after.estimate.Cores)
+					}
 				})
 			}
 		})
@@ -250,5 +263,20 @@ func TestShortLockAddsNoInstances(t *testing.T) {
 	p := webApp{rate: always(20), cpu: 0.002, wait: 0.04, workers: 4, accepts: true, start: 2, count: 2}
 	if after, _ := p.run(t, disturbance{stopped: true, from: 100, seconds: 8}, 200); after.most > 2 {
 		t.Errorf("up to %d instances", after.most)
+	}
+}
+
+// At the maximum, on a full host or at a connection bound, a queue may have any cause.
+func TestCapacityIsConfirmedOnlyIfInstancesWereAdded(t *testing.T) {
+	full := waiting(6, 3, 200)
+	full.Queued = 190
+	for count, want := range map[int]float64{6: 0, 9: 0.5} {
+		in := quiet(6).with(between(30, 10, full), newest(10, waiting(count, 1.5, 1.5)))
+		if got := (Estimate{}).After(in.Policy, in.Frames, false); got.Cores != want {
+			t.Errorf("from 6 to %d instances: %+v", count, got)
+		}
+		if got := (Estimate{}).After(in.Policy, in.Frames[len(in.Frames)-30:], false); got.Cores != 0 {
+			t.Errorf("without the usage before the queue: %+v", got)
+		}
 	}
 }

@@ -82,7 +82,8 @@ func (q *queues) capacity(before float64, ofHost bool) capacity {
 	c := capacity{limit: 1, confirmed: before, queueFrom: -1}
 	weight, fade := min(0.5, float64(q.every)/float64(queueProof)), 1-float64(q.every)/float64(modelSpan)
 	var sustained, guess, earlier float64
-	var futile, evident bool
+	// tested is set once instances were added. Without that, a full host or database looks the same.
+	var futile, evident, tested bool
 	var single, guessed int
 	for i := range q.frames {
 		f := &q.frames[i]
@@ -92,10 +93,11 @@ func (q *queues) capacity(before float64, ofHost bool) capacity {
 		if single++; !f.singleThreaded(ofHost) {
 			single = 0
 		} else if single >= q.count(oneCoreFor) && sustained >= oneCore {
-			guess, guessed, evident = 1, i, ofHost
+			guess, guessed, evident, tested = 1, i, ofHost, true
 		}
+		tested = tested || (guess > 0 || c.queueFrom >= 0) && f.ready() > q.frames[max(0, i-1)].ready()
 		if q.waiting(i) == 0 {
-			if evident && guess > 0 {
+			if evident && tested && guess > 0 {
 				c.confirmed, c.measured = guess, true
 			}
 			c.queueFrom, futile, evident = -1, false, false
@@ -137,9 +139,8 @@ func (f *Frame) singleThreaded(ofHost bool) bool {
 
 // plateau returns the usage of an instance during the queue in the frames [from, i],
 // or 0 if that is no capacity. evident is set if the instances were the limit: they
-// did more than before, and yet requests piled up, waited in an accept queue, or queued
-// again when the usage rose to an earlier guess. A slow dependency lowers the usage, or
-// adds a constant delay.
+// did more than before, extra requests explain the queue, and it piled up, was in an accept
+// queue, or returned at an earlier guess. A slow dependency needs no extra requests.
 func (q *queues) plateau(from, i int, proven, earlier float64) (cores float64, evident bool) {
 	f, to := &q.frames[i], min(i+1, from+q.count(time.Minute))
 	cores, n := q.steady(from, to, func(f *Frame) int { return f.Counted })
@@ -150,10 +151,21 @@ func (q *queues) plateau(from, i int, proven, earlier float64) (cores float64, e
 	}
 	_, n = q.steady(from, to, (*Frame).ready)
 	last := from + n - 1
-	piled := q.waiting(last)-q.waiting(from+n/3) > chance*math.Sqrt(q.frames[last].Use[InFlight])
-	before, _ := q.steady(max(0, from-q.count(time.Minute)), from, func(*Frame) int { return 0 })
+	piled := q.waiting(last)-q.waiting(from+min(n/3, q.count(queueProof))) > chance*math.Sqrt(q.frames[last].Use[InFlight])
+	start := max(0, from-q.count(time.Minute))
+	before, _ := q.steady(start, from, func(*Frame) int { return 0 })
+	extra := (q.rate(from, last+1) - q.rate(start, from)) * float64(n*q.frames[from].ready()) * q.every.Seconds()
+	rose := before > 0 && cores > before && extra > (1-flat)*q.waiting(last)
 	again := cores > 1.05*before && math.Abs(cores-earlier) < flat*earlier
-	return max(cores, proven), cores > before && (piled || again || q.frames[last].Queued > float64(f.ready()))
+	return max(cores, proven), rose && (piled || again || q.frames[last].Queued > float64(f.ready()))
+}
+
+// rate returns the mean requests per second of an instance in the frames [from, to).
+func (h *history) rate(from, to int) (mean float64) {
+	for i := from; i < to; i++ {
+		mean += h.frames[i].Use[Requests] / float64(max(1, h.frames[i].ready())*(to-from))
+	}
+	return mean
 }
 
 // line accumulates a least-squares fit.

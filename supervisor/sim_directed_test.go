@@ -37,7 +37,7 @@ func directedScenarios() map[string]scenario {
 		"good canary of a busy site": on(1, 130, web(keyReplicas, "7"),
 			step{action: "canary-promote", n: 20, lasts: time.Minute, edit: web("image", "web:2")}),
 		"learned capacity through an election and a deploy": on(3, 10,
-			web(keyCPUs, "12", "x-autoscale.min", "1", "x-autoscale.max", "1"),
+			web(keyCPUs, "12", "x-autoscale.min", "1", "x-autoscale.max", "2"),
 			step{action: "load", after: time.Minute, n: 230, lasts: time.Minute},
 			step{action: "kill-leader", after: 2 * time.Minute, lasts: 10 * time.Second},
 			step{action: "deploy", edit: web("image", "web:2", "x-autoscale.max", "3")},
