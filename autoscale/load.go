@@ -104,14 +104,12 @@ const (
 	peakFor = 6 * time.Minute
 	// abovePeak is how far the margin may reach beyond the highest load so far.
 	abovePeak = 1.05
-	// peakFactor is the multiple of the peak's latest growth that is expected
-	// to follow.
-	peakFactor = 2
-	// trendFactor is the multiple of a steady rise that is expected to continue.
-	trendFactor = 1.2
-	// For a slow-starting service, the margin is at least slowLeast of the load,
-	// and a trend adds at most slowMost. Faster services get proportionally less.
-	slowLeast, slowMost = 0.15, 0.5
+	// A load is rising if it exceeds its peak of the trendOver before. The rise is expected to
+	// continue until instances serve, and for trendLag more, because averages trail it.
+	trendOver, trendLag = 30 * time.Second, 15 * time.Second
+	// slowLeast is the least margin of a slow-starting service, as a fraction of the load.
+	// Faster services get proportionally less.
+	slowLeast = 0.15
 )
 
 // peak returns the highest load that may recur, and for how much longer it counts. A
@@ -135,27 +133,26 @@ func (d demand) peak(h *history) (float64, time.Duration) {
 // little beyond the recent peak, and a rise that is in progress.
 func (d demand) margin(load float64, h *history, reaction time.Duration) float64 {
 	last, frames := len(d.levels)-1, h.count(reaction)
-	var squares, peakBefore, step float64
+	var squares, step, before, rateBefore float64
+	first := last - frames - h.count(trendOver)
 	for i, level := range d.levels {
 		if rise := level - d.levels[max(0, i-frames)]; rise > 0 {
 			squares += rise * rise
 		}
-		if i <= max(0, last-frames) {
-			peakBefore = max(peakBefore, level)
-		} else {
+		if i > max(0, last-frames) {
 			step = max(step, level-d.levels[i-1])
+		} else if i >= first {
+			before, rateBefore = max(before, level), max(rateBefore, h.frames[i].Use[Requests])
 		}
 	}
 	typical := math.Sqrt(squares / float64(max(h.count(riseOver), last)))
 	now, slow := d.levels[last], min(1, float64(reaction)/float64(slackFrom+noticeAfter))
-	// A single step is no trend: it is subtracted from the growth of the peak,
-	// and it falls into only one of two successive parts of the reaction time.
-	ahead := min(now, peakFactor*(now-peakBefore-step))
-	const parts = 4
-	if part := frames / parts; part >= 2 && last > 2*part {
-		before := d.levels[last-part]
-		ahead = max(ahead, min(slowMost*slow*now, trendFactor*parts*min(now-before, before-d.levels[last-2*part])))
+	// A single step is no trend. Neither is the idle or startup CPU of added instances.
+	rise := now - before - step
+	if rate := h.newest().Use[Requests]; rate > 0 {
+		rise = min(rise, now*(1-rateBefore/rate))
 	}
+	ahead := min(now, rise*float64(reaction+trendLag)/float64(reaction))
 	peak, _ := d.peak(h)
 	return max(slowLeast*slow*load, min(riseFactor*typical, abovePeak*peak-load), min(now, load)+ahead-load)
 }

@@ -17,9 +17,6 @@ const (
 	// noticeAfter is the time it takes to notice a rise. assumedTimeToServe
 	// applies until a start has been measured.
 	noticeAfter, assumedTimeToServe = 3 * time.Second, 10 * time.Second
-	// risingWithin is the time within which a second scale-out shows a lasting
-	// rise.
-	risingWithin = time.Minute
 	// pauseFor is how long instances may stall before more are tried.
 	pauseFor = 20 * time.Second
 	// unprovenStep is the factor by which a scale-in may raise the usage of an
@@ -69,7 +66,7 @@ func (c *evaluation) oneAtATime() float64 {
 // size returns the count for a load in cores, and its formula.
 func (c *evaluation) size(load float64, timeToServe time.Duration) (int, string) {
 	per := c.perInstance()
-	margin := c.demand.margin(load, &c.h, or(timeToServe, assumedTimeToServe)+noticeAfter) / per
+	margin := c.demand.margin(load, &c.queues.history, or(timeToServe, assumedTimeToServe)+noticeAfter) / per
 	load /= per
 	n := staff(load+margin, cmp.Or(c.demand.cost/per, assumedCost))
 	text := fmt.Sprintf("erlang(load %.2f + margin %.2f)", load, margin)
@@ -135,10 +132,6 @@ func (c *evaluation) modelOut() vote {
 	if served := c.served(); full && c.demand.cost == 0 && 2*served > v.wanted {
 		// The limit hides the load, and no request rate reveals it.
 		v.wanted, v.formula, v.exact = 2*served, fmt.Sprintf("2 × %d", served), false
-	}
-	if least := c.Desired + (c.Desired+2)/4; v.wanted > c.Desired && v.wanted < least && c.Ready >= c.Desired && c.Now.Sub(c.LastOut) < risingWithin {
-		// Follow a lasting rise in a few steps rather than one instance at a time.
-		v.wanted, v.formula = least, fmt.Sprintf("max(%s, %d + 25%%)", v.formula, c.Desired)
 	}
 	v.formula += fmt.Sprintf(" = %d", v.wanted)
 	if v.stood = v.wanted; c.Policy.Out.Stabilization > 0 {

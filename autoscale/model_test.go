@@ -91,6 +91,16 @@ func TestMarginFollowsRises(t *testing.T) {
 	}
 }
 
+func TestRiseBelowAnEarlierPeakIsExtrapolated(t *testing.T) {
+	in := quiet(8).with(between(800, 790, serving(8, 7)))
+	for n := range 6 {
+		in = in.with(newest(6-n, serving(8, 2+float64(n)/2)))
+	}
+	if d := Decide(in); d.Wanted < 8 {
+		t.Errorf("a load of 4.5 that rises by 0.5 per second: %s", d.Formula)
+	}
+}
+
 func TestModelHonorsOperatorPace(t *testing.T) {
 	risen := func(seconds int) Input { return quiet(4).with(newest(seconds, serving(4, 3.5))) }
 	fallen := func(seconds int) Input { return quiet(8).with(between(1200, seconds, serving(8, 6.5))) }

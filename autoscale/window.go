@@ -2,6 +2,7 @@ package autoscale
 
 import (
 	"math"
+	"sort"
 	"time"
 )
 
@@ -64,18 +65,8 @@ type sums struct {
 	load           [metrics]float64
 }
 
-// add adds the values of f for the metrics that are nonzero in full, and
-// ignores the others.
-func (s *sums) add(dir direction, f *Frame, full *Use) { s.count(dir, f, full, 1) }
-
-func (s *sums) remove(dir direction, f *Frame, full *Use) {
-	s.count(dir, f, full, -1)
-	if s.frames == 0 {
-		*s = sums{}
-	}
-}
-
-func (s *sums) count(dir direction, f *Frame, full *Use, sign int) {
+// add adds f to the totals, or removes it if sign is -1. It skips the metrics that are zero in full.
+func (s *sums) add(dir direction, f *Frame, full *Use, sign int) {
 	n := dir.members(f)
 	if n == 0 {
 		return
@@ -110,10 +101,7 @@ func (s *sums) of(m Metric) int {
 
 // utilisation returns the mean utilization of m, or 0 if there are no frames.
 func (s *sums) utilisation(m Metric) float64 {
-	if s.of(m) == 0 {
-		return 0
-	}
-	return s.load[m] / float64(s.of(m))
+	return s.load[m] / float64(max(1, s.of(m)))
 }
 
 // history holds the frames up to now, oldest first.
@@ -142,16 +130,7 @@ func historyUntil(now time.Time, frames []Frame, p Policy) history {
 
 // firstAfter returns the index of the first frame after t.
 func firstAfter(frames []Frame, t time.Time) int {
-	lo, hi := 0, len(frames)
-	for lo < hi {
-		mid := int(uint(lo+hi) / 2)
-		if frames[mid].At.After(t) {
-			hi = mid
-		} else {
-			lo = mid + 1
-		}
-	}
-	return lo
+	return sort.Search(len(frames), func(i int) bool { return frames[i].At.After(t) })
 }
 
 func (h history) newest() *Frame { return &h.frames[len(h.frames)-1] }
@@ -172,7 +151,7 @@ func (h history) sum(dir direction, window time.Duration) sums {
 	var s sums
 	frames := h.last(window)
 	for i := range frames {
-		s.add(dir, &frames[i], &h.full)
+		s.add(dir, &frames[i], &h.full, 1)
 	}
 	return s
 }
@@ -202,13 +181,7 @@ func (h history) covers(dir direction, span time.Duration) bool {
 	if begin := h.newest().At.Add(-span); frames[0].At.After(begin.Add(lateFrames * h.every)) {
 		return false
 	}
-	usable := 0
-	for i := range frames {
-		if dir.members(&frames[i]) > 0 {
-			usable++
-		}
-	}
-	return float64(usable) >= 0.8*float64(span)/float64(h.every)
+	return float64(h.sum(dir, span).frames) >= 0.8*float64(span)/float64(h.every)
 }
 
 // extremes holds the lowest and highest mean load of a set of windows.
@@ -226,10 +199,10 @@ func (h history) sweep(dir direction, window, period time.Duration) extremes {
 	var s sums
 	begin := 0
 	for i := range frames {
-		s.add(dir, &frames[i], &h.full)
+		s.add(dir, &frames[i], &h.full, 1)
 		cut := h.cut(frames[i].At, window)
 		for ; begin < i && !frames[begin].At.After(cut); begin++ {
-			s.remove(dir, &frames[begin], &h.full)
+			s.add(dir, &frames[begin], &h.full, -1)
 		}
 		if s.frames == 0 || frames[i].At.Before(firstEnd) {
 			continue
