@@ -48,6 +48,8 @@ type contestant struct {
 	// rule sets the count as `supervisord scale` does. If it is nil,
 	// supervisord decides.
 	rule autoscaletest.Rule
+	// delay is the number of seconds by which the service's load lags.
+	delay int
 
 	load    *demo.Load
 	report  demo.Report
@@ -186,7 +188,7 @@ func (s *site) play(all []*contestant, begun time.Time, load []float64, speed fl
 			s.t.Fatal(err)
 		}
 		for _, c := range all {
-			if err := c.load.SetRate(load[second] * fullUse); err != nil {
+			if err := c.load.SetRate(load[max(0, second-c.delay)] * fullUse); err != nil {
 				s.t.Fatal(err)
 			}
 			s.count(c, status, now.Sub(begun), speed*now.Sub(last).Hours())

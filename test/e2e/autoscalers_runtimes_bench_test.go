@@ -3,11 +3,11 @@ package e2e_test
 import (
 	"flag"
 	"fmt"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -20,7 +20,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-var benchTargets = flag.String("autoscalers.hpa", "", "scale the runtimes by HPA, with these comma-separated `targets`")
+var benchRounds = flag.Int("autoscalers.rounds", 3, "the most runs in which HPA's targets are adjusted to equal hours")
 
 // runtimesDatabase is the service that the applications query.
 const runtimesDatabase = `  runtimes-db:
@@ -61,67 +61,93 @@ func runtimeApps(b *testing.B, dir string) (all []*contestant) {
 	return all
 }
 
-// runtimes plays a surge and then an 8-second table lock to Node.js, Gunicorn and a JVM with
-// default settings. It prints the flag that repeats the run under HPA at about the same hours.
+// runtimes plays a surge and then an 8-second table lock to Node.js, Gunicorn and a JVM with default
+// settings. It repeats that under HPA, and corrects each target until the instance-hours are about equal.
 func runtimes(b *testing.B) {
-	surge := surges(*benchSurge, 1)
-	calm := slices.Repeat(surge[:1], 45)
-	// run returns the contestants with their totals over both parts.
-	run := func(dir string, group []*contestant) (totals []contestant) {
-		s, begun := contest(b, group, fmt.Sprintf(runtimesDatabase, dbtest.PostgresImage(b), dir)), time.Now()
-		defer s.close()
-		s.play(group, begun, calm[:10], 1)
-		s.play(group, begun, surge, 1)
-		fmt.Print("\nThe surge:")
-		standings(b, group)
-		for _, c := range group {
-			totals = append(totals, *c)
-		}
-		var lock sync.WaitGroup
-		defer lock.Wait()
-		database := s.soleInstance("runtimes-db", state.Ready).Container
-		lock.Go(func() {
-			const script = "SELECT pg_sleep(2); LOCK item; SELECT pg_sleep(8)"
-			if _, err := rig.Docker(s.ctx, "exec", database, "psql", "-U", "postgres", "-c", script); err != nil {
-				b.Error(err)
-			}
-		})
-		s.play(group, begun, calm, 1)
-		fmt.Print("\nThe lock:")
-		standings(b, group)
-		for n, c := range group {
-			fmt.Printf("%s: %d instances before the lock, and %d at the end\n", c.name, totals[n].count, c.count)
-			totals[n].hours += c.hours
-			totals[n].busy += c.busy
-		}
-		return totals
-	}
+	// The surges follow each other, because concurrent starts would measure the host instead of the rule.
+	const stagger, tolerance = 35, 0.1
 	for b.Loop() {
 		dir := b.TempDir()
-		group := runtimeApps(b, dir)
-		if *benchTargets != "" {
-			scaleByHPA(b, group, strings.Split(*benchTargets, ","))
-			run(dir, group)
-			continue
+		ours := slices.DeleteFunc(runtimeApps(b, dir), func(c *contestant) bool {
+			return *benchOnly != "" && !slices.Contains(strings.Split(*benchOnly, ","), c.name)
+		})
+		load := surges(*benchSurge, 1)
+		// The quiet half of the period gives way to the other surges and the lock.
+		load = append(load[:len(load)/2], slices.Repeat(load[:1], 10+stagger*(len(ours)-1))...)
+		for n, c := range ours {
+			c.delay = n * stagger
 		}
-		var targets []string
-		for _, c := range run(dir, group) {
-			targets = append(targets, fmt.Sprintf("%.4f", hpaTarget(slices.Concat(surge, calm), &c)))
+		surgeAndLock(b, dir, ours, load)
+		targets := map[*contestant]float64{}
+		for _, c := range ours {
+			played := slices.Repeat(load[:1], len(load)+lockPeriod)
+			copy(played[c.delay:], load)
+			targets[c] = hpaTarget(played, c)
 		}
-		fmt.Println("To compare, add -autoscalers.hpa", strings.Join(targets, ","))
+		for round := 1; round <= *benchRounds && len(ours) > 0; round++ {
+			var theirs, unequal []*contestant
+			for _, c := range ours {
+				theirs = append(theirs, &contestant{
+					name: fmt.Sprint(c.name, "-hpa", round), keys: c.keys, app: c.app, delay: c.delay,
+					rule: &autoscaletest.HPA{Target: targets[c]},
+				})
+			}
+			surgeAndLock(b, dir, theirs, load)
+			for n, c := range ours {
+				ratio := theirs[n].hours / c.hours
+				fmt.Printf("%s: a target of %.2f%% used %.2f times supervisord's hours\n", theirs[n].name, 100*targets[c], ratio)
+				if math.Abs(ratio-1) > tolerance {
+					// Idle and startup CPU feed back into HPA's count, so a full correction would overshoot.
+					targets[c] *= math.Pow(ratio, 0.7)
+					unequal = append(unequal, c)
+				}
+			}
+			ours = unequal
+		}
+		for _, c := range ours {
+			fmt.Printf("%s: no run under HPA had equal hours\n", c.name)
+		}
 	}
 }
 
-func scaleByHPA(b *testing.B, group []*contestant, targets []string) {
+// lockPeriod is the number of seconds in which the lock and its aftermath are measured.
+const lockPeriod = 30
+
+// surgeAndLock plays the load and then the lock, and prints the results of each. It leaves the hours
+// and the CPU usage of both parts in the contestants.
+func surgeAndLock(b *testing.B, dir string, group []*contestant, load []float64) {
 	b.Helper()
-	if len(targets) != len(group) {
-		b.Fatalf("expected %d targets, got %q", len(group), targets)
+	s := contest(b, group, fmt.Sprintf(runtimesDatabase, dbtest.PostgresImage(b), dir))
+	defer s.close()
+	// HPA does not see the warm-up, whose CPU usage would buy it instances ahead of the surge.
+	var warming []*contestant
+	for _, c := range group {
+		warming = append(warming, &contestant{name: c.name})
 	}
-	for n, c := range group {
-		target, err := strconv.ParseFloat(targets[n], 64)
-		if err != nil {
-			b.Fatal(err)
+	s.play(warming, time.Now(), slices.Repeat(load[:1], 15), 1)
+	begun := time.Now()
+	s.play(group, begun, load, 1)
+	fmt.Print("\nThe surge:")
+	standings(b, group)
+	var surged []contestant
+	for _, c := range group {
+		surged = append(surged, *c)
+	}
+	var lock sync.WaitGroup
+	defer lock.Wait()
+	database := s.soleInstance("runtimes-db", state.Ready).Container
+	lock.Go(func() {
+		const script = "SELECT pg_sleep(2); LOCK item; SELECT pg_sleep(8)"
+		if _, err := rig.Docker(s.ctx, "exec", database, "psql", "-U", "postgres", "-c", script); err != nil {
+			b.Error(err)
 		}
-		c.rule = &autoscaletest.HPA{Target: target}
+	})
+	s.play(group, begun, slices.Repeat(load[:1], lockPeriod), 1)
+	fmt.Print("\nThe lock:")
+	standings(b, group)
+	for n, c := range group {
+		c.hours, c.busy = c.hours+surged[n].hours, c.busy+surged[n].busy
+		fmt.Printf("%s: %d instances before the lock and %d at the end; %.3f instance-hours in all\n",
+			c.name, surged[n].count, c.count, c.hours)
 	}
 }
