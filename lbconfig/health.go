@@ -111,8 +111,8 @@ func (i Ingress) validateHealthHTTP(p *problems) {
 	if len(h.Body) > 1000 {
 		p.add("health.body", "%d characters; at most 1000", len(h.Body))
 	}
-	said := h.Method != "" || h.Host != "" || len(h.Headers) > 0 || h.Status != "" || h.Body != "" || h.Path != ""
-	if said && !slices.Contains([]string{HealthHTTP, ProtocolFastCGI, ProtocolUWSGI}, i.HealthType()) {
+	hasHTTPKeys := h.Method != "" || h.Host != "" || len(h.Headers) > 0 || h.Status != "" || h.Body != "" || h.Path != ""
+	if hasHTTPKeys && !slices.Contains([]string{HealthHTTP, ProtocolFastCGI, ProtocolUWSGI}, i.HealthType()) {
 		p.add("health.type", "%s checks have no path, method, host, headers, status or body", i.HealthType())
 	}
 }

@@ -67,7 +67,7 @@ func send(socket, message string) error {
 	return conn.Close()
 }
 
-func (n *Notifier) tell(message string) error {
+func (n *Notifier) sendState(message string) error {
 	if n.send == nil {
 		return nil
 	}
@@ -76,15 +76,15 @@ func (n *Notifier) tell(message string) error {
 
 // Ready reports that startup or a reload is complete. Units ordered after this
 // unit may then start.
-func (n *Notifier) Ready() error { return n.tell("READY=1") }
+func (n *Notifier) Ready() error { return n.sendState("READY=1") }
 
 // Reloading reports that the configuration is being reloaded. A call to Ready
 // must follow. No timestamp is sent, because units of Type=notify do not
 // require one.
-func (n *Notifier) Reloading() error { return n.tell("RELOADING=1") }
+func (n *Notifier) Reloading() error { return n.sendState("RELOADING=1") }
 
 // Stopping reports that the daemon is shutting down intentionally.
-func (n *Notifier) Stopping() error { return n.tell("STOPPING=1") }
+func (n *Notifier) Stopping() error { return n.sendState("STOPPING=1") }
 
 // Status sets the line that systemctl status shows. Line breaks are replaced by
 // spaces, because systemd would parse the following text as another message.
@@ -93,5 +93,5 @@ func (n *Notifier) Status(text string) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.status = text
-	return n.tell("STATUS=" + text)
+	return n.sendState("STATUS=" + text)
 }

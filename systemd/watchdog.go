@@ -45,9 +45,9 @@ func (n *Notifier) keepAlive(trouble error, wasWell bool) (well bool, err error)
 	defer n.mu.Unlock()
 	switch {
 	case trouble != nil:
-		return false, n.tell("STATUS=no progress: " + strings.ReplaceAll(trouble.Error(), "\n", " "))
+		return false, n.sendState("STATUS=no progress: " + strings.ReplaceAll(trouble.Error(), "\n", " "))
 	case !wasWell:
-		return true, n.tell("WATCHDOG=1\nSTATUS=" + n.status)
+		return true, n.sendState("WATCHDOG=1\nSTATUS=" + n.status)
 	}
-	return true, n.tell("WATCHDOG=1")
+	return true, n.sendState("WATCHDOG=1")
 }

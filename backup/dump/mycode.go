@@ -200,12 +200,12 @@ func withoutStatement(err error) error {
 		return err
 	}
 	const begin = "ERROR "
-	_, said, found := cutLast(tool.Words, begin)
+	_, output, found := cutLast(tool.Words, begin)
 	if !found {
 		return &ToolError{Code: tool.Code}
 	}
-	said, _, _ = strings.Cut(said, " near '")
-	return &ToolError{tool.Code, begin + said}
+	output, _, _ = strings.Cut(output, " near '")
+	return &ToolError{tool.Code, begin + output}
 }
 
 // makeAccounts creates the accounts that the server lacks. Their grants are
@@ -301,7 +301,7 @@ UNION ALL SELECT JSON_ARRAY('EVENT', EVENT_NAME) FROM information_schema.EVENTS 
 			c.tables = append(c.tables, o[1])
 			continue
 		}
-		fmt.Fprintf(&drop, "%sDROP %s IF EXISTS %s.%s;\n", myMode(o[0]), o[0], quoteName(database), quoteName(o[1]))
+		fmt.Fprintf(&drop, "%sDROP %s IF EXISTS %s.%s;\n", mysqlModeFor(o[0]), o[0], quoteName(database), quoteName(o[1]))
 	}
 	c.drop = drop.String()
 	if others {
@@ -320,9 +320,9 @@ UNION ALL SELECT JSON_ARRAY('EVENT', EVENT_NAME) FROM information_schema.EVENTS 
 	return c, nil
 }
 
-// myMode returns a statement that sets the SQL mode needed for a kind of
+// mysqlModeFor returns a statement that sets the SQL mode needed for a kind of
 // object.
-func myMode(kind string) string {
+func mysqlModeFor(kind string) string {
 	if strings.HasPrefix(kind, "PACKAGE") {
 		return "SET sql_mode = ORACLE; "
 	}
@@ -353,7 +353,7 @@ func routineGrants(ctx context.Context, m *mysql, database string) ([]myRoutineG
 		}
 		all = append(all, myRoutineGrant{
 			routine: [2]string{r[2], r[3]},
-			sql:     fmt.Sprintf("%sGRANT %s ON %s TO %s", myMode(r[2]), strings.Join(what, ", "), routineIn(database, [2]string{r[2], r[3]}), whose),
+			sql:     fmt.Sprintf("%sGRANT %s ON %s TO %s", mysqlModeFor(r[2]), strings.Join(what, ", "), routineIn(database, [2]string{r[2], r[3]}), whose),
 		})
 	}
 	return all, nil
@@ -378,7 +378,7 @@ func regrant(m *mysql, database string, was, now myCode) {
 		}
 		for _, g := range m.former {
 			if _, what, _ := strings.Cut(g, " ON "); strings.HasPrefix(what, routineIn(database, r)+" TO ") {
-				m.grants = append(m.grants, statement{"", myMode(r[0]) + g})
+				m.grants = append(m.grants, statement{"", mysqlModeFor(r[0]) + g})
 			}
 		}
 	}

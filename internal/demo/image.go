@@ -150,12 +150,12 @@ func (i Image) environ() []string {
 
 // commandError is the failure of a program, with its error output.
 type commandError struct {
-	command, said string
-	cause         error
+	command, output string
+	cause           error
 }
 
 func (e *commandError) Error() string {
-	return fmt.Sprintf("%s: %s: %s", e.command, e.cause, e.said)
+	return fmt.Sprintf("%s: %s: %s", e.command, e.cause, e.output)
 }
 
 func (e *commandError) Unwrap() error { return e.cause }
@@ -171,7 +171,7 @@ func (i Image) run(ctx context.Context, dir, program string, args ...string) (st
 		if ctx.Err() != nil {
 			err = ctx.Err()
 		}
-		return "", &commandError{command: program + " " + args[0], said: lastLines(&stderr, 20), cause: err}
+		return "", &commandError{command: program + " " + args[0], output: lastLines(&stderr, 20), cause: err}
 	}
 	return stdout.String(), nil
 }

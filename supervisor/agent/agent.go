@@ -228,12 +228,12 @@ func (a *Agent) poke() {
 // watch keeps the view up to date. Docker may restart at any time.
 func (a *Agent) watch(ctx context.Context) error {
 	const shortest, longest = 100 * time.Millisecond, time.Second
-	wait, said := shortest, ""
+	wait, lastError := shortest, ""
 	for {
 		connected := false
 		err := a.Engine.Watch(ctx, func(e Event) {
 			if e.Kind == Connected {
-				wait, said, connected = shortest, "", true
+				wait, lastError, connected = shortest, "", true
 				a.outage.end()
 				a.view.watch(time.Now())
 				if err := a.relist(ctx); err != nil {
@@ -253,8 +253,8 @@ func (a *Agent) watch(ctx context.Context) error {
 			return ctx.Err()
 		}
 		a.outage.begin(connected, time.Now())
-		if text := fmt.Sprint(err); text != said {
-			said = text
+		if text := fmt.Sprint(err); text != lastError {
+			lastError = text
 			a.Log.WarnContext(ctx, "the Docker event stream closed, retrying", "err", err)
 		}
 		if err := ctxtime.Sleep(ctx, wait); err != nil {

@@ -70,12 +70,12 @@ func (s *server) allowsHost(host string) bool {
 // serveNoRoute responds with a JSON error where the mux would use plain text: for an
 // unknown path or an unsupported method.
 func (s *server) serveNoRoute(mux *http.ServeMux, w http.ResponseWriter, r *http.Request) {
-	said := headers{header: http.Header{}}
-	mux.ServeHTTP(&said, r)
-	if said.status == http.StatusMethodNotAllowed {
-		allow := said.header.Get("Allow")
+	recorded := headers{header: http.Header{}}
+	mux.ServeHTTP(&recorded, r)
+	if recorded.status == http.StatusMethodNotAllowed {
+		allow := recorded.header.Get("Allow")
 		w.Header().Set("Allow", allow)
-		s.fail(w, r, &Error{Status: said.status, Message: r.Method + " is not allowed here", Hint: "possible: " + allow})
+		s.fail(w, r, &Error{Status: recorded.status, Message: r.Method + " is not allowed here", Hint: "possible: " + allow})
 		return
 	}
 	s.fail(w, r, &Error{Status: http.StatusNotFound, Message: "no such endpoint: " + r.URL.Path})

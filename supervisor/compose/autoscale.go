@@ -64,7 +64,7 @@ func readAutoscale(r *report, p place, v *value) (out scaling) {
 		"metric": readOwnMetric(&own, &policy.Bands[autoscale.Own]),
 		"park":   into(&parking.For, readDuration),
 		"spares": func(r *report, p place, v *value) { parking.Spares = int(readInt(r, p, v, 0, maxInstances)) },
-		"unpark": readWake(&parking.Unpark),
+		"unpark": readUnpark(&parking.Unpark),
 	}
 	rules{closed: true, known: known}.check(r, p, v)
 	for _, name := range []string{"min", "max"} {
@@ -161,8 +161,8 @@ func readBounds(into *[]autoscale.Scheduled) shape {
 	})
 }
 
-// readWake reads the unpark hook, which must have exactly one action.
-func readWake(w *state.Wake) shape {
+// readUnpark reads the unpark hook, which must have exactly one action.
+func readUnpark(w *state.Wake) shape {
 	return func(r *report, p place, v *value) {
 		rules{closed: true, known: map[string]shape{
 			"signal": into(&w.Signal, readSignal),

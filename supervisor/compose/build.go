@@ -208,11 +208,11 @@ func (b *builder) checkImage(p place, v *value) string {
 	case b.isBad(at):
 		return ""
 	case !imagePattern.MatchString(image.text):
-		said := image.written()
+		problem := image.written()
 		if image.text != image.raw {
-			said += " does not expand to a valid name"
+			problem += " does not expand to a valid name"
 		}
-		b.at(at, image, said, "the name of an image such as acme/backend:1.4")
+		b.at(at, image, problem, "the name of an image such as acme/backend:1.4")
 		return ""
 	default:
 		name = image.text
@@ -227,14 +227,14 @@ func (b *builder) checkImage(p place, v *value) string {
 // the count defaults to min.
 func (b *builder) replicas(p place, s *state.Service, config types.ServiceConfig) {
 	b.global(p, s, config)
-	said := config.Scale != nil || config.Deploy != nil && config.Deploy.Replicas != nil
-	if said {
+	explicit := config.Scale != nil || config.Deploy != nil && config.Deploy.Replicas != nil
+	if explicit {
 		s.Replicas = config.GetScale()
 	}
 	if s.Autoscale == nil {
 		return
 	}
-	if !said {
+	if !explicit {
 		s.Replicas = s.Autoscale.Min
 	}
 	if s.Replicas < s.Autoscale.Min || s.Replicas > s.Autoscale.Max {
@@ -269,9 +269,9 @@ func (b *builder) dataOwnership(p place, config types.ServiceConfig, s state.Ser
 		if v.ReadOnly || v.Source == "" || v.Type != types.VolumeTypeVolume && v.Type != types.VolumeTypeBind || engineSocket(v.Source) {
 			continue
 		}
-		shared, said := b.mountSharing(p, v)
+		shared, explicit := b.mountSharing(p, v)
 		switch {
-		case database && said:
+		case database && explicit:
 			b.path(b.mountPath(p.child("volumes"), v), "two instances would corrupt the database's data", "no x-shared")
 		case shared == "" && !database && !s.Backup.OfDatabase() && b.files.isPlainFile(v):
 			files = append(files, v.Source)
@@ -290,7 +290,7 @@ func (b *builder) dataOwnership(p place, config types.ServiceConfig, s state.Ser
 // sharedMounts returns state.Service.SharedMounts.
 func (b *builder) sharedMounts(p place, config types.ServiceConfig, s state.Service) (sources []string) {
 	for _, v := range config.Volumes {
-		if shared, said := b.mountSharing(p, v); !said || shared != sharedByAny || !v.ReadOnly && !s.HasHome() {
+		if shared, explicit := b.mountSharing(p, v); !explicit || shared != sharedByAny || !v.ReadOnly && !s.HasHome() {
 			continue
 		}
 		if at := slices.IndexFunc(s.Container.Mounts, func(m state.Mount) bool { return m.Target == v.Target }); at >= 0 {
@@ -309,7 +309,7 @@ const (
 // mountSharing returns the x-shared value of a volume or mount, and whether the
 // file sets it explicitly. Network file systems default to being shared by all
 // hosts.
-func (b *builder) mountSharing(p place, v types.ServiceVolumeConfig) (with string, said bool) {
+func (b *builder) mountSharing(p place, v types.ServiceVolumeConfig) (with string, explicit bool) {
 	x := b.root.get("volumes").get(v.Source).get("x-shared")
 	if v.Type == types.VolumeTypeBind {
 		at := b.mountPath(p.child("volumes"), v)

@@ -234,7 +234,7 @@ func (r *report) sortedWarnings() []Warning {
 	first, others := map[kind]int{}, map[kind][]string{}
 	for _, w := range slices.Compact(r.warnings) {
 		k := kind{w.File, w.Text}
-		if _, said := first[k]; said {
+		if _, reported := first[k]; reported {
 			others[k] = append(others[k], w.Key)
 			continue
 		}

@@ -157,13 +157,13 @@ func (p Parking) Unpause(ctx context.Context, id string) error {
 // Call runs a command in one of our containers. The error includes the exit
 // code and the end of the command's output.
 func (p Parking) Call(ctx context.Context, id string, command []string) error {
-	var said bytes.Buffer
-	code, err := p.engine.Exec(ctx, id, command, nil, &said, &said)
+	var output bytes.Buffer
+	code, err := p.engine.Exec(ctx, id, command, nil, &output, &output)
 	if err != nil || code == 0 {
 		return err
 	}
 	const longest = 500
-	return fmt.Errorf("%s exited with code %d: %s", command[0], code, quote.Tail(said.String(), longest))
+	return fmt.Errorf("%s exited with code %d: %s", command[0], code, quote.Tail(output.String(), longest))
 }
 
 // Stop sends the container's stop signal, kills the container after grace

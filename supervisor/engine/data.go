@@ -145,11 +145,11 @@ func (d Data) mirror(ctx context.Context, task string, spec state.Spec, service 
 		if err := d.engine.api().ContainerStart(short, id, container.StartOptions{}); err != nil {
 			return err
 		}
-		var said bytes.Buffer
-		c.Argv, c.Stderr = append([]string{program, "mirror"}, append(c.Argv, dataRoot)...), &said
+		var output bytes.Buffer
+		c.Argv, c.Stderr = append([]string{program, "mirror"}, append(c.Argv, dataRoot)...), &output
 		code, err := d.engine.Run(ctx, id, c)
 		if err == nil && code != 0 {
-			err = errors.New(strings.TrimSpace(said.String()))
+			err = errors.New(strings.TrimSpace(output.String()))
 		}
 		return err
 	})

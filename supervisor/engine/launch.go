@@ -282,18 +282,18 @@ func (e *Engine) obtainFor(ctx context.Context, s state.Container) error {
 }
 
 // Pull downloads an image using this host's credentials. Unless ctx is
-// canceled, the error is agent.ErrNoImage with the registry's message. If tell
+// canceled, the error is agent.ErrNoImage with the registry's message. If onProgress
 // is not nil, it receives the progress of each layer.
-func (e *Engine) Pull(ctx context.Context, ref string, tell func(exchange.ImageLayer)) error {
-	return e.pull(ctx, ref, "", tell)
+func (e *Engine) Pull(ctx context.Context, ref string, onProgress func(exchange.ImageLayer)) error {
+	return e.pull(ctx, ref, "", onProgress)
 }
 
-func (e *Engine) pull(ctx context.Context, ref, platform string, tell func(exchange.ImageLayer)) error {
+func (e *Engine) pull(ctx context.Context, ref, platform string, onProgress func(exchange.ImageLayer)) error {
 	stalled := fmt.Errorf("%w: pulling %s made no progress for %s", agent.ErrNoImage, ref, e.pullTimeout)
 	limited, stall := ctxtime.WithStall(ctx, e.pullTimeout, stalled)
 	defer stall.Stop()
 	e.log.InfoContext(ctx, "pulling an image that is not on this host", "image", ref)
-	err := e.pullImage(limited, ref, platform, progress.OnChange(stall.Progress, progress.Layers(tell)))
+	err := e.pullImage(limited, ref, platform, progress.OnChange(stall.Progress, progress.Layers(onProgress)))
 	switch {
 	case err == nil:
 		return nil
@@ -305,7 +305,7 @@ func (e *Engine) pull(ctx context.Context, ref, platform string, tell func(excha
 	return fmt.Errorf("%w: pull %s: %w", agent.ErrNoImage, ref, err)
 }
 
-func (e *Engine) pullImage(ctx context.Context, ref, platform string, tell func(progress.Line)) (err error) {
+func (e *Engine) pullImage(ctx context.Context, ref, platform string, onProgress func(progress.Line)) (err error) {
 	name, digest := nameAndDigest(ref)
 	from := name
 	if digest != "" {
@@ -320,7 +320,7 @@ func (e *Engine) pullImage(ctx context.Context, ref, platform string, tell func(
 		return err
 	}
 	defer func() { err = errors.Join(err, lines.Close()) }()
-	if err := progress.Read(lines, tell); err != nil || digest == "" {
+	if err := progress.Read(lines, onProgress); err != nil || digest == "" {
 		return err
 	}
 	return e.api().ImageTag(ctx, from, name)

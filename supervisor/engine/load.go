@@ -14,16 +14,16 @@ import (
 )
 
 // Load imports images written by Save, and confirms that they are usable. An unusable
-// image is removed. If tell is not nil, it receives the progress of each layer.
-func (e *Engine) Load(ctx context.Context, from io.Reader, tell func(exchange.ImageLayer)) (err error) {
-	response, err := e.api().ImageLoad(ctx, from, client.ImageLoadWithQuiet(tell == nil))
+// image is removed. If onProgress is not nil, it receives the progress of each layer.
+func (e *Engine) Load(ctx context.Context, from io.Reader, onProgress func(exchange.ImageLayer)) (err error) {
+	response, err := e.api().ImageLoad(ctx, from, client.ImageLoadWithQuiet(onProgress == nil))
 	if err != nil {
 		return failure(ctx, err, "load an image")
 	}
 	defer func() { err = errors.Join(err, response.Body.Close()) }()
 	var loaded []string
 	var unusable error
-	layers := progress.Layers(tell)
+	layers := progress.Layers(onProgress)
 	err = progress.Read(response.Body, func(line progress.Line) {
 		switch label, text, _ := strings.Cut(strings.TrimSpace(line.Stream), ": "); {
 		case label == "Loaded image", label == "Loaded image ID":

@@ -16,9 +16,9 @@ import (
 // Engine is this host's Docker engine.
 type Engine interface {
 	// Load imports an image written by Peers.Image.
-	Load(ctx context.Context, from io.Reader, tell func(exchange.ImageLayer)) error
+	Load(ctx context.Context, from io.Reader, onProgress func(exchange.ImageLayer)) error
 	// Pull pulls an image from its registry.
-	Pull(ctx context.Context, ref string, tell func(exchange.ImageLayer)) error
+	Pull(ctx context.Context, ref string, onProgress func(exchange.ImageLayer)) error
 }
 
 // Peers calls other hosts by address.
@@ -101,8 +101,8 @@ func (f *Fetcher) Fetch(ctx context.Context, ref string) error {
 
 // Pull pulls an image from its registry, even if this host or another has it.
 func (f *Fetcher) Pull(ctx context.Context, ref string) error {
-	tell, end := f.Pulls.begin(f.Host, ref, "")
-	err := f.Engine.Pull(ctx, ref, tell)
+	onProgress, end := f.Pulls.begin(f.Host, ref, "")
+	err := f.Engine.Pull(ctx, ref, onProgress)
 	end(err)
 	return err
 }
@@ -136,8 +136,8 @@ func (f *Fetcher) load(ctx context.Context, h state.Host, ref string, from io.Re
 		// The host does not have the image. Do not show that as a pull.
 		return fmt.Errorf("%s stopped sending: %w", h.Name, err)
 	}
-	tell, end := f.Pulls.begin(f.Host, ref, h.Name)
-	err := f.Engine.Load(ctx, source, tell)
+	onProgress, end := f.Pulls.begin(f.Host, ref, h.Name)
+	err := f.Engine.Load(ctx, source, onProgress)
 	if err != nil {
 		err = fmt.Errorf("load %s: %w", ref, err)
 	}

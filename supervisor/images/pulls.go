@@ -21,20 +21,20 @@ type Tracker struct {
 	all []*exchange.ImagePull
 }
 
-// begin records the start of a pull. Call tell with layer progress and end with
+// begin records the start of a pull. Call onProgress with layer progress and end with
 // the result.
-func (p *Tracker) begin(host, image, source string) (tell func(exchange.ImageLayer), end func(error)) {
+func (p *Tracker) begin(host, image, source string) (onProgress func(exchange.ImageLayer), end func(error)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.forget()
 	pull := &exchange.ImagePull{Host: host, Image: image, Source: source, Began: time.Now()}
 	p.all = append(p.all, pull)
-	tell = func(l exchange.ImageLayer) {
+	onProgress = func(l exchange.ImageLayer) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		update(pull, l)
 	}
-	return tell, func(err error) {
+	return onProgress, func(err error) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		pull.Ended = time.Now()

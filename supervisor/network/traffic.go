@@ -84,7 +84,7 @@ const minProblemDuration = 10 * time.Second
 // dropTransientProblems clears the problems that have only just started. The trouble map
 // holds the start time of each service's problem, and since is its updated
 // version.
-func dropTransientProblems(all []Traffic, trouble map[string]time.Time, now time.Time) (said []Traffic, since map[string]time.Time) {
+func dropTransientProblems(all []Traffic, trouble map[string]time.Time, now time.Time) (reported []Traffic, since map[string]time.Time) {
 	since = map[string]time.Time{}
 	for k, t := range all {
 		if t.Problem == "" {

@@ -193,7 +193,7 @@ func (r *round) wanted(name string) string {
 }
 
 func (r *round) pend(service, why string) {
-	if _, said := r.Pending[service]; !said {
+	if _, reported := r.Pending[service]; !reported {
 		r.Pending[service] = why
 	}
 }

@@ -210,8 +210,8 @@ func ignored(dir, recipe string) (patterns []string, err error) {
 }
 
 // read consumes the build response and returns the image ID.
-func read(from io.Reader, tell func(string)) (id string, err error) {
-	steps := newTrace(tell)
+func read(from io.Reader, onProgress func(string)) (id string, err error) {
+	steps := newTrace(onProgress)
 	err = progress.Read(from, func(line progress.Line) {
 		switch line.ID {
 		case "moby.image.id":

@@ -11,7 +11,7 @@ import (
 // trace formats BuildKit's progress like docker build --progress=plain. The
 // messages are moby.buildkit.v1.StatusResponse.
 type trace struct {
-	tell func(string)
+	onProgress func(string)
 	// steps is keyed by digest. Steps are numbered in the order they start.
 	steps map[string]*step
 }
@@ -29,11 +29,11 @@ type vertex struct {
 	err                string
 }
 
-func newTrace(tell func(string)) *trace {
-	if tell == nil {
-		tell = func(string) {}
+func newTrace(onProgress func(string)) *trace {
+	if onProgress == nil {
+		onProgress = func(string) {}
 	}
-	return &trace{tell: tell, steps: map[string]*step{}}
+	return &trace{onProgress: onProgress, steps: map[string]*step{}}
 }
 
 // read prints the updates in a message. It ignores malformed messages, because
@@ -92,7 +92,7 @@ func (t *trace) vertex(v vertex) {
 	if !known {
 		s = &step{number: len(t.steps) + 1}
 		t.steps[v.digest] = s
-		t.tell(fmt.Sprintf("#%d %s", s.number, v.name))
+		t.onProgress(fmt.Sprintf("#%d %s", s.number, v.name))
 	}
 	if s.over || v.completed.IsZero() {
 		return
@@ -100,11 +100,11 @@ func (t *trace) vertex(v vertex) {
 	s.over = true
 	switch {
 	case v.err != "":
-		t.tell(fmt.Sprintf("#%d failed: %s", s.number, v.err))
+		t.onProgress(fmt.Sprintf("#%d failed: %s", s.number, v.err))
 	case v.cached:
-		t.tell(fmt.Sprintf("#%d cached", s.number))
+		t.onProgress(fmt.Sprintf("#%d cached", s.number))
 	default:
-		t.tell(fmt.Sprintf("#%d done in %.1fs", s.number, v.completed.Sub(v.started).Seconds()))
+		t.onProgress(fmt.Sprintf("#%d done in %.1fs", s.number, v.completed.Sub(v.started).Seconds()))
 	}
 }
 
@@ -126,7 +126,7 @@ func (t *trace) transfer(data []byte) {
 		}
 	})
 	if s := t.steps[digest]; s != nil && completed && total > 0 {
-		t.tell(fmt.Sprintf("#%d %s: %.1f MB", s.number, id, float64(total)/1e6))
+		t.onProgress(fmt.Sprintf("#%d %s: %.1f MB", s.number, id, float64(total)/1e6))
 	}
 }
 
@@ -145,7 +145,7 @@ func (t *trace) log(data []byte) {
 		return
 	}
 	for line := range strings.SplitSeq(strings.TrimRight(text, "\r\n"), "\n") {
-		t.tell(fmt.Sprintf("#%d %s", s.number, line))
+		t.onProgress(fmt.Sprintf("#%d %s", s.number, line))
 	}
 }
 

@@ -30,8 +30,8 @@ type Line struct {
 
 // Read consumes a progress stream. Docker sends the HTTP status before the work
 // starts, so a failure arrives as a message, which Read returns as an error.
-// All other messages are passed to tell, which may be nil.
-func Read(from io.Reader, tell func(Line)) error {
+// All other messages are passed to onProgress, which may be nil.
+func Read(from io.Reader, onProgress func(Line)) error {
 	for lines := json.NewDecoder(from); ; {
 		var line Line
 		switch err := lines.Decode(&line); {
@@ -41,16 +41,16 @@ func Read(from io.Reader, tell func(Line)) error {
 			return fmt.Errorf("read progress: %w", err)
 		case line.Error != "":
 			return errors.New(strings.TrimSpace(line.Error))
-		case tell != nil:
-			tell(line)
+		case onProgress != nil:
+			onProgress(line)
 		}
 	}
 }
 
-// Layers returns a function that passes layer progress to tell, or nil if tell
+// Layers returns a function that passes layer progress to onProgress, or nil if onProgress
 // is nil.
-func Layers(tell func(exchange.ImageLayer)) func(Line) {
-	if tell == nil {
+func Layers(onProgress func(exchange.ImageLayer)) func(Line) {
+	if onProgress == nil {
 		return nil
 	}
 	phases := map[string]exchange.LayerPhase{
@@ -62,7 +62,7 @@ func Layers(tell func(exchange.ImageLayer)) func(Line) {
 	return func(line Line) {
 		// Other messages refer to the image as a whole.
 		if phase, ok := phases[line.Status]; ok && line.ID != "" {
-			tell(exchange.ImageLayer{ID: line.ID, Phase: phase, Done: line.Detail.Current, Size: line.Detail.Total})
+			onProgress(exchange.ImageLayer{ID: line.ID, Phase: phase, Done: line.Detail.Current, Size: line.Detail.Total})
 		}
 	}
 }

@@ -39,11 +39,11 @@ func (e *Engine) runIn(ctx context.Context, id string, args ...string) error {
 		if err != nil {
 			return fmt.Errorf("create a helper container: %w", err)
 		}
-		said, err := run(ctx, api, created)
+		output, err := run(ctx, api, created)
 		if err == nil {
 			return nil
 		}
-		err = fmt.Errorf("%w %s", err, said)
+		err = fmt.Errorf("%w %s", err, output)
 		// Auto-removal skips a container that never started, and may already be
 		// in progress for one that did.
 		if left := remove(context.WithoutCancel(ctx), api, created); !cerrdefs.IsConflict(left) {
@@ -54,7 +54,7 @@ func (e *Engine) runIn(ctx context.Context, id string, args ...string) error {
 }
 
 // run starts a container, waits for it to exit and returns its error output.
-func run(ctx context.Context, api *client.Client, id string) (said string, err error) {
+func run(ctx context.Context, api *client.Client, id string) (output string, err error) {
 	ended, failed := api.ContainerWait(ctx, id, container.WaitConditionNextExit)
 	out, err := api.ContainerAttach(ctx, id, container.AttachOptions{Stream: true, Stderr: true})
 	if err != nil {

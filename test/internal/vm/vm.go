@@ -26,10 +26,10 @@ type Machine struct {
 	// Emulated is set if KVM is unavailable.
 	Emulated bool
 
-	dir   string
-	qemu  *exec.Cmd
-	said  bytes.Buffer
-	ended chan struct{}
+	dir    string
+	qemu   *exec.Cmd
+	output bytes.Buffer
+	ended  chan struct{}
 }
 
 // Start boots a machine with a Debian suite. Writes to its disk are discarded
@@ -53,7 +53,7 @@ func Start(ctx context.Context, suite string) (m *Machine, err error) {
 	m.Host = &hosts.Host{Name: "vm", IP: "127.0.0.1", Shell: m.shell(ssh, filepath.Join(disk, keyFile))}
 	// Close stops the machine, so it does not outlive the test.
 	m.qemu = exec.CommandContext(context.WithoutCancel(ctx), "qemu-system-x86_64", m.arguments(disk, ssh)...)
-	m.qemu.Stdout, m.qemu.Stderr = &m.said, &m.said
+	m.qemu.Stdout, m.qemu.Stderr = &m.output, &m.output
 	if err := m.qemu.Start(); err != nil {
 		return nil, errors.Join(fmt.Errorf("start the virtual machine: %w", err), os.RemoveAll(m.dir))
 	}
@@ -135,7 +135,7 @@ func (m *Machine) Booted(ctx context.Context, before string) error {
 		}
 		select {
 		case <-m.ended:
-			return fmt.Errorf("the virtual machine ended: %s: %s", m.qemu.ProcessState, m.said.String())
+			return fmt.Errorf("the virtual machine ended: %s: %s", m.qemu.ProcessState, m.output.String())
 		case <-ctx.Done():
 			return fmt.Errorf("wait for the virtual machine to boot: %w; its console says:\n%s", ctx.Err(), m.Console())
 		case <-time.After(time.Second):

@@ -41,8 +41,8 @@ var refusedPath = regexp.MustCompile(`"([^"]+)" failed \(30: `)
 
 // readOnly returns the directory that nginx could not write because the unit
 // makes it read-only, or "" for any other error.
-func readOnly(said string) string {
-	if m := refusedPath.FindStringSubmatch(said); m != nil {
+func readOnly(output string) string {
+	if m := refusedPath.FindStringSubmatch(output); m != nil {
 		return filepath.Dir(m[1])
 	}
 	return ""

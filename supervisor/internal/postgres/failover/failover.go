@@ -217,8 +217,8 @@ func firstOf(rules ...func() Action) (first Action) {
 	return first
 }
 
-// lasted reports whether a condition holds, and has held in every turn for at least d.
-func (t turn) lasted(c condition, holds bool, d time.Duration) bool {
+// heldFor reports whether a condition holds, and has held in every turn for at least d.
+func (t turn) heldFor(c condition, holds bool, d time.Duration) bool {
 	if !holds {
 		return false
 	}

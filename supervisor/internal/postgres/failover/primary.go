@@ -36,7 +36,7 @@ const (
 func (t turn) primary() Action {
 	ready := t.instance.Phase == state.Ready
 	switch {
-	case t.lasted("unreachable", !t.up && ready, silenceLimit):
+	case t.heldFor("unreachable", !t.up && ready, silenceLimit):
 		if t.pair.Switch.Phase == state.SwitchPreparing {
 			return t.step(state.StepAbort, "cannot query the primary")
 		}
@@ -120,7 +120,7 @@ func (t turn) leave() Action {
 	}
 	standby, _ := t.Cluster.StandbyOf(t.Service)
 	why, pause := t.syncObstacle(), rejoinBackoff
-	switch unleased := t.lasted("unleased", !t.leased(), keeperLimit); {
+	switch unleased := t.heldFor("unleased", !t.leased(), keeperLimit); {
 	case why != "":
 	case t.pair.Sync == state.SyncOn && t.Server.WaitsFor != t.name():
 		why, pause = "synchronous_standby_names was changed", rejoinDelay
@@ -285,7 +285,7 @@ func (t turn) markAfterCheckpoint() (a Action, marked bool) {
 // prepareSwitch shuts down the primary once that will be quick.
 func (t turn) prepareSwitch() Action {
 	switch preparing := t.pair.Switch.Phase == state.SwitchPreparing; {
-	case t.lasted("preparing", preparing, catchUpLimit):
+	case t.heldFor("preparing", preparing, catchUpLimit):
 		return t.step(state.StepAbort, fmt.Sprintf("the standby did not catch up within %s", catchUpLimit))
 	case !preparing:
 		return Action{}

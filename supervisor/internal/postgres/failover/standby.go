@@ -69,10 +69,10 @@ func (t turn) unfit() string {
 func (t turn) reportFitness() Action {
 	primary, _ := t.Cluster.PrimaryOf(t.Service)
 	behind := t.up && !t.pair.Standby.Streaming && primary.Phase == state.Ready && !t.Cluster.OnLostHost(primary)
-	stalled := t.lasted("stalled", behind && t.Server.Replayed == t.replayed, stallLimit)
+	stalled := t.heldFor("stalled", behind && t.Server.Replayed == t.replayed, stallLimit)
 	t.replayed = t.Server.Replayed
 	var why string
-	switch unreachable := t.lasted("unreachable", !t.up && t.instance.Phase == state.Ready, silenceLimit); {
+	switch unreachable := t.heldFor("unreachable", !t.up && t.instance.Phase == state.Ready, silenceLimit); {
 	case unreachable && t.unfit() == "":
 		why = "cannot query it: " + t.Server.Error
 	case !t.up || !t.instance.Active():
@@ -124,7 +124,7 @@ func (t turn) handOver() Action {
 	_, running := t.Cluster.PrimaryOf(t.Service)
 	s := t.Server
 	last := s.Checkpoint == s.Redo && s.Checkpoint >= t.pair.Switch.Position && s.Position <= s.Replayed && s.Replayed <= s.Checkpoint+checkpointSize
-	switch late := t.lasted("stopped", !running, handOverLimit); {
+	switch late := t.heldFor("stopped", !running, handOverLimit); {
 	case t.up && last && !running:
 		a := t.step(state.StepHandOver, "")
 		a.Step.Position = s.Checkpoint
@@ -141,7 +141,7 @@ func (t turn) handOver() Action {
 // promote ends recovery, after the old primary has shut down or lost its lease.
 func (t turn) promote() Action {
 	s := t.Server
-	switch expired := t.lasted("detached", t.up && !s.Attached && !s.Receiving, LeaseWait); {
+	switch expired := t.heldFor("detached", t.up && !s.Attached && !s.Receiving, LeaseWait); {
 	case !t.up:
 	case !s.Recovery:
 		return t.step(state.StepPromoted, "")

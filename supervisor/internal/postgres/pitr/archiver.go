@@ -130,7 +130,7 @@ func (v *Archiver) wanted(c state.Cluster) map[string]func(context.Context) {
 		settings := c.Spec.ContinuousOf(name)
 		standby, _ := c.StandbyOf(name)
 		if standby.Host == v.Host && standby.Phase == state.Ready && len(a.Chains) > 0 && c.Supports(state.StageFormat) {
-			all["standby "+standby.Container] = (&tender{Archiver: v, service: name, container: standby.Container}).runStandby
+			all["standby "+standby.Container] = (&slotKeeper{Archiver: v, service: name, container: standby.Container}).runStandby
 		}
 		if settings == nil && !a.Server.Installed {
 			continue
@@ -139,7 +139,7 @@ func (v *Archiver) wanted(c state.Cluster) map[string]func(context.Context) {
 		if !ok || i.Host != v.Host {
 			continue
 		}
-		all["server "+i.Container] = (&tender{Archiver: v, service: name, container: i.Container}).run
+		all["server "+i.Container] = (&slotKeeper{Archiver: v, service: name, container: i.Container}).run
 		for _, h := range slices.Backward(a.Chains) {
 			if h.Open() && settings != nil {
 				// A backup that started before the chain was continued would be rejected at its end.

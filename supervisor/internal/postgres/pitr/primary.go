@@ -24,8 +24,8 @@ const (
 	diskEvery = time.Minute
 )
 
-// tender maintains the replication slots of a database on this host.
-type tender struct {
+// slotKeeper maintains the replication slots of a database on this host.
+type slotKeeper struct {
 	*Archiver
 	service, container string
 	// free and mount are the results of the measurement at measured.
@@ -34,12 +34,12 @@ type tender struct {
 	measured time.Time
 	// limit is the value that this process last gave max_slot_wal_keep_size.
 	limit int64
-	// began is the start of the tender or of the newest chain.
+	// began is the start of the slotKeeper or of the newest chain.
 	began time.Time
 }
 
 // run checks the server until ctx is canceled.
-func (t *tender) run(ctx context.Context) {
+func (t *slotKeeper) run(ctx context.Context) {
 	for t.began = time.Now(); ; {
 		c, _ := t.Cluster.Current()
 		status := t.check(ctx, c)
@@ -60,7 +60,7 @@ func (t *tender) run(ctx context.Context) {
 }
 
 // check brings the server in line with the state once, and reports its status.
-func (t *tender) check(ctx context.Context, c state.Cluster) state.ArchiveServer {
+func (t *slotKeeper) check(ctx context.Context, c state.Cluster) state.ArchiveServer {
 	a, _ := c.Archives.Get(t.service)
 	status := a.Server
 	status.Streaming, status.Error = false, ""
@@ -83,7 +83,7 @@ func (t *tender) check(ctx context.Context, c state.Cluster) state.ArchiveServer
 	return status
 }
 
-func (t *tender) report(ctx context.Context, status state.ArchiveServer) error {
+func (t *slotKeeper) report(ctx context.Context, status state.ArchiveServer) error {
 	c, _ := t.Cluster.Current()
 	if a, _ := c.Archives.Get(t.service); a.Server == status {
 		return nil
@@ -91,7 +91,7 @@ func (t *tender) report(ctx context.Context, status state.ArchiveServer) error {
 	return t.propose(ctx, state.ReportArchiveServer{Service: t.service, Host: t.Host, Server: status})
 }
 
-func (t *tender) observe(ctx context.Context, p *server) (facts, error) {
+func (t *slotKeeper) observe(ctx context.Context, p *server) (facts, error) {
 	f, err := p.facts(ctx)
 	if err == nil && time.Since(t.measured) >= diskEvery {
 		if t.free, t.mount, err = p.Disk(ctx, f.Directory); err == nil {
@@ -102,7 +102,7 @@ func (t *tender) observe(ctx context.Context, p *server) (facts, error) {
 	return f, err
 }
 
-func (t *tender) tend(ctx context.Context, c state.Cluster, p *server, status *state.ArchiveServer) error {
+func (t *slotKeeper) tend(ctx context.Context, c state.Cluster, p *server, status *state.ArchiveServer) error {
 	f, err := t.observe(ctx, p)
 	if err != nil {
 		return err
@@ -163,7 +163,7 @@ func dataMount(spec state.Spec, service string, source state.ChainSource) (state
 // retire closes the chains for which broken returns a reason, drops the slots that no open
 // chain uses, and returns the open chains. It drops slots even if the cluster has no
 // leader, because they could fill the disk.
-func (t *tender) retire(ctx context.Context, c state.Cluster, p *server, f facts, broken func(state.Chain) string) (open []state.Chain, err error) {
+func (t *slotKeeper) retire(ctx context.Context, c state.Cluster, p *server, f facts, broken func(state.Chain) string) (open []state.Chain, err error) {
 	a, _ := c.Archives.Get(t.service)
 	for _, h := range a.Chains {
 		if !h.Open() {
@@ -185,7 +185,7 @@ func (t *tender) retire(ctx context.Context, c state.Cluster, p *server, f facts
 
 // limitSlots maintains max_slot_wal_keep_size, unless the user has set it or has slots,
 // which it would also limit.
-func (t *tender) limitSlots(ctx context.Context, p *server, f facts, limit int64, status *state.ArchiveServer) error {
+func (t *slotKeeper) limitSlots(ctx context.Context, p *server, f facts, limit int64, status *state.ArchiveServer) error {
 	if c, _ := t.Cluster.Current(); c.Spec.Services[t.service].HasStandby() {
 		// The setting applies to the standby's slot too. The daemon still enforces the buffer.
 		limit = f.StandbyRetention(f.free + f.Slots.Retained())
@@ -216,7 +216,7 @@ func (t *tender) limitSlots(ctx context.Context, p *server, f facts, limit int64
 
 // renew starts a chain if there is none, or if the receiver or the targets must change. In
 // that case the old chain continues until the new one can be restored.
-func (t *tender) renew(ctx context.Context, c state.Cluster, p *server, f facts, open []state.Chain) error {
+func (t *slotKeeper) renew(ctx context.Context, c state.Cluster, p *server, f facts, open []state.Chain) error {
 	s := c.Spec.Services[t.service]
 	var newest state.Chain
 	if len(open) > 0 {
@@ -269,7 +269,7 @@ func newID(now time.Time) string {
 }
 
 // uninstall removes all traces of continuous backup from the server.
-func (t *tender) uninstall(ctx context.Context, c state.Cluster, p *server, f facts, status *state.ArchiveServer) error {
+func (t *slotKeeper) uninstall(ctx context.Context, c state.Cluster, p *server, f facts, status *state.ArchiveServer) error {
 	if _, err := t.retire(ctx, c, p, f, func(state.Chain) string { return "x-backup.continuous was removed" }); err != nil {
 		return err
 	}

@@ -66,7 +66,7 @@ func listedTimelines(pieces []piece) (all []state.Timeline) {
 
 // follow continues the open chains on the timeline of a promoted standby, and returns the new state.
 // It leaves a chain that cannot continue to brokenBy.
-func (t *tender) follow(ctx context.Context, c state.Cluster, p *server, f facts, limit int64) (state.Cluster, error) {
+func (t *slotKeeper) follow(ctx context.Context, c state.Cluster, p *server, f facts, limit int64) (state.Cluster, error) {
 	a, _ := c.Archives.Get(t.service)
 	for _, h := range a.Chains {
 		held, exists := f.Slots.Get(slotName(h.ID))
@@ -108,7 +108,7 @@ func openChains(c state.Cluster, service string) []state.Chain {
 }
 
 // runStandby maintains the slots of a standby until ctx is canceled.
-func (t *tender) runStandby(ctx context.Context) {
+func (t *slotKeeper) runStandby(ctx context.Context) {
 	sameID := func(a, b state.Chain) bool { return a.ID == b.ID }
 	for failed := false; ; {
 		c, _ := t.Cluster.Current()
@@ -132,7 +132,7 @@ func (t *tender) runStandby(ctx context.Context) {
 
 // holdSlots gives a standby a slot for each open chain, at the end of the archived WAL. It drops
 // the other slots, and those that exceed the buffer.
-func (t *tender) holdSlots(ctx context.Context, c state.Cluster, p *server) error {
+func (t *slotKeeper) holdSlots(ctx context.Context, c state.Cluster, p *server) error {
 	f, err := t.observe(ctx, p)
 	if err != nil || !f.Recovery {
 		return err

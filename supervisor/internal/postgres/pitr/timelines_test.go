@@ -16,7 +16,7 @@ func (s *site) standby() *process {
 	s.archive()
 	p.await("SELECT pg_last_wal_replay_lsn() >= '"+s.chain().Head().End.String()+"'", "t")
 	// The tests' clients may not look into the data directory, so the disk counts as measured.
-	holder := &tender{Archiver: s.archiver, service: "db", free: 1 << 40, measured: time.Now().Add(time.Hour)}
+	holder := &slotKeeper{Archiver: s.archiver, service: "db", free: 1 << 40, measured: time.Now().Add(time.Hour)}
 	must(s.t, holder.holdSlots(s.t.Context(), s.cluster, p.server()))
 	return p
 }
@@ -25,7 +25,7 @@ func (s *site) standby() *process {
 func (s *site) replacePrimary(p *process) {
 	s.primary.stop("immediate")
 	s.primary = p
-	_, err := (&tender{Archiver: s.archiver, service: "db"}).follow(s.t.Context(), s.cluster, p.server(), p.facts(), 1<<30)
+	_, err := (&slotKeeper{Archiver: s.archiver, service: "db"}).follow(s.t.Context(), s.cluster, p.server(), p.facts(), 1<<30)
 	must(s.t, err)
 	if why := brokenBy(s.cluster, s.chain(), p.facts(), 1<<30); why != "" {
 		s.t.Fatal(why)

@@ -128,8 +128,8 @@ func (u *uploader) silence(h state.Chain) error {
 	if err := u.startError.Load(); err != nil && *err != nil {
 		return *err
 	}
-	if said := u.spoolOf(u.service, h).lastError(); said != "" {
-		return fmt.Errorf("the receiver on %s: %s", u.Host, said)
+	if failure := u.spoolOf(u.service, h).lastError(); failure != "" {
+		return fmt.Errorf("the receiver on %s: %s", u.Host, failure)
 	}
 	return fmt.Errorf("the receiver on %s gets no WAL", u.Host)
 }
