@@ -98,6 +98,8 @@ func (v coverage) unprotected() (places []string) {
 
 // SharesBackups reports whether a service has no backups because all of its data is in
 // the backups of other services.
+//
+// Deprecated: supervisord does not use it.
 func (s Spec) SharesBackups(service string) bool { return s.coverageOf(service).shared() }
 
 func (v coverage) shared() bool {
