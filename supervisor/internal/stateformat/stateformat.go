@@ -24,6 +24,7 @@ const (
 	Stages = 9
 	// Checkouts adds directories in revisions, rebuilds and the fitness of standbys.
 	Checkouts = 10
-	// Capacity adds the capacity estimates of the autoscaler.
+	// Capacity adds the capacity estimates of the autoscaler, sidecars, and settings that are written
+	// with their former default.
 	Capacity = 11
 )
