@@ -37,7 +37,10 @@ type edge struct {
 	plain, secure string
 	status        string
 	nginxDir      string
-	applied       atomic.Int64
+
+	// mu is held during Apply, and guards applied.
+	mu      sync.Mutex
+	applied int64
 }
 
 // edges returns three hosts on different addresses with the same two ports.
@@ -109,13 +112,23 @@ func (e *edge) path(name string) string { return filepath.Join(e.nginxDir, name)
 
 // Apply applies cfg and counts the reloads.
 func (e *edge) Apply(ctx context.Context, cfg lbconfig.Config) (lbconfig.Outcome, error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	a := nginx.NewApplier(nginx.Options{Root: e.path("root"), Conf: e.path("nginx.conf"), ErrorLog: e.path("error.log")},
 		nginx.Host{PIDFile: e.path("nginx.pid"), Status: e.status}, slog.New(slog.DiscardHandler))
 	out, err := a.Apply(ctx, cfg)
 	if out.Changed {
-		e.applied.Add(1)
+		e.applied++
 	}
 	return out, err
+}
+
+// reloads returns the number of reloads. It waits for one that is in progress, because nginx
+// serves a new certificate before Apply returns.
+func (e *edge) reloads() int64 {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.applied
 }
 
 // parts gives a daemon a real nginx and certificates.
@@ -342,7 +355,7 @@ func renewUnderLoad(t *testing.T, all []*edge, trust *x509.CertPool) {
 	var reloads []int64
 	for _, e := range all {
 		before = append(before, e.serves("www.example.com", trust))
-		reloads = append(reloads, e.applied.Load())
+		reloads = append(reloads, e.reloads())
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	var load sync.WaitGroup
@@ -378,15 +391,7 @@ func renewUnderLoad(t *testing.T, all []*edge, trust *x509.CertPool) {
 		t.Errorf("%d of %d handshakes failed", failed.Load(), made.Load())
 	}
 	for n, e := range all {
-		// nginx serves the certificate shortly before the reload counts as
-		// complete.
-		eventually(t, "the reload of "+e.name, func() string {
-			if e.applied.Load() == reloads[n] {
-				return "none is done"
-			}
-			return ""
-		})
-		if got := e.applied.Load() - reloads[n]; got != 1 {
+		if got := e.reloads() - reloads[n]; got != 1 {
 			t.Errorf("nginx of %s was reloaded %d times, want once", e.name, got)
 		}
 	}
