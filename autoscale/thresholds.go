@@ -175,7 +175,7 @@ func (c *evaluation) withinBand() {
 	for _, f := range c.h.last(c.Policy.In.Window) {
 		missing = missing || f.Missing > 0 || f.Blind && c.Policy.OfService()
 		f.Missing, f.Blind = 0, false
-		measured.add(out, &f, &c.h.full, 1)
+		measured.add(out, &f, &c.h.full)
 	}
 	if c.d.Reason = ReasonWithinBand; missing && c.below(&measured) {
 		c.d.Reason = ReasonMetricsMissing

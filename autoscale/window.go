@@ -65,8 +65,18 @@ type sums struct {
 	load           [metrics]float64
 }
 
-// add adds f to the totals, or removes it if sign is -1. It skips the metrics that are zero in full.
-func (s *sums) add(dir direction, f *Frame, full *Use, sign int) {
+// add adds the values of f for the metrics that are nonzero in full, and
+// ignores the others.
+func (s *sums) add(dir direction, f *Frame, full *Use) { s.count(dir, f, full, 1) }
+
+func (s *sums) remove(dir direction, f *Frame, full *Use) {
+	s.count(dir, f, full, -1)
+	if s.frames == 0 {
+		*s = sums{}
+	}
+}
+
+func (s *sums) count(dir direction, f *Frame, full *Use, sign int) {
 	n := dir.members(f)
 	if n == 0 {
 		return
@@ -101,7 +111,10 @@ func (s *sums) of(m Metric) int {
 
 // utilisation returns the mean utilization of m, or 0 if there are no frames.
 func (s *sums) utilisation(m Metric) float64 {
-	return s.load[m] / float64(max(1, s.of(m)))
+	if s.of(m) == 0 {
+		return 0
+	}
+	return s.load[m] / float64(s.of(m))
 }
 
 // history holds the frames up to now, oldest first.
@@ -151,7 +164,7 @@ func (h history) sum(dir direction, window time.Duration) sums {
 	var s sums
 	frames := h.last(window)
 	for i := range frames {
-		s.add(dir, &frames[i], &h.full, 1)
+		s.add(dir, &frames[i], &h.full)
 	}
 	return s
 }
@@ -181,7 +194,13 @@ func (h history) covers(dir direction, span time.Duration) bool {
 	if begin := h.newest().At.Add(-span); frames[0].At.After(begin.Add(lateFrames * h.every)) {
 		return false
 	}
-	return float64(h.sum(dir, span).frames) >= 0.8*float64(span)/float64(h.every)
+	usable := 0
+	for i := range frames {
+		if dir.members(&frames[i]) > 0 {
+			usable++
+		}
+	}
+	return float64(usable) >= 0.8*float64(span)/float64(h.every)
 }
 
 // extremes holds the lowest and highest mean load of a set of windows.
@@ -199,10 +218,10 @@ func (h history) sweep(dir direction, window, period time.Duration) extremes {
 	var s sums
 	begin := 0
 	for i := range frames {
-		s.add(dir, &frames[i], &h.full, 1)
+		s.add(dir, &frames[i], &h.full)
 		cut := h.cut(frames[i].At, window)
 		for ; begin < i && !frames[begin].At.After(cut); begin++ {
-			s.add(dir, &frames[begin], &h.full, -1)
+			s.remove(dir, &frames[begin], &h.full)
 		}
 		if s.frames == 0 || frames[i].At.Before(firstEnd) {
 			continue
