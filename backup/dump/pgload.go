@@ -73,7 +73,7 @@ func (p *postgres) Load(ctx context.Context, dump io.Reader, c backup.Content, i
 		}
 	}
 	p.loaded = map[string]pgDatabase{}
-	l := pgLoad{p: p, into: map[string]string{}, facts: map[string]pgDatabase{}}
+	l := pgLoad{p: p, into: map[string]string{}}
 	spaces, err := p.global(ctx, "SELECT json_agg(spcname) FROM pg_tablespace")
 	if err == nil {
 		err = json.Unmarshal([]byte(spaces), &l.spaces)
@@ -85,14 +85,14 @@ func (p *postgres) Load(ctx context.Context, dump io.Reader, c backup.Content, i
 		l.into[url.PathEscape(d.Name)] = p.target(c, i, into)
 	}
 	err = unbundle(head, func(name string, r io.Reader) error { return l.member(ctx, name, r) })
-	if err == nil && len(l.facts) < len(l.into) {
+	if err == nil && len(p.loaded) < len(l.into) {
 		err = errTruncated
 	}
 	for _, name := range slices.Sorted(maps.Keys(l.into)) {
 		if err != nil {
 			return l.notes, err
 		}
-		err = p.complete(ctx, l.into[name], l.facts[name])
+		err = p.complete(ctx, l.into[name], p.loaded[l.into[name]])
 	}
 	return l.notes, err
 }
@@ -100,10 +100,8 @@ func (p *postgres) Load(ctx context.Context, dump io.Reader, c backup.Content, i
 // pgLoad is the state of a Load in progress.
 type pgLoad struct {
 	p *postgres
-	// into and facts map a database's name in the archive to its target name
-	// and its properties.
-	into  map[string]string
-	facts map[string]pgDatabase
+	// into maps a database's name in the archive to its target name.
+	into map[string]string
 	// spaces are the tablespaces of the server.
 	spaces []string
 	notes  []string
@@ -129,23 +127,22 @@ func (l *pgLoad) member(ctx context.Context, name string, r io.Reader) (err erro
 		if err == nil {
 			err = json.Unmarshal(data, &facts)
 		}
-		l.facts[database] = l.place(into, facts)
+		l.p.loaded[into] = l.place(into, facts)
 		return err
 	case dumpEnding:
-		if err := l.p.create(ctx, into, l.facts[database]); err != nil {
+		if err := l.p.create(ctx, into, l.p.loaded[into]); err != nil {
 			return err
 		}
-		l.p.loaded[into] = l.facts[database]
-		if err := l.p.prepareExtensions(ctx, into, l.facts[database].Extensions); err != nil {
+		if err := l.p.prepareExtensions(ctx, into, l.p.loaded[into].Extensions); err != nil {
 			return err
 		}
 	case postEnding:
 		// A parallel restore corrupts the catalog of TimescaleDB.
-		if !hasExtension(l.facts[database].Extensions, timescale) {
+		if !hasExtension(l.p.loaded[into].Extensions, timescale) {
 			args = append(args[:1], strconv.Itoa(l.p.loadJobs()), rand.Text())
 		}
 	}
-	if len(l.facts[database].Tablespaces) == 0 {
+	if len(l.p.loaded[into].Tablespaces) == 0 {
 		args = append(args, "--no-tablespaces")
 	}
 	if err := l.p.feed(ctx, pgRestore, name, r, args...); err != nil {

@@ -17,7 +17,7 @@ import (
 // has no meta-commands that a dump could contain.
 type postgres struct {
 	tools
-	// loaded describes each database that Load has created.
+	// loaded describes each database of the last Load, by its target name.
 	loaded map[string]pgDatabase
 }
 

@@ -153,11 +153,17 @@ func TestPostgresWithPeerAuthentication(t *testing.T) {
 	take(t, engineOf(t, "postgres", db)).restore(t, engineOf(t, "postgres", db), 1)
 }
 
-func TestPgCronRestoresInPlace(t *testing.T) {
-	t.Parallel()
+func postgresWithCronJob(t *testing.T) *dbtest.DB {
+	t.Helper()
 	dbtest.Program(t, "/usr/lib/postgresql/*/lib/pg_cron.so")
 	db := dbtest.Postgres(t, "shared_preload_libraries=pg_cron", "cron.database_name=shop")
 	psql(db, "shop", "CREATE EXTENSION pg_cron; CREATE TABLE t AS SELECT 1 AS n; SELECT cron.schedule('0 3 29 2 *', 'SELECT 1');")
+	return db
+}
+
+func TestPgCronRestoresInPlace(t *testing.T) {
+	t.Parallel()
+	db := postgresWithCronJob(t)
 	e := engineOf(t, "postgres", db)
 	b := take(t, e)
 	psql(db, "shop", "DELETE FROM t; DELETE FROM cron.job;")
@@ -170,9 +176,7 @@ func TestPgCronRestoresInPlace(t *testing.T) {
 
 func TestCopyRunsNoCronJobs(t *testing.T) {
 	t.Parallel()
-	dbtest.Program(t, "/usr/lib/postgresql/*/lib/pg_cron.so")
-	db := dbtest.Postgres(t, "shared_preload_libraries=pg_cron", "cron.database_name=shop")
-	psql(db, "shop", "CREATE EXTENSION pg_cron; CREATE TABLE t AS SELECT 1 AS n; SELECT cron.schedule('0 3 29 2 *', 'SELECT 1');")
+	db := postgresWithCronJob(t)
 	original := engineOf(t, "postgres", db)
 	b := take(t, original)
 	copied, err := dump.New(dump.Options{Engine: "postgres", Copy: true}, dump.Host{Env: db.Env})
