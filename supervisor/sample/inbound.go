@@ -18,22 +18,19 @@ func Inbound(pid int, from []netip.Addr) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	open := 0
-	count := func(s tableSocket) {
-		if slices.Contains(ports, int(s.local.Port())) && slices.Contains(from, s.remote.Addr().Unmap()) {
-			open++
-		}
-	}
-	err = scanTables(proc, established+" "+closeWait, count)
-	return open, err
+	return countInbound(proc, established+" "+closeWait, ports, from)
 }
 
 // Accepted counts the established TCP connections from the given addresses to a port of a
 // process's container.
 func Accepted(pid, port int, from []netip.Addr) (int, error) {
+	return countInbound(filepath.Join("/proc", strconv.Itoa(pid)), established, []int{port}, from)
+}
+
+func countInbound(proc, states string, ports []int, from []netip.Addr) (int, error) {
 	open := 0
-	err := scanTables(filepath.Join("/proc", strconv.Itoa(pid)), established, func(s tableSocket) {
-		if int(s.local.Port()) == port && slices.Contains(from, s.remote.Addr().Unmap()) {
+	err := scanTables(proc, states, func(s tableSocket) {
+		if slices.Contains(ports, int(s.local.Port())) && slices.Contains(from, s.remote.Addr().Unmap()) {
 			open++
 		}
 	})
