@@ -100,6 +100,9 @@ type Cluster struct {
 	Ledgers Table[Ledger] `json:"ledgers,omitzero"`
 	// Rebuild is the rebuild in progress. It requires format 10.
 	Rebuild Rebuild `json:"rebuild,omitzero"`
+	// Machines holds the machines of the host pool by name. Machines and Pool require format 12.
+	Machines Table[Machine] `json:"machines,omitzero"`
+	Pool     PoolStatus     `json:"pool,omitzero"`
 	// LastEvent is the sequence number of the newest event.
 	LastEvent uint64 `json:"last_event"`
 	// Alerts holds the raised alerts by ID. Silences is keyed by subject and

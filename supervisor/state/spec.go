@@ -44,6 +44,8 @@ type Spec struct {
 	StatusPage *StatusPage `json:"status_page,omitempty"`
 	// PublicAddress is nil if supervisord does not manage the public address.
 	PublicAddress *PublicAddress `json:"public_address,omitempty"`
+	// HostPool is nil if the cluster has only permanent hosts.
+	HostPool *HostPool `json:"host_pool,omitempty"`
 }
 
 // Nginx is the x-supervisor.nginx key.

@@ -27,4 +27,6 @@ const (
 	// Capacity adds the capacity estimates of the autoscaler, sidecars, and settings that are written
 	// with their former default.
 	Capacity = 11
+	// HostPool adds the host pool and its machines.
+	HostPool = 12
 )
