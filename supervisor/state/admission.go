@@ -38,6 +38,8 @@ type Token struct {
 	// unlimited. Servers lists those that have joined.
 	Hosts   int      `json:"hosts,omitempty"`
 	Servers []string `json:"servers,omitempty"`
+	// Machine is the only host name that the token admits, if it is set. It requires format 12.
+	Machine string `json:"machine,omitempty"`
 }
 
 // HostCertificate records a certificate that the cluster has issued to a
@@ -67,6 +69,9 @@ type Denial struct {
 	Server string    `json:"server"`
 	Host   string    `json:"host"`
 	At     time.Time `json:"at"`
+	// Expires is when the last certificate of a pool machine expires, after which the denial is dropped.
+	// It is zero for a permanent host, which outlives its removal and could renew its own certificate.
+	Expires time.Time `json:"expires,omitzero"`
 }
 
 // maxTokens is the maximum number of valid tokens.
@@ -163,10 +168,18 @@ func (cmd Admit) apply(ch *change) error {
 	if h, known := ch.Hosts.Get(cmd.Host); known && h.Server != cmd.Server {
 		return refuse("host %q already exists; choose another name (--host), or remove that host first", cmd.Host)
 	}
+	if err := ch.checkPoolAdmission(cmd, t); err != nil {
+		return err
+	}
 	if cmd.Serial != "" {
 		if err := (certificates{ch}).admit(cmd, t); err != nil {
 			return err
 		}
+	}
+	if m, ok := ch.Machines.Get(t.Machine); ok {
+		m = ch.confirmMachine(m)
+		m.Server = cmd.Server
+		ch.Machines = ch.Machines.Put(m.Name, m)
 	}
 	ch.event(Event{Kind: EventHostAdmitted, Host: cmd.Host, Object: cmd.Token})
 	return nil

@@ -93,7 +93,7 @@ func (ch *change) adoptable(a Adoptee) error {
 	if !ok {
 		return refuse("service %q not found", a.Service)
 	}
-	h, err := ch.host(a.Host)
+	h, err := ch.permanentHost(a.Host)
 	_, vacated := Vacated(ch.Cluster, a.Service)
 	switch home, has := ch.Homes.Get(a.Service); {
 	case err != nil:

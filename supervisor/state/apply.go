@@ -99,6 +99,10 @@ func setBack(c Cluster, was time.Time) Cluster {
 	if c.Ledgers.Len() > 0 {
 		c.Ledgers = convert(c.Ledgers, func(l Ledger) Ledger { return l.setBack(s) })
 	}
+	if c.Machines.Len() > 0 {
+		c.Machines = shifted(s, c.Machines)
+	}
+	c.Pool = shiftedOne(s, c.Pool)
 	c.Access = c.Access.setBack(s)
 	if c.Archives.Len() > 0 {
 		c.Archives = convert(c.Archives, func(a Archive) Archive { return a.setBack(s) })

@@ -137,6 +137,8 @@ func (cmd BeginChain) apply(ch *change) error {
 		return refuse("a WAL chain requires an ID, a target and a segment size")
 	case slices.ContainsFunc(a.Chains, func(old Chain) bool { return old.ID == h.ID }):
 		return refuse("WAL chain %s exists", h.ID)
+	case ch.InPool(h.Receiver):
+		return refuse("pool host %s cannot receive WAL", h.Receiver)
 	case len(a.Chains) >= maxChains:
 		return refuse("%s has %d WAL chains", cmd.Service, maxChains)
 	}

@@ -52,6 +52,18 @@ var definitions = []definition{
 	define[RemoveHost]("remove_host", stateformat.Initial),
 	define[ConfirmRoutes]("confirm_routes", stateformat.Initial),
 
+	define[RequestMachine]("request_machine", stateformat.HostPool),
+	define[OrderMachine]("order_machine", stateformat.HostPool),
+	define[ConfirmMachine]("confirm_machine", stateformat.HostPool),
+	define[DrainMachine]("drain_machine", stateformat.HostPool),
+	define[ResumeMachine]("resume_machine", stateformat.HostPool),
+	define[DeleteMachine]("delete_machine", stateformat.HostPool),
+	define[ForgetMachine]("forget_machine", stateformat.HostPool),
+	define[RecordOrphan]("record_orphan", stateformat.HostPool),
+	define[ReportPool]("report_pool", stateformat.HostPool),
+	define[ClaimPool]("claim_pool", stateformat.HostPool),
+	define[ClosePool]("close_pool", stateformat.HostPool),
+
 	define[AddAPIToken]("add_api_token", stateformat.Sealed),
 	define[RevokeAPIToken]("revoke_api_token", stateformat.Sealed),
 	define[SignOutBrowsers]("sign_out_browsers", stateformat.Sealed),

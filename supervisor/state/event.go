@@ -196,6 +196,19 @@ const (
 	EventBackupSkipped EventKind = "backup_skipped"
 )
 
+// Events of the host pool. Host is the name of the machine. Duration is the boot time in
+// EventMachineJoined, and the billed time in EventMachineDeleted.
+const (
+	EventMachineRequested EventKind = "machine_requested"
+	EventMachineCreated   EventKind = "machine_created"
+	EventMachineJoined    EventKind = "machine_joined"
+	EventMachineDraining  EventKind = "machine_draining"
+	EventMachineResumed   EventKind = "machine_resumed"
+	EventMachineFailed    EventKind = "machine_failed"
+	EventMachineDeleting  EventKind = "machine_deleting"
+	EventMachineDeleted   EventKind = "machine_deleted"
+)
+
 // Certificate events.
 const (
 	EventCertIssued   EventKind = "cert_issued"
@@ -286,7 +299,7 @@ func SeverityOf(k EventKind) Severity {
 	case EventHostLost, EventNginxFailed, EventSpecRejected, EventSiteRejected, EventInstanceFailed, EventReleaseFailed,
 		EventCanaryFailed, EventCertFailed, EventBackupFailed, EventDrillFailed, EventRestoreFailed, EventWALGap, EventDataStays:
 		return SeverityError
-	case EventClockSkew, EventTimeCorrected, EventSpecConflict, EventInstanceUnhealthy, EventCheckSuspected, EventReleasePaused,
+	case EventClockSkew, EventTimeCorrected, EventSpecConflict, EventInstanceUnhealthy, EventCheckSuspected, EventReleasePaused, EventMachineFailed,
 		EventRolledBack, EventBackupSkipped, EventBackupPartial, EventPruneFailed, EventChainClosed, EventDataSuperseded, EventAdoptionPending, EventProblemRaised:
 		return SeverityWarning
 	}

@@ -21,7 +21,7 @@ func (c Cluster) EligibleHosts(s Service) (names []string) {
 // of eligible hosts after cmd has been applied.
 func (ch *change) followHosts(cmd Command) {
 	switch cmd.(type) {
-	case RegisterHost, LoseHost, HostReturned, DrainHost, RemoveHost, Hold:
+	case RegisterHost, LoseHost, HostReturned, DrainHost, RemoveHost, Hold, DrainMachine, ResumeMachine, DeleteMachine:
 	default:
 		return
 	}

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"maps"
 	"strings"
 	"time"
@@ -165,7 +166,7 @@ type DrainHost struct {
 // RemoveHost permanently removes a host from the cluster. Without Force, it is
 // rejected while the host is in contact and has instances. Without AbandonData,
 // it is rejected while the host holds data. Services whose data is abandoned
-// restart empty on another host.
+// restart empty on another host. The machine of a pool host is deleted.
 type RemoveHost struct {
 	Name        string `json:"name"`
 	Force       bool   `json:"force,omitempty"`
@@ -189,12 +190,22 @@ func (cmd RegisterHost) apply(ch *change) error {
 	if other, ok := ch.HostOfServer(cmd.Server); ok && other.Name != cmd.Name {
 		return refuse("this server is known as host %q; a host's name cannot change", other.Name)
 	}
+	if err := ch.checkPoolRegistration(cmd); err != nil {
+		return err
+	}
 	h.Name, h.Server, h.Peer, h.Address = cmd.Name, cmd.Server, cmd.Peer, cmd.Address
 	h.CPUs, h.Memory, h.Labels, h.Version, h.Format = cmd.CPUs, cmd.Memory, maps.Clone(cmd.Labels), cmd.Version, cmd.Format
 	h.Surveys, h.Platform = cmd.Surveys, cmd.Platform
 	ch.Hosts = ch.Hosts.Put(h.Name, h)
 	if !known {
 		ch.event(Event{Kind: EventHostJoined, Host: h.Name})
+	}
+	if m, ok := ch.Machines.Get(h.Name); ok {
+		// A host may register its platform only after it has joined.
+		ch.Pool.Platform = cmp.Or(h.Platform, ch.Pool.Platform)
+		if !known {
+			ch.joinMachine(m, h)
+		}
 	}
 	return nil
 }
@@ -248,6 +259,9 @@ func (cmd LoseHost) apply(ch *change) error {
 // ownsData reports whether an instance is tied to its host by data: it is stateful, or it is
 // on the home of a definition that has one. A home can outlive the mounts that caused it.
 func (ch *change) ownsData(i Instance) bool {
+	if ch.InPool(i.Host) {
+		return false
+	}
 	s := ch.Spec.Services[i.Service]
 	home, has := ch.Homes.Get(i.Service)
 	own, known := ch.OwnDefinition(i)
@@ -279,6 +293,9 @@ func (cmd DrainHost) apply(ch *change) error {
 	if err != nil {
 		return err
 	}
+	if m, ok := ch.Machines.Get(h.Name); ok {
+		return ch.drainPoolHost(m, cmd.Off)
+	}
 	if h.Draining == !cmd.Off {
 		return nil
 	}
@@ -294,6 +311,10 @@ func (cmd DrainHost) apply(ch *change) error {
 
 func (cmd RemoveHost) apply(ch *change) error {
 	h, err := ch.host(cmd.Name)
+	m, inPool := ch.Machines.Get(cmd.Name)
+	if err != nil && inPool {
+		return ch.removeMachine(m, cmd.Force)
+	}
 	if err != nil {
 		return err
 	}
@@ -315,8 +336,19 @@ func (cmd RemoveHost) apply(ch *change) error {
 		return refuse("host %s still has instances (%d); drain it first", h.Name, len(here))
 	case ch.Hosts.Len() == 1:
 		return refuse("host %s is the only host", h.Name)
+	case !inPool && len(ch.PermanentHosts()) == 1:
+		return refuse("host %s is the only permanent host, and the hosts of the pool cannot run without it", h.Name)
 	}
-	for _, i := range here {
+	ch.dropHost(h, data)
+	if inPool {
+		ch.retireMachine(m, removedByOperator)
+	}
+	return nil
+}
+
+// dropHost removes a host with its instances, and the homes of the services in data.
+func (ch *change) dropHost(h Host, data []string) {
+	for _, i := range ch.OnHost(h.Name) {
 		ch.Instances = ch.Instances.Delete(i.ID)
 	}
 	for _, service := range data {
@@ -333,5 +365,4 @@ func (cmd RemoveHost) apply(ch *change) error {
 		}
 	}
 	ch.event(Event{Kind: EventHostRemoved, Host: h.Name, Names: data})
-	return nil
 }

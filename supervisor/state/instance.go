@@ -76,6 +76,8 @@ func (ch *change) place(s Service, cmd Place) (Instance, error) {
 		return Instance{}, refuse("host %s is lost", h.Name)
 	case h.Draining && home == "" && cmd.Owner == "":
 		return Instance{}, refuse("host %s is being drained", h.Name)
+	case ch.InPool(h.Name) && ch.NeedsPermanentHost(s):
+		return Instance{}, refuse("%s may store data, so it cannot run on pool host %s", cmd.Service, h.Name)
 	case home != "" && home != h.Name:
 		return Instance{}, refuse("the data of %s is on %s", cmd.Service, home)
 	}

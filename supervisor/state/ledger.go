@@ -205,7 +205,7 @@ func (ch *change) forkChain(service, id string) error {
 }
 
 // ReconcileBackups declares this state the only one that uses the targets, so that deletions
-// resume. The files that it does not know stay in the targets.
+// resume. The files that it does not know stay in the targets. A suspended host pool resumes too.
 type ReconcileBackups struct {
 	By string `json:"by"`
 }
@@ -214,6 +214,7 @@ func (cmd ReconcileBackups) apply(ch *change) error {
 	if cmd.By == "" {
 		return refuse("a reconciliation must name the operator")
 	}
+	ch.Pool.Copied = ""
 	if !ch.Unreconciled() {
 		return nil
 	}

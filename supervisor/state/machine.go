@@ -1,6 +1,13 @@
 package state
 
-import "time"
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+// LostMachineAfter is how long a pool host may be lost before its machine is deleted.
+const LostMachineAfter = 10 * time.Minute
 
 // MachinePhase is the stage of a machine's life cycle. A phase is committed before the provider
 // is called, so that a later leader can continue.
@@ -26,36 +33,133 @@ type Machine struct {
 	// PhaseAt is the start of the phase, and Reason explains the phase.
 	PhaseAt time.Time `json:"phase_at"`
 	Reason  string    `json:"reason,omitempty"`
-	// Requested is when the machine was ordered, Created is when the provider confirmed the order,
-	// and Joined is when the host registered. The last two are zero until then.
+	// Requested is when the machine was decided on, Ordered is when the provider was called, Created is
+	// when the machine was known to exist, and Joined is when the host registered. Each is zero until then.
 	Requested time.Time `json:"requested"`
+	Ordered   time.Time `json:"ordered,omitzero"`
 	Created   time.Time `json:"created,omitzero"`
 	Joined    time.Time `json:"joined,omitzero"`
+	// JoinBy is the deadline for an ordered machine to join.
+	JoinBy time.Time `json:"join_by,omitzero"`
+	// Server is the ID of the Raft server that was admitted with the machine's token.
+	Server string `json:"server,omitempty"`
+	// Manual means that an operator is draining the machine, so the planner must not resume it.
+	Manual bool `json:"manual,omitempty"`
+	// Orphan means that the machine was found at the provider. Its times are those of the discovery.
+	Orphan bool `json:"orphan,omitempty"`
 	// Rehearsal means that the machine is deleted as soon as it has joined.
 	Rehearsal bool `json:"rehearsal,omitempty"`
 }
 
 // PoolStatus holds what the host pool has learned and used.
 type PoolStatus struct {
-	// CPUs, Memory and Platform describe a pool host, and Boot is the time from its request until
-	// it joins. All are zero until the first machine has joined.
+	// CPUs, Memory and Platform describe the pool host that joined last, and Boot is the time from its
+	// order until it joined. All are zero until the first machine has joined.
 	CPUs     float64       `json:"cpus,omitempty"`
 	Memory   int64         `json:"memory,omitempty"`
 	Platform string        `json:"platform,omitempty"`
 	Boot     time.Duration `json:"boot,omitempty"`
 	// Billed is the total billed time of the deleted machines.
 	Billed time.Duration `json:"billed,omitempty"`
-	// Failures counts the consecutive machines that were not created or did not join. No machine
-	// is requested before Retry.
-	Failures int       `json:"failures,omitempty"`
-	Retry    time.Time `json:"retry,omitzero"`
+	// Failures counts the consecutive attempts in which a machine was not created or did not join, and
+	// JoinFailures counts only the latter. The last attempt failed at FailedAt. No machine is requested before Retry.
+	Failures     int       `json:"failures,omitempty"`
+	JoinFailures int       `json:"join_failures,omitempty"`
+	FailedAt     time.Time `json:"failed_at,omitzero"`
+	Retry        time.Time `json:"retry,omitzero"`
 	// Error is the reason for the last failure, and ErrorSince is when the failures started.
 	Error      string    `json:"error,omitempty"`
 	ErrorSince time.Time `json:"error_since,omitzero"`
+	// ProviderError is the reason that machines cannot be listed, ordered or deleted.
+	ProviderError      string    `json:"provider_error,omitempty"`
+	ProviderErrorSince time.Time `json:"provider_error_since,omitzero"`
+	// Serial is the number in the name of the newest machine.
+	Serial int64 `json:"serial,omitempty"`
+	// Revision is the last revision with a pool, while the machines of a removed pool are being deleted.
+	Revision uint64 `json:"revision,omitempty"`
+	// Fingerprints maps the Raft server ID of a permanent host to the fingerprint of its hardware.
+	Fingerprints map[string]string `json:"fingerprints,omitempty"`
+	// Copied is a host whose state directory has appeared on other hardware. The original may still
+	// use the machines, so none is created or deleted until ReconcileBackups.
+	Copied string `json:"copied,omitempty"`
+}
+
+func (p *PoolStatus) clearFailures() {
+	p.Failures, p.JoinFailures, p.Error = 0, 0, ""
+	p.FailedAt, p.Retry, p.ErrorSince = time.Time{}, time.Time{}, time.Time{}
 }
 
 // InPool reports whether a host name belongs to a machine of the host pool.
 func (c Cluster) InPool(host string) bool {
 	_, ok := c.Machines.Get(host)
 	return ok
+}
+
+// PermanentHosts returns the hosts that are not in the pool, sorted by name.
+func (c Cluster) PermanentHosts() []Host {
+	return slices.DeleteFunc(slices.Collect(c.Hosts.Values()), func(h Host) bool { return c.InPool(h.Name) })
+}
+
+// MachinePrefix returns the prefix of the names of this cluster's machines.
+func (c Cluster) MachinePrefix() string { return "pool-" + c.ID + "-" }
+
+// OwnsMachine reports whether this cluster could have generated a machine name.
+func (c Cluster) OwnsMachine(name string) bool {
+	serial, ok := strings.CutPrefix(name, c.MachinePrefix())
+	// A time in milliseconds has eight digits in base 36, and nine after the year 2059.
+	return ok && (len(serial) == 8 || len(serial) == 9) && strings.Trim(serial, "0123456789abcdefghijklmnopqrstuvwxyz") == ""
+}
+
+// MayShareMachines reports whether there is evidence of another copy of the state. A machine that
+// seems lost or orphaned may then be serving that copy.
+func (c Cluster) MayShareMachines() bool { return c.Pool.Copied != "" || c.Unreconciled() }
+
+// MachineDrained reports whether a machine is draining and no longer runs an instance.
+func (c Cluster) MachineDrained(m Machine) bool {
+	runs := func(i Instance) bool { return i.Phase != Done && i.Phase != Failed }
+	return m.Phase == MachineDraining && !slices.ContainsFunc(c.OnHost(m.Name), runs)
+}
+
+// PoolBilled returns the billed time of all machines, including the deleted machines.
+func (c Cluster) PoolBilled(now time.Time) time.Duration {
+	total := c.Pool.Billed
+	for m := range c.Machines.Values() {
+		total += c.billed(m, now)
+	}
+	return total
+}
+
+// billed returns the age of a machine, rounded up to the billing period.
+func (c Cluster) billed(m Machine, now time.Time) time.Duration {
+	if m.Created.IsZero() || m.Ordered.IsZero() {
+		return 0
+	}
+	age := max(0, now.Sub(m.Ordered))
+	if p := c.PoolSpec().HostPool; p != nil && p.Billing > 0 {
+		return (age + p.Billing - 1).Truncate(p.Billing)
+	}
+	return age
+}
+
+// NeedsPermanentHost reports whether a service or one of its sidecars uses storage on its host. A
+// service with a single instance may: the volumes that its image declares are its data.
+func (c Cluster) NeedsPermanentHost(s Service) bool {
+	if s.Global || c.Spec.Services[s.SidecarOf()].Global {
+		return s.HasHome()
+	}
+	usesStorage := func(def Service) bool {
+		onHost := func(m Mount) bool { return c.Spec.isHostStorage(def, m) }
+		return def.HasHome() || def.Backup != nil || def.Database != nil || slices.ContainsFunc(def.Container.Mounts, onHost)
+	}
+	scale, _ := c.Scales.Get(s.Name)
+	single := !s.Once() && s.Autoscale == nil && s.SidecarOf() == "" && max(s.Replicas, scale.Desired) <= 1
+	return single || usesStorage(s) || slices.ContainsFunc(c.Spec.Sidecars(s.Name), usesStorage)
+}
+
+// permanentHost returns a host that may store data.
+func (ch *change) permanentHost(name string) (Host, error) {
+	if ch.InPool(name) {
+		return Host{}, refuse("host %s belongs to the host pool and cannot store data; choose a permanent host", name)
+	}
+	return ch.host(name)
 }

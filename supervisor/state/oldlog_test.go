@@ -25,7 +25,7 @@ var writeOldLog = flag.Bool("write-old-log", false, "write the log of this versi
 // new one instead.
 func TestOldLogsGiveTheStateTheyGave(t *testing.T) {
 	if *writeOldLog {
-		keepOldLog(t, filepath.Join("testdata", "v11-capacity"))
+		keepOldLog(t, filepath.Join("testdata", "v12-pool"))
 	}
 	logs, err := filepath.Glob("testdata/v*.log")
 	if err != nil || len(logs) == 0 {
@@ -115,7 +115,7 @@ func keepOldLog(t *testing.T, path string) {
 			t.Fatal(errs)
 		}
 	}
-	commitCapacity(commit)
+	commitPool(commit, &c)
 	if err := os.WriteFile(path+".log", log.Bytes(), 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -124,15 +124,19 @@ func keepOldLog(t *testing.T, path string) {
 	}
 }
 
-// commitCapacity commits a capacity estimate, which the next revision inherits.
-func commitCapacity(commit func(...state.Command)) {
-	spec := func(hash string) state.Spec {
-		return state.Spec{Hash: hash, Services: map[string]state.Service{"web": {Name: "web", Hash: hash, Replicas: 1}}}
-	}
-	record := state.RecordCapacity{Service: "web", Capacity: state.Capacity{Revision: "1"}}
-	record.Capacity.Estimate.Cores = 0.4
-	commit(state.CreateCluster{ID: "c1"}, state.RegisterHost{Name: "a", Address: "127.0.0.1", CPUs: 2, Format: 11})
-	commit(state.SetSpec{Spec: spec("1")}, record)
-	record.Capacity.Revision, record.Capacity.Estimate.Inherited = "2", true
-	commit(state.SetSpec{Spec: spec("2"), Base: 1}, record)
+// commitPool commits the life of a machine, and ends with a failed machine in a second pool.
+func commitPool(commit func(...state.Command), c *state.Cluster) {
+	pool := state.Spec{Hash: "1", HostPool: poolSpec("pool").HostPool}
+	commit(state.CreateCluster{ID: "c1"}, poolRegistration("a", "a"), state.OpenCluster{Authority: state.Authority{Cert: "c", Key: "k"}})
+	commit(state.SetSpec{Spec: pool, By: "root"}, state.RequestMachine{Reason: "load"})
+	name, _, _ := c.Machines.First()
+	commit(state.OrderMachine{Name: name, Revision: 1, Token: "t", Hash: "h"}, state.ConfirmMachine{Name: name})
+	commit(state.Admit{Token: "t", Server: "s", Host: name, Serial: "1", Expires: epoch.Add(time.Hour)}, poolRegistration(name, "s"))
+	commit(state.DrainMachine{Name: name}, state.ResumeMachine{Name: name})
+	commit(state.SetSpec{Spec: state.Spec{Hash: "2"}, Base: 1, By: "root"}, state.DrainMachine{Name: name})
+	commit(state.DeleteMachine{Name: name}, state.ForgetMachine{Name: name}, state.ClosePool{})
+	commit(state.RollBack{Revision: 2, To: 1, By: "root"}, state.RequestMachine{Rehearsal: true})
+	name, _, _ = c.Machines.First()
+	commit(state.DeleteMachine{Name: name, Reason: "no stock", Failed: true}, state.RecordOrphan{Name: "pool-c1-00000000"})
+	commit(state.ReportPool{Error: "timeout"}, state.ClaimPool{Host: "a", Fingerprint: "1"}, state.ClaimPool{Host: "a", Fingerprint: "2"})
 }

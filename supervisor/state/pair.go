@@ -195,14 +195,14 @@ func (c Cluster) PrimaryOf(service string) (Instance, bool) {
 // any one of them. Otherwise nothing could release a primary from a standby that has died.
 func (c Cluster) SurvivesHostLoss() bool {
 	const maxVoters = 5
-	lost := 0
-	for h := range c.Hosts.Values() {
+	hosts, lost := c.PermanentHosts(), 0
+	for _, h := range hosts {
 		if h.IsLost() {
 			lost++
 		}
 	}
 	// Every lost host may be a voter.
-	return lost < (min(c.Hosts.Len(), maxVoters)-1)/2
+	return lost < (min(len(hosts), maxVoters)-1)/2
 }
 
 // CanFailOver reports whether the standby can take over without the primary's help, such

@@ -21,7 +21,7 @@ func (cmd AssignStandby) apply(ch *change) error {
 	p, exists := ch.Pairs.Get(cmd.Service)
 	primary, _ := ch.PrimaryOf(cmd.Service)
 	t, _ := ch.Tasks.Get(cmd.Service)
-	h, err := ch.host(cmd.Host)
+	h, err := ch.permanentHost(cmd.Host)
 	switch {
 	case err != nil:
 		return err

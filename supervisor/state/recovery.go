@@ -122,7 +122,7 @@ func (c Cluster) RecoveryBackups(service, host string) []BackupRecord {
 
 // Recoverable reports whether a host that is not lost can read a backup of a service.
 func (c Cluster) Recoverable(service string) bool {
-	for h := range c.Hosts.Values() {
+	for _, h := range c.PermanentHosts() {
 		if !h.IsLost() && len(c.RecoveryBackups(service, h.Name)) > 0 {
 			return true
 		}

@@ -177,7 +177,8 @@ func (ch *change) keep(r Release) {
 		if ch.Releases.Len() <= maxReleases {
 			return
 		}
-		if old.Revision != ch.Rollout.Good && old.Revision != ch.Spec.Revision && !ch.definesRunningJob(old.Revision) {
+		inUse := old.Revision == ch.Rollout.Good || old.Revision == ch.Spec.Revision || old.Revision == ch.Pool.Revision
+		if !inUse && !ch.definesRunningJob(old.Revision) {
 			ch.Releases = ch.Releases.Delete(key)
 			ch.retire(old.Spec)
 		}
@@ -275,6 +276,7 @@ func (ch *change) install(s Spec) {
 	}
 	ch.followReceivers()
 	ch.followRetention(old)
+	ch.followPool(old)
 }
 
 func (ch *change) rolling(revision uint64) error {

@@ -150,6 +150,8 @@ func (s Spec) format() int {
 	hasAddressing := func(n Network) bool { return len(n.Pools) > 0 || n.IPAMDriver != "" || n.IPv6 }
 
 	switch {
+	case s.HostPool != nil:
+		return stateformat.HostPool
 	case s.disablesBuffering(), slices.ContainsFunc(services, Service.hasExplicitCPU):
 		return stateformat.Capacity
 	case slices.ContainsFunc(services, func(s Service) bool { return s.SidecarOf() != "" }):

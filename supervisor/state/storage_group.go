@@ -227,7 +227,7 @@ func (c Cluster) membersHost(group []string) string {
 	all := Service{Placement: c.Spec.PlacementOf(group)}
 	for _, name := range group {
 		for i := range c.Replicas(name) {
-			if h, _ := c.Hosts.Get(i.Host); i.Active() && all.Eligible(h) {
+			if h, _ := c.Hosts.Get(i.Host); i.Active() && all.Eligible(h) && !c.InPool(h.Name) {
 				return i.Host
 			}
 		}

@@ -180,7 +180,7 @@ func (c Cluster) TaskResultOf(id string) (TaskResult, bool) {
 }
 
 func (cmd BeginTask) apply(ch *change) error {
-	h, err := ch.host(cmd.Host)
+	h, err := ch.permanentHost(cmd.Host)
 	if err != nil {
 		return err
 	}

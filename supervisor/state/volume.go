@@ -181,7 +181,7 @@ func (c Cluster) upToDate(i Instance) bool {
 // storageIn returns the mounts of an instance's container that hold data.
 func (c Cluster) storageIn(i Instance, mounts []Mount) (all []Storage) {
 	s, ok := c.Spec.Services[i.Service]
-	if !ok || i.Role != RoleServing || i.Adopted.Return {
+	if !ok || i.Role != RoleServing || i.Adopted.Return || c.InPool(i.Host) {
 		return nil
 	}
 	if home, has := c.Homes.Get(i.Service); has && s.HasHome() && home.Host != i.Host {

@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"path"
@@ -279,7 +280,7 @@ func (ch *change) confirmStorage(next Spec, confirmed *Confirmation) error {
 	if changes := ch.storageChanges(next, confirmed, ch.currentStorage); len(changes) > 0 {
 		return refuse("%v", &UnconfirmedError{Storage: changes})
 	}
-	if err := ch.groupObstacle(next); err != nil {
+	if err := errors.Join(ch.groupObstacle(next), ch.CheckPoolChange(next)); err != nil {
 		return refuse("%v", err)
 	}
 	return nil
@@ -289,7 +290,7 @@ func (ch *change) confirmStorage(next Spec, confirmed *Confirmation) error {
 // "". It must not swap storage that may hold acknowledged writes. It may drop a
 // mount that the failed release added; the volume stays.
 func (c Cluster) rollbackObstacle(to Spec) string {
-	if err := c.groupObstacle(to); err != nil {
+	if err := errors.Join(c.groupObstacle(to), c.CheckPoolChange(to)); err != nil {
 		return fmt.Sprintf("not rolled back because %v", err)
 	}
 	changes := slices.DeleteFunc(c.storageChanges(to, nil, c.currentStorage), func(change StorageChange) bool {

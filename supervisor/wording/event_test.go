@@ -170,9 +170,24 @@ func examples() []state.Event {
 	}
 }
 
+func machineExamples() []state.Event {
+	const name = "pool-c1-mjq3k2xa"
+	return []state.Event{
+		{Kind: state.EventMachineRequested, Host: name, Reason: "web needs more CPU"},
+		{Kind: state.EventMachineCreated, Host: name},
+		{Kind: state.EventMachineJoined, Host: name, Duration: 80 * time.Second},
+		{Kind: state.EventMachineDraining, Host: name, Reason: "an operator requested it"},
+		{Kind: state.EventMachineResumed, Host: name, Reason: "an operator requested it"},
+		{Kind: state.EventMachineFailed, Host: name, Reason: "out of stock", RetryIn: time.Minute},
+		{Kind: state.EventMachineDeleting, Host: name, Reason: "the rehearsal is over"},
+		{Kind: state.EventMachineDeleted, Host: name},
+		{Kind: state.EventMachineDeleted, Host: name, Duration: time.Hour},
+	}
+}
+
 func TestSentencesOfEvents(t *testing.T) {
 	var got strings.Builder
-	for _, e := range examples() {
+	for _, e := range append(examples(), machineExamples()...) {
 		e.At = now
 		told := wording.Told(e)
 		fmt.Fprintf(&got, "%-20s %-8s %s\n", e.Kind, told.Severity, told.Message)
@@ -196,7 +211,7 @@ func TestSentencesOfEvents(t *testing.T) {
 // state.
 func TestEveryKindHasASentence(t *testing.T) {
 	shown := map[string]bool{}
-	for _, e := range examples() {
+	for _, e := range append(examples(), machineExamples()...) {
 		shown[string(e.Kind)] = true
 	}
 	file, err := parser.ParseFile(token.NewFileSet(), "../state/event.go", nil, 0)

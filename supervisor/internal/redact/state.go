@@ -50,6 +50,12 @@ func command(cmd state.Command, clean func(string) string) state.Command {
 	case state.FailCertOrder:
 		c.Error = clean(c.Error)
 		return c
+	case state.DeleteMachine:
+		c.Reason = clean(c.Reason)
+		return c
+	case state.ReportPool:
+		c.Error = clean(c.Error)
+		return c
 	case state.FinishTask:
 		c.Error, c.Detail = clean(c.Error), clean(c.Detail)
 		if c.Record != nil {

@@ -1,0 +1,67 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
+)
+
+// reservesName reports whether only a machine of the pool may join under a name. A cluster that
+// never had a pool reserves nothing, like the versions without pools.
+func (c Cluster) reservesName(name string) bool {
+	return c.OwnsMachine(name) && (c.Pool.Serial != 0 || c.PoolSpec().HostPool != nil)
+}
+
+// checkPoolAdmission ties a machine's name and its token to each other.
+func (c Cluster) checkPoolAdmission(cmd Admit, t Token) error {
+	switch {
+	case t.Machine == "" && c.reservesName(cmd.Host):
+		return refuse("the name %s is reserved for the host pool; choose another name (--host)", cmd.Host)
+	case t.Machine != "" && t.Machine != cmd.Host:
+		return refuse("token %s admits only the machine that it was created for", t.ID)
+	case t.Machine != "" && (cmd.Serial == "" || cmd.Server == ""):
+		return refuse("a machine's admission requires a server ID and a certificate")
+	}
+	return nil
+}
+
+// checkPoolRegistration ties a machine's name and the server that was admitted for it to each other.
+func (c Cluster) checkPoolRegistration(cmd RegisterHost) error {
+	hasPool := func(s Spec) bool { return s.HostPool != nil }
+	if cmd.Format < stateformat.HostPool && slices.ContainsFunc(c.RetainedSpecs(), hasPool) {
+		return refuse("host %s runs %s, which does not support host pools; upgrade it first", cmd.Name, cmd.Version)
+	}
+	for m := range c.Machines.Values() {
+		if m.Server == "" || m.Server != cmd.Server {
+			continue
+		}
+		if m.Name != cmd.Name || m.Phase == MachineDeleting {
+			return refuse("this server was admitted as machine %s, which is %s", m.Name, m.Phase)
+		}
+		return nil
+	}
+	if _, known := c.Hosts.Get(cmd.Name); !known && c.reservesName(cmd.Name) {
+		return refuse("the name %s is reserved for the host pool; choose another name (--host)", cmd.Name)
+	}
+	return nil
+}
+
+// joinMachine records that a requested machine has registered as host h.
+func (ch *change) joinMachine(m Machine, h Host) {
+	ch.dropMachineToken(m.Name)
+	m.Joined = ch.now
+	ch.Pool.CPUs, ch.Pool.Memory, ch.Pool.Boot = h.CPUs, h.Memory, m.Joined.Sub(m.Ordered)
+	ch.Pool.clearFailures()
+	ch.advanceMachine(m, MachineJoined, EventMachineJoined, m.Reason)
+	if m.Rehearsal {
+		ch.advanceMachine(m, MachineDraining, EventMachineDraining, "the rehearsal is over")
+	}
+}
+
+func (ch *change) dropMachineToken(name string) {
+	for t := range ch.Tokens.Values() {
+		if t.Machine == name {
+			ch.Tokens = ch.Tokens.Delete(t.ID)
+		}
+	}
+}
