@@ -9,6 +9,7 @@ import (
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
+	"github.com/supervisord/supervisord/raftstore/pki"
 	"github.com/supervisord/supervisord/supervisor/adoption"
 	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/appmetric"
@@ -22,6 +23,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/instances"
 	"github.com/supervisord/supervisord/supervisor/internal/names"
 	"github.com/supervisord/supervisord/supervisor/internal/ordered"
+	"github.com/supervisord/supervisord/supervisor/internal/pool"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/pitr"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/standby"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/tunnel"
@@ -167,6 +169,10 @@ type Parts struct {
 	pairs *standby.Options
 	// logs stores the logs of removed instances. It may be nil.
 	logs *instances.SavedLogs
+	// openProvider, userData and handOver are as in pool.Manager. A nil openProvider disables the host pool.
+	openProvider func(spec state.Spec, cluster string) (pool.Provider, error)
+	userData     func(c state.Cluster, name string, token pki.Token) ([]byte, error)
+	handOver     func(ctx context.Context, host string) error
 }
 
 // Node is one host's part of the cluster, without the edges that only a real
@@ -337,6 +343,7 @@ func (n *Node) assembleLeader(p Parts) {
 		publisher := publish.Publisher{Cluster: n.cluster, Look: n.symptoms, Log: proposer, Logger: p.Logger.With("part", "publish")}
 		n.addLeaderLoops(publisher.Lead)
 	}
+	n.assemblePool(p, proposer)
 	n.leader = lead.New(o)
 }
 

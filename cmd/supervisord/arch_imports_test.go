@@ -87,6 +87,7 @@ func mayImport() map[string][]string {
 		"supervisor/internal/postgres/tunnel": {"supervisor/internal/sidecar", "supervisor/plan", "supervisor/relay", "supervisor/state", "supervisor/tick"},
 		"supervisor/internal/dnszone":         {"internal/textfile", "backup/sink", "supervisor/state"},
 		"supervisor/internal/hook":            nil,
+		"supervisor/internal/pool":            {"internal/ctxtime", "internal/excerpt", "raftstore/pki", "supervisor/state", "supervisor/tick"},
 		"supervisor/internal/publish":         {"internal/ctxtime", "internal/excerpt", "supervisor/internal/dnszone", "supervisor/internal/hook", "supervisor/problems", "supervisor/state", "supervisor/tick"},
 
 		"supervisor/internal/project":           {"supervisor/compose", "supervisor/exchange", "supervisor/seal", "supervisor/state"},
@@ -127,6 +128,7 @@ func mayImport() map[string][]string {
 			"autoscale", "backup", "backup/dump", "lbconfig/accesslog", "lbconfig/nginx", "raftstore", "raftstore/pki", "raftstore/wire", "systemd",
 			"supervisor/internal/names", "supervisor/internal/postgres/pitr", "supervisor/internal/postgres/tunnel", "supervisor/internal/witness",
 			"supervisor/internal/ordered", "supervisor/internal/publish",
+			"supervisor/internal/pool", "supervisor/internal/pool/hetzner", "supervisor/internal/pool/program",
 			"supervisor/internal/direct", "supervisor/internal/served",
 			"supervisor/adoption", "supervisor/agent", "supervisor/api", "supervisor/appmetric", "supervisor/balance", "supervisor/certs", "supervisor/compose", "supervisor/compose/watch", "supervisor/databases", "supervisor/engine", "supervisor/engine/relays",
 			"supervisor/exchange", "supervisor/forecast", "supervisor/health", "supervisor/history", "supervisor/idle", "supervisor/images", "supervisor/instances", "supervisor/internal/symptoms", "supervisor/lead", "supervisor/listen", "supervisor/membership", "supervisor/network", "supervisor/notify", "supervisor/peer",

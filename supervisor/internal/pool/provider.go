@@ -1,4 +1,14 @@
 // Package pool creates and deletes the machines that the planner has decided on.
+//
+// These rules keep the number of machines within max, and leak none:
+//
+//   - An order is committed before Create is called, and each name is ordered once.
+//   - Nothing is ordered before a list has succeeded. Listed machines without a record count toward max.
+//   - Delete is called only in the deleting phase, which is final, so a deposed leader's call is harmless.
+//   - A record is dropped only after Delete has succeeded and a later list lacks the machine. If the
+//     machine was never seen, that list must also be lateCreate after the order was given up.
+//   - A machine that appears even later is an orphan, and is deleted after two lists have shown it.
+//   - A state that was copied to other hardware calls nothing until an operator reconciles it.
 package pool
 
 import "context"

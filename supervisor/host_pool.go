@@ -1,0 +1,21 @@
+package supervisor
+
+import (
+	"github.com/supervisord/supervisord/supervisor/internal/pool"
+)
+
+// assemblePool adds the loops that manage the machines of the host pool.
+func (n *Node) assemblePool(p Parts, log pool.Log) {
+	if p.openProvider == nil {
+		return
+	}
+	m := pool.Manager{
+		Host: p.Self.Name, Cluster: n.cluster, Log: log, Logger: p.Logger.With("part", "pool"),
+		Open: p.openProvider, UserData: p.userData, HandOver: p.handOver,
+	}
+	if p.Tasks != nil {
+		m.Fingerprint = p.Tasks.Machine
+	}
+	n.addLoop(m.Claim)
+	n.addLeaderLoops(m.Lead)
+}
