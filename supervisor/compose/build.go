@@ -48,6 +48,7 @@ func (b *builder) spec(name string) state.Spec {
 	spec.Notify = readNotify(b.report, place{"x-supervisor", "notify"}, b.root.get("x-supervisor").get("notify"))
 	spec.StatusPage = readStatusPage(b.report, place{"x-supervisor", "status_page"}, b.root.get("x-supervisor").get("status_page"))
 	spec.PublicAddress = readPublicAddress(b.report, place{"x-supervisor", "public_address"}, b.root.get("x-supervisor").get("public_address"))
+	spec.HostPool = readHostPool(b.report, place{"x-supervisor", "host_pool"}, b.root.get("x-supervisor").get("host_pool"))
 	if b.root.get("version") != nil {
 		b.warn(place{"version"}, "obsolete, has no effect")
 	}

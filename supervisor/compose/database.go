@@ -94,6 +94,7 @@ func readSupervisor(r *report, p place, v *value) (state.Nginx, []state.Database
 		"backup":    readBackupSettings(&settings),
 		"alerts":    anything, // checked by readAlerts
 		"notify":    anything, // checked by readNotify
+		"host_pool": anything, // checked by readHostPool
 		// checked by readStatusPage
 		"status_page": anything,
 		// checked by readPublicAddress

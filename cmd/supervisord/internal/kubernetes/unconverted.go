@@ -31,6 +31,7 @@ func gaps() map[string]gap {
 		"Alerts":     {"x-supervisor.alerts", "write Prometheus alerting rules"},
 		"Notify":     {"x-supervisor.notify", "configure receivers in Alertmanager"},
 		"StatusPage": {"x-supervisor.status_page", noEquivalent},
+		"HostPool":   {"x-supervisor.host_pool", "use Cluster Autoscaler or Karpenter"},
 
 		"PublicAddress":  {"x-supervisor.public_address", "use a LoadBalancer service or ExternalDNS"},
 		"Volumes.Labels": {"volumes", "labels are not converted"},

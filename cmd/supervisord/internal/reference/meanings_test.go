@@ -238,5 +238,22 @@ func meanings() map[string]string {
 		"x-supervisor.public_address.route53.zone":             "DNS zone at Amazon Route 53",
 		"x-supervisor.public_address.route53.hosted_zone_id":   "ID of the hosted zone, if several have its name",
 		"x-supervisor.public_address.route53.credentials_file": "file with AWS credentials (default: the environment or the instance role)",
+
+		"x-supervisor.host_pool.min":                  "minimum number of machines (default: 0)",
+		"x-supervisor.host_pool.max":                  "maximum number of machines, not counting the permanent hosts; 0 empties the pool (required)",
+		"x-supervisor.host_pool.labels":               "labels of the pool's hosts, for placement constraints",
+		"x-supervisor.host_pool.join_within":          "timeout for a new machine to join, after which it is deleted (default: 10m)",
+		"x-supervisor.host_pool.remove_after":         "time for which the load must fit on the other hosts before a host is removed (default: 10m)",
+		"x-supervisor.host_pool.billing":              "period that the provider bills in full; a host stays until its period is almost over (default: 1h with hetzner, otherwise 0s)",
+		"x-supervisor.host_pool.exec":                 "program that creates, deletes and lists machines, instead of hetzner",
+		"x-supervisor.host_pool.hetzner.token_file":   "file with a Hetzner Cloud API token that can read and write (required)",
+		"x-supervisor.host_pool.hetzner.endpoint":     "URL of the API (default: Hetzner's)",
+		"x-supervisor.host_pool.hetzner.server_types": "server types in order of preference; each is tried in every location (required)",
+		"x-supervisor.host_pool.hetzner.locations":    "locations in order of preference (required)",
+		"x-supervisor.host_pool.hetzner.image":        "Debian or Ubuntu image, or the ID of a snapshot (default: debian-13)",
+		"x-supervisor.host_pool.hetzner.network":      "private network of the permanent hosts (required)",
+		"x-supervisor.host_pool.hetzner.firewalls":    "firewalls for the servers' public interfaces",
+		"x-supervisor.host_pool.hetzner.ssh_keys":     "SSH keys for root; without one, Hetzner sets a root password",
+		"x-supervisor.host_pool.hetzner.labels":       "labels of the servers at Hetzner",
 	}
 }
