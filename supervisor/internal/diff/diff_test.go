@@ -158,3 +158,24 @@ func TestBetweenPastRevisions(t *testing.T) {
 		t.Error(diff, err)
 	}
 }
+
+func TestDeployAnnouncesMachines(t *testing.T) {
+	c := running(t)
+	spec := c.Spec
+	spec.Hash, spec.HostPool = "2", &state.HostPool{Max: 4}
+	c = commit(t, c, state.OpenCluster{Authority: state.Authority{Cert: "cert", Key: "key"}},
+		state.SetSpec{Spec: spec, Base: spec.Revision, By: "test"}, state.RequestMachine{}, state.RequestMachine{})
+	for want, pool := range map[string]*state.HostPool{
+		"drained and deleted (2 to 0)": nil,
+		"drained and deleted (2 to 1)": {Max: 1},
+		"created and billed (2 to 3)":  {Min: 3, Max: 4},
+		"":                             {Min: 2, Max: 2},
+	} {
+		spec.Hash, spec.HostPool = "3", pool
+		d, err := Deploy(c, spec, nil)
+		got := strings.TrimPrefix(strings.Join(d.Warnings, "\n"), "x-supervisor.host_pool: machines will be ")
+		if err != nil || got != want || fmt.Sprint(d.Settings) != "[host_pool]" {
+			t.Errorf("pool %+v: %+v, %v, want the warning %q", pool, d, err, want)
+		}
+	}
+}

@@ -1,7 +1,9 @@
 package diff
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -100,7 +102,26 @@ func predict(c state.Cluster, spec state.Spec, cmd state.Command) (Diff, error) 
 		}
 	}
 	d.Warnings = append(state.PasswordWarnings(c.Spec, next.Spec), next.RetentionWarnings(c.Spec, next.Time)...)
+	d.Warnings = append(d.Warnings, poolWarnings(c, next.Spec.HostPool)...)
 	return d, nil
+}
+
+// poolWarnings announces the machines that new settings of the host pool order or delete. pool may be nil.
+func poolWarnings(c state.Cluster, pool *state.HostPool) []string {
+	was, now := cmp.Or(c.Spec.HostPool, &state.HostPool{}), cmp.Or(pool, &state.HostPool{})
+	machines := 0
+	for m := range c.Machines.Values() {
+		if m.Phase != state.MachineDeleting {
+			machines++
+		}
+	}
+	switch {
+	case now.Max < min(was.Max, machines):
+		return []string{fmt.Sprintf("x-supervisor.host_pool: machines will be drained and deleted (%d to %d)", machines, now.Max)}
+	case now.Min > max(was.Min, machines):
+		return []string{fmt.Sprintf("x-supervisor.host_pool: machines will be created and billed (%d to %d)", machines, now.Min)}
+	}
+	return nil
 }
 
 // count sets the effect of the step from c to next on a service's instances.
