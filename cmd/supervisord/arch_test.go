@@ -41,6 +41,7 @@ func ownedBy() map[string][]string {
 		"github.com/caddyserver/certmagic":    {"supervisor/certs"},
 		"github.com/mholt/acmez":              {"supervisor/certs"},
 		"github.com/libdns":                   {"supervisor/internal/dnszone"},
+		"github.com/hetznercloud":             {"supervisor/internal/pool/hetzner"},
 		"go.uber.org/zap":                     {"supervisor/certs"},
 		"github.com/netresearch/go-cron":      {"backup"},
 		"filippo.io/age":                      {"backup"},

@@ -1,0 +1,180 @@
+package hetznertest
+
+import (
+	"encoding/json"
+	"net/http"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Order is a request to create a server.
+type Order struct {
+	Name      string            `json:"name"`
+	Type      string            `json:"server_type"`
+	Location  string            `json:"location"`
+	Image     string            `json:"image"`
+	UserData  string            `json:"user_data"`
+	Labels    map[string]string `json:"labels"`
+	Networks  []int             `json:"networks"`
+	SSHKeys   []int             `json:"ssh_keys"`
+	Firewalls []Firewall        `json:"firewalls"`
+}
+
+// Firewall refers to a firewall.
+type Firewall struct {
+	ID int `json:"firewall"`
+}
+
+// Server is a server in the project.
+type Server struct {
+	Order
+	// Protected prevents deletion.
+	Protected bool
+
+	id   int
+	last action
+}
+
+// Add adds a running server.
+func (c *Cloud) Add(s Server) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.add(&s)
+}
+
+func (c *Cloud) add(s *Server) {
+	c.lastID++
+	s.id = c.lastID
+	c.servers = append(c.servers, s)
+}
+
+// Servers returns the servers that exist, oldest first.
+func (c *Cloud) Servers() []Server {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.removeDeleted()
+	var all []Server
+	for _, s := range c.servers {
+		all = append(all, *s)
+	}
+	return all
+}
+
+func (c *Cloud) removeDeleted() {
+	c.servers = slices.DeleteFunc(c.servers, func(s *Server) bool { return s.deleting() && !s.last.running() })
+}
+
+func (s *Server) deleting() bool { return s.last.command == "delete_server" && !s.last.fails }
+
+func (s *Server) json() object {
+	status := "running"
+	switch {
+	case s.deleting():
+		status = "deleting"
+	case s.last.running():
+		status = "initializing"
+	}
+	return object{"id": s.id, "name": s.Name, "status": status, "labels": s.Labels}
+}
+
+// list supports only label selectors of the form KEY=VALUE.
+func (c *Cloud) list(r *http.Request) response {
+	key, value, _ := strings.Cut(r.URL.Query().Get("label_selector"), "=")
+	if key != "" && (value == "" || !validLabel(key, value)) {
+		return invalid("label_selector")
+	}
+	var found []object
+	for _, s := range c.servers {
+		if matchesName(r, s.Name) && s.Labels[key] == value {
+			found = append(found, s.json())
+		}
+	}
+	return page(r, "servers", found)
+}
+
+func (c *Cloud) create(r *http.Request) response {
+	s := &Server{}
+	decoder := json.NewDecoder(r.Body)
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(&s.Order); err != nil {
+		return failure(http.StatusBadRequest, "json_error", err.Error())
+	}
+	switch field := s.invalidField(); {
+	case field != "":
+		return invalid(field)
+	case c.Limit > 0 && len(c.servers) >= c.Limit:
+		return failure(http.StatusForbidden, "resource_limit_exceeded", "too many servers")
+	case slices.ContainsFunc(c.servers, func(other *Server) bool { return other.Name == s.Name }):
+		return failure(http.StatusConflict, "uniqueness_error", "the name is in use")
+	case s.Location == "sin" && len(s.Networks) > 0:
+		return failure(http.StatusUnprocessableEntity, "no_subnet_available", "the network has no subnet in this zone")
+	case slices.Contains(c.SoldOut, s.Type+" "+s.Location):
+		return failure(http.StatusPreconditionFailed, "resource_unavailable", "out of stock")
+	}
+	c.add(s)
+	first := c.start("create_server", s).json()
+	next := []object{c.start("start_server", s).json()}
+	for range s.Networks {
+		next = append(next, c.start("attach_to_network", s).json())
+	}
+	body := object{"server": s.json(), "action": first, "next_actions": next}
+	return response{status: http.StatusCreated, body: body, notify: c.OnCreate, server: *s}
+}
+
+var (
+	hostname  = regexp.MustCompile(`(?i)^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$`)
+	labelPart = regexp.MustCompile(`(?i)^[a-z0-9]([\w.-]{0,61}[a-z0-9])?$`)
+)
+
+func validLabel(key, value string) bool {
+	if prefix, name, found := strings.Cut(key, "/"); found && prefix != "hetzner.cloud" && hostname.MatchString(prefix) {
+		key = name
+	}
+	return labelPart.MatchString(key) && (value == "" || labelPart.MatchString(value))
+}
+
+// invalidField returns the name of an invalid field, or "".
+func (o Order) invalidField() string {
+	for key, value := range o.Labels {
+		if !validLabel(key, value) {
+			return "labels"
+		}
+	}
+	switch {
+	case !hostname.MatchString(o.Name):
+		return "name"
+	case !slices.Contains([]string{"cx23", "cx33", "cpx32"}, o.Type):
+		return "server_type"
+	case !slices.Contains([]string{"fsn1", "nbg1", "hel1", "sin"}, o.Location):
+		return "location"
+	case !slices.Contains([]string{"debian-12", "debian-13", "ubuntu-24.04"}, o.Image):
+		return "image"
+	case len(o.UserData) > 32<<10:
+		return "user_data"
+	case len(o.Networks) > 0 && !slices.Equal(o.Networks, []int{NetworkID}):
+		return "networks"
+	case len(o.SSHKeys) > 0 && !slices.Equal(o.SSHKeys, []int{SSHKeyID}):
+		return "ssh_keys"
+	case len(o.Firewalls) > 0 && !slices.Equal(o.Firewalls, []Firewall{{FirewallID}}):
+		return "firewalls"
+	}
+	return ""
+}
+
+func (c *Cloud) delete(id string) response {
+	at := slices.IndexFunc(c.servers, func(s *Server) bool { return strconv.Itoa(s.id) == id })
+	if at < 0 {
+		return notFound()
+	}
+	s := c.servers[at]
+	switch {
+	case s.Protected:
+		return failure(http.StatusLocked, "protected", "the server is protected")
+	case s.last.running():
+		return failure(http.StatusLocked, "locked", "another action is running")
+	}
+	body := object{"action": c.start("delete_server", s).json()}
+	return response{body: body, notify: c.OnDelete, server: *s}
+}
