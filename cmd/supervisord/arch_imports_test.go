@@ -86,8 +86,10 @@ func mayImport() map[string][]string {
 		"supervisor/internal/sidecar":         nil,
 		"supervisor/internal/postgres/tunnel": {"supervisor/internal/sidecar", "supervisor/plan", "supervisor/relay", "supervisor/state", "supervisor/tick"},
 		"supervisor/internal/dnszone":         {"internal/textfile", "backup/sink", "supervisor/state"},
-		"supervisor/internal/hook":            nil,
 		"supervisor/internal/pool":            {"internal/ctxtime", "internal/excerpt", "raftstore/pki", "supervisor/state", "supervisor/tick"},
+		"supervisor/internal/hook":            {"internal/excerpt"},
+		"supervisor/internal/pool/hetzner":    {"internal/ctxtime", "internal/textfile", "supervisor/state"},
+		"supervisor/internal/pool/program":    {"supervisor/internal/hook", "supervisor/internal/redact"},
 		"supervisor/internal/publish":         {"internal/ctxtime", "internal/excerpt", "supervisor/internal/dnszone", "supervisor/internal/hook", "supervisor/problems", "supervisor/state", "supervisor/tick"},
 
 		"supervisor/internal/project":           {"supervisor/compose", "supervisor/exchange", "supervisor/seal", "supervisor/state"},
