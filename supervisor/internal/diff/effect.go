@@ -102,13 +102,13 @@ func predict(c state.Cluster, spec state.Spec, cmd state.Command) (Diff, error) 
 		}
 	}
 	d.Warnings = append(state.PasswordWarnings(c.Spec, next.Spec), next.RetentionWarnings(c.Spec, next.Time)...)
-	d.Warnings = append(d.Warnings, poolWarnings(c, next.Spec.HostPool)...)
+	d.Warnings = append(d.Warnings, PoolWarnings(c, next.Spec)...)
 	return d, nil
 }
 
-// poolWarnings announces the machines that new settings of the host pool order or delete. pool may be nil.
-func poolWarnings(c state.Cluster, pool *state.HostPool) []string {
-	was, now := cmp.Or(c.Spec.HostPool, &state.HostPool{}), cmp.Or(pool, &state.HostPool{})
+// PoolWarnings announces the machines that the change to a spec orders or deletes.
+func PoolWarnings(c state.Cluster, next state.Spec) []string {
+	was, now := cmp.Or(c.Spec.HostPool, &state.HostPool{}), cmp.Or(next.HostPool, &state.HostPool{})
 	machines := 0
 	for m := range c.Machines.Values() {
 		if m.Phase != state.MachineDeleting {
