@@ -30,6 +30,19 @@ const (
 type ServerInfo struct {
 	Address string
 	Health  Health
+	// NeverVotes means that the server is never promoted, and does not count toward the
+	// number of voters.
+	NeverVotes bool
+}
+
+// nodeNonvoter is autopilot's node type for a server that never votes.
+const nodeNonvoter autopilot.NodeType = "nonvoter"
+
+func (i ServerInfo) nodeType() autopilot.NodeType {
+	if i.NeverVotes {
+		return nodeNonvoter
+	}
+	return autopilot.NodeVoter
 }
 
 // ServerStats is the Raft log position that a server reports.
@@ -117,7 +130,7 @@ func (t *delegate) KnownServers() map[raft.ServerID]*autopilot.Server {
 		status := map[Health]autopilot.NodeStatus{Alive: autopilot.NodeAlive, Failed: autopilot.NodeFailed, Left: autopilot.NodeLeft}[k.Health]
 		all[raft.ServerID(id)] = &autopilot.Server{
 			ID: raft.ServerID(id), Name: id, Address: raft.ServerAddress(k.Address), NodeStatus: status,
-			NodeType: autopilot.NodeVoter, IsLeader: id == t.store.id, RaftVersion: 3,
+			NodeType: k.nodeType(), IsLeader: id == t.store.id, RaftVersion: 3,
 		}
 	}
 	return all
@@ -158,10 +171,13 @@ func (t *delegate) RemoveFailedServer(k *autopilot.Server) {
 	}
 }
 
-// candidates returns the servers in autopilot's state.
+// candidates returns the servers in autopilot's state that vote or may vote.
 func candidates(s *autopilot.State, now time.Time, stable time.Duration) []candidate {
 	var all []candidate
 	for id, k := range s.Servers {
+		if k.Server.NodeType == nodeNonvoter && !k.HasVotingRights() {
+			continue
+		}
 		since := now.Sub(k.Health.StableSince)
 		all = append(all, candidate{
 			id: string(id), voter: k.HasVotingRights(), leader: k.State == autopilot.RaftLeader || id == s.Leader,
@@ -216,11 +232,12 @@ func (promoter) GetServerExt(*autopilot.Config, *autopilot.ServerState) any { re
 // GetStateExt implements autopilot.Promoter.
 func (promoter) GetStateExt(*autopilot.Config, *autopilot.State) any { return nil }
 
-// GetNodeTypes implements autopilot.Promoter: any server may become a voter.
-func (promoter) GetNodeTypes(_ *autopilot.Config, s *autopilot.State) map[raft.ServerID]autopilot.NodeType {
+// GetNodeTypes implements autopilot.Promoter.
+func (p promoter) GetNodeTypes(_ *autopilot.Config, s *autopilot.State) map[raft.ServerID]autopilot.NodeType {
 	all := map[raft.ServerID]autopilot.NodeType{}
+	known := p.Servers()
 	for id := range s.Servers {
-		all[id] = autopilot.NodeVoter
+		all[id] = known[string(id)].nodeType()
 	}
 	return all
 }

@@ -5,8 +5,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/hashicorp/raft"
+	autopilot "github.com/hashicorp/raft-autopilot"
 	"pgregory.net/rapid"
 )
 
@@ -160,4 +163,23 @@ func TestVotesMoveWithoutRisk(t *testing.T) {
 			t.Errorf("%d voters in the end", voters)
 		}
 	})
+}
+
+func TestServersThatNeverVoteAreNotPromotedOrCounted(t *testing.T) {
+	for ids, want := range map[string]string{"a p1 p2": "[]", "a b p1": "[]", "a p1 p2 x y": "[x y]"} {
+		known, s := map[string]ServerInfo{}, &autopilot.State{Servers: map[raft.ServerID]*autopilot.ServerState{}}
+		for id := range strings.FieldsSeq(ids) {
+			known[id] = ServerInfo{NeverVotes: id[0] == 'p'}
+			s.Servers[raft.ServerID(id)] = &autopilot.ServerState{Health: autopilot.ServerHealth{Healthy: true}}
+		}
+		s.Servers["a"].State = autopilot.RaftLeader
+		policy := VoterPolicy{Servers: func() map[string]ServerInfo { return known }, Stable: time.Second, MaxVoters: 5}
+		p := promoter{&delegate{VoterPolicy: policy}}
+		for id, nodeType := range p.GetNodeTypes(nil, s) {
+			s.Servers[id].Server.NodeType = nodeType
+		}
+		if got := fmt.Sprint(p.CalculatePromotionsAndDemotions(nil, s).Promotions); got != want {
+			t.Errorf("%s: promoted %s, want %s", ids, got, want)
+		}
+	}
 }
