@@ -24,7 +24,7 @@ func (a Admin) ImportCertificate(ctx context.Context, name string, cert, key []b
 	return a.certifier.keep(ctx, name, Bundle{Chain: cert, Key: key}, nil)
 }
 
-// Rehearse places trial orders from each host. Hosts take turns because a name
+// Rehearse places trial orders from each permanent host. Hosts take turns because a name
 // can have only one challenge response at a time.
 func (a Admin) Rehearse(ctx context.Context, names []string) ([]exchange.HostRehearsal, error) {
 	c, _ := a.certifier.cluster.Current()
@@ -32,7 +32,7 @@ func (a Admin) Rehearse(ctx context.Context, names []string) ([]exchange.HostReh
 		return nil, &exchange.Error{Status: http.StatusConflict, Message: errNoStaging.Error()}
 	}
 	var out []exchange.HostRehearsal
-	for h := range c.Hosts.Values() {
+	for _, h := range c.PermanentHosts() {
 		results, err := a.on(ctx, h, names)
 		if ctx.Err() != nil {
 			return nil, ctx.Err()

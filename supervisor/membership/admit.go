@@ -98,7 +98,7 @@ func (h JoinHandler) admit(ctx context.Context, b admitBody) (admitAnswer, error
 	if c.SealKey != "" {
 		a.Key = h.sealKey(c.SealKey)
 	}
-	for host := range c.Hosts.Values() {
+	for _, host := range c.PermanentHosts() {
 		if host.Peer != "" {
 			a.Peers = append(a.Peers, host.Peer)
 		}

@@ -175,3 +175,19 @@ func TestRestartedHostCatchesUpBeforeItChecksAToken(t *testing.T) {
 		}
 	})
 }
+
+func TestPoolHostNeitherVotesNorRecovers(t *testing.T) {
+	c := state.Cluster{ID: "c"}
+	name := c.MachinePrefix() + "mjq3k2xa"
+	c.Hosts = c.Hosts.Put("a", state.Host{Name: "a", Server: "a"}).Put(name, state.Host{Name: name, Server: "pool"})
+	c.Machines = c.Machines.Put(name, state.Machine{Name: name})
+	servers := NewMember(Options{Cluster: &firstHost{c: c}}).VoterPolicy().Servers()
+	if servers["a"].NeverVotes || !servers["pool"].NeverVotes {
+		t.Errorf("the servers are %+v", servers)
+	}
+	dir := t.TempDir()
+	must(t, Record{Cluster: c.ID, Host: name}.Write(dir))
+	if _, err := Recoverable(RecoverOptions{StateDir: dir}); !errors.Is(err, errPoolHost) {
+		t.Errorf("recovering on a pool host: %v", err)
+	}
+}

@@ -45,9 +45,14 @@ func Recoverable(o RecoverOptions) (Recovered, error) {
 	if m == nil {
 		return Recovered{}, errAlone
 	}
+	if (state.Cluster{ID: m.Cluster}).OwnsMachine(m.Host) {
+		return Recovered{}, errPoolHost
+	}
 	index, term, err := raftstore.Peek(raftstore.Config{Dir: o.StateDir, Logger: o.Log})
 	return Recovered{Host: m.Host, Index: index, Term: term}, err
 }
+
+var errPoolHost = errors.New("this host belongs to the host pool and cannot lead; recover on a permanent host")
 
 var errAlone = errors.New("this host is not in a multi-host cluster, so there is no quorum to recover")
 

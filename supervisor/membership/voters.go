@@ -31,10 +31,10 @@ func (m *Member) VoterPolicy() raftstore.VoterPolicy {
 				if h.IsLost() && m.Cluster.Now().Sub(h.Lost) >= forgetAfter {
 					health = raftstore.Failed
 				}
-				all[h.Server] = raftstore.ServerInfo{Address: h.Peer, Health: health}
+				all[h.Server] = raftstore.ServerInfo{Address: h.Peer, Health: health, NeverVotes: c.InPool(h.Name)}
 			}
 			for d := range c.Denied.Values() {
-				all[d.Server] = raftstore.ServerInfo{Health: raftstore.Left}
+				all[d.Server] = raftstore.ServerInfo{Health: raftstore.Left, NeverVotes: true}
 			}
 			return all
 		},

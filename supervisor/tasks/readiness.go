@@ -99,7 +99,7 @@ func (k *Runner) checkReadiness(ctx context.Context, c state.Cluster, last map[s
 	self, _ := c.Hosts.Get(k.Host)
 	for home := range c.Homes.Values() {
 		s := c.Spec.Services[home.Service]
-		if _, excluded := s.Placement.Against(self); excluded || !s.HasHome() || home.Host == k.Host {
+		if _, excluded := s.Placement.Against(self); excluded || !s.HasHome() || home.Host == k.Host || c.InPool(k.Host) {
 			continue
 		}
 		check := last[s.Name]

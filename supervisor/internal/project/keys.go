@@ -123,13 +123,16 @@ func (k *Keys) Shared(ctx context.Context) (string, error) {
 	}
 }
 
-// holders reports whether most of the hosts that are not lost have the active key, and
+// holders reports whether most of the permanent hosts that are not lost have the active key, and
 // returns those that respond and lack it.
 func (k *Keys) holders(ctx context.Context, c state.Cluster) (most bool, lacking []string) {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	all, have := 1, 1
-	for h := range c.Hosts.Values() {
+	if c.InPool(k.Host) {
+		all, have = 0, 0
+	}
+	for _, h := range c.PermanentHosts() {
 		if k.Peers == nil || h.Name == k.Host || h.Peer == "" || h.IsLost() {
 			continue
 		}

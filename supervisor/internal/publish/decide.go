@@ -49,7 +49,7 @@ func observe(v problems.View, was map[string]health) map[string]health {
 func candidates(c state.Cluster) []state.Host {
 	a := c.Spec.PublicAddress
 	var all []state.Host
-	for h := range c.Hosts.Values() {
+	for _, h := range c.PermanentHosts() {
 		if (len(a.Hosts) == 0 || slices.Contains(a.Hosts, h.Name)) && (len(a.Exec) > 0 || len(h.PublicIPs()) > 0) {
 			all = append(all, h)
 		}

@@ -289,3 +289,13 @@ func TestInvalidLabelIsAProblem(t *testing.T) {
 		t.Errorf("problems %+v", got)
 	}
 }
+
+func TestPoolHostIsNeverPublished(t *testing.T) {
+	c := newWorld(t).state()
+	c.Spec.PublicAddress = &state.PublicAddress{Exec: []string{"move-ip"}}
+	c.Machines = c.Machines.Put("h1", state.Machine{Name: "h1"})
+	got := decide(c, map[string]health{"h1": {serves: true}, "h2": {outdated: true}}, time.Now())
+	if len(got.Hosts) != 1 || got.Hosts[0] != "h2" {
+		t.Errorf("published %v, want h2", got.Hosts)
+	}
+}

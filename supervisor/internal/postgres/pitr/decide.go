@@ -80,7 +80,7 @@ func receiverFor(c state.Cluster, s state.Service, home, current string) string 
 	}
 	best := home
 	pair, _ := c.Pairs.Get(s.Name)
-	for h := range c.Hosts.Values() {
+	for _, h := range c.PermanentHosts() {
 		// The receiver runs the database's image.
 		fit := h.Name != home && !h.IsLost() && !h.Draining && h.Platform == self.Platform
 		if fit && (best == home || h.Name == current || best == pair.Standby.Host && best != current) {
