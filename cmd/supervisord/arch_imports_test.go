@@ -125,7 +125,9 @@ func mayImport() map[string][]string {
 		"supervisor/internal/ordered":  {"supervisor/agent", "supervisor/state"},
 		"supervisor/internal/symptoms": {"supervisor/exchange", "supervisor/problems", "supervisor/state"},
 
+		"supervisor/internal/pool/bootstrap": {"internal/excerpt", "raftstore/pki", "raftstore/wire", "supervisor/state"},
 		"supervisor": {
+			"supervisor/internal/pool/bootstrap",
 			"supervisor/internal/redact",
 			"autoscale", "backup", "backup/dump", "lbconfig/accesslog", "lbconfig/nginx", "raftstore", "raftstore/pki", "raftstore/wire", "systemd",
 			"supervisor/internal/names", "supervisor/internal/postgres/pitr", "supervisor/internal/postgres/tunnel", "supervisor/internal/witness",

@@ -45,10 +45,10 @@ func (t *trust) server(o Options) *tls.Config {
 	}
 	conf.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		switch {
-		case slices.Equal(hello.SupportedProtos, []string{protoJoin}):
+		case slices.Equal(hello.SupportedProtos, []string{protoJoin}), hello.ServerName == JoinServerName:
 			open := conf.Clone()
 			open.GetConfigForClient, open.ClientAuth, open.ClientCAs, open.VerifyConnection = nil, tls.NoClientCert, nil, nil
-			open.NextProtos = []string{protoJoin}
+			open.NextProtos = []string{protoJoin, protoHTTP}
 			return open, nil
 		case !slices.ContainsFunc(hello.SupportedProtos, func(p string) bool { return p == protoRaft || p == protoRPC }):
 			return nil, errors.New("it supports none of the cluster protocols")

@@ -22,7 +22,12 @@ const (
 	protoRaft = "supervisord-raft/1"
 	protoRPC  = "supervisord-rpc/1"
 	protoJoin = "supervisord-join/1"
+	protoHTTP = "http/1.1"
 )
+
+// JoinServerName is the TLS server name with which an ordinary HTTPS client, which cannot
+// choose its ALPN protocol, reaches the handler for joining hosts. It is not in DNS.
+const JoinServerName = "join.supervisord.invalid"
 
 const (
 	handshakeTimeout = 5 * time.Second
@@ -167,7 +172,7 @@ func (w *Wire) greet(c net.Conn) {
 		// The handshake has already verified the peer.
 		peer, _ = pki.PeerOf(s.PeerCertificates[0])
 	}
-	to := map[string]*queue{protoRaft: w.raft, protoRPC: w.rpc, protoJoin: w.join}[s.NegotiatedProtocol]
+	to := map[string]*queue{protoRaft: w.raft, protoRPC: w.rpc, protoJoin: w.join, protoHTTP: w.join}[s.NegotiatedProtocol]
 	if to == nil {
 		w.turnAway(c, errors.New("it supports none of the cluster protocols"))
 		return

@@ -208,6 +208,8 @@ func TestUnauthenticatedClientIsRejected(t *testing.T) {
 		"with one that has expired":      {NextProtos: []string{"supervisord-rpc/1"}, Certificates: pair(t, identity(t, ca, "m", time.Now().Add(-91*24*time.Hour)))},
 		"with no protocol":               {Certificates: pair(t, member)},
 		"with an unknown protocol":       {NextProtos: []string{"h2"}, Certificates: pair(t, member)},
+		"with plain HTTPS":               {NextProtos: []string{"http/1.1"}},
+		"with the name for joining":      {NextProtos: []string{"supervisord-rpc/1"}, ServerName: wire.JoinServerName},
 		"with old TLS":                   {NextProtos: []string{"supervisord-rpc/1"}, Certificates: pair(t, member), MaxVersion: tls.VersionTLS12},
 		"that joins and calls as one":    {NextProtos: []string{"supervisord-join/1", "supervisord-rpc/1"}},
 		"with the authority as a server": {NextProtos: []string{"supervisord-rpc/1"}, Certificates: pair(t, pki.Identity{CA: ca.Cert, Cert: ca.Cert, Key: ca.Key})},
