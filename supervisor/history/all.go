@@ -39,14 +39,25 @@ const (
 // Recorded returns the sum of all hosts' recorded data. The result lists the
 // hosts whose data is missing.
 func (a All) Recorded(ctx context.Context, q exchange.RecordedQuery) (exchange.Recorded, error) {
-	sum, err := a.Recorder.Recorded(ctx, q)
+	c, _ := a.Cluster.Current()
+	extended, count := withPoolSubjects(c, q), len(q.Subjects)
+	sum, err := a.Recorder.Recorded(ctx, extended)
 	if err != nil {
 		return sum, err
 	}
+	if c.InPool(a.Host) {
+		// The leader has recorded the same measurements.
+		clear(sum.Subjects)
+	}
+	var pool [][]exchange.Recording
+	for _, own := range sum.Subjects[count:] {
+		pool = append(pool, []exchange.Recording{own})
+	}
+	sum.Subjects = sum.Subjects[:count]
 	queryPeers(ctx, a, recordedTimeout, func(ctx context.Context, address string) (exchange.Recorded, error) {
-		return a.Peers.Recorded(ctx, address, q)
+		return a.Peers.Recorded(ctx, address, extended)
 	}, func(host string, share exchange.Recorded, err error) {
-		if err == nil && len(share.Subjects) != len(sum.Subjects) {
+		if err == nil && len(share.Subjects) != len(extended.Subjects) {
 			err = errors.New("it runs a different version")
 		}
 		if err != nil {
@@ -59,8 +70,15 @@ func (a All) Recorded(ctx context.Context, q exchange.RecordedQuery) (exchange.R
 		for n := range sum.Subjects {
 			merge(&sum.Subjects[n], share.Subjects[n], q.Steps)
 		}
+		for n := range pool {
+			pool[n] = append(pool[n], share.Subjects[count+n])
+		}
 		sum.Events = append(sum.Events, share.Events...)
 	})
+	for n, shares := range pool {
+		mergePool(&sum.Subjects[n], shares, q.Steps)
+	}
+	a.detailPoolHosts(ctx, c, q, sum.Subjects)
 	slices.SortFunc(sum.Events, func(a, b state.Event) int { return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.Seq, b.Seq)) })
 	sum.Events = slices.CompactFunc(sum.Events, func(a, b state.Event) bool { return a.Seq == b.Seq && a.At.Equal(b.At) })
 	return sum, nil
@@ -118,7 +136,7 @@ func (a All) Replay(ctx context.Context, q exchange.DecidedQuery) (exchange.Repl
 	return sum, nil
 }
 
-// queryPeers queries the other hosts concurrently and calls take with one response at
+// queryPeers queries the other permanent hosts concurrently and calls take with one response at
 // a time.
 func queryPeers[T any](ctx context.Context, a All, within time.Duration, ask func(ctx context.Context, address string) (T, error), take func(host string, share T, err error)) {
 	ctx, cancel := context.WithTimeout(ctx, within)
@@ -126,7 +144,7 @@ func queryPeers[T any](ctx context.Context, a All, within time.Duration, ask fun
 	c, _ := a.Cluster.Current()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for h := range c.Hosts.Values() {
+	for _, h := range c.PermanentHosts() {
 		if h.Name == a.Host {
 			continue
 		}

@@ -2,6 +2,7 @@ package history
 
 import (
 	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 
@@ -48,6 +49,7 @@ func (s *Series) Read(q exchange.RecordedQuery) ([]exchange.Recording, error) {
 	s.mu.Lock()
 	now := s.last.Unix()
 	s.mu.Unlock()
+	requested := len(slices.DeleteFunc(slices.Clone(q.Subjects), isPoolSubject))
 	var out []exchange.Recording
 	for _, subject := range q.Subjects {
 		b := bins{from: q.From.Unix(), step: max(1, int64(q.Step/time.Second)), rows: make([]row, q.Steps)}
@@ -71,7 +73,7 @@ func (s *Series) Read(q exchange.RecordedQuery) ([]exchange.Recording, error) {
 			}
 		}
 		r := b.recording()
-		if len(q.Subjects)*q.Steps > maxFineSteps {
+		if requested*q.Steps > maxFineSteps {
 			r.Fine = nil
 		}
 		out = append(out, r)

@@ -3,6 +3,7 @@ package history
 import (
 	"context"
 	"errors"
+	"iter"
 	"log/slog"
 	"math"
 	"path/filepath"
@@ -41,14 +42,18 @@ type Recorder struct {
 	series    *Series
 	events    *eventLog
 
-	// mu guards last, the time of the previous report.
+	// mu guards last, the time of the previous report, and pool, which is keyed by host name.
 	mu   sync.Mutex
 	last time.Time
+	pool map[string]poolReport
 }
 
 // NewRecorder returns a Recorder. Call Run to start writing.
 func NewRecorder(o RecorderOptions) *Recorder {
-	return &Recorder{RecorderOptions: o, Decisions: NewTape(filepath.Join(o.Dir, "decisions")), series: NewSeries(o.Dir), events: newEventLog(filepath.Join(o.Dir, "events"))}
+	return &Recorder{
+		RecorderOptions: o, Decisions: NewTape(filepath.Join(o.Dir, "decisions")), series: NewSeries(o.Dir),
+		events: newEventLog(filepath.Join(o.Dir, "events")), pool: map[string]poolReport{},
+	}
 }
 
 const (
@@ -103,23 +108,37 @@ func (k *Recorder) flush() error {
 func (k *Recorder) Take(r exchange.Report) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	span := r.At.Sub(k.last).Seconds()
+	c, _ := k.Cluster.Current()
+	for subject, one := range rowsOf(c, r, k.last) {
+		k.series.add(r.At, subject, one)
+	}
 	k.last = r.At
+	if m := k.Machine(); !m.At.IsZero() {
+		k.series.add(r.At, exchange.Subject{Kind: exchange.OfHost, Name: k.Host}, machineRow(m))
+	}
+}
+
+// rowsOf returns the rows of the services and instances, given the time of the host's previous report.
+func rowsOf(c state.Cluster, r exchange.Report, previous time.Time) iter.Seq2[exchange.Subject, *row] {
+	span := r.At.Sub(previous).Seconds()
 	if span <= 0 || span > reportGap.Seconds() {
 		// The traffic covers an unknown period.
 		r.Traffic = nil
 	}
-	c, _ := k.Cluster.Current()
 	t := tally{report: r, span: span, cluster: c, services: map[string]*row{}, instances: map[string]*row{}}
 	t.count()
-	for name, one := range t.services {
-		k.series.add(r.At, exchange.Subject{Kind: exchange.OfService, Name: name}, one)
-	}
-	for name, one := range t.instances {
-		k.series.add(r.At, exchange.Subject{Kind: exchange.OfInstance, Name: name}, one)
-	}
-	if m := k.Machine(); !m.At.IsZero() {
-		k.series.add(r.At, exchange.Subject{Kind: exchange.OfHost, Name: k.Host}, machineRow(m))
+	return func(yield func(exchange.Subject, *row) bool) {
+		// Services come first, in case there are more subjects than subjectLimit.
+		for name, one := range t.services {
+			if !yield(exchange.Subject{Kind: exchange.OfService, Name: name}, one) {
+				return
+			}
+		}
+		for name, one := range t.instances {
+			if !yield(exchange.Subject{Kind: exchange.OfInstance, Name: name}, one) {
+				return
+			}
+		}
 	}
 }
 
@@ -206,8 +225,13 @@ func (t *tally) count() {
 func (t *tally) service(name string, s state.Service) *row {
 	one, count := &row{}, 0
 	for i := range t.cluster.Replicas(name) {
-		if i.Phase == state.Ready {
-			count++
+		if i.Phase != state.Ready {
+			continue
+		}
+		count++
+		if t.cluster.InPool(i.Host) {
+			// Usage that has moved to the pool must not count here for the rest of a step.
+			one.zeroUsage()
 		}
 	}
 	if s.OwnMetric != nil {
@@ -259,9 +283,7 @@ func (t *tally) customMetric(s state.Service, ready int) float64 {
 // as 0 rather than as unknown.
 func (t *tally) begin(one *row) {
 	if t.report.Traffic != nil {
-		for _, column := range []int{requests, errored, answers2xx, answers3xx, answers4xx, answers5xx} {
-			one.set(column, 0)
-		}
+		one.zero(requests, errored, answers2xx, answers3xx, answers4xx, answers5xx)
 	}
 	if t.report.InFlight != nil {
 		one.set(inFlight, 0)
