@@ -30,7 +30,9 @@ func savedLogs(c state.Cluster, service string, since time.Time) (parts []part) 
 	for _, e := range slices.Backward(c.EventsAfter(0)) {
 		p, saved := savedLogOf(c, e)
 		host, known := c.Hosts.Get(e.Host)
-		if !saved || seen[p] || !known || host.IsLost() || service != "" && e.Service != service {
+		// A pool host hands its logs over before it leaves.
+		available := known && !host.IsLost() || !known && c.OwnsMachine(e.Host)
+		if !saved || seen[p] || !available || service != "" && e.Service != service {
 			continue
 		}
 		// A job's log is the log of its last run.

@@ -60,7 +60,7 @@ func (l Local) Logs(ctx context.Context, q exchange.LogQuery, stdout, stderr io.
 		if l.Saved == nil {
 			return writeSelected(l.Failed.text(q.Failed), q, stdout)
 		}
-		return l.Saved.write(ctx, q, stdout)
+		return l.Saved.write(ctx, l.importPrefix(q.Host), q, stdout)
 	}
 	c, _ := l.Cluster.Current()
 	i, ok := c.Instances.Get(q.Instance)
@@ -136,6 +136,9 @@ func (a All) Points(ctx context.Context, q exchange.PointsQuery) ([]exchange.Poi
 
 // Logs writes the log of an instance, or one of a host's nginx logs.
 func (a All) Logs(ctx context.Context, q exchange.LogQuery, stdout, stderr io.Writer) error {
+	if c, _ := a.Cluster.Current(); departed(c, q.Host) {
+		return a.importedLog(ctx, c, q, stdout)
+	}
 	h, ok := a.remoteHostOf(q.Instance)
 	if q.Nginx != "" || q.Failed != "" || q.Stopped != "" {
 		h, ok = a.remoteHost(q.Host)

@@ -79,7 +79,7 @@ func (s *SavedLogs) save(ctx context.Context, series, container string) error {
 	name := series + "@" + container
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.store(name, aead.Seal(nil, nil, end.text, []byte(name))); err != nil {
+	if err := s.store(name, aead.Seal(nil, nil, end.text, []byte(name)), time.Now()); err != nil {
 		return fmt.Errorf("store the log: %w", err)
 	}
 	return s.prune()
@@ -87,7 +87,7 @@ func (s *SavedLogs) save(ctx context.Context, series, container string) error {
 
 // store writes a file without syncing it, which would delay every replacement. A file that a
 // power loss has damaged fails to decrypt.
-func (s *SavedLogs) store(name string, content []byte) error {
+func (s *SavedLogs) store(name string, content []byte, at time.Time) error {
 	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
 		return err
 	}
@@ -96,7 +96,7 @@ func (s *SavedLogs) store(name string, content []byte) error {
 		return err
 	}
 	// The file system's own timestamps are too coarse to order the files.
-	if err := os.Chtimes(partial, time.Time{}, time.Now()); err != nil {
+	if err := os.Chtimes(partial, time.Time{}, at); err != nil {
 		return err
 	}
 	return os.Rename(partial, filepath.Join(s.Dir, name))
@@ -139,10 +139,11 @@ func (s *SavedLogs) list(prefix string) (files []fs.FileInfo, err error) {
 }
 
 // write writes the saved lines that q selects. If q has no start time, it selects only the last
-// instance with the name. An unreadable file does not hide the others.
-func (s *SavedLogs) write(ctx context.Context, q exchange.LogQuery, out io.Writer) error {
+// instance with the name. An unreadable file does not hide the others. prefix selects
+// imported logs, and is empty for this host's own.
+func (s *SavedLogs) write(ctx context.Context, prefix string, q exchange.LogQuery, out io.Writer) error {
 	s.mu.Lock()
-	files, err := s.list(seriesOf(cmp.Or(q.Failed, q.Stopped), q.Failed != "") + "@")
+	files, err := s.list(prefix + seriesOf(cmp.Or(q.Failed, q.Stopped), q.Failed != "") + "@")
 	s.mu.Unlock()
 	if len(files) == 0 {
 		return err
@@ -159,7 +160,7 @@ func (s *SavedLogs) write(ctx context.Context, q exchange.LogQuery, out io.Write
 	for _, f := range files {
 		content, err := os.ReadFile(filepath.Join(s.Dir, f.Name()))
 		if err == nil {
-			content, err = aead.Open(nil, nil, content, []byte(f.Name()))
+			content, err = aead.Open(nil, nil, content, []byte(originalName(f.Name())))
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			unreadable = fmt.Errorf("read the saved log %s: %w", f.Name(), err)

@@ -103,6 +103,7 @@ func Handler(s Services, caller func(*http.Request) string, log *slog.Logger) ht
 	serve(mux, log, pathPurge, func(r *http.Request, o exchange.PurgeOrder) (int, error) { return s.Cache.Purge(r.Context(), o) })
 	serveCerts(mux, log, s.Certs)
 	serveProject(mux, log, s.Project)
+	serveSavedLogs(mux, s.SavedLogs)
 	serveHistory(mux, log, s.History)
 	stream(mux, pathLogs, func(r *http.Request, q exchange.LogQuery, stdout, stderr io.Writer) error {
 		return s.Logs.Logs(r.Context(), q, stdout, stderr)

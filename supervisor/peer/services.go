@@ -30,8 +30,9 @@ type Services struct {
 	History History
 	// Frames is nil on a host that does not provide the leader's frames.
 	Frames Frames
-	// Project may be nil.
-	Project Project
+	// Project and SavedLogs may be nil.
+	Project   Project
+	SavedLogs SavedLogs
 }
 
 // Log is the Raft log.
