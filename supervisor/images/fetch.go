@@ -58,7 +58,7 @@ func (f *Fetcher) Fetch(ctx context.Context, ref string) error {
 	if f.Peers != nil {
 		c, _ := f.Cluster.Current()
 		self, _ := c.Hosts.Get(f.Host)
-		for h := range c.Hosts.Values() {
+		for _, h := range permanentFirst(c) {
 			if h.Name == f.Host || h.IsLost() || h.Peer == "" {
 				continue
 			}
@@ -97,6 +97,17 @@ func (f *Fetcher) Fetch(ctx context.Context, ref string) error {
 		return fmt.Errorf("%w: %s: %w", ErrSilent, silent, err)
 	}
 	return err
+}
+
+// permanentFirst returns all hosts. Pool hosts come last, because they may be deleted during a copy.
+func permanentFirst(c state.Cluster) []state.Host {
+	hosts := c.PermanentHosts()
+	for h := range c.Hosts.Values() {
+		if c.InPool(h.Name) {
+			hosts = append(hosts, h)
+		}
+	}
+	return hosts
 }
 
 // Pull pulls an image from its registry, even if this host or another has it.

@@ -92,5 +92,5 @@ func (j *JobImages) mayRunHere(c state.Cluster, s state.Service) bool {
 		return home == j.Host
 	}
 	self, _ := c.Hosts.Get(j.Host)
-	return s.Eligible(self)
+	return s.Eligible(self) && !(c.InPool(j.Host) && c.NeedsPermanentHost(s))
 }

@@ -225,12 +225,7 @@ func (r *Releases) ensureImages(ctx context.Context, c state.Cluster, spec state
 		if s.Hash == c.Spec.Services[name].Hash {
 			continue
 		}
-		home := c.HomeOf(s)
-		for h := range c.Hosts.Values() {
-			_, against := s.Placement.Against(h)
-			if against || h.IsLost() || home != "" && home != h.Name {
-				continue
-			}
+		for _, h := range r.imageHosts(c, spec, s) {
 			image := s.Container.Source()
 			if wanted[image] == nil {
 				wanted[image] = map[string]bool{}
@@ -253,13 +248,49 @@ func (r *Releases) ensureImages(ctx context.Context, c state.Cluster, spec state
 	return &exchange.Error{Status: http.StatusConflict, Message: "not every host has the images: " + strings.Join(failed, "; "), Hint: hint}
 }
 
+// imageHosts returns the hosts that need the image of a service in spec.
+func (r *Releases) imageHosts(c state.Cluster, spec state.Spec, s state.Service) (hosts []state.Host) {
+	for h := range c.Hosts.Values() {
+		if !h.IsLost() && mayRun(c, spec, s, h) {
+			hosts = append(hosts, h)
+		}
+	}
+	// Pool hosts copy their images from a permanent host, even if only they run the service.
+	isSource := func(h state.Host) bool {
+		return !c.InPool(h.Name) && !h.IsLost() && (c.Pool.Platform == "" || h.Platform == c.Pool.Platform)
+	}
+	onPermanentHost := slices.ContainsFunc(hosts, func(h state.Host) bool { return !c.InPool(h.Name) })
+	onPoolHost := slices.ContainsFunc(hosts, func(h state.Host) bool { return c.InPool(h.Name) })
+	if spec.HostPool == nil || slices.ContainsFunc(hosts, isSource) || onPermanentHost && !onPoolHost {
+		return hosts
+	}
+	self, _ := c.Hosts.Get(r.Host)
+	candidates := append([]state.Host{self}, c.PermanentHosts()...)
+	if at := slices.IndexFunc(candidates, isSource); at >= 0 {
+		hosts = append(hosts, candidates[at])
+	}
+	return hosts
+}
+
+// mayRun reports whether a host may get instances of a service in spec. A draining pool host
+// does not count, because its deletion must not fail a deploy.
+func mayRun(c state.Cluster, spec state.Spec, s state.Service, h state.Host) bool {
+	c.Spec = spec
+	if c.InPool(h.Name) && (h.Draining || c.NeedsPermanentHost(s)) {
+		return false
+	}
+	_, against := s.Placement.Against(h)
+	home := c.HomeOf(s)
+	return !against && (home == "" || home == h.Name)
+}
+
 // fetchAll fetches images to hosts and returns the failures. One host fetches
 // each image first and the others copy it from there, so the registry is
 // contacted only once.
 func (r *Releases) fetchAll(ctx context.Context, c state.Cluster, wanted map[string]map[string]bool) (failed []string) {
 	var mu sync.Mutex
 	fetch := func(host, image string) {
-		if err := r.fetch(ctx, c, host, image); err != nil {
+		if err := r.fetch(ctx, c, host, image); err != nil && !(c.InPool(host) && r.isLeaving(host)) {
 			mu.Lock()
 			defer mu.Unlock()
 			failed = append(failed, fmt.Sprintf("%s: %v", host, err))
@@ -269,7 +300,12 @@ func (r *Releases) fetchAll(ctx context.Context, c state.Cluster, wanted map[str
 	for image, on := range wanted {
 		images.Go(func() {
 			hosts := slices.Sorted(maps.Keys(on))
-			if at := slices.Index(hosts, r.Host); at > 0 {
+			// Pool hosts have no registry credentials.
+			at := slices.Index(hosts, r.Host)
+			if at < 0 || c.InPool(r.Host) {
+				at = slices.IndexFunc(hosts, func(host string) bool { return !c.InPool(host) })
+			}
+			if at > 0 {
 				hosts[0], hosts[at] = hosts[at], hosts[0]
 			}
 			fetch(hosts[0], image)
@@ -282,6 +318,13 @@ func (r *Releases) fetchAll(ctx context.Context, c state.Cluster, wanted map[str
 	}
 	images.Wait()
 	return failed
+}
+
+// isLeaving reports whether a host is draining, lost or removed by now.
+func (r *Releases) isLeaving(host string) bool {
+	c, _ := r.Cluster.Current()
+	h, member := c.Hosts.Get(host)
+	return !member || h.Draining || h.IsLost()
 }
 
 func (r *Releases) fetch(ctx context.Context, c state.Cluster, host, image string) error {
@@ -359,7 +402,8 @@ const rollbackCheckTimeout = 5 * time.Second
 // that may run them.
 func (r *Releases) HaveImages(ctx context.Context, services []string) error {
 	c, _ := r.Cluster.Current()
-	wanted := state.Spec{Services: map[string]state.Service{}}
+	wanted := c.Spec
+	wanted.Services = map[string]state.Service{}
 	for _, name := range services {
 		if s, ok := c.Spec.Services[name]; ok {
 			wanted.Services[name] = s

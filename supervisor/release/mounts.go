@@ -137,9 +137,8 @@ func usersOf(c state.Cluster, spec state.Spec, host, path string) (users []state
 	spec = c.WithStorage(spec)
 	for _, name := range slices.Sorted(maps.Keys(spec.Services)) {
 		s := spec.Services[name]
-		_, against := s.Placement.Against(h)
 		mounts := slices.ContainsFunc(s.Container.Mounts, func(m state.Mount) bool { return filepath.Clean(m.Source) == path })
-		if home := c.HomeOf(s); mounts && !against && (home == "" || home == host) {
+		if mounts && mayRun(c, spec, s, h) {
 			users = append(users, s)
 		}
 	}

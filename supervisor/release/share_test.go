@@ -50,3 +50,29 @@ func TestSeveralHostsPullAnImageOnce(t *testing.T) {
 		t.Errorf("%v have it, %v from the registry", f.have, f.pulled)
 	}
 }
+
+// withPoolHosts is a cluster whose hosts a and c belong to the pool.
+type withPoolHosts struct{ *replicatest.Cluster }
+
+func (w withPoolHosts) Current() (state.Cluster, <-chan struct{}) {
+	c, changed := w.Cluster.Current()
+	c.Spec.HostPool, c.Machines = &state.HostPool{}, c.Machines.Put("a", state.Machine{}).Put("c", state.Machine{})
+	return c, changed
+}
+
+func TestPermanentHostPullsTheImageOfAPoolOnlyService(t *testing.T) {
+	r := replicatest.New(t)
+	for _, h := range []string{"a", "b", "c"} {
+		r.Must(t, state.RegisterHost{Name: h, Server: h, Peer: h + ":1", Format: state.Format})
+	}
+	file := spec(map[string]string{"web": "web:1"})
+	web := file.Services["web"]
+	web.Replicas, web.Placement.Constraints = 2, []state.Constraint{{Not: true, Value: "b"}}
+	file.Services["web"] = web
+	r.Must(t, state.SetSpec{Spec: file}, state.DrainHost{Name: "c"})
+	f := &fleet{}
+	releases := release.Releases{Host: "b", Cluster: withPoolHosts{r}, Images: self{f}, Peers: f}
+	if err := releases.HaveImages(t.Context(), []string{"web"}); err != nil || !slices.Equal(f.have, []string{"b:1", "a:1"}) {
+		t.Errorf("%v fetched the image, want b and then a: %v", f.have, err)
+	}
+}
