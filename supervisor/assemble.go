@@ -167,6 +167,8 @@ type Parts struct {
 	archiver *pitr.Options
 	// pairs holds the options of the component that operates PostgreSQL standbys. Nil disables it.
 	pairs *standby.Options
+	// history records the reports of pool hosts. It may be nil.
+	history *history.Recorder
 	// logs stores the logs of removed instances. It may be nil.
 	logs *instances.SavedLogs
 	// openProvider, userData and handOver are as in pool.Manager. A nil openProvider disables the host pool.
@@ -205,6 +207,7 @@ type Node struct {
 	releases   *release.Releases
 	health     hostHealth
 	notifier   *notify.Sender
+	history    *history.Recorder
 	// optional is a pointer because Node was released as a comparable type.
 	optional *optionalLoops
 	started  time.Time
@@ -229,7 +232,7 @@ func (n *Node) addLeaderLoops(loops ...func(context.Context) error) {
 // is set, the caller must Close the node.
 func Assemble(p Parts) *Node {
 	part := func(name string) *slog.Logger { return p.Logger.With("part", name) }
-	n := &Node{optional: &optionalLoops{}, log: p.Log, peers: p.Peers, health: p.health, started: time.Now()}
+	n := &Node{optional: &optionalLoops{}, log: p.Log, peers: p.Peers, health: p.health, history: p.history, started: time.Now()}
 	n.cluster = replica.NewCluster(replica.Options{Replica: p.Replica, Log: p.Log, Peers: p.Peers, Self: p.Self, Logger: part("cluster")})
 	host := p.Self.Name
 	n.assembleAgentHelpers(p)
@@ -428,6 +431,9 @@ func (n *Node) reported(r exchange.Report) {
 	n.collector.Report(r)
 	n.board.Report(r)
 	n.leader.Wake()
+	if n.history != nil {
+		n.history.TakeAsLeader(r)
+	}
 }
 
 // Run runs the node until the context is done or a component fails.

@@ -26,6 +26,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/images"
 	"github.com/supervisord/supervisord/supervisor/instances"
 	"github.com/supervisord/supervisord/supervisor/internal/direct"
+	"github.com/supervisord/supervisord/supervisor/internal/pool/bootstrap"
 	"github.com/supervisord/supervisord/supervisor/internal/redact"
 	"github.com/supervisord/supervisord/supervisor/internal/served"
 	"github.com/supervisord/supervisord/supervisor/internal/symptoms"
@@ -53,6 +54,8 @@ type Supervisor struct {
 	store     *raftstore.Store
 	engine    *engine.Engine
 	pulls     images.Tracker
+	fetcher   *images.Fetcher
+	binary    *bootstrap.Binary
 	logs      *instances.SavedLogs
 	jobImages *images.JobImages
 	sampler   *sample.Sampler
@@ -84,7 +87,7 @@ func New(ctx context.Context, o Options) (s *Supervisor, err error) {
 	}
 	s = &Supervisor{
 		options: o, replica: replica.New(), file: compose.File{Path: o.Config, Overrides: o.Overrides, Environ: o.Environ}, keys: seal.New(o.StateDir),
-		notify: systemd.FromEnv(o.Getenv),
+		notify: systemd.FromEnv(o.Getenv), binary: &bootstrap.Binary{Path: runningBinary},
 	}
 	o.Log = redact.Logger(o.Log, s.replica.Current)
 	s.options.Log = o.Log
@@ -182,7 +185,7 @@ func (s *Supervisor) openEngine(ctx context.Context, cluster string) error {
 	if err != nil {
 		return fmt.Errorf("container engine: %w", err)
 	}
-	fetch.Engine = s.engine
+	fetch.Engine, s.fetcher = s.engine, fetch
 	s.logs = &instances.SavedLogs{
 		Dir: filepath.Join(s.options.StateDir, "logs"), Tail: engineLogs(s.engine),
 		Key: func(ctx context.Context) ([]byte, error) {
@@ -261,6 +264,9 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 		releases:  &release.Releases{File: s.file, Projects: s.project.host, Names: s.pins().Names, Images: s.engine, Pin: s.pins().Pin, Pull: s.pull, ImageEnvironment: s.imageEnvironment, ImageVolumes: engine.Names{Engine: s.engine}.Volumes, Unapplied: s.unapplied().Warnings, Survey: s.survey},
 		project:   s.project.host,
 		logs:      s.logs,
+		history:   s.history,
+		userData:  s.bootstrapSource().UserData,
+		handOver:  s.handOverPoolHost,
 	}
 	if s.wire != nil {
 		parts.Network, parts.pairs = s.networkOptions(own), s.pairOptions(own)
@@ -336,6 +342,7 @@ func (s *Supervisor) serveHosts(ctx context.Context) error {
 	log := s.options.Log.With("part", "peer")
 	services := s.node.services(s.store, imageSource{s.engine, &s.pulls}, s.instances(), s.balance)
 	services.History, services.Project = s.history, s.project.host
+	services.SavedLogs = instances.All{Host: s.options.Host, Local: s.instances()}
 	sealKey := func(id string) []byte {
 		key, err := s.keys.Key(id)
 		if err != nil {
@@ -343,7 +350,9 @@ func (s *Supervisor) serveHosts(ctx context.Context) error {
 		}
 		return key
 	}
-	return s.wire.Serve(ctx, peer.Handler(services, wire.Caller, log), membership.NewJoinHandler(s.node.cluster, sealKey, log))
+	machines := bootstrap.Server{Cluster: s.node.cluster, Binary: s.binary, Log: log}
+	joining := machines.Handler(membership.NewJoinHandler(s.node.cluster, sealKey, log))
+	return s.wire.Serve(ctx, peer.Handler(services, wire.Caller, log), joining)
 }
 
 // handOver transfers the leadership as soon as the context is done, without

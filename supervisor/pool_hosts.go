@@ -1,0 +1,61 @@
+package supervisor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/engine"
+	"github.com/supervisord/supervisord/supervisor/internal/pool/bootstrap"
+	"github.com/supervisord/supervisord/supervisor/peer"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// runningBinary remains the running build even if an upgrade has replaced the file.
+const runningBinary = "/proc/self/exe"
+
+// poolHandoverTimeout is the timeout for copying a pool host's logs and images.
+const poolHandoverTimeout = 5 * time.Minute
+
+func (s *Supervisor) bootstrapSource() bootstrap.Source {
+	o := s.options
+	return bootstrap.Source{Host: o.Host, Binary: s.binary, Settings: bootstrap.Settings{
+		WAN: o.WAN, HostGrace: o.HostGrace,
+		NginxReload: o.Nginx.AlwaysReload, NginxListen: o.Nginx.Listen, NginxListenTLS: o.Nginx.ListenTLS,
+	}}
+}
+
+// handOverPoolHost copies a drained pool host's logs and images to this host. It can be repeated.
+func (s *Supervisor) handOverPoolHost(ctx context.Context, name string) error {
+	c, _ := s.replica.Current()
+	h, known := c.Hosts.Get(name)
+	if !known || s.wire == nil {
+		return fmt.Errorf("host %s is not part of the cluster", name)
+	}
+	ctx, cancel := context.WithTimeout(ctx, poolHandoverTimeout)
+	defer cancel()
+	return errors.Join(s.copySavedLogs(ctx, h), s.fetcher.CopyRetained(ctx, h, engine.HasPinned(s.engine)))
+}
+
+func (s *Supervisor) copySavedLogs(ctx context.Context, h state.Host) error {
+	client := s.wire.Client()
+	defer client.CloseIdleConnections()
+	from, to := io.Pipe()
+	var sender sync.WaitGroup
+	var sendErr error
+	sender.Go(func() {
+		sendErr = peer.NewClient(client).ExportLogs(ctx, h.Peer, to)
+		to.CloseWithError(sendErr)
+	})
+	err := s.logs.Import(h.Name, from)
+	from.CloseWithError(err)
+	sender.Wait()
+	if err = cmp.Or(err, sendErr); err != nil {
+		return fmt.Errorf("copy the saved logs of %s: %w", h.Name, err)
+	}
+	return nil
+}
