@@ -122,7 +122,7 @@ soak-deploys:
 # the columns timestamp_seconds,requests_per_second.
 test-traces:
 	@test -d '$(TRACES)' || { echo 'set TRACES to a directory of request traces' >&2; exit 2; }
-	SUPERVISORD_TRACES='$(abspath $(TRACES))' $(GO) test ./autoscale -run '^TestTraces$$' -v -count=1 -timeout 60m
+	SUPERVISORD_TRACES='$(abspath $(TRACES))' $(GO) test ./autoscale ./supervisor/plan -run '^Test(Pool)?Traces$$' -v -count=1 -timeout 60m
 
 # Compares the compose parser with docker compose's loader on third-party files. FILES is
 # a file that lists their absolute paths, one per line.

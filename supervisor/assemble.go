@@ -334,6 +334,7 @@ func (n *Node) assembleLeader(p Parts) {
 		previewer := &forecast.Previewer{Cluster: n.cluster, History: p.recorded, Decisions: decisions, Log: log}
 		o.Memory = memory.Found
 		o.Outlook = func() (map[string]int, time.Time) { found := days.Outlook(); return found.Needed, found.FullAt }
+		o.Expected = days.Expected
 		n.addLeaderLoops(memory.Lead, days.Lead, previewer.Lead)
 	}
 	if n.health != nil {

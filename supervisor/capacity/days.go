@@ -16,9 +16,27 @@ const foreseenDays = 2
 // needs. The load must end at the current time. Floor returns 0 if fewer than
 // two earlier days are recorded.
 func (l Load) Floor(ahead time.Duration) int {
-	perDay, n := int(day/l.Step), max(1, int(ahead/l.Step))
-	var needs []int
-	for begin := len(l.Moments) - perDay; begin >= 0; begin -= perDay {
+	if load, known := l.usual(0, max(1, int(ahead/l.Step))); known {
+		return count(load)
+	}
+	return 0
+}
+
+// Expected returns the median CPU load of earlier days for each of the next steps, up to a day ahead. The
+// load must end at the current time. A step that fewer than two days have data for is 0.
+func (l Load) Expected(steps int) []float64 {
+	loads := make([]float64, min(steps, int(day/l.Step)))
+	for n := range loads {
+		loads[n], _ = l.usual(n, 1)
+	}
+	return loads
+}
+
+// usual returns the median of the earlier days' peaks in n steps, starting skip steps from now.
+func (l Load) usual(skip, n int) (load float64, known bool) {
+	perDay := int(day / l.Step)
+	var needs []float64
+	for begin := len(l.Moments) + skip - perDay; begin >= 0; begin -= perDay {
 		most := math.NaN()
 		for _, m := range l.Moments[begin:min(begin+n, len(l.Moments))] {
 			if !math.IsNaN(m.CPU) && !(most >= m.CPU) {
@@ -26,14 +44,14 @@ func (l Load) Floor(ahead time.Duration) int {
 			}
 		}
 		if !math.IsNaN(most) {
-			needs = append(needs, count(most))
+			needs = append(needs, most)
 		}
 	}
 	if len(needs) < foreseenDays {
-		return 0
+		return 0, false
 	}
 	slices.Sort(needs)
-	return needs[(len(needs)-1)/2]
+	return needs[(len(needs)-1)/2], true
 }
 
 const (

@@ -49,6 +49,18 @@ func Simulate(ctx context.Context, p autoscale.Policy, l Load) Outcome {
 	return out
 }
 
+// SimulateCounts returns the instance count in each step of a simulated load, or 0 for a step without data.
+func SimulateCounts(ctx context.Context, p autoscale.Policy, l Load) []int {
+	_, means := simulate(ctx, p, l)
+	counts := make([]int, len(l.Moments))
+	for n, m := range l.Moments {
+		if !math.IsNaN(m.CPU) {
+			counts[n], means = int(math.Round(means[0])), means[1:]
+		}
+	}
+	return counts
+}
+
 // simulate is Simulate, and also returns the mean instance count in each step with data.
 func simulate(ctx context.Context, p autoscale.Policy, l Load) (Outcome, []float64) {
 	l = l.known()

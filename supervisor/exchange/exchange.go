@@ -70,6 +70,8 @@ type Round struct {
 	Samples   map[string]autoscale.Sample   `json:"samples"`
 	// Verdicts maps service name to the verdict on its canary.
 	Verdicts map[string]plan.Verdict `json:"verdicts,omitempty"`
+	// Pool is the decision of the host pool, or nil if there is no pool.
+	Pool *plan.PoolDecision `json:"pool,omitempty"`
 	// Memory maps service name to its recorded memory behavior.
 	Memory map[string]capacity.Memory `json:"memory,omitempty"`
 	// FullAt is when the hosts will run out of CPU at the current growth rate,

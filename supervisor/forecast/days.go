@@ -32,6 +32,9 @@ type Outlook struct {
 	// FullAt is when the hosts will run out of CPU at the growth rate of recent
 	// days, or zero if that is not foreseeable.
 	FullAt time.Time
+	// expected maps service name to its load in the steps that follow start. It is nil without a host pool.
+	expected map[string][]float64
+	start    time.Time
 }
 
 // daysSpan is the length of history examined, and daysStep is its resolution.
@@ -40,6 +43,21 @@ const daysSpan, daysStep = 14 * 24 * time.Hour, 10 * time.Minute
 // Outlook returns the latest forecast, or the zero value if this host is not
 // the leader.
 func (d *Days) Outlook() Outlook { return d.found.get() }
+
+// expectedSpan covers the longest boot of a machine and the time until the next update.
+const expectedSpan = 2 * time.Hour
+
+// Expected returns a service's highest load between two times if the day resembles earlier days, in fully
+// used instances. It returns 0 if that load is unknown or the cluster has no host pool.
+func (d *Days) Expected(service string, from, to time.Time) (highest float64) {
+	o := d.found.get()
+	for n, load := range o.expected[service] {
+		if start := o.start.Add(time.Duration(n) * daysStep); !start.After(to) && start.Add(daysStep).After(from) {
+			highest = max(highest, load)
+		}
+	}
+	return highest
+}
 
 // Lead updates the forecast periodically until ctx is canceled. If the history
 // cannot be read, there is no forecast.
@@ -58,9 +76,11 @@ func (d *Days) look(ctx context.Context) (o Outlook, err error) {
 	var subjects []exchange.Subject
 	var ahead []time.Duration
 	decisions := d.Decisions()
+	// Even a service that starts quickly has to wait for a machine.
+	pooled := c.Spec.HostPool != nil && c.Spec.HostPool.Max > 0
 	for _, name := range slices.Sorted(maps.Keys(c.Spec.Services)) {
 		took := decisions[name].TimeToServe
-		if c.Spec.Services[name].Autoscale == nil || took > 0 && took < autoscale.ForeseenFrom {
+		if c.Spec.Services[name].Autoscale == nil || !pooled && took > 0 && took < autoscale.ForeseenFrom {
 			continue
 		}
 		subjects = append(subjects, exchange.Subject{Kind: exchange.OfService, Name: name})
@@ -81,13 +101,20 @@ func (d *Days) look(ctx context.Context) (o Outlook, err error) {
 		return o, err
 	}
 	o.Needed = map[string]int{}
+	if pooled {
+		o.expected, o.start = map[string][]float64{}, now.Truncate(daysStep)
+	}
 	for n, took := range ahead {
 		load := loadOf(recorded.Subjects[n], daysStep, steps)
 		if needed := load.Floor(took + daysStep); needed > 0 {
 			o.Needed[subjects[n].Name] = needed
 		}
+		if pooled {
+			o.expected[subjects[n].Name] = load.Expected(int(expectedSpan / daysStep))
+		}
 	}
-	if left := capacity.FullIn(daysStep, useOf(recorded.Subjects[services:], cores, steps)); left > 0 {
+	// The utilization of a changing number of hosts shows no trend.
+	if left := capacity.FullIn(daysStep, useOf(recorded.Subjects[services:], cores, steps)); left > 0 && !pooled {
 		o.FullAt = now.Add(left)
 	}
 	return o, nil

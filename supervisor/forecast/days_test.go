@@ -64,4 +64,17 @@ func TestLoadForecastFromEarlierDays(t *testing.T) {
 	if days := o.FullAt.Sub(cluster.Now()).Hours() / 24; days < 8 || days > 12 {
 		t.Errorf("the hosts are full in %.1f days", days)
 	}
+
+	c, _ := cluster.Current()
+	pool := &state.HostPool{Max: 3, Exec: []string{"pool"}}
+	cluster.Must(t, state.SetSpec{Spec: state.Spec{Hash: "2", Services: services, HostPool: pool}, Base: c.Spec.Revision})
+	if o, err = d.look(t.Context()); err != nil || !o.FullAt.IsZero() {
+		t.Fatalf("with a host pool: full at %v, error %v", o.FullAt, err)
+	}
+	d.found.set(o)
+	for after, want := range map[time.Duration]int{0: 6, 59 * time.Minute: 6, time.Hour: 1, 3 * time.Hour: 0} {
+		if got := d.Expected("fast", o.start.Add(after), o.start.Add(after+2*time.Minute)); int(got) != want {
+			t.Errorf("expected load after %s = %.1f, want about %d", after, got, want)
+		}
+	}
 }

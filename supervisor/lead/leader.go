@@ -70,6 +70,8 @@ type Options struct {
 	// on earlier days, and when the hosts will run out of CPU, which is zero if
 	// not foreseeable. It may be nil.
 	Outlook func() (needed map[string]int, fullAt time.Time)
+	// Expected is plan.View.Expected. It may be nil.
+	Expected func(service string, from, to time.Time) float64
 	// Inherit passes this host's copy of the previous leader's frames to
 	// Telemetry, and returns how far back frames are still missing. It may be
 	// nil.
@@ -98,6 +100,8 @@ type Leader struct {
 	// corrections is the count of cluster time corrections that the telemetry
 	// belongs to.
 	corrections int
+	// poolHistory holds the observations of this leadership term.
+	poolHistory plan.PoolHistory
 
 	mu    sync.Mutex
 	round plan.Result
@@ -133,7 +137,7 @@ func (l *Leader) Lead(ctx context.Context) error {
 	c, _ := l.Cluster.Current()
 	l.corrections = c.Corrections
 	l.Telemetry.Reset()
-	l.noEngineSince = time.Time{}
+	l.noEngineSince, l.poolHistory = time.Time{}, plan.PoolHistory{}
 	defer l.clearRound()
 	span := l.inherit(c)
 	g, ctx := errgroup.WithContext(ctx)
@@ -274,7 +278,11 @@ func (l *Leader) plan(ctx context.Context, c state.Cluster) (r plan.Result, late
 		// This host needs no heartbeat from itself.
 		v.Contact[l.Host] = v.Now
 	}
+	if v.Cluster.Spec.HostPool != nil {
+		v.Samples, v.Expected, v.PoolHistory = l.Telemetry.Measured().Samples, l.Expected, l.poolHistory
+	}
 	r = plan.Round(v)
+	l.poolHistory = r.NextPoolHistory
 	l.keep(r)
 	l.yield(ctx, v)
 	return r, late
@@ -305,7 +313,7 @@ func (l *Leader) yield(ctx context.Context, v plan.View) {
 	l.noEngineSince = now
 	var fit []string
 	for h := range v.Cluster.Hosts.Values() {
-		if h.Name != l.Host && h.Server != "" && !h.IsLost() && v.NoEngine[h.Name] == "" {
+		if h.Name != l.Host && h.Server != "" && !h.IsLost() && v.NoEngine[h.Name] == "" && !v.Cluster.InPool(h.Name) {
 			fit = append(fit, h.Server)
 		}
 	}
@@ -396,6 +404,7 @@ func (l *Leader) Round() exchange.Round {
 	defer l.mu.Unlock()
 	r := l.Telemetry.Measured()
 	r.At, r.Decisions, r.Pending, r.Verdicts = l.at, l.round.Decisions, l.round.Pending, l.round.Verdicts
+	r.Pool = l.round.Pool
 	if l.Memory != nil {
 		r.Memory = capacity.WithFootprints(l.Memory(), r.Memory)
 	}

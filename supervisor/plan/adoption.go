@@ -35,7 +35,7 @@ func (r *round) undecided(s state.Service) string {
 		return ""
 	}
 	for h := range r.Cluster.Hosts.Values() {
-		if h.Surveys && h.Surveyed != r.Cluster.Spec.Project && !h.IsLost() {
+		if h.Surveys && h.Surveyed != r.Cluster.Spec.Project && !h.IsLost() && !r.Cluster.InPool(h.Name) {
 			return fmt.Sprintf("waiting for host %s to report what docker compose runs there", h.Name)
 		}
 	}

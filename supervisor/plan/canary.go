@@ -72,6 +72,7 @@ func (r *round) placeCanariesOf(k state.Canary, s state.Service) {
 		host, why := r.free.Choose(s, r.follows(s), avoided(r.Cluster, s.Name, r.Now))
 		if host == "" {
 			r.Pending[s.Name] = "the canary is waiting: " + why
+			r.blocked[s.Name] = s
 			return
 		}
 		cmd := state.PlaceCanary{Canary: k.ID, Service: s.Name, Slot: r.freeSlot(s), Host: host, Revision: s.Hash, Why: "canary"}

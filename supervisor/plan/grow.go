@@ -124,10 +124,14 @@ func (r *round) awaitsStart(s state.Service) string {
 func (r *round) place(s state.Service) bool {
 	host, why := r.choose(s)
 	if host == "" {
-		if on := r.evictParked(r.withSidecars(s)); on != "" {
+		on := r.evictParked(r.withSidecars(s))
+		if on != "" {
 			why = "parked instances on " + on + " are being removed to free memory"
 		} else if s.Hash == r.Cluster.Spec.Services[s.Name].Hash {
 			why = cmp.Or(r.makeRoom(r.withSidecars(s)), why)
+		}
+		if on == "" && !r.makingRoom[s.Name] {
+			r.blocked[s.Name] = r.withSidecars(s)
 		}
 		r.Pending[s.Name] = why
 		return false

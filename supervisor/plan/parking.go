@@ -26,6 +26,7 @@ func (p *round) unpark(s state.Service) bool {
 	slices.SortFunc(kept, func(a, b state.Instance) int {
 		return cmp.Or(
 			cmpBool(a.Served, b.Served),
+			cmp.Compare(p.free[a.Host].pressure(s.Name, 1), p.free[b.Host].pressure(s.Name, 1)),
 			cmp.Compare(p.free.instances(a.Host, s.Name), p.free.instances(b.Host, s.Name)),
 			b.PhaseAt.Compare(a.PhaseAt), cmp.Compare(a.ID, b.ID),
 		)
@@ -239,6 +240,7 @@ func (rooms Rooms) unparked(i state.Instance, s state.Service) {
 	if r, ok := rooms[i.Host]; ok {
 		cpus, _ := Need(s)
 		r.CPUs -= cpus
+		r.load += r.cores[s.Name]
 		r.Instances[s.Name]++
 	}
 }

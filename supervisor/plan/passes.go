@@ -35,6 +35,8 @@ const (
 	FactDoubts Fact = "doubts"
 	// FactStages is the stage of each service that a release or restart is updating.
 	FactStages Fact = "stages"
+	// FactDemand is the capacity that the services need from the host pool.
+	FactDemand Fact = "demand"
 )
 
 // Pass is one part of a round.
@@ -118,6 +120,10 @@ func actingPasses() []Pass {
 			Commands: []state.Command{state.Fail{}, state.Drain{}, state.Suspect{}},
 			run:      each((*round).health),
 		}, {
+			Name: "demand", Reads: []Fact{FactHosts, FactEngines, FactDays, FactDecisions, FactRoom, FactSuspects, FactStages},
+			Writes: []Fact{FactDemand, FactRoom},
+			run:    (*round).measureDemand,
+		}, {
 			Name: "jobs", Reads: []Fact{FactRoom, FactSuspects, FactStages}, Writes: []Fact{FactRoom, FactPending},
 			Commands: []state.Command{state.Place{}, state.Drain{}, state.RunJob{}, state.ScheduleJob{}, state.ResumeWorker{}, state.Fail{}, state.Note{}},
 			run:      each(func(r *round, s state.Service) { r.runJob(s) }),
@@ -133,6 +139,13 @@ func actingPasses() []Pass {
 			Name: "canary", Reads: []Fact{FactRoom}, Writes: []Fact{FactRoom, FactPending},
 			Commands: []state.Command{state.PlaceCanary{}, state.Drain{}},
 			run:      (*round).placeCanaries,
+		}, {
+			Name: "host pool", Reads: []Fact{FactDemand, FactRoom, FactSuspects, FactStages, FactPending},
+			Commands: []state.Command{
+				state.RequestMachine{}, state.DrainMachine{}, state.ResumeMachine{}, state.DeleteMachine{},
+				state.RemoveHost{}, state.Drain{},
+			},
+			run: (*round).sizePool,
 		}, {
 			Name: "backups", Writes: []Fact{FactPending},
 			Commands: []state.Command{state.ArmBackup{}, state.BeginTask{}, state.FinishTask{}},
@@ -173,10 +186,10 @@ func (v View) only(reads []Fact) View {
 		v.NoEngine = nil
 	}
 	if !slices.Contains(reads, FactDays) {
-		v.Memory, v.Foreseen = nil, nil
+		v.Memory, v.Foreseen, v.Expected = nil, nil, nil
 	}
 	if !slices.Contains(reads, FactHosts) {
-		v.Hosts = nil
+		v.Hosts, v.Samples, v.PoolHistory = nil, nil, PoolHistory{}
 	}
 	if !slices.Contains(reads, FactClocks) {
 		v.Clocks = nil

@@ -32,6 +32,13 @@ type Room struct {
 	// standbys maps a service to the memory that is set aside for its standby, which has no
 	// instance while it is built or restarted.
 	standbys map[string]int64
+	// poolRule returns the reason a pool host cannot run a service, or "". It is nil for a permanent host.
+	poolRule func(state.Service) string
+	// load is the CPU demand on the host, and cores maps service name to the demand of one instance. They
+	// are set only in a cluster with a host pool.
+	load  float64
+	cores map[string]float64
+	claim claim
 }
 
 // HostUse is a host's utilization. All values range from 0 to 1.
@@ -100,6 +107,7 @@ func RoomsOf(c state.Cluster) Rooms {
 			room.setAside(c.Spec.Services[p.Service])
 		}
 	}
+	rooms.markPool(c)
 	return rooms
 }
 
@@ -178,6 +186,7 @@ func (r *Room) take(name string, s state.Service) {
 	cpus, memory := Need(s)
 	r.CPUs -= cpus
 	r.Memory -= memory
+	r.load += r.cores[name]
 	r.Instances[name]++
 }
 
@@ -187,6 +196,11 @@ func (r *Room) lacks(s state.Service, home string) string {
 	h := r.Host
 	if k, against := s.Placement.Against(h); against {
 		return "does not meet " + k.String()
+	}
+	if r.inPool() {
+		if why := r.poolRule(s); why != "" {
+			return why
+		}
 	}
 	_, memory := Need(s)
 	most, alone := s.Placement.MaxPerHost, s.Container.PerHost()
@@ -203,8 +217,8 @@ func (r *Room) lacks(s state.Service, home string) string {
 		return fmt.Sprintf("already runs %d (max_replicas_per_node is %d)", r.Instances[s.Name], most)
 	case alone > 0 && r.Instances[s.Name] >= alone:
 		return "already has an instance that uses the same port or address"
-	case r.Memory < memory:
-		return fmt.Sprintf("has %d MiB of free memory but needs %d MiB", r.Memory>>20, memory>>20)
+	case r.freeFor(s.Name) < memory:
+		return fmt.Sprintf("has %d MiB of free memory but needs %d MiB", r.freeFor(s.Name)>>20, memory>>20)
 	}
 	return ""
 }
@@ -214,6 +228,9 @@ func (r *Room) lacks(s state.Service, home string) string {
 // fewest instances under its spread label values, a CPU that is not full, the
 // fewest instances of the service, the most free CPU, the most free memory, and
 // the name.
+//
+// With a host pool, hosts are kept busy, so a host that stays within PoolRemoveWithin, or else the
+// least busy host, takes precedence over spreading. Permanent hosts win ties.
 //
 // The avoid host is used only if no other fits, and home is the host with the
 // service's data, if any. If no host fits, host is "" and why lists what each
@@ -235,9 +252,17 @@ func (rooms Rooms) Choose(s state.Service, home, avoid string) (host, why string
 		return "", "no suitable host: " + strings.Join(lacks, ", ")
 	}
 	crowds := rooms.crowds(s)
+	permanent := prefersPermanent(s)
 	best := slices.MinFunc(fits, func(a, b *Room) int {
 		if c := cmpBool(!a.DiskFull, !b.DiskFull); c != 0 {
 			return c
+		}
+		byPool := cmp.Or(
+			cmpBool(permanent && !a.inPool(), permanent && !b.inPool()),
+			cmp.Compare(a.pressure(s.Name, 1), b.pressure(s.Name, 1)),
+		)
+		if c := cmpBool(a.Host.Name != avoid, b.Host.Name != avoid); byPool != 0 || c != 0 && a.cores != nil {
+			return cmp.Or(c, byPool)
 		}
 		for n, label := range s.Placement.Spread {
 			if c := cmp.Compare(crowds[n][a.Host.Labels[label]], crowds[n][b.Host.Labels[label]]); c != 0 {
@@ -248,6 +273,7 @@ func (rooms Rooms) Choose(s state.Service, home, avoid string) (host, why string
 			cmpBool(a.Host.Name != avoid, b.Host.Name != avoid),
 			cmpBool(!a.Full, !b.Full),
 			cmp.Compare(a.Instances[s.Name], b.Instances[s.Name]),
+			cmpBool(!a.inPool(), !b.inPool()),
 			cmp.Compare(b.CPUs, a.CPUs),
 			cmp.Compare(b.Memory, a.Memory),
 			cmp.Compare(a.Host.Name, b.Host.Name),

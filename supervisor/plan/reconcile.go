@@ -15,7 +15,11 @@ import (
 func (r *round) reconcileAll() {
 	names := sortedNames(r.Cluster.Spec.Services)
 	slices.SortStableFunc(names, func(a, b string) int {
-		return cmpBool(r.stages[a] == state.StageReplacement, r.stages[b] == state.StageReplacement)
+		return cmp.Or(
+			cmpBool(r.stages[a] == state.StageReplacement, r.stages[b] == state.StageReplacement),
+			// The instances that wait for a pool host must not take the memory of its global services.
+			cmpBool(r.pool != nil && r.Cluster.Spec.Services[a].Global, r.pool != nil && r.Cluster.Spec.Services[b].Global),
+		)
 	})
 	r.retireOrphanedSidecars()
 	r.reserveForSidecars()
@@ -173,6 +177,9 @@ func (r *round) unwanted(s state.Service, i state.Instance) string {
 	if h.Draining {
 		return "its host " + h.Name + " is being drained"
 	}
+	if r.Cluster.InPool(h.Name) && r.Cluster.NeedsPermanentHost(s) {
+		return s.Name + " needs a permanent host"
+	}
 	if k, against := s.Placement.Against(h); against {
 		return "its host " + h.Name + " does not meet " + k.String()
 	}
@@ -185,11 +192,13 @@ func (r *round) unwanted(s state.Service, i state.Instance) string {
 }
 
 // onlyLocal reports whether an instance was started while its host was alone,
-// on an address that other hosts' nginx cannot reach.
+// on an address that other hosts' nginx cannot reach. With a host pool, the instance
+// is replaced before the first peak adds a host.
 func onlyLocal(c state.Cluster, h state.Host, i state.Instance) bool {
 	at, err := netip.ParseAddrPort(i.Address)
 	own, badHost := netip.ParseAddr(h.Address)
-	return c.Hosts.Len() > 1 && err == nil && badHost == nil && at.Addr().IsLoopback() && !own.IsLoopback()
+	shared := c.Hosts.Len() > 1 || c.Spec.HostPool != nil
+	return shared && err == nil && badHost == nil && at.Addr().IsLoopback() && !own.IsLoopback()
 }
 
 // retireOutdated drains the unwanted instances that need not wait for a
@@ -294,13 +303,16 @@ func (r *round) shrink(s state.Service, want int) {
 		if !r.do(cmd, "above the desired count") {
 			return
 		}
+		if room, known := r.free[victim.Host]; known {
+			room.load -= room.cores[s.Name]
+		}
 	}
 }
 
 // victim returns the instance to remove first. It prefers unhealthy instances,
 // then unwanted ones, then those of another definition than s, then those not
 // serving, then those on the host with the most instances, then the youngest.
-// There must be a candidate.
+// With a host pool, busy hosts come first and pool hosts lose ties. There must be a candidate.
 func (r *round) victim(s state.Service, mayServe bool) state.Instance {
 	var candidates []state.Instance
 	perHost := map[string]int{}
@@ -321,7 +333,9 @@ func (r *round) victim(s state.Service, mayServe bool) state.Instance {
 			cmpBool(!settled(a), !settled(b)),
 			// Keep adopted containers, which cannot be returned once removed.
 			cmpBool(!a.IsAdopted(), !b.IsAdopted()),
+			cmp.Compare(r.free[b.Host].pressure(s.Name, 0), r.free[a.Host].pressure(s.Name, 0)),
 			cmp.Compare(perHost[b.Host], perHost[a.Host]),
+			cmpBool(r.free[a.Host].inPool(), r.free[b.Host].inPool()),
 			b.PlacedAt.Compare(a.PlacedAt),
 			cmp.Compare(b.Slot, a.Slot),
 			cmp.Compare(a.ID, b.ID),

@@ -19,7 +19,7 @@ func RecoveryHosts(c state.Cluster, service string, unready map[string]bool) (ho
 	rooms := RoomsOf(c)
 	var reasons []string
 	for _, name := range slices.Sorted(maps.Keys(rooms)) {
-		if order.To = name; rooms[name].Host.IsLost() {
+		if order.To = name; rooms[name].Host.IsLost() || rooms[name].inPool() {
 			delete(rooms, name)
 		} else if err := canRelocate(c, order); err != nil {
 			delete(rooms, name)

@@ -196,18 +196,20 @@ func (r *round) replaceable(s state.Service, i state.Instance) string {
 	if s.Global {
 		why = i.Host + " " + r.roomWithout(i.Host, []state.Instance{i}).lacks(s, "")
 	}
+	r.blocked[s.Name] = s
 	return fmt.Sprintf("%s keeps running, because its replacement would not fit: %s", i.Name, why)
 }
 
 // Short maps each service for which a spec cannot be rolled out to the reason:
-// there is no capacity for the first instance of its new definition, and the rollout
-// cannot make room for it.
+// there is no capacity for the first instance of its new definition, and neither the
+// rollout nor the host pool can make room for it.
 func Short(c state.Cluster, next state.Spec) map[string]string {
 	short := map[string]string{}
 	// Parked instances would be removed to make room.
 	r := newRound(View{Now: c.Time, Cluster: withoutParked(c)})
 	r.free = RoomsOf(r.Cluster)
 	r.Cluster = asReleased(r.Cluster, next)
+	r.free.markPool(r.Cluster)
 	for _, name := range sortedNames(next.Services) {
 		s, old := next.Services[name], c.Spec.Services[name]
 		scale, known := c.Scales.Get(name)
@@ -225,7 +227,7 @@ func Short(c state.Cluster, next state.Spec) map[string]string {
 		host, why := r.chooseHost(s, "")
 		if host != "" {
 			r.free[host].take(name, s)
-		} else if len(r.roomVictims(s)) == 0 {
+		} else if len(r.roomVictims(s)) == 0 && !poolCouldTake(r.Cluster, s) && r.claimFor(s).host == "" {
 			short[name] = why
 		}
 	}

@@ -54,6 +54,13 @@ type View struct {
 	Hosts map[string]HostUse
 	// Clocks maps host name to clock skew.
 	Clocks map[string]Clock
+	// Samples maps instance ID to its latest sample. It and the following fields are needed only with a host pool.
+	Samples map[string]autoscale.Sample
+	// Expected returns a service's highest load during a period on earlier days, in fully used
+	// instances. It may be nil.
+	Expected func(service string, from, to time.Time) float64
+	// PoolHistory is the NextPoolHistory of this leader's previous round.
+	PoolHistory PoolHistory
 }
 
 // Step is a command with its reason.
@@ -81,6 +88,10 @@ type Result struct {
 	// Next is when the plan may change without new input, such as at the end of
 	// a backoff. It is zero if there is no such time.
 	Next time.Time
+	// Pool is the decision of the host pool, even if that changes nothing. It is nil without a pool.
+	Pool *PoolDecision
+	// NextPoolHistory is input for the next round, whether or not the steps are committed.
+	NextPoolHistory PoolHistory
 }
 
 // round is the state of a round in progress.
@@ -118,6 +129,10 @@ type round struct {
 	makingRoom map[string]bool
 	// followed caches the results of follows.
 	followed map[string]string
+	// blocked maps service name to the definition, with its sidecars, of an instance that found no host.
+	blocked map[string]state.Service
+	// pool is nil without a host pool.
+	pool *poolInput
 }
 
 func newRound(v View) *round {
@@ -125,7 +140,7 @@ func newRound(v View) *round {
 		View: v, moving: map[string]string{}, panics: map[string]bool{}, relieved: map[string]bool{}, fits: map[[2]string]bool{},
 		sidecarMemory: map[string]int64{},
 		doubts:        map[string]string{}, stages: map[string]state.Stage{}, waits: map[string]string{},
-		makingRoom: map[string]bool{}, followed: map[string]string{},
+		makingRoom: map[string]bool{}, followed: map[string]string{}, blocked: map[string]state.Service{},
 		Result: Result{
 			Decisions: map[string]autoscale.Decision{},
 			Records:   map[string]autoscale.Record{},

@@ -143,10 +143,10 @@ func readyHost(c state.Cluster, service string) string {
 }
 
 // externalHost returns the host that backs up an external database: the
-// configured host, or the first available host by name.
+// configured host, or the first available permanent host by name.
 func externalHost(c state.Cluster, only string) string {
 	for h := range c.Hosts.Values() {
-		if !h.IsLost() && (h.Name == only || only == "" && !h.Draining) {
+		if !h.IsLost() && !c.InPool(h.Name) && (h.Name == only || only == "" && !h.Draining) {
 			return h.Name
 		}
 	}
@@ -250,7 +250,7 @@ func newestBackup(c state.Cluster, service string) (newest state.BackupRecord, o
 	return newest, ok
 }
 
-// Reader returns a host that can read a backup: the host that took it, or any
+// Reader returns a host that can read a backup: the host that took it, or any permanent
 // host if a copy is in a bucket. It returns "" if there is none at the moment.
 func Reader(c state.Cluster, b state.BackupRecord) string {
 	if h, ok := c.Hosts.Get(b.Host); ok && !h.IsLost() {
@@ -260,7 +260,7 @@ func Reader(c state.Cluster, b state.BackupRecord) string {
 		return ""
 	}
 	for h := range c.Hosts.Values() {
-		if !h.IsLost() {
+		if !h.IsLost() && !c.InPool(h.Name) {
 			return h.Name
 		}
 	}

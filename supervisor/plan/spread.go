@@ -47,6 +47,10 @@ func (r *round) spread(s state.Service, want int) {
 	switch {
 	case active == want && len(starting) == 0:
 		to, _ = r.choose(s)
+		if room, found := r.free[to]; found && room.utilization(room.cores[s.Name]) > PoolRemoveWithin {
+			// The host pool would soon move the instance back.
+			return
+		}
 	case active == want+1 && len(starting) == 1:
 		// Its replacement is already starting.
 		to = starting[0].Host

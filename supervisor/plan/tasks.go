@@ -204,6 +204,8 @@ func canRelocate(c state.Cluster, o TaskOrder) error {
 		return &Refusal{Reason: RefusalUnknown, Message: fmt.Sprintf("service %q not found", o.Service)}
 	case !known:
 		return &Refusal{Reason: RefusalUnknown, Message: fmt.Sprintf("host %q is not part of the cluster", o.To), Hint: "run supervisord hosts"}
+	case room.inPool():
+		return unavailable("%s is a pool host, which holds no data", o.To)
 	case s.OneHost && o.Kind == state.TaskRecover && !o.Empty && !s.Backup.SwapsStorage():
 		return unavailable("the instances of %s share their data (x-shared); only a backup of its files can be restored on another host", s.Name)
 	case !s.Stateful && len(s.MountedFiles) > 0 && !o.Empty:

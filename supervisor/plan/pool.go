@@ -1,0 +1,236 @@
+package plan
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+const (
+	// engineGrace is how long a host's Docker may be unreachable before its capacity is replaced.
+	engineGrace = time.Minute
+	// lostAtMaxAfter is how long a lost machine may keep its replacement from being requested. A reboot
+	// takes less.
+	lostAtMaxAfter = 2 * time.Minute
+)
+
+// sizePool requests, drains and resumes the machines of the host pool.
+func (r *round) sizePool() {
+	r.vacateExcess()
+	if r.pool == nil {
+		return
+	}
+	r.claimMemory()
+	r.tendMachines()
+	r.completePoolInput()
+	c := r.pool.decide()
+	why := c.cause()
+	for _, name := range c.resume {
+		r.do(state.ResumeMachine{Name: name, Reason: why}, string(c.Reason))
+	}
+	for range c.request {
+		if !r.do(state.RequestMachine{Reason: why}, string(c.Reason)) {
+			c.Reason, c.To = PoolUnavailable, c.To-1
+		}
+	}
+	switch m, _ := r.Cluster.Machines.Get(c.Host); {
+	case c.To < c.From && m.Phase == state.MachineRequested:
+		r.do(state.DeleteMachine{Name: m.Name, Reason: why}, string(c.Reason))
+	case c.To < c.From:
+		r.do(state.DrainMachine{Name: m.Name, Reason: why}, string(c.Reason))
+	case c.Reason == PoolAtMax && c.From < r.pool.pool.Max:
+		r.deleteLostMachine()
+	}
+	r.Pool = &c.PoolDecision
+}
+
+// cause returns the reason that a change records in its machines.
+func (d PoolDecision) cause() string {
+	switch d.Reason {
+	case PoolCPU:
+		return fmt.Sprintf("the hosts of %s need more than %.0f%% of their CPU", d.Service, 100*PoolAddAbove)
+	case PoolNoRoom:
+		return "an instance of " + d.Service + " fits on no host"
+	case PoolScheduled:
+		return "the schedule of " + d.Service + " needs more capacity"
+	case PoolForeseen:
+		return d.Service + " needed more capacity at this time on earlier days"
+	case PoolBelowMin:
+		return "the pool is below its minimum"
+	case PoolAboveMax:
+		return "the pool is above its maximum"
+	case PoolSurplus:
+		return fmt.Sprintf("the recent peak of %.1f cores fits on the other hosts", d.Peak)
+	}
+	return ""
+}
+
+// completePoolInput adds the hosts and the instances as the other passes have left them.
+func (r *round) completePoolInput() {
+	in, c := r.pool, r.Cluster
+	all, occupants := r.settledRooms(), r.occupants()
+	in.rooms, in.template, in.total = maps.Clone(all), newMachineRoom(c), c.Machines.Len()
+	maps.DeleteFunc(in.rooms, func(name string, _ *Room) bool {
+		h, known := c.Hosts.Get(name)
+		return !known || h.IsLost() || h.Draining
+	})
+	for m := range c.Machines.Values() {
+		room, joined := all[m.Name]
+		if joined {
+			room.Host.Draining = false
+		}
+		switch {
+		case m.Rehearsal:
+		case m.Phase == state.MachineRequested:
+			in.rooms[m.Name] = in.template.named(m.Name)
+			in.booting = append(in.booting, poolMachine{Machine: m})
+		case in.rooms[m.Name] != nil:
+			in.serving = append(in.serving, poolMachine{m, room, occupants[m.Name]})
+		case joined && m.Phase == state.MachineDraining && !m.Manual && !room.Host.IsLost() && r.free.hasEngine(m.Name):
+			in.draining = append(in.draining, poolMachine{Machine: m, room: room})
+		}
+	}
+	for _, name := range sortedNames(r.blocked) {
+		// Missing replicas are part of the demand already.
+		s := r.blocked[name]
+		need, isWorkload := in.history.last().services[name]
+		if !s.Global && (!isWorkload || in.rooms.count(name) >= need.count && r.replacesOrAdds(s)) {
+			in.waiting = append(in.waiting, s)
+		}
+	}
+	in.deploying = c.Rollout.Active() && !c.Rollout.Stalled
+	for scale := range c.Scales.Values() {
+		in.deploying = in.deploying || scale.Restarting()
+	}
+}
+
+// replacesOrAdds reports whether a blocked instance is needed in addition to its service's desired count.
+func (r *round) replacesOrAdds(s state.Service) bool {
+	return r.Cluster.Canary.Of(s.Name) || r.count(s).outdated > 0
+}
+
+// occupants maps each pool host to a service that a drain would interrupt.
+func (r *round) occupants() map[string]string {
+	occupants := map[string]string{}
+	for i := range r.Cluster.Instances.Values() {
+		if !i.Active() || i.Owner != "" || !r.Cluster.InPool(i.Host) {
+			continue
+		}
+		s := r.Cluster.Spec.Services[i.Service]
+		scale, _ := r.Cluster.Scales.Get(i.Service)
+		only := movingInterrupts(s, scale.Wanted())
+		if s.Global {
+			only = s.Ingress != nil && scale.Wanted() == 1
+		}
+		if i.Role == state.RoleJob || i.Role == state.RoleCanary || only {
+			occupants[i.Host] = i.Service
+		}
+	}
+	return occupants
+}
+
+// engineDownFor returns how long a host's Docker has been unreachable, or 0.
+func (r *round) engineDownFor(host string) time.Duration {
+	if since, down := r.pool.history.noEngine[host]; down {
+		return r.Now.Sub(since)
+	}
+	return 0
+}
+
+// tendMachines removes the machines whose Docker stays unreachable, and cancels drains that have stalled.
+func (r *round) tendMachines() {
+	const broken = "its container engine is unreachable"
+	for m := range r.Cluster.Machines.Values() {
+		down := r.engineDownFor(m.Name) >= state.LostMachineAfter
+		if m.Phase == state.MachineJoined && down {
+			r.do(state.DrainMachine{Name: m.Name, Reason: broken}, "no engine")
+		}
+		if m.Phase != state.MachineDraining {
+			continue
+		}
+		here := r.Cluster.OnHost(m.Name)
+		inUse := slices.ContainsFunc(here, func(i state.Instance) bool {
+			mayServe := i.Active() && i.Owner == "" && i.Role != state.RoleJob
+			return mayServe || r.Now.Sub(i.PhaseAt) < engineGrace+definitionOf(r.Cluster, i).Drain
+		})
+		if down && !inUse && !r.Cluster.MachineDrained(m) {
+			// The host cannot report that its containers are gone.
+			r.do(state.RemoveHost{Name: m.Name, Force: true}, broken)
+		} else if name := r.stalledOn(m, here); name != "" && r.free.hasEngine(m.Name) && !r.poolTooLarge() {
+			r.do(state.ResumeMachine{Name: m.Name, Reason: name + " could not be replaced on another host"}, "deadline")
+		}
+	}
+}
+
+// stalledOn returns the name of an instance on a draining machine whose service has stopped moving, or "".
+func (r *round) stalledOn(m state.Machine, here []state.Instance) string {
+	for _, i := range here {
+		if i.Phase != state.Ready || i.Role != state.RoleServing || i.Owner != "" {
+			continue
+		}
+		s, last := definitionOf(r.Cluster, i), m.PhaseAt
+		for other := range r.Cluster.Replicas(i.Service) {
+			if other.Phase == state.Ready {
+				last = later(last, other.PhaseAt)
+			}
+		}
+		if r.Now.Sub(last) >= progressDeadline+s.StartTimeout()+s.Update.Delay {
+			return i.Name
+		}
+	}
+	return ""
+}
+
+// poolTooLarge reports whether more machines remain than the spec allows.
+func (r *round) poolTooLarge() bool {
+	excess := 0
+	if pool := r.Cluster.Spec.HostPool; pool != nil {
+		excess = -pool.Max
+	}
+	for m := range r.Cluster.Machines.Values() {
+		if m.Phase != state.MachineDeleting {
+			excess++
+		}
+	}
+	return excess > 0
+}
+
+// vacateExcess stops the instances on machines above the maximum that no other host has room for. Only an
+// autoscaled service gives up instances, and only down to its minimum. Other instances keep their machine.
+func (r *round) vacateExcess() {
+	if len(r.blocked) == 0 || !r.poolTooLarge() {
+		return
+	}
+	for _, name := range sortedNames(r.blocked) {
+		s := r.blocked[name]
+		if s.Autoscale == nil || r.roomComing(s) != "" {
+			continue
+		}
+		least := max(1, s.Autoscale.Min)
+		for i := range r.Cluster.Replicas(name) {
+			m, _ := r.Cluster.Machines.Get(i.Host)
+			if n := r.count(s); m.Phase == state.MachineDraining && i.Phase == state.Ready && n.ready == n.active && n.ready > least {
+				r.do(state.Drain{ID: i.ID, Why: "its host " + i.Host + " is above the pool's maximum", KeepReady: least}, "no room")
+			}
+		}
+	}
+}
+
+// deleteLostMachine frees one slot for a replacement, unless a slot is about to become free.
+func (r *round) deleteLostMachine() {
+	lost := ""
+	for m := range r.Cluster.Machines.Values() {
+		if m.Phase == state.MachineDeleting {
+			return
+		}
+		if h, _ := r.Cluster.Hosts.Get(m.Name); h.IsLost() && r.Now.Sub(h.Lost) >= lostAtMaxAfter {
+			lost = m.Name
+		}
+	}
+	if lost != "" {
+		r.do(state.DeleteMachine{Name: lost, Reason: "it is lost, and its replacement would exceed the pool's maximum"}, "lost")
+	}
+}

@@ -1,0 +1,205 @@
+package plan
+
+import (
+	"cmp"
+	"math"
+	"time"
+
+	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+const (
+	// sampleMaxAge is how long an instance may go without a sample, in addition to its sampling interval.
+	sampleMaxAge = 10 * time.Second
+	// plannedUse is the assumed CPU utilization of instances that are needed later.
+	plannedUse = 0.65
+	// hiddenLoad limits the estimated demand on full hosts, as a multiple of the measured usage.
+	hiddenLoad = 2
+	// fixedLoadLag is the time constant with which the load that cannot move changes. Backups, builds and
+	// starting instances are usually done before a machine has booted.
+	fixedLoadLag = time.Minute
+)
+
+// measureDemand records the demand for the host pool, and makes the round's placements follow the measured CPU.
+func (r *round) measureDemand() {
+	pool := r.Cluster.Spec.HostPool
+	if pool == nil {
+		return
+	}
+	in := &poolInput{now: r.Now, pool: *pool, status: r.Cluster.Pool}
+	r.pool = in
+	d := demand{at: r.Now, services: map[string]serviceDemand{}}
+	usage := map[string]float64{}
+	for _, name := range sortedNames(r.Cluster.Spec.Services) {
+		s := r.Cluster.Spec.Services[name]
+		if r.held(s) {
+			if def, ok := r.whileHeld(s); ok {
+				s = def
+			}
+		}
+		if !isWorkload(r.Cluster, s) || r.follows(s) != "" {
+			continue
+		}
+		cores := r.coresOf(s, usage)
+		for _, sidecar := range r.sidecarsOf(name) {
+			cores += r.coresOf(sidecar, usage)
+		}
+		d.services[name] = r.demandOf(s, cores)
+		movable := !movingInterrupts(s, d.services[name].count) && !r.adopted(name)
+		in.workloads = append(in.workloads, workload{r.withSidecars(s), movable})
+	}
+	d.fixed = r.fixedLoad(usage)
+	in.history, in.demand = r.PoolHistory.observe(d, peakWindow(*pool))
+	if in.unmeasured != "" {
+		in.history.since = r.Now
+	}
+	noEngine := map[string]time.Time{}
+	for host := range r.NoEngine {
+		noEngine[host] = cmp.Or(in.history.noEngine[host], r.Now)
+	}
+	in.history.noEngine = noEngine
+	r.balance()
+	r.NextPoolHistory = in.history
+}
+
+func isWorkload(c state.Cluster, s state.Service) bool {
+	return !s.Global && !s.Once() && s.SidecarOf() == "" && !c.NeedsPermanentHost(s)
+}
+
+// coresOf returns the CPU usage of a service's ready instances, and adds it to usage by host, where NaN
+// marks missing samples. An instance that is warming up counts with at most the mean of the others.
+func (r *round) coresOf(s state.Service, usage map[string]float64) float64 {
+	var policy autoscale.Policy
+	if s.Autoscale != nil {
+		policy = *s.Autoscale
+	}
+	policy = policy.WithDefaults()
+	maxAge := sampleMaxAge + policy.SampleEvery
+	var warm, warmCores, warming, warmingCores float64
+	for i := range r.Cluster.Of(s.Name) {
+		if i.Phase != state.Ready || i.Role == state.RoleSpare {
+			continue
+		}
+		sample, age := r.Samples[i.ID], r.Now.Sub(i.PhaseAt)
+		if r.Now.Sub(sample.At) > maxAge {
+			if age > maxAge {
+				r.pool.unmeasured, usage[i.Host] = i.Host, math.NaN()
+			}
+			continue
+		}
+		usage[i.Host] += sample.CPUCores
+		if age < policy.WarmUp {
+			warming, warmingCores = warming+1, warmingCores+sample.CPUCores
+		} else {
+			warm, warmCores = warm+1, warmCores+sample.CPUCores
+		}
+	}
+	return warmCores + min(warmingCores, warming*warmCores/max(1, warm))
+}
+
+// fixedLoad returns demand.fixed, given the usage of the workloads on each host. On pool hosts only global
+// services count, so that a machine that is busy with its own setup does not call for the next one.
+func (r *round) fixedLoad(workloads map[string]float64) map[string]float64 {
+	measured, last := map[string]float64{}, r.PoolHistory.last()
+	for h := range r.Cluster.Hosts.Values() {
+		switch use, reported := r.Hosts[h.Name]; {
+		case h.IsLost():
+		case !reported:
+			r.pool.unmeasured = h.Name
+		case r.Cluster.InPool(h.Name):
+		case math.IsNaN(workloads[h.Name]):
+			measured[h.Name] = last.fixed[h.Name]
+		default:
+			measured[h.Name] = max(0, use.CPU*h.CPUs-workloads[h.Name])
+		}
+	}
+	global := map[string]float64{}
+	for i := range r.Cluster.Instances.Values() {
+		if i.Phase == state.Ready && r.Cluster.Spec.Services[i.Service].Global && r.Cluster.InPool(i.Host) {
+			global[i.Host] += r.Samples[i.ID].CPUCores
+			measured[anyPoolHost] = max(measured[anyPoolHost], global[i.Host])
+		}
+	}
+	weight := float64(min(max(0, r.Now.Sub(last.at)), sampleMaxAge)) / float64(fixedLoadLag)
+	for host, cores := range measured {
+		measured[host] = last.fixed[host] + weight*(cores-last.fixed[host])
+	}
+	return measured
+}
+
+// demandOf returns the demand of a service whose instances use the given cores.
+func (r *round) demandOf(s state.Service, cores float64) serviceDemand {
+	scale, _ := r.Cluster.Scales.Get(s.Name)
+	n := r.count(s)
+	if _, exited := r.Cluster.ExitOf(s.Name); exited || r.undecided(s) != "" {
+		return serviceDemand{count: n.active, cores: cores}
+	}
+	need := serviceDemand{count: scale.Wanted(), cores: cores}
+	record, decided := r.Records[s.Name]
+	if !decided || scale.Hold != nil {
+		return need
+	}
+	in, d := record.Input, record.Decision
+	if d.Reason == autoscale.ReasonBottleneck && !r.starved(s) {
+		need.count, need.reason = min(need.count, max(n.active, in.Policy.Min, in.Scheduled.Min)), PoolBottleneck
+		return need
+	}
+	most := in.Policy.Max
+	if in.Connections.Database != "" {
+		most = min(most, max(need.count, in.Connections.Instances))
+	}
+	unit := s.Container.Resources.CPULimit
+	if len(in.Frames) > 0 {
+		unit = cmp.Or(unit, in.Frames[len(in.Frames)-1].CPUs)
+	}
+	usable := cmp.Or(d.Measures[autoscale.CPU].Cores, unit)
+	if d.Reason == autoscale.ReasonHostFull {
+		need.count = max(need.count, min(d.Wanted, most, cmp.Or(in.Scheduled.Max, most)))
+	}
+	if in.HostsFull {
+		// The measured usage is only what the hosts had to give.
+		hidden := cmp.Or(d.Arriving*usable, cores*float64(need.count)/float64(max(1, n.ready)))
+		need.cores = max(cores, min(hidden, hiddenLoad*cores, float64(need.count)*usable))
+	}
+	next := activeBounds(in.Policy.Schedule, r.Now.Add(poolLead(r.Cluster.Pool, in.TimeToServe)))
+	if least := max(in.Scheduled.Min, next.Min); least > in.Policy.Min {
+		need = need.scheduled(s, least)
+	}
+	if r.Expected != nil && usable > 0 {
+		most = min(most, cmp.Or(next.Max, most))
+		expected := unit * r.Expected(s.Name, r.Now, r.Now.Add(poolLead(r.Cluster.Pool, in.TimeToServe)))
+		count := min(most, int(math.Ceil(expected/usable/plannedUse)))
+		if expected = min(expected, float64(count)*usable); expected > need.cores {
+			need = serviceDemand{max(need.count, count), expected, PoolForeseen}
+		}
+	}
+	return need
+}
+
+// poolLead returns the time from a request for a machine until an instance serves there.
+func poolLead(status state.PoolStatus, timeToServe time.Duration) time.Duration {
+	return cmp.Or(status.Boot, assumedBoot) + timeToServe + sustainFor
+}
+
+// scheduled raises a demand to a scheduled minimum. Those instances are meant to be used, so they need CPU
+// even while they are idle. An instance without a reservation or a limit counts as one core.
+func (d serviceDemand) scheduled(s state.Service, count int) serviceDemand {
+	cpus, _ := Need(s)
+	cores := float64(count) * cmp.Or(cpus, 1) * plannedUse
+	if count <= d.count && cores <= d.cores {
+		return d
+	}
+	return serviceDemand{max(d.count, count), max(d.cores, cores), PoolScheduled}
+}
+
+// starved reports whether a service has an instance on a host without spare CPU. That host may be
+// the bottleneck.
+func (r *round) starved(s state.Service) bool {
+	for i := range r.Cluster.Replicas(s.Name) {
+		if i.Phase == state.Ready && r.Hosts[i.Host].CPU >= nearlyFullCPU {
+			return true
+		}
+	}
+	return false
+}

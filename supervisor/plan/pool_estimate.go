@@ -1,0 +1,253 @@
+package plan
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/capacity"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// PoolScenario is the input of EstimatePool.
+type PoolScenario struct {
+	// Spec must have a host pool.
+	Spec state.Spec
+	// Hosts lists the permanent hosts.
+	Hosts []state.Host
+	// Status gives the size and the boot time of a machine. The defaults are the size of the first host and 90s.
+	Status state.PoolStatus
+	// Loads maps service name to its load, relative to the limits in Spec. All loads start at the same
+	// time. Services without a load only reserve memory.
+	Loads map[string]capacity.Load
+}
+
+// PoolEstimate is the result of simulating a host pool. It does not count the permanent hosts.
+type PoolEstimate struct {
+	// Hours is the duration of the load, and BilledHours is the billed time of all machines.
+	Hours       float64 `json:"hours"`
+	BilledHours float64 `json:"billed_hours"`
+	// Created counts all machines, and Most is the highest number at one time.
+	Created int `json:"created"`
+	Most    int `json:"most"`
+	// OverloadSeconds is the time in which the load exceeded a host's CPU, or the instances that had room.
+	OverloadSeconds int `json:"overload_seconds"`
+	// FixedMachines is the lowest constant number of machines that avoids overload, as far as machines can.
+	FixedMachines int `json:"fixed_machines"`
+}
+
+const (
+	// estimateStep is the longest time between simulated decisions.
+	estimateStep = 10 * time.Second
+	// assumedStart is the time from a join until the host serves, if no start was measured. assumedRemoval
+	// is the time from the start of a drain until billing ends.
+	assumedStart, assumedRemoval = 15 * time.Second, time.Minute
+)
+
+// EstimatePool runs the autoscaler and the host pool's decisions through a recorded load. The pool starts
+// with the machines that the first moment needs. Instances move between running hosts immediately, and
+// schedules and earlier days are ignored. It returns capacity.ErrNothingRecorded if there is no load.
+func EstimatePool(ctx context.Context, s PoolScenario) (PoolEstimate, error) {
+	if s.Spec.HostPool == nil || len(s.Hosts) == 0 {
+		return PoolEstimate{}, errors.New("an estimate needs a host pool and a permanent host")
+	}
+	sim := newPoolSimulation(ctx, s)
+	for at := time.Duration(0); at < sim.span && ctx.Err() == nil; at += sim.step {
+		if d, recorded := sim.demandAt(at); recorded {
+			sim.advance(d)
+		}
+	}
+	if err := ctx.Err(); err != nil {
+		return PoolEstimate{}, err
+	}
+	if sim.elapsed == 0 {
+		return PoolEstimate{}, capacity.ErrNothingRecorded
+	}
+	for _, m := range slices.Concat(sim.serving, sim.booting, sim.draining) {
+		sim.bill(m)
+	}
+	sim.out.Hours, sim.out.OverloadSeconds = sim.elapsed.Hours(), int(sim.overload.Seconds())
+	return sim.out, nil
+}
+
+// poolSimulation is the state of EstimatePool.
+type poolSimulation struct {
+	poolInput
+	loads map[string]capacity.Load
+	// counts maps each autoscaled service to its instance count in each step of its load.
+	counts map[string][]int
+	// hostCPUs is the capacity of an instance without a CPU limit.
+	hostCPUs float64
+	// constant holds the rooms of the cluster of constant size that the pool is compared with.
+	constant Rooms
+	// lead is the time from the request for a machine until it serves.
+	lead, step, span, elapsed, overload time.Duration
+	out                                 PoolEstimate
+}
+
+func newPoolSimulation(ctx context.Context, s PoolScenario) *poolSimulation {
+	c := state.New()
+	c.Spec = s.Spec
+	c.Pool = state.PoolStatus{CPUs: cmp.Or(s.Status.CPUs, s.Hosts[0].CPUs), Memory: cmp.Or(s.Status.Memory, s.Hosts[0].Memory)}
+	for _, h := range s.Hosts {
+		c.Hosts = c.Hosts.Put(h.Name, h)
+	}
+	sim := &poolSimulation{
+		poolInput: poolInput{now: time.Unix(0, 0), pool: *s.Spec.HostPool, status: c.Pool, rooms: RoomsOf(c), template: newMachineRoom(c)},
+		loads:     s.Loads, counts: map[string][]int{}, hostCPUs: s.Hosts[0].CPUs, step: estimateStep,
+	}
+	r := newRound(View{Cluster: c})
+	start := assumedStart
+	for _, name := range sortedNames(c.Spec.Services) {
+		def, load := r.withSidecars(c.Spec.Services[name]), s.Loads[name]
+		if !isWorkload(c, def) {
+			sim.reserve(def)
+			continue
+		}
+		sim.workloads = append(sim.workloads, workload{def, !prefersPermanent(def)})
+		if load.Step <= 0 {
+			continue
+		}
+		sim.step, sim.span = min(sim.step, load.Step), max(sim.span, load.Step*time.Duration(len(load.Moments)))
+		start = max(start, load.TimeToServe)
+		if def.Autoscale != nil {
+			sim.counts[name] = capacity.SimulateCounts(ctx, *def.Autoscale, load)
+		}
+	}
+	sim.lead, sim.constant = cmp.Or(s.Status.Boot, assumedBoot)+start, maps.Clone(sim.rooms)
+	return sim
+}
+
+// reserve sets aside the memory of a global or stateful service on the permanent hosts.
+func (sim *poolSimulation) reserve(s state.Service) {
+	if s.Once() || s.SidecarOf() != "" {
+		return
+	}
+	if s.Global {
+		s.Replicas, s.Placement.MaxPerHost = len(sim.rooms), 1
+	} else if s.HasStandby() {
+		s.Replicas, s.Placement.MaxPerHost = 2, 1
+	}
+	p := packing{rooms: sim.rooms, unplaced: map[string]int{}}
+	p.place(s, s.Replicas)
+}
+
+func (sim *poolSimulation) coresPerInstance(w *workload) float64 {
+	return cmp.Or(w.Container.Resources.CPULimit, sim.hostCPUs)
+}
+
+// demandAt returns the demand at an offset into the loads, and whether any load has data there.
+func (sim *poolSimulation) demandAt(at time.Duration) (d demand, recorded bool) {
+	d = demand{at: sim.now, services: map[string]serviceDemand{}}
+	for n := range sim.workloads {
+		w := &sim.workloads[n]
+		need, load := serviceDemand{count: w.Replicas}, sim.loads[w.Name]
+		if step := int(at / max(1, load.Step)); load.Step > 0 && step < len(load.Moments) && !math.IsNaN(load.Moments[step].CPU) {
+			if w.Autoscale != nil {
+				need.count = sim.counts[w.Name][step]
+			}
+			need.cores, recorded = min(load.Moments[step].CPU, float64(need.count))*sim.coresPerInstance(w), true
+		}
+		d.services[w.Name] = need
+	}
+	return d, recorded
+}
+
+// advance simulates one step.
+func (sim *poolSimulation) advance(d demand) {
+	first := sim.elapsed == 0
+	if first || sim.step > sustainFor {
+		// The demand has lasted for the entire step.
+		earlier := d
+		earlier.at = d.at.Add(-sustainFor)
+		sim.history, _ = sim.history.observe(earlier, peakWindow(sim.pool))
+	}
+	sim.history, sim.demand = sim.history.observe(d, peakWindow(sim.pool))
+	sim.follow(sim.decide())
+	for len(sim.booting) > 0 && (first || sim.now.Sub(sim.booting[0].Ordered) >= sim.lead) {
+		sim.booting[0].PhaseAt = sim.now
+		sim.serving, sim.booting = append(sim.serving, sim.booting[0]), sim.booting[1:]
+	}
+	if len(sim.draining) > 0 && sim.now.Sub(sim.draining[0].PhaseAt) >= assumedRemoval {
+		sim.bill(sim.draining[0])
+		sim.draining, sim.total = sim.draining[1:], sim.total-1
+	}
+	running := maps.Clone(sim.rooms)
+	for _, m := range sim.booting {
+		delete(running, m.Name)
+	}
+	p := sim.pack(running, d, limitToAdd())
+	maps.Copy(sim.rooms, p.rooms)
+	for n, m := range sim.serving {
+		sim.serving[n].room = p.rooms[m.Name]
+	}
+	if sim.unserved(p, d) > 0 {
+		sim.overload += sim.step
+	}
+	sim.growConstant(d)
+	sim.now, sim.elapsed = sim.now.Add(sim.step), sim.elapsed+sim.step
+}
+
+func (sim *poolSimulation) follow(c poolChange) {
+	for range c.resume {
+		m := sim.draining[0]
+		m.PhaseAt, sim.rooms[m.Name] = sim.now, m.room
+		sim.serving, sim.draining = append(sim.serving, m), sim.draining[1:]
+	}
+	for range c.request {
+		sim.out.Created++
+		sim.total++
+		name := "machine " + strconv.Itoa(sim.out.Created)
+		sim.rooms[name] = sim.template.named(name)
+		sim.booting = append(sim.booting, poolMachine{Machine: state.Machine{Name: name, Ordered: sim.now}})
+	}
+	if c.Reason == PoolSurplus {
+		n := slices.IndexFunc(sim.serving, func(m poolMachine) bool { return m.Name == c.Host })
+		m := sim.serving[n]
+		m.PhaseAt, m.room = sim.now, sim.template.named(m.Name)
+		sim.draining, sim.serving = append(sim.draining, m), slices.Delete(sim.serving, n, n+1)
+		delete(sim.rooms, m.Name)
+	}
+	sim.out.Most = max(sim.out.Most, sim.total)
+}
+
+// unserved returns the cores of a demand that a packing cannot supply.
+func (sim *poolSimulation) unserved(p packing, d demand) (cores float64) {
+	for _, room := range p.sorted {
+		cores += max(0, room.load-room.Host.CPUs)
+	}
+	for _, w := range p.heaviest {
+		need := d.services[w.Name]
+		cores += max(0, need.cores-float64(need.count-p.unplaced[w.Name])*sim.coresPerInstance(w))
+	}
+	if cores < idleCores {
+		return 0
+	}
+	return cores
+}
+
+// growConstant enlarges the cluster of constant size until it carries a demand.
+func (sim *poolSimulation) growConstant(d demand) {
+	p := sim.pack(sim.constant, d, limitToAdd())
+	for sim.unserved(p, d) > 0 {
+		rooms, name := maps.Clone(p.rooms), "machine "+strconv.Itoa(sim.out.FixedMachines)
+		rooms[name] = sim.template.named(name)
+		larger := sim.pack(rooms, d, limitToAdd())
+		if sim.unserved(larger, d) > sim.unserved(p, d)-idleCores {
+			break
+		}
+		p = larger
+		sim.out.FixedMachines++
+	}
+	sim.constant = p.rooms
+}
+
+func (sim *poolSimulation) bill(m poolMachine) {
+	period := max(time.Second, sim.pool.Billing)
+	sim.out.BilledHours += (sim.now.Sub(m.Ordered) + period - 1).Truncate(period).Hours()
+}

@@ -1,0 +1,138 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// move is an instance that is being replaced to take load off its host.
+type move struct {
+	id, why string
+	until   time.Time
+}
+
+// balance records the CPU load in the round's rooms, and moves instances off hosts that are above
+// PoolAddAbove or whose memory is claimed. Each service moves one instance at a time.
+// A move continues even if the load falls meanwhile.
+func (r *round) balance() {
+	in, k := r.pool, r.pool.history.claim
+	if room, claimed := r.free[k.host]; claimed {
+		room.claim = k
+	}
+	rooms, moves := r.settledRooms(), map[string]move{}
+	for service, m := range in.history.moves {
+		if i, _ := r.Cluster.Instances.Get(m.id); i.Phase == state.Ready && rooms[i.Host] != nil && r.Now.Before(m.until) {
+			moves[service] = m
+			rooms[i.Host].Instances[service]--
+			rooms[i.Host].Memory += r.withSidecars(definitionOf(r.Cluster, i)).Container.Resources.Memory()
+		}
+	}
+	p := newPacking(rooms, in.workloads, in.demand)
+	for name, room := range p.rooms {
+		free := r.free[name]
+		free.load, free.cores = room.load, room.cores
+		// A move must not wait for other instances to leave.
+		room.Memory, room.NoEngine = free.Memory, free.NoEngine
+	}
+	idle := func(w *workload) bool { return moves[w.Name].id == "" && r.atRest(w.Service) }
+	start := func(w *workload, host, why string) {
+		id := r.most(w.Service, map[string]int{host: 1}).ID
+		moves[w.Name] = move{id, why, r.Now.Add(w.StartTimeout() + progressDeadline)}
+	}
+	if room, claimed := rooms[k.host]; claimed && room.Memory < k.memory {
+		for _, w := range p.heaviest {
+			if w.Name != k.service && room.Instances[w.Name] > 0 && idle(w) && r.canLeave(r.Cluster.Spec.Services[w.Name], k.host) {
+				start(w, k.host, k.service+" needs its memory on "+k.host)
+				break
+			}
+		}
+	}
+	if w, from, _ := p.nextMove(limitToAdd(), idle); w != nil {
+		start(w, from.Host.Name, fmt.Sprintf("its host %s needs %.0f%% of its CPU", from.Host.Name, 100*from.utilization(0)))
+	}
+	for _, m := range moves {
+		r.moving[m.id] = m.why
+	}
+	in.history.moves = moves
+}
+
+// atRest reports whether all instances of a service have been serving for settledFor, and none is due for
+// replacement or has failed recently.
+func (r *round) atRest(s state.Service) bool {
+	for i := range r.Cluster.Replicas(s.Name) {
+		// A leaving instance may hold the port or the slot on the host to move to.
+		limited := s.Placement.MaxPerHost > 0 || s.Update.StopFirst || s.Container.PerHost() > 0
+		if (i.Active() || limited && !r.Cluster.OnLostHost(i)) && (i.Phase != state.Ready || r.Now.Sub(i.PhaseAt) < settledFor) {
+			return false
+		}
+	}
+	scale, _ := r.Cluster.Scales.Get(s.Name)
+	n := r.count(s)
+	updating := r.Cluster.Updating(s.Name) && !r.held(s)
+	return n.ready == scale.Wanted() && n.outdated == 0 && !updating && avoided(r.Cluster, s.Name, r.Now) == ""
+}
+
+// claim is memory on a permanent host that workloads give up for a service that cannot use the pool.
+type claim struct {
+	host, service string
+	memory        int64
+}
+
+// freeFor returns the memory that is available to a service.
+func (r *Room) freeFor(service string) int64 {
+	if _, isWorkload := r.cores[service]; isWorkload && service != r.claim.service {
+		return max(0, r.Memory-r.claim.memory)
+	}
+	return r.Memory
+}
+
+// claimFor returns a permanent host that can take an instance of a service once workloads have moved
+// away. It returns the zero claim if there is no such host, or if the service can use the pool itself.
+func (r *round) claimFor(s state.Service) claim {
+	c := r.Cluster
+	if c.Spec.HostPool == nil || s.Global || newMachineRoom(c).lacks(s, r.follows(s)) == "" {
+		return claim{}
+	}
+	for _, h := range c.PermanentHosts() {
+		movable := slices.DeleteFunc(c.OnHost(h.Name), func(i state.Instance) bool {
+			if !i.Active() {
+				return i.Phase == state.Parked || i.Phase == state.Done
+			}
+			return i.Service == s.Name || i.Role != state.RoleServing || !r.canLeave(c.Spec.Services[i.Service], h.Name)
+		})
+		if room := r.roomWithout(h.Name, movable); room != nil && room.lacks(s, r.follows(s)) == "" {
+			return claim{h.Name, s.Name, s.Container.Resources.Memory()}
+		}
+	}
+	return claim{}
+}
+
+// canLeave reports whether an instance of a service can free its memory on a host without an interruption.
+func (r *round) canLeave(s state.Service, host string) bool {
+	s = r.withSidecars(s)
+	if !isWorkload(r.Cluster, s) || s.Update.StopFirst || s.Container.Resources.Memory() == 0 || r.adopted(s.Name) {
+		return false
+	}
+	for name, room := range r.free {
+		if name != host && room.lacks(s, "") == "" {
+			return true
+		}
+	}
+	// The replacement may have taken the last room.
+	underway := r.pool != nil && r.pool.history.moves[s.Name].id != ""
+	return underway || poolCouldTake(r.Cluster, s)
+}
+
+// claimMemory makes the following round free memory for one blocked service.
+func (r *round) claimMemory() {
+	r.NextPoolHistory.claim = claim{}
+	for _, name := range sortedNames(r.blocked) {
+		if k := r.claimFor(r.blocked[name]); k.host != "" {
+			r.NextPoolHistory.claim = k
+			return
+		}
+	}
+}

@@ -1,0 +1,121 @@
+package plan
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+func (r *Room) inPool() bool { return r != nil && r.poolRule != nil }
+
+// markPool restricts the rooms of pool hosts to the services that may run there.
+func (rooms Rooms) markPool(c state.Cluster) {
+	for m := range c.Machines.Values() {
+		if room, joined := rooms[m.Name]; joined {
+			room.poolRule = poolRule(c, room.Host.Platform)
+		}
+	}
+}
+
+// poolRule returns Room.poolRule for a pool host with the given platform.
+func poolRule(c state.Cluster, platform string) func(state.Service) string {
+	native := platform == "" || slices.ContainsFunc(c.PermanentHosts(), func(h state.Host) bool {
+		return cmp.Or(h.Platform, platform) == platform
+	})
+	return func(s state.Service) string {
+		if c.NeedsPermanentHost(s) {
+			return "is a pool host, which takes no service with storage or a single replica"
+		}
+		// An image that is in no registry was built for the permanent hosts.
+		pin, wanted := s.Pin(), s.Container.Settings.Platform
+		if !native && !strings.HasPrefix(wanted, platform) && (wanted != "" || pin.Image != "" && pin.Digest == "") {
+			return "runs " + platform + ", which the image is not built for"
+		}
+		return ""
+	}
+}
+
+// newMachineRoom returns the room of a new pool host that runs its global services. Until the size of
+// a machine is known, it is assumed to have the CPU of the largest host, and memory for any instance.
+func newMachineRoom(c state.Cluster) *Room {
+	const ampleMemory = 1 << 50
+	h := state.Host{
+		Name: "a new pool host", Labels: c.Spec.HostPool.Labels,
+		CPUs: c.Pool.CPUs, Memory: cmp.Or(c.Pool.Memory, ampleMemory), Platform: c.Pool.Platform,
+	}
+	if h.CPUs == 0 {
+		for other := range c.Hosts.Values() {
+			h.CPUs = max(h.CPUs, other.CPUs)
+		}
+	}
+	room := &Room{Host: h, CPUs: h.CPUs, Memory: h.Memory, Instances: map[string]int{}, poolRule: poolRule(c, h.Platform)}
+	for _, name := range sortedNames(c.Spec.Services) {
+		s := c.Spec.Services[name]
+		owner := c.Spec.Services[cmp.Or(s.SidecarOf(), name)]
+		if owner.Global && owner.Eligible(h) && stopped(c, name) == "" && room.lacks(s, "") == "" {
+			room.take(name, s)
+		}
+	}
+	return room
+}
+
+// named returns a copy of a room for another host.
+func (r *Room) named(host string) *Room {
+	room := r.clone()
+	room.Host.Name = host
+	return room
+}
+
+// poolCouldTake reports whether the pool may add a host that suits an instance of a service.
+func poolCouldTake(c state.Cluster, s state.Service) bool {
+	if c.Spec.HostPool == nil || s.Global {
+		return false
+	}
+	joined := 0
+	for m := range c.Machines.Values() {
+		if m.Phase == state.MachineJoined {
+			joined++
+		}
+	}
+	return joined < c.Spec.HostPool.Max && newMachineRoom(c).lacks(s, c.HostFor(s)) == ""
+}
+
+// movingInterrupts reports whether a drain can stop all of a service's instances at the same time.
+func movingInterrupts(s state.Service, instances int) bool {
+	return s.Update.StopFirst && instances <= max(1, s.Update.Parallelism)
+}
+
+// prefersPermanent reports whether an instance of a service would keep a pool host from being removed.
+func prefersPermanent(s state.Service) bool {
+	return s.Once() || s.Autoscale == nil && movingInterrupts(s, s.Replicas)
+}
+
+// settledRooms returns the rooms as they will be once the parked and leaving instances are gone. Instances
+// counts only the replicas. The instances of a draining host stay in its room.
+func (r *round) settledRooms() Rooms {
+	rooms := make(Rooms, len(r.free))
+	for name, free := range r.free {
+		room := *free
+		room.CPUs, room.Memory, room.Instances, room.Full = room.Host.CPUs, room.Host.Memory, map[string]int{}, false
+		for _, memory := range free.standbys {
+			room.Memory -= memory
+		}
+		if r.engineDownFor(name) < engineGrace {
+			room.NoEngine = ""
+		}
+		rooms[name] = &room
+	}
+	for i := range r.Cluster.Instances.Values() {
+		room, known := rooms[i.Host]
+		if !known || !i.Active() || i.Role == state.RoleSpare {
+			continue
+		}
+		room.take(i.Service, definitionOf(r.Cluster, i))
+		if i.Role != state.RoleServing {
+			room.Instances[i.Service]--
+		}
+	}
+	return rooms
+}
