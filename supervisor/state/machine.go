@@ -147,8 +147,11 @@ func (c Cluster) NeedsPermanentHost(s Service) bool {
 	if s.Global || c.Spec.Services[s.SidecarOf()].Global {
 		return s.HasHome()
 	}
+	// A directory that the permanent hosts share, as over NFS, is not mounted on a new machine.
+	onHost := func(m Mount) bool {
+		return m.Source != "" && m.Type != "tmpfs" && m.Copy == FileCopy{} && !c.Spec.isNetworkVolume(m) && !isSystemPath(m)
+	}
 	usesStorage := func(def Service) bool {
-		onHost := func(m Mount) bool { return c.Spec.isHostStorage(def, m) }
 		return def.HasHome() || def.Backup != nil || def.Database != nil || slices.ContainsFunc(def.Container.Mounts, onHost)
 	}
 	scale, _ := c.Scales.Get(s.Name)

@@ -228,6 +228,12 @@ func (cmd DeleteMachine) apply(ch *change) error {
 	if cmd.Failed {
 		ch.countMachineFailure(m, cmd.Reason)
 	}
+	for _, i := range ch.OnHost(m.Name) {
+		if i.Phase == Done {
+			// The job's saved log is found through this event.
+			ch.event(instanceEvent(EventInstanceGone, i))
+		}
+	}
 	if joined {
 		ch.dropHost(h, nil)
 	}

@@ -49,6 +49,9 @@ func (c Cluster) checkPoolRegistration(cmd RegisterHost) error {
 // joinMachine records that a requested machine has registered as host h.
 func (ch *change) joinMachine(m Machine, h Host) {
 	ch.dropMachineToken(m.Name)
+	// The new nginx never serves an earlier state, so it must not delay the drains in progress.
+	h.Routes = ch.index
+	ch.Hosts = ch.Hosts.Put(h.Name, h)
 	m.Joined = ch.now
 	ch.Pool.CPUs, ch.Pool.Memory, ch.Pool.Boot = h.CPUs, h.Memory, m.Joined.Sub(m.Ordered)
 	ch.Pool.clearFailures()

@@ -133,6 +133,11 @@ func TestPoolHostStoresNoData(t *testing.T) {
 	if l.join(); l.SurvivesHostLoss() {
 		t.Error("pool hosts count as voters")
 	}
+	web := l.Spec.Services["web"]
+	web.Container.Mounts = []state.Mount{{Type: "bind", Source: "/mnt/nfs/uploads", Target: "/uploads"}}
+	if !l.NeedsPermanentHost(web) {
+		t.Error("a service that writes to a shared directory can run on a pool host")
+	}
 	if !l.NeedsPermanentHost(state.Service{Name: "cache", Replicas: 1}) {
 		t.Error("a service whose image may declare a volume can run on a pool host")
 	}
