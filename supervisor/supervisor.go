@@ -268,6 +268,7 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 		userData:  s.bootstrapSource().UserData,
 		handOver:  s.handOverPoolHost,
 	}
+	parts.openProvider = s.openProvider
 	if s.wire != nil {
 		parts.Network, parts.pairs = s.networkOptions(own), s.pairOptions(own)
 		parts.Tasks.FetchImage = s.engine.Fetch
