@@ -212,8 +212,10 @@ func (r *round) vacateExcess() {
 		least := max(1, s.Autoscale.Min)
 		for i := range r.Cluster.Replicas(name) {
 			m, _ := r.Cluster.Machines.Get(i.Host)
-			if n := r.count(s); m.Phase == state.MachineDraining && i.Phase == state.Ready && n.ready == n.active && n.ready > least {
-				r.do(state.Drain{ID: i.ID, Why: "its host " + i.Host + " is above the pool's maximum", KeepReady: least}, "no room")
+			n := r.count(s)
+			if m.Phase == state.MachineDraining && i.Phase == state.Ready && n.ready == n.active && n.ready > least {
+				why := "its host " + i.Host + " is above the pool's maximum"
+				r.do(state.Drain{ID: i.ID, Why: why, KeepReady: least}, "no room")
 			}
 		}
 	}

@@ -98,8 +98,10 @@ func newPoolSimulation(ctx context.Context, s PoolScenario) *poolSimulation {
 		c.Hosts = c.Hosts.Put(h.Name, h)
 	}
 	sim := &poolSimulation{
-		poolInput: poolInput{now: time.Unix(0, 0), pool: *s.Spec.HostPool, status: c.Pool, rooms: RoomsOf(c), template: newMachineRoom(c)},
-		loads:     s.Loads, counts: map[string][]int{}, hostCPUs: s.Hosts[0].CPUs, step: estimateStep,
+		poolInput: poolInput{
+			now: time.Unix(0, 0), pool: *s.Spec.HostPool, status: c.Pool, rooms: RoomsOf(c), template: newMachineRoom(c),
+		},
+		loads: s.Loads, counts: map[string][]int{}, hostCPUs: s.Hosts[0].CPUs, step: estimateStep,
 	}
 	r := newRound(View{Cluster: c})
 	start := assumedStart
@@ -147,7 +149,8 @@ func (sim *poolSimulation) demandAt(at time.Duration) (d demand, recorded bool) 
 	for n := range sim.workloads {
 		w := &sim.workloads[n]
 		need, load := serviceDemand{count: w.Replicas}, sim.loads[w.Name]
-		if step := int(at / max(1, load.Step)); load.Step > 0 && step < len(load.Moments) && !math.IsNaN(load.Moments[step].CPU) {
+		step := int(at / max(1, load.Step))
+		if load.Step > 0 && step < len(load.Moments) && !math.IsNaN(load.Moments[step].CPU) {
 			if w.Autoscale != nil {
 				need.count = sim.counts[w.Name][step]
 			}

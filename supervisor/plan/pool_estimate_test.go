@@ -79,12 +79,16 @@ func TestPoolTraces(t *testing.T) {
 				w := newPoolWorld(t, pool, elastic(poolService("web", 2, 1), 60))
 				w.boot, w.start, w.stop = 90*time.Second, 5*time.Second, 30*time.Second
 				hours := 24 + w.replay(minutes).Hours()
+				machines := strings.Count(fmt.Sprint(w.changes), "request")
 				t.Logf("%.1f host-hours: %.0f%% of 8 hosts, %.0f%% of 6; %d machines; overloaded for %d s, %d s with a full host",
-					hours, 100*hours/fixedHours, 100*hours/tightHours, strings.Count(fmt.Sprint(w.changes), "request"), w.overloaded, w.hostsShort)
+					hours, 100*hours/fixedHours, 100*hours/tightHours, machines, w.overloaded, w.hostsShort)
 				estimate, err := plan.EstimatePool(t.Context(), w.scenario(minutes))
 				t.Logf("estimate: %.1f host-hours, %+v", 24+estimate.BilledHours, estimate)
 				if err != nil || math.Abs(24+estimate.BilledHours-hours) > 0.1*hours {
 					t.Errorf("the estimate is off by more than 10%%, or failed: %v", err)
+				}
+				if w.overloaded > 60 {
+					t.Error("overloaded for more than a minute")
 				}
 				if hours > 0.55*fixedHours {
 					t.Error("billed more than 55% of a fixed cluster")

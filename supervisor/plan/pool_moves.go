@@ -44,7 +44,8 @@ func (r *round) balance() {
 	}
 	if room, claimed := rooms[k.host]; claimed && room.Memory < k.memory {
 		for _, w := range p.heaviest {
-			if w.Name != k.service && room.Instances[w.Name] > 0 && idle(w) && r.canLeave(r.Cluster.Spec.Services[w.Name], k.host) {
+			inTheWay := w.Name != k.service && room.Instances[w.Name] > 0
+			if inTheWay && idle(w) && r.canLeave(r.Cluster.Spec.Services[w.Name], k.host) {
 				start(w, k.host, k.service+" needs its memory on "+k.host)
 				break
 			}
@@ -65,7 +66,8 @@ func (r *round) atRest(s state.Service) bool {
 	for i := range r.Cluster.Replicas(s.Name) {
 		// A leaving instance may hold the port or the slot on the host to move to.
 		limited := s.Placement.MaxPerHost > 0 || s.Update.StopFirst || s.Container.PerHost() > 0
-		if (i.Active() || limited && !r.Cluster.OnLostHost(i)) && (i.Phase != state.Ready || r.Now.Sub(i.PhaseAt) < settledFor) {
+		matters := i.Active() || limited && !r.Cluster.OnLostHost(i)
+		if matters && (i.Phase != state.Ready || r.Now.Sub(i.PhaseAt) < settledFor) {
 			return false
 		}
 	}

@@ -1,6 +1,8 @@
 package plan_test
 
 import (
+	"math/rand/v2"
+	"strconv"
 	"testing"
 	"time"
 
@@ -118,6 +120,51 @@ func TestPoolHostTakesLoadThatSpreadingWouldLeave(t *testing.T) {
 	w.run(300)
 	w.expect(plan.PoolNeeded, 1, "request cpu")
 	w.expectServing("web", 6, 5)
+}
+
+func TestPoolIgnoresNoise(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	// The loads are at the thresholds for adding a second host and for removing a third.
+	for _, cores := range []float64{3, 4.8} {
+		w := newPoolWorld(t, state.HostPool{Max: 4}, elastic(poolService("web", 6, 1), 20))
+		for range 600 {
+			w.load["web"] = cores * (0.85 + 0.3*random.Float64())
+			w.run(1)
+		}
+		w.expect(plan.PoolNeeded, 1, "request cpu")
+	}
+}
+
+func TestPoolAddsNothingForABottleneck(t *testing.T) {
+	w := newPoolWorld(t, state.HostPool{Max: 2}, elastic(poolService("web", 4, 0), 20))
+	w.load["web"] = 2
+	w.run(120)
+	w.edit = func(*plan.View) { w.frames["web"][len(w.frames["web"])-1].Use[autoscale.InFlight] = 400 }
+	w.run(30)
+	w.other = 1.5
+	w.run(90)
+	w.expect(plan.PoolBottleneck, 0)
+	// A full host may itself be the bottleneck.
+	w.other = 1.9
+	w.run(3)
+	w.expect(plan.PoolBooting, 1, "request cpu")
+}
+
+func BenchmarkPoolRound(b *testing.B) {
+	var services []state.Service
+	for n := range 50 {
+		services = append(services, poolService("s"+strconv.Itoa(n), 4, 0))
+	}
+	w := newPoolWorld(b, state.HostPool{Min: 28, Max: 30}, services...)
+	for _, s := range services {
+		w.load[s.Name] = 1.6
+	}
+	w.run(90)
+	w.Spec.HostPool.Min = 0
+	v := w.measure()
+	for b.Loop() {
+		plan.Round(v)
+	}
 }
 
 func TestPoolStartsOneBootAhead(t *testing.T) {
