@@ -12,9 +12,14 @@ func (r *Room) inPool() bool { return r != nil && r.poolRule != nil }
 
 // markPool restricts the rooms of pool hosts to the services that may run there.
 func (rooms Rooms) markPool(c state.Cluster) {
+	rules := map[string]func(state.Service) string{}
 	for m := range c.Machines.Values() {
 		if room, joined := rooms[m.Name]; joined {
-			room.poolRule = poolRule(c, room.Host.Platform)
+			platform := room.Host.Platform
+			if rules[platform] == nil {
+				rules[platform] = poolRule(c, platform)
+			}
+			room.poolRule = rules[platform]
 		}
 	}
 }
@@ -24,8 +29,19 @@ func poolRule(c state.Cluster, platform string) func(state.Service) string {
 	native := platform == "" || slices.ContainsFunc(c.PermanentHosts(), func(h state.Host) bool {
 		return cmp.Or(h.Platform, platform) == platform
 	})
+	// NeedsPermanentHost reads every service, and a round checks every instance and host.
+	type definition struct {
+		name, hash string
+		replicas   int
+		autoscaled bool
+	}
+	permanent := map[definition]bool{}
 	return func(s state.Service) string {
-		if c.NeedsPermanentHost(s) {
+		key := definition{s.Name, s.Hash, s.Replicas, s.Autoscale != nil}
+		if _, known := permanent[key]; !known {
+			permanent[key] = c.NeedsPermanentHost(s)
+		}
+		if permanent[key] {
 			return "is a pool host, which takes no service with storage or a single replica"
 		}
 		// An image that is in no registry was built for the permanent hosts.

@@ -382,6 +382,10 @@ func TestPoolHostsGetNoData(t *testing.T) {
 	w.run(30)
 	w.expectServing("db", 1, 0)
 	w.wantsRefusal(plan.TaskOrder{Kind: state.TaskMove, Service: "db", To: w.firstMachine().Name}, "is a pool host")
+	// A single replica keeps its anonymous volumes, so it must leave the pool.
+	w.deploy(poolService("web", 1, 1))
+	w.run(10)
+	w.expectServing("web", 1, 0)
 	w.must(state.LoseHost{Name: "a"})
 	if hosts, _ := plan.RecoveryHosts(w.Cluster, "db", nil); len(hosts) > 0 {
 		t.Errorf("recovery hosts = %v", hosts)
