@@ -33,10 +33,15 @@ const (
 
 func (v View) hosts() (all []Problem) {
 	if !v.Connected {
+		voters := "hosts"
+		if v.Cluster.Machines.Len() > 0 {
+			voters = "permanent hosts"
+		}
 		all = append(all, Problem{
 			Key: NoLeader, Severity: state.SeverityError, Subject: "host " + v.Host,
 			Summary: v.Host + " cannot reach a leader: containers keep running, but no changes can be made",
-			Hint:    "check the other hosts and the network between them; more than half of the hosts must be up; if they are gone permanently, see supervisord recover --help",
+			Hint: "check the other hosts and the network between them; more than half of the " + voters +
+				" must be up; if they are gone permanently, see supervisord recover --help",
 		})
 	}
 	for h := range v.Cluster.Hosts.Values() {

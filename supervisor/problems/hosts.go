@@ -111,11 +111,11 @@ func (v View) reporting() []string {
 }
 
 func hostUsageProblems(v View) (all []Problem) {
-	if !v.FullAt.IsZero() {
+	if !v.FullAt.IsZero() && !poolBelowMax(v.Cluster) {
 		all = append(all, Problem{
 			Key: HostNeeded, Severity: state.SeverityInfo, Subject: "cluster",
 			Summary: fmt.Sprintf("at the current growth rate, the cluster will run out of CPU around %s", v.FullAt.Format(time.DateOnly)),
-			Hint:    "add a host before then: supervisord token create",
+			Hint:    capacityHint(v.Cluster, "add a host before then: supervisord token create"),
 		})
 	}
 	for _, host := range v.reporting() {
@@ -126,7 +126,8 @@ func hostUsageProblems(v View) (all []Problem) {
 			use  float64
 			hint string
 		}{
-			{HostCPU, "CPU", f.Use.CPU, "run supervisord ps to see what is using it; add a host or reduce the load on this host"},
+			{HostCPU, "CPU", f.Use.CPU, "run supervisord ps to see what is using it; " +
+				capacityHint(v.Cluster, "add a host or reduce the load on this host")},
 			{HostMemory, "memory", f.Use.Memory, "run supervisord ps to see what is using it; processes are killed when memory runs out"},
 			{HostDisk, "disk", f.Use.Disk, "free up space, for example with docker image prune; a full disk prevents starts and backups"},
 		} {

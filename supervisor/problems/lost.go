@@ -34,6 +34,9 @@ func (v View) lostHost(h state.Host) Problem {
 		Summary: "host " + h.Name + " is lost",
 		Hint:    "check the host, its network and its firewall, or remove it: supervisord hosts remove " + h.Name,
 	}
+	if c.InPool(h.Name) {
+		p.Hint = lostPoolHostHint(c)
+	}
 	stranded := c.Stranded(h.Name)
 	if len(stranded) == 0 {
 		return p

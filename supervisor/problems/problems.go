@@ -128,9 +128,10 @@ func conditions(v View) []Problem {
 		// Everything else that this host knows of the cluster is out of date.
 		return []Problem{p}
 	}
-	all := slices.Concat(v.hosts(), v.links(), hostUsageProblems(v), metrics(v), v.spec(), v.services(), v.storage(), v.certificates(), v.backups(), v.archives(), v.databases(), v.standbys(), publicAddress(v), receivers(v))
+	all := slices.Concat(v.hosts(), v.links(), hostUsageProblems(v), metrics(v), v.spec(), v.services(), v.storage(), v.certificates(), v.backups(), v.archives(), v.databases(), v.standbys(), v.hostPool(), publicAddress(v), receivers(v))
 	all = v.strandedDown(append(all, v.checks(all)...))
 	v.attribute(all)
+	v.delayPoolAlerts(all)
 	for k, p := range all {
 		all[k].Summary, all[k].Hint = shortenIDs(p.Summary), shortenIDs(p.Hint)
 	}

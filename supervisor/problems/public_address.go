@@ -37,7 +37,7 @@ func publicAddress(v View) []Problem {
 
 // invalidPublicIPs reports the hosts with a label that cannot be published.
 func invalidPublicIPs(c state.Cluster) (all []Problem) {
-	for h := range c.Hosts.Values() {
+	for _, h := range c.PermanentHosts() {
 		for _, label := range []string{state.LabelPublicIPv4, state.LabelPublicIPv6} {
 			if _, ok := state.ParsePublicIP(label, h.Labels[label]); !ok && h.Labels[label] != "" {
 				all = append(all, Problem{

@@ -44,6 +44,7 @@ func rules() map[Key]Rule {
 		HostMemory:      {For: 2 * time.Minute, Above: 0.90, Unit: Ratio, Measured: true},
 		HostDisk:        {For: time.Minute, Above: 0.90, Unit: Ratio, Measured: true},
 		HostNeeded:      {For: time.Hour, Measured: true},
+		PoolFailing:     {For: 5 * time.Minute},
 		ClockSkew:       {For: 10 * time.Second},
 		LoopStalled:     {},
 		EngineDown:      {For: 5 * time.Second},

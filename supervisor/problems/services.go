@@ -248,7 +248,7 @@ func atMax(v View, name string) []Problem {
 		return []Problem{{
 			Key: HostFull, Severity: state.SeverityWarning, Subject: "service " + name,
 			Summary: fmt.Sprintf("%s needs %s but stays at %d: no host has spare CPU", name, instances(d.Wanted), d.To),
-			Hint:    "add a host or use larger hosts; supervisord ps shows CPU usage by instance",
+			Hint:    capacityHint(v.Cluster, "add a host or use larger hosts; supervisord ps shows CPU usage by instance"),
 		}}
 	}
 	if d.Reason == autoscale.ReasonBottleneck {

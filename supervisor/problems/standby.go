@@ -68,6 +68,8 @@ func (v View) standbyUnready(p state.Pair) string {
 		return "the standby on " + h.Name + " is being promoted"
 	case !assigned && c.Hosts.Len() == 1:
 		return "the cluster has only one host"
+	case !assigned && len(c.PermanentHosts()) == 1:
+		return "the cluster has only one permanent host"
 	case !assigned:
 		return "it is waiting for a ready primary and another host with the same CPU architecture that can run it"
 	case h.IsLost():
@@ -80,7 +82,7 @@ func (v View) standbyUnready(p state.Pair) string {
 		return "the standby on " + h.Name + " could not be promoted"
 	case !p.Standby.Streaming:
 		return "the standby on " + h.Name + " is not connected to the primary"
-	case c.Hosts.Len() < minFailoverHosts:
+	case len(c.PermanentHosts()) < minFailoverHosts:
 		return ""
 	case !c.SurvivesHostLoss():
 		return "the cluster would have no quorum after the loss of another host"

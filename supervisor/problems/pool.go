@@ -1,0 +1,97 @@
+package problems
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// PoolFailing means that the host pool cannot create, join, list or delete machines.
+const PoolFailing Key = "pool_failing"
+
+const (
+	// poolSettleTime is how long a new pool host may take to get its images, certificates and routes.
+	poolSettleTime = 2 * time.Minute
+	// stalePoolFailure is the time without another attempt after which a failed machine is only a note.
+	stalePoolFailure = time.Hour
+)
+
+func (v View) hostPool() []Problem {
+	c, status := v.Cluster, v.Cluster.Pool
+	p := Problem{Key: PoolFailing, Severity: state.SeverityWarning, Subject: "pool"}
+	switch {
+	case status.Copied != "":
+		p.Summary = "the host pool creates and deletes no machines, because host " + status.Copied + " was restored or cloned"
+		p.Hint = "once no other copy of this cluster is running, run supervisord backup reconcile"
+	case status.ProviderError != "":
+		p.Summary, p.Since = "the host pool cannot manage its machines: "+status.ProviderError, status.ProviderErrorSince
+		p.Hint = "check x-supervisor.host_pool and the leader's log; machines are billed until they are deleted"
+	case status.Error != "":
+		p.Summary, p.Since = "the host pool cannot add a machine: "+status.Error, status.ErrorSince
+		p.Hint = "fix the cause, and then run supervisord hosts rehearse"
+		if wait := status.Retry.Sub(v.Now); wait > 0 {
+			p.Hint += ", or wait " + state.Brief(wait.Round(time.Second)) + " for the next attempt"
+		} else if -wait > stalePoolFailure && !booting(c) {
+			// Only a machine that joins clears the error, and the load has not needed one.
+			p.Severity, p.Summary = state.SeverityInfo, "the host pool's last machine failed: "+status.Error
+		}
+	default:
+		return nil
+	}
+	return []Problem{p}
+}
+
+// booting reports whether the pool is waiting for a machine that will run instances.
+func booting(c state.Cluster) bool {
+	for m := range c.Machines.Values() {
+		if m.Phase == state.MachineRequested && !m.Rehearsal {
+			return true
+		}
+	}
+	return false
+}
+
+func poolBelowMax(c state.Cluster) bool {
+	return c.Spec.HostPool != nil && c.Machines.Len() < c.Spec.HostPool.Max
+}
+
+// capacityHint returns advice for a lack of CPU. manual is the advice for a cluster without a pool.
+func capacityHint(c state.Cluster, manual string) string {
+	switch {
+	case c.Spec.HostPool == nil:
+		return manual
+	case booting(c):
+		return "the host pool is adding a machine; supervisord hosts shows its progress"
+	case poolBelowMax(c):
+		return "run supervisord why hosts to see why the host pool adds no machine"
+	}
+	return fmt.Sprintf("raise x-supervisor.host_pool.max, which is %d, or use larger machines", c.Spec.HostPool.Max)
+}
+
+func lostPoolHostHint(c state.Cluster) string {
+	if c.MayShareMachines() {
+		return "it may belong to another copy of this cluster, so its machine is kept until supervisord backup reconcile"
+	}
+	return fmt.Sprintf("the host pool replaces it if the load needs it, and deletes its machine within %.0f minutes",
+		state.LostMachineAfter.Minutes())
+}
+
+// delayPoolAlerts delays the alerts for problems that are normal while the pool adds a machine.
+func (v View) delayPoolAlerts(all []Problem) {
+	settling := map[string]bool{}
+	for m := range v.Cluster.Machines.Values() {
+		if !m.Joined.IsZero() && v.Now.Sub(m.Joined) < poolSettleTime {
+			settling[m.Name] = true
+		}
+	}
+	adding := booting(v.Cluster) || len(settling) > 0
+	for n, p := range all {
+		host, ofHost := strings.CutPrefix(p.Subject, "host ")
+		shortage := p.Key == HostFull || p.Key == ServiceIncomplete && v.Pending[p.Service] != "" && v.failingSince(p.Service).IsZero()
+		if adding && shortage || ofHost && settling[host] && p.Key != HostLost {
+			all[n].minDuration = max(p.minDuration, firstStart)
+		}
+	}
+}
