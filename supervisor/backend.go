@@ -80,6 +80,7 @@ func (s *Supervisor) Local() api.Local {
 		Raft: s.raft(), Decisions: round.Decisions, Pending: round.Pending, Verdicts: round.Verdicts, LastRound: lastRound,
 		Samples: round.Samples, Machine: own.Machine, Skew: round.Skew, Memory: round.Memory, FullAt: round.FullAt, Connected: n.cluster.Connected(), Members: membersOf(s.store),
 		Links: linksOf(n.network), Names: own.Names, Metrics: own.Metrics, Traffic: n.observer.Totals(), Databases: round.Databases,
+		Pool: round.Pool,
 	}
 }
 

@@ -144,6 +144,8 @@ type Local struct {
 	// why its desired instances are not placed. Both come from the leader.
 	Decisions map[string]autoscale.Decision `json:"decisions"`
 	Pending   map[string]string             `json:"pending"`
+	// Pool is the leader's latest decision for the host pool, if any.
+	Pool *plan.PoolDecision `json:"pool,omitempty"`
 	// Verdicts holds the leader's canary verdict for each service.
 	Verdicts map[string]Verdict `json:"verdicts,omitempty"`
 	// Samples maps an instance ID to its latest sample.

@@ -11,8 +11,9 @@ import (
 // Reconciliation is the response to POST /v1/backups/reconcile.
 type Reconciliation struct {
 	// Services lists the services whose targets had unknown files, or whose host was copied.
-	// It is empty if there was nothing to reconcile.
 	Services []string `json:"services"`
+	// Pool reports whether the host pool was suspended, and has resumed.
+	Pool bool `json:"pool,omitempty"`
 }
 
 func (s *server) reconcileBackups(r *http.Request) (any, error) {
@@ -20,13 +21,14 @@ func (s *server) reconcileBackups(r *http.Request) (any, error) {
 	if err := readBody(r, &body); err != nil {
 		return nil, err
 	}
-	out := Reconciliation{Services: []string{}}
-	for l := range s.view().Ledgers.Values() {
+	c, _ := s.backend.Current()
+	out := Reconciliation{Services: []string{}, Pool: c.Pool.Copied != ""}
+	for l := range c.Ledgers.Values() {
 		if !l.Found.IsZero() {
 			out.Services = append(out.Services, l.Service)
 		}
 	}
-	if len(out.Services) == 0 {
+	if len(out.Services) == 0 && !out.Pool {
 		return out, nil
 	}
 	by := cmp.Or(body.By, "an operator")

@@ -31,6 +31,11 @@ func (c *Client) RemoveHost(ctx context.Context, name string, how RemoveHost) (H
 	return send[Host](ctx, c, http.MethodPost, "v1/hosts/"+url.PathEscape(name)+"/remove", how)
 }
 
+// RehearsePool starts a rehearsal, in which the host pool creates, joins and deletes one machine.
+func (c *Client) RehearsePool(ctx context.Context) (PoolRehearsal, error) {
+	return send[PoolRehearsal](ctx, c, http.MethodPost, "v1/hosts/rehearse", struct{}{})
+}
+
 // Admissions provides the client calls for join tokens and host certificates.
 type Admissions struct{ Client *Client }
 

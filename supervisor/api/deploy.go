@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/internal/dbversion"
+	"github.com/supervisord/supervisord/supervisor/internal/diff"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/wording"
@@ -191,7 +192,7 @@ func (s *server) deploy(r *http.Request) (any, error) {
 	v := s.view()
 	found, _ := v.Releases.Get(state.ReleaseKey(done.Revision))
 	d := Deployed{Release: v.release(found), Unchanged: done.Revision == c.Spec.Revision, Warnings: done.Warnings, LastEvent: c.LastEvent}
-	d.Warnings = append(d.Warnings, v.RetentionWarnings(c.Spec, v.now)...)
+	d.Warnings = slices.Concat(d.Warnings, v.RetentionWarnings(c.Spec, v.now), diff.PoolWarnings(c, v.Spec))
 	if d.Rescaled = state.Rescaled(c.Spec, found.Spec); d.Unchanged {
 		d.Rescaled = nil
 	}
@@ -239,7 +240,7 @@ func (s *server) rollback(r *http.Request) (any, error) {
 	change := state.ChangedInputs(c.Spec, target.Spec)
 	return Deployed{
 		Release: v.release(found), LastEvent: c.LastEvent, Variables: change.Variables, Files: change.Files,
-		Warnings: append(rollbackWarnings(c.Spec, target.Spec), v.RetentionWarnings(c.Spec, v.now)...),
+		Warnings: slices.Concat(rollbackWarnings(c.Spec, target.Spec), v.RetentionWarnings(c.Spec, v.now), diff.PoolWarnings(c, v.Spec)),
 	}, nil
 }
 

@@ -36,7 +36,7 @@ func (v view) host(h state.Host) Host {
 		Name: h.Name, Address: h.Address, Peer: h.Peer, Labels: h.Labels, CPUs: h.CPUs, Memory: h.Memory, Version: h.Version,
 		Leader: v.local.Raft.IsLeader && h.Name == v.local.Host || h.Name == v.local.Raft.Leader,
 		Role:   RoleNone, State: HostReady, RejectedSites: h.RejectedSites, SpecError: h.SpecError, Usage: v.usage(h),
-		Public: slices.Contains(v.Publication.Confirmed, h.Name),
+		Public: slices.Contains(v.Publication.Confirmed, h.Name), Pool: v.InPool(h.Name),
 	}
 	for _, m := range v.local.Members {
 		if m.Server == h.Server {
@@ -113,7 +113,8 @@ func (s *server) changeHost(make func(r *http.Request, v view, name string) (sta
 		name := r.PathValue("name")
 		v := s.view()
 		before, ok := v.Hosts.Get(name)
-		if !ok {
+		pooled := v.InPool(name)
+		if !ok && !pooled {
 			return nil, noHost(name)
 		}
 		cmd, err := make(r, v, name)
@@ -128,18 +129,30 @@ func (s *server) changeHost(make func(r *http.Request, v view, name string) (sta
 		if now, still := v.Hosts.Get(name); still {
 			before = now
 		}
-		return v.host(before), nil
+		// A machine can be removed although it is not a host.
+		out := v.host(before)
+		out.Name, out.Pool = name, pooled
+		return out, nil
 	}
 }
 
 // drainHost rejects the drain if no other host can take the instances. They
 // would wait forever, while the host would accept no new instances.
 func drainHost(_ *http.Request, v view, name string) (state.Command, error) {
+	if v.PoolSpec().HostPool != nil && !v.InPool(name) && len(v.PermanentHosts()) == 1 {
+		return nil, &Error{
+			Status:  http.StatusConflict,
+			Message: name + " is the only permanent host; without it, the host pool's machines would never be deleted",
+			Hint:    "add a permanent host, or remove x-supervisor.host_pool and wait until supervisord hosts lists no machines",
+		}
+	}
 	var others []string
 	for h := range v.Hosts.Values() {
 		stands := v.host(h).State
 		switch {
 		case h.Name == name:
+		case v.InPool(h.Name) && !v.InPool(name):
+			// A pool host cannot run every service.
 		case stands == HostReady:
 			return state.DrainHost{Name: name}, nil
 		default:

@@ -111,6 +111,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	for _, name := range m.names() {
 		m.service(name)
 	}
+	m.poolMetrics(reported.pool())
 	m.certMetrics(c.now())
 	m.backups()
 	m.archives()

@@ -68,7 +68,7 @@ func hostForOnce(c state.Cluster, o session.Once, local string) (string, error) 
 
 // nearestHost returns an eligible host, or "" if there is none. It prefers a host
 // that has an instance of the service, and therefore its image and the names that
-// it resolves, then a host that has a dependency, then the local host.
+// it resolves, then a host that has a dependency, then a permanent host, then the local host.
 func nearestHost(c state.Cluster, s state.Service, local string) string {
 	const ownInstance, dependency = 2, 1
 	score := map[string]int{}
@@ -86,5 +86,7 @@ func nearestHost(c state.Cluster, s state.Service, local string) string {
 	if len(hosts) == 0 {
 		return ""
 	}
-	return slices.MaxFunc(hosts, func(a, b string) int { return cmp.Or(cmp.Compare(score[a], score[b]), cmpBool(a == local, b == local)) })
+	return slices.MaxFunc(hosts, func(a, b string) int {
+		return cmp.Or(cmp.Compare(score[a], score[b]), cmpBool(!c.InPool(a), !c.InPool(b)), cmpBool(a == local, b == local))
+	})
 }

@@ -97,6 +97,7 @@ func exampleCluster(t *testing.T) (*apitest.Backend, map[string]string) {
 func examples() map[string]example {
 	const by = `{"by": "root"}`
 	certify := func(b *apitest.Backend, _ map[string]string) { b.Certify() }
+	pooled := func(b *apitest.Backend, _ map[string]string) { b.AddPool() }
 	beta := func(b *apitest.Backend, params map[string]string) {
 		b.Must(state.RegisterHost{Name: "beta", Server: "s2", Address: "10.0.0.2", CPUs: 8, Memory: 16 << 30, Format: state.Format})
 		params["hosts"] = "beta"
@@ -133,6 +134,8 @@ func examples() map[string]example {
 		"POST /v1/hosts/{name}/drain":      {prepare: beta},
 		"POST /v1/hosts/{name}/resume":     {prepare: drained},
 		"POST /v1/hosts/{name}/remove":     {`{"force": true}`, drained},
+		"GET /v1/hosts":                    {prepare: pooled},
+		"POST /v1/hosts/rehearse":          {prepare: pooled},
 		"POST /v1/tokens":                  {body: `{"hosts": 2}`},
 		"POST /v1/takeover/adopt":          {body: `{"services": ["backend"], "by": "root"}`},
 		"POST /v1/api-tokens":              {body: `{"name": "ci", "role": "deploy"}`},

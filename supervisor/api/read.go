@@ -62,12 +62,13 @@ func (s *server) status(*http.Request) (any, error) {
 		At: v.now, Cluster: v.ID, Host: v.local.Host, Version: v.local.Version, StartedAt: v.local.StartedAt,
 		URL: s.Page, Raft: v.local.Raft, Spec: v.spec(), Health: health, Problems: v.problems(),
 		Hosts: v.hosts(), Services: v.services(), External: v.externalBackups(), Outside: v.externalBackups(), LastEvent: v.LastEvent, Canary: v.activeCanary(),
-		Connected: v.local.Connected, Links: v.local.Links, Databases: withoutClients(v.databases()),
+		Connected: v.local.Connected, Links: v.local.Links, Databases: withoutClients(v.databases()), Pool: v.pool(),
 	}, nil
 }
 
 func (s *server) hosts(*http.Request) (any, error) {
-	return Hosts{s.view().hosts()}, nil
+	v := s.view()
+	return Hosts{Hosts: v.hosts(), Pool: v.pool()}, nil
 }
 
 func (s *server) services(*http.Request) (any, error) {

@@ -229,6 +229,8 @@ func (s *server) hostRoutes() []route {
 			response: Host{}, answer: s.changeHost(resumeHost)},
 		{pattern: "POST /v1/hosts/{name}/remove", needs: needsAdmin, summary: "Remove a host from the cluster",
 			request: RemoveHost{}, response: Host{}, answer: s.changeHost(removeHost)},
+		{pattern: "POST /v1/hosts/rehearse", needs: needsAdmin, summary: "Create, join and delete one machine of the host pool",
+			response: PoolRehearsal{}, answer: s.rehearsePool},
 		{pattern: "GET /v1/tokens", needs: needsAdmin, summary: "List join tokens",
 			response: Tokens{}, answer: s.tokens},
 		{pattern: "POST /v1/tokens", needs: needsAdmin, summary: "Create a join token",

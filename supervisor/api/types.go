@@ -112,6 +112,8 @@ type Status struct {
 	Databases []Database `json:"databases,omitempty"`
 	// Canary is the canary in progress, if any.
 	Canary *Canary `json:"canary,omitempty"`
+	// Pool is omitted if the cluster has no host pool.
+	Pool *Pool `json:"pool,omitempty"`
 	// Connected is false while this host is partitioned from the others, in
 	// which case the fields above may be stale.
 	Connected bool `json:"connected"`
@@ -142,6 +144,8 @@ type SpecProblem struct {
 // Hosts is the response to GET /v1/hosts.
 type Hosts struct {
 	Hosts []Host `json:"hosts"`
+	// Pool is omitted if the cluster has no host pool.
+	Pool *Pool `json:"pool,omitempty"`
 }
 
 // Host describes a host of the cluster.
@@ -170,6 +174,8 @@ type Host struct {
 	LostSince time.Time `json:"lost_since,omitzero"`
 	Instances int       `json:"instances"`
 	Phases    Phases    `json:"phases"`
+	// Pool reports whether the host is a machine of the host pool.
+	Pool bool `json:"pool,omitempty"`
 	// Public reports whether the public address is known to point to the host.
 	Public bool `json:"public,omitempty"`
 	// Data lists the services whose data is stored on the host.
