@@ -22,22 +22,28 @@ reports a problem and deletes no backup of any service.
 
 Restore what you need, and shut down every other copy of the cluster. Then run
 this command to resume pruning. The unknown backups stay in their targets until
-you delete them. Never run it on a clone that has production's targets.`,
+you delete them. Never run it on a clone that has production's targets.
+
+A host pool also creates and deletes no machines after a host was restored or
+cloned. This command resumes the pool.`,
 		Args: cobra.NoArgs,
 	}
 	cli.Answer(e, c, func(ctx context.Context, client *api.Client, _ []string) (api.Reconciliation, error) {
 		if !yes {
-			if err := e.Confirm("This cluster will prune backups again. If it is a clone, it will delete backups of the original."); err != nil {
+			if err := e.Confirm("This cluster will prune backups again. If it is a clone, it will delete backups and pool machines of the original."); err != nil {
 				return api.Reconciliation{}, err
 			}
 		}
 		return client.ReconcileBackups(ctx, api.BackupAcknowledgment{By: e.User()})
 	}, func(s console.Screen, r api.Reconciliation) {
-		if len(r.Services) == 0 {
-			s.Printf("there is nothing to reconcile\n")
-			return
+		if len(r.Services) > 0 {
+			s.Printf("reconciled the backups of %s; pruning resumes\n", strings.Join(r.Services, ", "))
 		}
-		s.Printf("reconciled the backups of %s; pruning resumes\n", strings.Join(r.Services, ", "))
+		if r.Pool {
+			s.Printf("the host pool resumes\n")
+		} else if len(r.Services) == 0 {
+			s.Printf("there is nothing to reconcile\n")
+		}
 	})
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	return c

@@ -24,7 +24,10 @@ func Down(e cli.Env) *cobra.Command {
 		Long: `down stops every service in the cluster, like "supervisord stop". Their sites
 return 503. Volumes, backups, the compose file and the daemon are not affected.
 It lists the services and asks for confirmation first. Run "supervisord up" to
-start everything again.`,
+start everything again.
+
+A host pool scales in to its min, which your provider continues to bill. To
+delete all of its machines, remove x-supervisor.host_pool and deploy.`,
 		Args: cli.Want(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.WithClient(func(client *api.Client) error { return down(cmd.Context(), client, w, yes) })
@@ -40,6 +43,11 @@ func down(ctx context.Context, client *api.Client, w *progress.Watch, yes bool) 
 	if err != nil {
 		return err
 	}
+	hosts, err := client.Hosts(ctx)
+	if err != nil {
+		return err
+	}
+	fmt.Fprint(w.Err, poolAfterDown(hosts.Pool))
 	var names, running, volumes []string
 	for _, s := range services.Services {
 		if s.Stopped != nil {

@@ -29,9 +29,10 @@ func Hosts(e cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return p.Print(api.Hosts{Hosts: a.Hosts}, func(s console.Screen) {
+			return p.Print(api.Hosts{Hosts: a.Hosts, Pool: a.Pool}, func(s console.Screen) {
 				warnPartitioned(s, a)
 				s.Table(hostRows(a.Hosts, a.At))
+				printPool(s, a.Pool, a.At)
 			})
 		})
 	}
@@ -65,15 +66,22 @@ func hostRows(hosts []api.Host, now time.Time) [][]console.Cell {
 			{Text: h.Name}, st, {Text: h.Role}, {Text: fmt.Sprint(h.Instances)},
 			{Text: fmt.Sprintf("%.3g/%.3g", h.ReservedCPUs, h.CPUs)},
 			{Text: fmt.Sprintf("%d/%d MiB", h.ReservedMemory>>20, h.Memory>>20)},
-			{Text: console.OrDash(h.Peer)}, {Text: console.OrDash(h.Version)}, {Text: hostNote(h), As: console.Faint},
+			{Text: console.OrDash(h.Peer)}, {Text: console.OrDash(h.Version)}, {Text: hostNote(h, hosts), As: console.Faint},
 		})
 	}
 	return rows
 }
 
 // hostNote returns additional status details for a host.
-func hostNote(h api.Host) string {
+func hostNote(h api.Host, all []api.Host) string {
 	var notes []string
+	if h.Pool {
+		notes = append(notes, "pool")
+		sameVersion := func(other api.Host) bool { return other.Version == h.Version }
+		if h.State == api.HostReady && !slices.ContainsFunc(permanentHosts(all), sameVersion) {
+			notes = append(notes, "drain it to replace its version")
+		}
+	}
 	if h.ClockAhead != 0 {
 		notes = append(notes, fmt.Sprintf("clock is off by %s", time.Duration(h.ClockAhead*float64(time.Second)).Round(time.Second)))
 	}

@@ -2,6 +2,7 @@ package commands
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -29,7 +30,9 @@ func Drain(e cli.Env) *cobra.Command {
 		Long: `drain moves a host's instances to other hosts and stops placing new instances on
 it. Each replacement starts before the old instance stops. Stateful instances
 stay with their data, except that a database with a standby is switched to it.
-Services that read that data stay too. Run "hosts resume" to end the drain.`,
+Services that read that data stay too. Run "hosts resume" to end the drain.
+
+The host pool deletes a machine once it is drained, and replaces it if needed.`,
 		Args:              cli.Want("HOST"),
 		ValidArgsFunction: cli.Names(e, cli.Hosts),
 	}
@@ -43,15 +46,23 @@ Services that read that data stay too. Run "hosts resume" to end the drain.`,
 		if err != nil || !wait {
 			return h, err
 		}
-		if err := awaitEmpty(ctx, client, e, h.Name, timeout); err != nil {
-			return h, err
+		drained := h
+		if err = awaitEmpty(ctx, client, e, h.Name, timeout); err == nil {
+			drained, err = client.Host(ctx, h.Name)
 		}
-		return client.Host(ctx, h.Name)
+		if h.Pool && errors.Is(err, api.ErrNotFound) {
+			// The pool has already removed the host.
+			return api.Host{Name: h.Name, Pool: true, Role: api.RoleNone, State: api.HostDraining}, nil
+		}
+		return drained, err
 	}, func(s console.Screen, h api.Host) {
 		if wait {
 			s.Printf("%s is drained\n", h.Name)
 		} else {
 			s.Printf("draining %s; %s left\n", h.Name, console.Counted(h.Instances, "instance"))
+		}
+		if h.Pool {
+			s.Printf("the host pool deletes the drained machine\n")
 		}
 	})
 }

@@ -2,6 +2,7 @@ package commands
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,6 +15,8 @@ import (
 // removed is the output of the commands that remove a host.
 type removed struct {
 	Removed string `json:"removed"`
+	// Pool means that the host was a machine of the host pool.
+	Pool bool `json:"pool,omitempty"`
 }
 
 // Leave returns the leave command.
@@ -26,7 +29,10 @@ func Leave(e cli.Env) *cobra.Command {
 from the cluster. The daemon then stops permanently. A host that holds data
 cannot leave: first move the data with "data move", or run "hosts remove
 --abandon-data" on another host. If you interrupt leave, the host stays drained
-until you run "hosts resume".`,
+until you run "hosts resume".
+
+The remaining permanent hosts continue to manage a host pool's machines. The last
+permanent host cannot leave.`,
 		Args: cli.Want(),
 	}
 	cli.RegisterTimeout(c, &timeout, defaultDrainTimeout)
@@ -35,6 +41,10 @@ until you run "hosts resume".`,
 		if err != nil {
 			return removed{}, err
 		}
+		if slices.ContainsFunc(status.Hosts, func(h api.Host) bool { return h.Pool && h.Name == status.Host }) {
+			return removed{}, cli.Refused(status.Host+" belongs to the host pool",
+				"run supervisord hosts drain "+status.Host+"; the pool then saves its logs and deletes the machine")
+		}
 		if _, err := client.DrainHost(ctx, status.Host); err != nil {
 			return removed{}, err
 		}
@@ -42,7 +52,7 @@ until you run "hosts resume".`,
 			return removed{}, err
 		}
 		_, err = client.RemoveHost(ctx, status.Host, api.RemoveHost{})
-		return removed{status.Host}, err
+		return removed{Removed: status.Host}, err
 	}, func(s console.Screen, r removed) { s.Printf("%s has left the cluster\n", r.Removed) })
 }
 
@@ -55,14 +65,22 @@ func Remove(e cli.Env) *cobra.Command {
 		Long: `remove permanently removes a host that is drained, or that is lost and will not
 return. Its certificate is no longer accepted. A host that holds data is removed
 only with --abandon-data; the affected services then restart on another host
-with no data.`,
+with no data.
+
+Removing a machine of the host pool also deletes it at the provider. If that
+keeps failing, delete the machine yourself, and remove it again with --force.`,
 		Args:              cli.Want("HOST"),
 		ValidArgsFunction: cli.Names(e, cli.Hosts),
 	}
 	c.Flags().BoolVar(&how.Force, "force", false, "remove the host even if it is running instances; it stops them if it can")
 	c.Flags().BoolVar(&how.AbandonData, "abandon-data", false, "abandon the data on the host")
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, args []string) (removed, error) {
-		_, err := client.RemoveHost(ctx, args[0], how)
-		return removed{args[0]}, err
-	}, func(s console.Screen, r removed) { s.Printf("%s is removed from the cluster\n", r.Removed) })
+		h, err := client.RemoveHost(ctx, args[0], how)
+		return removed{Removed: args[0], Pool: h.Pool}, err
+	}, func(s console.Screen, r removed) {
+		s.Printf("%s is removed from the cluster\n", r.Removed)
+		if r.Pool {
+			s.Printf("the host pool deletes the machine if it still exists\n")
+		}
+	})
 }

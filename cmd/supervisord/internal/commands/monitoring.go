@@ -92,6 +92,8 @@ If Prometheus runs elsewhere, the daemons must listen on an address it can reach
 				if err != nil {
 					return err
 				}
+				// A static target would be down once its machine is deleted.
+				status.Hosts = permanentHosts(status.Hosts)
 				if onLoopback(status.URL) && !loopbackOnly(status.Hosts) {
 					fmt.Fprintf(e.Err, "supervisord: warning: %s listens only on %s; set SUPERVISORD_LISTEN to its address on each host\n", status.Host, status.URL)
 				}

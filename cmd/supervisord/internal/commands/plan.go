@@ -36,7 +36,14 @@ recorded history.
 
 With --requests, the load is read from a CSV file instead. The file has a time
 column and a column such as requests_per_second or requests_per_minute. Without
-a time column, each line is one second.`
+a time column, each line is one second.
+
+If the file has x-supervisor.host_pool, plan also estimates the host-hours that
+the pool would have billed. To get that estimate before you configure a pool,
+name the hosts that you would keep with --permanent-hosts.`
+
+// planStep is the resolution of the recorded load.
+const planStep = 10 * time.Second
 
 // planFlags are the flags of plan.
 type planFlags struct {
@@ -44,9 +51,10 @@ type planFlags struct {
 	file, requests string
 	since          time.Duration
 	perInstance    float64
+	pool           poolFlags
 }
 
-// planned is the output for one service.
+// planned is the output for one service, or for the host pool.
 type planned struct {
 	Service    string              `json:"service"`
 	Unchanged  bool                `json:"unchanged,omitempty"`
@@ -55,6 +63,8 @@ type planned struct {
 	// RecordedHours is the duration of the recorded load.
 	RecordedHours float64  `json:"hours,omitempty"`
 	Incomplete    []string `json:"incomplete,omitempty"`
+	// Pool is set instead of Service.
+	Pool *poolPlan `json:"pool,omitempty"`
 }
 
 // Plan returns the plan command.
@@ -64,7 +74,8 @@ func Plan(e cli.Env) *cobra.Command {
 		Short: "Simulate edited scaling settings against recorded load",
 		Long:  planHelp,
 		Example: `  supervisord plan -f draft.yml
-  supervisord plan -f draft.yml backend --requests black-friday.csv`,
+  supervisord plan -f draft.yml backend --requests black-friday.csv
+  supervisord plan --permanent-hosts h1 --machine-cpus 4 --machine-memory 8G`,
 		Args:              cli.AtMostOne("SERVICE"),
 		ValidArgsFunction: cli.Names(e, cli.Services),
 	}
@@ -74,6 +85,7 @@ func Plan(e cli.Env) *cobra.Command {
 	c.Flags().DurationVar(&f.since, "since", 24*time.Hour, "how much recorded load to use, up to 24h")
 	c.Flags().StringVar(&f.requests, "requests", "", "CSV file of requests per second to use instead of recorded load")
 	c.Flags().Float64Var(&f.perInstance, "per-instance", 0, "with --requests, the requests per second that one instance handles at full CPU (default: measured)")
+	f.pool.register(c.Flags())
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if !cmd.Flags().Changed("file") && exists(defaultFile) {
 			f.file = defaultFile
@@ -121,11 +133,18 @@ func (f *planFlags) run(ctx context.Context, client *api.Client, spec state.Spec
 		}
 		all = append(all, one)
 	}
+	if spec.HostPool != nil || f.pool.given() {
+		pool, err := f.tryPool(ctx, client, spec, names)
+		if err != nil {
+			return err
+		}
+		all = append(all, pool)
+	}
 	return f.Print(all, func(s console.Screen) { printPlans(s, all) })
 }
 
 func (f *planFlags) try(ctx context.Context, client *api.Client, edited state.Service) (planned, error) {
-	s, err := preview.Of(ctx, client, edited.Name, f.since, 10*time.Second)
+	s, err := preview.Of(ctx, client, edited.Name, f.since, planStep)
 	if err != nil {
 		return planned{}, err
 	}
@@ -200,10 +219,14 @@ func printPlans(s console.Screen, all []planned) {
 			s.Printf("%s: scaling is unchanged\n", one.Service)
 			continue
 		}
-		s.Printf("%s, based on %.1f hours of load:\n\n", one.Service, one.RecordedHours)
-		s.Table(outcomeRows(one.Comparison))
-		s.Printf("\n")
-		s.Paragraph("accuracy: "+one.Confidence, console.Faint)
+		if one.Pool != nil {
+			printPoolPlan(s, *one.Pool)
+		} else {
+			s.Printf("%s, based on %.1f hours of load:\n\n", one.Service, one.RecordedHours)
+			s.Table(outcomeRows(one.Comparison))
+			s.Printf("\n")
+			s.Paragraph("accuracy: "+one.Confidence, console.Faint)
+		}
 		for _, missing := range one.Incomplete {
 			s.Paragraph(missing, console.Faint)
 		}

@@ -53,7 +53,7 @@ type group struct {
 
 func groups(e cli.Env) []group {
 	hosts := Hosts(e)
-	hosts.AddCommand(Drain(e), Resume(e), Remove(e), Certificates(e))
+	hosts.AddCommand(Drain(e), Resume(e), Remove(e), rehearsePool(e), Certificates(e))
 	return []group{
 		{"look", "Inspect services:", []*cobra.Command{
 			Status(e), Top(e), Ps(e), Events(e), Logs(e), Why(e), Page(e),

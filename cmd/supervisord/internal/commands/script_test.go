@@ -51,6 +51,7 @@ func TestScripts(t *testing.T) {
 			"exits":       cmdExits,
 			"until":       cmdUntil,
 			"daemon":      cmdDaemon,
+			"pool":        cmdPool,
 		},
 	})
 }

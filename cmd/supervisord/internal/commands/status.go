@@ -123,6 +123,10 @@ func printStatus(s console.Screen, a statusAnswer) {
 		s.Printf("\n")
 		s.Table(hostRows(a.Hosts, a.At))
 	}
+	if a.Pool != nil {
+		s.Printf("\n")
+		s.Paragraph(a.Pool.Sentence, console.Plain)
+	}
 	s.Printf("\n")
 	s.Table(serviceRows(a.Services, a.At))
 	if len(a.Databases) > 0 {

@@ -3,6 +3,7 @@ package commands
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -25,22 +26,47 @@ func Why(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "why SERVICE",
 		Short: "Explain a service's latest scaling decision, or one from the last 14 days",
+		Long: `why explains a service's latest scaling decision, or one from the last 14 days.
+
+"why hosts" explains the number of machines in the host pool. If you have a
+service named hosts, read that explanation in "supervisord hosts" instead.`,
 		Example: `  supervisord why backend
   supervisord why backend --formula
   supervisord why backend --at 2026-03-01T12:00:00Z
-  supervisord why backend --at 3h`,
+  supervisord why backend --at 3h
+  supervisord why hosts`,
 		Args:              cli.Want("SERVICE"),
 		ValidArgsFunction: cli.Names(e, cli.Services),
 	}
 	c.Flags().StringVar(&at, "at", "", "explain the decision at this time (2026-03-01T12:00:00Z, or 3h for 3 hours ago) and what would have changed it")
 	c.Flags().BoolVar(&formula, "formula", false, "also show the formula and its inputs")
-	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, args []string) (explanation, error) {
-		if at != "" {
-			return decidedAt(ctx, client, args[0], at)
-		}
-		x, err := client.Decision(ctx, args[0])
-		return explanation{Explanation: x}, cli.AboutService(ctx, client, args[0], err)
-	}, func(s console.Screen, x explanation) { printWhy(s, x, formula) })
+	p := cli.NewPrinter(e, c)
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		return e.WithClient(func(client *api.Client) error {
+			ctx, name := cmd.Context(), args[0]
+			if name == "hosts" {
+				if _, err := client.Service(ctx, name); errors.Is(err, api.ErrNotFound) {
+					return whyHosts(ctx, client, p, at, formula)
+				} else if err != nil {
+					return err
+				}
+			}
+			x, err := explainService(ctx, client, name, at)
+			if err != nil {
+				return err
+			}
+			return p.Print(x, func(s console.Screen) { printWhy(s, x, formula) })
+		})
+	}
+	return c
+}
+
+func explainService(ctx context.Context, client *api.Client, name, at string) (explanation, error) {
+	if at != "" {
+		return decidedAt(ctx, client, name, at)
+	}
+	x, err := client.Decision(ctx, name)
+	return explanation{Explanation: x}, cli.AboutService(ctx, client, name, err)
 }
 
 // explanation explains a decision and, for a past decision, what would have

@@ -24,6 +24,7 @@ type Service struct {
 	Load   capacity.Load
 	// Incomplete lists the hosts whose data is missing.
 	Incomplete []string
+	autoscaled bool
 }
 
 // Now returns the daemon's time, which the recorded data is based on.
@@ -32,24 +33,32 @@ func Now(ctx context.Context, client *api.Client) (time.Time, error) {
 	return answer.At, err
 }
 
-// Of fetches a service and its load over the last span, at a resolution of
-// step.
+// Of fetches an autoscaled service and its load over the last span, at a resolution of step.
 func Of(ctx context.Context, client *api.Client, name string, span, step time.Duration) (Service, error) {
-	detail, err := client.Service(ctx, name)
-	if err != nil {
-		return Service{}, err
-	}
 	to, err := Now(ctx, client)
 	if err != nil {
 		return Service{}, err
 	}
-	from := to.Add(-span)
-	if detail.Policy == nil {
+	s, err := Recorded(ctx, client, name, to, span, step)
+	if err == nil && !s.autoscaled {
 		return Service{}, fmt.Errorf("%s is not autoscaled: it has no x-autoscale, so load does not affect its instance count", name)
 	}
-	//lint:ignore SA1019 The client sets these fields; a policy from a file, which this one is compared with, has none.
-	detail.Policy.CPU, detail.Policy.Memory = autoscale.Band{}, autoscale.Band{}
-	s := Service{Name: name, Policy: *detail.Policy, Limits: capacity.Limits{CPU: detail.Definition.Resources.CPULimit, Memory: detail.Definition.Resources.MemoryLimit}}
+	return s, err
+}
+
+// Recorded fetches any service and its load over the span that ends at a given time.
+func Recorded(ctx context.Context, client *api.Client, name string, to time.Time, span, step time.Duration) (Service, error) {
+	detail, err := client.Service(ctx, name)
+	if err != nil {
+		return Service{}, err
+	}
+	from, resources := to.Add(-span), detail.Definition.Resources
+	s := Service{Name: name, Limits: capacity.Limits{CPU: resources.CPULimit, Memory: resources.MemoryLimit}}
+	if detail.Policy != nil {
+		//lint:ignore SA1019 The client sets these fields; a policy from a file, which this one is compared with, has none.
+		detail.Policy.CPU, detail.Policy.Memory = autoscale.Band{}, autoscale.Band{}
+		s.Policy, s.autoscaled = *detail.Policy, true
+	}
 	decided, err := client.Decision(ctx, name)
 	if err != nil {
 		return s, err
@@ -93,8 +102,13 @@ func (s Service) resized(edited state.Service) [2]float64 {
 
 // Try compares the edited definition with the running one on the recorded load.
 func (s Service) Try(ctx context.Context, edited state.Service) (capacity.Comparison, error) {
+	return capacity.Compare(ctx, s.Policy, *edited.Autoscale, s.Load, s.LoadFor(edited))
+}
+
+// LoadFor returns the recorded load relative to the limits of the edited definition.
+func (s Service) LoadFor(edited state.Service) capacity.Load {
 	size := s.resized(edited)
 	load := s.Load.Sized(size[0], size[1])
 	load.Parking = edited.Parks()
-	return capacity.Compare(ctx, s.Policy, *edited.Autoscale, s.Load, load)
+	return load
 }

@@ -24,7 +24,7 @@ func (w *Watch) Canary(ctx context.Context, client *api.Client, begun api.Deploy
 	if !w.Detach {
 		ctx, cancel := cli.WithTimeout(ctx, w.Timeout)
 		defer cancel()
-		p := &events{Watch: w, client: client, after: begun.LastEvent, scope: scope{k.Services, k.Base}}
+		p := &events{Watch: w, client: client, after: begun.LastEvent, scope: scope{services: k.Services, revision: k.Base}}
 		var err error
 		if k, err = p.canary(ctx, k); err != nil {
 			return w.unfinished("the canary", err, "supervisord canary")

@@ -22,7 +22,7 @@ func (w *Watch) Release(ctx context.Context, client *api.Client, begun api.Deplo
 	if !w.Detach {
 		ctx, cancel := cli.WithTimeout(ctx, w.Timeout)
 		defer cancel()
-		p := &events{Watch: w, client: client, after: begun.LastEvent, scope: scope{r.Services, r.Revision}}
+		p := &events{Watch: w, client: client, after: begun.LastEvent, scope: scope{services: r.Services, revision: r.Revision}}
 		var err error
 		if r, err = p.release(ctx, r.Revision); err != nil {
 			return w.unfinished(fmt.Sprintf("revision %d", begun.Release.Revision), err, "supervisord revisions")

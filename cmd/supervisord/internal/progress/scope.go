@@ -6,16 +6,19 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// scope selects the events of a release or a canary. The zero scope selects all events,
+// scope selects the events of a release, a canary or a host. The zero scope selects all events,
 // because an older daemon does not report a release's services.
 type scope struct {
 	services []string
 	// revision is the release's revision. Events of later revisions explain its end.
 	revision uint64
+	host     string
 }
 
 func (s scope) has(e state.Event) bool {
 	switch {
+	case s.host != "":
+		return e.Host == s.host
 	case s.services == nil:
 		return true
 	case e.Kind == state.EventBackupDone, e.Kind == state.EventBackupPartial, e.Kind == state.EventBackupSkipped:

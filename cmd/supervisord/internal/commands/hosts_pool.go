@@ -1,0 +1,127 @@
+package commands
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/progress"
+	"github.com/supervisord/supervisord/supervisor/api"
+	"github.com/supervisord/supervisord/supervisor/plan"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// rehearsePool returns the "hosts rehearse" command.
+func rehearsePool(e cli.Env) *cobra.Command {
+	w := &progress.Watch{Env: e}
+	c := &cobra.Command{
+		Use:   "rehearse",
+		Short: "Test the host pool by creating, joining and deleting one machine",
+		Long: `rehearse creates one machine with the settings in x-supervisor.host_pool, waits
+until it has joined the cluster, and deletes it. It prints the duration of each
+step, and succeeds only if all steps do.
+
+The machine runs no instances, but it counts toward max and your provider bills
+it. The cluster deletes it even if a step fails or you interrupt the command.`,
+		Args: cli.Want(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return e.WithClient(func(client *api.Client) error {
+				started, err := client.RehearsePool(cmd.Context())
+				if err != nil {
+					return err
+				}
+				return w.Rehearsal(cmd.Context(), client, started)
+			})
+		},
+	}
+	c.Flags().BoolVar(&w.JSON, "json", false, "print the result as JSON")
+	cli.RegisterTimeout(c, &w.Timeout, 30*time.Minute)
+	return c
+}
+
+// printPool prints the host pool, which may be nil.
+func printPool(s console.Screen, p *api.Pool, now time.Time) {
+	if p == nil {
+		return
+	}
+	if len(p.Machines) > 0 {
+		rows := [][]console.Cell{console.Cells("MACHINE", "PHASE", "FOR", "AGE", "REASON")}
+		for _, m := range p.Machines {
+			row := console.Cells(m.Name, string(m.Phase), console.Age(now.Sub(m.PhaseAt)), console.Age(now.Sub(m.Requested)))
+			if m.Phase == state.MachineJoined {
+				row[1].As = console.Good
+			}
+			rows = append(rows, append(row, console.Cell{Text: m.Reason, As: console.Faint}))
+		}
+		s.Printf("\n")
+		s.Table(rows)
+	}
+	s.Printf("\n")
+	s.Paragraph(p.Sentence, console.Plain)
+	usage := fmt.Sprintf("%.1f host-hours used", p.HostHours)
+	if !p.Removed {
+		usage += fmt.Sprintf("; min %d, max %d", p.Min, p.Max)
+	}
+	s.Paragraph(usage, console.Faint)
+}
+
+// poolExplanation is the output of "why hosts".
+type poolExplanation struct {
+	Sentence string             `json:"sentence"`
+	Decision *plan.PoolDecision `json:"decision,omitempty"`
+}
+
+func whyHosts(ctx context.Context, client *api.Client, p *cli.Printer, at string, formula bool) error {
+	if at != "" {
+		return cli.Usage(errors.New("--at requires a service; supervisord events shows why machines were added and removed"))
+	}
+	status, err := client.Status(ctx)
+	if err != nil {
+		return err
+	}
+	x := poolExplanation{Sentence: fmt.Sprintf("the cluster stays at %s: the compose file has no x-supervisor.host_pool",
+		console.Counted(len(status.Hosts), "host"))}
+	if status.Pool != nil {
+		x = poolExplanation{status.Pool.Sentence, status.Pool.Decision}
+	}
+	return p.Print(x, func(s console.Screen) {
+		warnPartitioned(s, status)
+		s.Paragraph(x.Sentence, console.Plain)
+		if d := x.Decision; d != nil && formula {
+			s.Printf("\n")
+			s.Table([][]console.Cell{
+				console.Cells("decided", console.Stamp(d.At)),
+				console.Cells("demand", fmt.Sprintf("%.1f cores, with a recent peak of %.1f", d.Demand, d.Peak)),
+				console.Cells("capacity", fmt.Sprintf("%.1f cores, including booting machines", d.Capacity)),
+				console.Cells("thresholds", fmt.Sprintf("add above %s CPU; remove if the peak fits on the other hosts within %s",
+					console.Percent(plan.PoolAddAbove), console.Percent(plan.PoolRemoveWithin))),
+			})
+		}
+	})
+}
+
+func permanentHosts(hosts []api.Host) []api.Host {
+	return slices.DeleteFunc(slices.Clone(hosts), func(h api.Host) bool { return h.Pool })
+}
+
+// poolAfterDown returns lines that describe what happens to the machines once all services are stopped.
+func poolAfterDown(p *api.Pool) string {
+	switch {
+	case p == nil || len(p.Machines) == 0 && p.Min == 0:
+		return ""
+	case p.Removed:
+		return "The host pool is still deleting machines. Keep the daemon running until supervisord hosts lists none.\n"
+	}
+	text := fmt.Sprintf("The host pool has %s, and deletes unused machines later if the daemon keeps running.\n",
+		console.Counted(len(p.Machines), "machine"))
+	if p.Min > 0 {
+		text += fmt.Sprintf("It keeps its min of %s, which your provider continues to bill.\n", console.Counted(p.Min, "machine"))
+	}
+	return text + "To delete all machines now, remove x-supervisor.host_pool and run supervisord deploy.\n"
+}
