@@ -228,12 +228,12 @@ func (a *Agent) poke() {
 // watch keeps the view up to date. Docker may restart at any time.
 func (a *Agent) watch(ctx context.Context) error {
 	const shortest, longest = 100 * time.Millisecond, time.Second
-	wait, lastError := shortest, ""
+	failures, lastError := 0, ""
 	for {
 		connected := false
 		err := a.Engine.Watch(ctx, func(e Event) {
 			if e.Kind == Connected {
-				wait, lastError, connected = shortest, "", true
+				failures, lastError, connected = 0, "", true
 				a.outage.end()
 				a.view.watch(time.Now())
 				if err := a.relist(ctx); err != nil {
@@ -257,10 +257,10 @@ func (a *Agent) watch(ctx context.Context) error {
 			lastError = text
 			a.Log.WarnContext(ctx, "the Docker event stream closed, retrying", "err", err)
 		}
-		if err := ctxtime.Sleep(ctx, wait); err != nil {
+		failures++
+		if err := ctxtime.Sleep(ctx, ctxtime.Backoff(failures, shortest, longest)); err != nil {
 			return err
 		}
-		wait = min(2*wait, longest)
 	}
 }
 

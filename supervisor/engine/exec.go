@@ -17,6 +17,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/pkg/stdcopy"
 
+	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/session"
 )
@@ -123,7 +124,7 @@ func orDiscard(w io.Writer) io.Writer {
 func (e *Engine) exitCode(ctx context.Context, exec string) (int, error) {
 	short, cancel := e.withTimeout(ctx)
 	defer cancel()
-	for wait := time.Millisecond; ; wait = min(2*wait, 100*time.Millisecond) {
+	for polls := 1; ; polls++ {
 		state, err := e.api().ContainerExecInspect(short, exec)
 		if err != nil {
 			return 0, fmt.Errorf("get the exit code: %w", err)
@@ -131,12 +132,8 @@ func (e *Engine) exitCode(ctx context.Context, exec string) (int, error) {
 		if !state.Running {
 			return state.ExitCode, nil
 		}
-		t := time.NewTimer(wait)
-		select {
-		case <-short.Done():
-			t.Stop()
-			return 0, fmt.Errorf("get the exit code: %w", short.Err())
-		case <-t.C:
+		if err := ctxtime.Sleep(short, ctxtime.Backoff(polls, time.Millisecond, 100*time.Millisecond)); err != nil {
+			return 0, fmt.Errorf("get the exit code: %w", err)
 		}
 	}
 }

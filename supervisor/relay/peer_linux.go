@@ -56,11 +56,11 @@ func limitProbeInterval(c *net.TCPConn) {
 // socket is closed, the kernel discards such data when the probe interval reaches its limit.
 // watchPeer ends the wait if the peer dies.
 func awaitSent(ctx context.Context, c *net.TCPConn) error {
-	for pause := time.Millisecond; ; pause = min(2*pause, time.Second) {
+	for polls := 1; ; polls++ {
 		if info, err := tcpInfo(c); err != nil || info.Notsent_bytes == 0 || info.State == unix.BPF_TCP_CLOSE {
 			return err
 		}
-		if err := ctxtime.Sleep(ctx, pause); err != nil {
+		if err := ctxtime.Sleep(ctx, ctxtime.Backoff(polls, time.Millisecond, time.Second)); err != nil {
 			return err
 		}
 	}

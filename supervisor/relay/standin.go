@@ -342,17 +342,17 @@ func (s *standIn) connect(ctx context.Context, client *net.TCPConn, port int) (s
 	begin, limit := time.Now(), s.patience()
 	// A waiting client's limit never shrinks. Lifting the hold affects only new
 	// clients.
-	for wait := askAgain; time.Since(begin) < limit; limit = max(limit, s.patience()) {
+	for round := 1; time.Since(begin) < limit; limit = max(limit, s.patience()) {
 		if time.Since(begin) > waitFor && gone(client) {
 			return nil, nil, errors.New("the client disconnected")
 		}
 		e := s.choose(port, tried)
 		if e == nil {
-			if err := ctxtime.Sleep(ctx, wait); err != nil {
+			if err := ctxtime.Sleep(ctx, ctxtime.Backoff(round, askAgain, askSlowly)); err != nil {
 				return nil, nil, err
 			}
 			if len(tried) > 0 {
-				wait = min(2*wait, askSlowly)
+				round++
 				clear(tried)
 			}
 			continue
