@@ -35,6 +35,8 @@ type webApp struct {
 	rate func(second int) float64
 	// cpu and wait are the seconds that a request computes and waits. idle is in cores.
 	cpu, wait, idle, workers float64
+	// compiles is the cores that each instance spends on other work in every 20th second.
+	compiles float64
 	// accepts is set if waiting requests show in the accept queue.
 	accepts      bool
 	start, count int
@@ -104,6 +106,9 @@ func (p webApp) run(t *testing.T, d disturbance, seconds int) (webApp, Decision)
 				part := float64(s+1-d.from) / float64(d.seconds)
 				active.wait, active.polls = part*d.wait, part*d.polls
 			}
+		}
+		if s%20 == 0 {
+			active.burn += p.compiles
 		}
 		p.serve(&f, p.rate(s), active, noise)
 		in.Frames, in.Rolling = append(in.Frames, f), active.deploy
@@ -192,6 +197,17 @@ func TestWorkerLimitIsConfirmedAndIdleCPUIsNoLoad(t *testing.T) {
 		p.accepts = accepts
 		if after, d := p.run(t, disturbance{}, 700); after.learned == 0 || d.To > 3 {
 			t.Errorf("%+v; %s", after.estimate, d.Sentence("it"))
+		}
+	}
+}
+
+// An instance serves 22 requests per second with less CPU than its JIT compiler uses, so its
+// usage does not show the worker limit. The surge needs eight instances.
+func TestSurgeIsSizedByThroughputIfCPUIsNoisy(t *testing.T) {
+	p := webApp{rate: during(100, 900, 160, 26), cpu: 0.001, wait: 0.18, compiles: 0.2, workers: 4, start: 2, count: 2}
+	for _, second := range []int{130, 200, 260, 320} {
+		if after, d := p.run(t, disturbance{}, second); after.queue > 0 || d.To < 8 {
+			t.Errorf("%.0f requests wait after %ds: %s", after.queue, second, d.Sentence("it"))
 		}
 	}
 }

@@ -106,8 +106,13 @@ func (c *evaluation) backlog(load float64) float64 {
 		holders = newest.Counted
 	}
 	if c.lasting() && !newest.AtLimit() && c.capacity.usable == 0 {
-		// The capacity is unknown, so try whether more instances help.
-		return max(0, 2*float64(holders)-load)
+		// The capacity is unknown, so try whether more instances help: twice as many, or enough for the
+		// arriving requests at the rate that an instance has carried.
+		more := float64(holders)
+		if c.capacity.carried >= leastRequests {
+			more = max(more, math.Floor(newest.Use[Requests]/c.capacity.carried))
+		}
+		return max(0, float64(holders)+more-load)
 	}
 	pile := c.queues.waiting(len(c.queues.frames)-1) * c.demand.cost / c.perInstance()
 	clearIn := min(max(time.Second, c.TimeToServe), verdictAfter).Seconds()
@@ -152,7 +157,8 @@ func (c *evaluation) modelIn() vote {
 	if c.byMemory == 0 && !c.OfHost[Memory] && c.queues.newest().Use[Memory] > ampleMemory {
 		safe = 0
 	}
-	safe = max(safe, unprovenStep*(c.capacity.proven-c.demand.idle))
+	proven := c.capacity.proven - c.demand.idle
+	safe = max(safe, unprovenStep*min(proven, cmp.Or(c.capacity.carried*c.demand.cost, proven)))
 	if c.capacity.usable == 0 && safe > 0 && safe < nearLimit*c.capacity.limit {
 		if n := min(instances(high, safe), c.Desired-1); n > v.wanted {
 			v.wanted, v.formula = n, fmt.Sprintf("min(ceil(%.2f cores / %.2f proven), %d − 1)", high, safe, c.Desired)

@@ -68,6 +68,9 @@ type capacity struct {
 	// requests queue, or 0 if none below the limit is known: a recent guess, or
 	// else confirmed. proven is the highest sustained usage, which fades with age.
 	limit, usable, confirmed, proven float64
+	// carried is proven in requests per second, or 0 if unknown. If requests mostly wait, the
+	// usage says less about them than about a JIT compiler or a garbage collector.
+	carried float64
 	// measured is set if the frames hold the evidence for confirmed.
 	measured bool
 	// queueFrom is the first frame of the current queue, or -1 if there is none.
@@ -81,7 +84,7 @@ type capacity struct {
 func (q *queues) capacity(before float64, ofHost bool) capacity {
 	c := capacity{limit: 1, confirmed: before, queueFrom: -1}
 	weight, fade := min(0.5, float64(q.every)/float64(queueProof)), 1-float64(q.every)/float64(modelSpan)
-	var sustained, guess, earlier float64
+	var sustained, throughput, guess, earlier float64
 	// tested is set once instances were added. Without that, a full host or database looks the same.
 	var futile, evident, tested bool
 	var single, guessed int
@@ -90,6 +93,11 @@ func (q *queues) capacity(before float64, ofHost bool) capacity {
 		c.limit = cmp.Or(f.CPUs, c.limit)
 		sustained += weight * (f.cores() - sustained)
 		c.proven = max(fade*c.proven, sustained)
+		// Later in a queue, the requests that time out would count as served.
+		if c.queueFrom < 0 || i-c.queueFrom < q.count(queueProof) {
+			throughput += weight * (q.finished(i) - throughput)
+		}
+		c.carried = max(fade*c.carried, throughput)
 		if single++; !f.singleThreaded(ofHost) {
 			single = 0
 		} else if single >= q.count(oneCoreFor) && sustained >= oneCore {
@@ -166,6 +174,13 @@ func (h *history) rate(from, to int) (mean float64) {
 		mean += h.frames[i].Use[Requests] / float64(max(1, h.frames[i].ready())*(to-from))
 	}
 	return mean
+}
+
+// finished returns the requests per second that an instance finished in frame i.
+func (h *history) finished(i int) float64 {
+	f := &h.frames[i]
+	growth := (f.Use[InFlight] - h.frames[max(0, i-1)].Use[InFlight]) / h.every.Seconds()
+	return max(0, f.Use[Requests]-max(0, growth)) / float64(max(1, f.ready()))
 }
 
 // line accumulates a least-squares fit.
