@@ -60,6 +60,13 @@ func testMixedVersions(t *testing.T, old string) {
 			s.eventually("all is well", 3*time.Minute, s.healthy(s.Hosts...))
 		},
 		func() { s.upgradeHost(last, current, 3) },
+		func() {
+			// The number also reveals a revision that an upgrade made after its own check.
+			s.deployVariant(last, 4)
+			if st, err := last.Status(s.Context()); err != nil || st.Spec.Revision != 4 {
+				s.Fatalf("revision %d is active after the last deploy, want 4: %v", st.Spec.Revision, err)
+			}
+		},
 	} {
 		end := s.load()
 		step()
@@ -79,6 +86,9 @@ func (s *scene) upgradeHost(h *hosts.Host, binary string, revision uint64) {
 	// A deploy can leave the instances unevenly spread, and the leader then moves some.
 	s.eventually("spread evenly", 3*time.Minute, s.spread(replicas/3))
 	before := containers()
+	const record = "/var/lib/supervisord/compose.json"
+	// A record with a digest belongs to a revision that stores its own inputs, and needs no migration.
+	migrates := !strings.Contains(s.exec(h, "cat", record), `"text":"sha256:`)
 	s.must(h.Copy(s.Context(), binary, "/root/supervisord", "755"))
 	s.exec(h, "/root/supervisord", "install")
 	s.eventually("the new version is registered everywhere", 3*time.Minute, func() string {
@@ -91,8 +101,8 @@ func (s *scene) upgradeHost(h *hosts.Host, binary string, revision uint64) {
 		return ""
 	})
 	s.eventually("the compose file is read", 3*time.Minute, func() string {
-		if record := s.exec(h, "cat", "/var/lib/supervisord/compose.json"); !strings.Contains(record, `"inputs"`) {
-			return record
+		if text := s.exec(h, "cat", record); migrates && !strings.Contains(text, `"inputs"`) {
+			return text
 		}
 		return ""
 	})
