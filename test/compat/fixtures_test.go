@@ -57,6 +57,7 @@ func fixtures() []fixture {
 		{8, "308ea91", 6, 3, true, "60ab33dfe45283fc"},
 		{9, "b9557ea4", 6, 3, true, "b35f22125f1a4320"},
 		{10, "2fcc2d82", 6, 3, true, "5e2ccb92fded3ec2"},
+		{11, "c0065568", 6, 3, true, "5fceee3c97aa4750"},
 	}
 }
 
