@@ -276,7 +276,7 @@ func (k *checker) command(c, next state.Cluster, cmd state.Command) {
 // down identifies the last run of a host's daemon, or returns 0 while it is
 // running.
 func (k *checker) down(name string) int64 {
-	for _, h := range k.sim.hosts {
+	for _, h := range k.sim.allHosts() {
 		if h.name == name && h.process.Load() == nil {
 			return h.since.Load()
 		}

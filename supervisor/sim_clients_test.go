@@ -79,12 +79,17 @@ func (w *world) serveClients(c state.Cluster) {
 		}
 	}
 	var entries []*machine
-	for _, h := range w.hosts {
+	for n, h := range w.allHosts() {
 		m := w.machines[h]
 		clear(m.inFlight)
 		clear(m.routed)
-		if m.cores = 0; !m.away {
+		if m.cores = 0; !m.away && n < len(w.hosts) {
 			entries = append(entries, m)
+		} else if !m.away {
+			// A pool host has routes, but no public address.
+			for _, site := range h.balance.Config().Sites {
+				w.route(m, site, 0, at)
+			}
 		}
 	}
 	for _, m := range entries {

@@ -22,6 +22,10 @@ func unreached() map[string]string {
 		"the simulated hosts start as members, without certificates": {
 			"open_cluster", "add_token", "revoke_token", "admit", "keep_host_certificate", "revoke_host_certificate",
 		},
+		"TestSimPool and the tests of package pool cover the host pool": {
+			"request_machine", "order_machine", "confirm_machine", "drain_machine", "resume_machine", "delete_machine",
+			"forget_machine", "record_orphan", "report_pool", "claim_pool", "close_pool", "pass host pool",
+		},
 		"operators act below the API":               {"add_api_token", "revoke_api_token", "sign_out_browsers", "record_audit", "silence_alerts"},
 		"no project is adopted from docker compose": {"survey", "adopt", "finish_adoption", "return_adopted", "ignore_foreign"},
 		"the modeled CA needs no keys, ACME storage or renewal windows": {

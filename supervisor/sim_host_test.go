@@ -77,12 +77,14 @@ type simProcess struct {
 	edits  chan specsync.Edit
 	cancel context.CancelCauseFunc
 	done   chan error
+	// contacts are the peers that a pool host joins through.
+	contacts []string
 	// loops run alongside the node.
 	loops []func(context.Context) error
 }
 
-func newSimHost(s *sim, n int) *simHost {
-	h := &simHost{sim: s, name: string(rune('a' + n)), address: fmt.Sprintf("10.0.0.%d", n+1)}
+func newSimHost(s *sim, n int, name string) *simHost {
+	h := &simHost{sim: s, name: name, address: fmt.Sprintf("10.0.0.%d", n+1)}
 	if n == 0 && s.cfg.world == nil {
 		// The other hosts get their file from the cluster.
 		h.file = newSimFile()
@@ -197,6 +199,11 @@ func (h *simHost) start() {
 	h.sim.tracef("%s: the daemon starts", h.name)
 	ctx, cancel := context.WithCancelCause(context.Background())
 	p := &simProcess{edits: make(chan specsync.Edit, 64), cancel: cancel, done: make(chan error, 1)}
+	if !slices.Contains(h.sim.hosts, h) {
+		for _, other := range h.sim.hosts {
+			p.contacts = append(p.contacts, other.peer())
+		}
+	}
 	r := replica.WithClock(h.clock)
 	quiet := slog.New(slog.DiscardHandler)
 	_, p.wire = raft.NewInmemTransportWithTimeout(raft.ServerAddress(h.peer()), 200*time.Millisecond)
@@ -252,8 +259,8 @@ func (r remembering) View(c state.Cluster) (v plan.View, late time.Time) {
 func (p *simProcess) member() *membership.Member {
 	self := p.node.cluster.Self()
 	return membership.NewMember(membership.Options{
-		Self: self, Record: membership.Record{Advertise: self.Peer}, Cluster: p.node.cluster, Store: p.store, Peers: p.node.peers,
-		Log: slog.New(slog.DiscardHandler),
+		Self: self, Record: membership.Record{Advertise: self.Peer, Peers: p.contacts},
+		Cluster: p.node.cluster, Store: p.store, Peers: p.node.peers, Log: slog.New(slog.DiscardHandler),
 	})
 }
 
@@ -350,7 +357,7 @@ func (h *simHost) noticed(f simFile) {
 
 // dial connects to an instance on any host.
 func (h *simHost) dial(ctx context.Context, address string) error {
-	for _, other := range h.sim.hosts {
+	for _, other := range h.sim.allHosts() {
 		if !strings.HasPrefix(address, other.address+":") {
 			continue
 		}

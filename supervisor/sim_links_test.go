@@ -167,7 +167,7 @@ func (r *simRelays) find(is func(network.Container) bool) (network.Container, re
 // reach returns the reason why a local proxy on this host cannot reach an
 // instance, or "" if it can.
 func (r *simRelays) reach(e relay.Endpoint) string {
-	for _, other := range r.host.sim.hosts {
+	for _, other := range r.host.sim.allHosts() {
 		if e.Gateway != other.address+":7947" {
 			continue
 		}

@@ -278,7 +278,7 @@ func (w *world) checkScaling(c state.Cluster, s state.Service) {
 		}
 		return fmt.Sprintf("%s has had %d instances for a load that saturates %.1f: %s", s.Name, n, busy, why)
 	}
-	full := slices.ContainsFunc(w.hosts, func(h *simHost) bool { return w.machines[h].cores > 0.8*w.machines[h].cpus })
+	full := slices.ContainsFunc(w.allHosts(), func(h *simHost) bool { return w.machines[h].cores > 0.8*w.machines[h].cpus })
 	switch subject := fmt.Sprint(s.Name, " with ", n); {
 	case busy > 1.1*float64(n) && n < policy.Max && !full && w.hasRoom(c, s, nil):
 		w.owe("scales-out/"+kind, subject, promptly, detail)

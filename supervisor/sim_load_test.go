@@ -79,7 +79,7 @@ func (l *simLoad) changed(h *simHost) {
 }
 
 func (s *sim) serves(address string) bool {
-	for _, h := range s.hosts {
+	for _, h := range s.allHosts() {
 		if h.engine.Serves(address) {
 			return true
 		}

@@ -54,7 +54,8 @@ func newMachine(w *world, h *simHost, size hostSize, dir string) *machine {
 
 // assemble builds a host's node, and returns it with the loops that features add.
 func (w *world) assemble(h *simHost, p Parts) (*Node, []func(context.Context) error) {
-	m := w.machines[h]
+	var m *machine
+	w.locked(func() { m = w.machines[h] })
 	p.Self.CPUs, p.Self.Memory = m.cpus, m.memory
 	p.Prober, p.Sampler, p.health, p.Access, p.InFlight = m, m, m, m.readAccessLog, m.countInFlight
 	p.releases.File = loadedFiles{composeFile(), w.sim}
@@ -63,7 +64,7 @@ func (w *world) assemble(h *simHost, p Parts) (*Node, []func(context.Context) er
 		Ports:   func(int) ([]int, error) { return []int{4000}, nil },
 		Inbound: func(int, []netip.Addr) (int, error) { return 0, nil },
 	}
-	if len(w.hosts) == 1 {
+	if len(w.hosts) == 1 && w.cloud == nil {
 		p.Peers, p.Network = nil, nil
 	}
 	for _, hooks := range w.hooks {

@@ -48,7 +48,7 @@ func (n *simNet) alone(h *simHost) time.Duration {
 
 // count records which hosts have a majority.
 func (n *simNet) count() {
-	for _, h := range n.sim.hosts {
+	for _, h := range n.sim.allHosts() {
 		has := n.majority(h)
 		n.mu.Lock()
 		if has {
@@ -76,7 +76,7 @@ func (n *simNet) broken(from, to *simHost) bool {
 
 // isolate partitions a host from all others in both directions, or undoes that.
 func (n *simNet) isolate(h *simHost, cut bool) {
-	for _, other := range n.sim.hosts {
+	for _, other := range n.sim.allHosts() {
 		if other != h {
 			n.set(h, other, cut)
 			n.set(other, h, cut)
@@ -94,8 +94,8 @@ func (n *simNet) heal() {
 // connect updates the Raft transports to reflect the current cuts and crashes.
 func (n *simNet) connect() {
 	n.count()
-	for _, a := range n.sim.hosts {
-		for _, b := range n.sim.hosts {
+	for _, a := range n.sim.allHosts() {
+		for _, b := range n.sim.allHosts() {
 			from, to := a.transport(), b.transport()
 			if a == b || from == nil || to == nil {
 				continue
@@ -111,7 +111,7 @@ func (n *simNet) connect() {
 	}
 }
 
-// majority reports whether a host can reach more than half of all hosts.
+// majority reports whether a host can reach more than half of the permanent hosts.
 func (n *simNet) majority(h *simHost) bool {
 	with := 0
 	for _, other := range n.sim.hosts {
@@ -137,7 +137,7 @@ func dialError(address string, err error) error {
 // to returns the daemon at an address after the simulated network delay.
 func (p simPeers) to(ctx context.Context, address string) (peer.Services, *simHost, error) {
 	s := p.net.sim
-	for _, h := range s.hosts {
+	for _, h := range s.allHosts() {
 		if h.peer() != address {
 			continue
 		}

@@ -13,6 +13,7 @@ import (
 // mayRunOn reports whether a host may run a definition, apart from capacity.
 func mayRunOn(c state.Cluster, s state.Service, h state.Host) bool {
 	_, against := s.Placement.Against(h)
+	against = against || c.InPool(h.Name) && c.NeedsPermanentHost(s)
 	home := c.HostFor(s)
 	return !against && !h.IsLost() && (home == h.Name || home == "" && !h.Draining)
 }
@@ -58,7 +59,7 @@ func setAsideOn(c state.Cluster, h *simHost) (memory int64) {
 
 // hasRoom reports whether fitsOn holds for any host.
 func (w *world) hasRoom(c state.Cluster, s state.Service, leaves func(state.Instance) bool) bool {
-	return slices.ContainsFunc(w.hosts, func(h *simHost) bool { return w.fitsOn(c, s, h, leaves) })
+	return slices.ContainsFunc(w.allHosts(), func(h *simHost) bool { return w.fitsOn(c, s, h, leaves) })
 }
 
 // canMakeRoom reports whether a definition fits after one outdated instance of a service has
@@ -85,7 +86,7 @@ func (w *world) canMakeRoom(c state.Cluster, s, at state.Service) bool {
 func (w *world) capacityFor(c state.Cluster, s state.Service) (total int) {
 	const plenty = 1000
 	own := func(i state.Instance) bool { return i.Service == s.Name }
-	for _, h := range w.hosts {
+	for _, h := range w.allHosts() {
 		if !w.fitsOn(c, s, h, own) {
 			continue
 		}
@@ -103,7 +104,7 @@ func (w *world) capacityFor(c state.Cluster, s state.Service) (total int) {
 // everyHostHasRoom reports whether each host that lacks a working instance of a global
 // definition can take one. If replaces is set, an outdated instance does not count as one.
 func (w *world) everyHostHasRoom(c state.Cluster, s state.Service, replaces bool) bool {
-	for _, h := range w.hosts {
+	for _, h := range w.allHosts() {
 		record, _ := c.Hosts.Get(h.name)
 		served := false
 		for i := range c.Replicas(s.Name) {

@@ -27,6 +27,8 @@ type world struct {
 	hooks    []hooks
 	actions  map[string]func(step)
 	machines map[*simHost]*machine
+	// cloud is nil unless the scenario is pooled.
+	cloud *simCloud
 	// later tracks the goroutines that end a fault or continue a step.
 	later sync.WaitGroup
 
@@ -84,6 +86,9 @@ func play(t *testing.T, sc scenario, decisive func(invariant string) bool) (o ou
 		o.violations = slices.Clone(w.wrong)
 		w.mu.Unlock()
 		w.later.Wait()
+		if w.cloud != nil {
+			w.cloud.close()
+		}
 		w.close()
 		o.reached = w.reached
 	})
@@ -103,7 +108,11 @@ func newWorld(t *testing.T, sc scenario, dir string) *world {
 	}
 	w.actions = w.operatorActions()
 	maps.Copy(w.actions, w.faultActions())
-	for _, f := range allFeatures() {
+	features := allFeatures()
+	if sc.pooled {
+		features = append(features, feature{attach: attachCloud})
+	}
+	for _, f := range features {
 		if f.attach != nil {
 			h := f.attach(w)
 			w.hooks = append(w.hooks, h)
@@ -314,7 +323,8 @@ func (l loadedFiles) Parse(ctx context.Context, text []byte) (state.Spec, []stri
 func (w *world) host(st step) *simHost { return w.hosts[st.host%len(w.hosts)] }
 
 func (w *world) hostNamed(name string) *simHost {
-	return w.hosts[slices.IndexFunc(w.hosts, func(h *simHost) bool { return h.name == name })]
+	all := w.allHosts()
+	return all[slices.IndexFunc(all, func(h *simHost) bool { return h.name == name })]
 }
 
 // node returns the leader's node, or nil if no host leads.

@@ -97,7 +97,7 @@ func (w *world) checkCommand(before, after state.Cluster, cmd state.Command) {
 		w.completed[cmd.Service] = run
 	case state.StopService:
 		w.operated, w.stoppedAt[cmd.Service] = time.Now(), time.Now()
-	case state.StartService, state.Hold, state.DrainHost:
+	case state.StartService, state.Hold, state.DrainHost, state.DrainMachine:
 		w.operated = time.Now()
 	}
 }

@@ -20,6 +20,8 @@ type scenario struct {
 	steps []step
 	// rebuilt makes the first revision restore the backups of a lost cluster.
 	rebuilt bool
+	// pooled provides a cloud for x-supervisor.host_pool.
+	pooled bool
 }
 
 // hostSize is the capacity of a host.

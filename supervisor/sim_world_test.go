@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,10 +19,12 @@ type sim struct {
 	cfg   simConfig
 	dice  *agenttest.Dice
 	begin time.Time
-	hosts []*simHost
-	net   *simNet
-	load  *simLoad
-	check *checker
+	// hosts are the permanent hosts. withPool adds every pool host that has booted, or is nil.
+	hosts    []*simHost
+	withPool atomic.Pointer[[]*simHost]
+	net      *simNet
+	load     *simLoad
+	check    *checker
 
 	mu    sync.Mutex
 	trace []moment
@@ -29,6 +32,14 @@ type sim struct {
 	// files holds every compose file that operators have written, keyed by
 	// text.
 	files map[string]simFile
+}
+
+// allHosts returns the permanent hosts and the pool hosts, including the deleted pool hosts.
+func (s *sim) allHosts() []*simHost {
+	if all := s.withPool.Load(); all != nil {
+		return *all
+	}
+	return s.hosts
 }
 
 // wrote records a file that an operator has written.
@@ -56,7 +67,7 @@ func newSim(t *testing.T, cfg simConfig) *sim {
 	s.load = newSimLoad(s)
 	s.check = newChecker(s)
 	for n := range cfg.hosts {
-		s.hosts = append(s.hosts, newSimHost(s, n))
+		s.hosts = append(s.hosts, newSimHost(s, n, string(rune('a'+n))))
 	}
 	s.bootstrap()
 	return s
