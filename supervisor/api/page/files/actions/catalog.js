@@ -134,7 +134,8 @@ export const restoreCopy = (backup) => ({
 
 /** @param {api.Host} host */
 export const drain = (host) => ({
-  label: "Drain", danger: true, title: `Drain ${host.name}`, text: "Its instances move to other hosts, and it gets no new ones. Stateful services stay with their data.",
+  label: "Drain", danger: true, title: `Drain ${host.name}`,
+  text: "Its instances move to other hosts, and it gets no new ones. " + (host.pool ? "The host pool then deletes the machine." : "Stateful services stay with their data."),
   run: async () => checks.drain(await post(path("v1/hosts/{name}/drain", host.name))),
 });
 

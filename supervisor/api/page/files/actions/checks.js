@@ -91,8 +91,10 @@ export const task = ({ task: { id } }, success) => async () => {
 };
 
 /** @param {api.Host} response */
-export const drain = ({ name, instances: total }) => async () => {
-  const [host, { instances }] = await Promise.all([get(path("v1/hosts/{name}", name)), get("v1/instances")]);
+export const drain = ({ name, instances: total, pool }) => async () => {
+  const [{ hosts }, { instances }] = await Promise.all([get("v1/hosts"), get("v1/instances")]);
+  const host = hosts.find((h) => h.name === name);
+  if (!host) return pool ? done(`${name} has left the cluster. The host pool deletes its machine.`) : failed(`${name} was removed.`);
   if (host.state !== "draining") return failed(`${name} is ${host.state}, not draining.`);
   const left = instances.filter((i) => i.host === name && !host.data?.includes(i.service)).length;
   if (left > 0) return running(`${format.plural(left, "instance")} left to move.`, Math.max(0, 1 - left / total));

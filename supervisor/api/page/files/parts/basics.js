@@ -8,10 +8,10 @@ import { Icon } from "./icon.js";
 // tones maps the states of services, hosts, releases and other objects to five tones.
 // Each tone has its own icon, so that color is never the only signal.
 const tones = new Map(Object.entries({
-  good: ["healthy", "ready", "serving", "completed", "good", "promoted", "done"],
+  good: ["healthy", "ready", "serving", "completed", "good", "promoted", "done", "joined"],
   warn: ["degraded", "draining", "paused", "overdue", "warning"],
   bad: ["down", "failed", "lost", "unhealthy", "expired", "error"],
-  busy: ["starting", "updating", "assigned", "rolling", "running", "pending"],
+  busy: ["starting", "updating", "assigned", "rolling", "running", "pending", "requested", "deleting"],
   info: ["info"],
 }).flatMap(([tone, states]) => states.map((state) => [state, tone])));
 

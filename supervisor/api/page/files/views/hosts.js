@@ -15,11 +15,14 @@ import { InstanceTable } from "./instances.js";
 /** @type {(title: string, key: keyof api.HostUsage, hide?: string) => Column<api.Host>} */
 const usage = (title, key, hide = "") => ({ title, numeric: true, class: "metered " + hide, sort: (h) => h.usage?.[key], cell: (h) => html`<${Meter} share=${h.usage?.[key]} />` });
 
+/** @param {api.Host} h */
+const roleOf = (h) => (h.pool ? "Pool host" : format.capitalize(h.role));
+
 /** @type {Column<api.Host>[]} */
 const columns = [
   { title: "Host", class: "name", sort: (h) => h.name, cell: (h) => html`<${Link} to=${["hosts", h.name]} />` },
   { title: "State", sort: (h) => h.state, cell: (h) => html`<${State} state=${h.state} />${h.lost_since && html`<span class="muted"> for ${format.age(h.lost_since)}</span>`}` },
-  { title: "Role", class: "medium grow", sort: (h) => h.role, cell: (h) => format.capitalize(h.role) },
+  { title: "Role", class: "medium grow", sort: roleOf, cell: roleOf },
   { title: "Size", class: "wide muted", cell: (h) => `${format.cores(h.cpus)}, ${format.bytes(h.memory_bytes)}` },
   { title: "Version", class: "wide version", cell: (h) => html`<code>${h.version}</code>` },
   { title: "Instances", numeric: true, class: "medium", sort: (h) => h.instances, cell: (h) => h.instances },
@@ -48,12 +51,29 @@ const checkColumns = [
   { title: "Details", class: "grow prose muted", cell: (c) => c.detail },
 ];
 
+/** @type {Column<api.PoolMachine>[]} */
+const machineColumns = [
+  { title: "Machine", class: "lead name", cell: (m) => m.name },
+  { title: "Phase", class: "lead", cell: (m) => html`<${State} state=${m.phase} /><span class="muted"> for ${format.age(m.phase_at)}</span>` },
+  { title: "Reason", class: "grow prose muted", cell: (m) => m.reason },
+  { title: "Age", numeric: true, class: "medium", cell: (m) => format.age(m.requested) },
+];
+
+/** @param {Props<{pool: api.Pool}>} props */
+const Pool = ({ pool }) => html`
+  <${Panel} title="Host pool" note=${`Host-hours used: ${format.number(pool.host_hours)}` + (pool.removed ? "" : ` · min ${pool.min}, max ${pool.max}`)}>
+    <p class="padded">${format.capitalize(pool.sentence)}.</p>
+    <div class="stacked"><${Table} label="Machines" columns=${machineColumns} rows=${pool.machines} /></div>
+  <//>`;
+
 export function Hosts() {
-  const { hosts, host, links, health } = useStatus();
+  const { hosts, host, links, health, pool, problems } = useStatus();
   const checks = [health.system, health.engine, health.nginx, health.raft, ...health.databases, ...(health.others ?? [])].filter(Boolean);
   return html`
     <${Header} title="Hosts" />
+    <${Problems} problems=${problems.filter((p) => p.subject === "pool")} limit=${1} />
     <${Panel}><${HostTable} hosts=${hosts} /><//>
+    ${pool && html`<${Pool} pool=${pool} />`}
     ${checks.length > 0 && html`
       <${Panel} title=${"Health checks on " + host}><div class="stacked"><${Table} label="Health checks" columns=${checkColumns} rows=${checks} /></div><//>`}
     ${links?.length > 0 && html`
@@ -97,7 +117,7 @@ export function Host({ name, tab }) {
     <//>
     <${Metrics} kind="host" name=${name} />`;
   return html`
-    <${Header} title=${name} parent=${parent} state=${html`<${State} state=${h.state} pill />`} detail=${html`<code>${h.address}</code><span>${format.capitalize(h.role)}</span>`}>
+    <${Header} title=${name} parent=${parent} state=${html`<${State} state=${h.state} pill />`} detail=${html`<code>${h.address}</code><span>${roleOf(h)}</span>`}>
       ${h.state !== "lost" && html`<${ActionButton} action=${h.state === "draining" ? resume(h) : drain(h)} />`}
     <//>
     <${Problems} problems=${status.problems.filter((p) => p.subject === "host " + name)} limit=${1} />

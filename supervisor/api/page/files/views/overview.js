@@ -122,6 +122,7 @@ function Summary({ status, state }) {
   const measured = status.services.filter((s) => s.traffic);
   for (const s of measured) [traffic.requests, traffic.errors] = [traffic.requests + s.traffic.requests, traffic.errors + s.traffic.errors];
   const ready = status.hosts.filter((h) => h.state === "ready").length;
+  const expected = status.hosts.filter((h) => !h.pool || h.state !== "draining").length;
   const { revision, state: release } = status.spec;
   const figure = (label, value, tone) => html`<div data-stat=${label}><dt>${label}</dt><dd class=${"value " + (tone || "")}>${value}</dd></div>`;
   return html`
@@ -130,7 +131,7 @@ function Summary({ status, state }) {
       <h1>${state.headline}</h1>
       <dl>
         ${measured.length > 0 && [figure("Requests", format.rate(traffic.requests)), figure("Errors", format.percent(errorShare(traffic)), errorTone(traffic))]}
-        ${figure("Hosts ready", html`<${Link} to=${["hosts"]}>${ready}/${status.hosts.length}<//>`, ready < status.hosts.length && "warn")}
+        ${figure("Hosts ready", html`<${Link} to=${["hosts"]}>${ready}/${expected}<//>`, ready < expected && "warn")}
         ${revision > 0 && figure(release === "healthy" || !release ? "Revision" : `Revision (${release})`, html`<${Link} to=${["revisions", revision]} />`)}
       </dl>
     </header>`;
