@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/plan"
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // poolSentence explains the number of machines in the host pool.
@@ -67,9 +68,9 @@ func (v view) poolCause(d plan.PoolDecision) string {
 	case plan.PoolNeeded:
 		return fmt.Sprintf("at %s, %s would not fit on fewer hosts with enough headroom", peak, service)
 	case plan.PoolBooting:
-		return "it is waiting for " + machineCount(d.Booting) + " to join"
+		return "it is waiting for " + machineCount(d.Booting) + " to join" + v.phaseCause(state.MachineRequested, "requested")
 	case plan.PoolDraining:
-		return "it is waiting for " + d.Host + " to drain"
+		return "it is waiting for " + d.Host + " to drain" + v.phaseCause(state.MachineDraining, "which started")
 	case plan.PoolObserving:
 		return "it observes the load for another " + wait + " before it removes a machine"
 	case plan.PoolMetricsMissing:
@@ -83,6 +84,16 @@ func (v view) poolCause(d plan.PoolDecision) string {
 	}
 	// The leader runs a later version.
 	return strings.ReplaceAll(string(d.Reason), "_", " ")
+}
+
+// phaseCause returns a clause with the planner's reason for putting a machine into a phase, or "".
+func (v view) phaseCause(phase state.MachinePhase, lead string) string {
+	for m := range v.Machines.Values() {
+		if m.Phase == phase && m.Reason != "" && !m.Rehearsal && !m.Manual {
+			return ", " + lead + " because " + m.Reason
+		}
+	}
+	return ""
 }
 
 func machineCount(n int) string {
