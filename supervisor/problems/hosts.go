@@ -111,11 +111,11 @@ func (v View) reporting() []string {
 }
 
 func hostUsageProblems(v View) (all []Problem) {
-	if !v.FullAt.IsZero() && !poolBelowMax(v.Cluster) {
+	if !v.FullAt.IsZero() {
 		all = append(all, Problem{
 			Key: HostNeeded, Severity: state.SeverityInfo, Subject: "cluster",
 			Summary: fmt.Sprintf("at the current growth rate, the cluster will run out of CPU around %s", v.FullAt.Format(time.DateOnly)),
-			Hint:    capacityHint(v.Cluster, "add a host before then: supervisord token create"),
+			Hint:    "add a host before then: supervisord token create",
 		})
 	}
 	for _, host := range v.reporting() {
