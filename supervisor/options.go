@@ -144,12 +144,17 @@ func (o Options) listeners(r *replica.Replica) listen.Options {
 		CombinedMetrics: o.CombinedMetrics, SocketGroup: o.SocketGroup, RequireToken: o.RequireToken,
 	}
 	if o.Listen != "" && !strings.HasPrefix(o.Listen, "localhost:") && loopback(o.Listen) != nil {
-		l.Own = &listen.Own{Dir: o.StateDir, Host: o.Host, Now: r.Now, Authority: func() pki.Authority {
-			c, _ := r.Current()
-			return pki.Authority{Cert: []byte(c.Authority.Cert), Key: []byte(c.Authority.Key)}
-		}}
+		l.Own = &listen.Own{Dir: o.StateDir, Host: o.Host, Now: r.Now, Authority: authorityOf(r)}
 	}
 	return l
+}
+
+// authorityOf returns a function that returns the cluster's CA.
+func authorityOf(r *replica.Replica) func() pki.Authority {
+	return func() pki.Authority {
+		c, _ := r.Current()
+		return pki.Authority{Cert: []byte(c.Authority.Cert), Key: []byte(c.Authority.Key)}
+	}
 }
 
 // complete fills in the values recorded by init or join, and the host's

@@ -128,7 +128,7 @@ func (s *Supervisor) openLog(ctx context.Context, m *membership.Record) error {
 			return fmt.Errorf("this host's certificate: %w", err)
 		}
 		s.wire, err = wire.Listen(wire.Options{
-			Listen: s.options.PeerListen, Advertise: m.Advertise, Identity: identity,
+			Listen: s.options.PeerListen, Advertise: m.Advertise, Identity: identity, Authority: authorityOf(s.replica),
 			Denied: denied.Denied, Now: s.replica.Now, Log: s.options.Log.With("part", "wire"),
 		})
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/supervisord/supervisord/raftstore/pki"
@@ -19,6 +20,8 @@ type trust struct {
 	identity pki.Identity
 	pair     tls.Certificate
 	roots    *x509.CertPool
+	// named caches the certificate for JoinServerName.
+	named atomic.Pointer[tls.Certificate]
 }
 
 // Identity returns the current identity.
@@ -30,7 +33,7 @@ func (w *Wire) SetIdentity(i pki.Identity) error {
 	if err != nil {
 		return fmt.Errorf("wire: %w", err)
 	}
-	w.trust.Store(&trust{i, pair, roots})
+	w.trust.Store(&trust{identity: i, pair: pair, roots: roots})
 	return nil
 }
 
@@ -45,10 +48,15 @@ func (t *trust) server(o Options) *tls.Config {
 	}
 	conf.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		switch {
-		case slices.Equal(hello.SupportedProtos, []string{protoJoin}), hello.ServerName == JoinServerName:
+		case hello.ServerName == JoinServerName:
+			return &tls.Config{
+				MinVersion: tls.VersionTLS13, SessionTicketsDisabled: true, NextProtos: []string{protoHTTP},
+				GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return t.joinCertificate(o) },
+			}, nil
+		case slices.Equal(hello.SupportedProtos, []string{protoJoin}):
 			open := conf.Clone()
 			open.GetConfigForClient, open.ClientAuth, open.ClientCAs, open.VerifyConnection = nil, tls.NoClientCert, nil, nil
-			open.NextProtos = []string{protoJoin, protoHTTP}
+			open.NextProtos = []string{protoJoin}
 			return open, nil
 		case !slices.ContainsFunc(hello.SupportedProtos, func(p string) bool { return p == protoRaft || p == protoRPC }):
 			return nil, errors.New("it supports none of the cluster protocols")
@@ -56,6 +64,34 @@ func (t *trust) server(o Options) *tls.Config {
 		return nil, nil
 	}
 	return conf
+}
+
+// joinCertificate returns a certificate for JoinServerName. A server's own certificate has no name
+// that an HTTPS client could verify.
+func (t *trust) joinCertificate(o Options) (*tls.Certificate, error) {
+	const margin = 12 * time.Hour
+	now := o.Now()
+	if c := t.named.Load(); c != nil && now.Sub(c.Leaf.NotBefore) > margin && c.Leaf.NotAfter.Sub(now) > margin {
+		return c, nil
+	}
+	if o.Authority == nil {
+		return nil, errors.New("this server does not serve HTTPS")
+	}
+	key, request, err := pki.NewRequest()
+	if err != nil {
+		return nil, err
+	}
+	ca := o.Authority()
+	cert, err := ca.IssueNames(request, []string{JoinServerName}, nil, now)
+	if err != nil {
+		return nil, err
+	}
+	pair, _, err := pki.Identity{CA: ca.Cert, Cert: cert, Key: key}.TLS()
+	if err != nil {
+		return nil, err
+	}
+	t.named.Store(&pair)
+	return &pair, nil
 }
 
 // client returns the TLS configuration for connecting to another server.

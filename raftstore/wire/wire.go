@@ -51,6 +51,9 @@ type Options struct {
 	// Denied reports whether a server was removed or its certificate revoked.
 	// It is called often and must be fast. If it is nil, no server is denied.
 	Denied func(Peer) bool
+	// Authority returns the CA that issues the certificate for JoinServerName. If it is nil,
+	// that name is not served.
+	Authority func() pki.Authority
 	// Now returns the time at which certificates must be valid. It defaults to
 	// time.Now.
 	Now func() time.Time

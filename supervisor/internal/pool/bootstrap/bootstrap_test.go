@@ -47,7 +47,7 @@ func newBoot(t *testing.T) *boot {
 	b.ca, err = pki.NewAuthority("test", time.Now())
 	must(t, err)
 	pool := &state.HostPool{Max: 1, JoinWithin: time.Hour, Exec: []string{"pool"}, Labels: map[string]string{"tier": "it's $x"}}
-	b.cluster.Must(t, state.OpenCluster{Authority: state.Authority{Cert: "cert", Key: "key"}},
+	b.cluster.Must(t, state.OpenCluster{Authority: state.Authority{Cert: string(b.ca.Cert), Key: "key"}},
 		state.SetSpec{Spec: state.Spec{Hash: "1", HostPool: pool}}, state.RequestMachine{})
 	for name := range b.state().Machines.All() {
 		b.name = name
@@ -93,9 +93,10 @@ func (b *boot) host(name string, joining http.Handler) string {
 	must(b.T, err)
 	cert, err := b.ca.Issue(request, name, name, time.Now())
 	must(b.T, err)
+	ca := b.ca
 	w, err := wire.Listen(wire.Options{
 		Listen: "127.0.0.1:0", Advertise: "127.0.0.1:1", Log: slog.New(slog.DiscardHandler),
-		Identity: pki.Identity{CA: b.ca.Cert, Cert: cert, Key: key},
+		Identity: pki.Identity{CA: b.ca.Cert, Cert: cert, Key: key}, Authority: func() pki.Authority { return ca },
 	})
 	must(b.T, err)
 	var serving sync.WaitGroup
@@ -156,6 +157,20 @@ func TestMachineJoinsThroughAnyHostWithTheLeadersBuild(t *testing.T) {
 	if strings.Contains(b.read("calls"), "apt-get") {
 		t.Error("apt ran although all packages are present")
 	}
+}
+
+func TestMachineSendsNothingToAnotherCluster(t *testing.T) {
+	b := newBoot(t)
+	b.host("b", b.handler(b.binary))
+	var err error
+	b.ca, err = pki.NewAuthority("other", time.Now())
+	must(t, err)
+	b.host("a", http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("another cluster got a request") }))
+	out, err := b.run(time.Minute)
+	if err != nil {
+		t.Fatalf("%v:\n%s", err, out)
+	}
+	b.expect(out, "curl: (60)")
 }
 
 func TestMachineWaitsForAptAndInstallsOnlyMissingPackages(t *testing.T) {

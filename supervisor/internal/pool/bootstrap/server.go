@@ -48,8 +48,7 @@ func (s Server) Handler(next http.Handler) http.Handler {
 	return mux
 }
 
-// authenticated requires the ID and hash of a machine's join token. The machine cannot verify
-// this host yet, so it must not send the token's secret.
+// authenticated requires the ID and hash of a machine's join token. They admit no host.
 func (s Server) authenticated(serve func(w http.ResponseWriter, r *http.Request, machine string)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		id, hash, _ := strings.Cut(strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "), ".")

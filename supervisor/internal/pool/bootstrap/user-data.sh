@@ -3,12 +3,14 @@
 set -eu
 # An IPv6 address in brackets is not a file name pattern.
 set -f
-export DEBIAN_FRONTEND=noninteractive
+# On Ubuntu, needrestart may prompt, or restart the service that runs this script.
+export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
 
 # Hardened images mount /tmp with noexec.
 work=$(mktemp -d /var/lib/supervisord-boot.XXXXXX)
 trap 'rm -rf "$work"' EXIT
 printf 'Authorization: Bearer %s\n' "$credential" >"$work/header"
+printf '%s' "$ca" >"$work/ca.pem"
 printf 'DPkg::Lock::Timeout "60";\nAcquire::Retries "3";\n' >"$work/apt.conf"
 
 log() { printf 'supervisord: %s\n' "$1" >&2; }
@@ -35,13 +37,13 @@ on_any_peer() {
 	return 1
 }
 
-# request PATH OPTION... calls $peer. Host certificates have no name that curl could verify.
-# The checksum authenticates the binary instead, and the credential admits no host.
+# request PATH OPTION... calls $peer.
 request() {
 	url=https://$server_name$1
 	shift
-	curl --disable --silent --show-error --fail --http1.1 --insecure --noproxy '*' --connect-to "::$peer" \
-		--connect-timeout 3 --speed-time 10 --max-time 60 --header "@$work/header" "$@" "$url"
+	curl --disable --silent --show-error --fail --http1.1 --cacert "$work/ca.pem" --noproxy '*' \
+		--connect-to "::$peer" --connect-timeout 3 --speed-time 10 --max-time 60 \
+		--header "@$work/header" "$@" "$url"
 }
 
 report() { request "$failure_path" --data-binary "@$work/reason"; }
