@@ -282,12 +282,18 @@ func (i Instance) Active() bool {
 // becoming ready.
 func (i Instance) RoutedIn(c Cluster) bool {
 	for h := range c.Hosts.Values() {
-		_, rejected := h.RejectedSites[i.Service]
-		if !h.IsLost() && (h.Routes < i.PhaseIndex || rejected) {
+		if !h.IsLost() && (h.Routes < i.PhaseIndex || c.blocksSite(h, i.Service)) {
 			return false
 		}
 	}
 	return i.Phase == Ready
+}
+
+// blocksSite reports whether route changes must wait because a host's nginx has rejected a site.
+// A pool host gets no public traffic, and may never have a file or module that the site needs.
+func (c Cluster) blocksSite(h Host, service string) bool {
+	_, rejected := h.RejectedSites[service]
+	return rejected && !c.InPool(h.Name)
 }
 
 // InstanceName returns the name of a service's instance in a slot.
@@ -355,7 +361,7 @@ func (c Cluster) Unrouted(i Instance, asks string) bool {
 		}
 		// A site that nginx rejected keeps its previous configuration, which
 		// may still include the instance.
-		if _, rejected := h.RejectedSites[i.Service]; rejected || h.Routes < since {
+		if c.blocksSite(h, i.Service) || h.Routes < since {
 			return false
 		}
 	}
@@ -372,7 +378,7 @@ func StaleSite(c Cluster, service, asks string) bool {
 		if h.IsLost() && h.Name != asks {
 			continue
 		}
-		if _, rejected := h.RejectedSites[service]; rejected || h.NginxError != "" {
+		if c.blocksSite(h, service) || h.NginxError != "" {
 			return true
 		}
 	}

@@ -13,6 +13,8 @@ const (
 	// A machine that does not join is billed, so the delay is joinRetry after maxJoinFailures.
 	maxJoinFailures = 3
 	joinRetry       = time.Hour
+	// lossMemory is how long an early loss counts if no other follows.
+	lossMemory = 2 * joinRetry
 )
 
 // RequestMachine adds a machine to the pool. The state chooses its name.
@@ -202,31 +204,37 @@ func (ch *change) drainPoolHost(m Machine, off bool) error {
 }
 
 // DeleteMachine removes a machine's host, so that the machine can be deleted at the provider. The
-// machine must be requested, lost or drained.
+// machine must be requested, lost, drained or broken.
 type DeleteMachine struct {
 	Name   string `json:"name"`
 	Reason string `json:"reason"`
-	// Failed means that a requested machine was not created or did not join, which delays the next request.
+	// Failed means that the machine was not created, did not join or failed its rehearsal, which delays
+	// the next request.
 	Failed bool `json:"failed,omitempty"`
+	// Broken means that the host is in contact but cannot drain, so its instances are dropped.
+	Broken bool `json:"broken,omitempty"`
 }
 
 func (cmd DeleteMachine) apply(ch *change) error {
 	m, err := ch.machine(cmd.Name)
 	h, joined := ch.Hosts.Get(cmd.Name)
+	unusable := h.IsLost() || joined && cmd.Broken
 	switch {
 	case err != nil:
 		return err
 	case m.Phase == MachineDeleting:
 		return refuse("machine %s is already being deleted", m.Name)
-	case joined && cmd.Failed:
+	case joined && cmd.Failed && !m.Rehearsal:
 		return refuse("machine %s has joined", m.Name)
-	case joined && !h.IsLost() && !ch.MachineDrained(m):
+	case joined && !unusable && !ch.MachineDrained(m):
 		return refuse("machine %s is not drained", m.Name)
-	case h.IsLost() && ch.MayShareMachines():
+	case unusable && ch.MayShareMachines():
 		return refuse("machine %s may be a host of another copy of this cluster", m.Name)
 	}
 	if cmd.Failed {
 		ch.countMachineFailure(m, cmd.Reason)
+	} else if unusable {
+		ch.countMachineLoss(m, cmd.Reason)
 	}
 	for _, i := range ch.OnHost(m.Name) {
 		if i.Phase == Done {
@@ -258,6 +266,23 @@ func (ch *change) countMachineFailure(m Machine, reason string) {
 	p.Error, p.ErrorSince = reason, cmp.Or(p.ErrorSince, ch.now)
 	retryIn := max(0, p.Retry.Sub(ch.now))
 	ch.event(Event{Kind: EventMachineFailed, Host: m.Name, Reason: reason, Failures: p.Failures, RetryIn: retryIn})
+}
+
+// countMachineLoss delays the next request if machines keep breaking soon after they join. Each is
+// billed for a full period, so replacing them immediately would cost many times as much as max machines.
+func (ch *change) countMachineLoss(m Machine, reason string) {
+	p := &ch.Pool
+	if ch.billed(m, ch.now) <= 2*ch.now.Sub(m.Ordered) || m.Requested.Before(p.LostAt) {
+		return
+	}
+	if ch.now.Sub(p.LostAt) > lossMemory {
+		p.Losses = 0
+	}
+	p.Losses, p.LostAt = p.Losses+1, ch.now
+	if p.Losses >= maxJoinFailures {
+		p.JoinFailures, p.Retry = max(p.JoinFailures, maxJoinFailures), ch.now.Add(joinRetry)
+		ch.countMachineFailure(m, "machines keep failing soon after they join: "+reason)
+	}
 }
 
 // retireMachine starts the deletion of a machine that is not a host, and revokes its credentials.

@@ -54,7 +54,10 @@ func (ch *change) joinMachine(m Machine, h Host) {
 	ch.Hosts = ch.Hosts.Put(h.Name, h)
 	m.Joined = ch.now
 	ch.Pool.CPUs, ch.Pool.Memory, ch.Pool.Boot = h.CPUs, h.Memory, m.Joined.Sub(m.Ordered)
-	ch.Pool.clearFailures()
+	// A machine that was already booting must not end the delay after repeated losses.
+	if ch.Pool.Losses < maxJoinFailures || m.Requested.After(ch.Pool.LostAt) {
+		ch.Pool.clearFailures()
+	}
 	ch.advanceMachine(m, MachineJoined, EventMachineJoined, m.Reason)
 	if m.Rehearsal {
 		ch.advanceMachine(m, MachineDraining, EventMachineDraining, "the rehearsal is over")

@@ -216,3 +216,45 @@ func TestAutomaticRollbackToAnotherProviderPauses(t *testing.T) {
 		t.Errorf("revision %d is active, with the rollout %+v", l.Spec.Revision, l.Rollout)
 	}
 }
+
+func TestMachinesThatAreLostEarlyBackOff(t *testing.T) {
+	l := newPoolLog(t)
+	lose := func(name string) {
+		l.accept(state.LoseHost{Name: name}, state.DeleteMachine{Name: name}, state.ForgetMachine{Name: name})
+	}
+	for range 3 {
+		old := l.join()
+		l.now = l.now.Add(40 * time.Minute)
+		lose(old)
+	}
+	for range 2 {
+		for _, name := range []string{l.join(), l.join()} {
+			lose(name)
+		}
+	}
+	third, booting := l.join(), l.order()
+	lose(third)
+	l.accept(l.admission(booting, booting, booting), poolRegistration(booting, booting))
+	l.now = l.now.Add(50 * time.Minute)
+	l.reject(state.RequestMachine{}, "soon after they join")
+
+	l.now = l.Pool.Retry
+	lose(l.join())
+	l.reject(state.RequestMachine{}, "soon after they join")
+
+	l.now = l.now.Add(3 * time.Hour)
+	lose(l.join())
+	l.accept(state.RequestMachine{})
+}
+
+func TestSiteThatOnlyPoolHostsRejectBlocksNoRouteChange(t *testing.T) {
+	l := newPoolLog(t)
+	ready, draining := state.Instance{Service: "web", Phase: state.Ready}, state.Instance{Service: "web", Phase: state.Draining}
+	for _, host := range []string{l.join(), "a"} {
+		l.accept(state.ConfirmRoutes{Host: host, Rejected: map[string]string{"web": "cannot load certificate"}})
+		routed, unrouted, stale := ready.RoutedIn(l.Cluster), l.Unrouted(draining, "a"), state.StaleSite(l.Cluster, "web", "a")
+		if want := l.InPool(host); routed != want || unrouted != want || stale == want {
+			t.Errorf("rejected by %s: routed %v, unrouted %v, stale %v", host, routed, unrouted, stale)
+		}
+	}
+}
