@@ -37,7 +37,9 @@ type Manager struct {
 	UserData func(c state.Cluster, name string, token pki.Token) ([]byte, error)
 	// HandOver saves the logs and images of a drained host. It can be repeated.
 	HandOver func(ctx context.Context, host string) error
-	Logger   *slog.Logger
+	// Probe calls a host, and reports whether it has committed Raft log entries that this host lacks.
+	Probe  func(ctx context.Context, h state.Host) (ahead bool, err error)
+	Logger *slog.Logger
 }
 
 func (m Manager) claim() state.ClaimPool {

@@ -29,7 +29,9 @@ type fixture struct {
 	mu      sync.Mutex
 	exists  map[string]bool
 	failing string
-	calls   map[string]int
+	// ahead is the host whose Raft log is longer than the leader's.
+	ahead string
+	calls map[string]int
 }
 
 func withFixture(t *testing.T, test func(f *fixture)) {
@@ -55,6 +57,10 @@ func (f *fixture) elect(fingerprint string) {
 		Open:     func(state.Spec, string) (Provider, error) { return f, nil },
 		UserData: func(state.Cluster, string, pki.Token) ([]byte, error) { return nil, f.call("prepare", func() {}) },
 		HandOver: func(context.Context, string) error { return f.call("handover", func() {}) },
+		Probe: func(_ context.Context, h state.Host) (ahead bool, err error) {
+			err = f.call("probe", func() { ahead = h.Name == f.ahead })
+			return ahead, err
+		},
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -299,6 +305,32 @@ func TestRemovedPoolDeletesItsMachines(t *testing.T) {
 		f.expect(10*time.Second, "", 0)
 		if f.state().PoolSpec().HostPool != nil {
 			f.t.Error("the pool is not closed")
+		}
+	})
+}
+
+func TestRehearsalFailsIfItsMachineIsUnreachable(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.fail("probe")
+		name := f.join(f.request(true))
+		f.expect(10*time.Second, "draining", 1)
+		f.Must(f.t, state.LoseHost{Name: name})
+		f.expect(5*time.Second, "", 0)
+		f.expectError("cannot reach")
+	})
+}
+
+func TestHostThatOutlivedARestoreIsDeleted(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		name, _ := f.join(f.request(false)), f.join(f.request(false))
+		f.locked(func() { f.ahead = name })
+		f.elect("restored")
+		f.expect(time.Minute, "joined joined", 2)
+		f.locked(func() { f.ahead = "" })
+		f.Must(f.t, state.ReconcileBackups{By: "root"})
+		f.expect(time.Minute, "joined", 1)
+		if f.state().InPool(name) {
+			f.t.Error("the wrong machine was deleted")
 		}
 	})
 }

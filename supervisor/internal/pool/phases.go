@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/supervisord/supervisord/internal/excerpt"
@@ -19,6 +20,7 @@ const (
 	lateCreate = 2 * time.Minute
 	// handOverLimit is how long a failing handover delays the deletion of a drained machine.
 	handOverLimit = 10 * time.Minute
+	probeTimeout  = 5 * time.Second
 
 	poolRemoved = "the compose file no longer has a host pool"
 )
@@ -27,7 +29,9 @@ var errInterrupted = errors.New("its creation was interrupted")
 
 // progress holds the calls for one machine.
 type progress struct {
-	create, delete call
+	create, delete, probe call
+	// ahead is the result of the probe.
+	ahead bool
 	// handOver belongs to the drain that started at drainAt. Its first attempt was at drainedAt.
 	handOver           call
 	drainAt, drainedAt time.Time
@@ -35,13 +39,31 @@ type progress struct {
 	unprepared error
 }
 
+// track gives each machine a progress, and probes each host until it has responded once. A suspended
+// pool is probed too, because the evidence disappears as the leader's Raft log grows.
+func (t *term) track(ctx context.Context) {
+	maps.DeleteFunc(t.machines, func(name string, _ *progress) bool { return !t.c.InPool(name) })
+	for name := range t.c.Machines.All() {
+		if t.machines[name] == nil {
+			t.machines[name] = &progress{}
+		}
+		p := t.machines[name]
+		if h, joined := t.c.Hosts.Get(name); joined && !p.probe.succeeded() && p.probe.due(t.now) {
+			var ahead bool
+			probe := func(ctx context.Context) (err error) {
+				ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+				defer cancel()
+				ahead, err = t.Probe(ctx, h)
+				return err
+			}
+			t.start(ctx, &p.probe, "reach "+name+" at "+h.Peer, probe, func() { p.ahead = ahead })
+		}
+	}
+}
+
 // advance starts the call that a machine needs next, and returns its next command or nil.
 func (t *term) advance(ctx context.Context, m state.Machine) state.Command {
 	p := t.machines[m.Name]
-	if p == nil {
-		p = &progress{}
-		t.machines[m.Name] = p
-	}
 	// During Create, a provider may list an attempt that it then abandons.
 	if m.Created.IsZero() && !p.create.running && (p.create.succeeded() || t.isListed(m.Name) && t.listedSince(p.create.ended)) {
 		return state.ConfirmMachine{Name: m.Name}
@@ -133,9 +155,16 @@ func (t *term) awaitJoin(m state.Machine, p *progress) state.Command {
 	return nil
 }
 
-// watchHost removes a pool host that is lost or drained.
+// watchHost removes a pool host that is lost, drained or unusable.
 func (t *term) watchHost(ctx context.Context, m state.Machine, p *progress) state.Command {
-	if h, _ := t.c.Hosts.Get(m.Name); h.IsLost() {
+	h, _ := t.c.Hosts.Get(m.Name)
+	// Joining needs only outgoing connections, so it does not prove that the machine is reachable.
+	unreachable := p.probe.err != nil && (h.IsLost() || p.probe.attempts >= giveUpAfter)
+	if m.Rehearsal && unreachable && !t.c.MayShareMachines() {
+		reason := excerpt.Error(p.probe.err, maxError) + "; check the machine's firewall"
+		return state.DeleteMachine{Name: m.Name, Reason: reason, Failed: true}
+	}
+	if h.IsLost() {
 		switch {
 		case t.c.MayShareMachines():
 			t.problem = fmt.Errorf("lost machine %s is not deleted because another copy of this cluster may use it", m.Name)
@@ -156,6 +185,12 @@ func (t *term) watchHost(ctx context.Context, m state.Machine, p *progress) stat
 		}
 		return nil
 	}
+	if p.ahead {
+		return t.dropDiverged(m, p)
+	}
+	if m.Rehearsal && !p.probe.succeeded() {
+		return nil
+	}
 	if !t.c.MachineDrained(m) || !t.listedSince(t.revisedAt) || !t.listedSince(m.PhaseAt) || p.handOver.running {
 		return nil
 	}
@@ -170,6 +205,17 @@ func (t *term) watchHost(ctx context.Context, m state.Machine, p *progress) stat
 	case p.handOver.due(t.now):
 		handOver := func(ctx context.Context) error { return t.HandOver(ctx, m.Name) }
 		t.start(ctx, &p.handOver, "save the logs and images of "+m.Name, handOver, nil)
+	}
+	return nil
+}
+
+// dropDiverged removes a host that has outlived a restore of the cluster's state. Raft applies each
+// index only once, so the host would stay in contact, ignore the new entries and never drain.
+func (t *term) dropDiverged(m state.Machine, p *progress) state.Command {
+	if t.c.MayShareMachines() {
+		t.problem = fmt.Errorf("machine %s has a newer state, and another copy of this cluster may use it", m.Name)
+	} else if t.listedSince(p.probe.ended.Add(orphanRecheck)) {
+		return state.DeleteMachine{Name: m.Name, Reason: "its state is newer than the cluster's restored state", Broken: true}
 	}
 	return nil
 }

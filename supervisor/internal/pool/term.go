@@ -121,10 +121,10 @@ func (t *term) step(ctx context.Context, c state.Cluster) error {
 		t.revisedAt, t.list.attempts = t.now.Add(-time.Nanosecond), 0
 	}
 	t.c, t.listDue, t.problem = c, t.listedAt.Add(listEvery), nil
+	t.track(ctx)
 	if c.Pool.Copied != "" {
 		return nil
 	}
-	maps.DeleteFunc(t.machines, func(name string, _ *progress) bool { return !c.InPool(name) })
 	var cmds []state.Command
 	for m := range c.Machines.Values() {
 		if cmd := t.advance(ctx, m); cmd != nil {

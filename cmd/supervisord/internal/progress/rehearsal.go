@@ -38,7 +38,7 @@ func rehearsalOf(machine string, events []state.Event) rehearsal {
 		switch {
 		case e.Kind == state.EventMachineRequested:
 			start = e.At
-		case e.Kind == state.EventMachineDeleting && !joined,
+		case e.Kind == state.EventMachineFailed, e.Kind == state.EventMachineDeleting && !joined,
 			// A deletion has a reason only if the provider did not confirm it.
 			e.Kind == state.EventMachineDeleted && e.Reason != "":
 			r.Error = e.Reason
