@@ -221,12 +221,18 @@ func (sim *poolSimulation) follow(c poolChange) {
 
 // unserved returns the cores of a demand that a packing cannot supply.
 func (sim *poolSimulation) unserved(p packing, d demand) (cores float64) {
-	for _, room := range p.sorted {
-		cores += max(0, room.load-room.Host.CPUs)
-	}
+	loads := make([]float64, len(p.sorted))
 	for _, w := range p.heaviest {
-		need := d.services[w.Name]
-		cores += max(0, need.cores-float64(need.count-p.unplaced[w.Name])*sim.coresPerInstance(w))
+		// The instances that have room get the entire load.
+		needed, placed := d.services[w.Name].cores, float64(p.rooms.count(w.Name))
+		each := min(needed/max(1, placed), sim.coresPerInstance(w))
+		cores += needed - placed*each
+		for n, room := range p.sorted {
+			loads[n] += float64(room.Instances[w.Name]) * each
+		}
+	}
+	for n, room := range p.sorted {
+		cores += max(0, loads[n]-room.Host.CPUs)
 	}
 	if cores < idleCores {
 		return 0

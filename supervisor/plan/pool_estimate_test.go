@@ -111,3 +111,13 @@ func (w *poolWorld) replay(minutes []float64) time.Duration {
 	}
 	return w.PoolBilled(w.now)
 }
+
+// Eight of the twelve instances fit on the permanent host, and they get all of the load.
+func TestEstimateCountsTheLoadOfUnplacedInstances(t *testing.T) {
+	w := newPoolWorld(t, state.HostPool{Max: 4}, poolService("web", 12, 1))
+	s := w.scenario([]float64{7.8, 7.8})
+	s.Status = state.PoolStatus{CPUs: 2, Memory: 4 << 30}
+	if got, err := plan.EstimatePool(t.Context(), s); err != nil || got.FixedMachines != 2 {
+		t.Errorf("got %+v, %v; want 2 fixed machines", got, err)
+	}
+}
