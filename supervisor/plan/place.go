@@ -229,8 +229,7 @@ func (r *Room) lacks(s state.Service, home string) string {
 // fewest instances of the service, the most free CPU, the most free memory, and
 // the name.
 //
-// With a host pool, hosts are kept busy, so a host that stays within PoolRemoveWithin, or else the
-// least busy host, takes precedence over spreading. Permanent hosts win ties.
+// With a host pool, poolOrder takes precedence over spreading, and permanent hosts win ties.
 //
 // The avoid host is used only if no other fits, and home is the host with the
 // service's data, if any. If no host fits, host is "" and why lists what each
@@ -252,17 +251,13 @@ func (rooms Rooms) Choose(s state.Service, home, avoid string) (host, why string
 		return "", "no suitable host: " + strings.Join(lacks, ", ")
 	}
 	crowds := rooms.crowds(s)
-	permanent := prefersPermanent(s)
+	byPool := rooms.poolOrder(&s, avoid, crowds)
 	best := slices.MinFunc(fits, func(a, b *Room) int {
 		if c := cmpBool(!a.DiskFull, !b.DiskFull); c != 0 {
 			return c
 		}
-		byPool := cmp.Or(
-			cmpBool(permanent && !a.inPool(), permanent && !b.inPool()),
-			cmp.Compare(a.pressure(s.Name, 1), b.pressure(s.Name, 1)),
-		)
-		if c := cmpBool(a.Host.Name != avoid, b.Host.Name != avoid); byPool != 0 || c != 0 && a.cores != nil {
-			return cmp.Or(c, byPool)
+		if c := byPool(a, b); c != 0 {
+			return c
 		}
 		for n, label := range s.Placement.Spread {
 			if c := cmp.Compare(crowds[n][a.Host.Labels[label]], crowds[n][b.Host.Labels[label]]); c != 0 {

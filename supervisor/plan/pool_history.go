@@ -72,7 +72,9 @@ type PoolHistory struct {
 	noEngine map[string]time.Time
 	// moves maps service name to its instance that is leaving a busy host.
 	moves map[string]move
-	claim claim
+	// relieved is when an instance last started to leave a host because of its CPU.
+	relieved time.Time
+	claim    claim
 }
 
 // last returns the newest demand, or the zero value.

@@ -53,11 +53,22 @@ func (r *round) balance() {
 	}
 	if w, from, _ := p.nextMove(limitToAdd(), idle); w != nil {
 		start(w, from.Host.Name, fmt.Sprintf("its host %s needs %.0f%% of its CPU", from.Host.Name, 100*from.utilization(0)))
+		in.history.relieved = r.Now
 	}
 	for _, m := range moves {
 		r.moving[m.id] = m.why
 	}
 	in.history.moves = moves
+}
+
+// tooBusyToSpread reports whether balance might soon undo a move to a host. A service that runs on a single
+// host takes that risk, unless balance has moved an instance recently.
+func (r *round) tooBusyToSpread(s state.Service, host string) bool {
+	room := r.free[host]
+	if room.pressure(s.Name, 1) == 0 {
+		return false
+	}
+	return r.free.hostsOf(s.Name) > 1 || !room.bears(s.Name) || r.Now.Sub(r.pool.history.relieved) < PoolPeakWindow
 }
 
 // atRest reports whether all instances of a service have been serving for settledFor, and none is due for

@@ -38,6 +38,8 @@ type workload struct {
 	movable bool
 }
 
+func (w *workload) staysOn(r *Room) bool { return r.anchors(&w.Service, r.Instances[w.Name] == 1) }
+
 // utilization returns the fraction of the host's CPU that is in use with the given additional cores.
 func (r *Room) utilization(more float64) float64 {
 	if r.Host.CPUs <= 0 {
@@ -53,6 +55,11 @@ func (r *Room) pressure(service string, more int) float64 {
 		return 0
 	}
 	return max(0, r.utilization(float64(more)*r.cores[service])-PoolRemoveWithin)
+}
+
+// bears reports whether another instance of a service could stay on the host without being moved for its load.
+func (r *Room) bears(service string) bool {
+	return !r.Full && r.pressure(service, 1) <= PoolAddAbove-PoolRemoveWithin
 }
 
 // relieves reports whether moving an instance with the given usage from another host to r is worth a start.
@@ -126,7 +133,7 @@ func (in *poolInput) pack(rooms Rooms, d demand, limit cpuLimit) packing {
 	p := newPacking(rooms, in.workloads, d)
 	for _, w := range p.heaviest {
 		for range p.rooms.count(w.Name) - d.services[w.Name].count {
-			p.fullest(w.Name).give(w.Service)
+			p.fullest(w).give(w.Service)
 		}
 	}
 	for _, w := range in.workloads {
@@ -160,10 +167,12 @@ func (p *packing) place(s state.Service, count int) {
 }
 
 // fullest returns the room from which a scale-in removes an instance.
-func (p *packing) fullest(service string) *Room {
+func (p *packing) fullest(w *workload) *Room {
+	service := w.Name
 	return slices.MinFunc(p.sorted, func(a, b *Room) int {
 		return cmp.Or(
 			cmpBool(a.Instances[service] > 0, b.Instances[service] > 0),
+			cmpBool(!w.staysOn(a), !w.staysOn(b)),
 			cmp.Compare(b.pressure(service, 0), a.pressure(service, 0)),
 			cmp.Compare(b.Instances[service], a.Instances[service]),
 			cmpBool(a.inPool(), b.inPool()),
@@ -196,7 +205,8 @@ func (p *packing) nextMove(limit cpuLimit, allowed func(*workload) bool) (w *wor
 		for _, w := range p.heaviest {
 			cores := from.cores[w.Name]
 			relieves := func(to *Room) bool { return to.relieves(from, cores) }
-			if !w.movable || from.Instances[w.Name] == 0 || !slices.ContainsFunc(p.sorted, relieves) || !allowed(w) {
+			movable := w.movable && from.Instances[w.Name] > 0 && !w.staysOn(from)
+			if !movable || !slices.ContainsFunc(p.sorted, relieves) || !allowed(w) {
 				continue
 			}
 			if host, _ := p.rooms.Choose(w.Service, "", ""); host != "" && relieves(p.rooms[host]) {

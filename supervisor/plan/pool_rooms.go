@@ -108,6 +108,49 @@ func prefersPermanent(s state.Service) bool {
 	return s.Once() || s.Autoscale == nil && movingInterrupts(s, s.Replicas)
 }
 
+// anchors reports whether an instance belongs on this permanent host regardless of its load. alone is set
+// for the service's only instance there: clients reach published ports only on the permanent hosts, and
+// the last instance of a stop-first service cannot leave a pool host.
+func (r *Room) anchors(s *state.Service, alone bool) bool {
+	if r == nil || r.cores == nil || r.inPool() {
+		return false
+	}
+	return prefersPermanent(*s) || alone && (s.Update.StopFirst || s.Container.PerHost() > 0)
+}
+
+// poolOrder returns the order of the hosts for a new instance, in which all are equal without a host
+// pool. A pool keeps hosts busy, so their load matters more than an even spread, but less than
+// surviving the loss of a host or a zone.
+func (rooms Rooms) poolOrder(s *state.Service, avoid string, crowds []map[string]int) func(a, b *Room) int {
+	hosts := rooms.hostsOf(s.Name)
+	newZone := func(r *Room) bool {
+		return hosts > 0 && len(crowds) > 0 && crowds[0][r.Host.Labels[s.Placement.Spread[0]]] == 0 && r.bears(s.Name)
+	}
+	secondHost := func(r *Room) bool { return hosts == 1 && r.Instances[s.Name] == 0 && r.bears(s.Name) }
+	return func(a, b *Room) int {
+		if a.cores == nil {
+			return 0
+		}
+		return cmp.Or(
+			cmpBool(a.Host.Name != avoid, b.Host.Name != avoid),
+			cmpBool(a.anchors(s, a.Instances[s.Name] == 0), b.anchors(s, b.Instances[s.Name] == 0)),
+			cmpBool(newZone(a), newZone(b)),
+			cmpBool(secondHost(a), secondHost(b)),
+			cmp.Compare(a.pressure(s.Name, 1), b.pressure(s.Name, 1)),
+		)
+	}
+}
+
+// hostsOf returns the number of hosts that have an instance of a service and can keep it.
+func (rooms Rooms) hostsOf(service string) (n int) {
+	for _, room := range rooms {
+		if room.Instances[service] > 0 && !room.Host.Draining && !room.Host.IsLost() {
+			n++
+		}
+	}
+	return n
+}
+
 // settledRooms returns the rooms as they will be once the parked and leaving instances are gone. Instances
 // counts only the replicas. The instances of a draining host stay in its room.
 func (r *round) settledRooms() Rooms {

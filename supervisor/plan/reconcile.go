@@ -333,6 +333,7 @@ func (r *round) victim(s state.Service, mayServe bool) state.Instance {
 			cmpBool(!settled(a), !settled(b)),
 			// Keep adopted containers, which cannot be returned once removed.
 			cmpBool(!a.IsAdopted(), !b.IsAdopted()),
+			cmpBool(!r.free[a.Host].anchors(&s, perHost[a.Host] == 1), !r.free[b.Host].anchors(&s, perHost[b.Host] == 1)),
 			cmp.Compare(r.free[b.Host].pressure(s.Name, 0), r.free[a.Host].pressure(s.Name, 0)),
 			cmp.Compare(perHost[b.Host], perHost[a.Host]),
 			cmpBool(r.free[a.Host].inPool(), r.free[b.Host].inPool()),

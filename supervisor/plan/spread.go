@@ -46,9 +46,7 @@ func (r *round) spread(s state.Service, want int) {
 	to := ""
 	switch {
 	case active == want && len(starting) == 0:
-		to, _ = r.choose(s)
-		if room, found := r.free[to]; found && room.utilization(room.cores[s.Name]) > PoolRemoveWithin {
-			// The host pool would soon move the instance back.
+		if to, _ = r.choose(s); r.tooBusyToSpread(s, to) {
 			return
 		}
 	case active == want+1 && len(starting) == 1:
