@@ -278,7 +278,7 @@ func (l *Leader) plan(ctx context.Context, c state.Cluster) (r plan.Result, late
 		// This host needs no heartbeat from itself.
 		v.Contact[l.Host] = v.Now
 	}
-	if v.Cluster.Spec.HostPool != nil {
+	if v.Cluster.PoolSpec().HostPool != nil {
 		v.Samples, v.Expected, v.PoolHistory = l.Telemetry.Measured().Samples, l.Expected, l.poolHistory
 	}
 	r = plan.Round(v)

@@ -143,7 +143,7 @@ func actingPasses() []Pass {
 			Name: "host pool", Reads: []Fact{FactDemand, FactRoom, FactSuspects, FactStages, FactPending},
 			Commands: []state.Command{
 				state.RequestMachine{}, state.DrainMachine{}, state.ResumeMachine{}, state.DeleteMachine{},
-				state.RemoveHost{}, state.Drain{},
+				state.Drain{}, state.Gone{},
 			},
 			run: (*round).sizePool,
 		}, {

@@ -1,9 +1,9 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -20,11 +20,11 @@ const (
 // sizePool requests, drains and resumes the machines of the host pool.
 func (r *round) sizePool() {
 	r.vacateExcess()
+	r.tendMachines()
 	if r.pool == nil {
 		return
 	}
 	r.claimMemory()
-	r.tendMachines()
 	r.completePoolInput()
 	c := r.pool.decide()
 	why := c.cause()
@@ -132,35 +132,56 @@ func (r *round) occupants() map[string]string {
 	return occupants
 }
 
+// watchEngines records since when the hosts' Docker is unreachable. The machines of a removed pool need that too.
+func (r *round) watchEngines() {
+	if r.Cluster.PoolSpec().HostPool == nil {
+		return
+	}
+	r.NextPoolHistory.noEngine = map[string]time.Time{}
+	for host := range r.NoEngine {
+		since := cmp.Or(r.PoolHistory.noEngine[host], r.Now)
+		if since.After(r.Now) {
+			since = r.Now
+		}
+		r.NextPoolHistory.noEngine[host] = since
+	}
+}
+
 // engineDownFor returns how long a host's Docker has been unreachable, or 0.
 func (r *round) engineDownFor(host string) time.Duration {
-	if since, down := r.pool.history.noEngine[host]; down {
+	if since, down := r.NextPoolHistory.noEngine[host]; down {
 		return r.Now.Sub(since)
 	}
 	return 0
 }
 
-// tendMachines removes the machines whose Docker stays unreachable, and cancels drains that have stalled.
+// tendMachines empties the machines whose Docker stays unreachable, and cancels drains that have stalled.
 func (r *round) tendMachines() {
-	const broken = "its container engine is unreachable"
 	for m := range r.Cluster.Machines.Values() {
 		down := r.engineDownFor(m.Name) >= state.LostMachineAfter
 		if m.Phase == state.MachineJoined && down {
-			r.do(state.DrainMachine{Name: m.Name, Reason: broken}, "no engine")
+			r.do(state.DrainMachine{Name: m.Name, Reason: "its container engine is unreachable"}, "no engine")
 		}
 		if m.Phase != state.MachineDraining {
 			continue
 		}
 		here := r.Cluster.OnHost(m.Name)
-		inUse := slices.ContainsFunc(here, func(i state.Instance) bool {
-			mayServe := i.Active() && i.Owner == "" && i.Role != state.RoleJob
-			return mayServe || r.Now.Sub(i.PhaseAt) < engineGrace+definitionOf(r.Cluster, i).Drain
-		})
-		if down && !inUse && !r.Cluster.MachineDrained(m) {
-			// The host cannot report that its containers are gone.
-			r.do(state.RemoveHost{Name: m.Name, Force: true}, broken)
+		if down {
+			r.abandon(here)
 		} else if name := r.stalledOn(m, here); name != "" && r.free.hasEngine(m.Name) && !r.poolTooLarge() {
 			r.do(state.ResumeMachine{Name: m.Name, Reason: name + " could not be replaced on another host"}, "deadline")
+		}
+	}
+}
+
+// abandon drops the leaving instances and the jobs of a machine that cannot report that its containers are gone.
+func (r *round) abandon(here []state.Instance) {
+	for _, i := range here {
+		switch {
+		case i.Active() && i.Role == state.RoleJob:
+			r.do(state.Drain{ID: i.ID, Why: "its host " + i.Host + " cannot reach its container engine"}, "no engine")
+		case !i.Active() && r.Now.Sub(i.PhaseAt) >= engineGrace+definitionOf(r.Cluster, i).Drain:
+			r.do(state.Gone{ID: i.ID}, "no engine")
 		}
 	}
 }

@@ -23,6 +23,7 @@ const (
 
 // measureDemand records the demand for the host pool, and makes the round's placements follow the measured CPU.
 func (r *round) measureDemand() {
+	r.watchEngines()
 	pool := r.Cluster.Spec.HostPool
 	if pool == nil {
 		return
@@ -54,11 +55,7 @@ func (r *round) measureDemand() {
 	if in.unmeasured != "" {
 		in.history.since = r.Now
 	}
-	noEngine := map[string]time.Time{}
-	for host := range r.NoEngine {
-		noEngine[host] = cmp.Or(in.history.noEngine[host], r.Now)
-	}
-	in.history.noEngine = noEngine
+	in.history.noEngine = r.NextPoolHistory.noEngine
 	r.balance()
 	r.NextPoolHistory = in.history
 }

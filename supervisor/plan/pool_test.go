@@ -277,7 +277,7 @@ func TestPoolReplacesMachines(t *testing.T) {
 	w.run(590)
 	w.expect(plan.PoolNeeded, 1)
 	w.run(120)
-	w.expect(plan.PoolNeeded, 1, "drain no engine", "delete its container engine is unreachable", "request cpu")
+	w.expect(plan.PoolNeeded, 1, "drain no engine", "request cpu")
 }
 
 func TestPoolBacksOffAndTriesOneMachine(t *testing.T) {

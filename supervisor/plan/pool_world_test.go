@@ -99,7 +99,7 @@ func (w *poolWorld) run(seconds int) {
 				w.changes = append(w.changes, "drain "+s.Why)
 			case state.ResumeMachine:
 				w.changes = append(w.changes, "resume "+s.Why)
-			case state.DeleteMachine, state.RemoveHost:
+			case state.DeleteMachine:
 				w.changes = append(w.changes, "delete "+s.Why)
 			case state.Place:
 				w.placed++

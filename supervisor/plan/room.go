@@ -187,7 +187,9 @@ func (r *round) fitsInTheEnd(s state.Service) bool {
 func (r *round) replaceable(s state.Service, i state.Instance) string {
 	host, why := r.choose(s)
 	s = r.withSidecars(s)
-	if i.Revision == s.Hash || i.IsAdopted() || r.Cluster.Rollout.Back || host != "" && !s.Global || r.fitsWithout(s, i.Host, []state.Instance{i}) {
+	// Unlike a permanent host, a machine is drained without an operator who accepts the loss of an instance.
+	waits := r.Cluster.InPool(i.Host) && !s.Global && r.free.hasEngine(i.Host)
+	if i.Revision == s.Hash && !waits || i.IsAdopted() || r.Cluster.Rollout.Back || host != "" && !s.Global || r.fitsWithout(s, i.Host, []state.Instance{i}) {
 		return ""
 	}
 	if h, _ := r.Cluster.Hosts.Get(i.Host); s.Global && !s.Eligible(h) {

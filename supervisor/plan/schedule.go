@@ -132,10 +132,10 @@ func ServingHost(c state.Cluster, service string) string {
 	return readyHost(c, service)
 }
 
-// readyHost returns the host of a ready instance, or "" if there is none.
+// readyHost returns the permanent host of a ready instance, or "" if there is none.
 func readyHost(c state.Cluster, service string) string {
 	for i := range c.Of(service) {
-		if h, ok := c.Hosts.Get(i.Host); i.Phase == state.Ready && ok && !h.IsLost() {
+		if h, ok := c.Hosts.Get(i.Host); i.Phase == state.Ready && ok && !h.IsLost() && !c.InPool(i.Host) {
 			return i.Host
 		}
 	}
