@@ -101,6 +101,14 @@ func (r *round) completePoolInput() {
 			in.waiting = append(in.waiting, s)
 		}
 	}
+	for i := range c.Instances.Values() {
+		if i.Role != state.RoleJob || i.Active() || r.Now.Sub(i.PhaseAt) >= peakWindow(in.pool) {
+			continue
+		}
+		if s := c.Spec.Services[i.Service]; s.Scheduled() {
+			in.jobs = append(in.jobs, s)
+		}
+	}
 	in.deploying = c.Rollout.Active() && !c.Rollout.Stalled
 	for scale := range c.Scales.Values() {
 		in.deploying = in.deploying || scale.Restarting()

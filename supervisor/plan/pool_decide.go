@@ -32,6 +32,8 @@ type poolInput struct {
 	workloads                  []workload
 	// waiting holds the jobs, canaries and replacements that have found no host.
 	waiting []state.Service
+	// jobs holds the scheduled jobs that have finished a run within the peak window.
+	jobs    []state.Service
 	demand  demand
 	history PoolHistory
 	// unmeasured is a host whose samples are missing, or "".
@@ -127,7 +129,7 @@ func (in *poolInput) add(c *poolChange, before packing) {
 
 // remove chooses a machine to drain, or the reason to drain none.
 func (in *poolInput) remove(d *PoolDecision) {
-	switch observed := in.history.since.Add(peakWindow(in.pool)); {
+	switch {
 	case len(in.booting) > 0:
 		d.Reason = PoolBooting
 	case len(in.draining) > 0:
@@ -144,7 +146,7 @@ func (in *poolInput) remove(d *PoolDecision) {
 			d.Reason, d.Service = PoolNeeded, needs
 			return
 		}
-		observed = later(observed, m.PhaseAt.Add(peakWindow(in.pool)))
+		observed := in.observedAt(m)
 		switch d.Host = m.Name; {
 		case in.now.Before(observed):
 			d.Reason, d.Until = PoolObserving, observed
@@ -187,10 +189,19 @@ func (in *poolInput) shortWithout(m poolMachine) (reason PoolReason, service str
 		peaks = append(peaks, in.history.peaks...)
 	}
 	for _, p := range peaks {
-		if without := in.pack(others, p.demand, limitToRemove()); !without.fits() {
+		if without := in.pack(others, p.withoutMachine(len(others)), limitToRemove()); !without.fits() {
 			if reason, service = without.shortOf(in.pack(in.rooms, p.demand, limitToRemove())); reason != "" {
 				return reason, service
 			}
+		}
+	}
+	if len(in.jobs) == 0 {
+		return "", ""
+	}
+	with, without := in.pack(in.rooms, in.demand, limitToRemove()), in.pack(others, in.demand, limitToRemove())
+	for _, job := range in.jobs {
+		if with.hasRoom(job) && !without.hasRoom(job) {
+			return PoolNoRoom, job.Name
 		}
 	}
 	return "", ""
@@ -218,9 +229,14 @@ func (in *poolInput) removalOrder() []poolMachine {
 	})
 }
 
+// observedAt returns the time from which the peaks show whether a machine is needed.
+func (in *poolInput) observedAt(m poolMachine) time.Time {
+	return later(in.history.since, m.PhaseAt).Add(peakWindow(in.pool))
+}
+
 // drainAt returns the earliest time from now on at which a machine's drain may start.
 func (in *poolInput) drainAt(m poolMachine) time.Time {
-	at := later(in.now, later(in.history.since, m.PhaseAt).Add(peakWindow(in.pool)))
+	at := later(in.now, in.observedAt(m))
 	period := in.pool.Billing
 	if period <= drainFrom {
 		return at

@@ -53,6 +53,17 @@ func (d demand) cores(machines int) (total float64) {
 	return total + float64(machines)*d.fixed[anyPoolHost]
 }
 
+// withoutMachine returns the demand after the given number of hosts have taken over the work of one
+// machine's global services.
+func (d demand) withoutMachine(hosts int) demand {
+	share := d.fixed[anyPoolHost] / float64(max(1, hosts))
+	d.fixed = maps.Clone(d.fixed)
+	for host := range d.fixed {
+		d.fixed[host] += share
+	}
+	return d
+}
+
 // peak is the highest demand of each service in the interval that starts at demand.at.
 type peak struct {
 	demand

@@ -240,6 +240,10 @@ func (p *packing) judge(limit cpuLimit) {
 
 func (p packing) fits() bool { return p.hot == "" && len(p.unplaced) == 0 }
 
+func (p packing) hasRoom(s state.Service) bool {
+	return slices.ContainsFunc(p.sorted, func(r *Room) bool { return r.lacks(s, "") == "" })
+}
+
 // shortOf returns a shortage of p that is smaller in a packing with one more host. The reason is "" if
 // that host does not help.
 func (p packing) shortOf(larger packing) (reason PoolReason, service string) {
