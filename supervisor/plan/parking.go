@@ -174,12 +174,16 @@ func (p *round) startSpares(s state.Service, n int) {
 // another instance of a service. It returns the host, or "" if that would not
 // help.
 func (p *round) evictParked(s state.Service) (host string) {
+	if s.Global {
+		return p.evictParkedOn(s, p.shortOfMemory(s)...)
+	}
+	return p.evictParkedOn(s, slices.Sorted(maps.Keys(p.free))...)
+}
+
+// evictParkedOn is evictParked on one of the given hosts.
+func (p *round) evictParkedOn(s state.Service, hosts ...string) (host string) {
 	_, need := Need(s)
 	best, least := "", 0
-	hosts := slices.Sorted(maps.Keys(p.free))
-	if s.Global {
-		hosts = p.shortOfMemory(s)
-	}
 	for _, name := range hosts {
 		held, n := p.free[name].Memory+p.leavingMemory(name), 0
 		for _, i := range p.parkedOn(name) {

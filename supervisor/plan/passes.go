@@ -121,8 +121,9 @@ func actingPasses() []Pass {
 			run:      each((*round).health),
 		}, {
 			Name: "demand", Reads: []Fact{FactHosts, FactEngines, FactDays, FactDecisions, FactRoom, FactSuspects, FactStages},
-			Writes: []Fact{FactDemand, FactRoom},
-			run:    (*round).measureDemand,
+			Writes:   []Fact{FactDemand, FactRoom},
+			Commands: []state.Command{state.Drain{}},
+			run:      (*round).measureDemand,
 		}, {
 			Name: "jobs", Reads: []Fact{FactRoom, FactSuspects, FactStages}, Writes: []Fact{FactRoom, FactPending},
 			Commands: []state.Command{state.Place{}, state.Drain{}, state.RunJob{}, state.ScheduleJob{}, state.ResumeWorker{}, state.Fail{}, state.Note{}},

@@ -2,7 +2,6 @@ package plan
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -54,11 +53,29 @@ func (r *round) balance() {
 	if w, from, _ := p.nextMove(limitToAdd(), idle); w != nil {
 		start(w, from.Host.Name, fmt.Sprintf("its host %s needs %.0f%% of its CPU", from.Host.Name, 100*from.utilization(0)))
 		in.history.relieved = r.Now
+	} else {
+		r.evictForMove(p, idle)
 	}
 	for _, m := range moves {
 		r.moving[m.id] = m.why
 	}
 	in.history.moves = moves
+}
+
+// evictForMove removes the parked instances whose memory prevents a move. The pool adds no machine for that memory.
+func (r *round) evictForMove(p packing, allowed func(*workload) bool) {
+	parked := false
+	for i := range r.Cluster.Instances.Values() {
+		if room, known := p.rooms[i.Host]; known && i.Role == state.RoleSpare && !i.Active() {
+			room.Memory, parked = room.Memory+memoryOf(r.Cluster, i), true
+		}
+	}
+	if !parked {
+		return
+	}
+	if w, _, to := p.nextMove(limitToAdd(), allowed); w != nil {
+		r.evictParkedOn(w.Service, to.Host.Name)
+	}
 }
 
 // tooBusyToSpread reports whether balance might soon undo a move to a host. A service that runs on a single
@@ -109,18 +126,43 @@ func (r *round) claimFor(s state.Service) claim {
 	if c.Spec.HostPool == nil || s.Global || newMachineRoom(c).lacks(s, r.follows(s)) == "" {
 		return claim{}
 	}
+	return r.claimAmong(r.free, s, r.follows(s))
+}
+
+// claimAmong is claimFor on one of the given hosts. home is as in Rooms.Choose.
+func (r *round) claimAmong(rooms Rooms, s state.Service, home string) claim {
+	c := r.Cluster
+	stopsFirst := s.Stateful || s.Update.StopFirst || r.hasStatefulSidecar(s)
 	for _, h := range c.PermanentHosts() {
-		movable := slices.DeleteFunc(c.OnHost(h.Name), func(i state.Instance) bool {
-			if !i.Active() {
-				return i.Phase == state.Parked || i.Phase == state.Done
+		if rooms[h.Name] == nil {
+			continue
+		}
+		k, predecessor := claim{h.Name, s.Name, s.Container.Resources.Memory()}, false
+		var gone []state.Instance
+		for _, i := range c.OnHost(h.Name) {
+			switch {
+			case i.Phase == state.Draining || i.Phase == state.Failed:
+				gone = append(gone, i)
+			case !i.Active() || i.Role != state.RoleServing:
+			case i.Service != s.Name && r.canLeave(c.Spec.Services[i.Service], h.Name):
+				gone = append(gone, i)
+			case i.Service == s.Name && stopsFirst && !predecessor && superseded(c.Spec.Services[s.Name], i):
+				gone, predecessor = append(gone, i), true
+				k.memory -= r.withSidecars(definitionOf(c, i)).Container.Resources.Memory()
 			}
-			return i.Service == s.Name || i.Role != state.RoleServing || !r.canLeave(c.Spec.Services[i.Service], h.Name)
-		})
-		if room := r.roomWithout(h.Name, movable); room != nil && room.lacks(s, r.follows(s)) == "" {
-			return claim{h.Name, s.Name, s.Container.Resources.Memory()}
+		}
+		if k.memory > 0 && r.roomWithout(h.Name, gone).lacks(s, home) == "" {
+			return k
 		}
 	}
 	return claim{}
+}
+
+// claimForStandby makes the following round free memory for a standby on one of the given hosts.
+func (r *round) claimForStandby(rooms Rooms, s state.Service) {
+	if r.pool != nil && r.standbyClaim.host == "" {
+		r.standbyClaim = r.claimAmong(rooms, s, "")
+	}
 }
 
 // canLeave reports whether an instance of a service can free its memory on a host without an interruption.
@@ -139,9 +181,13 @@ func (r *round) canLeave(s state.Service, host string) bool {
 	return underway || poolCouldTake(r.Cluster, s)
 }
 
-// claimMemory makes the following round free memory for one blocked service.
+// claimMemory makes the following round free memory for one blocked service, or else for a standby.
 func (r *round) claimMemory() {
-	r.NextPoolHistory.claim = claim{}
+	if r.leaving(r.Cluster.Spec.Services[r.NextPoolHistory.claim.service]) > 0 {
+		// The service needs the memory as soon as its previous instance has stopped.
+		return
+	}
+	r.NextPoolHistory.claim = r.standbyClaim
 	for _, name := range sortedNames(r.blocked) {
 		if k := r.claimFor(r.blocked[name]); k.host != "" {
 			r.NextPoolHistory.claim = k

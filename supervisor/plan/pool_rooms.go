@@ -86,7 +86,7 @@ func (r *Room) named(host string) *Room {
 
 // poolCouldTake reports whether the pool may add a host that suits an instance of a service.
 func poolCouldTake(c state.Cluster, s state.Service) bool {
-	if c.Spec.HostPool == nil || s.Global {
+	if c.Spec.HostPool == nil || s.Global || c.Authority == (state.Authority{}) || c.Pool.Copied != "" {
 		return false
 	}
 	joined := 0

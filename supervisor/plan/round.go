@@ -133,6 +133,8 @@ type round struct {
 	blocked map[string]state.Service
 	// pool is nil without a host pool.
 	pool *poolInput
+	// standbyClaim is the memory that a standby waits for.
+	standbyClaim claim
 }
 
 func newRound(v View) *round {

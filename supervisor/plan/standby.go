@@ -110,7 +110,9 @@ func (r *round) assignStandby(s state.Service) {
 		room.release(s.Name)
 	}
 	host, _ := rooms.Choose(s, "", p.Standby.Host)
-	if host != "" && r.do(state.AssignStandby{Service: s.Name, Version: p.Version, Host: host, Why: why}, "a standby is needed") {
+	if host == "" {
+		r.claimForStandby(rooms, s)
+	} else if r.do(state.AssignStandby{Service: s.Name, Version: p.Version, Host: host, Why: why}, "a standby is needed") {
 		rooms[host].setAside(s)
 	}
 }
@@ -177,6 +179,7 @@ func (r *round) placeStandby(s state.Service, p state.Pair) {
 	room.release(s.Name)
 	if _, memory := Need(s); p.Switch.Phase == "" && memory > max(0, room.Memory) {
 		r.pend(s.Name, fmt.Sprintf("its standby needs %d MiB of memory on %s", memory>>20, p.Standby.Host))
+		r.claimForStandby(Rooms{p.Standby.Host: room}, s)
 		return
 	}
 	if r.do(state.PlaceStandby{Service: s.Name, Slot: r.freeSlot(s), Revision: s.Hash}, "the standby has its data") {
