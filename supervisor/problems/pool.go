@@ -8,7 +8,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// PoolFailing means that the host pool cannot create, join, list or delete machines.
+// PoolFailing means that the host pool cannot create, join, list, drain or delete machines.
 const PoolFailing Key = "pool_failing"
 
 const (
@@ -16,18 +16,24 @@ const (
 	poolSettleTime = 2 * time.Minute
 	// stalePoolFailure is the time without another attempt after which a failed machine is only a note.
 	stalePoolFailure = time.Hour
+	// stuckDrain exceeds the time after which the pool cancels its own drain or gives up a handover.
+	stuckDrain = 30 * time.Minute
 )
 
 func (v View) hostPool() []Problem {
 	c, status := v.Cluster, v.Cluster.Pool
 	p := Problem{Key: PoolFailing, Severity: state.SeverityWarning, Subject: "pool"}
-	switch {
+	switch stuck := v.stuckMachine(); {
 	case status.Copied != "":
 		p.Summary = "the host pool creates and deletes no machines, because host " + status.Copied + " was restored or cloned"
 		p.Hint = "once no other copy of this cluster is running, run supervisord backup reconcile"
 	case status.ProviderError != "":
 		p.Summary, p.Since = "the host pool cannot manage its machines: "+status.ProviderError, status.ProviderErrorSince
 		p.Hint = "check x-supervisor.host_pool and the leader's log; machines are billed until they are deleted"
+	case stuck.Name != "":
+		p.Summary, p.Since = "machine "+stuck.Name+" has not finished draining, and is still billed", stuck.PhaseAt
+		p.Hint = "supervisord ps shows its instances; make room for them on other hosts, " +
+			"or stop them with supervisord hosts remove --force " + stuck.Name
 	case status.Error != "":
 		p.Summary, p.Since = "the host pool cannot add a machine: "+status.Error, status.ErrorSince
 		p.Hint = "fix the cause, and then run supervisord hosts rehearse"
@@ -41,6 +47,16 @@ func (v View) hostPool() []Problem {
 		return nil
 	}
 	return []Problem{p}
+}
+
+// stuckMachine returns a machine that has been draining for stuckDrain, or the zero value.
+func (v View) stuckMachine() state.Machine {
+	for m := range v.Cluster.Machines.Values() {
+		if m.Phase == state.MachineDraining && v.Now.Sub(m.PhaseAt) >= stuckDrain {
+			return m
+		}
+	}
+	return state.Machine{}
 }
 
 // booting reports whether the pool is waiting for a machine that will run instances.

@@ -44,6 +44,16 @@ func TestPoolFailing(t *testing.T) {
 	}
 }
 
+func TestDrainThatDoesNotEnd(t *testing.T) {
+	for age, want := range map[time.Duration]bool{29 * time.Minute: false, 30 * time.Minute: true} {
+		v := healthy()
+		putMachine(&v, state.Machine{Name: "b", Phase: state.MachineDraining, PhaseAt: now.Add(-age)})
+		if all := problems.Find(v); (len(all) == 1 && all[0].Key == problems.PoolFailing) != want {
+			t.Errorf("after %s: got %+v", age, all)
+		}
+	}
+}
+
 func TestAlertsWithHostPool(t *testing.T) {
 	type change = func(*problems.View)
 	full := func(v *problems.View) {
