@@ -78,14 +78,36 @@ func (r *round) evictForMove(p packing, allowed func(*workload) bool) {
 	}
 }
 
-// tooBusyToSpread reports whether balance might soon undo a move to a host. A service that runs on a single
-// host takes that risk, unless balance has moved an instance recently.
-func (r *round) tooBusyToSpread(s state.Service, host string) bool {
+// tooBusyToSpread reports whether balance might soon undo a move to a host. A service that depends on one
+// host or zone takes that risk, unless balance has moved an instance recently.
+func (r *round) tooBusyToSpread(s state.Service, host string, serving map[string]int) bool {
 	room := r.free[host]
 	if room.pressure(s.Name, 1) == 0 {
 		return false
 	}
-	return r.free.hostsOf(s.Name) > 1 || !room.bears(s.Name) || r.Now.Sub(r.pool.history.relieved) < PoolPeakWindow
+	needed := serving[host] == 0 && r.separates(s, host, serving)
+	return !needed || !room.bears(s.Name) || r.Now.Sub(r.pool.history.relieved) < PoolPeakWindow
+}
+
+// separates reports whether a service's instances elsewhere are all on one other host or in one other zone.
+// It is false without a host pool, because placements then spread instances regardless of the load.
+func (r *round) separates(s state.Service, host string, perHost map[string]int) bool {
+	if r.pool == nil {
+		return false
+	}
+	zone := func(name string) string {
+		if h, _ := r.Cluster.Hosts.Get(name); len(s.Placement.Spread) > 0 {
+			return h.Labels[s.Placement.Spread[0]]
+		}
+		return ""
+	}
+	hosts, zones := 0, map[string]bool{}
+	for name := range perHost {
+		if name != host {
+			hosts, zones[zone(name)] = hosts+1, true
+		}
+	}
+	return hosts == 1 || len(zones) == 1 && !zones[zone(host)]
 }
 
 // atRest reports whether all instances of a service have been serving for settledFor, and none is due for

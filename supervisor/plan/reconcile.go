@@ -324,6 +324,7 @@ func (r *round) victim(s state.Service, mayServe bool) state.Instance {
 			candidates = append(candidates, i)
 		}
 	}
+	separates := func(i state.Instance) bool { return perHost[i.Host] == 1 && r.separates(s, i.Host, perHost) }
 	return slices.MinFunc(candidates, func(a, b state.Instance) int {
 		return cmp.Or(
 			cmpBool(r.surplus(s, a.Host, perHost[a.Host]), r.surplus(s, b.Host, perHost[b.Host])),
@@ -334,6 +335,7 @@ func (r *round) victim(s state.Service, mayServe bool) state.Instance {
 			// Keep adopted containers, which cannot be returned once removed.
 			cmpBool(!a.IsAdopted(), !b.IsAdopted()),
 			cmpBool(!r.free[a.Host].anchors(&s, perHost[a.Host] == 1), !r.free[b.Host].anchors(&s, perHost[b.Host] == 1)),
+			cmpBool(!separates(a), !separates(b)),
 			cmp.Compare(r.free[b.Host].pressure(s.Name, 0), r.free[a.Host].pressure(s.Name, 0)),
 			cmp.Compare(perHost[b.Host], perHost[a.Host]),
 			cmpBool(r.free[a.Host].inPool(), r.free[b.Host].inPool()),

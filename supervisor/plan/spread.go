@@ -46,14 +46,19 @@ func (r *round) spread(s state.Service, want int) {
 	to := ""
 	switch {
 	case active == want && len(starting) == 0:
-		if to, _ = r.choose(s); r.tooBusyToSpread(s, to) {
+		if to, _ = r.choose(s); r.tooBusyToSpread(s, to, serving) {
 			return
 		}
 	case active == want+1 && len(starting) == 1:
 		// Its replacement is already starting.
 		to = starting[0].Host
 	}
-	if to != "" && serving[to]+2 <= serving[most.Host] {
+	alone := serving[most.Host] == 1
+	if to == "" || r.free[most.Host].anchors(&s, alone) && (alone || r.free[to].inPool()) {
+		return
+	}
+	secondZone := want > 1 && serving[to] == 0 && !s.Update.StopFirst && r.separates(s, to, serving)
+	if serving[to]+2 <= serving[most.Host] || secondZone {
 		r.moving[most.ID] = fmt.Sprintf("its host %s has %d of %s and %s has %d", most.Host, serving[most.Host], s.Name, to, serving[to])
 	}
 }
