@@ -16,7 +16,7 @@ func kinds() map[problems.Key]string {
 		problems.HostMemory:          "memory usage of a host",
 		problems.HostDisk:            "usage of the disk that holds the daemon's state",
 		problems.HostNeeded:          "CPU usage has been growing for days, and the cluster will soon run out",
-		problems.PoolFailing:         "the host pool cannot add, list or delete machines",
+		problems.PoolFailing:         "the host pool cannot add, list, drain or delete machines",
 		problems.ClockSkew:           "a host's clock is wrong",
 		problems.LoopStalled:         "a daemon is running but not making progress",
 		problems.EngineDown:          "the container engine is not responding",
