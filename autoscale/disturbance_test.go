@@ -212,6 +212,14 @@ func TestSurgeIsSizedByThroughputIfCPUIsNoisy(t *testing.T) {
 	}
 }
 
+// Two nearly idle instances have carried 4 requests per second each, which is not their capacity.
+func TestSurgeDuringALockAddsABoundedCount(t *testing.T) {
+	p := webApp{rate: during(100, 900, 300, 8), cpu: 0.002, wait: 0.04, workers: 1e6, start: 2, count: 2}
+	if after, d := p.run(t, disturbance{stopped: true, from: 100, seconds: 60}, 160); after.most > 10 {
+		t.Errorf("up to %d instances: %s", after.most, d.Sentence("it"))
+	}
+}
+
 func TestInheritedCapacityIsRetested(t *testing.T) {
 	p := webApp{rate: always(200), cpu: 0.002, wait: 0.04, workers: 1e6, start: 2, count: 9}
 	p.estimate = Estimate{Cores: 0.05, Inherited: true}

@@ -107,10 +107,12 @@ func (c *evaluation) backlog(load float64) float64 {
 	}
 	if c.lasting() && !newest.AtLimit() && c.capacity.usable == 0 {
 		// The capacity is unknown, so try whether more instances help: twice as many, or enough for the
-		// arriving requests at the rate that an instance has carried.
+		// arriving requests at the rate that an instance has carried. That rate may be far below its capacity.
+		const mostGrowth = 4
 		more := float64(holders)
 		if c.capacity.carried >= leastRequests {
-			more = max(more, math.Floor(newest.Use[Requests]/c.capacity.carried))
+			enough := math.Floor(newest.Use[Requests] / c.capacity.carried)
+			more = max(more, min(enough, mostGrowth*more))
 		}
 		return max(0, float64(holders)+more-load)
 	}
