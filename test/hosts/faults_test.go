@@ -47,6 +47,10 @@ const (
 	// that noteNginx recorded.
 	noteNginx    = `systemctl show -P MainPID nginx > /run/master; `
 	nginxReturns = `timeout 180 sh -c 'until [ $(systemctl show -P MainPID nginx) != $(cat /run/master) ] && systemctl -q is-active nginx; do sleep 0.1; done'`
+	// The init script exits with 2 if the new master takes more than 10 seconds to start.
+	upgradeNginx = `/etc/init.d/nginx upgrade || { [ $? = 2 ] &&
+		timeout 180 sh -c 'until [ -s /run/nginx.pid.oldbin ] && [ -s /run/nginx.pid ]; do sleep 0.1; done' &&
+		kill -QUIT $(cat /run/nginx.pid.oldbin); }`
 )
 
 // faults lists the failures that a cluster must tolerate. It must recover fully
@@ -101,7 +105,7 @@ END`,
 		name: "nginx is restarted", keeps: true, mute: true, begin: `systemctl restart nginx`,
 	}, {
 		// This is what Debian's package does.
-		name: "nginx is upgraded", keeps: true, begin: noteNginx + `/etc/init.d/nginx upgrade`, end: nginxReturns,
+		name: "nginx is upgraded", keeps: true, begin: noteNginx + upgradeNginx, end: nginxReturns,
 	}, {
 		// This is what certbot does.
 		name: "a stranger reloads nginx", keeps: true, begin: `for n in 1 2 3; do nginx -s reload; sleep 0.5; done`,
