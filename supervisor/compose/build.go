@@ -65,6 +65,7 @@ func (b *builder) spec(name string) state.Spec {
 	}
 	b.checkSpec(spec)
 	b.advisePorts(spec)
+	b.advisePoolStorage(spec)
 	if b.used.exceeded {
 		return spec
 	}

@@ -54,6 +54,20 @@ func readHostPool(r *report, p place, v *value) *state.HostPool {
 	return pool
 }
 
+// advisePoolStorage warns of the only data that can be on a pool host, which a global service writes.
+func (b *builder) advisePoolStorage(spec state.Spec) {
+	if spec.HostPool == nil {
+		return
+	}
+	for _, name := range b.serviceNames() {
+		s := spec.Services[name]
+		if s.Global && len(spec.DataOf(name)) > 0 && s.Eligible(state.Host{Name: "pool", Labels: spec.HostPool.Labels}) {
+			b.warn(place{"services", name, "volumes"}, "this global service also runs on pool hosts, where its data is "+
+				"deleted with the machine; to keep it off them, set host_pool.labels and a placement constraint")
+		}
+	}
+}
+
 // durationBetween returns the shape of a duration in a range, which span describes.
 func durationBetween(at *time.Duration, least, most time.Duration, span string) shape {
 	want := "a duration from " + span
