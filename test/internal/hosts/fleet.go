@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -28,6 +30,9 @@ type Fleet struct {
 	lock   *os.File
 	// disks holds the loop devices of the Docker data disks.
 	disks []*os.File
+	image string
+	// created counts the hosts, including the spares.
+	created atomic.Int32
 }
 
 // Start boots n hosts of a Debian suite, named h1, h2 and so on. It first
@@ -48,35 +53,53 @@ func Start(ctx context.Context, n int, suite string, forFaults bool) (f *Fleet, 
 	if err := f.clean(ctx); err != nil {
 		return f, err
 	}
-	image, err := image(ctx, suite, forFaults)
-	if err != nil {
+	if f.image, err = image(ctx, suite, forFaults); err != nil {
 		return f, fmt.Errorf("image of the hosts: %w", err)
 	}
-	network := fmt.Sprintf("%s-%d", label, f.number)
-	prefix := fmt.Sprintf("198.18.%d.", 77+f.number)
-	if _, err := run(ctx, nil, "docker", "network", "create", "--label", f.label(), "--subnet", prefix+"0/24", network); err != nil {
+	if _, err := run(ctx, nil, "docker", "network", "create", "--label", f.label(), "--subnet", f.address(0)+"/24", f.network()); err != nil {
 		return f, err
 	}
-	flags, systemd, err := setup()
-	if err != nil {
-		return f, err
-	}
-	for k := range n {
-		h := &Host{Name: fmt.Sprintf("h%d", k+1), IP: fmt.Sprintf("%s%d", prefix, 11+k)}
-		h.container = fmt.Sprintf("%s-%d-%s", label, f.number, h.Name)
-		h.Shell = inContainer(h.container)
-		volume, err := f.engineVolume(ctx, forFaults)
+	for range n {
+		h, err := f.create(ctx, forFaults)
 		if err != nil {
-			return f, err
-		}
-		args := append([]string{"run", "-d", volume, "--label", f.label(), "--name", h.container, "--hostname", h.Name, "--network", network, "--ip", h.IP}, flags...)
-		if _, err := run(ctx, nil, "docker", append(append(args, image), systemd...)...); err != nil {
 			return f, err
 		}
 		f.Hosts = append(f.Hosts, h)
 	}
 	return f, f.each(func(h *Host) error { return h.booted(ctx) })
 }
+
+// Spare boots a new host on the fleet's network without adding it to Hosts. It is safe for concurrent use.
+func (f *Fleet) Spare(ctx context.Context) (*Host, error) {
+	h, err := f.create(ctx, false)
+	if err != nil {
+		return nil, err
+	}
+	return h, h.booted(ctx)
+}
+
+// create starts the container of the next host.
+func (f *Fleet) create(ctx context.Context, ownDisk bool) (*Host, error) {
+	flags, systemd, err := setup()
+	if err != nil {
+		return nil, err
+	}
+	volume, err := f.engineVolume(ctx, ownDisk)
+	if err != nil {
+		return nil, err
+	}
+	n := int(f.created.Add(1))
+	h := &Host{Name: fmt.Sprintf("h%d", n), IP: f.address(10 + n)}
+	h.container = f.network() + "-" + h.Name
+	h.Shell = inContainer(h.container)
+	args := []string{"run", "-d", volume, "--label", f.label(), "--name", h.container, "--hostname", h.Name, "--network", f.network(), "--ip", h.IP}
+	_, err = run(ctx, nil, "docker", slices.Concat(args, flags, []string{f.image}, systemd)...)
+	return h, err
+}
+
+func (f *Fleet) network() string { return fmt.Sprintf("%s-%d", label, f.number) }
+
+func (f *Fleet) address(n int) string { return fmt.Sprintf("198.18.%d.%d", 77+f.number, n) }
 
 // claim locks the first fleet number that no other process holds.
 func (f *Fleet) claim() error {
