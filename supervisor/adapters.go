@@ -58,8 +58,9 @@ func measure(r *replica.Replica, containers func() []agent.Container, s Sampler)
 // obtain returns the function that Docker's client uses to fetch missing images
 // from other hosts or a registry.
 func obtain(f *images.Fetcher) func(ctx context.Context, ref string) error {
+	shared := &sharedFetch{fetch: f.Fetch, active: map[string]*imageTransfer{}}
 	return func(ctx context.Context, ref string) error {
-		err := f.Fetch(ctx, ref)
+		err := shared.do(ctx, ref)
 		if errors.Is(err, images.ErrSilent) {
 			return unavailableError{err}
 		}
