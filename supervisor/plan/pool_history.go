@@ -104,6 +104,10 @@ func (h PoolHistory) observe(d demand, window time.Duration) (PoolHistory, deman
 	}
 	if d.at.Sub(h.last().at) >= observeEvery {
 		h.recent = append(slices.Clip(h.recent), d)
+	} else {
+		// The round with new samples often follows a timer's round within milliseconds.
+		h.recent = slices.Clone(h.recent)
+		h.recent[len(h.recent)-1].services = d.services
 	}
 	for len(h.recent) > 1 && d.at.Sub(h.recent[1].at) >= sustainFor {
 		h.recent = h.recent[1:]
