@@ -66,7 +66,7 @@ func (v view) poolCause(d plan.PoolDecision) string {
 	case plan.PoolAtMin:
 		return fmt.Sprintf("that is its min, and the load needs %.1f of %.3g cores", d.Demand, d.Capacity)
 	case plan.PoolNeeded:
-		return fmt.Sprintf("at %s, %s would not fit on fewer hosts with enough headroom", peak, service)
+		return fmt.Sprintf("at %s, fewer hosts would lack the CPU, memory or placement that %s needs", peak, service)
 	case plan.PoolBooting:
 		return "it is waiting for " + machineCount(d.Booting) + " to join" + v.phaseCause(state.MachineRequested, "requested")
 	case plan.PoolDraining:
