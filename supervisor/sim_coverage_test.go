@@ -26,6 +26,9 @@ func unreached() map[string]string {
 			"request_machine", "order_machine", "confirm_machine", "drain_machine", "resume_machine", "delete_machine",
 			"forget_machine", "record_orphan", "report_pool", "claim_pool", "close_pool", "pass host pool",
 		},
+		"it acts only with a host pool, and the TestPool tests of package plan cover its moves": {
+			"pass demand",
+		},
 		"operators act below the API":               {"add_api_token", "revoke_api_token", "sign_out_browsers", "record_audit", "silence_alerts"},
 		"no project is adopted from docker compose": {"survey", "adopt", "finish_adoption", "return_adopted", "ignore_foreign"},
 		"the modeled CA needs no keys, ACME storage or renewal windows": {
