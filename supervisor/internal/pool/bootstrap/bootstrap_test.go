@@ -17,6 +17,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/raftstore/pki"
 	"github.com/supervisord/supervisord/raftstore/wire"
 	"github.com/supervisord/supervisord/supervisor/replica/replicatest"
@@ -54,10 +55,7 @@ func newBoot(t *testing.T) *boot {
 	}
 	b.cluster.Must(t, state.OrderMachine{Name: b.name, Revision: 1, Token: b.token.ID, Hash: b.token.Hash()})
 	for _, tool := range strings.Fields("curl cat chmod cut mktemp rm sha256sum tail") {
-		path, err := exec.LookPath(tool)
-		if err != nil {
-			t.Skip(err)
-		}
+		path := testenv.Tool(t, tool)
 		b.program(tool, `exec `+path+` "$@"`)
 	}
 	for _, name := range strings.Fields("dockerd nginx systemctl apt-get sleep") {
