@@ -1,9 +1,15 @@
 package state
 
 import (
+	"errors"
 	"fmt"
+	"path"
 	"regexp"
+	"slices"
+	"strings"
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // Access holds the API's credentials and audit trail. It requires format 8.
@@ -50,7 +56,21 @@ type APIToken struct {
 	By      string    `json:"by,omitempty"`
 	Created time.Time `json:"created"`
 	Expires time.Time `json:"expires"`
+	// Projects limits the token to the side projects that match one of these comma-separated
+	// patterns. It is empty for a token of the entire cluster, and requires format 12.
+	Projects string `json:"projects,omitempty"`
 }
+
+// Allows reports whether the token may be used with a project. The main project is "".
+func (t APIToken) Allows(project string) bool {
+	matches := func(pattern string) bool {
+		ok, err := path.Match(pattern, project)
+		return ok && err == nil
+	}
+	return t.Projects == "" || project != "" && slices.ContainsFunc(strings.Split(t.Projects, ","), matches)
+}
+
+var projectPatterns = regexp.MustCompile(`^[a-z0-9*-]{1,40}(,[a-z0-9*-]{1,40}){0,19}$`)
 
 // maxAPITokens limits the number of API tokens.
 const maxAPITokens = 200
@@ -65,6 +85,15 @@ type AddAPIToken struct {
 	Hash string        `json:"hash"`
 	TTL  time.Duration `json:"ttl"`
 	By   string        `json:"by,omitempty"`
+	// Projects is as in APIToken.
+	Projects string `json:"projects,omitempty"`
+}
+
+func (cmd AddAPIToken) format() int {
+	if cmd.Projects != "" {
+		return stateformat.Projects
+	}
+	return stateformat.Sealed
 }
 
 // Validate returns an error if the command is invalid in any state.
@@ -74,6 +103,10 @@ func (cmd AddAPIToken) Validate() error {
 		return fmt.Errorf("name %q: expected up to 63 letters, digits, dots, hyphens and underscores, starting with a letter or digit", cmd.Name)
 	case cmd.Role != APIRead && cmd.Role != APIDeploy && cmd.Role != APIAdmin:
 		return fmt.Errorf("role %q: expected read, deploy or admin", cmd.Role)
+	case cmd.Projects != "" && !projectPatterns.MatchString(cmd.Projects):
+		return fmt.Errorf("projects %q: expected up to 20 comma-separated names, in which * matches any text", cmd.Projects)
+	case cmd.Projects != "" && cmd.Role == APIAdmin:
+		return errors.New("an admin token cannot be limited to projects; use the deploy role")
 	case cmd.Hash == "" || cmd.TTL <= 0:
 		return fmt.Errorf("token %s requires a hash and a lifetime", cmd.Name)
 	}
@@ -92,6 +125,7 @@ func (cmd AddAPIToken) apply(ch *change) error {
 		return refuse("there are already %d API tokens; revoke those that are unused or expired", maxAPITokens)
 	}
 	t := APIToken{Name: cmd.Name, Role: cmd.Role, Hash: cmd.Hash, By: cmd.By, Created: ch.now, Expires: ch.now.Add(cmd.TTL)}
+	t.Projects = cmd.Projects
 	ch.Access.Tokens = ch.Access.Tokens.Put(t.Name, t)
 	return nil
 }

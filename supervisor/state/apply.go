@@ -17,7 +17,8 @@ type change struct {
 // Apply returns the cluster after applying a proposal at a Raft log index, and
 // one error per command. The error is nil if the command was applied, and wraps
 // ErrRefused if it conflicts with the state. A rejected command changes nothing
-// and does not affect the other commands.
+// and does not affect the other commands. If c is the view of a side project,
+// so is the result, and the commands are applied as Scoped returns them.
 func Apply(c Cluster, index uint64, p Proposal) (Cluster, []error) {
 	// A proposer with a slow clock must not move time backward, because
 	// cooldowns and backoffs are differences of these times.
@@ -29,13 +30,19 @@ func Apply(c Cluster, index uint64, p Proposal) (Cluster, []error) {
 	ch.Time, ch.Index = now, index
 	errs := make([]error, len(p.Commands))
 	for i, cmd := range p.Commands {
-		if err := cmd.apply(ch); err != nil {
+		if ch.Projects.Len() > 0 || c.view != nil {
+			ch.switchTo(ch.projectOf(subjectOf(cmd)))
+		}
+		if err := c.Scoped(cmd).apply(ch); err != nil {
 			errs[i] = fmt.Errorf("%s: %w", reportedKind(cmd), err)
 		}
+		ch.switchTo("")
 		ch.followHosts(cmd)
 		ch.followOwners(cmd)
 		ch.followPairs(cmd)
+		ch.followRemovals(cmd)
 	}
+	ch.switchTo(c.Scope())
 	return ch.Cluster, errs
 }
 
@@ -64,7 +71,8 @@ func (cmd CorrectTime) apply(ch *change) error {
 	if cmd.By < 0 {
 		ch.Cluster = setBack(ch.Cluster, was)
 	}
-	ch.followCorrection(cmd.By)
+	ch.eachProject(func() { ch.followCorrection(cmd.By) })
+	ch.postponeExpiry(cmd.By)
 	ch.event(Event{Kind: EventTimeCorrected, Duration: cmd.By})
 	return nil
 }
@@ -101,6 +109,10 @@ func setBack(c Cluster, was time.Time) Cluster {
 	}
 	if c.Machines.Len() > 0 {
 		c.Machines = shifted(s, c.Machines)
+	}
+	for name, p := range c.Projects.All() {
+		p.Releases = shifted(s, p.Releases)
+		c.Projects = c.Projects.Put(name, shiftedOne(s, p))
 	}
 	c.Pool = shiftedOne(s, c.Pool)
 	c.Access = c.Access.setBack(s)
@@ -163,7 +175,7 @@ func (cmd SetSpec) apply(ch *change) error {
 	if err := ch.confirmStorage(cmd.Spec, cmd.Confirm); err != nil {
 		return err
 	}
-	if h, ok := ch.Hosts.Get(cmd.Host); ok && h.SpecError != "" {
+	if h, ok := ch.Hosts.Get(cmd.Host); ok && h.SpecError != "" && ch.view == nil {
 		h.SpecError = ""
 		ch.Hosts = ch.Hosts.Put(h.Name, h)
 	}

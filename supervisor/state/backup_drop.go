@@ -29,6 +29,7 @@ const (
 // returns nil unless it has lost more than the service's MaxDrop. If counted is
 // false, r.Rows is incomplete and only sizes are compared.
 func (c Cluster) DropIn(r BackupRecord, counted bool) *BackupDrop {
+	c = c.For(r.Service)
 	b := c.Spec.BackupOf(r.Service)
 	if b == nil {
 		return nil

@@ -91,6 +91,7 @@ type EndCanary struct {
 // ServiceOf returns an instance's service definition, from the canary's spec or
 // the active spec.
 func (c Cluster) ServiceOf(i Instance) (Service, bool) {
+	c = c.For(i.Service)
 	spec := c.Spec
 	if i.Role == RoleCanary && c.Canary.Active() {
 		spec = c.Canary.Spec

@@ -149,6 +149,7 @@ func (c Cluster) CertOrdersLeft(name string, now time.Time) (left int, again tim
 
 // CertOrdersPerDay returns the maximum number of orders in 24 hours.
 func (c Cluster) CertOrdersPerDay() int {
+	c = c.Main()
 	if c.Spec.TLS != nil && c.Spec.TLS.OrdersPerDay > 0 {
 		return c.Spec.TLS.OrdersPerDay
 	}
@@ -266,7 +267,7 @@ func (cmd KeepCertificate) apply(ch *change) error {
 // that are no longer in the compose file.
 func (ch *change) forgetCertificates() {
 	wanted := map[string]bool{}
-	for h := range ch.Spec.SecureHosts() {
+	for h := range ch.SecureHosts() {
 		wanted[h.Name] = true
 	}
 	for name, c := range ch.Certificates.All() {
@@ -283,7 +284,7 @@ func (ch *change) forgetCertificates() {
 
 func (cmd DemandCertificate) apply(ch *change) error {
 	mode := ""
-	for h := range ch.Spec.SecureHosts() {
+	for h := range ch.SecureHosts() {
 		if h.Name == cmd.Name {
 			mode = h.Mode
 		}

@@ -123,6 +123,9 @@ func (c Cluster) OmitKnown(cmd Command) Command {
 	case SetSpec:
 		cmd.Spec = omit(cmd.Spec, cmd.Base)
 		return cmd
+	case InProject:
+		cmd.Command = c.In(cmd.Project).OmitKnown(cmd.Command)
+		return cmd
 	case StartCanary:
 		cmd.Spec = omit(cmd.Spec, cmd.Base)
 		return cmd

@@ -112,6 +112,13 @@ type Cluster struct {
 	Deliveries Table[Delivery] `json:"deliveries,omitzero"`
 	// Onsets holds the start times of problems that are not raised yet, by ID.
 	Onsets Table[Onset] `json:"onsets,omitzero"`
+	// Projects holds the side projects by name, and ProjectChanges counts the changes of their
+	// specs. They require format 12.
+	Projects       Table[Project] `json:"projects,omitzero"`
+	ProjectChanges uint64         `json:"project_changes,omitempty"`
+
+	// view is nil in the view of the main project; see In.
+	view *projectView
 }
 
 // Scale is a service's desired instance count and its origin.

@@ -71,6 +71,8 @@ type SetSpec struct {
 	// BackedUp reports that the backups required before a release were taken or waived, so
 	// that the rollout does not take them. A host without format 9 never takes them.
 	BackedUp bool `json:"backed_up,omitempty"`
+	// Options applies only within InProject.
+	Options ProjectOptions `json:"options,omitzero"`
 }
 
 // ReportSpecError records why a host's compose file was not applied. An empty
@@ -246,15 +248,19 @@ func Decode(data []byte) (Proposal, error) {
 	}
 	p := Proposal{At: e.At, Corrections: e.Corrections}
 	for _, it := range e.Commands {
-		d, known := byKind[it.Kind]
-		if !known {
-			return Proposal{}, fmt.Errorf("decode proposal: unknown command %q: the log was written by a newer supervisord", it.Kind)
-		}
-		c, err := d.decode(it.Body)
+		c, err := it.decode()
 		if err != nil {
 			return Proposal{}, err
 		}
 		p.Commands = append(p.Commands, c)
 	}
 	return p, nil
+}
+
+func (it item) decode() (Command, error) {
+	d, known := byKind[it.Kind]
+	if !known {
+		return nil, fmt.Errorf("decode proposal: unknown command %q: the log was written by a newer supervisord", it.Kind)
+	}
+	return d.decode(it.Body)
 }

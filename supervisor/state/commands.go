@@ -64,6 +64,10 @@ var definitions = []definition{
 	define[ClaimPool]("claim_pool", stateformat.HostPool),
 	define[ClosePool]("close_pool", stateformat.HostPool),
 
+	define[InProject]("in_project", stateformat.Projects),
+	define[RemoveProject]("remove_project", stateformat.Projects),
+	define[ConfirmRemoval]("confirm_removal", stateformat.Projects),
+
 	define[AddAPIToken]("add_api_token", stateformat.Sealed),
 	define[RevokeAPIToken]("revoke_api_token", stateformat.Sealed),
 	define[SignOutBrowsers]("sign_out_browsers", stateformat.Sealed),
@@ -188,3 +192,19 @@ func definitionOf(cmd Command) definition { return byType[reflect.TypeOf(cmd)] }
 
 // Kind returns a command's name in the Raft log.
 func Kind(cmd Command) string { return definitionOf(cmd).kind }
+
+// subjectOf returns a name from which Cluster.ProjectOf derives the project that a command
+// applies to. That is the Service field of every command that has one, so that a new command
+// cannot be forgotten. It returns "" for a command that concerns the cluster.
+func subjectOf(cmd Command) string {
+	field := "Service"
+	switch cmd.(type) {
+	case Observe, Fail, Drain, Gone, Park, Unpark, Complete, ResizeInstance, InstanceResized,
+		ReportHealth, ReportSlowStart, ReportKill, RecordStorage:
+		field = "ID"
+	}
+	if value := reflect.Indirect(reflect.ValueOf(cmd)).FieldByName(field); value.IsValid() {
+		return value.String()
+	}
+	return ""
+}

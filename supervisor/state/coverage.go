@@ -29,6 +29,7 @@ func (s Spec) coverageOf(service string) coverage {
 
 // coverageOf does not count the backups of a copy on another host.
 func (c Cluster) coverageOf(service string) coverage {
+	c = c.For(service)
 	v := c.Spec.coverageOf(service)
 	grouped, s := v.sameCopy, c.Spec.Services[service]
 	home, _ := c.Hosts.Get(c.HomeOf(s))
@@ -43,6 +44,7 @@ func (c Cluster) coverageOf(service string) coverage {
 
 // recoveryCoverageOf is coverageOf for recoveries, whose commands must replay as they were applied.
 func (c Cluster) recoveryCoverageOf(service string) coverage {
+	c = c.For(service)
 	if !c.Supports(groupFormat) {
 		return c.Spec.coverageByName(service)
 	}
@@ -157,6 +159,7 @@ func (v coverage) sharedExposure() Exposure {
 // given one, because their backups hold storage that it mounts. Services that would wait
 // for each other do not wait.
 func (c Cluster) RecoversAfter(service string) []string {
+	c = c.For(service)
 	return slices.DeleteFunc(c.coverageOf(service).owners(), func(owner string) bool {
 		awaited := c.AwaitsRebuild(owner) || c.isLost(c.HomeOf(c.Spec.Services[owner])) && c.Recoverable(owner)
 		return !awaited || c.Spec.needsBackupOf(owner, service)
@@ -180,6 +183,7 @@ func (s Spec) needsBackupOf(service, owner string) bool {
 // RecoverableByOwners reports whether all data of a service comes back with the recovery
 // of other services.
 func (c Cluster) RecoverableByOwners(service string) bool {
+	c = c.For(service)
 	v := c.recoveryCoverageOf(service)
 	return v.shared() && !slices.ContainsFunc(v.owners(), func(owner string) bool {
 		home, known := c.Hosts.Get(c.HomeOf(c.Spec.Services[owner]))

@@ -127,3 +127,11 @@ func (c Cluster) RetainedSpecs() []Spec {
 	}
 	return all
 }
+
+// AllSpecs returns the retained specs of all projects.
+func (c Cluster) AllSpecs() (all []Spec) {
+	for view := range c.Views() {
+		all = append(all, view.RetainedSpecs()...)
+	}
+	return all
+}

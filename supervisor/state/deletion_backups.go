@@ -62,6 +62,7 @@ func (c Cluster) ExpiredBackups(service string, now time.Time) (all []Expiry) {
 // expire returns the backups that the active retention drops, with the holds that backups and
 // base backups have in common. dropped returns the IDs that a retention drops.
 func (c Cluster) expire(service string, now time.Time, dropped func(Retention) []string) (all []Expiry) {
+	c = c.For(service)
 	for _, id := range dropped(c.Spec.retentionOf(service)) {
 		all = append(all, Expiry{ID: id})
 	}
@@ -102,6 +103,7 @@ func (c Cluster) expire(service string, now time.Time, dropped func(Retention) [
 // rollbackBackups maps each revision that follows a retained one to the ID of the service's last
 // undamaged backup from before its deploy.
 func (c Cluster) rollbackBackups(service string) map[uint64]string {
+	c = c.For(service)
 	p, _ := c.Pruning.Get(service)
 	ids := map[uint64]string{}
 	for b := range c.BackupsOf(service) {
@@ -128,6 +130,7 @@ func (c Cluster) stranded(b BackupRecord) bool {
 // ExpiredBases returns the expired base backups of a service, newest first. It omits the base
 // backups whose files are already being removed.
 func (c Cluster) ExpiredBases(service string, now time.Time) []Expiry {
+	c = c.For(service)
 	a, _ := c.Archives.Get(service)
 	settings := c.Spec.ContinuousOf(service)
 	if settings == nil {

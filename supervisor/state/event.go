@@ -26,6 +26,8 @@ type Event struct {
 	Instance string `json:"instance,omitempty"`
 	Host     string `json:"host,omitempty"`
 	Object   string `json:"object,omitempty"`
+	// Project is the side project that the event concerns, if any.
+	Project string `json:"project,omitempty"`
 	// From is the host that previously had a service's data.
 	From string `json:"from,omitempty"`
 	// Reason is the cause, as reported by the host or the tool that failed. By
@@ -293,6 +295,13 @@ const (
 	EventSilenceEnded   EventKind = "silence_ended"
 )
 
+// Events of side projects.
+const (
+	// EventProjectRemoving has Expires if the project has expired, and By otherwise.
+	EventProjectRemoving EventKind = "project_removing"
+	EventProjectRemoved  EventKind = "project_removed"
+)
+
 // SeverityOf returns the default severity of an event kind.
 func SeverityOf(k EventKind) Severity {
 	switch k {
@@ -313,6 +322,7 @@ const MaxEvents = 1000
 func (ch *change) event(e Event) {
 	ch.LastEvent++
 	e.Seq, e.At = ch.LastEvent, ch.now
+	e.Project = cmp.Or(e.Project, ch.projectOf(e.Service), ch.view.scope())
 	e.Severity = cmp.Or(e.Severity, SeverityOf(e.Kind))
 	ch.Events = ch.Events.Put(eventKey(e.Seq), e)
 	for ch.Events.Len() > MaxEvents {

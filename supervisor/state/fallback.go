@@ -12,6 +12,7 @@ import (
 // It returns false if there is no such definition, or if the release has changed the
 // service's storage or kind, so that the earlier definition no longer fits the state.
 func (c Cluster) Fallback(service string) (Service, bool) {
+	c = c.For(service)
 	now, defined := c.Spec.Services[service]
 	good, retained := c.Releases.Get(ReleaseKey(c.Rollout.Good))
 	if !defined || c.Rollout.Revision == 0 || !retained || good.Spec.Project != c.Spec.Project {

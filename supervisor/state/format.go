@@ -45,11 +45,7 @@ var ErrOlderHosts = errors.New("some hosts run a version that does not support t
 // cmd, or nil if there are none. Lost hosts count, because they may return with
 // the same version.
 func (c Cluster) CanPropose(cmd Command) error {
-	d := definitionOf(cmd)
-	needs := d.since
-	if f, ok := cmd.(formatted); ok {
-		needs = max(needs, f.format())
-	}
+	needs := formatOf(c.Scoped(cmd))
 	var older []string
 	for h := range c.Hosts.Values() {
 		if !h.supports(needs) {
@@ -59,7 +55,16 @@ func (c Cluster) CanPropose(cmd Command) error {
 	if len(older) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%s: %w: %s", d.kind, ErrOlderHosts, strings.Join(older, ", "))
+	return fmt.Errorf("%s: %w: %s", Kind(cmd), ErrOlderHosts, strings.Join(older, ", "))
+}
+
+// formatOf returns the format that a command and its content require.
+func formatOf(cmd Command) int {
+	needs := definitionOf(cmd).since
+	if f, ok := cmd.(formatted); ok {
+		needs = max(needs, f.format())
+	}
+	return needs
 }
 
 func (cmd Fail) format() int { return formatIf(cmd.Stopped) }

@@ -25,7 +25,7 @@ func (ch *change) followHosts(cmd Command) {
 	default:
 		return
 	}
-	for name, s := range ch.Spec.Services {
+	for name, s := range ch.Services() {
 		if !s.Global {
 			continue
 		}

@@ -157,6 +157,7 @@ const sharedStorageDetail = "the storage that it shares with other services"
 // supersededOn returns the host on which the recovery of another service from h has replaced
 // all data of a service, or "". Databases and services with backups need their own recovery.
 func (c Cluster) supersededOn(h Host, service string) string {
+	c = c.For(service)
 	s, data := c.Spec.Services[service], c.Spec.WrittenBy(service)
 	if s.Backup != nil || s.isDatabase() || len(s.MountedFiles) > 0 || len(data) == 0 {
 		return ""

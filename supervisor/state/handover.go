@@ -12,6 +12,7 @@ import (
 // the rollout in progress gives to s, as in a rename. Their instances serve those names
 // until the instances of s do.
 func (c Cluster) Predecessors(s Service) (found []Service) {
+	c = c.For(s.Name)
 	if s.Ingress == nil || !c.Rollout.Of(s.Name) {
 		return nil
 	}

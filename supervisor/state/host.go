@@ -262,7 +262,7 @@ func (ch *change) ownsData(i Instance) bool {
 	if ch.InPool(i.Host) {
 		return false
 	}
-	s := ch.Spec.Services[i.Service]
+	s, _ := ch.Service(i.Service)
 	home, has := ch.Homes.Get(i.Service)
 	own, known := ch.OwnDefinition(i)
 	if !ch.Supports(StageFormat) {

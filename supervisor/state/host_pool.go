@@ -48,6 +48,7 @@ type Hetzner struct {
 // PoolSpec returns the revision whose settings and credentials manage the machines. After the pool
 // is removed, that is the last revision that had it, until ClosePool.
 func (c Cluster) PoolSpec() Spec {
+	c = c.Main()
 	if c.Pool.Revision == 0 {
 		return c.Spec
 	}

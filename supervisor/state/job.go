@@ -96,6 +96,7 @@ type ScheduleJob struct {
 
 // Completed reports whether a job has completed since it last became due.
 func (c Cluster) Completed(service string) bool {
+	c = c.For(service)
 	run, _ := c.Jobs.Get(service)
 	if s := c.Spec.Services[service]; s.Worker() {
 		return c.workerExited(s, run)

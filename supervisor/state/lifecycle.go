@@ -50,6 +50,7 @@ func (s Service) StartTimeout() time.Duration {
 // instance's hash, even if the service has since been changed or removed. It
 // returns false if the instance was adopted or its revision has been pruned.
 func (c Cluster) OwnDefinition(i Instance) (own Service, ok bool) {
+	c = c.For(i.Service)
 	if s, found := c.ServiceOf(i); found && s.Hash == i.Revision {
 		return s, true
 	}
@@ -67,6 +68,7 @@ func (c Cluster) OwnDefinition(i Instance) (own Service, ok bool) {
 // HoldsData reports whether an instance is stateful, according to either its own
 // definition or the active one.
 func (c Cluster) HoldsData(i Instance) bool {
+	c = c.For(i.Service)
 	own, _ := c.OwnDefinition(i)
 	return own.Stateful || c.Spec.Services[i.Service].Stateful
 }
@@ -75,6 +77,7 @@ func (c Cluster) HoldsData(i Instance) bool {
 // are ready, pass their health check and run on a host that is not lost.
 // A global service counts one instance per eligible host.
 func (c Cluster) Working(service string) int {
+	c = c.For(service)
 	if s := c.Spec.Services[service]; s.Global {
 		return c.workingHosts(s)
 	}

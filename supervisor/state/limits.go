@@ -48,6 +48,7 @@ func published(s Service) int {
 // Definition looks up a service definition by its hash in the active spec and
 // the retained releases.
 func (c Cluster) Definition(service, revision string) (Service, bool) {
+	c = c.For(service)
 	if s, ok := c.Spec.Services[service]; ok && s.Hash == revision {
 		return s, true
 	}

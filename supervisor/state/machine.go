@@ -148,6 +148,7 @@ func (c Cluster) billed(m Machine, now time.Time) time.Duration {
 // NeedsPermanentHost reports whether a service or one of its sidecars uses storage on its host. A
 // service with a single instance may: the volumes that its image declares are its data.
 func (c Cluster) NeedsPermanentHost(s Service) bool {
+	c = c.For(s.Name)
 	if s.Global || c.Spec.Services[s.SidecarOf()].Global {
 		return s.HasHome()
 	}

@@ -25,6 +25,7 @@ type RequestMachine struct {
 
 // CanRequestMachine returns the reason that RequestMachine would be rejected, or nil.
 func (c Cluster) CanRequestMachine(now time.Time, rehearsal bool) error {
+	c = c.Main()
 	for m := range c.Machines.Values() {
 		if rehearsal && m.Rehearsal && m.Phase != MachineDeleting {
 			return refuse("a rehearsal is already in progress with machine %s", m.Name)

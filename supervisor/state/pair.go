@@ -384,11 +384,12 @@ func (ch *change) followHome(p *Pair) bool {
 // followSpec drops a standby that the active revision has no use for. A promotion is
 // completed regardless.
 func (ch *change) followSpec(p *Pair) {
+	spec := ch.For(p.Service).Spec
 	switch {
 	case p.Switch.Phase == SwitchPromoting:
-	case !ch.Spec.Services[p.Service].HasStandby():
+	case !spec.Services[p.Service].HasStandby():
 		ch.dropStandby(p, "the compose file no longer requests it")
-	case p.Origin.Source != "" && ch.Spec.DirectorySource(p.Service, p.Origin.Directory) != p.Origin.Source:
+	case p.Origin.Source != "" && spec.DirectorySource(p.Service, p.Origin.Directory) != p.Origin.Source:
 		ch.dropStandby(p, "the service has other storage")
 		p.Origin, p.Lineage = PairOrigin{}, fmt.Sprint(ch.index)
 	}

@@ -42,6 +42,7 @@ func (s Service) RestoresData() bool {
 
 // AwaitsRebuild reports whether the rebuild has yet to restore a service.
 func (c Cluster) AwaitsRebuild(service string) bool {
+	c = c.For(service)
 	_, restored := c.Homes.Get(service)
 	return c.Rebuild.Active() && !restored && c.Spec.Services[service].RestoresData()
 }

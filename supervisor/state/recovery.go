@@ -72,7 +72,7 @@ func (c Cluster) Stranded(host string) []string {
 	}
 	var names []string
 	for home := range c.Homes.Values() {
-		if home.Host == host && c.Spec.Services[home.Service].HasHome() {
+		if s, _ := c.Service(home.Service); home.Host == host && s.HasHome() {
 			names = append(names, home.Service)
 		}
 	}
@@ -105,6 +105,7 @@ const maxRecoveryBackups = 10
 // RecoveryBackups returns the backups that a recovery of a service tries on a
 // host, newest first. One of them may be the end of a continuous backup.
 func (c Cluster) RecoveryBackups(service, host string) []BackupRecord {
+	c = c.For(service)
 	if !c.Spec.Services[service].RestoresData() {
 		return nil
 	}

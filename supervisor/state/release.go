@@ -177,7 +177,7 @@ func (ch *change) keep(r Release) {
 		if ch.Releases.Len() <= maxReleases {
 			return
 		}
-		inUse := old.Revision == ch.Rollout.Good || old.Revision == ch.Spec.Revision || old.Revision == ch.Pool.Revision
+		inUse := old.Revision == ch.Rollout.Good || old.Revision == ch.Spec.Revision || old.Revision == ch.Pool.Revision && ch.view == nil
 		if !inUse && !ch.definesRunningJob(old.Revision) {
 			ch.Releases = ch.Releases.Delete(key)
 			ch.retire(old.Spec)
@@ -204,22 +204,30 @@ func (c Cluster) definesRunningJob(revision uint64) bool {
 	return false
 }
 
-// maxRetired is the maximum number of images listed for removal.
-const maxRetired = 50
+// maxRetired is the maximum number of images listed for removal. Side projects raise it, because
+// many removals finish together if they have waited for the same host.
+const (
+	maxRetired             = 50
+	maxRetiredWithProjects = 1000
+)
 
 // retire lists for removal the images that only a dropped release or canary used.
 func (ch *change) retire(dropped Spec) {
+	limit := maxRetired
+	if ch.ProjectChanges > 0 {
+		limit = maxRetiredWithProjects
+	}
 	for _, name := range slices.Sorted(maps.Keys(dropped.Services)) {
 		for _, image := range dropped.Services[name].Container.Calls() {
 			if image != "" && !ch.Keeps(image) && !slices.Contains(ch.Retired, image) {
 				retired := append(slices.Clone(ch.Retired), image)
-				ch.Retired = retired[max(0, len(retired)-maxRetired):]
+				ch.Retired = retired[max(0, len(retired)-limit):]
 			}
 		}
 	}
 }
 
-// Keeps reports whether the active spec, a running canary or a retained release uses an image.
+// Keeps reports whether the active spec, a running canary or a retained release of any project uses an image.
 func (c Cluster) Keeps(image string) bool {
 	has := func(s Spec) bool {
 		for _, service := range s.Services {
@@ -229,12 +237,7 @@ func (c Cluster) Keeps(image string) bool {
 		}
 		return false
 	}
-	for r := range c.Releases.Values() {
-		if has(r.Spec) {
-			return true
-		}
-	}
-	return has(c.Spec) || c.Canary.Active() && has(c.Canary.Spec)
+	return slices.ContainsFunc(c.AllSpecs(), has)
 }
 
 // end closes the active release if it is still open.
@@ -260,12 +263,12 @@ func (ch *change) install(s Spec) {
 			ch.endRestart(name, RestartSuperseded, fmt.Sprintf("revision %d replaces the instances", ch.Spec.Revision))
 		}
 		ch.updateScale(old.Services[name], ch.Spec.Services[name])
-		if !known {
+		if !known && ch.view == nil {
 			ch.awaitAdoption(name)
 		}
 	}
 	for name := range ch.Scales.All() {
-		if _, kept := ch.Spec.Services[name]; !kept {
+		if _, kept := ch.Spec.Services[name]; !kept && ch.Owns(name) {
 			ch.Scales = ch.Scales.Delete(name)
 			ch.Failures = ch.Failures.Delete(name)
 			ch.Suspicions = ch.Suspicions.Delete(name)
@@ -274,8 +277,12 @@ func (ch *change) install(s Spec) {
 			ch.forgetProgress(name)
 		}
 	}
-	ch.followReceivers()
 	ch.followRetention(old)
+	if ch.view != nil {
+		ch.ProjectChanges++
+		return
+	}
+	ch.followReceivers()
 	ch.followPool(old)
 }
 

@@ -33,9 +33,11 @@ type SealedCommand struct {
 
 // NeedsSealing reports whether a command contains a spec.
 func NeedsSealing(cmd Command) bool {
-	switch cmd.(type) {
+	switch cmd := cmd.(type) {
 	case SetSpec, StartCanary:
 		return true
+	case InProject:
+		return NeedsSealing(cmd.Command)
 	}
 	return false
 }
@@ -80,7 +82,10 @@ func (cmd SealedCommand) apply(ch *change) error {
 // reportedKind returns the name under which a command's errors are reported.
 func reportedKind(cmd Command) string {
 	if s, ok := cmd.(SealedCommand); ok && s.opened != nil {
-		return Kind(s.opened)
+		return reportedKind(s.opened)
+	}
+	if p, ok := cmd.(InProject); ok && p.Command != nil {
+		return Kind(p.Command)
 	}
 	return Kind(cmd)
 }
@@ -93,6 +98,20 @@ const sealedSchema = 2
 // it rather than dropping directories and htpasswd files.
 const checkoutSchema = 3
 
+// projectSchema is checkoutSchema with side projects or tokens that are limited to them. An older
+// daemon rejects it rather than removing the projects' containers or lifting the limits.
+const projectSchema = 4
+
+// usesProjects reports whether the state requires projectSchema.
+func (c Cluster) usesProjects() bool {
+	for t := range c.Access.Tokens.Values() {
+		if t.Projects != "" {
+			return true
+		}
+	}
+	return c.Projects.Len() > 0
+}
+
 // sealedSpecs is the plaintext of a snapshot's sealed part.
 type sealedSpecs struct {
 	// Specs has the keys of mapSpecs.
@@ -102,12 +121,20 @@ type sealedSpecs struct {
 }
 
 // mapSpecs returns the cluster with f applied to each of its specs. The key is that of the
-// release, or "" for the active spec, or "canary".
+// release, or "" for the active spec, or "canary". Those of a side project are qualified.
 func (c Cluster) mapSpecs(f func(key string, s Spec) Spec) Cluster {
-	c.Spec, c.Canary.Spec = f("", c.Spec), f("canary", c.Canary.Spec)
-	for key, r := range c.Releases.All() {
-		r.Spec = f(key, r.Spec)
-		c.Releases = c.Releases.Put(key, r)
+	mapReleases := func(project string, releases Table[Release]) Table[Release] {
+		for key, r := range releases.All() {
+			r.Spec = f(Qualify(project, key), r.Spec)
+			releases = releases.Put(key, r)
+		}
+		return releases
+	}
+	c = c.Main()
+	c.Spec, c.Canary.Spec, c.Releases = f("", c.Spec), f("canary", c.Canary.Spec), mapReleases("", c.Releases)
+	for name, p := range c.Projects.All() {
+		p.Spec, p.Releases = f(Qualify(name, ""), p.Spec), mapReleases(name, p.Releases)
+		c.Projects = c.Projects.Put(name, p)
 	}
 	return c
 }
@@ -134,6 +161,9 @@ func (c Cluster) WriteSealed(w io.Writer, cipher Cipher) (int64, error) {
 	c.Schema = sealedSchema
 	if c.storesCheckouts() {
 		c.Schema = checkoutSchema
+	}
+	if c.usesProjects() {
+		c.Schema = projectSchema
 	}
 	all := sealedSpecs{Specs: map[string]Spec{}, Contents: map[string][]byte{}}
 	c = c.mapSpecs(func(key string, s Spec) Spec {

@@ -63,6 +63,7 @@ func (c Cluster) SidecarIn(owner Instance, sidecar string) (Instance, bool) {
 
 // AwaitedSidecar returns a sidecar that must become ready before an instance does, or "".
 func (c Cluster) AwaitedSidecar(owner Instance) string {
+	c = c.For(owner.Service)
 	for _, s := range c.Spec.Sidecars(owner.Service) {
 		scale, _ := c.Scales.Get(s.Name)
 		if scale.Stopped() || owner.IsAdopted() || !c.Spec.OwnerAwaits(s) {
@@ -114,7 +115,7 @@ func (ch *change) followOwners(cmd Command) {
 		// These are frequent, and change no count.
 		return
 	}
-	for name, s := range ch.Spec.Services {
+	for name, s := range ch.Services() {
 		if s.SidecarOf() == "" {
 			continue
 		}

@@ -44,7 +44,7 @@ func (s storedInstance) restore() Instance {
 func (c Cluster) WriteTo(w io.Writer) (int64, error) { return c.write(w, Sealed{}) }
 
 func (c Cluster) write(w io.Writer, specs Sealed) (int64, error) {
-	data, err := json.Marshal(snapshot{Cluster: c, Instances: convert(c.Instances, store), Specs: specs})
+	data, err := json.Marshal(snapshot{Cluster: c.Main(), Instances: convert(c.Instances, store), Specs: specs})
 	if err != nil {
 		return 0, fmt.Errorf("write snapshot: %w", err)
 	}
@@ -69,8 +69,8 @@ func read(r io.Reader) (Cluster, Sealed, error) {
 	}
 	c := s.Cluster
 	c.Instances = convert(s.Instances, storedInstance.restore)
-	if c.Schema > checkoutSchema || c.Schema < 1 {
-		return Cluster{}, Sealed{}, fmt.Errorf("read snapshot: schema %d, but this daemon supports 1 to %d", c.Schema, checkoutSchema)
+	if c.Schema > projectSchema || c.Schema < 1 {
+		return Cluster{}, Sealed{}, fmt.Errorf("read snapshot: schema %d, but this daemon supports 1 to %d", c.Schema, projectSchema)
 	}
 	return c, s.Specs, nil
 }

@@ -64,6 +64,8 @@ type Nginx struct {
 // Service is one entry of the compose file's services.
 type Service struct {
 	Name string `json:"name"`
+	// Project is the side project that qualifies Name, or empty in the main project.
+	Project string `json:"project,omitempty"`
 	// Hash identifies Container. An instance with a different revision runs an
 	// outdated definition.
 	Hash      string    `json:"hash"`

@@ -64,6 +64,7 @@ type Progress struct {
 
 // Updating reports whether a release or a restart of a service is open.
 func (c Cluster) Updating(service string) bool {
+	c = c.For(service)
 	scale, _ := c.Scales.Get(service)
 	return c.Rollout.Of(service) || scale.Restarting()
 }

@@ -120,6 +120,7 @@ func (s Spec) Needs(def Service, storage Mount) bool {
 // NeededStorage returns the part of ExpectedStorage that a definition needs, including
 // the storage of other services.
 func (c Cluster) NeededStorage(host string, s Service) []Storage {
+	c = c.For(s.Name)
 	return slices.DeleteFunc(c.ExpectedStorage(host), func(v Storage) bool {
 		// An operator may delete the directory of a removed service from a larger one.
 		abandoned := !c.InUse(v) && !slices.ContainsFunc(s.Container.Mounts, v.Mount().Contains)
@@ -131,6 +132,7 @@ func (c Cluster) NeededStorage(host string, s Service) []Storage {
 // storage group. It returns "" if any host will do. If the group is split, each service
 // stays with its own copy.
 func (c Cluster) HostFor(s Service) string {
+	c = c.For(s.Name)
 	if home := c.HomeOf(s); home != "" {
 		return home
 	}
@@ -196,8 +198,9 @@ func (c Cluster) homedMembers(services []string) []GroupMember {
 
 // leftFor returns the storage of removed services that a definition mounts.
 func (c Cluster) leftFor(s Service) (all []Storage) {
+	c = c.For(s.Name)
 	for v := range c.Storage.Values() {
-		if _, defined := c.Spec.Services[v.Service]; defined || !v.Current() || isSystemPath(v.Mount()) {
+		if _, defined := c.Spec.Services[v.Service]; defined || !c.Owns(v.Service) || !v.Current() || isSystemPath(v.Mount()) {
 			continue
 		}
 		h, _ := c.Hosts.Get(v.Host)
@@ -261,6 +264,7 @@ type SplitGroup struct {
 func (c Cluster) SplitGroups() (all []SplitGroup) {
 	seen := map[string]bool{}
 	for home := range c.Homes.Values() {
+		c := c.For(home.Service)
 		if seen[home.Service] || !c.Spec.Services[home.Service].HasHome() {
 			continue
 		}
@@ -292,6 +296,7 @@ func (c Cluster) straysOf(service string, homes []string) (all []GroupMember) {
 // SharerOf returns another service of the same group that writes to storage that overlaps m, and
 // that has this storage on a host or is recovering it there. It returns "" if there is none.
 func (c Cluster) SharerOf(service string, m Mount, host string) string {
+	c = c.For(service)
 	for _, name := range c.Spec.StorageGroupOf(service) {
 		if name != service && c.DataHostOf(name) == host && slices.ContainsFunc(c.Spec.DataOf(name), m.Overlaps) {
 			return name
@@ -303,6 +308,7 @@ func (c Cluster) SharerOf(service string, m Mount, host string) string {
 // DataHostOf returns the host that has a service's data or is recovering it. It returns "" if
 // there is none, or if that host is lost.
 func (c Cluster) DataHostOf(service string) string {
+	c = c.For(service)
 	host := c.HomeOf(c.Spec.Services[service])
 	if t, _ := c.Tasks.Get(service); t.Kind == TaskRecover {
 		host = t.Host

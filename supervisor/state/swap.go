@@ -41,7 +41,7 @@ func (c Cluster) StoppedBy(t Task, service string) bool {
 	if !t.Swapping() {
 		return false
 	}
-	s := c.Spec.Services[service]
+	s, _ := c.Service(service)
 	// On another host, the same name or path is other storage.
 	if home := c.HomeOf(s); home != "" && home != t.Host {
 		return false
@@ -84,6 +84,7 @@ func (ch *change) endSwap(t Task) {
 // withSwapTarget sets the target in an event about a restore in place of a service's storage.
 // An empty target stands for its database.
 func (c Cluster) withSwapTarget(e Event) Event {
+	c = c.For(e.Service)
 	if e.Target == "" && c.Spec.BackupOf(e.Service).SwapsStorage() {
 		e.Target = "service:" + e.Service
 	}

@@ -203,3 +203,17 @@ func (t tree) walk(prefix string, yield func(key string, value any) bool) {
 		t.of.Root().WalkPrefix([]byte(prefix), func(k []byte, v any) bool { return !yield(string(k), v) })
 	}
 }
+
+// filter returns a table with the rows for which keep is true.
+func filter[T any](t Table[T], keep func(key string, value T) bool) Table[T] {
+	for key, value := range t.All() {
+		if !keep(key, value) {
+			t = t.Delete(key)
+		}
+	}
+	return t
+}
+
+func filterKeys[T any](t Table[T], keep func(key string) bool) Table[T] {
+	return filter(t, func(key string, _ T) bool { return keep(key) })
+}

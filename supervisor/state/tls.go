@@ -112,3 +112,16 @@ func (s Spec) SecureHosts() iter.Seq[SecureHost] {
 		}
 	}
 }
+
+// SecureHosts iterates over the hostnames with TLS of all projects, starting with the main project.
+func (c Cluster) SecureHosts() iter.Seq[SecureHost] {
+	return func(yield func(SecureHost) bool) {
+		for view := range c.Views() {
+			for h := range view.Spec.SecureHosts() {
+				if !yield(h) {
+					return
+				}
+			}
+		}
+	}
+}

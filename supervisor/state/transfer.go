@@ -24,6 +24,7 @@ type Transfer struct {
 // TransferOf returns what moves with a service: the part of its storage group that is on the
 // same host, and the members that have no home.
 func (c Cluster) TransferOf(service, to string) (t Transfer) {
+	c = c.For(service)
 	from := c.HomeOf(c.Spec.Services[service])
 	var written, there []Mount
 	for _, name := range c.Spec.StorageGroupOf(service) {

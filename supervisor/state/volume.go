@@ -105,6 +105,7 @@ func (c Cluster) currentStorage(service string) []Storage {
 
 // InUse reports whether the active spec mounts the storage.
 func (c Cluster) InUse(s Storage) bool {
+	c = c.For(s.Service)
 	return s.Current() && s.mountedIn(c.Spec.Services[s.Service].Container)
 }
 
@@ -134,7 +135,7 @@ type RecordStorage struct {
 // ChecksFiles reports whether a host should check which of an instance's mounts
 // contain files. Only a database is sure never to empty its own storage.
 func (c Cluster) ChecksFiles(i Instance) bool {
-	s := c.Spec.Services[i.Service]
+	s, _ := c.Service(i.Service)
 	return i.Phase == Ready && i.Revision == s.Hash && s.Stateful && s.isDatabase()
 }
 
@@ -175,11 +176,13 @@ func (c Cluster) NeedsRecord(i Instance, mounts []Mount) bool {
 // upToDate reports whether an instance is active and has the active definition.
 // Any other instance must not undo a confirmed change of storage.
 func (c Cluster) upToDate(i Instance) bool {
+	c = c.For(i.Service)
 	return i.Active() && i.Revision == c.Spec.Services[i.Service].Hash
 }
 
 // storageIn returns the mounts of an instance's container that hold data.
 func (c Cluster) storageIn(i Instance, mounts []Mount) (all []Storage) {
+	c = c.For(i.Service)
 	s, ok := c.Spec.Services[i.Service]
 	if !ok || i.Role != RoleServing || i.Adopted.Return || c.InPool(i.Host) {
 		return nil
@@ -288,7 +291,12 @@ func (ch *change) dropStorage(host string) {
 			ch.Storage = ch.Storage.Delete(key)
 		}
 	}
-	ch.Spec = ch.WithStorage(ch.Spec)
+	ch.bindStorage()
+}
+
+// bindStorage updates the active specs after records of any project were removed.
+func (ch *change) bindStorage() {
+	ch.eachProject(func() { ch.Spec = ch.WithStorage(ch.Spec) })
 }
 
 // ReportStorage reports what a host found when it checked recorded storage. It
@@ -342,7 +350,7 @@ func (cmd ForgetStorage) apply(ch *change) error {
 		ch.Storage = ch.Storage.Delete(s.Key())
 		ch.event(Event{Kind: EventStorageForgotten, Service: s.Service, Host: s.Host, Object: s.Mount().Place(), By: cmd.By})
 	}
-	ch.Spec = ch.WithStorage(ch.Spec)
+	ch.bindStorage()
 	for _, s := range all {
 		if s.Current() {
 			ch.Failures = ch.Failures.Delete(s.Service)
@@ -355,7 +363,7 @@ func (cmd ForgetStorage) apply(ch *change) error {
 
 // releaseHome unties a service from its host if it has no data left.
 func (ch *change) releaseHome(service string) {
-	if !ch.Spec.Services[service].HasHome() && len(ch.currentStorage(service)) == 0 {
+	if s, _ := ch.Service(service); !s.HasHome() && len(ch.currentStorage(service)) == 0 {
 		ch.Homes = ch.Homes.Delete(service)
 	}
 }

@@ -78,6 +78,7 @@ func within(p, dir string) bool {
 // KeepsVolume reports whether an anonymous volume must outlive the container of a
 // service that mounts it. If in doubt, it must.
 func (c Cluster) KeepsVolume(service, revision string, m Mount) bool {
+	c = c.For(service)
 	for s := range c.Storage.Values() {
 		if sameSource(s.Mount(), m) {
 			return true

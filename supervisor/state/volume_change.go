@@ -280,7 +280,7 @@ func (ch *change) confirmStorage(next Spec, confirmed *Confirmation) error {
 	if changes := ch.storageChanges(next, confirmed, ch.currentStorage); len(changes) > 0 {
 		return refuse("%v", &UnconfirmedError{Storage: changes})
 	}
-	if err := errors.Join(ch.groupObstacle(next), ch.CheckPoolChange(next)); err != nil {
+	if err := errors.Join(ch.groupObstacle(next), ch.CheckPoolChange(next), ch.CheckIsolation(next)); err != nil {
 		return refuse("%v", err)
 	}
 	return nil
@@ -290,7 +290,7 @@ func (ch *change) confirmStorage(next Spec, confirmed *Confirmation) error {
 // "". It must not swap storage that may hold acknowledged writes. It may drop a
 // mount that the failed release added; the volume stays.
 func (c Cluster) rollbackObstacle(to Spec) string {
-	if err := errors.Join(c.groupObstacle(to), c.CheckPoolChange(to)); err != nil {
+	if err := errors.Join(c.groupObstacle(to), c.CheckPoolChange(to), c.CheckIsolation(to)); err != nil {
 		return fmt.Sprintf("not rolled back because %v", err)
 	}
 	changes := slices.DeleteFunc(c.storageChanges(to, nil, c.currentStorage), func(change StorageChange) bool {
@@ -350,7 +350,7 @@ func (ch *change) inheritStorage(s Service) {
 		return
 	}
 	for v := range ch.Storage.Values() {
-		if v.Service == s.Name || !v.Current() || !s.Container.mountsExactly(v.Mount()) {
+		if v.Service == s.Name || !ch.Owns(v.Service) || !v.Current() || !s.Container.mountsExactly(v.Mount()) {
 			continue
 		}
 		other, shared := ch.Spec.Services[v.Service]

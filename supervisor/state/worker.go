@@ -25,7 +25,7 @@ func (s Service) Worker() bool { return s.Job != nil && s.Job.Endless }
 // MayExit reports whether a clean exit completes the service. A worker with several
 // instances is not a one-shot command, so its instances are always replaced.
 func (c Cluster) MayExit(service string) bool {
-	s := c.Spec.Services[service]
+	s, _ := c.Service(service)
 	scale, _ := c.Scales.Get(service)
 	return s.Once() || s.Worker() && scale.Desired <= 1
 }
@@ -67,6 +67,7 @@ type WorkerExit struct {
 // ExitOf returns how a worker exited. It returns false if the service is not a
 // worker or is still supervised.
 func (c Cluster) ExitOf(service string) (WorkerExit, bool) {
+	c = c.For(service)
 	s := c.Spec.Services[service]
 	run, _ := c.Jobs.Get(service)
 	if !s.Worker() || !c.workerExited(s, run) {

@@ -29,4 +29,6 @@ const (
 	Capacity = 11
 	// HostPool adds the host pool and its machines.
 	HostPool = 12
+	// Projects adds side projects, tokens that are limited to them, and sleep. It shares the format of HostPool.
+	Projects = HostPool
 )

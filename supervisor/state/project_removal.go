@@ -1,0 +1,155 @@
+package state
+
+import (
+	"slices"
+	"time"
+)
+
+// ProjectRemoval is the status of the removal of a side project.
+type ProjectRemoval struct {
+	// Index is the Raft log index at which the removal started, and identifies it.
+	Index uint64    `json:"index"`
+	Since time.Time `json:"since"`
+	By    string    `json:"by,omitempty"`
+	// Volumes reports whether the project's data is deleted too.
+	Volumes bool `json:"volumes,omitempty"`
+	// Confirmed lists the hosts that have nothing left to remove.
+	Confirmed []string `json:"confirmed,omitempty"`
+	// Done is set if only volumes or backups remain. A deploy under the same name gets them back.
+	Done bool `json:"done,omitempty"`
+}
+
+// Removed reports whether the project's removal has started or finished.
+func (p Project) Removed() bool { return p.Removal.Index != 0 }
+
+// Removing reports whether the project's removal is in progress.
+func (p Project) Removing() bool { return p.Removed() && !p.Removal.Done }
+
+// UnconfirmedHosts returns the hosts that a removal is waiting for. That includes lost hosts.
+func (c Cluster) UnconfirmedHosts(p Project) (names []string) {
+	for name := range c.Hosts.All() {
+		if p.Removing() && !slices.Contains(p.Removal.Confirmed, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// RemoveProject replaces the spec of a side project with an empty one. Each host then removes
+// what it has of the project, and proposes ConfirmRemoval.
+type RemoveProject struct {
+	Project string `json:"project"`
+	// Volumes also deletes the project's data. A preview's data is always deleted.
+	Volumes bool   `json:"volumes,omitempty"`
+	By      string `json:"by,omitempty"`
+	// Expired rejects the command unless the project's lifetime has ended.
+	Expired bool `json:"expired,omitempty"`
+}
+
+func (cmd RemoveProject) apply(ch *change) error {
+	p, ok := ch.Projects.Get(cmd.Project)
+	switch {
+	case !ok:
+		return refuse("project %q not found", cmd.Project)
+	case cmd.Expired && (!p.IsPreview() || p.Removed() || ch.now.Before(p.Expires)):
+		return refuse("project %s is not due to expire", p.Name)
+	case p.Removed() && (p.Removal.Volumes || !cmd.Volumes):
+		return nil
+	}
+	ch.switchTo(p.Name)
+	if !p.Removed() {
+		old := ch.Spec
+		ch.end(ReleaseSuperseded, "")
+		ch.install(Spec{Project: old.Project})
+		ch.Rollout = Rollout{}
+		ch.keep(Release{
+			Revision: ch.Spec.Revision, At: ch.now, By: cmd.By, Change: difference(old, ch.Spec).String(),
+			Spec: ch.Spec, State: ReleaseHealthy, Ended: ch.now,
+		})
+	}
+	p.Removal = ProjectRemoval{Index: ch.index, Since: ch.now, By: cmd.By, Volumes: cmd.Volumes || p.IsPreview()}
+	ch.Projects = ch.Projects.Put(p.Name, p)
+	e := Event{Kind: EventProjectRemoving, By: cmd.By}
+	if cmd.Expired {
+		e.Expires = p.Expires
+	}
+	ch.event(e)
+	return nil
+}
+
+// ConfirmRemoval records that a host has removed the containers, networks and files of a project,
+// and its volumes if the removal with that Index includes them.
+type ConfirmRemoval struct {
+	Project string `json:"project"`
+	Host    string `json:"host"`
+	Index   uint64 `json:"index"`
+}
+
+func (cmd ConfirmRemoval) apply(ch *change) error {
+	p, _ := ch.Projects.Get(cmd.Project)
+	switch {
+	case p.Removal.Index != cmd.Index || !slices.Contains(ch.UnconfirmedHosts(p), cmd.Host):
+		return refuse("the removal of project %s is not waiting for %s", cmd.Project, cmd.Host)
+	case ch.ProjectActiveOn(p.Name, cmd.Host):
+		return refuse("project %s still has instances or tasks on %s", p.Name, cmd.Host)
+	}
+	p.Removal.Confirmed = append(slices.Clip(p.Removal.Confirmed), cmd.Host)
+	ch.Projects = ch.Projects.Put(p.Name, p)
+	return nil
+}
+
+// ProjectActiveOn reports whether a side project has an instance or a task on a host.
+func (c Cluster) ProjectActiveOn(project, host string) bool {
+	for _, i := range c.Instances.Prefix(Qualify(project, "")) {
+		if i.Host == host {
+			return true
+		}
+	}
+	for _, t := range c.Tasks.Prefix(Qualify(project, "")) {
+		if t.Host == host || t.Source == host {
+			return true
+		}
+	}
+	return false
+}
+
+// followRemovals finishes the removals that no longer wait for any host after cmd.
+func (ch *change) followRemovals(cmd Command) {
+	switch cmd.(type) {
+	case ConfirmRemoval, RemoveHost, DeleteMachine, ForgetMachine:
+		for p := range ch.Projects.Values() {
+			if p.Removing() && len(ch.UnconfirmedHosts(p)) == 0 {
+				ch.finishRemoval(p)
+			}
+		}
+	}
+}
+
+func (ch *change) finishRemoval(p Project) {
+	releases := p.Releases
+	p.Releases, p.Removal.Confirmed, p.Removal.Done = Table[Release]{}, nil, true
+	ch.Projects = ch.Projects.Put(p.Name, p)
+	for r := range releases.Values() {
+		ch.retire(r.Spec)
+	}
+	foreign := func(key string) bool { return ch.projectOf(key) != p.Name }
+	if p.Removal.Volumes {
+		ch.Storage, ch.Homes, ch.Pairs = filterKeys(ch.Storage, foreign), filterKeys(ch.Homes, foreign), filterKeys(ch.Pairs, foreign)
+	}
+	if own := ch.Only(p.Name); own.Storage.Len()+own.Homes.Len()+own.Backups.Len()+own.Archives.Len() == 0 {
+		ch.keepServices(foreign)
+		ch.Projects = ch.Projects.Delete(p.Name)
+	}
+	ch.ProjectChanges++
+	ch.event(Event{Kind: EventProjectRemoved, Project: p.Name, By: p.Removal.By})
+}
+
+// postponeExpiry keeps the remaining lifetime of each preview if the time is set forward.
+func (ch *change) postponeExpiry(by time.Duration) {
+	for name, p := range ch.Projects.All() {
+		if by > 0 && p.IsPreview() {
+			p.Expires = p.Expires.Add(by)
+			ch.Projects = ch.Projects.Put(name, p)
+		}
+	}
+}
