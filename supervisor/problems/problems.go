@@ -38,6 +38,9 @@ type Problem struct {
 	Cause string `json:"cause,omitempty"`
 	// Service is the service that the problem is about, if any.
 	Service string `json:"service,omitempty"`
+	// Project is the side project that the problem belongs to. It is empty for the main project,
+	// the hosts and the cluster.
+	Project string `json:"project,omitempty"`
 
 	// firstStart is state.Alert.FirstStart.
 	firstStart bool

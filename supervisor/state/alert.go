@@ -29,6 +29,8 @@ type Alert struct {
 	// FirstStart is set if a service is down only because its first instances are still
 	// starting. It requires format 8.
 	FirstStart bool `json:"first_start,omitempty"`
+	// Project is the side project that the problem belongs to, if any.
+	Project string `json:"project,omitempty"`
 }
 
 // ID returns the alert's unique key among the raised alerts.
@@ -211,7 +213,7 @@ func (cmd RaiseAlert) apply(ch *change) error {
 	}
 	a.Raised, a.Event = ch.now, ch.LastEvent+1
 	ch.Alerts, ch.Onsets = ch.Alerts.Put(a.ID(), a), ch.Onsets.Delete(a.ID())
-	ch.event(Event{Kind: EventProblemRaised, Severity: a.Severity, Object: a.Subject, Alert: &a})
+	ch.event(Event{Kind: EventProblemRaised, Severity: a.Severity, Object: a.Subject, Project: a.Project, Alert: &a})
 	return nil
 }
 
@@ -222,7 +224,7 @@ func (cmd ClearAlert) apply(ch *change) error {
 		return refuse("%s of %s is not raised", cmd.Key, cmd.Subject)
 	}
 	ch.Alerts = ch.Alerts.Delete(id)
-	ch.event(Event{Kind: EventProblemCleared, Severity: SeverityInfo, Object: a.Subject, Alert: &a, Duration: cmp.Or(cmd.Ended, ch.now).Sub(a.Since)})
+	ch.event(Event{Kind: EventProblemCleared, Severity: SeverityInfo, Object: a.Subject, Project: a.Project, Alert: &a, Duration: cmp.Or(cmd.Ended, ch.now).Sub(a.Since)})
 	return nil
 }
 

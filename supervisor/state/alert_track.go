@@ -51,13 +51,16 @@ func (cmd UpdateAlert) apply(ch *change) error {
 	a.Summary, a.Hint, a.Cause, a.FirstStart = now.Summary, now.Hint, now.Cause, now.FirstStart
 	if !a.Severity.AtLeast(now.Severity) {
 		a.Severity, a.Event = now.Severity, ch.LastEvent+1
-		ch.event(Event{Kind: EventProblemRaised, Severity: a.Severity, Object: a.Subject, Alert: &a})
+		ch.event(Event{Kind: EventProblemRaised, Severity: a.Severity, Object: a.Subject, Project: a.Project, Alert: &a})
 	}
 	ch.Alerts = ch.Alerts.Put(a.ID(), a)
 	return nil
 }
 
 func (cmd RaiseAlert) format() int {
+	if cmd.Alert.Project != "" {
+		return stateformat.Projects
+	}
 	if cmd.Alert.Cause != "" || cmd.Alert.FirstStart {
 		return stateformat.Sealed
 	}
