@@ -56,7 +56,7 @@ func TestProbeFindsNonvoterThatOutlivedARestore(t *testing.T) {
 	a.start()
 	expect(false)
 	for range 100 {
-		check(a.node.cluster.Propose(t.Context(), state.Note{}))
+		propose(t, a, state.Note{})
 	}
 	expect(false)
 	a.stop()

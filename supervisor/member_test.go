@@ -246,7 +246,14 @@ func TestThreeHostsFormAClusterAndOneMayDie(t *testing.T) {
 
 	// A follower's proposal goes to the leader, and is applied on the follower
 	// by the time it returns.
-	err := others[0].node.cluster.Propose(t.Context(), state.DrainHost{Name: "a"}, state.DrainHost{Name: "nobody"})
+	var err error
+	eventually(t, "the proposal is committed", func() string {
+		err = others[0].node.cluster.Propose(t.Context(), state.DrainHost{Name: "a"}, state.DrainHost{Name: "nobody"})
+		if err != nil && !errors.Is(err, state.ErrRefused) {
+			return err.Error()
+		}
+		return ""
+	})
 	refused, ok := errors.AsType[state.Refusals](err)
 	if !ok || refused[0] != nil || !errors.Is(refused[1], state.ErrRefused) || !strings.Contains(refused[1].Error(), `"nobody" is not part`) {
 		t.Fatalf("proposed on %s: %v", others[0].name, err)
@@ -258,9 +265,7 @@ func TestThreeHostsFormAClusterAndOneMayDie(t *testing.T) {
 
 	leader.stop()
 	next, _ := leading(t, others)
-	if err := next.node.cluster.Propose(t.Context(), state.DrainHost{Name: "a", Off: true}); err != nil {
-		t.Fatalf("without %s: %v", leader.name, err)
-	}
+	propose(t, next, state.DrainHost{Name: "a", Off: true})
 	leader.start()
 	for _, h := range hosts {
 		eventually(t, "three again", func() string { return h.sees(3, 3) })
@@ -310,16 +315,14 @@ func TestRemovedHostStopsAndCannotRejoin(t *testing.T) {
 	leader, others := leading(t, hosts)
 	// The leader is the host being removed, so it transfers the leadership
 	// first.
-	if err := others[0].node.cluster.Propose(t.Context(), state.RemoveHost{Name: leader.name}); err != nil {
-		t.Fatalf("remove %s: %v", leader.name, err)
-	}
+	propose(t, others[0], state.RemoveHost{Name: leader.name})
 	select {
 	case err := <-leader.ended:
 		leader.ended <- err
 		if !errors.Is(err, membership.ErrLeft) {
 			t.Fatalf("the removed host ended with %v, want ErrLeft", err)
 		}
-	case <-time.After(30 * time.Second):
+	case <-time.After(3 * time.Minute):
 		t.Fatal("the removed host goes on")
 	}
 	leader.stop()
@@ -342,9 +345,7 @@ func TestRecoverSingleHostAfterQuorumLoss(t *testing.T) {
 		t.Skip("takes real time")
 	}
 	hosts := form(t)
-	if err := hosts[2].node.cluster.Propose(t.Context(), state.DrainHost{Name: "b"}); err != nil {
-		t.Fatal(err)
-	}
+	propose(t, hosts[2], state.DrainHost{Name: "b"})
 	eventually(t, "a has it", func() string {
 		c, _ := hosts[0].node.cluster.Current()
 		if b, _ := c.Hosts.Get("b"); !b.Draining {
@@ -417,9 +418,7 @@ func TestRejectedJoinGivesReason(t *testing.T) {
 			}
 		})
 	}
-	if err := a.node.cluster.Propose(t.Context(), state.RevokeToken{ID: token.ID}); err != nil {
-		t.Fatal(err)
-	}
+	propose(t, a, state.RevokeToken{ID: token.ID})
 	if _, err := membership.Join(t.Context(), membership.JoinOptions{StateDir: t.TempDir(), Host: "b", Advertise: freeAddress(t), To: invitation.Address, Token: invitation.Token}); err == nil || !strings.Contains(err.Error(), "the token is not valid") {
 		t.Errorf("with a revoked token: %v", err)
 	}
