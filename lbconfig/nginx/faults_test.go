@@ -30,6 +30,7 @@ func counted(t testing.TB, n int, h func(w http.ResponseWriter, r *http.Request)
 // instance because of an application's responses or their latency.
 func TestFailingPathDoesNotEjectInstance(t *testing.T) {
 	t.Parallel()
+	const timesOut = "slower than timeouts.read"
 	for _, tc := range []struct {
 		name string
 		fail func(w http.ResponseWriter, r *http.Request)
@@ -38,7 +39,7 @@ func TestFailingPathDoesNotEjectInstance(t *testing.T) {
 		{"503", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(503) }, 503},
 		{"502", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(502) }, 502},
 		{"504", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(504) }, 504},
-		{"slower than timeouts.read", func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }, 504},
+		{timesOut, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }, 504},
 		{"headers over the limit", func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("X-Large", strings.Repeat("x", 70<<10))
 		}, 502},
@@ -60,7 +61,10 @@ func TestFailingPathDoesNotEjectInstance(t *testing.T) {
 					}))
 				}
 				s := site("a", servers...)
-				s.Ingress.Timeouts.Read = 300 * time.Millisecond
+				s.Ingress.Timeouts.Read = time.Minute
+				if tc.name == timesOut {
+					s.Ingress.Timeouts.Read = 300 * time.Millisecond
+				}
 				p.serve(s)
 				const rounds = 20
 				var asking sync.WaitGroup
@@ -71,7 +75,11 @@ func TestFailingPathDoesNotEjectInstance(t *testing.T) {
 						}
 					})
 					for range 9 {
-						if a := p.do("GET /ok", "Host: a.test"); a.StatusCode != 200 {
+						began := time.Now()
+						a := p.do("GET /ok", "Host: a.test")
+						// A stalled backend earns its 504. Ejected instances would cause 502.
+						stalled := a.StatusCode == 504 && time.Since(began) >= s.Ingress.Timeouts.Read/2
+						if a.StatusCode != 200 && !stalled {
 							t.Errorf("GET /ok: %d", a.StatusCode)
 						}
 					}
