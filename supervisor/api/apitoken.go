@@ -28,6 +28,8 @@ type Identity struct {
 	RequireToken bool `json:"require_token"`
 	// Rejected is the reason why the credential that was sent does not work.
 	Rejected string `json:"rejected,omitempty"`
+	// Projects is as in CreateAccessToken.
+	Projects string `json:"projects,omitempty"`
 }
 
 // AccessTokens is the response to GET /v1/api-tokens, sorted by name.
@@ -45,6 +47,8 @@ type AccessToken struct {
 	Expired bool          `json:"expired"`
 	// Token is the secret. It is set only in the response that creates the token.
 	Token string `json:"token,omitempty"`
+	// Projects is as in CreateAccessToken.
+	Projects string `json:"projects,omitempty"`
 }
 
 // CreateAccessToken is the body of POST /v1/api-tokens.
@@ -53,6 +57,9 @@ type CreateAccessToken struct {
 	Role state.APIRole `json:"role"`
 	// TTLSeconds is the token's lifetime. The default is 90 days.
 	TTLSeconds float64 `json:"ttl_seconds,omitempty"`
+	// Projects limits the token to the side projects that match one of these comma-separated
+	// patterns, such as "pr-*". It is omitted for a token of the entire cluster.
+	Projects string `json:"projects,omitempty"`
 }
 
 const (

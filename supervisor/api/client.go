@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -20,6 +21,7 @@ import (
 	"github.com/supervisord/supervisord/internal/textfile"
 	"github.com/supervisord/supervisord/supervisor/api/series"
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // Target specifies how to reach a daemon.
@@ -46,6 +48,9 @@ type Client struct {
 	where string
 	// dialer is nil unless NewClientWithDialer created the client.
 	dialer Dialer
+	// project is empty for the main project.
+	project string
+	options state.ProjectOptions
 }
 
 const (
@@ -205,10 +210,15 @@ func RunJob(ctx context.Context, c *Client, service string, order JobOrder) (Job
 }
 
 func (c *Client) request(ctx context.Context, method, path string, q url.Values, body io.Reader) (*http.Request, error) {
+	if err := c.checkBeforeChange(ctx, method); err != nil {
+		return nil, err
+	}
+	query := c.projectQuery()
+	maps.Copy(query, q)
 	// The path is already escaped. Joining it as plain text would escape it
 	// twice.
 	at := c.base.JoinPath(path)
-	at.RawQuery = q.Encode()
+	at.RawQuery = query.Encode()
 	r, err := http.NewRequestWithContext(ctx, method, at.String(), body)
 	if err != nil {
 		return nil, fmt.Errorf("request %s: %w", path, err)
@@ -255,6 +265,9 @@ func (c *Client) do(r *http.Request) (*http.Response, error) {
 		return nil, c.unreachable(r.Context(), err)
 	}
 	if response.StatusCode < http.StatusBadRequest {
+		if err := c.checkSupport(response); err != nil {
+			return nil, errors.Join(err, response.Body.Close())
+		}
 		return response, nil
 	}
 	data, err := io.ReadAll(io.LimitReader(response.Body, maxResponse))
@@ -264,6 +277,9 @@ func (c *Client) do(r *http.Request) (*http.Response, error) {
 	e := Error{Status: response.StatusCode}
 	if json.Unmarshal(data, &e) != nil {
 		return nil, fmt.Errorf("%s responded with %s, which is not a supervisord response", c.where, response.Status)
+	}
+	if err := c.checkSupport(response); err != nil {
+		return nil, err
 	}
 	if e.Message != "" {
 		return nil, &e

@@ -17,6 +17,7 @@ func (s *server) guard(mux *http.ServeMux) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		w.Header().Set("Cache-Control", "no-store")
+		w.Header().Set(projectsHeader, "1")
 		if err := setWriteDeadline(w); err != nil {
 			s.fail(w, r, fmt.Errorf("set response deadline: %w", err))
 			return

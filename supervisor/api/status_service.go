@@ -27,6 +27,8 @@ const (
 	ServiceUpdating ServiceState = "updating"
 	// ServiceStopped means that no instance is desired.
 	ServiceStopped ServiceState = "stopped"
+	// ServiceAsleep means that the service was scaled to zero, and starts on demand.
+	ServiceAsleep ServiceState = "asleep"
 )
 
 // States of a job.

@@ -117,6 +117,10 @@ type Status struct {
 	// Connected is false while this host is partitioned from the others, in
 	// which case the fields above may be stale.
 	Connected bool `json:"connected"`
+	// Project is the side project that the status describes. It is omitted for the main project.
+	Project *Project `json:"project,omitempty"`
+	// SideProjects counts the side projects that have not been removed. It is set only for the main project.
+	SideProjects int `json:"side_projects,omitempty"`
 }
 
 // Spec identifies the active compose file.

@@ -1,0 +1,79 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// InProject returns a client whose calls concern a project, or the main project for "". It
+// shares c's connections, so only one of the two clients needs to be closed.
+func (c *Client) InProject(name string) *Client {
+	scoped := *c
+	scoped.project = name
+	return &scoped
+}
+
+// Project returns the name that was passed to InProject.
+func (c *Client) Project() string { return c.project }
+
+// WithProjectOptions returns a client whose deploys and dry runs also set the options of its
+// side project. It shares c's connections.
+func (c *Client) WithProjectOptions(o state.ProjectOptions) *Client {
+	scoped := *c
+	scoped.options = o
+	return &scoped
+}
+
+// Projects lists the projects that the caller may see.
+func (c *Client) Projects(ctx context.Context) (Projects, error) {
+	return get[Projects](ctx, c, "v1/projects", nil)
+}
+
+// RemoveProject starts the removal of a side project. The removal has finished when Projects
+// omits the project or reports ProjectRemoved.
+func (c *Client) RemoveProject(ctx context.Context, name string, how RemoveProject) (Project, error) {
+	return send[Project](ctx, c, http.MethodPost, "v1/projects/"+url.PathEscape(name)+"/remove", how)
+}
+
+// projectQuery returns the parameters that the client adds to its requests.
+func (c *Client) projectQuery() url.Values {
+	q := url.Values{}
+	if c.project != "" {
+		q.Set("project", c.project)
+	}
+	if c.options.Expire != nil {
+		q.Set("expire", c.options.Expire.String())
+	}
+	if c.options.Idle != nil {
+		q.Set("idle", c.options.Idle.String())
+	}
+	return q
+}
+
+// projectsHeader is in every response of a daemon that supports side projects. An older daemon
+// ignores the project parameter, and would apply a request to the main project.
+const projectsHeader = "Supervisord-Projects"
+
+// checkBeforeChange keeps a change of a side project from reaching an older daemon.
+func (c *Client) checkBeforeChange(ctx context.Context, method string) error {
+	if method == http.MethodGet || len(c.projectQuery()) == 0 {
+		return nil
+	}
+	_, err := c.Liveness(ctx)
+	return err
+}
+
+// checkSupport returns an error if a response is from a daemon that has ignored the client's project.
+func (c *Client) checkSupport(response *http.Response) error {
+	if response.Header.Get(projectsHeader) != "" || len(c.projectQuery()) == 0 {
+		return nil
+	}
+	return &Error{
+		Status:  http.StatusConflict,
+		Message: "the daemon at " + c.where + " does not support side projects",
+		Hint:    "upgrade all hosts first",
+	}
+}
