@@ -56,6 +56,8 @@ type Options struct {
 	// WarnUnstored adds a warning for each secret, mounted file or directory that cannot be part of a
 	// revision.
 	WarnUnstored bool
+	// Side is zero for the main project.
+	Side Side
 }
 
 // Load reads and parses a file from disk; see Parse. It ignores opts.Dir and

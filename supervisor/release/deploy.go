@@ -84,6 +84,11 @@ type Releases struct {
 	// Survey identifies a host's copies of the named files and directories of the project. If it is
 	// nil, the mounts that are not part of a revision are not compared.
 	Survey func(ctx context.Context, h state.Host, names []string) (map[string]state.Fingerprint, error)
+	// SideProjects returns what replaces Projects for a side project, and resolves its files into specs
+	// with qualified names. If it is nil, side projects cannot be deployed.
+	SideProjects func(p state.Project, restricted bool) Projects
+
+	target state.DeployTarget
 }
 
 // Deploy applies a compose file. It parses the file as this host would parse
@@ -92,7 +97,7 @@ type Releases struct {
 // then performs the rollout, and the hosts update their files. A deploy that
 // changes nothing resumes the active release if that is paused.
 func (r *Releases) Deploy(ctx context.Context, d exchange.Deploy) (done exchange.Deployment, err error) {
-	c, _ := r.Cluster.Current()
+	c := r.current()
 	if !r.Cluster.Connected() {
 		return done, &exchange.Error{Status: http.StatusServiceUnavailable, Message: "this host cannot reach the cluster; deploy from another host"}
 	}
@@ -139,7 +144,7 @@ func (r *Releases) start(ctx context.Context, c state.Cluster, spec state.Spec, 
 		}
 	}
 	if d.Canary > 0 {
-		return c.Spec.Revision, r.Cluster.Propose(ctx, state.StartCanary{Spec: spec, Base: c.Spec.Revision, Share: d.Canary, By: r.author(d)})
+		return c.Spec.Revision, r.propose(ctx, state.StartCanary{Spec: spec, Base: c.Spec.Revision, Share: d.Canary, By: r.author(d)})
 	}
 	return r.commit(ctx, state.SetSpec{Spec: spec, Base: c.Spec.Revision, Host: r.Host, By: r.author(d), Confirm: d.Confirm, BackedUp: !later}, r.rebuild(d)...)
 }
@@ -156,7 +161,7 @@ func (r *Releases) resume(ctx context.Context, c state.Cluster, d exchange.Deplo
 			cmds = append(cmds, state.SkipReleaseBackup{Revision: c.Rollout.Revision, Service: name, Why: r.author(d) + " passed --no-backup"})
 		}
 	}
-	return r.Cluster.Propose(ctx, cmds...)
+	return r.propose(ctx, cmds...)
 }
 
 // checkCapacity returns an error if a service's first new instance fits on no host.
@@ -322,7 +327,7 @@ func (r *Releases) fetchAll(ctx context.Context, c state.Cluster, wanted map[str
 
 // isLeaving reports whether a host is draining, lost or removed by now.
 func (r *Releases) isLeaving(host string) bool {
-	c, _ := r.Cluster.Current()
+	c := r.current()
 	h, member := c.Hosts.Get(host)
 	return !member || h.Draining || h.IsLost()
 }
@@ -339,7 +344,7 @@ func (r *Releases) fetch(ctx context.Context, c state.Cluster, host, image strin
 // that a rollback to it is possible. If it is not, the error lists the
 // revisions that can be rolled back to. It then calls CheckVersions.
 func (r *Releases) Reachable(ctx context.Context, revision uint64) error {
-	c, _ := r.Cluster.Current()
+	c := r.current()
 	to, ok := c.Releases.Get(state.ReleaseKey(revision))
 	if !ok {
 		return &exchange.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("revision %d is no longer retained", revision)}
@@ -401,7 +406,7 @@ const rollbackCheckTimeout = 5 * time.Second
 // HaveImages ensures that the images of the given services are on every host
 // that may run them.
 func (r *Releases) HaveImages(ctx context.Context, services []string) error {
-	c, _ := r.Cluster.Current()
+	c := r.current()
 	wanted := c.Spec
 	wanted.Services = map[string]state.Service{}
 	for _, name := range services {

@@ -71,11 +71,11 @@ func (r *Releases) resolveOnHost(ctx context.Context, c state.Cluster, text []by
 // commit activates a spec and returns the active revision. An operator who edits a file on a
 // host and deploys there races with the host's own commit of that edit, which is no conflict.
 func (r *Releases) commit(ctx context.Context, cmd state.SetSpec, before ...state.Command) (uint64, error) {
-	err := r.Cluster.Propose(ctx, append(before, cmd)...)
+	err := r.propose(ctx, append(before, cmd)...)
 	if err == nil {
 		return cmd.Base + 1, nil
 	}
-	if now, _ := r.Cluster.Current(); errors.Is(err, state.ErrRefused) && now.Spec.Same(cmd.Spec) {
+	if now := r.current(); errors.Is(err, state.ErrRefused) && now.Spec.Same(cmd.Spec) {
 		return now.Spec.Revision, nil
 	}
 	return cmd.Base, err
