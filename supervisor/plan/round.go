@@ -36,6 +36,12 @@ type View struct {
 	// Responses maps service name to its recent responses, oldest first. It is nil
 	// unless a rollout is in progress.
 	Responses map[string][]Second
+	// QuietSince maps each site that may sleep to the time since which every host that is not lost
+	// has reported no request and no open connection. A site is omitted if it is in use, if a report
+	// is missing, or if a host could not hold its requests.
+	QuietSince map[string]time.Time
+	// Queues maps each service whose metric is read in another service to its work.
+	Queues map[string]Queue
 	// Contact maps host name to the time of last contact. It is nil if hosts
 	// are not monitored. Grace is how long a host may be silent.
 	Contact map[string]time.Time

@@ -36,6 +36,7 @@ func Apply(c Cluster, index uint64, p Proposal) (Cluster, []error) {
 		if err := c.Scoped(cmd).apply(ch); err != nil {
 			errs[i] = fmt.Errorf("%s: %w", reportedKind(cmd), err)
 		}
+		ch.followSleep()
 		ch.switchTo("")
 		ch.followHosts(cmd)
 		ch.followOwners(cmd)
@@ -303,6 +304,7 @@ func (cmd Hold) apply(ch *change) error {
 		}
 		ch.Scales = ch.Scales.Put(cmd.Service, scale)
 		ch.event(Event{Kind: EventReleased, Service: cmd.Service, Count: scale.Desired})
+		ch.wakeProject("manual scaling")
 		return nil
 	}
 	n := *cmd.Count
@@ -319,13 +321,16 @@ func (cmd Hold) apply(ch *change) error {
 		return refuse("%s stores data in an anonymous volume, so it runs one instance; if the volume is scratch space, set deploy.replicas or x-autoscale", cmd.Service)
 	case s.Stateful && n > 1:
 		return refuse("%s is stateful and can only have 0 or 1 instances", cmd.Service)
+	case s.Idle > 0 && n == 0:
+		return refuse("%s sleeps when it is idle and cannot be held at 0; to keep it down, run supervisord stop %[1]s", cmd.Service)
 	case s.Autoscale != nil && (n < s.Autoscale.Min || n > s.Autoscale.Max):
-		return refuse("%d is outside the range of %s: x-autoscale.min %d, max %d", n, cmd.Service, s.Autoscale.Min, s.Autoscale.Max)
+		return refuse("%d is outside the range of %s: x-autoscale.min %d, max %d", n, cmd.Service, s.MinInstances(), s.Autoscale.Max)
 	}
 	before := scale.Desired
 	scale.Hold, scale.Desired = &n, n
 	ch.Scales = ch.Scales.Put(cmd.Service, scale)
 	ch.event(Event{Kind: EventHeld, Service: cmd.Service, By: "an operator", Count: n, Was: before})
+	ch.wake(cmd.Service, "manual scaling")
 	return nil
 }
 

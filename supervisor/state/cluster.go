@@ -140,6 +140,9 @@ type Scale struct {
 	Decision autoscale.Decision `json:"decision,omitzero"`
 	// Capacity is the confirmed capacity of an instance. It requires format 11.
 	Capacity Capacity `json:"capacity,omitzero"`
+	// Asleep makes Wanted return 0, and Sleep describes its last change. They require format 12.
+	Asleep bool  `json:"asleep,omitempty"`
+	Sleep  Sleep `json:"sleep,omitzero"`
 }
 
 // FailureStreak counts a service's consecutive failures, for backoff.

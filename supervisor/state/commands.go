@@ -78,6 +78,8 @@ var definitions = []definition{
 	define[Hold]("hold", stateformat.Initial),
 	define[StopService]("stop_service", stateformat.Operations),
 	define[StartService]("start_service", stateformat.Operations),
+	define[SleepService]("sleep_service", stateformat.Projects),
+	define[WakeService]("wake_service", stateformat.Projects),
 	define[RestartService]("restart_service", stateformat.Operations),
 	define[FinishRestart]("finish_restart", stateformat.Operations),
 	define[FailRestart]("fail_restart", StageFormat),

@@ -302,6 +302,14 @@ const (
 	EventProjectRemoved  EventKind = "project_removed"
 )
 
+// Events of sleep. Reason is Sleep.Why.
+const (
+	EventServiceAsleep EventKind = "service_asleep"
+	EventServiceWoken  EventKind = "service_woken"
+	EventProjectAsleep EventKind = "project_asleep"
+	EventProjectWoken  EventKind = "project_woken"
+)
+
 // SeverityOf returns the default severity of an event kind.
 func SeverityOf(k EventKind) Severity {
 	switch k {

@@ -112,6 +112,9 @@ func (c Cluster) ProjectWith(o ProjectOptions) (Project, error) {
 
 func (ch *change) deployProject(cmd SetSpec) error {
 	p, err := ch.ProjectWith(cmd.Options)
+	if err == nil {
+		err = p.CheckIdle(cmd.Spec)
+	}
 	if err != nil {
 		return refuse("%v", err)
 	}

@@ -278,6 +278,7 @@ func (ch *change) install(s Spec) {
 		}
 	}
 	ch.followRetention(old)
+	ch.wakeForRevision(old)
 	if ch.view != nil {
 		ch.ProjectChanges++
 		return

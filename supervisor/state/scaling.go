@@ -140,6 +140,8 @@ type OwnMetric struct {
 	Labels map[string]string `json:"labels,omitempty"`
 	// Command prints the value.
 	Command []string `json:"command,omitempty"`
+	// In is the service in which Command runs, if that is another service. It requires format 12.
+	In string `json:"in,omitempty"`
 	// Shared means that all instances report the same value, as for a shared
 	// queue, so it is counted once. Otherwise the values are summed.
 	Shared bool `json:"shared,omitempty"`
@@ -167,7 +169,7 @@ func (m OwnMetric) Interval() time.Duration {
 // Equal reports whether m and o are read in the same way.
 func (m OwnMetric) Equal(o OwnMetric) bool {
 	return m.Path == o.Path && m.Port == o.Port && m.Name == o.Name && m.Shared == o.Shared && m.Every == o.Every &&
-		maps.Equal(m.Labels, o.Labels) && slices.Equal(m.Command, o.Command)
+		m.In == o.In && maps.Equal(m.Labels, o.Labels) && slices.Equal(m.Command, o.Command)
 }
 
 // Rescaled returns the services that are autoscaled both before and after an

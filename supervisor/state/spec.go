@@ -74,6 +74,9 @@ type Service struct {
 	// initial count, within the autoscaling bounds.
 	Replicas  int               `json:"replicas"`
 	Autoscale *autoscale.Policy `json:"autoscale,omitempty"`
+	// Idle is the time without work after which the service sleeps. It is 0 unless
+	// x-autoscale.min is 0, and requires format 12.
+	Idle time.Duration `json:"idle,omitempty"`
 	// Parking is nil if instances are never parked.
 	Parking *Parking `json:"parking,omitempty"`
 	// OwnMetric is the source of the custom metric in Autoscale, or nil if

@@ -44,7 +44,7 @@ type StopService struct {
 	By      string `json:"by"`
 }
 
-// StartService starts a service that was stopped, or a worker that has exited.
+// StartService starts a service that is stopped or asleep, or a worker that has exited.
 type StartService struct {
 	Service string `json:"service"`
 	By      string `json:"by"`
@@ -66,9 +66,9 @@ type FinishRestart struct {
 func (s Scale) Stopped() bool { return s.Rest != nil }
 
 // Wanted returns the effective desired count, which is 0 while the service is
-// stopped.
+// stopped or asleep.
 func (s Scale) Wanted() int {
-	if s.Stopped() {
+	if s.Stopped() || s.Asleep {
 		return 0
 	}
 	return s.Desired
@@ -88,6 +88,7 @@ func (cmd StopService) apply(ch *change) error {
 	ch.endRestart(cmd.Service, RestartSuperseded, cmd.By+" has stopped the service")
 	scale, _ = ch.Scales.Get(cmd.Service)
 	scale.Rest = &Rest{By: cmd.By, Since: ch.now}
+	scale.Asleep, scale.Sleep = false, Sleep{}
 	ch.Scales = ch.Scales.Put(cmd.Service, scale)
 	ch.event(Event{Kind: EventServiceStopped, Service: cmd.Service, By: cmd.By})
 	return nil
@@ -98,7 +99,7 @@ func (cmd StartService) apply(ch *change) error {
 	if err != nil {
 		return err
 	}
-	if resumed := (jobs{ch}).resumeWorker(cmd.Service); !resumed && !scale.Stopped() {
+	if resumed := (jobs{ch}).resumeWorker(cmd.Service); !resumed && !scale.Stopped() && !ch.Asleep(cmd.Service) {
 		return refuse("%s is not stopped", cmd.Service)
 	}
 	scale.Rest = nil
@@ -106,6 +107,7 @@ func (cmd StartService) apply(ch *change) error {
 	// Clear the backoff, so that the service is tried immediately.
 	ch.Failures = ch.Failures.Delete(cmd.Service)
 	ch.event(Event{Kind: EventServiceStarted, Service: cmd.Service, By: cmd.By, Count: scale.Desired})
+	ch.wake(cmd.Service, "a start by "+cmd.By)
 	return nil
 }
 
