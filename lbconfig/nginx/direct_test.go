@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"strings"
 	"testing"
 	"time"
 
@@ -76,6 +77,37 @@ func TestUnusableDirectRoutes(t *testing.T) {
 			if got := p.do("GET /", "Host: a.test"); got.body != "ours" {
 				t.Fatalf("%s: %s %q", name, got.Status, got.body)
 			}
+		}
+	}
+}
+
+func TestExitedContainerIsAvoided(t *testing.T) {
+	t.Parallel()
+	p := startNginx(t, func(base string) string { return strings.Replace(base, "worker_processes 2", "worker_processes 1", 1) })
+	p.change = append(p.change, withLua)
+	container := exec.CommandContext(t.Context(), "sleep", "3600")
+	if err := container.Start(); err != nil {
+		t.Fatal(err)
+	}
+	// Docker's proxy accepts a request and closes the connection if the container is gone.
+	proxy := backend(t, "", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	c := p.config(site("a", proxy, backend(t, "other")))
+	c.Direct = []lbconfig.DirectRoute{{Published: proxy, Address: backend(t, "direct"), PID: container.Process.Pid, Interface: "lo"}}
+	p.apply(c)
+	for n := 0; p.do("GET /", "Host: a.test").body != "direct"; n++ {
+		if n == 100 {
+			t.Fatal("the direct route gets no requests")
+		}
+	}
+	if err := container.Process.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	_ = container.Wait() // reports the signal
+	time.Sleep(20 * time.Millisecond)
+	avoidedUntil := time.Now().Add(4 * time.Second)
+	for range 10 {
+		if got := p.do("POST /", "Host: a.test"); got.body != "other" && time.Now().Before(avoidedUntil) {
+			t.Errorf("after the container has exited: %s %q", got.Status, got.body)
 		}
 	}
 }

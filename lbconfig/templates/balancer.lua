@@ -11,6 +11,8 @@ local M = {}
 local COMPARED = 8
 -- The number of ring points for an instance with weight 1, as in nginx.
 local POINTS = 160
+-- The seconds for which an instance is avoided after its container has exited.
+local AVOIDED = 5
 
 local file
 local version, sites = nil, {}
@@ -319,10 +321,31 @@ function choose.hash(site, key)
     return (site.ring[low] or site.ring[1]).server
 end
 
-local function send(instance)
-    if instance.peer ~= instance and not intact(instance.peer) then
-        instance.peer = instance
+-- exited drops a direct route that is no longer intact, and reports whether the route worked
+-- until moments ago. Docker's proxy outlives the container briefly, and accepts requests that
+-- then fail and cannot be retried.
+local function exited(instance)
+    local route = instance.peer
+    if route ~= instance and not intact(route) then
+        instance.peer, instance.avoided = instance, route.checked and ngx.now() + AVOIDED
     end
+    return instance.avoided and ngx.now() < instance.avoided
+end
+
+-- running returns s, or another instance if the container of s has just exited.
+local function running(site, s)
+    if exited(s) then
+        for _, other in ipairs(site.servers) do
+            if not exited(other) then
+                return other
+            end
+        end
+    end
+    return s
+end
+
+local function send(instance)
+    exited(instance)
     local s = instance.peer
     -- A subrequest, such as a background update of the cache, has no log phase that
     -- would remove it from the count.
@@ -404,7 +427,7 @@ function M.pick(name, method, key)
         local first = not balancer.get_last_failure() and choose[method](site, key) or nil
         return send(for_asset(site, first) or choose[method](site, key))
     end
-    return send(choose[method](site, key))
+    return send(running(site, choose[method](site, key)))
 end
 
 -- call is pick for gRPC, whose requests nginx retries itself.
