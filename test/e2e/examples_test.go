@@ -18,6 +18,7 @@ import (
 	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/test/internal/stacks"
 )
 
 // exampleStack describes a directory of examples/.
@@ -160,7 +161,7 @@ func composeExample(t *testing.T, e exampleStack) *exampleRun {
 	testenv.Tool(t, "docker-compose")
 	r := &exampleRun{stack: e, goodImage: versionImage(t, e, e.good...), badImage: versionImage(t, e, slices.Concat(e.good, e.bad)...)}
 	images := []string{
-		e.image, versionImage(t, e), "nginx:1.28", standInImage(t, "nginx"),
+		e.image, versionImage(t, e), "nginx:1.28", stacks.StandIn(t, "nginx"),
 		"postgres:15", dbtest.PostgresImage(t), "redis:7", dbtest.RedisImage(t), "mariadb:10.11", dbtest.MariaDBImage(t),
 	}
 	s := newSite(t, binary, "")
