@@ -20,7 +20,7 @@ import (
 // the versions differ, each of them leads, deploys and rolls back.
 func TestMixedVersions(t *testing.T) {
 	testenv.Full(t)
-	for _, release := range []string{releases.Baseline, releases.Latest} {
+	for _, release := range []string{releases.Baseline, releases.Format8, releases.Latest} {
 		t.Run(release, func(t *testing.T) { testMixedVersions(t, releases.Binary(t, release)) })
 	}
 }

@@ -31,8 +31,8 @@ const shared = `
     deploy: {replicas: 3, placement: {max_replicas_per_node: 1}, update_config: {order: stop-first}}
 `
 
-// stacks holds realistic compose files.
-var stacks = []struct{ name, file string }{
+// stackFiles holds realistic compose files.
+var stackFiles = []struct{ name, file string }{
 	{"a job before the app", `services:` + shared + `    depends_on: {migrate: {condition: service_completed_successfully}}
   migrate:
     image: supervisord-test/postgres:1
@@ -73,7 +73,7 @@ func TestStacks(t *testing.T) {
 	s := start(t)
 	form(s)
 	s.images()
-	for _, stack := range stacks {
+	for _, stack := range stackFiles {
 		ok := t.Run(stack.name, func(t *testing.T) {
 			s := &scene{T: t, Fleet: s.Fleet, dir: s.dir}
 			first := s.Hosts[0]
