@@ -24,7 +24,7 @@ const (
 // must be recalled from the hosts.
 func (l *Leader) inherit(c state.Cluster) (span time.Duration) {
 	var perSecond float64
-	for _, s := range c.Spec.Services {
+	for _, s := range c.Services() {
 		if s.Autoscale != nil {
 			span = max(span, s.Autoscale.Span())
 			perSecond += float64(c.Hosts.Len()) / s.Autoscale.WithDefaults().SampleEvery.Seconds()

@@ -11,6 +11,10 @@ import (
 // one may. Either the service's unmanaged containers are not known yet, or no
 // operator has decided what to do with them.
 func (r *round) undecided(s state.Service) string {
+	if s.Project != "" {
+		// Side projects adopt nothing.
+		return ""
+	}
 	t, _ := r.Cluster.Takeovers.Get(s.Name)
 	switch hosts, found := r.Cluster.ForeignOf(s.Name); {
 	case t.State == state.TakeoverReturned:

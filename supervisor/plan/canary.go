@@ -25,7 +25,7 @@ func (r *round) judgeCanary() {
 // placeCanaries places a canary's instances, in addition to the desired count, and
 // drains those of a canary that has ended.
 func (r *round) placeCanaries() {
-	for i := range r.Cluster.Instances.Values() {
+	for i := range owned(r.Cluster, r.Cluster.Instances) {
 		if why := r.canaryDrainReason(i); i.Role == state.RoleCanary && i.Active() && why != "" {
 			r.do(state.Drain{ID: i.ID, Why: why}, "canary")
 		}

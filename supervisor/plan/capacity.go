@@ -55,7 +55,7 @@ func (r *round) connectionBound(service string) (bound autoscale.ConnectionBound
 // connected returns the number of a service's instances that need connections. For the service that is
 // scaling, it omits the desired count and the parked instances that a scale-out resumes.
 func (r *round) connected(name string, scaling bool) (count int) {
-	s, defined := r.Cluster.Spec.Services[name]
+	s, defined := r.Cluster.Service(name)
 	replicated := defined && s.Job == nil
 	for i := range r.Cluster.Of(name) {
 		// The desired count does not include these instances.

@@ -3,6 +3,7 @@ package plan
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -25,7 +26,7 @@ func (r *round) enforceDeadlines() {
 			r.do(state.StallRollout{Revision: ro.Revision, Why: why + "; the release continues when that changes"}, "deadline")
 		}
 	}
-	for scale := range r.Cluster.Scales.Values() {
+	for scale := range owned(r.Cluster, r.Cluster.Scales) {
 		if !scale.Restarting() || ro.Of(scale.Service) {
 			continue
 		}
@@ -48,8 +49,8 @@ func (r *round) overdue(services []string, began time.Time) string {
 		last = later(last, p.Since)
 		timeouts = max(timeouts, s.StartTimeout()+s.Update.Delay+s.Update.Monitor+s.Drain+s.GracePeriod())
 	}
-	limit := progressDeadline + timeouts
-	if len(runningJobs(r.Cluster)) > 0 || len(r.Cluster.Rollout.Backups) > 0 && r.Cluster.Tasks.Len() > 0 {
+	limit, tasks := progressDeadline+timeouts, slices.Collect(owned(r.Cluster, r.Cluster.Tasks))
+	if len(runningJobs(r.Cluster)) > 0 || len(r.Cluster.Rollout.Backups) > 0 && len(tasks) > 0 {
 		limit = max(limit, workDeadline)
 	}
 	if r.Now.Before(last.Add(limit)) {

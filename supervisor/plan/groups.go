@@ -76,6 +76,7 @@ func (r *round) awayFrom(home string, s state.Service) string {
 
 // holderOf returns another service of a group whose data on a host includes all of m, or "".
 func holderOf(c state.Cluster, service string, m state.Mount, host string) string {
+	c = c.For(service)
 	for _, name := range c.Spec.StorageGroupOf(service) {
 		if name != service && c.DataHostOf(name) == host && m.Within(c.Spec.DataOf(name)) {
 			return name

@@ -44,7 +44,7 @@ func (r *round) blocksSuccessor(old, next state.Service) bool {
 		}
 	}
 	// A removed dependency stops only after old, and its own successor may need its data.
-	for i := range r.Cluster.Instances.Values() {
+	for i := range owned(r.Cluster, r.Cluster.Instances) {
 		_, defined := r.Cluster.Spec.Services[i.Service]
 		if !defined && r.Cluster.HoldsData(i) && slices.ContainsFunc(old.DependsOn, func(d state.Dependency) bool { return d.Service == i.Service }) {
 			return true

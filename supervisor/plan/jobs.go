@@ -67,7 +67,7 @@ func (r *round) runJob(s state.Service) {
 // runningJobs returns the active runs of jobs that run with releases, such as migrations. The
 // job may since have been changed or removed.
 func runningJobs(c state.Cluster) (all []state.Instance) {
-	for i := range c.Instances.Values() {
+	for i := range owned(c, c.Instances) {
 		if i.Role == state.RoleJob && i.Active() && !c.OnLostHost(i) && !definitionOf(c, i).Scheduled() {
 			all = append(all, i)
 		}
@@ -75,7 +75,8 @@ func runningJobs(c state.Cluster) (all []state.Instance) {
 	return all
 }
 
-// Migrating reports whether a job that runs with releases is running. A backup would block it.
+// Migrating reports whether a job that runs with releases is running in the project of the view.
+// A backup would block it.
 func Migrating(c state.Cluster) bool { return len(runningJobs(c)) > 0 }
 
 // earlierRun reports whether a run of a job started before the open release.

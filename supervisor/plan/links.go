@@ -38,6 +38,7 @@ type Link struct {
 
 // Links returns each host's links, keyed by host name and in a stable order.
 func Links(c state.Cluster) map[string][]Link {
+	c = c.Main()
 	links := map[string][]Link{}
 	pairLinks(c, links)
 	if c.Hosts.Len() < 2 {
@@ -45,15 +46,14 @@ func Links(c state.Cluster) map[string][]Link {
 	}
 	// An older daemon would not open its gateway for a shared link.
 	hosts, upgraded := residents(c), c.Supports(stateformat.Names)
-	for _, name := range slices.Sorted(maps.Keys(c.Spec.Services)) {
-		s := c.Spec.Services[name]
+	for name, s := range c.Services() {
 		networks := named(s)
 		if len(networks) == 0 || s.Once() || paired(c, s) {
 			continue
 		}
 		at := whereabouts(c, s)
 		held := isRestarting(c, s, at)
-		spread := len(at.on) > 1 && upgraded && Balanced(c.Spec, name)
+		spread := len(at.on) > 1 && upgraded && Balanced(c.For(name).Spec, name)
 		for host, here := range hosts {
 			shared := spread && at.ready[host] && !leaves(c, name, host)
 			// If the service is about to leave this host, its name must keep
@@ -132,7 +132,7 @@ func Gated(c state.Cluster, links map[string][]Link, host string) []string {
 			}
 			p, _ := c.Pairs.Get(l.Service)
 			comes := t.Kind.Relocates() && t.Host == host || p.Standby.Host == host
-			if other != host && (comes || c.HomeOf(c.Spec.Services[l.Service]) == host) {
+			if other != host && (comes || c.HomeOf(serviceOf(c, l.Service)) == host) {
 				found[l.Service] = true
 			}
 		}
@@ -210,7 +210,7 @@ func (r resident) uses(c state.Cluster, service string, networks []state.Attachm
 		shares := func(a state.Attachment) bool {
 			return slices.ContainsFunc(networks, func(n state.Attachment) bool { return n.Network == a.Network })
 		}
-		if other != service && slices.ContainsFunc(named(c.Spec.Services[other]), shares) {
+		if other != service && slices.ContainsFunc(named(serviceOf(c, other)), shares) {
 			return true
 		}
 	}

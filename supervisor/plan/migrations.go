@@ -46,7 +46,7 @@ func (r *round) announced(job, task string) bool {
 // migrating returns the name of a running job that a scheduled backup of the database
 // must wait for, or "" if there is none.
 func (r *round) migrating(database string) string {
-	for i := range r.Cluster.Instances.Values() {
+	for i := range owned(r.Cluster, r.Cluster.Instances) {
 		if i.Role != state.RoleJob || !i.Active() || !mayMigrate(r.Cluster.Spec, r.Cluster.Spec.Services[i.Service], database) {
 			continue
 		}

@@ -49,9 +49,12 @@ type Pass struct {
 	// Alone means that if the pass proposes anything, that is committed on its
 	// own and no later pass runs.
 	Alone bool
-	run   func(*round)
-	// holds reports whether no later pass may run on the state that the pass has left. It may be nil.
-	holds func(state.Cluster) bool
+	// clusterWide makes the pass run once, in the view of the main project. Any other pass runs in the
+	// view of each project.
+	clusterWide bool
+	run         func(*round)
+	// holds reports whether no later pass may run in the current view. It may be nil.
+	holds func(*round) bool
 }
 
 // Passes returns the passes of a round, in order.
@@ -61,29 +64,34 @@ func Passes() []Pass { return append(judgingPasses(), actingPasses()...) }
 func judgingPasses() []Pass {
 	return []Pass{
 		{
-			Name: "time", Reads: []Fact{FactClocks}, Alone: true,
+			Name: "time", clusterWide: true,
+			Reads: []Fact{FactClocks}, Alone: true,
 			Commands: []state.Command{state.CorrectTime{}},
 			run:      (*round).correctTime,
 		}, {
-			Name: "hosts", Reads: []Fact{FactContact},
+			Name: "hosts", clusterWide: true,
+			Reads:    []Fact{FactContact},
 			Commands: []state.Command{state.LoseHost{}, state.HostReturned{}},
 			run:      (*round).contact,
 		}, {
 			Name: "rollout", Reads: []Fact{FactTraffic}, Writes: []Fact{FactDoubts},
 			Commands: []state.Command{state.PauseRollout{}, state.RollBack{}},
 			run:      (*round).rollout,
+			// The leader commits a side project's rollback separately, so no other step may depend on it.
+			holds: func(r *round) bool { return r.Cluster.Scope() != "" && r.rollsBack() },
 		}, {
 			Name: "canary verdict", Reads: []Fact{FactTrials}, Writes: []Fact{FactVerdicts},
 			Commands: []state.Command{state.EndCanary{}},
 			run:      (*round).judgeCanary,
 		}, {
-			Name: "room", Reads: []Fact{FactEngines, FactHosts}, Writes: []Fact{FactRoom},
+			Name: "room", clusterWide: true,
+			Reads: []Fact{FactEngines, FactHosts}, Writes: []Fact{FactRoom},
 			run: func(r *round) { r.free = RoomsOf(r.Cluster).without(r.NoEngine).under(r.Hosts) },
 		}, {
 			Name: "rebuild", Reads: []Fact{FactRoom}, Writes: []Fact{FactPending},
 			Commands: []state.Command{state.BeginTask{}, state.FinishTask{}, state.PauseRollout{}, state.FinishRebuild{}},
 			run:      (*round).rebuild,
-			holds:    func(c state.Cluster) bool { return c.Rebuild.Active() },
+			holds:    func(r *round) bool { return r.Cluster.Rebuild.Active() },
 		}, {
 			Name: "release backups", Writes: []Fact{FactPending},
 			Commands: []state.Command{state.BeginTask{}, state.PostponeRestoreTest{}, state.SkipReleaseBackup{}},
@@ -120,7 +128,8 @@ func actingPasses() []Pass {
 			Commands: []state.Command{state.Fail{}, state.Drain{}, state.Suspect{}},
 			run:      each((*round).health),
 		}, {
-			Name: "demand", Reads: []Fact{FactHosts, FactEngines, FactDays, FactDecisions, FactRoom, FactSuspects, FactStages},
+			Name: "demand", clusterWide: true,
+			Reads:    []Fact{FactHosts, FactEngines, FactDays, FactDecisions, FactRoom, FactSuspects, FactStages},
 			Writes:   []Fact{FactDemand, FactRoom},
 			Commands: []state.Command{state.Drain{}},
 			run:      (*round).measureDemand,
@@ -141,7 +150,8 @@ func actingPasses() []Pass {
 			Commands: []state.Command{state.PlaceCanary{}, state.Drain{}},
 			run:      (*round).placeCanaries,
 		}, {
-			Name: "host pool", Reads: []Fact{FactDemand, FactRoom, FactSuspects, FactStages, FactPending},
+			Name: "host pool", clusterWide: true,
+			Reads: []Fact{FactDemand, FactRoom, FactSuspects, FactStages, FactPending},
 			Commands: []state.Command{
 				state.RequestMachine{}, state.DrainMachine{}, state.ResumeMachine{}, state.DeleteMachine{},
 				state.Drain{}, state.Gone{},
@@ -159,7 +169,7 @@ func actingPasses() []Pass {
 	}
 }
 
-// each returns a pass function that runs part for every service, in name order.
+// each returns a pass function that runs part for every service of the current project, in name order.
 func each(part func(*round, state.Service)) func(*round) {
 	return func(r *round) {
 		for _, name := range sortedNames(r.Cluster.Spec.Services) {

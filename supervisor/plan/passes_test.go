@@ -30,6 +30,9 @@ func TestPassesReadOnlyWhatIsThere(t *testing.T) {
 // declared fails the test if a step's command is not declared by its pass.
 func declared(t testing.TB, s plan.Step) {
 	t.Helper()
+	if scoped, ok := s.Command.(state.InProject); ok {
+		s.Command = scoped.Command
+	}
 	for _, p := range plan.Passes() {
 		if p.Name == s.Pass && slices.ContainsFunc(p.Commands, func(c state.Command) bool {
 			return fmt.Sprintf("%T", c) == fmt.Sprintf("%T", s.Command)

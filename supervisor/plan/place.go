@@ -104,7 +104,7 @@ func RoomsOf(c state.Cluster) Rooms {
 		room, assigned := rooms[p.Standby.Host]
 		scale, _ := c.Scales.Get(p.Service)
 		if _, exists := c.StandbyOf(p.Service); assigned && !exists && scale.Wanted() > 0 {
-			room.setAside(c.Spec.Services[p.Service])
+			room.setAside(serviceOf(c, p.Service))
 		}
 	}
 	rooms.markPool(c)

@@ -197,7 +197,7 @@ func (r *round) unwanted(s state.Service, i state.Instance) string {
 func onlyLocal(c state.Cluster, h state.Host, i state.Instance) bool {
 	at, err := netip.ParseAddrPort(i.Address)
 	own, badHost := netip.ParseAddr(h.Address)
-	shared := c.Hosts.Len() > 1 || c.Spec.HostPool != nil
+	shared := c.Hosts.Len() > 1 || c.Main().Spec.HostPool != nil
 	return shared && err == nil && badHost == nil && at.Addr().IsLoopback() && !own.IsLoopback()
 }
 

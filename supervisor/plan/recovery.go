@@ -15,6 +15,7 @@ import (
 // best first: those that can read the newest backup, then those that suit its storage
 // group, then those not in unready, then by the usual placement rules. If there is none, why has the reasons.
 func RecoveryHosts(c state.Cluster, service string, unready map[string]bool) (hosts []string, why string) {
+	c = c.For(service)
 	order := TaskOrder{Kind: state.TaskRecover, Service: service, Empty: !c.Recoverable(service)}
 	rooms := RoomsOf(c)
 	var reasons []string

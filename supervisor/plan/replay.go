@@ -34,8 +34,8 @@ func replayHost(c state.Cluster, o TaskOrder, p state.Point) (service, host stri
 	if !other {
 		into = p.Service
 	}
-	_, exists := c.Spec.Services[into]
-	source := c.Spec.Services[p.Service]
+	_, exists := c.Service(into)
+	source := serviceOf(c, p.Service)
 	switch host = DataHost(c, into); {
 	case o.To != "" && (!other || o.Kind != state.TaskRestore):
 		return "", "", &Refusal{Reason: RefusalInvalid, Message: fmt.Sprintf("to %q: a point in time is restored as a whole server; expected service:NAME", o.To)}

@@ -11,6 +11,7 @@ import (
 // RestoredWith returns the other services whose data is replaced if a backup of service is
 // restored in place, sorted by name.
 func RestoredWith(c state.Cluster, service string) (others []string) {
+	c = c.For(service)
 	storage := c.Spec.BackedUpStorage(service)
 	if len(storage) == 0 {
 		return nil
@@ -34,7 +35,7 @@ func RestoredBy(c state.Cluster, r state.TaskResult) (services []string) {
 	if !other {
 		into = r.Service
 	}
-	for _, name := range sortedNames(c.Spec.Services) {
+	for _, name := range sortedNames(c.For(into).Spec.Services) {
 		if name == into || c.StoppedBy(r.Task, name) {
 			services = append(services, name)
 		}
@@ -46,6 +47,7 @@ func RestoredBy(c state.Cluster, r state.TaskResult) (services []string) {
 // must be empty there. It omits the storage that another service has brought to that host,
 // or that all hosts share.
 func RecoveredStorage(c state.Cluster, service, host string) []state.Mount {
+	c = c.For(service)
 	dedicated := dedicatedStorage(c.Spec, service)
 	return slices.DeleteFunc(c.Spec.DataOf(service), func(m state.Mount) bool {
 		brought := c.SharerOf(service, m, host) != "" && !RestoresOver(c, service, m, host) && !slices.Contains(dedicated, m)
@@ -56,6 +58,7 @@ func RecoveredStorage(c state.Cluster, service, host string) []state.Mount {
 // LeftToDatabases returns the storage that a recovery of a service's files leaves empty,
 // because a database will fill it from its own backups.
 func LeftToDatabases(c state.Cluster, service, host string) (storage []state.Mount) {
+	c = c.For(service)
 	for _, name := range c.Spec.StorageGroupOf(service) {
 		home, _ := c.Hosts.Get(c.HomeOf(c.Spec.Services[name]))
 		if name != service && (c.AwaitsRebuild(name) || home.IsLost() && len(c.RecoveryBackups(name, host)) > 0) {

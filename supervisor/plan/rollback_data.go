@@ -66,6 +66,9 @@ func backupsBefore(c state.Cluster, revision uint64, committed time.Time) map[st
 	newest := map[string]state.BackupRecord{}
 	var longest time.Duration
 	for b := range c.Backups.Values() {
+		if !c.Owns(b.Service) {
+			continue
+		}
 		if old, seen := newest[b.Service]; b.Before == revision && b.Damaged == "" && (!seen || !b.Began.Before(old.Began)) {
 			newest[b.Service], longest = b, max(longest, b.Ended.Sub(b.Began))
 		}

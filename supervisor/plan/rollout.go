@@ -26,7 +26,7 @@ func (r *round) rollout() {
 			return
 		}
 	}
-	if !r.judgeRelease() && len(r.doubts) == 0 {
+	if !r.judgeRelease() && !r.inDoubt() {
 		r.judgeSites()
 	}
 }
@@ -36,8 +36,7 @@ func (r *round) rollout() {
 func (r *round) finishRollout() {
 	ro := r.Cluster.Rollout
 	// A rollback that this round proposes may still become a pause.
-	proposed := slices.ContainsFunc(r.Steps, func(s Step) bool { _, back := s.Command.(state.RollBack); return back })
-	if !ro.Active() || proposed || len(r.doubts) > 0 || len(ro.Backups) > 0 {
+	if !ro.Active() || r.rollsBack() || r.inDoubt() || len(ro.Backups) > 0 {
 		return
 	}
 	for h := range r.Cluster.Hosts.Values() {

@@ -110,9 +110,9 @@ type round struct {
 	// moving maps the ID of each instance that should move to another host to
 	// the reason.
 	moving map[string]string
-	// owners caches the services that have sidecars in the spec with ownersRevision.
-	owners         map[string][]state.Service
-	ownersRevision uint64
+	// owners caches the services that have sidecars as of ownersGeneration.
+	owners           map[string][]state.Service
+	ownersGeneration uint64
 	// sidecarMemory maps a host to the memory that is set aside for sidecars.
 	sidecarMemory map[string]int64
 	// panics is the set of services with too many unhealthy instances to remove
@@ -146,8 +146,8 @@ type round struct {
 func newRound(v View) *round {
 	return &round{
 		View: v, moving: map[string]string{}, panics: map[string]bool{}, relieved: map[string]bool{}, fits: map[[2]string]bool{},
-		sidecarMemory: map[string]int64{},
-		doubts:        map[string]string{}, stages: map[string]state.Stage{}, waits: map[string]string{},
+		sidecarMemory: map[string]int64{}, keep: map[string]int{},
+		doubts: map[string]string{}, stages: map[string]state.Stage{}, waits: map[string]string{},
 		makingRoom: map[string]bool{}, followed: map[string]string{}, blocked: map[string]state.Service{},
 		Result: Result{
 			Decisions: map[string]autoscale.Decision{},
@@ -158,20 +158,41 @@ func newRound(v View) *round {
 	}
 }
 
-// Round decides what to do now by running the passes in order.
+// Round decides what to do now by running the passes in order. Each project runs all passes up to the next
+// cluster-wide pass before the following project does, so projects get capacity in the order of their priority.
 func Round(v View) Result {
 	r := newRound(v)
-	for _, p := range Passes() {
-		// Keep the cluster as modified by the earlier passes.
-		c := r.Cluster
-		r.View, r.pass = v.only(p.Reads), p.Name
-		r.Cluster = c
-		p.run(r)
-		if p.Alone && len(r.Steps) > 0 || p.holds != nil && p.holds(r.Cluster) {
+	all, held := slices.Concat(projectNames(v.Cluster)), map[string]bool{}
+	for passes := Passes(); len(passes) > 0; {
+		n, projects := 1, all[:1]
+		if !passes[0].clusterWide {
+			for projects = all; n < len(passes) && !passes[n].clusterWide; {
+				n++
+			}
+		}
+		for _, project := range projects {
+			held[project] = held[project] || r.runPasses(v, project, passes[:n])
+		}
+		if passes[0].Alone && len(r.Steps) > 0 {
 			break
 		}
+		passes = passes[n:]
 	}
 	return r.Result
+}
+
+// runPasses runs passes in the view of a project, and reports whether one of them holds the project.
+func (r *round) runPasses(v View, project string, passes []Pass) (held bool) {
+	r.Cluster = r.Cluster.In(project)
+	for _, p := range passes {
+		// Keep the cluster as modified by the earlier passes.
+		v.Cluster = r.Cluster
+		r.View, r.pass = v.only(p.Reads), p.Name
+		if p.run(r); p.holds != nil && p.holds(r) {
+			return true
+		}
+	}
+	return false
 }
 
 // do applies a step to the round's copy of the state and records it. A step
@@ -186,7 +207,7 @@ func (r *round) do(cmd state.Command, why string) bool {
 		return false
 	}
 	r.Cluster = after
-	r.Steps = append(r.Steps, Step{Command: cmd, Why: why, Pass: r.pass})
+	r.Steps = append(r.Steps, Step{Command: r.Cluster.Scoped(cmd), Why: why, Pass: r.pass})
 	return true
 }
 
@@ -296,10 +317,10 @@ func (r *round) heldByLimit(s state.Service, frames []autoscale.Frame) bool {
 // retire drains the instances of services that are no longer in the spec, except
 // those that serve a renamed service's host names until it can.
 func (r *round) retire() {
-	r.keep = r.handovers()
+	maps.Copy(r.keep, r.handovers())
 	kept := map[string]int{}
 	release, _ := r.Cluster.Releases.Get(state.ReleaseKey(r.Cluster.Spec.Revision))
-	for i := range r.Cluster.Instances.Values() {
+	for i := range owned(r.Cluster, r.Cluster.Instances) {
 		s, wanted := r.Cluster.Spec.Services[i.Service]
 		if wanted && s.Job == nil && i.Role == state.RoleJob && (i.Active() || i.Phase == state.Done) && !r.mustFinishRunning(i) {
 			r.do(state.Drain{ID: i.ID, Why: i.Service + " is no longer a job"}, "an earlier run")
@@ -311,7 +332,10 @@ func (r *round) retire() {
 			kept[i.Service]++
 			continue
 		}
-		if r.mustFinishStarting(i) || r.mustFinishRunning(i) || i.Phase == state.Ready && r.awaitsDependents(i.Service, release.At) {
+		// The removal of a project waits for no job, and for no work on data that it deletes.
+		p := r.project()
+		busy := r.mustFinishStarting(i) && !p.Removal.Volumes || r.mustFinishRunning(i) && !p.Removed()
+		if busy || i.Phase == state.Ready && r.awaitsDependents(i.Service, release.At) {
 			continue
 		}
 		r.do(state.Drain{ID: i.ID, Why: i.Service + " is no longer in the compose file"}, "service removed")

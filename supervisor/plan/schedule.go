@@ -24,11 +24,14 @@ func (r *round) backups() {
 	}
 }
 
-// endStrandedTasks fails the tasks that can no longer finish.
+// endStrandedTasks fails the tasks that can no longer finish. A restore that is replacing storage
+// continues, because it must not leave that storage incomplete.
 func (r *round) endStrandedTasks() {
-	for t := range r.Cluster.Tasks.Values() {
+	for t := range owned(r.Cluster, r.Cluster.Tasks) {
 		if h, ok := r.Cluster.Hosts.Get(t.Host); !ok || h.IsLost() && !t.Swapping() {
 			r.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: "its host " + t.Host + " is lost"}, "host lost")
+		} else if p := r.project(); p.Removing() && (p.Removal.Volumes || !t.Swapping()) {
+			r.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: "its project is being removed"}, "project removed")
 		} else if t.Kind.Relocates() {
 			if why := t.Obstacle(r.Cluster); why != "" {
 				r.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: why}, "its data cannot move to another host")
@@ -123,6 +126,7 @@ func due(text, zone string, waiting, now time.Time) (at, then time.Time, ok bool
 // the host of the service's ready instance, or the designated host for an
 // external database. It returns "" if there is none.
 func ServingHost(c state.Cluster, service string) string {
+	c = c.For(service)
 	if db, ok := c.Spec.ExternalDatabase(service); ok {
 		return externalHost(c, db.Login.Host)
 	}

@@ -17,11 +17,11 @@ import (
 
 // sidecarOwners maps each service that has sidecars to those sidecars.
 func (r *round) sidecarOwners() map[string][]state.Service {
-	if spec := &r.Cluster.Spec; r.owners == nil || r.ownersRevision != spec.Revision {
-		r.owners, r.ownersRevision = map[string][]state.Service{}, spec.Revision
-		for _, s := range spec.Services {
+	if generation := r.Cluster.Generation(); r.owners == nil || r.ownersGeneration != generation {
+		r.owners, r.ownersGeneration = map[string][]state.Service{}, generation
+		for _, s := range r.Cluster.Services() {
 			if owner := s.SidecarOf(); owner != "" {
-				r.owners[owner] = spec.Sidecars(owner)
+				r.owners[owner] = r.Cluster.For(owner).Spec.Sidecars(owner)
 			}
 		}
 	}
@@ -32,7 +32,7 @@ func (r *round) sidecarsOf(owner string) []state.Service { return r.sidecarOwner
 
 // retireOrphanedSidecars drains the sidecars whose owner is gone, or is leaving before they have started.
 func (r *round) retireOrphanedSidecars() {
-	for i := range r.Cluster.Instances.Values() {
+	for i := range owned(r.Cluster, r.Cluster.Instances) {
 		if i.Owner == "" || !i.Active() {
 			continue
 		}
@@ -219,7 +219,7 @@ func (r *round) awaitsPorts(s state.Service, owner state.Instance) string {
 	if added && owner.Revision != r.Cluster.Spec.Services[owner.Service].Hash {
 		return "waiting for " + owner.Name + " to be replaced"
 	}
-	for i := range r.Cluster.Instances.Values() {
+	for i := range owned(r.Cluster, r.Cluster.Instances) {
 		if i.Owner == owner.ID && r.Cluster.Spec.Services[i.Service].SidecarOf() != owner.Service {
 			return "waiting for " + i.Name + " to leave the network of " + owner.Name
 		}
@@ -248,6 +248,9 @@ func (r *round) placeSidecar(s state.Service, owner state.Instance) (why string)
 func (r *round) reserveForSidecars() {
 	r.releaseSidecarMemory()
 	for name, sidecars := range r.sidecarOwners() {
+		if !r.Cluster.Owns(name) {
+			continue
+		}
 		for _, s := range sidecars {
 			_, memory := Need(s)
 			for owner := range r.Cluster.Of(name) {

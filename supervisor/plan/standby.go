@@ -220,8 +220,7 @@ func paired(c state.Cluster, s state.Service) bool {
 // pairLinks adds the links to the primaries and standbys.
 func pairLinks(c state.Cluster, links map[string][]Link) {
 	var hosts map[string]resident
-	for _, name := range sortedNames(c.Spec.Services) {
-		s := c.Spec.Services[name]
+	for name, s := range c.Services() {
 		if !paired(c, s) {
 			continue
 		}
@@ -245,7 +244,7 @@ func linksOfPair(c state.Cluster, s state.Service, host string) []Link {
 	write := Link{Service: s.Name, Networks: named(s), Held: held, Pair: s.Name}
 	read := Link{Service: state.ReadOnlyName(s.Name), Networks: named(s), Held: held, Pair: s.Name}
 	for k := range read.Networks {
-		read.Networks[k].Aliases = []string{read.Service}
+		read.Networks[k].Aliases = []string{state.ReadOnlyName(s.LocalName())}
 	}
 	if i, _ := c.PrimaryOf(s.Name); i.Phase == state.Ready {
 		write.add(i, host)

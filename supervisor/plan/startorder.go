@@ -74,7 +74,7 @@ func (r *round) awaitsAdoptedDependencies(s state.Service) string {
 // adoptionFinishing returns since when adopted containers of any service are being replaced.
 func (r *round) adoptionFinishing() (time.Time, bool) {
 	for t := range r.Cluster.Takeovers.Values() {
-		if t.State == state.TakeoverFinishing {
+		if t.State == state.TakeoverFinishing && r.Cluster.Scope() == "" {
 			return t.Since, true
 		}
 	}

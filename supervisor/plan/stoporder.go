@@ -24,7 +24,7 @@ func (r *round) awaitsDependents(service string, since time.Time) bool {
 			return true
 		}
 	}
-	for i := range r.Cluster.Instances.Values() {
+	for i := range owned(r.Cluster, r.Cluster.Instances) {
 		_, defined := r.Cluster.Spec.Services[i.Service]
 		leaving := i.Phase == state.Draining || i.Active() && (!defined || stopped(r.Cluster, i.Service) != "")
 		if h, _ := r.Cluster.Hosts.Get(i.Host); !leaving || h.IsLost() {

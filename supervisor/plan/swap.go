@@ -12,6 +12,7 @@ import (
 // DataHost returns the host on which a service's storage can be read and replaced, even
 // if no instance is ready. It returns "" if there is none.
 func DataHost(c state.Cluster, service string) string {
+	c = c.For(service)
 	if home := c.HomeOf(c.Spec.Services[service]); home != "" {
 		if h, ok := c.Hosts.Get(home); !ok || h.IsLost() {
 			return ""
@@ -45,7 +46,7 @@ func swapsStorage(c state.Cluster, o TaskOrder) bool {
 	if b, ok := c.FindBackup(o.Backup); ok && o.From == "" {
 		return state.IsStorageEngine(b.Engine)
 	}
-	return o.From != "" && c.Spec.BackupOf(o.Service).SwapsStorage()
+	return o.From != "" && c.For(o.Service).Spec.BackupOf(o.Service).SwapsStorage()
 }
 
 // storageRestoreHost is restoreHost for the backups that replace storage.
@@ -70,7 +71,7 @@ func storageRestoreHost(c state.Cluster, o TaskOrder) (service, host string, err
 	default:
 		return "", "", &Refusal{Reason: RefusalInvalid, Message: fmt.Sprintf("to %q: expected volume:NAME, service:NAME or file:/PATH", o.To)}
 	}
-	host = DataHost(c, into)
+	c, host = c.For(into), DataHost(c, into)
 	switch _, exists := c.Spec.Services[into]; {
 	case !exists:
 		return "", "", &Refusal{Reason: RefusalUnknown, Message: fmt.Sprintf("service %q not found", into)}
@@ -134,6 +135,7 @@ func (r *round) swapped(s state.Service) bool {
 // RestoresOver reports whether the recovery of a service on a host would write to mount m.
 // It would not if another service has already restored that storage there.
 func RestoresOver(c state.Cluster, service string, m state.Mount, host string) bool {
+	c = c.For(service)
 	if owner := c.BackedUpBy(service, m); owner != "" && owner != service && c.HomeOf(c.Spec.Services[owner]) == host {
 		return false
 	}

@@ -90,6 +90,7 @@ func TaskHost(c state.Cluster, o TaskOrder) (service, host string, err error) {
 // backupHost returns the host that backs up a service, which is where its
 // database runs.
 func backupHost(c state.Cluster, service string) (string, error) {
+	c = c.For(service)
 	_, ok := c.Spec.Services[service]
 	switch backedUp := c.Spec.BackupOf(service) != nil; {
 	case !ok && !backedUp:
@@ -124,7 +125,7 @@ func restoreTestHost(c state.Cluster, id string) (service, host string, err erro
 	if err != nil {
 		return "", "", err
 	}
-	if err := CanDrill(c.Spec, b.Service); err != nil {
+	if err := CanDrill(c.For(b.Service).Spec, b.Service); err != nil {
 		return "", "", err
 	}
 	return b.Service, host, nil
@@ -176,7 +177,7 @@ func restoreHost(c state.Cluster, o TaskOrder) (service, host string, err error)
 	default:
 		return "", "", &Refusal{Reason: RefusalInvalid, Message: fmt.Sprintf("to %q: expected database:NAME, service:NAME or file:/PATH", o.To)}
 	}
-	if db, ok := c.Spec.ExternalDatabase(into); ok && db.Engine == "redis" {
+	if db, ok := c.For(into).Spec.ExternalDatabase(into); ok && db.Engine == "redis" {
 		return "", "", &Refusal{
 			Reason: RefusalUnavailable, Message: "an external Redis cannot be restored in place, because that requires a second server alongside it",
 			Hint: "use --to file:/PATH to write the snapshot, or --to service:NAME to restore into a service",
@@ -195,6 +196,7 @@ func restoreHost(c state.Cluster, o TaskOrder) (service, host string, err error)
 // canRelocate returns a *Refusal if a host cannot take over a service's data,
 // and nil otherwise.
 func canRelocate(c state.Cluster, o TaskOrder) error {
+	c = c.For(o.Service)
 	s, ok := c.Spec.Services[o.Service]
 	home, has := c.Homes.Get(s.Name)
 	source, _ := c.Hosts.Get(home.Host)
