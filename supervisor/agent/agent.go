@@ -120,7 +120,9 @@ type Agent struct {
 	wake chan struct{}
 	// launches limits the number of containers created concurrently.
 	launches *starter
-	prepare  preparer
+	// sideLaunches does the same for side projects, whose image pulls must not delay the main project.
+	sideLaunches *starter
+	prepare      preparer
 	// reach tracks which instances on other hosts are unreachable.
 	reach *reacher
 	// suspects holds the instances to check ahead of schedule.
@@ -139,15 +141,16 @@ func New(o Options) *Agent {
 		o.Dial = dial
 	}
 	return &Agent{
-		Options:  o,
-		reach:    newReacher(),
-		view:     newView(),
-		ports:    newPorts(),
-		wake:     make(chan struct{}, 1),
-		ooms:     make(chan string, oomBacklog),
-		launches: newStarter(),
-		prepare:  preparer{engine: o.Engine, turn: make(chan struct{}, 1)},
-		outage:   outage{since: time.Now()},
+		Options:      o,
+		reach:        newReacher(),
+		view:         newView(),
+		ports:        newPorts(),
+		wake:         make(chan struct{}, 1),
+		ooms:         make(chan string, oomBacklog),
+		launches:     newStarter(),
+		sideLaunches: newStarter(),
+		prepare:      preparer{engine: o.Engine, turn: make(chan struct{}, 1)},
+		outage:       outage{since: time.Now()},
 	}
 }
 

@@ -172,7 +172,7 @@ func Diff(want state.Cluster, here Local) []Op {
 			ops = append(ops, Op{Kind: OpRecord, Instance: i, Container: c})
 			continue
 		}
-		op, needed := diffOne(want, here, i, c, exists)
+		op, needed := diffOne(want.For(i.Service), here, i, c, exists)
 		if needed {
 			ops = append(ops, op)
 		}
@@ -184,6 +184,7 @@ func Diff(want state.Cluster, here Local) []Op {
 }
 
 // diffOne returns the next operation on an instance, and whether it is due. c is zero unless exists is set.
+// want is the view of the instance's project.
 func diffOne(want state.Cluster, here Local, i state.Instance, c Container, exists bool) (Op, bool) {
 	op := Op{Instance: i, Container: c}
 	switch {
@@ -289,7 +290,8 @@ func completed(want state.Cluster, i state.Instance, c Container) bool {
 
 // isJobRun reports whether an instance is meant to exit.
 func isJobRun(want state.Cluster, i state.Instance) bool {
-	return i.Role == state.RoleJob || want.Spec.Services[i.Service].Once()
+	s, _ := want.Service(i.Service)
+	return i.Role == state.RoleJob || s.Once()
 }
 
 // healthFinding returns why an instance fails its health checks, or the zero Finding
@@ -325,7 +327,8 @@ func drainEnd(c state.Cluster, here Local, i state.Instance) time.Time {
 
 // DrainTime returns the drain timeout of a service.
 func DrainTime(c state.Cluster, service string) time.Duration {
-	return cmp.Or(c.Spec.Services[service].Drain, state.DefaultDrain)
+	s, _ := c.Service(service)
+	return cmp.Or(s.Drain, state.DefaultDrain)
 }
 
 // diffPartitioned returns the operations for a partitioned host. It only restarts

@@ -80,7 +80,7 @@ func (m *monitors) follow(ctx context.Context, c state.Cluster, l Local) {
 			continue
 		}
 		s.Stateful = c.HoldsData(i)
-		key := monitorKey{i.ID, i.Phase, container.ID, c.Spec.Revision, s.Stateful}
+		key := monitorKey{i.ID, i.Phase, container.ID, c.For(i.Service).Spec.Revision, s.Stateful}
 		wanted[key] = true
 		if m.running[key] != nil {
 			continue

@@ -166,8 +166,10 @@ func onlyAddsServers(was, now lbconfig.Config) bool {
 // awaited reports whether this host's confirmation is awaited, either by an
 // instance being removed or by an operator waiting for a new site or instance.
 func awaited(c state.Cluster, h state.Host) bool {
-	if h.Routes < c.Rollout.Routes {
-		return true
+	for view := range c.Views() {
+		if h.Routes < view.Rollout.Routes {
+			return true
+		}
 	}
 	for i := range c.Instances.Values() {
 		if i.Role == state.RoleSpare {

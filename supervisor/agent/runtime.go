@@ -94,6 +94,8 @@ type Launch struct {
 	// data if the file specifies that.
 	OwnsData bool
 	Project  string
+	// SideProject is the side project of the service, or "" for the main project.
+	SideProject string
 	// Storage is the recorded storage that Spec mounts. If it has lost its data, the
 	// launch fails with a *MissingStorageError.
 	Storage []state.Storage

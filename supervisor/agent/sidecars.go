@@ -67,7 +67,7 @@ func (a *Agent) checkSidecars(i state.Instance) error {
 // sidecarStarts reports whether a sidecar of an instance is still starting, which its own timeout limits.
 func (a *Agent) sidecarStarts(owner state.Instance) bool {
 	c, _ := a.Replica.Current()
-	for _, s := range c.Spec.Sidecars(owner.Service) {
+	for _, s := range c.For(owner.Service).Spec.Sidecars(owner.Service) {
 		if i, _ := c.SidecarIn(owner, s.Name); i.Phase == state.Assigned || i.Phase == state.Starting {
 			return true
 		}

@@ -20,7 +20,7 @@ func (a *Agent) networksOf(c state.Cluster, s state.Service) []state.Attachment 
 	for k, n := range networks {
 		networks[k].Aliases = nil
 		if self.Peer == "" && len(n.Aliases) > 0 {
-			networks[k].Aliases = append(slices.Clone(n.Aliases), state.ReadOnlyName(s.Name))
+			networks[k].Aliases = append(slices.Clone(n.Aliases), state.ReadOnlyName(n.NameOf(s.Project, s.Name)))
 		}
 	}
 	return networks

@@ -41,6 +41,7 @@ func (a *Agent) reportRedirect(ctx context.Context, s state.Service, c Container
 	a.redirects.Lock()
 	defer a.redirects.Unlock()
 	cluster, _ := a.Replica.Current()
+	cluster = cluster.For(s.Name)
 	e := state.Event{Kind: state.EventCheckRedirected, Service: s.Name, Revision: cluster.Spec.Revision, Reason: response, Severity: state.SeverityWarning}
 	for old := range cluster.Events.Values() {
 		if old.Kind == e.Kind && old.Service == e.Service && old.Revision == e.Revision {

@@ -26,7 +26,7 @@ func definitionOf(c state.Cluster, i state.Instance, k Container) state.Service 
 	if own, ok := c.OwnDefinition(i); ok {
 		return own
 	}
-	s := c.Spec.Services[i.Service]
+	s, _ := c.Service(i.Service)
 	s.Container.StopGrace, s.ExplicitGrace = max(s.GracePeriod(), k.StopGrace), true
 	return s
 }

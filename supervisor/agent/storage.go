@@ -80,7 +80,7 @@ func (a *Agent) storageBusy(c state.Cluster, s state.Service) error {
 			// After a canceled failover, this host may still run the primary that was replaced.
 			return fmt.Errorf("waiting for the earlier container %s to stop", other.Name)
 		}
-		if _, wanted := c.Spec.Services[other.Service]; wanted || !other.Running || !s.Stateful {
+		if _, wanted := c.Service(other.Service); wanted || !other.Running || !s.Stateful {
 			continue
 		}
 		if slices.ContainsFunc(other.Mounts, func(m state.Mount) bool { return c.Spec.Needs(s, m) }) {
@@ -107,7 +107,7 @@ func (a *Agent) pausedForBackup(i state.Instance) bool {
 	}
 	c, _ := a.Replica.Current()
 	for t := range c.Tasks.Values() {
-		if t.Kind == state.TaskBackup && t.Host == a.Host && c.Spec.BackupOf(t.Service).OfFiles() {
+		if t.Kind == state.TaskBackup && t.Host == a.Host && c.For(i.Service).Spec.BackupOf(t.Service).OfFiles() {
 			return true
 		}
 	}

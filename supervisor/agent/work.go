@@ -17,6 +17,7 @@ import (
 
 // work performs one operation. After an error, it is retried with a delay.
 func (a *Agent) work(ctx context.Context, c state.Cluster, op Op) error {
+	c = c.For(op.Instance.Service)
 	switch op.Kind {
 	case OpLaunch:
 		return a.launch(ctx, c, op.Instance)
@@ -74,7 +75,7 @@ func (a *Agent) report(ctx context.Context, cmd state.Command) error {
 	return err
 }
 
-// preparer creates the networks and volumes of each spec revision once.
+// preparer creates the networks and volumes of each revision of the main project once.
 type preparer struct {
 	engine Resources
 	// turn is a mutex whose waiters can be canceled.
@@ -134,7 +135,11 @@ func (a *Agent) launch(ctx context.Context, c state.Cluster, i state.Instance) e
 	if err := a.storageBusy(c, s); err != nil {
 		return err
 	}
-	done, err := a.launches.turn(ctx, i.Service)
+	launches := a.launches
+	if s.Project != "" {
+		launches = a.sideLaunches
+	}
+	done, err := launches.turn(ctx, i.Service)
 	if err != nil {
 		return err
 	}
@@ -175,10 +180,14 @@ func (a *Agent) ensure(ctx context.Context, c state.Cluster, s state.Service, i 
 	spec := c.Canary.Spec
 	switch {
 	case i.Role == state.RoleCanary:
-	case i.Revision == c.Spec.Services[i.Service].Hash:
+	case i.Revision != c.Spec.Services[i.Service].Hash:
+		spec = fallbackResources(c, s)
+	case s.Project == "":
 		return a.prepare.ensure(ctx, c.Spec)
 	default:
-		spec = fallbackResources(c, s)
+		// A side project is always checked. Its revision numbers start over after a removal, and
+		// its networks may be pruned while it sleeps.
+		spec = c.Spec
 	}
 	if err := a.Engine.Prepare(ctx, spec); err != nil {
 		return fmt.Errorf("prepare networks and volumes: %w", err)
@@ -212,6 +221,7 @@ func (a *Agent) create(ctx context.Context, c state.Cluster, s state.Service, i 
 		return Container{}, err
 	}
 	l := Launch{Cluster: c.ID, Instance: i.ID, Name: i.Name, Service: i.Service, Revision: i.Revision, Spec: s.Container, Project: c.Spec.Project, OwnsData: s.Stateful || s.Global && s.Update.StopFirst}
+	l.SideProject = s.Project
 	l.Storage, l.Spec.Networks = c.NeededStorage(a.Host, s), a.networksOf(c, s)
 	if p, _ := c.Pairs.Get(i.Service); i.Role == state.RoleStandby {
 		l.Limits = p.Standby.Limits
@@ -329,8 +339,8 @@ func (a *Agent) end(ctx context.Context, c state.Cluster, op Op) error {
 			return err
 		}
 	}
-	if scale, _ := c.Scales.Get(op.Instance.Service); scale.Stopped() {
-		// A network whose settings have changed may now be unused.
+	if scale, _ := c.Scales.Get(op.Instance.Service); scale.Stopped() || scale.Wanted() < scale.Desired {
+		// A network whose settings have changed may now be unused, and an unused one may be pruned.
 		a.prepare.again()
 	}
 	return a.commit(ctx, state.Gone{ID: op.Instance.ID})

@@ -244,7 +244,7 @@ func linksOfPair(c state.Cluster, s state.Service, host string) []Link {
 	write := Link{Service: s.Name, Networks: named(s), Held: held, Pair: s.Name}
 	read := Link{Service: state.ReadOnlyName(s.Name), Networks: named(s), Held: held, Pair: s.Name}
 	for k := range read.Networks {
-		read.Networks[k].Aliases = []string{state.ReadOnlyName(s.LocalName())}
+		read.Networks[k].Aliases = []string{state.ReadOnlyName(read.Networks[k].NameOf(s.Project, s.Name))}
 	}
 	if i, _ := c.PrimaryOf(s.Name); i.Phase == state.Ready {
 		write.add(i, host)

@@ -300,6 +300,8 @@ const (
 	// EventProjectRemoving has Expires if the project has expired, and By otherwise.
 	EventProjectRemoving EventKind = "project_removing"
 	EventProjectRemoved  EventKind = "project_removed"
+	// EventProjectRemovalBlocked reports the Reason why Host cannot delete what the project has left.
+	EventProjectRemovalBlocked EventKind = "project_removal_blocked"
 )
 
 // Events of sleep. Reason is Sleep.Why.

@@ -44,6 +44,10 @@ func CheckProjectName(name string) error {
 	if !projectName.MatchString(name) {
 		return fmt.Errorf("project %q: expected up to 40 lowercase letters, digits and inner hyphens", name)
 	}
+	if strings.HasPrefix(name, "0-") {
+		// Docker takes the shared gateway's default route from the network whose name sorts first.
+		return fmt.Errorf("project %q: names that start with 0- are reserved", name)
+	}
 	return nil
 }
 

@@ -240,9 +240,16 @@ func ignoreGone(err error) error {
 	return err
 }
 
-// Prepare implements agent.Resources. There is nothing to prepare in memory.
-func (e *Engine) Prepare(ctx context.Context, _ state.Spec) error {
-	return e.call(ctx, Call{"prepare", ""}, time.Millisecond, 5*time.Millisecond, func() error { return nil })
+// Prepare implements agent.Resources. It only records side projects; see Projects.
+func (e *Engine) Prepare(ctx context.Context, spec state.Spec) error {
+	return e.call(ctx, Call{"prepare", ""}, time.Millisecond, 5*time.Millisecond, func() error {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		if project := spec.SideProject(); project != "" {
+			e.projects[project] = true
+		}
+		return nil
+	})
 }
 
 // Tail implements agent.Tailer.

@@ -176,6 +176,8 @@ type Engine struct {
 	// probes is the error that every health check returns, or nil for the real
 	// result.
 	probes error
+	// projects is the set of side projects that have networks.
+	projects map[string]bool
 }
 
 // New returns an engine.
@@ -201,6 +203,7 @@ func New(o Options) *Engine {
 		o: o, dice: o.Dice,
 		containers:   map[string]*container{},
 		foreignPorts: map[string]bool{},
+		projects:     map[string]bool{},
 		watchers:     map[*watcher]bool{},
 	}
 }
