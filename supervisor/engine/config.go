@@ -128,6 +128,7 @@ func labels(l agent.Launch) map[string]string {
 	all[LabelService] = l.Service
 	all[LabelInstance] = l.Instance
 	all[LabelRevision] = l.Revision
+	setProject(all, l.SideProject)
 	delete(all, LabelPort)
 	delete(all, labelBalanced)
 	if l.Balanced {

@@ -42,7 +42,9 @@ type Options struct {
 	// Source prepares a bind mount and returns the path to mount, which differs from
 	// m.Source if the mount has a Copy. If it is nil, m.Source is mounted.
 	Source func(m state.Mount) (string, error)
-	Log    *slog.Logger
+	// Subnets provides the addresses of the networks of side projects.
+	Subnets Subnets
+	Log     *slog.Logger
 }
 
 // Engine is this host's Docker engine. All methods are safe for concurrent use
@@ -56,6 +58,7 @@ type Engine struct {
 	adopted     func() map[string]agent.Adopted
 	records     Records
 	source      func(m state.Mount) (string, error)
+	subnets     Subnets
 	log         *slog.Logger
 	dial        func() (*client.Client, error)
 	// current is replaced when Docker restarts with a different version.
@@ -98,6 +101,7 @@ func Dial(ctx context.Context, o Options) (*Engine, error) {
 		adopted:     o.Adopted,
 		records:     o.Records,
 		source:      o.Source,
+		subnets:     o.Subnets,
 		log:         o.Log,
 		dial:        func() (*client.Client, error) { return NewClient(o.Host) },
 	}

@@ -20,7 +20,7 @@ func instanceEndpoint(l agent.Launch, a state.Attachment) *network.EndpointSetti
 	if len(a.Aliases) == 0 {
 		return e
 	}
-	tasks := "tasks." + l.Service
+	tasks := "tasks." + a.NameOf(l.SideProject, l.Service)
 	if !l.Balanced {
 		e.Aliases = append(slices.Clone(a.Aliases), tasks)
 		return e

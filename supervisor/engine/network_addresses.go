@@ -22,11 +22,13 @@ type reservation struct {
 	fixed []netip.Addr
 	// dynamic is the number of other addresses that may be in use at a time.
 	dynamic int
+	// project is the side project of the services, or "" for the main project.
+	project string
 }
 
 func reservationOf(spec state.Spec, name string) reservation {
 	// These are for the broadcast address, the router, the gateway relay and a one-off container.
-	r := reservation{dynamic: 4}
+	r := reservation{dynamic: 4, project: spec.SideProject()}
 	for _, s := range spec.Services {
 		for _, a := range s.Container.Networks {
 			if a.Network != name {

@@ -32,7 +32,7 @@ type NetworkGC struct {
 
 // Run removes unused networks until ctx is canceled.
 func (g NetworkGC) Run(ctx context.Context) error {
-	var last map[string]bool
+	var last neededNetworks
 	var swept time.Time
 	for {
 		select {
@@ -40,8 +40,9 @@ func (g NetworkGC) Run(ctx context.Context) error {
 			return ctx.Err()
 		case <-time.After(networksEvery):
 		}
-		needed := g.needed()
-		if maps.Equal(needed, last) && time.Since(swept) < networksRetry {
+		needed, _ := g.needed()
+		same := maps.Equal(needed.names, last.names) && maps.Equal(needed.projects, last.projects)
+		if same && time.Since(swept) < networksRetry {
 			continue
 		}
 		last, swept = needed, time.Now()
@@ -51,34 +52,46 @@ func (g NetworkGC) Run(ctx context.Context) error {
 	}
 }
 
-// needed returns the names of the networks to retain, or nil if all must be retained.
-func (g NetworkGC) needed() map[string]bool {
+// neededNetworks describes the networks to retain.
+type neededNetworks struct {
+	names map[string]bool
+	// projects is the set of projects that retain all of their networks.
+	projects map[string]bool
+}
+
+// needed returns the networks to retain, or false if all must be retained.
+func (g NetworkGC) needed() (neededNetworks, bool) {
+	if !g.Connected() {
+		return neededNetworks{}, false
+	}
 	c, _ := g.Current()
-	// Until a release ends, the last good revision may start instances.
-	if !g.Connected() || c.Spec.Revision == 0 || c.Rollout.Revision != 0 || c.Canary.Active() {
-		return nil
-	}
-	names := map[string]bool{}
-	for _, n := range c.Spec.Networks {
-		names[n.Name] = true
-	}
-	for r := range c.Releases.Values() {
-		for _, n := range r.Spec.Networks {
-			// A rollback would not create an external network again.
-			if n.External {
-				names[n.Name] = true
+	names, projects := map[string]bool{}, map[string]bool{}
+	for view := range c.Views() {
+		// Until a release ends, the last good revision may start instances.
+		if view.Spec.Revision == 0 || view.Rollout.Revision != 0 || view.Canary.Active() {
+			projects[view.Scope()] = true
+		}
+		for _, n := range view.Spec.Networks {
+			names[n.Name] = true
+		}
+		for r := range view.Releases.Values() {
+			for _, n := range r.Spec.Networks {
+				// A rollback would not create an external network again.
+				if n.External {
+					names[n.Name] = true
+				}
 			}
 		}
 	}
 	for i := range c.Instances.Values() {
-		if i.Phase != state.Done && i.Revision != c.Spec.Services[i.Service].Hash && !c.OnLostHost(i) {
+		if s, _ := c.Service(i.Service); i.Phase != state.Done && i.Revision != s.Hash && !c.OnLostHost(i) {
 			own, _ := c.OwnDefinition(i)
 			for _, a := range own.Container.Networks {
 				names[a.Network] = true
 			}
 		}
 	}
-	return names
+	return neededNetworks{names, projects}, true
 }
 
 // Sweep removes the unused networks once. It leaves those that another tool's container is attached to.
@@ -87,8 +100,8 @@ func (g NetworkGC) Sweep(ctx context.Context) error {
 	// The state is read under the lock, so that it includes every revision that has been prepared.
 	e.preparing.Lock()
 	defer e.preparing.Unlock()
-	needed := g.needed()
-	if needed == nil {
+	needed, known := g.needed()
+	if !known {
 		return nil
 	}
 	short, cancel := e.withTimeout(ctx)
@@ -99,27 +112,27 @@ func (g NetworkGC) Sweep(ctx context.Context) error {
 		return failure(ctx, err, "list networks")
 	}
 	for _, n := range list {
-		if needed[n.Name] {
+		if needed.names[n.Name] || needed.projects[n.Labels[state.LabelProject]] {
 			continue
 		}
-		if failed := g.remove(short, n); failed != nil {
+		if failed := e.removeUnusedNetwork(short, n); failed != nil {
 			err = errors.Join(err, fmt.Errorf("network %s: %w", n.Name, failed))
 		}
 	}
 	return err
 }
 
-func (g NetworkGC) remove(ctx context.Context, n network.Summary) error {
-	attached, unused, err := g.Engine.replaceable(ctx, n)
+func (e *Engine) removeUnusedNetwork(ctx context.Context, n network.Summary) error {
+	attached, unused, err := e.replaceable(ctx, n)
 	if !unused {
 		return err
 	}
-	if _, err := g.Engine.disconnectAll(ctx, n, attached); err != nil {
+	if _, err := e.disconnectAll(ctx, n, attached); err != nil {
 		return err
 	}
-	if err := g.Engine.api().NetworkRemove(ctx, n.ID); err != nil && !cerrdefs.IsNotFound(err) {
+	if err := e.api().NetworkRemove(ctx, n.ID); err != nil && !cerrdefs.IsNotFound(err) {
 		return err
 	}
-	g.Engine.log.InfoContext(ctx, "removed an unused network", "network", n.Name)
+	e.log.InfoContext(ctx, "removed an unused network", "network", n.Name)
 	return nil
 }

@@ -124,6 +124,7 @@ func (s OneOffs) translate(l agent.Launch, o OneOff) (creation, error) {
 		return c, err
 	}
 	c.config.Labels = map[string]string{labelOneOff: s.engine.cluster, labelDaemon: s.daemon}
+	setProject(c.config.Labels, o.Spec.SideProject())
 	if o.Exclusive != nil {
 		c.config.Labels[labelExclusive] = o.Service
 	}

@@ -20,18 +20,16 @@ import (
 // cluster is re-created if its settings differ; Unapplied reports the others.
 // Prepare never removes a volume.
 func (e *Engine) Prepare(ctx context.Context, spec state.Spec) error {
-	e.preparing.Lock()
-	defer e.preparing.Unlock()
-	short, cancel := e.withTimeout(ctx)
-	defer cancel()
 	for _, key := range slices.Sorted(maps.Keys(spec.Networks)) {
 		n := spec.Networks[key]
-		if err := e.prepareNetwork(short, n, reservationOf(spec, n.Name)); err != nil {
+		if err := e.prepareNetwork(ctx, n, reservationOf(spec, n.Name)); err != nil {
 			return failure(ctx, err, "network %s", n.Name)
 		}
 	}
+	short, cancel := e.withTimeout(ctx)
+	defer cancel()
 	for _, key := range slices.Sorted(maps.Keys(spec.Volumes)) {
-		if err := e.prepareVolume(short, spec.Volumes[key]); err != nil {
+		if err := e.prepareVolume(short, spec.Volumes[key], spec.SideProject()); err != nil {
 			return failure(ctx, err, "volume %s", spec.Volumes[key].Name)
 		}
 	}
@@ -39,10 +37,16 @@ func (e *Engine) Prepare(ctx context.Context, spec state.Spec) error {
 }
 
 func (e *Engine) prepareNetwork(ctx context.Context, n state.Network, r reservation) error {
+	e.preparing.Lock()
+	defer e.preparing.Unlock()
+	ctx, cancel := e.withTimeout(ctx)
+	defer cancel()
 	existing, found, err := e.findNetwork(ctx, n.Name)
 	switch {
 	case err != nil:
 		return fmt.Errorf("inspect it: %w", err)
+	case found && !n.External && belongsToOther(existing.Labels, r.project):
+		return errOtherOwner
 	case found:
 		return e.updateNetwork(ctx, n, r, existing)
 	case n.External:
@@ -71,7 +75,13 @@ func (e *Engine) createNetwork(ctx context.Context, n state.Network, r reservati
 	if n.IPv6 {
 		options.EnableIPv6 = &n.IPv6
 	}
-	_, err := e.api().NetworkCreate(ctx, n.Name, options)
+	setProject(options.Labels, r.project)
+	var err error
+	if r.project != "" && options.IPAM == nil && driverName(n.Driver, "bridge") == "bridge" && len(e.subnets.Ranges) > 0 {
+		err = e.createInSubnet(ctx, n.Name, options)
+	} else {
+		_, err = e.api().NetworkCreate(ctx, n.Name, options)
+	}
 	if err != nil && !cerrdefs.IsConflict(err) {
 		return fmt.Errorf("create it: %w", err)
 	}
@@ -91,9 +101,11 @@ func ipam(n state.Network) *network.IPAM {
 	return out
 }
 
-func (e *Engine) prepareVolume(ctx context.Context, v state.Volume) error {
-	_, err := e.api().VolumeInspect(ctx, v.Name)
+func (e *Engine) prepareVolume(ctx context.Context, v state.Volume, project string) error {
+	existing, err := e.api().VolumeInspect(ctx, v.Name)
 	switch {
+	case err == nil && !v.External && belongsToOther(existing.Labels, project):
+		return errOtherOwner
 	case err == nil:
 		return nil
 	case !cerrdefs.IsNotFound(err):
@@ -105,7 +117,7 @@ func (e *Engine) prepareVolume(ctx context.Context, v state.Volume) error {
 		return fmt.Errorf("it is external and does not exist on this host: create it, or remove external")
 	}
 	_, err = e.api().VolumeCreate(ctx, volume.CreateOptions{
-		Name: v.Name, Driver: v.Driver, DriverOpts: v.Options, Labels: e.withLabel(v.Labels),
+		Name: v.Name, Driver: v.Driver, DriverOpts: v.Options, Labels: e.withLabel(v.OwnedBy(project).Labels),
 	})
 	if err != nil {
 		return fmt.Errorf("create it: %w", err)

@@ -62,6 +62,9 @@ func (e *Engine) unappliedNetwork(ctx context.Context, spec state.Spec, want sta
 	if got.Labels[LabelCluster] != e.cluster {
 		steps = "run supervisord down, docker network rm " + want.Name + " and supervisord up"
 	}
+	if project := spec.SideProject(); project != "" {
+		steps = strings.ReplaceAll(steps, " supervisord ", " supervisord --project "+project+" ")
+	}
 	return fmt.Sprintf("network %s keeps its previous %s, because Docker cannot change an existing network; to apply the change, %s",
 		want.Name, strings.Join(keys, ", "), steps), nil
 }
@@ -97,6 +100,7 @@ func (e *Engine) unappliedVolume(ctx context.Context, want state.Volume) (string
 func unsupportedSettings(spec state.Spec, api string) (all []string) {
 	for _, name := range slices.Sorted(maps.Keys(spec.Services)) {
 		c := spec.Services[name].Container
+		name = state.Unqualify(spec.SideProject(), name)
 		if len(c.Settings.Annotations) > 0 && versions.LessThan(api, "1.43") {
 			all = append(all, "services."+name+".annotations: requires Docker 24 or later")
 		}

@@ -204,6 +204,8 @@ func (e *Engine) translate(r network.Relay, image string) (helper.Spec, error) {
 	if err != nil {
 		return h, fmt.Errorf("address of the gateway: %w", err)
 	}
+	// The gateway joins the networks of all projects, and would inherit the host's forwarding.
+	h.Sysctls = map[string]string{"net.ipv4.ip_forward": "0"}
 	port := nat.Port(gatewayPort + "/tcp")
 	h.Config.Cmd = append(h.Config.Cmd, "--listen", ":"+gatewayPort)
 	h.Config.ExposedPorts = nat.PortSet{port: {}}
