@@ -55,7 +55,7 @@ func (n *Network) missing(ctx context.Context, service string) (missing []Relay,
 	c, _ := n.Cluster.Current()
 	limit = awaitLinks
 	for _, l := range n.links.of(c)[n.Host] {
-		if l.Shared || !plan.Needs(c.Spec, service, cmp.Or(l.Pair, l.Service)) {
+		if l.Shared || !plan.Needs(c.For(service).Spec, service, cmp.Or(l.Pair, l.Service)) {
 			continue
 		}
 		r := n.localProxy(c, l)

@@ -26,7 +26,8 @@ func (n *Network) localProxy(c state.Cluster, l plan.Link) Relay {
 	}
 	r := Relay{Service: l.Service, Identity: n.Identity, Networks: networks, Definition: definition(c, l.Service, networks)}
 	r.Name = "supervisord-link-" + l.Service + "-" + r.Definition
-	r.Direct = c.Spec.Services[l.Service].Database != nil
+	service, _ := c.Service(l.Service)
+	r.Direct = service.Database != nil
 	return r
 }
 
@@ -179,14 +180,15 @@ func (n *Network) reconcile(ctx context.Context, c state.Cluster) error {
 	}
 	// A pass that fails may have removed some of the previous relays.
 	n.done = ""
-	if err := n.run(ctx, c, wanted); err != nil {
+	if err := n.run(ctx, c, wanted, gated); err != nil {
 		return err
 	}
 	n.done, n.doneAt = all, time.Now()
 	return nil
 }
 
-func (n *Network) run(ctx context.Context, c state.Cluster, wanted []Relay) error {
+// run makes the relays match wanted. gated lists the services behind the gateway.
+func (n *Network) run(ctx context.Context, c state.Cluster, wanted []Relay, gated []string) error {
 	there, err := n.Engine.List(ctx)
 	if err != nil {
 		return err
@@ -202,16 +204,13 @@ func (n *Network) run(ctx context.Context, c state.Cluster, wanted []Relay) erro
 		// port.
 		errs = append(errs, n.retire(ctx, c, k))
 	}
-	if len(wanted) > 0 {
-		if err := n.Prepare(ctx, c.Spec); err != nil {
-			return errors.Join(append(errs, err)...)
-		}
-	}
+	wanted, err = n.prepare(ctx, c, wanted, gated)
+	errs = append(errs, err)
 	started := make([]error, len(wanted))
 	var g errgroup.Group
 	for k, r := range wanted {
 		g.Go(func() error {
-			started[k] = n.ensureRelay(ctx, r, there)
+			started[k] = n.ensureRelay(ctx, c, r, there)
 			return nil
 		})
 	}
@@ -227,7 +226,7 @@ func (n *Network) run(ctx context.Context, c state.Cluster, wanted []Relay) erro
 }
 
 // ensureRelay ensures that a relay is running and attached to all its networks.
-func (n *Network) ensureRelay(ctx context.Context, r Relay, there []Container) error {
+func (n *Network) ensureRelay(ctx context.Context, c state.Cluster, r Relay, there []Container) error {
 	k := slices.IndexFunc(there, func(k Container) bool { return k.Definition == r.Definition })
 	if k < 0 || !there[k].Running || there[k].Unnamed && !r.Unnamed || n.unresponsive(ctx, r) {
 		if k >= 0 {
@@ -241,16 +240,18 @@ func (n *Network) ensureRelay(ctx context.Context, r Relay, there []Container) e
 			}
 		}
 		n.Log.InfoContext(ctx, "starting a relay", "container", r.Name, "service", r.Service, "address", r.Publish)
-		if err := n.Engine.Start(ctx, r); err != nil {
+		if err := n.start(ctx, c, r); err != nil {
 			return fmt.Errorf("start %s: %w", r.Name, err)
 		}
 		return nil
 	}
 	more := slices.DeleteFunc(slices.Clone(r.Networks), func(a state.Attachment) bool { return slices.Contains(there[k].Networks, a.Network) })
-	if len(more) == 0 {
-		return nil
+	var errs []error
+	for _, a := range more {
+		// One project's network must not keep the gateway from joining the others.
+		errs = append(errs, n.Engine.Join(ctx, there[k].ID, []state.Attachment{a}))
 	}
-	if err := n.Engine.Join(ctx, there[k].ID, more); err != nil {
+	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("attach %s to more networks: %w", r.Name, err)
 	}
 	return nil
@@ -287,7 +288,8 @@ func (n *Network) gatewayFor(c state.Cluster, services []string) (Relay, error) 
 	}
 	r.Publish = at.String()
 	for _, name := range services {
-		for _, a := range c.Spec.Services[name].Container.Networks {
+		s, _ := c.Service(name)
+		for _, a := range s.Container.Networks {
 			if len(a.Aliases) > 0 && !slices.ContainsFunc(r.Networks, func(b state.Attachment) bool { return b.Network == a.Network }) {
 				r.Networks = append(r.Networks, state.Attachment{Network: a.Network})
 			}
@@ -312,7 +314,7 @@ func (n *Network) retire(ctx context.Context, c state.Cluster, k Container) erro
 			return err
 		}
 	}
-	service := c.Spec.Services[k.Service]
+	service, _ := c.Service(k.Service)
 	// The name of a database that has moved here resolves before the database
 	// listens. Keep the relay, so that clients that try all addresses can wait
 	// there.

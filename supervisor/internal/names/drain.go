@@ -36,7 +36,7 @@ func (n *Names) Leave(ctx context.Context, instance string, end time.Time) error
 		// An instance that ran out of time may still be a target. Run reports errors.
 		_ = n.routeService(ctx, i.Service)
 	}()
-	if len(n.snapshots(i.Service)) == 0 && (l.Balanced || plan.Balanced(v.Spec, i.Service)) {
+	if len(n.snapshots(i.Service)) == 0 && (l.Balanced || plan.Balanced(v.For(i.Service).Spec, i.Service)) {
 		// The load balancer may be starting, or the daemon has not found it yet. Run reports
 		// the errors of this step and repeats it.
 		_ = n.reconcile(ctx)
@@ -137,7 +137,7 @@ func (n *Names) Connections() (map[string]int, error) {
 	v, _ := n.look()
 	counts := map[string]int{}
 	for _, l := range v.containers {
-		if !v.Spec.Services[l.Service].ScalesOnConnections() {
+		if s, _ := v.Service(l.Service); !s.ScalesOnConnections() {
 			continue
 		}
 		open, err := n.Inbound(l.PID, slices.Concat(addressesOf(n.snapshots(l.Service)...), n.Relays(), v.clientAddresses(l.Service)))

@@ -239,6 +239,14 @@ func (n *Names) snapshots(service string) (all []snapshot) {
 	return all
 }
 
+// Services returns the services that have a load balancer on this host.
+func (n *Names) Services() (all []string) {
+	for _, s := range n.snapshots("") {
+		all = append(all, s.Service)
+	}
+	return all
+}
+
 func lock(ctx context.Context, turn chan struct{}) (unlock func(), err error) {
 	select {
 	case turn <- struct{}{}:

@@ -7,7 +7,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -33,10 +32,10 @@ func describe(cluster, service string, networks []state.Attachment) Balancer {
 	return b
 }
 
-// catalog holds what follows from one revision, because every state change needs it.
+// catalog holds what follows from the active revisions, because every state change needs it.
 type catalog struct {
-	revision uint64
-	// balancers is sorted by service, and omits the services that have no names.
+	generation uint64
+	// balancers is sorted by project and service, and omits the services that have no names.
 	balancers []Balancer
 	balanced  map[string]bool
 	// neighbors maps a service to the set of other services on its networks.
@@ -44,15 +43,15 @@ type catalog struct {
 }
 
 func catalogOf(c state.Cluster) *catalog {
-	k := &catalog{revision: c.Spec.Revision, balanced: map[string]bool{}, neighbors: map[string]map[string]bool{}}
+	k := &catalog{generation: c.Generation(), balanced: map[string]bool{}, neighbors: map[string]map[string]bool{}}
 	on := map[string][]string{}
-	for _, name := range slices.Sorted(maps.Keys(c.Spec.Services)) {
-		b := describe(c.ID, name, c.Spec.Services[name].Container.Networks)
+	for name, s := range c.Services() {
+		b := describe(c.ID, name, s.Container.Networks)
 		for _, a := range b.Networks {
 			on[a.Network] = append(on[a.Network], name)
 		}
 		if len(b.Networks) > 0 {
-			k.balancers, k.balanced[name] = append(k.balancers, b), plan.Balanced(c.Spec, name)
+			k.balancers, k.balanced[name] = append(k.balancers, b), plan.Balanced(c.For(name).Spec, name)
 		}
 	}
 	for _, b := range k.balancers {
@@ -152,7 +151,7 @@ func (n *Names) reconcile(ctx context.Context) error {
 			return err
 		}
 	}
-	if n.catalog == nil || n.catalog.revision != v.Spec.Revision {
+	if n.catalog == nil || n.catalog.generation != v.Generation() {
 		n.catalog = catalogOf(v.Cluster)
 	}
 	exists := map[string]bool{}
@@ -216,12 +215,7 @@ func (n *Names) mark(wanted []Balancer) (missing []Balancer) {
 }
 
 func (n *Names) startAll(ctx context.Context, v view, missing []Balancer) error {
-	if len(missing) == 0 {
-		return nil
-	}
-	if err := n.Prepare(ctx, v.Spec); err != nil {
-		return err
-	}
+	missing, unprepared := n.prepare(ctx, v, missing)
 	errs := make([]error, len(missing))
 	var started sync.WaitGroup
 	for k, b := range missing {
@@ -242,7 +236,26 @@ func (n *Names) startAll(ctx context.Context, v view, missing []Balancer) error 
 		n.retries[b.Definition] = retry{time.Now().Add(wait), failures}
 		errs[k] = fmt.Errorf("%s: %w", b.Service, errs[k])
 	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, unprepared)...)
+}
+
+// prepare creates the networks of the load balancers' projects, and returns the load balancers
+// whose networks exist.
+func (n *Names) prepare(ctx context.Context, v view, all []Balancer) (prepared []Balancer, err error) {
+	results := map[string]error{}
+	for _, b := range all {
+		project := v.ProjectOf(b.Service)
+		if _, tried := results[project]; !tried {
+			spec := v.In(project).Spec
+			spec.Volumes = nil
+			results[project] = n.Prepare(ctx, spec)
+			err = errors.Join(err, results[project])
+		}
+		if results[project] == nil {
+			prepared = append(prepared, b)
+		}
+	}
+	return prepared, err
 }
 
 // start starts a load balancer and waits until its targets are set. One that does not work is
@@ -278,7 +291,7 @@ func (n *Names) retire(ctx context.Context, v view, s snapshot) error {
 		return nil
 	}
 	replaced := slices.ContainsFunc(n.snapshots(s.Service), func(o snapshot) bool { return o.wanted && o.works() })
-	service := v.Spec.Services[s.Service]
+	service, _ := v.Service(s.Service)
 	// A container of an earlier definition may be on a network that the replacement is not on.
 	needed := slices.ContainsFunc(v.containers, func(l Local) bool {
 		i, _ := v.Instances.Get(l.Instance)
@@ -328,5 +341,5 @@ func (n *Names) Await(ctx context.Context, service string, networks []state.Atta
 	c, _ := n.Cluster.Current()
 	definition := describe(c.ID, service, networks).Definition
 	has := slices.ContainsFunc(n.snapshots(service), func(s snapshot) bool { return s.Definition == definition && s.wanted && s.works() })
-	return has && plan.Balanced(c.Spec, service), err
+	return has && plan.Balanced(c.For(service).Spec, service), err
 }

@@ -180,7 +180,7 @@ func renew(before []lease, v view, holders []holder, current map[string][]netip.
 // clientsOn returns the keys of the containers on a network that may be clients of a service.
 func (v view) clientsOn(network netip.Prefix, service string) (keys []string) {
 	for _, l := range v.containers {
-		s := v.Spec.Services[l.Service]
+		s, _ := v.Service(l.Service)
 		if l.Service != service && s.Database == nil && slices.ContainsFunc(l.Addresses, network.Contains) {
 			keys = append(keys, l.key())
 		}
