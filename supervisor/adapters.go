@@ -46,8 +46,8 @@ func measure(r *replica.Replica, containers func() []agent.Container, s Sampler)
 				continue
 			}
 			t := sample.Target{Instance: k.Instance, Container: k.ID, PID: k.PID, CPULimit: k.CPULimit, MemoryLimit: k.MemoryLimit}
-			if ingress := c.Spec.Services[k.Service].Ingress; ingress != nil {
-				t.Port = ingress.Port
+			if service, _ := c.Service(k.Service); service.Ingress != nil {
+				t.Port = service.Ingress.Port
 			}
 			targets = append(targets, t)
 		}

@@ -28,6 +28,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/standby"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/tunnel"
 	"github.com/supervisord/supervisord/supervisor/internal/publish"
+	"github.com/supervisord/supervisord/supervisor/internal/removal"
 	"github.com/supervisord/supervisord/supervisor/lead"
 	"github.com/supervisord/supervisord/supervisor/membership"
 	"github.com/supervisord/supervisord/supervisor/network"
@@ -159,6 +160,8 @@ type Parts struct {
 	names *names.Options
 	// tunnels holds the options of the component that carries database replication. Nil disables it.
 	tunnels *tunnel.Options
+	// removal has the steps that delete the leftovers of a removed side project.
+	removal []removal.Step
 	// uiURL is notify.Options.UIURL.
 	uiURL string
 	// project is specsync.Sync.Project.
@@ -267,6 +270,7 @@ func Assemble(p Parts) *Node {
 	n.sender = telemetry.NewSender(n.cluster, p.Peers, n.reported, part("telemetry"))
 	n.observer = telemetry.NewObserver(n.observerOptions(p, looked, part("telemetry")))
 	n.sync = n.newSync(p)
+	n.assembleRemoval(p)
 	if p.Others != nil {
 		n.discovery = adoption.NewDiscovery(host, n.cluster, p.Others, part("adoption"))
 		n.addLoop(n.discovery.Run)

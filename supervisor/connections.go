@@ -49,9 +49,9 @@ func forwardedConnections(c state.Cluster, k agent.Container) (int, error) {
 	if len(others) == 0 {
 		return 0, nil
 	}
-	if ingress := c.Spec.Services[i.Service].Ingress; ingress != nil {
+	if service, _ := c.Service(i.Service); service.Ingress != nil {
 		// An adopted container has no label with its port.
-		k.Port = cmp.Or(k.Port, ingress.Port)
+		k.Port = cmp.Or(k.Port, service.Ingress.Port)
 	}
 	n, err := sample.Accepted(k.PID, k.Port, others)
 	if errors.Is(err, fs.ErrNotExist) {

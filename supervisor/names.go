@@ -71,6 +71,18 @@ func (n *Node) balanced(ctx context.Context, service string, networks []state.At
 	return balanced
 }
 
+// hostAddresses returns the addresses of the cluster's hosts.
+func (s *Supervisor) hostAddresses() (all []netip.Addr) {
+	c, _ := s.replica.Current()
+	for h := range c.Hosts.Values() {
+		all = append(all, parseAddresses([]string{h.Address})...)
+		if peer, err := netip.ParseAddrPort(h.Peer); err == nil {
+			all = append(all, peer.Addr())
+		}
+	}
+	return all
+}
+
 // parseAddresses skips the empty addresses of a container that is not running.
 func parseAddresses(texts []string) (all []netip.Addr) {
 	for _, text := range texts {

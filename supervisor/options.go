@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/raftstore/pki"
+	"github.com/supervisord/supervisord/supervisor/engine"
 	"github.com/supervisord/supervisord/supervisor/listen"
 	"github.com/supervisord/supervisord/supervisor/membership"
 	"github.com/supervisord/supervisord/supervisor/plan"
@@ -66,7 +67,10 @@ type Options struct {
 	// Docker is the Docker daemon's address. If it is "", DOCKER_HOST or the
 	// default socket is used.
 	Docker string
-	Nginx  NginxOptions
+	// ProjectSubnets lists the IPv4 ranges from which the networks of side projects get their
+	// subnets. If it is empty, Docker chooses.
+	ProjectSubnets []string
+	Nginx          NginxOptions
 	// Idle is called when the daemon becomes idle or busy. It may be nil.
 	Idle func(idle bool)
 	// Version is the version that the daemon reports.
@@ -114,6 +118,8 @@ func DefaultOptions() Options {
 		Listen:   "127.0.0.1:9370",
 
 		HostGrace: plan.DefaultGrace,
+		// Both are outside Docker's default pools. The second serves hosts that have a route to 10.0.0.0/8.
+		ProjectSubnets: []string{"10.213.0.0/16", "172.16.0.0/16"},
 		Nginx: NginxOptions{
 			Binary:    "/usr/sbin/nginx",
 			Conf:      "/etc/nginx/nginx.conf",
@@ -219,6 +225,9 @@ func (o Options) Validate() error {
 		if _, _, err := net.SplitHostPort(o.PeerListen); err != nil {
 			errs = append(errs, fmt.Errorf("peer-listen: %q: expected IP:port: %w", o.PeerListen, err))
 		}
+	}
+	if _, err := engine.ParseSubnets(o.ProjectSubnets); err != nil {
+		errs = append(errs, fmt.Errorf("project-subnets: %w", err))
 	}
 	if o.HostGrace < time.Second {
 		errs = append(errs, fmt.Errorf("host-grace: %s: must be at least 1s", o.HostGrace))

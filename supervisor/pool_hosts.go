@@ -24,7 +24,7 @@ const poolHandoverTimeout = 5 * time.Minute
 func (s *Supervisor) bootstrapSource() bootstrap.Source {
 	o := s.options
 	return bootstrap.Source{Host: o.Host, Binary: s.binary, Settings: bootstrap.Settings{
-		WAN: o.WAN, HostGrace: o.HostGrace,
+		WAN: o.WAN, HostGrace: o.HostGrace, ProjectSubnets: o.ProjectSubnets,
 		NginxReload: o.Nginx.AlwaysReload, NginxListen: o.Nginx.Listen, NginxListenTLS: o.Nginx.ListenTLS,
 	}}
 }

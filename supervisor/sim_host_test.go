@@ -229,6 +229,7 @@ func (h *simHost) start() {
 		health:  h, recorded: emptyHistory{},
 		releases: &release.Releases{Images: simImages{}, Pin: release.Pins{Names: simImages{}, Log: quiet}.Pin},
 	}
+	parts.removal = append(parts.removal, h.engine.RemoveProject)
 	if w != nil {
 		p.node, p.loops = w.assemble(h, parts)
 	} else {

@@ -20,5 +20,9 @@ func (r storageRecords) Expected() []state.Storage {
 // Keeps implements engine.Records.
 func (r storageRecords) Keeps(service, revision string, m state.Mount) bool {
 	c, _ := r.replica.Current()
+	if p, _ := c.Projects.Get(c.ProjectOf(service)); p.Removing() && p.Removal.Volumes {
+		// If the volume is not recorded yet, nothing identifies it once its container is gone.
+		return false
+	}
 	return c.KeepsVolume(service, revision, m)
 }

@@ -180,8 +180,12 @@ func (s *Supervisor) peers() Peers {
 func (s *Supervisor) openEngine(ctx context.Context, cluster string) error {
 	log := s.options.Log.With("part", "engine")
 	fetch := &images.Fetcher{Host: s.options.Host, Cluster: s.replica, Peers: s.peers(), Pulls: &s.pulls, Log: log}
-	var err error
-	s.engine, err = engine.Dial(ctx, engine.Options{Host: s.options.Docker, Cluster: cluster, Obtain: obtain(fetch), Adopted: agent.AdoptedOn(s.replica, s.options.Host), Records: storageRecords{s.replica, s.options.Host}, Source: s.project.copies.Source, Log: log})
+	subnets, err := engine.ParseSubnets(s.options.ProjectSubnets)
+	if err != nil {
+		return fmt.Errorf("project-subnets: %w", err)
+	}
+	subnets.Avoid = s.hostAddresses
+	s.engine, err = engine.Dial(ctx, engine.Options{Host: s.options.Docker, Cluster: cluster, Obtain: obtain(fetch), Adopted: agent.AdoptedOn(s.replica, s.options.Host), Records: storageRecords{s.replica, s.options.Host}, Source: s.project.copies.Source, Subnets: subnets, Log: log})
 	if err != nil {
 		return fmt.Errorf("container engine: %w", err)
 	}
@@ -268,6 +272,7 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 		userData:  s.bootstrapSource().UserData,
 		handOver:  s.handOverPoolHost,
 	}
+	parts.removal = s.removalSteps()
 	parts.openProvider = s.openProvider
 	if s.wire != nil {
 		parts.Network, parts.pairs = s.networkOptions(own), s.pairOptions(own)

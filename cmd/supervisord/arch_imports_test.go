@@ -101,6 +101,7 @@ func mayImport() map[string][]string {
 		"internal/helper/vip":       nil,
 		"supervisor/internal/names": {"internal/ctxtime", "internal/helper/vip", "supervisor/plan", "supervisor/state", "supervisor/tick"},
 
+		"supervisor/internal/removal":   {"internal/ctxtime", "internal/excerpt", "supervisor/state"},
 		"supervisor/internal/unapplied": {"supervisor/state"},
 		"internal/composebuild":         {"supervisor/compose", "supervisor/engine/build"},
 
@@ -138,7 +139,7 @@ func mayImport() map[string][]string {
 			"supervisor/exchange", "supervisor/forecast", "supervisor/health", "supervisor/history", "supervisor/idle", "supervisor/images", "supervisor/instances", "supervisor/internal/symptoms", "supervisor/lead", "supervisor/listen", "supervisor/membership", "supervisor/network", "supervisor/notify", "supervisor/peer",
 			"supervisor/plan", "supervisor/probe", "supervisor/problems", "supervisor/relay", "supervisor/release", "supervisor/replica", "supervisor/sample", "supervisor/seal", "supervisor/session",
 			"supervisor/internal/postgres/standby",
-			"supervisor/internal/unapplied",
+			"supervisor/internal/unapplied", "supervisor/internal/removal",
 			"supervisor/internal/project",
 			"supervisor/internal/volumes", "supervisor/specsync", "supervisor/state", "supervisor/statuspage", "supervisor/tasks", "supervisor/telemetry",
 		},

@@ -176,7 +176,7 @@ func (p *Reporter) runChecks(ctx context.Context) exchange.HealthReport {
 	checks = append(checks, p.images.checks(p.MissingJobImages)...)
 	checks = append(checks, p.paths.checks(c)...)
 	checks = append(checks, p.recoveryChecks()...)
-	r := exchange.HealthReport{At: p.Cluster.Now(), Overall: exchange.Healthy, Components: make([]exchange.Component, len(checks))}
+	r := exchange.HealthReport{At: p.Cluster.Now(), Components: make([]exchange.Component, len(checks))}
 	var wg sync.WaitGroup
 	for n, c := range checks {
 		wg.Go(func() {
@@ -189,11 +189,7 @@ func (p *Reporter) runChecks(ctx context.Context) exchange.HealthReport {
 		})
 	}
 	wg.Wait()
-	for _, c := range r.Components {
-		if c.Status == exchange.Unhealthy || c.Status == exchange.Degraded && r.Overall == exchange.Healthy {
-			r.Overall = c.Status
-		}
-	}
+	r.Overall = overall(c, r.Components)
 	return r
 }
 

@@ -58,7 +58,7 @@ func (j *JobImages) Run(ctx context.Context) error {
 func (j *JobImages) check(ctx context.Context) {
 	c, _ := j.Cluster.Current()
 	failures := map[string]failedFetch{}
-	for _, s := range c.Spec.Services {
+	for _, s := range c.Services() {
 		image := s.Container.Image
 		if _, failed := failures[image]; failed || !j.mayRunHere(c, s) {
 			continue

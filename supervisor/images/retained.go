@@ -18,7 +18,7 @@ func (f *Fetcher) CopyRetained(ctx context.Context, h state.Host, has func(conte
 		return nil
 	}
 	retained := map[string]bool{}
-	for _, spec := range c.RetainedSpecs() {
+	for _, spec := range c.AllSpecs() {
 		for _, s := range spec.Services {
 			retained[s.Container.Source()] = true
 		}

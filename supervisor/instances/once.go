@@ -55,6 +55,7 @@ func (l Local) runOnce(ctx context.Context, o session.Order, in <-chan session.F
 // oneOffOf returns the container for an order, and the targets of the mounts that it
 // has made read-only.
 func oneOffOf(c state.Cluster, o session.Once) (one OneOff, readOnly []string, err error) {
+	c = c.For(o.Service)
 	s, ok := c.Spec.Services[o.Service]
 	t, vacated := state.Vacated(c, o.Service)
 	switch {
@@ -106,6 +107,7 @@ func ownerNetwork(c state.Cluster, s state.Service, host string) ([]state.Attach
 // guardsData reports whether a service's data must have only one writer. A job
 // starts no server.
 func guardsData(c state.Cluster, service string) bool {
+	c = c.For(service)
 	s := c.Spec.Services[service]
 	return (s.Stateful && !s.Once() || s.Global && s.Update.StopFirst) && len(c.Spec.DataOf(service)) > 0
 }

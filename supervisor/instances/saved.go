@@ -118,6 +118,21 @@ func (s *SavedLogs) prune() error {
 	return err
 }
 
+// RemoveProject deletes the logs of a side project, including imported ones.
+func (s *SavedLogs) RemoveProject(project string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	files, err := s.list("")
+	for _, f := range files {
+		// The outcome is cut off, because a project may have the name of an instance, such as web-1.
+		series, _, _ := strings.Cut(originalName(f.Name()), "@")
+		if instance := strings.TrimSuffix(series, filepath.Ext(series)); strings.HasPrefix(instance, project+".") {
+			err = errors.Join(err, os.Remove(filepath.Join(s.Dir, f.Name())))
+		}
+	}
+	return err
+}
+
 // list returns the files whose names start with prefix, oldest first.
 func (s *SavedLogs) list(prefix string) (files []fs.FileInfo, err error) {
 	entries, err := os.ReadDir(s.Dir)

@@ -41,7 +41,7 @@ func (n Creation) ClusterID(ctx context.Context, m *Record) (string, error) {
 		return "", fmt.Errorf("wait for the replicated state: %w", err)
 	}
 	c := n.State()
-	if c.Spec.Revision == 0 {
+	if c.Spec.Revision == 0 && c.Projects.Len() == 0 {
 		// Only the first start needs a valid file. Later starts use the last
 		// good spec.
 		if err := n.Ready(ctx); err != nil {

@@ -5,7 +5,9 @@ package unapplied
 
 import (
 	"context"
+	"errors"
 	"log/slog"
+	"maps"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
@@ -59,21 +61,22 @@ func (r Reporter) Warnings(ctx context.Context, spec state.Spec) []string {
 // Run records events at startup and for each new revision, until ctx is canceled. The
 // events cover edits, rollbacks and other hosts, which Warnings does not.
 func (r Reporter) Run(ctx context.Context, cluster Cluster) error {
-	var checked uint64
+	var generation uint64
+	checked := map[string]revision{}
 	for {
 		c, changed := cluster.Current()
 		var retry <-chan time.Time
 		switch {
-		case c.Spec.Revision == checked || !c.Supports(firstFormat):
+		case c.Generation() == generation || !c.Supports(firstFormat):
 		case !cluster.Connected():
 			retry = time.After(retryDelay)
 		default:
-			if err := r.record(ctx, cluster, c.Spec); err != nil {
+			if err := r.recordChanged(ctx, cluster, c, checked); err != nil {
 				r.Log.DebugContext(ctx, "cannot check for settings that are not applied", "err", err)
 				changed, retry = nil, time.After(retryDelay)
 				break
 			}
-			checked = c.Spec.Revision
+			generation = c.Generation()
 		}
 		select {
 		case <-ctx.Done():
@@ -82,6 +85,31 @@ func (r Reporter) Run(ctx context.Context, cluster Cluster) error {
 		case <-retry:
 		}
 	}
+}
+
+// revision identifies a revision, even if its project has been removed and created again.
+type revision struct {
+	created int64
+	number  uint64
+}
+
+// recordChanged checks the projects whose revision differs from the one in checked, and updates checked.
+func (r Reporter) recordChanged(ctx context.Context, cluster Cluster, c state.Cluster, checked map[string]revision) error {
+	maps.DeleteFunc(checked, func(project string, _ revision) bool { return c.In(project).Spec.Revision == 0 })
+	var errs []error
+	for view := range c.Views() {
+		p, _ := c.Projects.Get(view.Scope())
+		active := revision{p.Created.UnixMilli(), view.Spec.Revision}
+		if active.number == 0 || checked[p.Name] == active {
+			continue
+		}
+		if err := r.record(ctx, cluster, view.Spec); err != nil {
+			errs = append(errs, err)
+			continue
+		}
+		checked[p.Name] = active
+	}
+	return errors.Join(errs...)
 }
 
 func (r Reporter) record(ctx context.Context, cluster Cluster, spec state.Spec) error {
@@ -93,6 +121,7 @@ func (r Reporter) record(ctx context.Context, cluster Cluster, spec state.Spec) 
 	for i, message := range messages {
 		notes[i] = state.Note{Event: state.Event{
 			Kind: state.EventSettingNotApplied, Severity: state.SeverityWarning, Host: r.Host, Revision: spec.Revision, Detail: message,
+			Project: spec.SideProject(),
 		}}
 	}
 	return cluster.Propose(ctx, notes...)

@@ -38,6 +38,7 @@ func (f *runFlags) register(fs *pflag.FlagSet) {
 	fs.StringVar(&o.PeerListen, "peer-listen", "", "IP:port to listen on for other hosts (default: set by init or join)")
 	fs.StringToStringVar(&o.Labels, "label", nil, "labels of this host for placement constraints, such as zone=east")
 	fs.DurationVar(&o.HostGrace, "host-grace", o.HostGrace, "how long another host may be unreachable before its instances are replaced")
+	fs.StringSliceVar(&o.ProjectSubnets, "project-subnets", o.ProjectSubnets, "IPv4 ranges from which each network of a side project gets a /24")
 	fs.BoolVar(&o.WAN, "wan", false, "use longer timeouts for high-latency links between hosts; set it on every host")
 	fs.StringVar(&o.Listen, "listen", o.Listen, "TCP address of the API and web UI; empty to disable")
 	fs.StringSliceVar(&o.AllowHosts, "allow-host", nil, "additional hostnames for the API and web UI, for example behind a proxy")

@@ -32,6 +32,7 @@ type Settings struct {
 	WAN, NginxReload            bool
 	HostGrace                   time.Duration
 	NginxListen, NginxListenTLS []string
+	ProjectSubnets              []string
 }
 
 // Source provides this host's binary and settings to new machines.
@@ -103,6 +104,7 @@ func (s Settings) environmentFile(labels map[string]string) string {
 	set("LABEL", labelFlag(labels))
 	set("WAN", strconv.FormatBool(s.WAN))
 	set("HOST_GRACE", s.HostGrace.String())
+	set("PROJECT_SUBNETS", strings.Join(s.ProjectSubnets, ","))
 	set("NGINX_RELOAD", strconv.FormatBool(s.NginxReload))
 	set("NGINX_LISTEN", listenFlag(s.NginxListen))
 	set("NGINX_LISTEN_TLS", listenFlag(s.NginxListenTLS))
