@@ -81,14 +81,17 @@ type reading struct {
 // New returns a Reader. Call Run to start it.
 func New(o Options) *Reader { return &Reader{Options: o, services: map[string]*service{}} }
 
-// Values returns the latest values, keyed by instance ID. Stale values are
-// omitted.
+// Values returns the latest values, keyed by instance ID, or by state.MetricKey if the metric is
+// read in another service. Stale values are omitted.
 func (r *Reader) Values() map[string]float64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now, all := time.Now(), map[string]float64{}
-	for _, s := range r.services {
+	for name, s := range r.services {
 		for id, read := range s.readings {
+			if s.metric.In != "" {
+				id = state.MetricKey(name)
+			}
 			if read.known && now.Sub(read.at) <= staleAfter*s.metric.Interval()+readTimeout {
 				all[id] = read.value
 			}
@@ -123,7 +126,7 @@ func (r *Reader) Run(ctx context.Context) error {
 			readings.Go(func() { r.read(ctx, due) })
 		}
 		next := t.C
-		if !hasCustomMetrics(c.Spec) {
+		if !hasCustomMetrics(c) {
 			next = nil
 		}
 		select {
@@ -135,10 +138,10 @@ func (r *Reader) Run(ctx context.Context) error {
 	}
 }
 
-// hasCustomMetrics reports whether any service has a custom metric.
-func hasCustomMetrics(s state.Spec) bool {
-	for _, service := range s.Services {
-		if service.OwnMetric != nil {
+// hasCustomMetrics reports whether any service has a custom metric that can be read.
+func hasCustomMetrics(c state.Cluster) bool {
+	for _, service := range c.Services() {
+		if service.OwnMetric != nil && !c.ProjectAsleep(service.Project) {
 			return true
 		}
 	}
@@ -158,12 +161,12 @@ func (r *Reader) due(c state.Cluster, now time.Time) (all []round) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for name, s := range r.services {
-		if m := c.Spec.Services[name].OwnMetric; m == nil || !m.Equal(s.metric) {
+		if spec, _ := c.Service(name); !r.reads(c, spec) || !spec.OwnMetric.Equal(s.metric) {
 			delete(r.services, name)
 		}
 	}
-	for name, spec := range c.Spec.Services {
-		if spec.OwnMetric == nil {
+	for name, spec := range c.Services() {
+		if !r.reads(c, spec) {
 			continue
 		}
 		s := r.services[name]
@@ -175,9 +178,22 @@ func (r *Reader) due(c state.Cluster, now time.Time) (all []round) {
 			continue
 		}
 		s.begun, s.done = now, false
-		all = append(all, round{name, s.metric, r.localInstances(c, name)})
+		all = append(all, round{name, s.metric, r.localInstances(c, cmp.Or(s.metric.In, name))})
 	}
 	return all
+}
+
+// reads reports whether this host reads a service's metric.
+func (r *Reader) reads(c state.Cluster, s state.Service) bool {
+	if s.OwnMetric == nil || c.ProjectAsleep(s.Project) {
+		return false
+	}
+	if s.MetricIn() == "" {
+		return true
+	}
+	scale, _ := c.Scales.Get(s.Name)
+	source, found := c.MetricSource(s)
+	return found && source.Host == r.Host && !scale.Stopped()
 }
 
 // localInstances returns a service's ready instances on this host, sorted by name.
@@ -245,7 +261,8 @@ func (r *Reader) keep(ctx context.Context, due round, found []measured, errs []e
 	for n, i := range due.instances {
 		last, had := before[i.ID]
 		if errs[n] != nil {
-			if had {
+			// An old value must not put a worker to sleep.
+			if had && due.metric.In == "" {
 				s.readings[i.ID] = last
 			}
 			continue

@@ -260,6 +260,9 @@ func (t *tally) service(name string, s state.Service) *row {
 // customMetric returns this host's part of a service's custom metric, or NaN if it is
 // unknown. All instances report the same value of a shared metric.
 func (t *tally) customMetric(s state.Service, ready int) float64 {
+	if value, ok := t.report.Own[state.MetricKey(s.Name)]; ok {
+		return value
+	}
 	var here, reported, total, most float64
 	for i := range t.cluster.Replicas(s.Name) {
 		if i.Phase != state.Ready || i.Host != t.report.Host {

@@ -173,6 +173,7 @@ func (r *round) jobNotYet(s state.Service) string {
 	swapped := func(s state.Service) string { return whySwapped(r.Cluster, s.Name) }
 	checks := []func(state.Service) string{
 		r.backoff, swapped, r.undecided, r.jobOfCompose, r.jobBeforeReplaced, r.awaitsStart, r.awaitsAdoptedDependencies, r.waitForBackups,
+		r.awaitsWake,
 	}
 	for _, check := range checks {
 		if why := check(s); why != "" {

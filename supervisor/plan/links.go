@@ -96,7 +96,7 @@ func isRestarting(c state.Cluster, s state.Service, at places) bool {
 	}
 	scale, _ := c.Scales.Get(s.Name)
 	_, failed := c.Failures.Get(s.Name)
-	return scale.Desired > 0 && !scale.Stopped() && !failed
+	return scale.Wanted() > 0 && !failed
 }
 
 // Linked returns a host's instances that other hosts reach through its gateway,

@@ -79,7 +79,7 @@ func (p *round) uselessParked(s state.Service, i state.Instance) string {
 	switch {
 	case s.Parking == nil || s.Stateful:
 		return s.Name + " has parking turned off"
-	case scale.Wanted() == 0:
+	case scale.Wanted() == 0 && !sleepsAlone(p.Cluster, s.Name):
 		return s.Name + " is stopped or scaled to zero"
 	case i.Revision != s.Hash:
 		return "its definition changed"

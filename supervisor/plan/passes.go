@@ -13,15 +13,16 @@ type Fact string
 // The facts. Those up to FactClocks come from the View, and passes compute the
 // others.
 const (
-	FactContact Fact = "contact"
-	FactFrames  Fact = "frames"
-	FactTraffic Fact = "traffic"
-	FactTrials  Fact = "trials"
-	FactEngines Fact = "engines"
-	FactLinks   Fact = "links"
-	FactDays    Fact = "earlier days"
-	FactHosts   Fact = "hosts"
-	FactClocks  Fact = "clocks"
+	FactContact  Fact = "contact"
+	FactFrames   Fact = "frames"
+	FactTraffic  Fact = "traffic"
+	FactTrials   Fact = "trials"
+	FactEngines  Fact = "engines"
+	FactLinks    Fact = "links"
+	FactDays     Fact = "earlier days"
+	FactHosts    Fact = "hosts"
+	FactActivity Fact = "activity"
+	FactClocks   Fact = "clocks"
 	// FactRoom is the free capacity of each host.
 	FactRoom Fact = "room"
 	// FactSuspects is the set of services whose health check is suspect because
@@ -116,6 +117,10 @@ func judgingPasses() []Pass {
 func actingPasses() []Pass {
 	return []Pass{
 		{
+			Name: "sleep", Reads: []Fact{FactActivity},
+			Commands: []state.Command{state.SleepService{}, state.WakeService{}},
+			run:      (*round).sleep,
+		}, {
 			Name: "scale", Reads: []Fact{FactFrames, FactDays, FactRoom, FactStages}, Writes: []Fact{FactDecisions},
 			Commands: []state.Command{state.ScaleTo{}, state.RecordCapacity{}},
 			run:      each((*round).scale),
@@ -201,6 +206,9 @@ func (v View) only(reads []Fact) View {
 	}
 	if !slices.Contains(reads, FactHosts) {
 		v.Hosts, v.Samples, v.PoolHistory = nil, nil, PoolHistory{}
+	}
+	if !slices.Contains(reads, FactActivity) {
+		v.QuietSince, v.Queues = nil, nil
 	}
 	if !slices.Contains(reads, FactClocks) {
 		v.Clocks = nil

@@ -52,7 +52,7 @@ func (r *round) reconcile(s state.Service) {
 		r.retirePredecessors(s)
 		return
 	}
-	if r.vacated(s) {
+	if r.vacated(s) || r.resting(s, scale) {
 		return
 	}
 	if scale.Stopped() {
@@ -289,13 +289,13 @@ func (r *round) shrink(s state.Service, want int) {
 			return
 		}
 		victim := r.victim(s, n.ready > want)
-		why := cmp.Or(stopped(r.Cluster, s.Name), r.unwanted(s, victim), fmt.Sprintf("%s needs only %d", s.Name, want))
+		why := cmp.Or(notWanted(r.Cluster, s.Name), r.unwanted(s, victim), fmt.Sprintf("%s needs only %d", s.Name, want))
 		if r.held(s) && victim.Revision != s.Hash {
 			why += ", and its release is not ready for the new version"
 		}
 		cmd := state.Drain{ID: victim.ID, Why: why}
 		if victim.Phase == state.Ready {
-			cmd.KeepReady, cmd.Park = want, want > 0 && r.mayPark(s, victim)
+			cmd.KeepReady, cmd.Park = want, (want > 0 || sleepsAlone(r.Cluster, s.Name)) && r.mayPark(s, victim)
 			if r.Cluster.Supports(stateformat.Tasks) {
 				cmd.Desired = want
 			}

@@ -217,7 +217,7 @@ func (r *round) scale(s state.Service) {
 		return
 	}
 	scale, ok := r.Cluster.Scales.Get(s.Name)
-	if !ok || scale.Stopped() {
+	if !ok || scale.Stopped() || scale.Asleep {
 		return
 	}
 	in := autoscale.Input{

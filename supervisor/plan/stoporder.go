@@ -26,7 +26,7 @@ func (r *round) awaitsDependents(service string, since time.Time) bool {
 	}
 	for i := range owned(r.Cluster, r.Cluster.Instances) {
 		_, defined := r.Cluster.Spec.Services[i.Service]
-		leaving := i.Phase == state.Draining || i.Active() && (!defined || stopped(r.Cluster, i.Service) != "")
+		leaving := i.Phase == state.Draining || i.Active() && (!defined || notWanted(r.Cluster, i.Service) != "")
 		if h, _ := r.Cluster.Hosts.Get(i.Host); !leaving || h.IsLost() {
 			continue
 		}

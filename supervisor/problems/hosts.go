@@ -166,6 +166,19 @@ func metrics(v View) (all []Problem) {
 			Hint:    "the service will not scale in until the metric is readable; fix x-autoscale.metric or the application",
 		})
 	}
+	for name, s := range v.Cluster.Services() {
+		scale, _ := v.Cluster.Scales.Get(name)
+		if s.MetricIn() == "" || unread[name] != nil || scale.Wanted() == 0 || v.Cluster.Waking(s.MetricIn()) {
+			continue
+		}
+		if _, found := v.Cluster.MetricSource(s); !found {
+			all = append(all, Problem{
+				Key: MetricUnknown, Severity: state.SeverityWarning, Subject: "service " + name,
+				Summary: fmt.Sprintf("the scaling metric of %s cannot be read: %s has no ready instance", name, s.MetricIn()),
+				Hint:    "the service will not scale in or sleep until " + s.MetricIn() + " is running",
+			})
+		}
+	}
 	return all
 }
 

@@ -52,6 +52,16 @@ func (s Service) MetricIn() string {
 	return s.OwnMetric.In
 }
 
+// MetricSource returns the one instance of MetricIn in which a service's metric is read.
+func (c Cluster) MetricSource(s Service) (Instance, bool) {
+	for i := range c.Replicas(s.MetricIn()) {
+		if i.Phase == Ready && !c.OnLostHost(i) {
+			return i, true
+		}
+	}
+	return Instance{}, false
+}
+
 // MetricKey replaces the instance ID in reports of a metric that is read in another service.
 func MetricKey(service string) string { return "metric " + service }
 

@@ -250,6 +250,9 @@ func (k *clients) complete(f *autoscale.Frame, by map[string]requestStats, c sta
 	}
 	if s.OwnMetric != nil {
 		own, known := customMetric(by, c, s, host)
+		if s.MetricIn() != "" {
+			own, known = k.queuePart(f.At, c, s, host)
+		}
 		f.Use[autoscale.Own] = own
 		f.Blind = f.Blind || !known
 	}

@@ -51,6 +51,8 @@ type Collector struct {
 	learned map[string]learned
 	// databases bounds scale-outs by connections.
 	databases databaseSamples
+	// queues is the evidence on which workers sleep and wake.
+	queues queues
 	// responses is the evidence on which releases are judged.
 	responses responses
 }
@@ -88,7 +90,7 @@ func (k *Collector) reset(now time.Time) {
 	k.facts, k.noEngine = map[string]problems.Facts{}, map[string]string{}
 	k.frames, k.parts = history.New(), map[string]map[string][]autoscale.Frame{}
 	k.inherited, k.past = nil, map[string][]autoscale.Frame{}
-	k.databases = databaseSamples{}
+	k.databases, k.queues = databaseSamples{}, queues{}
 	k.began, k.looked = now, now
 	k.starts, k.responses = history.NewStarts(k.began), responses{}
 	k.traffic, k.demand, k.learned = traffic{}, clients{}, map[string]learned{}
@@ -156,7 +158,7 @@ func (k *Collector) View(c state.Cluster) (v plan.View, late time.Time) {
 	late = k.gather(c)
 	v = plan.View{Now: k.now(), Cluster: c, Frames: k.framesOf(c), Contact: k.contacts(c), TimeToServe: k.timesToServe(c)}
 	k.addLearned(&v)
-	v.Connections = k.connectionUsage(c)
+	v.Connections, v.Queues = k.connectionUsage(c), k.watchQueues(c)
 	v.Traffic, v.Trials = k.clients(c)
 	v.NoEngine, v.Hosts, v.Clocks = k.withoutEngine(), k.hostUse(c), k.clocksOf()
 	v.BrokenLinks = k.brokenLinks()

@@ -25,7 +25,7 @@ func Event(e state.Event) string {
 	if e.Message != "" {
 		return e.Message
 	}
-	for _, group := range []func(state.Event) string{cluster, machine, spec, instance, release, certificate, backup, continuous, data, standby, storage, adoption, problem} {
+	for _, group := range []func(state.Event) string{cluster, machine, spec, instance, release, certificate, backup, continuous, data, standby, storage, adoption, sleep, problem} {
 		if sentence := group(e); sentence != "" {
 			return sentence
 		}

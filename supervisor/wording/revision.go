@@ -63,7 +63,8 @@ func serviceChanges(old, now state.Service) (all []string) {
 	if now.Autoscale == nil && old.Replicas != now.Replicas {
 		all = append(all, count(now.Replicas, "replica", "replicas"))
 	}
-	scaling := cmp.Or(setting("x-autoscale", old.Autoscale, now.Autoscale), setting("x-autoscale", old.OwnMetric, now.OwnMetric), setting("x-autoscale", old.Parking, now.Parking))
+	scaling := cmp.Or(setting("x-autoscale", old.Autoscale, now.Autoscale), setting("x-autoscale", old.OwnMetric, now.OwnMetric), setting("x-autoscale", old.Parking, now.Parking),
+		setting("x-autoscale", old.Idle, now.Idle))
 	return append(all, changed(
 		scaling, setting("x-ingress", old.Ingress, now.Ingress), setting("x-backup", old.Backup, now.Backup), setting("job settings", old.Job, now.Job),
 		setting("depends_on", old.DependsOn, now.DependsOn), setting("placement", old.Placement, now.Placement), setting("update_config", old.Update, now.Update),
