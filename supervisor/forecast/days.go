@@ -3,9 +3,7 @@ package forecast
 import (
 	"context"
 	"log/slog"
-	"maps"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
@@ -78,9 +76,9 @@ func (d *Days) look(ctx context.Context) (o Outlook, err error) {
 	decisions := d.Decisions()
 	// Even a service that starts quickly has to wait for a machine.
 	pooled := c.Spec.HostPool != nil && c.Spec.HostPool.Max > 0
-	for _, name := range slices.Sorted(maps.Keys(c.Spec.Services)) {
+	for name, s := range c.Services() {
 		took := decisions[name].TimeToServe
-		if c.Spec.Services[name].Autoscale == nil || !pooled && took > 0 && took < autoscale.ForeseenFrom {
+		if s.Autoscale == nil || c.InPreview(name) || !pooled && took > 0 && took < autoscale.ForeseenFrom {
 			continue
 		}
 		subjects = append(subjects, exchange.Subject{Kind: exchange.OfService, Name: name})

@@ -3,7 +3,6 @@ package forecast
 import (
 	"context"
 	"log/slog"
-	"maps"
 	"slices"
 	"time"
 
@@ -50,8 +49,8 @@ func (m *Memory) look(ctx context.Context) (map[string]capacity.Memory, error) {
 	c, _ := m.Cluster.Current()
 	found := map[string]capacity.Memory{}
 	var scaled []exchange.Subject
-	for _, name := range slices.Sorted(maps.Keys(c.Spec.Services)) {
-		if s := c.Spec.Services[name]; s.Autoscale != nil && s.Container.Resources.MemoryLimit > 0 {
+	for name, s := range c.Services() {
+		if s.Autoscale != nil && s.Container.Resources.MemoryLimit > 0 {
 			scaled = append(scaled, exchange.Subject{Kind: exchange.OfService, Name: name})
 		}
 	}

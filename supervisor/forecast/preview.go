@@ -53,18 +53,25 @@ func (p *Previewer) Lead(ctx context.Context) error {
 			return ctx.Err()
 		case <-changed:
 		}
-		before := c.Spec
-		if c, changed = p.Cluster.Current(); c.Spec.Revision == before.Revision || before.Revision == 0 {
+		before := c
+		if c, changed = p.Cluster.Current(); c.Generation() == before.Generation() {
 			continue
 		}
-		if now, _ := c.Releases.Get(state.ReleaseKey(c.Spec.Revision)); now.Back != 0 {
-			// A rollback restores settings that were active before.
-			continue
+		for view := range c.Views() {
+			p.previewEdit(ctx, before.In(view.Scope()).Spec, view)
 		}
-		for _, name := range state.Rescaled(before, c.Spec) {
-			if err := p.preview(ctx, before.Services[name], c.Spec.Services[name], c.Spec.Revision); err != nil && ctx.Err() == nil {
-				p.Log.InfoContext(ctx, "cannot simulate the new scaling settings against recorded load", "service", name, "err", err)
-			}
+	}
+}
+
+// previewEdit previews the services of one project whose scaling settings differ from before.
+func (p *Previewer) previewEdit(ctx context.Context, before state.Spec, c state.Cluster) {
+	// A rollback restores settings that were active before.
+	if now, _ := c.Releases.Get(state.ReleaseKey(c.Spec.Revision)); now.Back != 0 || c.Spec.Revision == before.Revision {
+		return
+	}
+	for _, name := range state.Rescaled(before, c.Spec) {
+		if err := p.preview(ctx, before.Services[name], c.Spec.Services[name], c.Spec.Revision); err != nil && ctx.Err() == nil {
+			p.Log.InfoContext(ctx, "cannot simulate the new scaling settings against recorded load", "service", name, "err", err)
 		}
 	}
 }
