@@ -151,7 +151,8 @@ func (s *Supervisor) caches() balance.Caches {
 
 // instances returns access to this host's instances.
 func (s *Supervisor) instances() instances.Local {
-	return instances.Local{Cluster: s.replica, Use: s.node.observer.Points, Tail: engineLogs(s.engine), Saved: s.logs, Nginx: s.balance.Logs, Serve: engine.Sessions{Engine: s.engine}.Serve, RunOnce: s.runOnce, Log: s.options.Log.With("part", "instances")}
+	return instances.Local{Cluster: s.replica, Use: s.node.observer.Points, Tail: engineLogs(s.engine), Saved: s.logs, Nginx: s.balance.Logs, Serve: engine.Sessions{Engine: s.engine}.Serve,
+		RunOnce: s.runOnce, Propose: s.node.cluster.Propose, Log: s.options.Log.With("part", "instances")}
 }
 
 func (s *Supervisor) runOnce(ctx context.Context, o instances.OneOff, in <-chan session.Frame, out *session.Writer) (int, error) {

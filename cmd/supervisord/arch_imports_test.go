@@ -60,7 +60,7 @@ func mayImport() map[string][]string {
 		"supervisor/certs":              {"internal/textfile", "lbconfig", "supervisor/exchange", "supervisor/internal/dnszone", "supervisor/internal/hook", "supervisor/plan", "supervisor/seal", "supervisor/state"},
 		"supervisor/adoption":           {"supervisor/exchange", "supervisor/state"},
 		"supervisor/balance":            {"internal/excerpt", "lbconfig", "lbconfig/accesslog", "lbconfig/logfile", "lbconfig/nginx", "supervisor/exchange", "supervisor/state"},
-		"supervisor/instances":          {"supervisor/exchange", "supervisor/session", "supervisor/state"},
+		"supervisor/instances":          {"internal/ctxtime", "supervisor/exchange", "supervisor/session", "supervisor/state"},
 		"supervisor/idle":               {"supervisor/exchange", "supervisor/state", "supervisor/tick"},
 		"supervisor/images":             {"supervisor/exchange", "supervisor/state"},
 		"supervisor/release":            {"backup/sink", "supervisor/exchange", "supervisor/internal/dbversion", "supervisor/plan", "supervisor/state"},

@@ -42,6 +42,8 @@ type Local struct {
 	Serve func(ctx context.Context, container string, o session.Order, in <-chan session.Frame, out *session.Writer) (code int, err error)
 	// RunOnce runs a one-off container.
 	RunOnce func(ctx context.Context, o OneOff, in <-chan session.Frame, out *session.Writer) (code int, err error)
+	// Propose commits the commands that keep a service awake during a session. Nil disables that.
+	Propose func(ctx context.Context, cmds ...state.Command) error
 	Log     *slog.Logger
 }
 
@@ -73,6 +75,10 @@ func (l Local) Logs(ctx context.Context, q exchange.LogQuery, stdout, stderr io.
 // Session runs an operator's session in the local instance with the given ID.
 func (l Local) Session(ctx context.Context, o session.Order, in <-chan session.Frame, out *session.Writer) (code int, err error) {
 	if o.Once != nil {
+		defer l.keepAwake(ctx, o.Once.Service, o.By)()
+		if err := l.awaitWake(ctx, o.Once.Service); err != nil {
+			return 0, err
+		}
 		return l.runOnce(ctx, o, in, out)
 	}
 	c, _ := l.Cluster.Current()
@@ -88,6 +94,7 @@ func (l Local) Session(ctx context.Context, o session.Order, in <-chan session.F
 		what = append(what, "read", o.Read, "write", o.Write)
 	}
 	l.Log.InfoContext(ctx, "instance session requested", what...)
+	defer l.keepAwake(ctx, i.Service, o.By)()
 	return l.Serve(ctx, i.Container, o, in, out)
 }
 

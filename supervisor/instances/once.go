@@ -120,5 +120,5 @@ func idle(c state.Cluster, service string) bool {
 	}
 	scale, _ := c.Scales.Get(service)
 	_, busy := c.Tasks.Get(service)
-	return scale.Wanted() == 0 && !busy
+	return scale.Wanted() == 0 && !c.Asleep(service) && !busy
 }
