@@ -44,7 +44,7 @@ func (s *server) editAutoscale(r *http.Request) (any, error) {
 	case service.Autoscale == nil:
 		return nil, &Error{Status: http.StatusConflict, Message: name + " is not autoscaled", Hint: "add x-autoscale to the compose file"}
 	}
-	_, keys, err := scalekeys.Edit(*service.Autoscale, body.Values)
+	_, keys, err := scalekeys.EditService(*service.Autoscale, service.Idle > 0, body.Values)
 	switch {
 	case err != nil:
 		return nil, invalid("body: values: %v", err)
@@ -65,7 +65,7 @@ func (s *server) editAutoscale(r *http.Request) (any, error) {
 	v := s.view()
 	found, _ := v.Releases.Get(state.ReleaseKey(done.Revision))
 	if p := found.Spec.Services[name].Autoscale; p != nil {
-		if _, left, err := scalekeys.Edit(*p, body.Values); err != nil || len(left) > 0 {
+		if _, left, err := scalekeys.EditService(*p, found.Spec.Services[name].Idle > 0, body.Values); err != nil || len(left) > 0 {
 			return nil, &Error{Status: http.StatusConflict, Message: "the compose file was changed, but an override file sets these keys too", Hint: "edit the override file and deploy it"}
 		}
 	}

@@ -30,6 +30,7 @@ const maxInstances = 1000
 //	scale_out: {window: 2s, stabilization: 0s, cooldown: 10s, max_step: 100%}
 //	scale_in:  {window: 30s, stabilization: 3m, cooldown: 1m, max_step: 1}
 //	schedule: [{at: "0 8 * * 1-5", min: 6, timezone: Europe/Berlin}]
+//	idle: 15m
 //	park: 30m
 //	spares: 2
 //	unpark: {signal: SIGUSR1}
@@ -41,12 +42,11 @@ func readAutoscale(r *report, p place, v *value) (out scaling) {
 	var policy autoscale.Policy
 	var parking state.Parking
 	var own *state.OwnMetric
-	bound := func(into *int) shape {
-		return func(r *report, p place, v *value) { *into = int(readInt(r, p, v, 1, maxInstances)) }
-	}
+	var idle time.Duration
 	known := map[string]shape{
-		"min":          bound(&policy.Min),
-		"max":          bound(&policy.Max),
+		"min":          readBound(&policy.Min, 0),
+		"max":          readBound(&policy.Max, 1),
+		"idle":         into(&idle, readDuration),
 		"sample_every": into(&policy.SampleEvery, readDuration),
 		"warm_up":      into(&policy.WarmUp, readPause),
 		"scale_out":    readPace(&policy.Out),
@@ -75,12 +75,15 @@ func readAutoscale(r *report, p place, v *value) (out scaling) {
 	if v.get("unpark") != nil && parking.For == 0 && parking.Spares == 0 {
 		r.path(p.child("unpark"), "no instance is ever parked", "park (how long instances stay parked) or spares")
 	}
+	if len(r.errs) == before && v.kind == mapKind {
+		idle = checkIdle(r, p, v, &policy, idle)
+	}
 	policy.ExplicitCPU = v.get("cpu") != nil && policy.Automatic()
 	full := policy.WithDefaults()
 	if len(r.errs) > before || !r.policy(p, full.Validate()) {
 		return scaling{}
 	}
-	out = scaling{policy: &full, own: own}
+	out = scaling{policy: &full, own: own, idle: idle}
 	if parking.For > 0 || parking.Spares > 0 {
 		out.parking = &parking
 	}
@@ -92,6 +95,12 @@ type scaling struct {
 	policy  *autoscale.Policy
 	parking *state.Parking
 	own     *state.OwnMetric
+	idle    time.Duration
+}
+
+// readBound reads an instance count.
+func readBound(into *int, least int64) shape {
+	return func(r *report, p place, v *value) { *into = int(readInt(r, p, v, least, maxInstances)) }
 }
 
 // Bounds of the polling interval of a custom metric.
@@ -112,6 +121,7 @@ func readOwnMetric(at **state.OwnMetric, band *autoscale.Band) shape {
 			"name":         into(&m.Name, readSeriesName),
 			"labels":       readHealthHeaders(&m.Labels),
 			"command":      into(&m.Command, readShell),
+			"in":           into(&m.In, readText),
 			"shared":       into(&m.Shared, readBool),
 			"every":        into(&m.Every, readOwnEvery),
 			"per_instance": upTo(band, readAmount),
@@ -124,10 +134,12 @@ func readOwnMetric(at **state.OwnMetric, band *autoscale.Band) shape {
 			r.path(p.child("per_instance"), "missing", "the target value per instance")
 		case (m.Path == "") == (len(m.Command) == 0):
 			r.path(p, "the metric has no source", "either path and name, or command")
+		case m.Path != "" && m.In != "":
+			r.path(p.child("in"), "requires command", "command instead of path, or no in")
 		case m.Path != "" && m.Name == "":
 			r.path(p.child("name"), "missing", "the name of the metric at "+m.Path)
 		case m.Path == "" && (m.Port > 0 || m.Name != "" || len(m.Labels) > 0 || m.Shared):
-			r.path(p, "port, name, labels and shared require path", "only command, every and per_instance")
+			r.path(p, "port, name, labels and shared require path", "only command, in, every and per_instance")
 		}
 		m.Shared = m.Shared || len(m.Command) > 0
 		*at = &m
@@ -139,9 +151,6 @@ func readBounds(into *[]autoscale.Scheduled) shape {
 	const want = `a cron expression such as "0 8 * * 1-5", or @daily`
 	return each(func(r *report, p place, v *value) {
 		var s autoscale.Scheduled
-		bound := func(at *int) shape {
-			return func(r *report, p place, v *value) { *at = int(readInt(r, p, v, 1, maxInstances)) }
-		}
 		rules{closed: true, known: map[string]shape{
 			"at": func(r *report, p place, field *value) {
 				str(r, p, field)
@@ -151,8 +160,8 @@ func readBounds(into *[]autoscale.Scheduled) shape {
 				}
 			},
 			"timezone": func(r *report, p place, v *value) { s.Timezone = readTimezone(r, p, v) },
-			"min":      bound(&s.Min),
-			"max":      bound(&s.Max),
+			"min":      readBound(&s.Min, 0),
+			"max":      readBound(&s.Max, 1),
 		}}.check(r, p, v)
 		if v.kind == mapKind && v.get("at") == nil {
 			r.path(p.child("at"), "missing", want)

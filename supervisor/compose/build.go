@@ -103,7 +103,7 @@ func (b *builder) service(name string) state.Service {
 	s := state.Service{Name: name, Replicas: 1}
 	if x := v.get("x-autoscale"); x != nil {
 		all := readAutoscale(b.report, p.child("x-autoscale"), x)
-		s.Autoscale, s.Parking, s.OwnMetric = all.policy, all.parking, all.own
+		s.Autoscale, s.Parking, s.OwnMetric, s.Idle = all.policy, all.parking, all.own, all.idle
 	}
 	var drain time.Duration
 	if x := v.get("x-ingress"); x != nil {
@@ -163,6 +163,10 @@ func (b *builder) job(p place, s *state.Service, config types.ServiceConfig, sch
 		s.Job = ends.scheduled(p, *s, config, readJobSchedule(b.report, p.child("x-schedule"), schedule))
 	}
 	ends.check(p, *s)
+	if s.Idle > 0 && s.Worker() {
+		// A worker that stayed down after a clean exit could never be woken.
+		s.Job = nil
+	}
 }
 
 // ownMetric defaults the port of a service's custom metric to its ingress port.
@@ -236,7 +240,7 @@ func (b *builder) replicas(p place, s *state.Service, config types.ServiceConfig
 	if s.Autoscale == nil {
 		return
 	}
-	if !explicit {
+	if !explicit || s.Idle > 0 && s.Replicas == 0 {
 		s.Replicas = s.Autoscale.Min
 	}
 	if s.Replicas < s.Autoscale.Min || s.Replicas > s.Autoscale.Max {

@@ -42,7 +42,7 @@ func (b *builder) checkService(p place, s state.Service, config types.ServiceCon
 
 func (b *builder) outsideBounds(p place, s state.Service) {
 	b.path(p, strconv.Itoa(s.Replicas)+" is outside the x-autoscale range",
-		fmt.Sprintf("a number from min %d to max %d, or no replicas key to start at min", s.Autoscale.Min, s.Autoscale.Max))
+		fmt.Sprintf("a number from min %d to max %d, or no replicas key to start at min", s.MinInstances(), s.Autoscale.Max))
 }
 
 func (b *builder) checkStateful(p place, s state.Service) {
@@ -263,6 +263,7 @@ func (b *builder) checkSpec(spec state.Spec) {
 	b.checkHostPorts(spec)
 	b.checkDependencies(spec)
 	checkParkedNames(b, spec)
+	b.checkSleep(spec)
 	b.checkDatabases(spec)
 	b.checkStandbys(spec)
 	b.checkUnused()

@@ -277,6 +277,7 @@ func invalid(hint, format string, args ...any) *exchange.Error {
 func marked(k state.EventKind) bool {
 	switch k {
 	case state.EventScaledOut, state.EventScaledIn, state.EventHeld, state.EventReleased, state.EventServiceStopped, state.EventServiceStarted,
+		state.EventServiceAsleep, state.EventServiceWoken,
 		state.EventServiceRestarting, state.EventSpecAccepted, state.EventReleaseHealthy, state.EventReleaseFailed, state.EventReleasePaused,
 		state.EventRolledBack, state.EventCanaryStarted, state.EventCanaryPromoted, state.EventCanaryAborted, state.EventCanaryFailed,
 		state.EventInstanceFailed, state.EventInstanceUnhealthy, state.EventHostLost, state.EventHostBack, state.EventNginxFailed, state.EventNginxRecovered:

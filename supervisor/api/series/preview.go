@@ -51,7 +51,7 @@ func (p previewer) preview(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	edited, keys, err := editedPolicy(*s.Autoscale, values)
+	edited, keys, err := editedPolicy(*s.Autoscale, s.Idle > 0, values)
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +99,7 @@ func (e Endpoint) simulable(name string) (state.Service, error) {
 }
 
 // editedPolicy applies the query's keys, other than the period, to a policy.
-func editedPolicy(p autoscale.Policy, query url.Values) (autoscale.Policy, map[string]string, error) {
+func editedPolicy(p autoscale.Policy, sleeps bool, query url.Values) (autoscale.Policy, map[string]string, error) {
 	values := map[string]float64{}
 	for key := range query {
 		if key == "from" || key == "to" {
@@ -111,7 +111,7 @@ func editedPolicy(p autoscale.Policy, query url.Values) (autoscale.Policy, map[s
 		}
 		values[key] = x
 	}
-	p, keys, err := scalekeys.Edit(p, values)
+	p, keys, err := scalekeys.EditService(p, sleeps, values)
 	if err != nil {
 		return p, nil, invalid("", "%v", err)
 	}

@@ -111,3 +111,18 @@ func (t threshold) edit(band *autoscale.Band, force bool, values map[string]floa
 	}
 	return nil
 }
+
+// EditService is Edit for a service whose min is 0 if sleeps is set, and also accepts a min of 0.
+// The policy applies while the service is awake, so its minimum is at least 1.
+func EditService(p autoscale.Policy, sleeps bool, values map[string]float64) (autoscale.Policy, map[string]string, error) {
+	least, set := values["min"]
+	if set && least == 0 {
+		values = maps.Clone(values)
+		values["min"] = 1
+	}
+	p, text, err := Edit(p, values)
+	if err == nil && set && sleeps != (least == 0) {
+		text["min"] = strconv.Itoa(int(least))
+	}
+	return p, text, err
+}

@@ -128,7 +128,7 @@ func validatedOf(s state.Service) validateService {
 		out.Replicas = 1
 	}
 	if s.Autoscale != nil {
-		out.Min, out.Max = s.Autoscale.Min, s.Autoscale.Max
+		out.Min, out.Max = s.MinInstances(), s.Autoscale.Max
 	}
 	return out
 }

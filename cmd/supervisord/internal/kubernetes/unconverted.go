@@ -53,6 +53,7 @@ func serviceGaps() map[string]gap {
 	return map[string]gap{
 		"Backup":    {"x-backup", "the database is no longer backed up; use a database operator or a CronJob"},
 		"DependsOn": {"depends_on", "Kubernetes starts all pods at the same time; make the service retry, or add an init container"},
+		"Idle":      {"x-autoscale.min", "an HPA keeps at least one pod; KEDA and Knative scale to zero"},
 		"Parking":   {"x-autoscale.park", "pods cannot be parked; raise minReplicas instead"},
 
 		"Database.Standby": {"x-database.standby", "the database has no standby; use a database operator"},
@@ -67,6 +68,7 @@ func serviceGaps() map[string]gap {
 		"OwnMetric.Port":        {"x-autoscale.metric", adapter},
 		"OwnMetric.Labels":      {"x-autoscale.metric", adapter},
 		"OwnMetric.Command":     {"x-autoscale.metric", adapter},
+		"OwnMetric.In":          {"x-autoscale.metric", adapter},
 		"OwnMetric.Every":       {"x-autoscale.metric", adapter},
 
 		"Update.Monitor":         {"deploy.update_config.monitor", noRollback},

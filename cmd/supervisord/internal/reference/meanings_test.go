@@ -15,8 +15,9 @@ func meanings() map[string]string {
 	in := lbconfig.Ingress{}.WithDefaults()
 	edge := lbconfig.Frontend{}.WithDefaults()
 	return map[string]string{
-		"x-autoscale.min":                     "minimum number of instances",
+		"x-autoscale.min":                     "minimum number of instances; with 0, an idle service sleeps",
 		"x-autoscale.max":                     "maximum number of instances",
+		"x-autoscale.idle":                    "time without requests or work after which a service with `min: 0` sleeps (default 15m)",
 		"x-autoscale.cpu.scale_out_above":     "scale out when average CPU usage is above this percentage of the limit",
 		"x-autoscale.cpu.scale_in_below":      "scale in when average CPU usage is below this percentage of the limit",
 		"x-autoscale.memory.scale_out_above":  "the equivalent threshold for memory usage",
@@ -32,6 +33,7 @@ func meanings() map[string]string {
 		"x-autoscale.metric.labels":           "labels to match; matching series are summed",
 		"x-autoscale.metric.shared":           "every instance reports the same value, such as the length of a shared queue (default false: the values are summed)",
 		"x-autoscale.metric.command":          "command that prints the value for the entire service; it runs in one instance on each host",
+		"x-autoscale.metric.in":               "another service in which `command` runs, so that the metric can wake a sleeping worker",
 		"x-autoscale.metric.every":            "polling interval (default 5s, or 15s with `command`)",
 		"x-autoscale.metric.per_instance":     "target value per instance",
 		"x-autoscale.sample_every":            fmt.Sprintf("sampling interval, at least 250ms (default %s)", a.SampleEvery),

@@ -65,7 +65,7 @@ const Count = ({ service: s }) => html`
   <span class=${s.serving < s.desired ? "count " + toneOf(s.state) : "count"}>${s.serving}/${s.desired}</span>
   ${s.hold !== undefined
     ? html`<${Tag} title="An operator has fixed the count">held<//>`
-    : s.autoscaled && html`<${Tag} title=${`Autoscaled from ${s.min} to ${s.max} instances`}>${s.min}–${s.max}<//>`}`;
+    : s.autoscaled && html`<${Tag} title=${`Autoscaled from ${s.min ?? 0} to ${s.max} instances`}>${s.min ?? 0}–${s.max}<//>`}`;
 
 // columnsWith takes a function that returns a service's trends.
 /** @type {(trend?: (s: api.Service) => Record<string, number[]>) => Column<api.Service>[]} */

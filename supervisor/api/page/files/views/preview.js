@@ -72,7 +72,7 @@ const noRun = {};
 
 /** @param {Props<{service: api.Service}>} props */
 function Form({ service, policy, range }) {
-  const fields = fieldsOf(policy);
+  const fields = fieldsOf({ ...policy, min: service.min ?? 0 });
   const [typed, setTyped] = useState({});
   const [run, setRun] = useState(noRun);
   const changed = fields.filter((f) => typed[f.key] && Number(typed[f.key]) !== f.value);

@@ -38,7 +38,7 @@ export function Address({ service: { hostnames, tls } }) {
 /** @param {api.Service} s */
 function countNote(s) {
   if (s.hold !== undefined) return `held at ${s.hold} by an operator`;
-  if (s.autoscaled) return `autoscaled ${s.min}–${s.max}` + (s.phases.parked ? `, ${s.phases.parked} parked` : "");
+  if (s.autoscaled) return `autoscaled ${s.min ?? 0}–${s.max}` + (s.phases.parked ? `, ${s.phases.parked} parked` : "");
   return s.stateful ? "stateful" : "fixed count";
 }
 
