@@ -94,6 +94,9 @@ type Options struct {
 	// Copy is set if the server that the backup came from stays in use. Swap then disables
 	// the scheduled jobs of PostgreSQL databases, unless that server was a replica.
 	Copy bool
+	// NoPasswords keeps the password hashes in the backup from the server. Missing PostgreSQL roles
+	// are created without a password, and missing MySQL accounts are not created.
+	NoPasswords bool
 	// Port is the port that the server listens on inside its container. Zero and the
 	// engine's default port both defer to the container's environment.
 	Port int

@@ -229,6 +229,10 @@ func makeAccounts(ctx context.Context, m *mysql, r io.Reader) (notes []string, e
 			m.former = append(m.former, a.Grants...)
 			continue
 		}
+		if m.NoPasswords {
+			notes = append(notes, "account "+a.Name+" was not created")
+			continue
+		}
 		create = append(create, statement{"", a.Create})
 		m.grants = append(m.grants, statementsIn("", a.Grants)...)
 	}

@@ -237,6 +237,10 @@ func (p *postgres) makeRoles(ctx context.Context, r io.Reader) (notes []string, 
 			continue
 		}
 		made[name] = true
+		if p.NoPasswords {
+			role.Row.Password = nil
+			want.Roles[i] = role
+		}
 		limited, err := p.makeRole(ctx, want, i)
 		if err != nil {
 			return nil, fmt.Errorf("create role %s: %w", name, err)

@@ -61,6 +61,16 @@ func unavailable(format string, args ...any) error {
 // TaskHost returns the service that an order belongs to and the host that will
 // carry it out. Any error is a *Refusal.
 func TaskHost(c state.Cluster, o TaskOrder) (service, host string, err error) {
+	source, into := orderServices(c, o)
+	if c = c.For(into); c.Owns(source) {
+		return taskHost(c, o)
+	}
+	host, err = crossProjectHost(c, o, into)
+	return into, host, err
+}
+
+// taskHost is TaskHost in the view of the project that the order works on.
+func taskHost(c state.Cluster, o TaskOrder) (service, host string, err error) {
 	if o.Empty && o.Kind != state.TaskRecover {
 		return "", "", &Refusal{Reason: RefusalInvalid, Message: fmt.Sprintf("only a recovery can start a service empty, not a %s", o.Kind)}
 	}
@@ -99,6 +109,10 @@ func backupHost(c state.Cluster, service string) (string, error) {
 		return "", &Refusal{Reason: RefusalUnavailable, Message: service + " has no x-backup key", Hint: "add x-backup to specify the database and where its backups go"}
 	}
 	host := ServingHost(c, service)
+	if host == "" && (c.Asleep(service) || c.Waking(service)) {
+		// The task wakes the service and waits for it.
+		host = DataHost(c, service)
+	}
 	switch _, external := c.Spec.ExternalDatabase(service); {
 	case host != "":
 		return host, nil

@@ -62,6 +62,8 @@ type BackupSettings struct {
 	S3RoleEndpoint string `json:"s3_role_endpoint,omitempty"`
 	// StallTimeout is how long a target may make no progress. Zero means 5 minutes.
 	StallTimeout time.Duration `json:"stall_timeout,omitempty"`
+	// NoEnvironment disables the credentials in the daemon's environment; see BackupSettingsOf.
+	NoEnvironment bool `json:"-"`
 }
 
 // backupsNeedFormat6 reports whether the spec has backup settings that older

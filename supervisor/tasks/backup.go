@@ -22,6 +22,9 @@ func (k *Runner) backup(ctx context.Context, c state.Cluster, w *work, cmd *stat
 	if b == nil {
 		return notBacked(w.task.Service)
 	}
+	if err := k.awaitWake(ctx, w, w.task.Service); err != nil {
+		return err
+	}
 	targets := k.stores().uploadTargets(c, w.task.Service, b.To)
 	p := place(c, w.task.Service)
 	signer, err := k.Signer(ctx)
@@ -155,7 +158,7 @@ func record(c state.Cluster, m backup.Manifest, signer backup.Signer, copies []b
 
 // prune removes backups from all targets that have them.
 func (k *Runner) prune(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) error {
-	unchecked, err := k.witness().Check(ctx, w.task.Service, k.stores().targets(c, k.prunedTargets(c, w.task)))
+	unchecked, err := k.witness().Check(ctx, w.task.Service, k.stores().targets(c, w.task.Service, k.prunedTargets(c, w.task)))
 	if errors.Is(err, witness.ErrUnreconciled) {
 		cmd.Detail = "nothing was removed: " + err.Error()
 		return nil

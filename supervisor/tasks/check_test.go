@@ -32,7 +32,7 @@ func TestRestoreCheck(t *testing.T) {
 	k := NewRunner(Options{Host: "a"})
 	apply(state.BeginTask{Kind: state.TaskBackup, Service: "db", Host: "a"})
 	task, _ := c.Tasks.Get("db")
-	job := backup.Job{Place: place(c, "db"), ID: task.Backup, Targets: storesOf(k.Options).targets(c, []string{dir}), Dumper: text("rows"), Now: func() time.Time { return now }}
+	job := backup.Job{Place: place(c, "db"), ID: task.Backup, Targets: storesOf(k.Options).targets(c, "db", []string{dir}), Dumper: text("rows"), Now: func() time.Time { return now }}
 	m, copies, err := job.Run(t.Context())
 	if err != nil {
 		t.Fatal(err)

@@ -20,7 +20,7 @@ import (
 
 // take runs a backup job.
 func (k dumpKind) take(ctx context.Context, c state.Cluster, w *work, job backup.Job, cmd *state.FinishTask) error {
-	db, err := k.liveDatabase(c, w.task.Service, false)
+	db, err := k.liveDatabase(c, w.task.Service, dump.Options{})
 	if err != nil {
 		return err
 	}
@@ -83,7 +83,10 @@ func (k dumpKind) restore(ctx context.Context, c state.Cluster, w *work, cmd *st
 	if b == nil {
 		return notBacked(service)
 	}
-	db, err := k.liveDatabase(c, service, false)
+	if err := k.awaitWake(ctx, w, service); err != nil {
+		return err
+	}
+	db, err := k.liveDatabase(c, service, dump.Options{})
 	if err != nil {
 		return err
 	}
@@ -109,8 +112,8 @@ func (k dumpKind) restore(ctx context.Context, c state.Cluster, w *work, cmd *st
 	}
 	// If the backup's service is gone, the destination is its successor.
 	source := all[0].manifest.Service
-	if _, exists := c.Spec.Services[source]; exists && source != service {
-		if db, err = k.liveDatabase(c, service, true); err != nil {
+	if _, exists := c.Service(source); exists && source != service || !c.Owns(source) {
+		if db, err = k.liveDatabase(c, service, dump.Options{Copy: true, NoPasswords: !c.Owns(source)}); err != nil {
 			return err
 		}
 	}

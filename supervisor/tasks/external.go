@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"runtime"
@@ -16,21 +17,24 @@ func notBacked(name string) error {
 
 // liveDatabase returns the tools for a live database. They run in the service's
 // container or, for an external database, on this host.
-// isCopy is dump.Options.Copy.
-func (k *hostTools) liveDatabase(c state.Cluster, name string, isCopy bool) (dump.Engine, error) {
+// o specifies whether the database is a copy.
+func (k *hostTools) liveDatabase(c state.Cluster, name string, o dump.Options) (dump.Engine, error) {
 	if db, ok := c.Spec.ExternalDatabase(name); ok {
 		return dump.NewOutside(dump.Options{
 			Engine: db.Backup.Engine, Database: db.Backup.Database, LowPriority: db.Backup.LowPriority,
-			Cores: runtime.NumCPU(), Copy: isCopy,
+			Cores: runtime.NumCPU(), Copy: o.Copy, NoPasswords: o.NoPasswords,
 		}, dump.Outside{Address: db.Address, User: db.Login.User, File: db.Login.Credentials})
 	}
 	// The state in which the task was seen may be stale.
-	c, _ = k.Cluster.Current()
-	container, err := serving(c, k.Host, name)
+	latest := k.current(name)
+	container, err := serving(latest, k.Host, name)
 	if err != nil {
 		return nil, err
 	}
-	return k.database(c.Spec.Services[name], container, dump.Options{Copy: isCopy})
+	s := latest.Spec.Services[name]
+	// The backup key may be from plan.RestoreView.
+	s.Backup = cmp.Or(s.Backup, c.Spec.BackupOf(name))
+	return k.database(s, container, o)
 }
 
 // scratchOf returns the definition of the containers for restore tests. That is

@@ -149,7 +149,7 @@ func (d *filesDumper) capture(ctx context.Context, t state.Task, r volumetool.Re
 	k := d.helper.tools
 	c, _ := k.Cluster.Current()
 	for i := range c.Instances.Values() {
-		s := c.Spec.Services[i.Service]
+		s, _ := c.Service(i.Service)
 		writes := slices.ContainsFunc(s.Container.Mounts, func(m state.Mount) bool { return !m.ReadOnly && slices.ContainsFunc(d.places, m.Overlaps) })
 		if writes && i.Host != k.Host && i.Active() && !s.HasHome() && !s.Global {
 			return 0, fmt.Errorf("%s writes to the same storage from host %s and cannot be paused; set x-backup.consistency to live", i.Name, i.Host)

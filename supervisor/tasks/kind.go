@@ -76,4 +76,10 @@ type hostTools struct {
 	newEngine func(dump.Options, dump.Execer) (dump.Engine, error)
 }
 
+// current returns the current state in the view of a service's project.
+func (k *hostTools) current(service string) state.Cluster {
+	c, _ := k.Cluster.Current()
+	return c.For(service)
+}
+
 func (k *hostTools) stores() stores { return storesOf(*k.Options) }

@@ -72,7 +72,7 @@ func (k mover) move(ctx context.Context, w *work, cmd *state.FinishTask) error {
 	if err != nil {
 		return err
 	}
-	c, _ := k.Cluster.Current()
+	c := k.current(w.task.Service)
 	var have []byte
 	if _, vacant := state.Vacated(c, w.task.Service); !vacant {
 		var last time.Duration
@@ -145,7 +145,7 @@ func (k mover) announceMove(ctx context.Context, w *work, last time.Duration) {
 func (k mover) moveReturned(ctx context.Context, t state.Task) {
 	for {
 		c, changed := k.Cluster.Current()
-		if home, _ := c.Homes.Get(t.Service); home.Host != k.Host || c.Spec.Services[t.Service].Once() {
+		if home, _ := c.Homes.Get(t.Service); home.Host != k.Host || c.For(t.Service).Spec.Services[t.Service].Once() {
 			return
 		}
 		for i := range c.Of(t.Service) {
@@ -224,7 +224,7 @@ func (k mover) reserveData(ctx context.Context, w *work) (spec state.Spec, again
 		return spec, true, err
 	}
 	w.progress.Enter("prepare")
-	c, _ := k.Cluster.Current()
+	c := k.current(t.Service)
 	spec = k.recoverySpec(c, t)
 	if err := k.prepareEmpty(ctx, t, spec); err != nil {
 		return spec, false, err
@@ -387,7 +387,7 @@ func (k Sender) Send(ctx context.Context, server string, o exchange.DataOrder, t
 			}
 			k.removeScratches(ctx, o.Task)
 			t, _ := c.Tasks.Get(o.Service)
-			return k.Data.Save(ctx, o.Task, sourceSpec(c.Spec, t), o.Service, o.Have, to)
+			return k.Data.Save(ctx, o.Task, sourceSpec(c.For(o.Service).Spec, t), o.Service, o.Have, to)
 		}
 		// This host may see the service's stop slightly later than the other
 		// host does.
@@ -409,7 +409,7 @@ func (k Sender) permits(c state.Cluster, server string, o exchange.DataOrder) er
 	switch {
 	case !vacant && !o.Ahead || t.ID != o.Task || t.Kind != state.TaskMove || t.Source != k.Host || h.Name != t.Host:
 		return fmt.Errorf("no task moves the data of %s from %s to that host", o.Service, k.Host)
-	case c.Spec.Services[o.Service].Hash != o.Revision:
+	case c.For(o.Service).Spec.Services[o.Service].Hash != o.Revision:
 		return fmt.Errorf("the definition of %s has changed", o.Service)
 	}
 	if left := c.Remaining(t); len(left) > 0 && !o.Ahead {

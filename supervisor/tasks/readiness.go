@@ -98,6 +98,11 @@ func (k *Runner) checkReadiness(ctx context.Context, c state.Cluster, last map[s
 	checks, failures := map[string]standby{}, map[string]string{}
 	self, _ := c.Hosts.Get(k.Host)
 	for home := range c.Homes.Values() {
+		c := c.For(home.Service)
+		// A preview's data has no backup, and its images are not worth the space on every host.
+		if c.InPreview(home.Service) || c.Scope() != "" && c.Rollout.Active() && !c.Rollout.Stalled {
+			continue
+		}
 		s := c.Spec.Services[home.Service]
 		if _, excluded := s.Placement.Against(self); excluded || !s.HasHome() || home.Host == k.Host || c.InPool(k.Host) {
 			continue

@@ -44,7 +44,7 @@ func TestBackupsInAMixedClusterOfVersions(t *testing.T) {
 		now = now.Add(time.Hour)
 		apply(state.BeginTask{Kind: state.TaskBackup, Service: "db", Host: "new"})
 		task, _ := c.Tasks.Get("db")
-		job := backup.Job{Place: place(c, "db"), ID: task.Backup, Targets: storesOf(k.Options).targets(c, []string{dir}), Dumper: text("rows"), Now: func() time.Time { return now }}
+		job := backup.Job{Place: place(c, "db"), ID: task.Backup, Targets: storesOf(k.Options).targets(c, "db", []string{dir}), Dumper: text("rows"), Now: func() time.Time { return now }}
 		m, copies, err := job.Run(t.Context())
 		if err != nil {
 			t.Fatal(err)

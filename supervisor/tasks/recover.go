@@ -84,7 +84,7 @@ func checkReserved(spec state.Spec, service string, needed, reserved []state.Mou
 // service with all of its mounts, and must stop its server before it returns.
 func (k mover) fillDatabase(ctx context.Context, w *work, reserved state.Spec, fill func(state.Service) error) error {
 	name := w.task.Service
-	c, _ := k.Cluster.Current()
+	c := k.current(name)
 	s := c.Spec.Services[name]
 	if s.Hash != reserved.Services[name].Hash {
 		return fmt.Errorf("the definition of %s has changed during the recovery; try again", name)
@@ -95,7 +95,7 @@ func (k mover) fillDatabase(ctx context.Context, w *work, reserved state.Spec, f
 	// This data is authoritative from now on, so it must survive a power loss.
 	unix.Sync()
 	w.progress.Enter("check")
-	c, _ = k.Cluster.Current()
+	c = k.current(name)
 	data := c.Spec.DatabaseStorage(name)
 	if at := slices.IndexFunc(data, func(m state.Mount) bool { return !hasSource(s.Container.Mounts, m) }); at >= 0 {
 		return fmt.Errorf("a deploy has given %s %s during the recovery; try again", name, data[at].Place())
@@ -119,7 +119,7 @@ func (k mover) startEmpty(ctx context.Context, w *work, cmd *state.FinishTask) e
 	t := w.task
 	w.progress.Enter("prepare")
 	k.removeScratches(ctx, t.ID)
-	c, _ := k.Cluster.Current()
+	c := k.current(t.Service)
 	spec := serviceSpec(c.Spec, t.Service)
 	s := spec.Services[t.Service]
 	// Storage that another service has already brought to this host need not be empty.
@@ -138,7 +138,7 @@ func (k mover) startEmpty(ctx context.Context, w *work, cmd *state.FinishTask) e
 
 // copiesOf returns the copies of a backup that this host can read.
 func (k *hostTools) copiesOf(ctx context.Context, w *work, id string) ([]archive, error) {
-	c, _ := k.Cluster.Current()
+	c := k.current(w.task.Service)
 	b := c.Spec.Services[w.task.Service].Backup
 	if b == nil {
 		return nil, notBacked(w.task.Service)

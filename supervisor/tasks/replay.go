@@ -37,7 +37,9 @@ func (k walKind) resolve(ctx context.Context, c state.Cluster, w *work) (*pitr.R
 	}
 	r := &pitr.Replay{
 		Task: w.task, Cluster: k.Cluster, Containers: k.Containers, Progress: w.progress,
-		Target: func(name string) backup.Target { return k.stores().limited(c.Spec.Backup, name, 0) },
+		Target: func(name string) backup.Target {
+			return k.stores().limited(c.BackupSettingsOf(w.task.Service), name, 0)
+		},
 	}
 	return r, r.Resolve(ctx)
 }

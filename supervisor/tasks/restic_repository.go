@@ -65,7 +65,12 @@ func (at repositoryAt) exists(ctx context.Context, target backup.Source) error {
 // withRepository calls do with a container that runs restic on a repository.
 func (k resticFormat) withRepository(ctx context.Context, t state.Task, at repositoryAt, do func(repository) error) error {
 	c, _ := k.Cluster.Current()
-	b := cmp.Or(c.Spec.BackupOf(t.Service), &state.Backup{})
+	// The container gets the repository's secrets, so its image must be from the same project.
+	owner := t.Service
+	if t.From == "" {
+		owner = at.place.Service
+	}
+	b := cmp.Or(c.For(owner).Spec.BackupOf(owner), &state.Backup{})
 	r := repository{program: []string{"restic"}, env: []string{"RESTIC_PASSWORD=" + at.key.Password, "RESTIC_CACHE_DIR=/cache", "TMPDIR=/scratch", "RESTIC_PROGRESS_FPS=0.2"}}
 	if at.readOnly {
 		r.program = append(r.program, "--no-lock")
@@ -86,7 +91,7 @@ func (k resticFormat) withRepository(ctx context.Context, t state.Task, at repos
 	dir := at.dir()
 	if remote {
 		mounts = append(mounts, r.useHostNetwork(k.Getenv)...)
-		if err := r.useBucket(c.Spec.Backup, k.Getenv, at.target, dir); err != nil {
+		if err := r.useBucket(c.BackupSettingsOf(owner), k.Getenv, at.target, dir); err != nil {
 			// A missing credentials file must not look like a missing backup.
 			return errors.New(err.Error())
 		}
@@ -118,7 +123,7 @@ func (r *repository) useBucket(settings state.BackupSettings, getenv func(string
 	case settings.S3RoleEndpoint != "":
 		err = errors.New("engine restic does not support instance roles; set x-supervisor.backup.s3.credentials_file")
 	default:
-		credentials, err = sink.EnvironCredentials(getenv)
+		credentials, err = environCredentials(settings, getenv)
 	}
 	if err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump"
 	"github.com/supervisord/supervisord/backup/sink"
+	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -36,9 +37,10 @@ func (a archive) read(ctx context.Context, f func(io.Reader) error) error {
 func (k *hostTools) archives(ctx context.Context, c state.Cluster, w *work) (all []archive, r state.BackupRecord, bad map[string]string, err error) {
 	stores := k.stores()
 	if w.task.From != "" {
-		a, r, err := foreign(ctx, w, func(name string) backup.Source { return stores.target(c.Spec.Backup, name) })
+		settings := c.BackupSettingsOf(w.task.Service)
+		a, r, err := foreign(ctx, w, func(name string) backup.Source { return stores.target(settings, name) })
 		if err == nil {
-			a.keys, err = keysOf(c, r)
+			a.keys, err = keysOf(c.For(w.task.Service), r)
 		}
 		return []archive{a}, r, nil, err
 	}
@@ -46,7 +48,7 @@ func (k *hostTools) archives(ctx context.Context, c state.Cluster, w *work) (all
 	if !ok {
 		return nil, r, nil, fmt.Errorf("backup %s no longer exists", w.task.Backup)
 	}
-	keys, err := keysOf(c, r)
+	keys, err := keysOf(c.For(r.Service), r)
 	if err != nil {
 		return nil, r, nil, err
 	}
@@ -167,6 +169,9 @@ func (k *Runner) restore(ctx context.Context, c state.Cluster, w *work, cmd *sta
 		if path, ok := strings.CutPrefix(w.task.To, "file:"); ok {
 			return k.restoreFile(ctx, c, w, path, cmd)
 		}
+	}
+	if r, recorded := c.FindBackup(w.task.Backup); recorded && w.task.From == "" {
+		c = plan.RestoreView(c, r, restoredService(w.task))
 	}
 	return k.kindOf(c, w.task).restore(ctx, c, w, cmd)
 }

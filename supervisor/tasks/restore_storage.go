@@ -104,7 +104,7 @@ func (r restoration) byTable(storage []state.Mount) map[int]state.Mount {
 // take runs a backup job.
 func (k storageKind) take(ctx context.Context, w *work, job backup.Job, cmd *state.FinishTask) error {
 	// The state in which the task was seen may be stale.
-	c, _ := k.Cluster.Current()
+	c := k.current(w.task.Service)
 	s := c.Spec.Services[w.task.Service]
 	// A dump that has nowhere to be restored to is no backup either.
 	places, err := backedUpStorage(c.Spec, s.Name)
@@ -257,7 +257,7 @@ func (k storageKind) tryRestore(ctx context.Context, s state.Service, w *work, a
 		return "", errNoStorage
 	}
 	defer k.removeScratches(context.WithoutCancel(ctx), w.task.ID)
-	c, _ := k.Cluster.Current()
+	c := k.current(w.task.Service)
 	if a.manifest.Content.Engine == state.EngineCommand && (s.Backup == nil || s.Backup.Engine != state.EngineCommand) {
 		return "", fmt.Errorf("%s no longer has a restore command", s.Name)
 	}
@@ -321,7 +321,7 @@ func (k storageKind) recover(ctx context.Context, _ state.Cluster, w *work, cmd 
 		return err
 	}
 	defer unix.Sync()
-	c, _ := k.Cluster.Current()
+	c := k.current(w.task.Service)
 	t := w.task
 	var skipped []string
 	for _, id := range slices.Concat([]string{t.Backup}, t.Backups) {
@@ -377,7 +377,7 @@ func (k storageKind) recoverFrom(ctx context.Context, w *work, spec state.Spec, 
 // leaveToDatabases removes the copies of databases from storage that a recovery has just filled.
 // Those databases are recovered next, from their own backups. It returns a note for each copy.
 func (k storageKind) leaveToDatabases(ctx context.Context, w *work, filled []state.Mount) (notes []string, err error) {
-	c, _ := k.Cluster.Current()
+	c := k.current(w.task.Service)
 	request := volumetool.Request{Op: volumetool.OpOmit}
 	var mounts []state.Mount
 	for n, outer := range filled {

@@ -253,6 +253,7 @@ func (k *Runner) Progress() []exchange.TaskProgress {
 // after a restart.
 func (k *Runner) do(ctx context.Context, c state.Cluster, w *work) (cmd state.FinishTask, ended bool) {
 	t := w.task
+	c = c.For(t.Service)
 	log := k.Log.With("task", t.ID, "kind", t.Kind, "service", t.Service)
 	log.InfoContext(ctx, "task started", "backup", t.Backup)
 	cmd = state.FinishTask{ID: t.ID, Service: t.Service}
@@ -333,7 +334,7 @@ func (k *Runner) release(ctx context.Context, c state.Cluster, r *state.BackupRe
 	if r == nil {
 		return
 	}
-	for _, t := range k.stores().targets(c, r.Copies) {
+	for _, t := range k.stores().targets(c, r.Service, r.Copies) {
 		if err := backup.Release(ctx, t, place(c, r.Service), r.ID); err != nil {
 			k.Log.WarnContext(ctx, "a backup record remains until the next backup", "backup", r.ID, "target", t.String(), "err", err)
 		}

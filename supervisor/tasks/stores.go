@@ -19,13 +19,13 @@ type stores struct {
 	getenv func(string) string
 }
 
-// targets returns the named backup targets, in the order of the compose file. A
+// targets returns a service's named targets, in the order of the compose file. A
 // target that cannot be opened is still included and fails on use, so that the
 // other targets keep working.
-func (s stores) targets(c state.Cluster, names []string) []backup.Target {
+func (s stores) targets(c state.Cluster, service string, names []string) []backup.Target {
 	out := make([]backup.Target, len(names))
 	for i, name := range names {
-		out[i] = s.target(c.Spec.Backup, name)
+		out[i] = s.target(c.BackupSettingsOf(service), name)
 	}
 	return out
 }
@@ -42,7 +42,7 @@ func (s stores) uploadTargets(c state.Cluster, service string, names []string) [
 	}
 	out := make([]backup.Target, len(names))
 	for i, name := range names {
-		out[i] = backup.WithStallLimit(s.open(c.Spec.Backup, name, expected), c.Spec.Backup.StallTimeout)
+		out[i] = s.limited(c.BackupSettingsOf(service), name, expected)
 	}
 	return out
 }
@@ -65,7 +65,7 @@ func (s stores) open(settings state.BackupSettings, name string, expectedSize in
 	case settings.S3Credentials != "":
 		credentials, err = sink.ReadCredentials(settings.S3Credentials)
 	case settings.S3RoleEndpoint == "":
-		credentials, err = sink.EnvironCredentials(s.getenv)
+		credentials, err = environCredentials(settings, s.getenv)
 	}
 	if err != nil {
 		return unusable{name, err}
@@ -79,6 +79,14 @@ func (s stores) open(settings state.BackupSettings, name string, expectedSize in
 		return unusable{name, err}
 	}
 	return t
+}
+
+// environCredentials returns the credentials in the daemon's environment, which belong to the main project.
+func environCredentials(settings state.BackupSettings, getenv func(string) string) (sink.Credentials, error) {
+	if settings.NoEnvironment {
+		return sink.Credentials{}, errors.New("a side project must set x-supervisor.backup.s3.credentials_file in its own compose file")
+	}
+	return sink.EnvironCredentials(getenv)
 }
 
 // unusable is a target on which every call fails.
@@ -117,10 +125,10 @@ func (s stores) reachable(c state.Cluster, r state.BackupRecord) []backup.Target
 			names = append(names, name)
 		}
 	}
-	return s.targets(c, names)
+	return s.targets(c, r.Service, names)
 }
 
-// keysOf returns the private keys for an encrypted backup.
+// keysOf returns the private keys of a view's project if a backup is encrypted.
 func keysOf(c state.Cluster, r state.BackupRecord) (backup.Keys, error) {
 	if !r.Encrypted {
 		return nil, nil

@@ -204,7 +204,7 @@ func (k swapper) checkSwap(ctx context.Context, service string, places []state.M
 // A deploy can change that during a restore. So can a move or a failover, if the backup belongs
 // to another service.
 func (k swapper) checkMounted(service string, places []state.Mount) error {
-	c, _ := k.Cluster.Current()
+	c := k.current(service)
 	s := c.Spec.Services[service]
 	if home := c.HomeOf(s); home != "" && home != k.Host {
 		return fmt.Errorf("the data of %s has moved to %s; run the restore again", service, home)
@@ -347,7 +347,7 @@ func (k swapper) vacateStorage(ctx context.Context, t state.Task, storage []stat
 			return nil
 		}
 		for _, i := range left {
-			if s := c.Spec.Services[i.Service]; time.Since(began) > stopAllowance+s.Drain+s.GracePeriod() {
+			if s, _ := c.Service(i.Service); time.Since(began) > stopAllowance+s.Drain+s.GracePeriod() {
 				return fmt.Errorf("%s has not stopped, so nothing was changed", i.Name)
 			}
 		}

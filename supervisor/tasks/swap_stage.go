@@ -153,9 +153,11 @@ func (k swapper) createLive(ctx context.Context, name string) error {
 
 func (k swapper) declaredVolume(name string) state.Volume {
 	c, _ := k.Cluster.Current()
-	for _, v := range c.Spec.Volumes {
-		if v.Name == name {
-			return v
+	for view := range c.Views() {
+		for _, v := range view.Spec.Volumes {
+			if v.Name == name {
+				return v
+			}
 		}
 	}
 	return state.Volume{Name: name}

@@ -53,7 +53,7 @@ func (w Witness) watched(c state.Cluster) []string {
 	if !c.Supports(state.StageFormat) {
 		return nil
 	}
-	return slices.DeleteFunc(c.Spec.BackedUp(), func(service string) bool {
+	return slices.DeleteFunc(c.BackedUp(), func(service string) bool {
 		if home, placed := c.Homes.Get(service); placed {
 			return home.Host != w.Host
 		}
@@ -64,8 +64,8 @@ func (w Witness) watched(c state.Cluster) []string {
 // checkService checks all targets of a service, and returns the time until the next check.
 func (w Witness) checkService(ctx context.Context, c state.Cluster, service string) time.Duration {
 	var targets []backup.Target
-	for _, name := range c.Spec.BackupOf(service).To {
-		targets = append(targets, w.Target(c.Spec.Backup, name, 0))
+	for _, name := range c.For(service).Spec.BackupOf(service).To {
+		targets = append(targets, w.Target(c.BackupSettingsOf(service), name, 0))
 	}
 	unchecked, err := w.Check(ctx, service, targets)
 	if errors.Is(err, ErrUnreconciled) {

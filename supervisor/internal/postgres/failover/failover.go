@@ -180,6 +180,7 @@ type turn struct {
 // Next returns the next action of a host. The caller must carry it out before it calls Next
 // again, and must call Done if it succeeds. Only Clone and Checkpoint continue in the background.
 func (m *Machine) Next(in Input) Action {
+	in.Cluster = in.Cluster.For(in.Service)
 	p, exists := in.Cluster.Pairs.Get(in.Service)
 	i, runs := Instance(in.Cluster, p, in.Host)
 	if now := (subject{i.ID, p.Serial}); m.waits == nil || now != m.subject {

@@ -125,9 +125,12 @@ func (v *Archiver) wanted(c state.Cluster) map[string]func(context.Context) {
 	if _, err := os.Stat(v.Root); err == nil {
 		all["receivers"] = v.runReceivers
 	}
-	for name := range c.Spec.Services {
-		a, _ := c.Archives.Get(name)
-		settings := c.Spec.ContinuousOf(name)
+	for name, s := range c.Services() {
+		a, archived := c.Archives.Get(name)
+		if !archived && s.Backup == nil {
+			continue
+		}
+		settings := c.For(name).Spec.ContinuousOf(name)
 		standby, _ := c.StandbyOf(name)
 		if standby.Host == v.Host && standby.Phase == state.Ready && len(a.Chains) > 0 && c.Supports(state.StageFormat) {
 			all["standby "+standby.Container] = (&slotKeeper{Archiver: v, service: name, container: standby.Container}).runStandby
@@ -197,9 +200,14 @@ func (v *Archiver) propose(ctx context.Context, cmds ...state.Command) error {
 	return v.Cluster.Propose(ctx, cmds...)
 }
 
-// password returns the password of the receiver's role.
-func (v *Archiver) password(ctx context.Context) (string, error) {
-	secret, err := v.Derive(ctx, "password of the WAL receiver")
+// password returns the password of the receiver's role. It differs between projects, because a
+// receiver runs its project's image.
+func (v *Archiver) password(ctx context.Context, service string) (string, error) {
+	c, _ := v.Cluster.Current()
+	if _, defined := c.Service(service); !defined {
+		return "", fmt.Errorf("%s is no longer in the compose file", service)
+	}
+	secret, err := v.Derive(ctx, state.Qualify(c.ProjectOf(service), "password of the WAL receiver"))
 	if err != nil {
 		return "", fmt.Errorf("derive the password of the WAL receiver: %w", err)
 	}

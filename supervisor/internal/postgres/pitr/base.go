@@ -68,7 +68,7 @@ func (v *Archiver) takeBases(ctx context.Context, service, container, chain stri
 	due := func(c state.Cluster) bool {
 		a, _ := c.Archives.Get(service)
 		h, ok := chainOf(c, service, chain)
-		settings := c.Spec.ContinuousOf(service)
+		settings := c.For(service).Spec.ContinuousOf(service)
 		return ok && settings != nil && v.Cluster.Connected() && baseDue(a, h, settings.BaseEvery, v.Cluster.Now())
 	}
 	for v.pause(ctx, retryEvery, due) {
@@ -111,7 +111,7 @@ func (v *Archiver) takeBase(ctx context.Context, service, container string, h st
 // writeBase returns both a backup and an error if only some targets have the backup.
 func (v *Archiver) writeBase(ctx context.Context, service, container string, h state.Chain) (*state.BaseBackup, error) {
 	c, _ := v.Cluster.Current()
-	s, place := c.Spec.Services[service], placeOf(c.ID, service)
+	s, place := c.For(service).Spec.Services[service], placeOf(c.ID, service)
 	if s.Backup == nil {
 		return nil, fmt.Errorf("%s has no x-backup key", service)
 	}
@@ -131,7 +131,7 @@ func (v *Archiver) writeBase(ctx context.Context, service, container string, h s
 	known, expected := recordedBases(c, service)
 	var targets []backup.Target
 	for _, name := range h.Targets() {
-		targets = append(targets, v.Target(c.Spec.Backup, name, expected))
+		targets = append(targets, v.Target(c.BackupSettingsOf(service), name, expected))
 	}
 	if err := v.sweep(ctx, service, targets, place, known); err != nil && !errors.Is(err, witness.ErrUnreconciled) {
 		v.Log.WarnContext(ctx, "cannot remove incomplete base backups", "service", service, "err", err)
@@ -146,7 +146,7 @@ func (v *Archiver) writeBase(ctx context.Context, service, container string, h s
 	d.label.Timeline, d.label.Architecture = h.LastTimeline().ID, architectureOf(s)
 	m, copies, err := backup.Job{
 		Place: place, ID: id, Recipients: s.Backup.EncryptTo, Targets: targets, Dumper: d, Signer: signer,
-		LowPriority: s.Backup.LowPriority, Hold: true, Stall: c.Spec.Backup.StallTimeout, Now: v.Cluster.Now,
+		LowPriority: s.Backup.LowPriority, Hold: true, Stall: c.BackupSettingsOf(service).StallTimeout, Now: v.Cluster.Now,
 	}.Run(ctx)
 	if err != nil {
 		return nil, err
@@ -207,6 +207,7 @@ const pruneRetry = 30 * time.Second
 // prunable returns the commands that expire a service's base backups, and the chains that
 // have files to remove. It selects only what the given host is responsible for.
 func prunable(c state.Cluster, a state.Archive, host string, now time.Time) (expire []state.Command, chains []state.Chain) {
+	c = c.For(a.Service)
 	held := c.Spec.ContinuousOf(a.Service) == nil || c.HoldOnBackups(a.Service) != ""
 	if held || a.Prune.Count > 0 && now.Sub(a.Prune.Last) < pruneRetry {
 		return nil, nil
@@ -282,7 +283,7 @@ func (v *Archiver) removeFiles(ctx context.Context, c state.Cluster, service str
 		if !configured(c, service, name) || h.Forked {
 			continue
 		}
-		t := v.Target(c.Spec.Backup, name, 0)
+		t := v.Target(c.BackupSettingsOf(service), name, 0)
 		failed := unchecked[t.String()]
 		if failed == nil {
 			failed = removeFrom(ctx, t, place, h, bases)

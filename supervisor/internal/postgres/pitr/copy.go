@@ -34,7 +34,7 @@ func (r *Replay) copies() bool {
 	// gone, the destination is its successor.
 	c, _ := r.Cluster.Current()
 	source := strings.TrimSuffix(r.place.Service, ".wal")
-	_, exists := c.Spec.Services[source]
+	_, exists := c.Service(source)
 	return exists && source != r.Task.Service
 }
 

@@ -16,7 +16,7 @@ import (
 
 // primary returns the ready instance on the host with a service's data.
 func primary(c state.Cluster, service string) (state.Instance, bool) {
-	home := c.HomeOf(c.Spec.Services[service])
+	home := c.HomeOf(c.For(service).Spec.Services[service])
 	for i := range c.Replicas(service) {
 		if i.Phase == state.Ready && i.Container != "" && (home == "" || i.Host == home) {
 			return i, true
@@ -34,6 +34,7 @@ const receiverBatch = 20 * time.Millisecond
 // Tunnels returns the tunnels from the receivers to their databases.
 func Tunnels(c state.Cluster) (all []tunnel.Tunnel) {
 	for a := range c.Archives.Values() {
+		c := c.For(a.Service)
 		s := c.Spec.Services[a.Service]
 		scale, _ := c.Scales.Get(a.Service)
 		stopped := scale.Wanted() == 0 && len(slices.Collect(c.Replicas(a.Service))) == 0
@@ -65,7 +66,7 @@ func targetsOf(b *state.Backup) []string {
 
 // configured reports whether the compose file lists a target for a service.
 func configured(c state.Cluster, service, target string) bool {
-	b := c.Spec.BackupOf(service)
+	b := c.For(service).Spec.BackupOf(service)
 	return b != nil && slices.Contains(b.To, target)
 }
 

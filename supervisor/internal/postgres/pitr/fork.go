@@ -65,8 +65,8 @@ func foreignPiece(ctx context.Context, sorted []piece, dir, signer string, s spo
 // next upload will start can be new, as when a snapshot with memory has resumed.
 func (u *uploader) checkFork(ctx context.Context, c state.Cluster, h state.Chain) error {
 	dir, prefix := chainDir(placeOf(c.ID, u.service), u.chain), fmt.Sprintf("%016X-", uint64(u.copy.End))
-	if u.target == nil || u.settings != c.Spec.Backup {
-		u.target, u.settings, prefix = u.Target(c.Spec.Backup, u.copy.Target, 0), c.Spec.Backup, ""
+	if settings := c.BackupSettingsOf(u.service); u.target == nil || u.settings != settings {
+		u.target, u.settings, prefix = u.Target(settings, u.copy.Target, 0), settings, ""
 	}
 	names, err := backup.NamesWithPrefix(ctx, u.target, dir, prefix)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -112,14 +112,14 @@ const recordTimeout = 15 * time.Second
 // could not be checked, as witness.Witness.Check does.
 func (v *Archiver) mayDelete(ctx context.Context, service string) (unchecked map[string]error, err error) {
 	c, _ := v.Cluster.Current()
-	b := c.Spec.BackupOf(service)
+	b := c.For(service).Spec.BackupOf(service)
 	if b == nil {
 		return nil, fmt.Errorf("%s has no x-backup key", service)
 	}
 	targets := map[string]backup.Target{}
 	var all []backup.Target
 	for _, name := range b.To {
-		targets[name] = v.Target(c.Spec.Backup, name, 0)
+		targets[name] = v.Target(c.BackupSettingsOf(service), name, 0)
 		all = append(all, targets[name])
 	}
 	// A base backup must wait for the verdict on its chain even if nothing may be deleted.

@@ -52,7 +52,7 @@ func (t *slotKeeper) run(ctx context.Context) {
 		if !t.pause(ctx, wait, func(now state.Cluster) bool {
 			next, _ := now.Tasks.Get(t.service)
 			_, replays := state.ParsePoint(next.Backup)
-			return replays && next.ID != task.ID || now.Spec.Revision != c.Spec.Revision
+			return replays && next.ID != task.ID || now.For(t.service).Spec.Revision != c.For(t.service).Spec.Revision
 		}) {
 			return
 		}
@@ -64,7 +64,7 @@ func (t *slotKeeper) check(ctx context.Context, c state.Cluster) state.ArchiveSe
 	a, _ := c.Archives.Get(t.service)
 	status := a.Server
 	status.Streaming, status.Error = false, ""
-	p, err := newServer(t.Containers, t.container, c.Spec.Services[t.service])
+	p, err := newServer(t.Containers, t.container, c.For(t.service).Spec.Services[t.service])
 	if err == nil {
 		err = t.tend(ctx, c, p, &status)
 	}
@@ -107,7 +107,7 @@ func (t *slotKeeper) tend(ctx context.Context, c state.Cluster, p *server, statu
 	if err != nil {
 		return err
 	}
-	settings := c.Spec.ContinuousOf(t.service)
+	settings := c.For(t.service).Spec.ContinuousOf(t.service)
 	if settings == nil {
 		return t.uninstall(ctx, c, p, f, status)
 	}
@@ -123,10 +123,10 @@ func (t *slotKeeper) tend(ctx context.Context, c state.Cluster, p *server, statu
 	if err != nil {
 		return err
 	}
-	if _, ok := dataMount(c.Spec, t.service, f.source()); !ok {
+	if _, ok := dataMount(c.For(t.service).Spec, t.service, f.source()); !ok {
 		return fmt.Errorf("the data directory %s is not in a volume or directory of this host", f.Directory)
 	}
-	if err := checkWALMount(c.Spec, t.service, f.source()); err != nil {
+	if err := checkWALMount(c.For(t.service).Spec, t.service, f.source()); err != nil {
 		return err
 	}
 	// The state must show that there is something to remove before there is.
@@ -186,7 +186,7 @@ func (t *slotKeeper) retire(ctx context.Context, c state.Cluster, p *server, f f
 // limitSlots maintains max_slot_wal_keep_size, unless the user has set it or has slots,
 // which it would also limit.
 func (t *slotKeeper) limitSlots(ctx context.Context, p *server, f facts, limit int64, status *state.ArchiveServer) error {
-	if c, _ := t.Cluster.Current(); c.Spec.Services[t.service].HasStandby() {
+	if c, _ := t.Cluster.Current(); c.For(t.service).Spec.Services[t.service].HasStandby() {
 		// The setting applies to the standby's slot too. The daemon still enforces the buffer.
 		limit = f.StandbyRetention(f.free + f.Slots.Retained())
 	}
@@ -217,7 +217,7 @@ func (t *slotKeeper) limitSlots(ctx context.Context, p *server, f facts, limit i
 // renew starts a chain if there is none, or if the receiver or the targets must change. In
 // that case the old chain continues until the new one can be restored.
 func (t *slotKeeper) renew(ctx context.Context, c state.Cluster, p *server, f facts, open []state.Chain) error {
-	s := c.Spec.Services[t.service]
+	s := c.For(t.service).Spec.Services[t.service]
 	var newest state.Chain
 	if len(open) > 0 {
 		newest = open[len(open)-1]
@@ -244,7 +244,7 @@ func (t *slotKeeper) renew(ctx context.Context, c state.Cluster, p *server, f fa
 	case !t.Cluster.Connected():
 		return errors.New("the cluster has no leader")
 	}
-	password, err := t.password(ctx)
+	password, err := t.password(ctx, t.service)
 	if err != nil {
 		return err
 	}

@@ -129,6 +129,7 @@ func (v *Archiver) syncReceivers(ctx context.Context, specs []sidecar.Spec, imag
 // receivers and the images that those need.
 func (v *Archiver) prepareSpools(ctx context.Context, c state.Cluster) (specs []sidecar.Spec, images []string, err error) {
 	for a := range c.Archives.Values() {
+		c := c.For(a.Service)
 		s, settings := c.Spec.Services[a.Service], c.Spec.ContinuousOf(a.Service)
 		chains := v.spooled(c, a.Service)
 		if len(chains) == 0 || settings == nil {
@@ -148,7 +149,7 @@ func (v *Archiver) prepareSpools(ctx context.Context, c state.Cluster) (specs []
 
 // spools reports whether this host receives a chain, or has WAL of it to upload.
 func (v *Archiver) spools(c state.Cluster, service string, h state.Chain) bool {
-	return h.Receiver == v.Host && c.Spec.BackupOf(service) != nil && slices.ContainsFunc(h.Copies, func(c state.ChainCopy) bool { return !c.Complete })
+	return h.Receiver == v.Host && c.For(service).Spec.BackupOf(service) != nil && slices.ContainsFunc(h.Copies, func(c state.ChainCopy) bool { return !c.Complete })
 }
 
 // spooled returns the chains of a service that have a spool on this host.
@@ -158,7 +159,7 @@ func (v *Archiver) spooled(c state.Cluster, service string) []state.Chain {
 }
 
 func (v *Archiver) writePassword(ctx context.Context, service string) error {
-	password, err := v.password(ctx)
+	password, err := v.password(ctx, service)
 	if err != nil {
 		return err
 	}

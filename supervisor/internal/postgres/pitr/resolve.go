@@ -63,7 +63,7 @@ func (r *Replay) arrived(c state.Cluster, waited, quiet time.Duration) (bool, er
 	h, head := r.chain, r.chain.Head()
 	receiver, known := c.Hosts.Get(h.Receiver)
 	flushed := slices.ContainsFunc(h.Copies, func(c state.ChainCopy) bool { return c.Complete || c.Flushed == r.Task.ID })
-	away := !known || receiver.IsLost() || c.Spec.BackupOf(r.archive.Service) == nil
+	away := !known || receiver.IsLost() || c.For(r.archive.Service).Spec.BackupOf(r.archive.Service) == nil
 	_, running := primary(c, r.archive.Service)
 	running = running && r.Task.Kind != state.TaskRecover
 	switch {

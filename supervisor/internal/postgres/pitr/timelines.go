@@ -112,7 +112,7 @@ func (t *slotKeeper) runStandby(ctx context.Context) {
 	sameID := func(a, b state.Chain) bool { return a.ID == b.ID }
 	for failed := false; ; {
 		c, _ := t.Cluster.Current()
-		p, err := newServer(t.Containers, t.container, c.Spec.Services[t.service])
+		p, err := newServer(t.Containers, t.container, c.For(t.service).Spec.Services[t.service])
 		if err == nil {
 			err = t.holdSlots(ctx, c, p)
 		}
@@ -142,7 +142,7 @@ func (t *slotKeeper) holdSlots(ctx context.Context, c state.Cluster, p *server) 
 	// Without a limit in the server, a slot would fill the disk while the daemon is down.
 	a, _ := c.Archives.Get(t.service)
 	bounded := !f.Unlimited || a.Server.LimitsSlots && !f.Slots.Foreign()
-	if settings := c.Spec.ContinuousOf(t.service); settings != nil && bounded {
+	if settings := c.For(t.service).Spec.ContinuousOf(t.service); settings != nil && bounded {
 		open, limit = openChains(c, t.service), bufferLimit(settings.Buffer, f.free, f.retained(), f.SegmentSize)
 	}
 	for _, s := range f.Slots {

@@ -167,7 +167,7 @@ func (u *uploader) drain(ctx context.Context, c state.Cluster, h state.Chain) er
 }
 
 func (u *uploader) put(ctx context.Context, c state.Cluster, s span, data []byte) error {
-	b := c.Spec.BackupOf(u.service)
+	b := c.For(u.service).Spec.BackupOf(u.service)
 	if b == nil {
 		return errors.New("x-backup was removed")
 	}

@@ -108,6 +108,7 @@ const removeTimeout = 30 * time.Second
 // moved to a new volume first.
 func (w *worker) build(ctx context.Context, p state.Pair) error {
 	c, _ := w.Cluster.Current()
+	c = c.For(w.service)
 	s := c.Spec.Services[w.service]
 	data := dataMounts(s, p)
 	if len(data) == 0 {
@@ -127,7 +128,7 @@ func (w *worker) build(ctx context.Context, p state.Pair) error {
 	if err != nil || result != "occupied" {
 		return err
 	}
-	name := c.Spec.Project + "_" + w.service
+	name := c.Spec.Project + "_" + s.LocalName()
 	if data[0].Type == "volume" {
 		name = data[0].Source
 	}

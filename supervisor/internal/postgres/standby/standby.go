@@ -63,7 +63,7 @@ func portOf(c state.Cluster, i state.Instance) int {
 	if own, _ := c.OwnDefinition(i); own.Database != nil {
 		return admin.Port(own)
 	}
-	return admin.Port(c.Spec.Services[i.Service])
+	return admin.Port(c.For(i.Service).Spec.Services[i.Service])
 }
 
 // Tunnels returns the tunnels from all standbys to their primaries.
@@ -257,7 +257,7 @@ func (w *worker) step(ctx context.Context, c state.Cluster) (failover.Action, er
 		w.checkpointer.request(a)
 		return a, nil
 	case failover.ReadControl:
-		a.Limits, err = w.readControl(ctx, c.Spec.Services[w.service], p)
+		a.Limits, err = w.readControl(ctx, c.For(w.service).Spec.Services[w.service], p)
 	case failover.Propose:
 		err = w.Cluster.Propose(ctx, a.Step)
 	default:
