@@ -217,6 +217,9 @@ func (k *Certifier) tidy(ctx context.Context) error {
 // clean removes unused certificates. It checks every nginx generation on disk,
 // not only the live one, because nginx may be rolled back.
 func (k *Certifier) clean() error {
+	if err := k.forgetRemoved(); err != nil {
+		return err
+	}
 	texts, err := readAll(filepath.Join(k.root, "gen-*", "*.conf"))
 	if err != nil {
 		return err

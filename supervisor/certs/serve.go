@@ -2,10 +2,12 @@ package certs
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -33,6 +35,13 @@ func (k *Certifier) Certify(ctx context.Context, c state.Cluster, cfg lbconfig.C
 		cfg.Challenge = k.challenges.Addr().String()
 	}
 	now := k.cluster.Now()
+	secure := map[string]state.SecureHost{}
+	for h := range c.SecureHosts() {
+		secure[h.Name] = h
+	}
+	k.mu.Lock()
+	maps.DeleteFunc(k.problems, func(name, _ string) bool { return secure[name].Name == "" && c.ProjectChanges > 0 })
+	k.mu.Unlock()
 	for n, site := range cfg.Sites {
 		if site.Ingress.TLS == "" {
 			continue
@@ -41,13 +50,14 @@ func (k *Certifier) Certify(ctx context.Context, c state.Cluster, cfg lbconfig.C
 			k.listenTLS(ctx, c, &cfg, now)
 		}
 		for _, h := range site.Ingress.Hosts {
-			s, err := k.choose(ctx, c, strings.ToLower(h), now)
+			name := strings.ToLower(h)
+			s, err := k.choose(ctx, c, cmp.Or(secure[name], state.SecureHost{Name: name}), now)
 			if err != nil {
 				k.log.WarnContext(ctx, "a site has no certificate and keeps its previous configuration", "host", h, "err", err)
 				continue
 			}
 			cfg.Sites[n].Certificates = append(cfg.Sites[n].Certificates, lbconfig.Certificate{
-				Hosts: []string{strings.ToLower(h)}, Chain: s.pair.Chain, Key: s.pair.Key, Staple: s.staple,
+				Hosts: []string{name}, Chain: s.pair.Chain, Key: s.pair.Key, Staple: s.staple,
 			})
 		}
 	}
@@ -71,12 +81,17 @@ func (k *Certifier) listenTLS(ctx context.Context, c state.Cluster, cfg *lbconfi
 
 // choose selects the certificate for a host name: its own or that of the
 // enclosing wildcard, if either may be served.
-func (k *Certifier) choose(ctx context.Context, c state.Cluster, host string, now time.Time) (served, error) {
+func (k *Certifier) choose(ctx context.Context, c state.Cluster, h state.SecureHost, now time.Time) (served, error) {
+	host, names := h.Name, []string{h.Name, h.Wildcard()}
+	if _, covered := c.CoveringCertificate(h, now); covered {
+		// The name's own certificate is no longer renewed.
+		names = []string{h.Wildcard(), h.Name}
+	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	last, had := k.served[host]
 	why := ""
-	for _, name := range []string{host, wildcardOf(host)} {
+	for _, name := range names {
 		cert, ok := c.Certificates.Get(name)
 		if !ok {
 			continue
@@ -109,11 +124,6 @@ func (k *Certifier) choose(ctx context.Context, c state.Cluster, host string, no
 		k.served[host] = s
 	}
 	return s, err
-}
-
-func wildcardOf(host string) string {
-	_, parent, _ := strings.Cut(host, ".")
-	return "*." + parent
 }
 
 // install validates a certificate from the state and writes it to files.

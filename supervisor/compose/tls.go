@@ -142,6 +142,7 @@ func (b *builder) readDNS(at **state.DNS) shape {
 		var provider state.DNSProvider
 		known := dnsMethods(&d.Exec, &provider)
 		known["wait"] = into(&d.Wait, readDuration)
+		known["wildcards"] = each(readWildcard(&d.Wildcards))
 		rules{closed: true, known: known}.check(r, p, v)
 		d.RFC2136, d.Cloudflare, d.Route53 = provider.RFC2136, provider.Cloudflare, provider.Route53
 		if v.kind == mapKind && hasOneDNSMethod(r, p, v) && v.get("wait") == nil && (d.Cloudflare != nil || d.Route53 != nil) {
@@ -152,6 +153,34 @@ func (b *builder) readDNS(at **state.DNS) shape {
 			r.path(p.child("wait"), d.Wait.String()+" is too long", "at most 10m")
 		}
 		*at = d
+	}
+}
+
+var wildcardName = regexp.MustCompile(`^\*(\.[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?){2,}$`)
+
+// readWildcard reads an element of x-supervisor.tls.dns.wildcards.
+func readWildcard(all *[]string) shape {
+	return func(r *report, p place, v *value) {
+		const want = `a name such as "*.preview.example.com"`
+		if !isScalar(r, p, v, want) {
+			return
+		}
+		name := strings.ToLower(v.text)
+		if !wildcardName.MatchString(name) {
+			r.at(p, v, v.written(), want)
+		}
+		*all = append(*all, name)
+	}
+}
+
+// checkWildcards rejects a wildcard that would be ordered twice.
+func (b *builder) checkWildcards(spec state.Spec) {
+	listed := map[string]bool{}
+	for h := range spec.SecureHosts() {
+		if listed[h.Name] {
+			b.path(place{"x-supervisor", "tls", "dns", "wildcards"}, quote(h.Name)+" is listed twice", "each name once, here or in x-ingress.hosts")
+		}
+		listed[h.Name] = h.Service == ""
 	}
 }
 
@@ -263,6 +292,7 @@ func (b *builder) checkTLS(spec state.Spec) {
 			}
 		}
 	}
+	b.checkWildcards(spec)
 	b.checkListeners(spec)
 }
 

@@ -34,8 +34,10 @@ const siteTimeout = 3 * time.Second
 // Certificates that expire soonest come first, then names without a
 // certificate, fewest failures first. That keeps working sites working, and
 // makes misconfigured names the last to use up the daily order limit.
+//
+// Side projects come after the main project, and order nothing that a wildcard covers.
 func Certificates(c state.Cluster, now time.Time) (due []CertOrder, next time.Time) {
-	if c.Spec.TLS == nil {
+	if c = c.Main(); c.Spec.TLS == nil {
 		return nil, time.Time{}
 	}
 	look := func(at time.Time) {
@@ -44,11 +46,15 @@ func Certificates(c state.Cluster, now time.Time) (due []CertOrder, next time.Ti
 		}
 	}
 	var all []wanted
-	for h := range c.Spec.SecureHosts() {
-		if !h.Ordered() {
+	for h := range c.SecureHosts() {
+		if cert, covered := c.CoveringCertificate(h, now); covered {
+			look(cert.NotAfter)
 			continue
 		}
-		if o, at := orderOf(c, h.Name); now.Before(at) {
+		if !h.Ordered() || awaitsWildcard(c, h) {
+			continue
+		}
+		if o, at := orderOf(c.For(h.Service), h.Name); now.Before(at) {
 			look(at)
 		} else {
 			all = append(all, o)
@@ -56,6 +62,7 @@ func Certificates(c state.Cluster, now time.Time) (due []CertOrder, next time.Ti
 	}
 	slices.SortStableFunc(all, func(a, b wanted) int {
 		return cmp.Or(
+			cmp.Compare(rank(a.side), rank(b.side)),
 			-cmp.Compare(rank(a.Renew), rank(b.Renew)), a.expires.Compare(b.expires),
 			cmp.Compare(a.failures, b.failures), cmp.Compare(a.Name, b.Name))
 	})
@@ -69,11 +76,26 @@ func Certificates(c state.Cluster, now time.Time) (due []CertOrder, next time.Ti
 	return due, next
 }
 
+// awaitsWildcard reports whether the main project is about to get a wildcard certificate that
+// covers a side project's hostname.
+func awaitsWildcard(c state.Cluster, h state.SecureHost) bool {
+	if order, _ := c.CertOrders.Get(h.Wildcard()); c.Owns(h.Service) || order.Failures > 0 {
+		return false
+	}
+	for wildcard := range c.Spec.SecureHosts() {
+		if wildcard.Name == h.Wildcard() && wildcard.Ordered() {
+			return true
+		}
+	}
+	return false
+}
+
 // wanted is an order with its sort keys.
 type wanted struct {
 	CertOrder
 	expires  time.Time
 	failures int
+	side     bool
 }
 
 // orderOf returns the next order for a name and when it is due, with zero
@@ -82,6 +104,7 @@ func orderOf(c state.Cluster, name string) (o wanted, at time.Time) {
 	cert, has := c.Certificates.Get(name)
 	order, _ := c.CertOrders.Get(name)
 	o = wanted{CertOrder: CertOrder{Name: name, Renew: has}, expires: cert.NotAfter, failures: order.Failures}
+	o.side = c.Scope() != ""
 	firstAttempt := order.Next
 	if r, ok := c.Releases.Get(state.ReleaseKey(c.Spec.Revision)); ok && order.Next.IsZero() {
 		firstAttempt = r.At.Add(siteTimeout)
@@ -98,7 +121,7 @@ func orderOf(c state.Cluster, name string) (o wanted, at time.Time) {
 		if firstAttempt.After(at) {
 			at = firstAttempt
 		}
-	case cert.CA != c.Spec.TLS.CA:
+	case cert.CA != c.Main().Spec.TLS.CA:
 		o.Why, at = "the compose file specifies a different CA", order.Next
 	default:
 		o.Why, at = "it is due for renewal", cert.RenewAt

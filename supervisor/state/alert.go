@@ -31,6 +31,8 @@ type Alert struct {
 	FirstStart bool `json:"first_start,omitempty"`
 	// Project is the side project that the problem belongs to, if any.
 	Project string `json:"project,omitempty"`
+	// Muted is set if Project is a preview, whose alerts are sent to no receiver.
+	Muted bool `json:"muted,omitempty"`
 }
 
 // ID returns the alert's unique key among the raised alerts.

@@ -43,13 +43,15 @@ func (c Certificate) RenewalDue() time.Time {
 }
 
 // CertificateOf returns the certificate that serves a host name. A name with manual TLS
-// can also be served by a wildcard certificate.
+// can also be served by a wildcard certificate, and so can a side project's name.
 func (c Cluster) CertificateOf(h SecureHost) (Certificate, bool) {
+	if cert, ok := c.CoveringCertificate(h, c.Time); ok {
+		return cert, true
+	}
 	if cert, ok := c.Certificates.Get(h.Name); ok || h.Ordered() {
 		return cert, ok
 	}
-	_, parent, _ := strings.Cut(h.Name, ".")
-	return c.Certificates.Get("*." + parent)
+	return c.Certificates.Get(h.Wildcard())
 }
 
 // CertOrder is the order status of a host name's certificate.
@@ -134,9 +136,14 @@ const certDay = 24 * time.Hour
 // CertOrdersLeft returns how many orders for a name may start now and, if none
 // may, when the next one may. A fifth of the daily limit is reserved for names
 // that already have a certificate, so that misconfigured names cannot block
-// renewals.
+// renewals. Side projects may order only within the first half of the limit.
 func (c Cluster) CertOrdersLeft(name string, now time.Time) (left int, again time.Time) {
 	most := c.CertOrdersPerDay()
+	if c.ProjectOfHostname(name) != "" {
+		if most /= 2; most == 0 {
+			return 0, now.Add(certDay)
+		}
+	}
 	if _, has := c.Certificates.Get(name); !has {
 		most -= most / 5
 	}
@@ -242,7 +249,7 @@ func (cmd KeepCertificate) apply(ch *change) error {
 		}
 	}
 	old, renewed := ch.Certificates.Get(c.Name)
-	if renewed && old.Fingerprint == c.Fingerprint {
+	if renewed && old.Fingerprint == c.Fingerprint || cmd.Fence != nil && ch.orderDropped(c.Name) {
 		return nil
 	}
 	c.Since = ch.now
@@ -285,9 +292,13 @@ func (ch *change) forgetCertificates() {
 func (cmd DemandCertificate) apply(ch *change) error {
 	mode := ""
 	for h := range ch.SecureHosts() {
-		if h.Name == cmd.Name {
-			mode = h.Mode
+		if h.Name != cmd.Name {
+			continue
 		}
+		if cert, covered := ch.CoveringCertificate(h, ch.now); covered {
+			return refuse("%s uses the certificate for %s; renew or import that", h.Name, cert.Name)
+		}
+		mode = h.Mode
 	}
 	switch mode {
 	case "":

@@ -18,6 +18,9 @@ func (c Cluster) CheckIsolation(next Spec) error {
 	if err := c.checkNames(next); err != nil {
 		return err
 	}
+	if err := checkDataNames(next); err != nil && c.view != nil {
+		return err
+	}
 	wanted := claimsOf(next)
 	for other := range c.Views() {
 		if other.Scope() == c.Scope() {
@@ -95,6 +98,7 @@ func (c Cluster) claims() claims {
 
 func claimsOf(specs ...Spec) (all claims) {
 	for _, spec := range specs {
+		all.hostnames = append(all.hostnames, spec.TLS.wildcards()...)
 		if spec.StatusPage != nil && spec.StatusPage.Host != "" {
 			all.hostnames = append(all.hostnames, spec.StatusPage.Host)
 		}

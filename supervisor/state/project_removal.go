@@ -134,6 +134,7 @@ func (ch *change) finishRemoval(p Project) {
 	}
 	foreign := func(key string) bool { return ch.projectOf(key) != p.Name }
 	if p.Removal.Volumes {
+		ch.dropCertificates(releases)
 		ch.Storage, ch.Homes, ch.Pairs = filterKeys(ch.Storage, foreign), filterKeys(ch.Homes, foreign), filterKeys(ch.Pairs, foreign)
 	}
 	if own := ch.Only(p.Name); own.Storage.Len()+own.Homes.Len()+own.Backups.Len()+own.Archives.Len() == 0 {

@@ -152,6 +152,8 @@ func (s Spec) format() int {
 	switch {
 	case slices.ContainsFunc(services, func(s Service) bool { return s.Idle > 0 || s.MetricIn() != "" }):
 		return stateformat.Projects
+	case len(s.TLS.wildcards()) > 0:
+		return stateformat.Projects
 	case s.HostPool != nil:
 		return stateformat.HostPool
 	case s.disablesBuffering(), slices.ContainsFunc(services, Service.hasExplicitCPU):

@@ -51,6 +51,9 @@ type DNS struct {
 	Route53    *Route53    `json:"route53,omitempty"`
 	// Wait is the delay between setting a record and validation by the CA.
 	Wait time.Duration `json:"wait,omitempty"`
+	// Wildcards lists lowercase names, such as "*.preview.example.com", whose certificates are
+	// ordered although no service has them. It requires format 12.
+	Wildcards []string `json:"wildcards,omitempty"`
 }
 
 // RFC2136 describes a name server that accepts updates signed with a TSIG key
@@ -93,9 +96,14 @@ type SecureHost struct {
 func (h SecureHost) Ordered() bool { return h.Mode == lbconfig.TLSAuto }
 
 // SecureHosts iterates over the host names with TLS, by service and then in
-// file order.
+// file order. The names in DNS.Wildcards come first, and have no service.
 func (s Spec) SecureHosts() iter.Seq[SecureHost] {
 	return func(yield func(SecureHost) bool) {
+		for _, name := range s.TLS.wildcards() {
+			if !yield(SecureHost{Name: name, Mode: lbconfig.TLSAuto}) {
+				return
+			}
+		}
 		for _, name := range slices.Sorted(maps.Keys(s.Services)) {
 			in := s.Services[name].Ingress
 			if in == nil || in.TLS != lbconfig.TLSAuto && in.TLS != lbconfig.TLSManual {

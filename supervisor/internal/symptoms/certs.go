@@ -31,15 +31,17 @@ func CertState(c state.Certificate, now time.Time) string {
 	return CertGood
 }
 
-// CertsHealth returns the health of all certificates, or false if no host name uses TLS.
+// CertsHealth returns the health of a view's certificates, or false if no host name uses TLS.
 // unserved maps a host name to the reason why this host does not serve its certificate.
 func CertsHealth(c state.Cluster, now time.Time, unserved map[string]string) (status, detail string, ok bool) {
 	hosts := slices.SortedFunc(c.Spec.SecureHosts(), func(a, b state.SecureHost) int { return strings.Compare(a.Name, b.Name) })
 	if len(hosts) == 0 {
 		return "", "", false
 	}
-	if len(unserved) > 0 {
-		name := slices.Sorted(maps.Keys(unserved))[0]
+	for _, name := range slices.Sorted(maps.Keys(unserved)) {
+		if c.ProjectOfHostname(name) != c.Scope() {
+			continue
+		}
 		return exchange.Degraded, fmt.Sprintf("%s is not served with its certificate on this host: %s", name, unserved[name]), true
 	}
 	count := map[string]int{}
