@@ -69,7 +69,7 @@ func due(c state.Cluster, name string, now time.Time) (b batch, next time.Time) 
 		from, told := earliestSendTime(c, r, e)
 		switch {
 		case !told:
-			dropped = dropped || wants(r, e)
+			dropped = dropped || wants(r, e) && !muted(c, e)
 		case now.Before(from) || len(b.events) == maxBatch:
 			hold(e.Seq, from)
 		default:
@@ -96,7 +96,7 @@ func pending(c state.Cluster, d state.Delivery) []state.Event {
 	}
 	for a := range c.Alerts.Values() {
 		if a.Event > d.Upto && a.Event < first {
-			events = append(events, state.Event{Seq: a.Event, At: a.Raised, Kind: state.EventProblemRaised, Severity: a.Severity, Object: a.Subject, Alert: &a})
+			events = append(events, state.Event{Seq: a.Event, At: a.Raised, Kind: state.EventProblemRaised, Severity: a.Severity, Object: a.Subject, Project: a.Project, Alert: &a})
 		}
 	}
 	events = slices.DeleteFunc(events, func(e state.Event) bool { return d.Has(e.Seq) })
@@ -121,11 +121,21 @@ func wants(r state.Receiver, e state.Event) bool {
 	return slices.Contains(topics, topic) && severity.AtLeast(r.Severity)
 }
 
+// muted reports whether an event is from a preview. An alert records that itself, because its
+// resolution may follow the removal of the project. Other events of a project that is gone are dropped.
+func muted(c state.Cluster, e state.Event) bool {
+	if e.Alert != nil {
+		return e.Alert.Muted
+	}
+	p, exists := c.Projects.Get(e.Project)
+	return e.Project != "" && (!exists || p.IsPreview())
+}
+
 // earliestSendTime returns the earliest time at which an event may be sent to a receiver,
 // or false if it must not be sent. If a problem is resolved before that time,
 // neither the problem nor its resolution is sent.
 func earliestSendTime(c state.Cluster, r state.Receiver, e state.Event) (from time.Time, told bool) {
-	if !wants(r, e) {
+	if !wants(r, e) || muted(c, e) {
 		return time.Time{}, false
 	}
 	switch {

@@ -39,6 +39,9 @@ func newMessage(c state.Cluster, host, receiver string, at time.Time, events []s
 	return m
 }
 
+// projectOf returns the name of the project that an event belongs to.
+func (m message) projectOf(e state.Event) string { return cmp.Or(e.Project, m.project) }
+
 // severity returns the highest severity of the events, ignoring cleared
 // problems.
 func (m message) severity() state.Severity {
@@ -53,7 +56,7 @@ func (m message) severity() state.Severity {
 
 // title returns the main event's message and the number of further events.
 func (m message) title() string {
-	title := m.project + ": " + clean(strings.Join(strings.Fields(m.main().Message), " "), 150)
+	title := m.projectOf(m.main()) + ": " + clean(strings.Join(strings.Fields(m.main().Message), " "), 150)
 	if more := len(m.events) - 1; more > 0 {
 		title += fmt.Sprintf(" (+%d)", more)
 	}
@@ -87,6 +90,9 @@ func (m message) lines() (all []string) {
 		line := e.At.UTC().Format(time.RFC3339) + " "
 		if e.Severity != state.SeverityInfo {
 			line += string(e.Severity) + ": "
+		}
+		if e.Project != m.main().Project || e.Project != "" {
+			line += "[" + m.projectOf(e) + "] "
 		}
 		line += clean(e.Message, 600)
 		if e.Alert != nil && e.Kind == state.EventProblemRaised && e.Alert.Cause != "" {

@@ -80,7 +80,7 @@ func alertmanager(to string, m message) ([]post, error) {
 			continue
 		}
 		a := alert{
-			Labels:      map[string]string{"alertname": e.Alert.Key, "subject": e.Alert.Subject, "severity": string(e.Alert.Severity), "project": m.project, "cluster": m.cluster},
+			Labels:      map[string]string{"alertname": e.Alert.Key, "subject": e.Alert.Subject, "severity": string(e.Alert.Severity), "project": m.projectOf(e), "cluster": m.cluster},
 			Annotations: map[string]string{"summary": clean(e.Alert.Summary, 2000)},
 			StartsAt:    e.Alert.Since, EndsAt: m.at.Add(activeFor), Source: m.link(e),
 		}
@@ -150,7 +150,7 @@ func pagerDuty(to, key string, m message) (all []post, err error) {
 		if e.Kind != state.EventProblemCleared {
 			body["event_action"] = "trigger"
 			body["payload"] = map[string]any{
-				"summary": clean(m.project+": "+e.Alert.Summary, 1000), "source": m.host, "severity": e.Alert.Severity,
+				"summary": clean(m.projectOf(e)+": "+e.Alert.Summary, 1000), "source": m.host, "severity": e.Alert.Severity,
 				"timestamp": e.Alert.Since, "component": e.Alert.Subject, "class": e.Alert.Key, "custom_details": map[string]string{"hint": e.Alert.Hint, "cause": e.Alert.Cause},
 			}
 			if link := m.link(e); link != "" {

@@ -264,7 +264,7 @@ func (s *Sender) refresh(ctx context.Context, name string) error {
 	d, _ = c.Deliveries.Get(name)
 	var open []state.Event
 	for a := range c.Alerts.Values() {
-		e := state.Event{Seq: a.Event, At: a.Raised, Kind: state.EventProblemRaised, Severity: a.Severity, Alert: &a}
+		e := state.Event{Seq: a.Event, At: a.Raised, Kind: state.EventProblemRaised, Severity: a.Severity, Project: a.Project, Alert: &a}
 		if from, told := earliestSendTime(c, r, e); told && d.Has(a.Event) && !s.Cluster.Now().Before(from) {
 			open = append(open, e)
 		}

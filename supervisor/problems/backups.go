@@ -35,7 +35,7 @@ const (
 const backupLateness = 15 * time.Minute
 
 func (v View) backups() (all []Problem) {
-	for _, name := range v.Cluster.Spec.BackedUp() {
+	for _, name := range v.Cluster.BackedUp() {
 		if p, ok := v.backupShrank(name); ok {
 			all = append(all, p)
 		}
@@ -94,14 +94,14 @@ func (v View) prunePending(name string) (Problem, bool) {
 // Backup returns the most severe problem with a database's backups, or false if
 // there is none.
 func (v View) Backup(name string) (Problem, bool) {
-	if p, ok := v.backupShrank(name); ok && v.Cluster.Spec.BackupOf(name) != nil {
+	if p, ok := v.backupShrank(name); ok && v.Cluster.For(name).Spec.BackupOf(name) != nil {
 		return p, true
 	}
 	return v.backupFailure(name)
 }
 
 func (v View) backupFailure(name string) (Problem, bool) {
-	b := v.Cluster.Spec.BackupOf(name)
+	b := v.Cluster.For(name).Spec.BackupOf(name)
 	if b == nil {
 		return Problem{}, false
 	}
@@ -116,7 +116,7 @@ func (v View) backupFailure(name string) (Problem, bool) {
 	_, busy := v.Cluster.Tasks.Get(name)
 	scale, _ := v.Cluster.Scales.Get(name)
 	_, restorable := v.Cluster.KnownToRestore(name)
-	_, external := v.Cluster.Spec.ExternalDatabase(name)
+	_, external := v.Cluster.For(name).Spec.ExternalDatabase(name)
 	switch {
 	case line.Backup.Count > 0:
 		p.Key, p.Since, p.Summary = BackupFailed, line.Backup.Last, fmt.Sprintf("the last backup of %s failed: %s", name, line.Backup.Reason)
@@ -138,7 +138,7 @@ func (v View) backupFailure(name string) (Problem, bool) {
 		p.Key, p.Severity, p.Since, p.Summary = BackupUnrestorable, state.SeverityInfo, last.Ended, fmt.Sprintf("backup %s: %s", last.ID, last.Unrestorable)
 	case restorable:
 		return Problem{}, false
-	case len(b.EncryptTo) > 0 && v.Cluster.Spec.Backup.Identity == "":
+	case len(b.EncryptTo) > 0 && v.Cluster.BackupSettingsOf(name).Identity == "":
 		p.Key, p.Severity, p.Summary = BackupUntested, state.SeverityInfo, fmt.Sprintf("no backup of %s has been verified: the backups are encrypted, and no private key is set for restore tests", name)
 		p.Hint = "set x-supervisor.backup.age_identity_file"
 	case last.ID != "" && b.Verify == "":

@@ -62,7 +62,7 @@ func (v View) serviceOf(subject string) string {
 		}
 	}
 	if name, ok = strings.CutPrefix(subject, "backups of "); ok {
-		if _, defined := v.Cluster.Spec.Services[name]; defined {
+		if _, defined := v.Cluster.Service(name); defined {
 			return name
 		}
 	}
@@ -94,7 +94,7 @@ func (v View) explains(cause, p Problem) bool {
 			return failing(p.Key) || slices.Contains([]Key{DatabaseDown, LinkDown, MetricUnknown, SlowStart}, p.Key)
 		}
 		depends := func(d state.Dependency) bool { return d.Service == cause.Service }
-		return failing(p.Key) && !predates(p, cause.Since) && slices.ContainsFunc(v.Cluster.Spec.Services[p.Service].DependsOn, depends)
+		return failing(p.Key) && !predates(p, cause.Since) && slices.ContainsFunc(v.definition(p.Service).DependsOn, depends)
 	}
 	return false
 }

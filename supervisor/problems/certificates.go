@@ -30,21 +30,15 @@ func Overdue(c state.Certificate, now time.Time) bool {
 }
 
 func (v View) certificates() (all []Problem) {
-	listed := map[string]bool{}
-	for h := range v.Cluster.Spec.SecureHosts() {
-		listed[h.Name] = true
-	}
-	for h := range v.Cluster.Spec.SecureHosts() {
+	for _, h := range v.certifiedNames() {
 		c, has := v.Cluster.CertificateOf(h)
-		if has && c.Name != h.Name && listed[c.Name] {
-			continue // reported under the wildcard's name
-		}
 		o, _ := v.Cluster.CertOrders.Get(h.Name)
 		expired := has && !v.Now.Before(c.NotAfter)
 		if has && !expired && !Overdue(c, v.Now) {
 			continue
 		}
 		p := Problem{Key: CertificateMissing, Severity: state.SeverityError, Subject: "certificate " + h.Name, Summary: h.Name + " has no certificate"}
+		p.Project = v.Cluster.ProjectOf(h.Service)
 		switch {
 		case expired:
 			p.Since, p.Summary = c.NotAfter, fmt.Sprintf("the certificate for %s has expired", h.Name)
@@ -56,6 +50,8 @@ func (v View) certificates() (all []Problem) {
 			p.Severity = state.SeverityWarning
 		}
 		switch {
+		case h.Ordered() && p.Project != "" && v.Cluster.Spec.TLS == nil:
+			p.Hint = "set x-supervisor.tls in the main project, or import a certificate for " + h.Wildcard()
 		case !h.Ordered():
 			p.Hint = "supervisord certs import " + h.Name
 		case o.Failures > 0:
@@ -65,6 +61,26 @@ func (v View) certificates() (all []Problem) {
 			p.Hint = "run supervisord certs to see the next attempt"
 		}
 		all = append(all, p)
+	}
+	return all
+}
+
+// certifiedNames returns the hostnames with TLS, except those that are reported under the name of
+// a wildcard. A wildcard that no compose file lists belongs to the cluster if a side project uses it.
+func (v View) certifiedNames() (all []state.SecureHost) {
+	listed := map[string]bool{}
+	for h := range v.Cluster.SecureHosts() {
+		// The main project must not rely on the problems of a side project.
+		listed[h.Name] = v.Cluster.Owns(h.Service)
+	}
+	for h := range v.Cluster.SecureHosts() {
+		c, has := v.Cluster.CertificateOf(h)
+		switch inMain, inAny := listed[c.Name]; {
+		case !has || c.Name == h.Name || v.Cluster.Owns(h.Service) && !inMain:
+			all = append(all, h)
+		case !inAny:
+			all, listed[c.Name] = append(all, state.SecureHost{Name: c.Name}), true
+		}
 	}
 	return all
 }

@@ -82,14 +82,6 @@ func (v View) spec() (all []Problem) {
 			Summary: fmt.Sprintf("the compose file on %s was rejected, revision %d stays active: %s", h.Name, c.Spec.Revision, h.SpecError),
 		})
 	}
-	if c.Rollout.Paused || c.Rollout.Stalled {
-		r, _ := c.Releases.Get(state.ReleaseKey(c.Rollout.Revision))
-		all = append(all, Problem{
-			Key: RolloutPaused, Severity: state.SeverityWarning, Subject: fmt.Sprintf("revision %d", c.Rollout.Revision), Since: r.Ended,
-			Summary: fmt.Sprintf("the rollout of revision %d is paused: %s", c.Rollout.Revision, r.Why),
-			Hint:    "deploy a corrected file, run supervisord rollback, or remove the cause and run supervisord deploy --resume",
-		})
-	}
 	for t := range c.Takeovers.Values() {
 		hosts, found := c.ForeignOf(t.Service)
 		if t.State != state.TakeoverWaiting || len(found) == 0 {
@@ -107,6 +99,25 @@ func (v View) spec() (all []Problem) {
 			Key: AdoptionPending, Severity: state.SeverityWarning, Subject: "service " + t.Service, Since: t.Since,
 			Summary: fmt.Sprintf("docker compose is running %s (%s), so supervisord does not start it", t.Service, strings.Join(names, ", ")),
 			Hint:    hint,
+		})
+	}
+	return all
+}
+
+func (v View) rollouts() (all []Problem) {
+	for c := range v.Cluster.Views() {
+		if !c.Rollout.Paused && !c.Rollout.Stalled {
+			continue
+		}
+		r, _ := c.Releases.Get(state.ReleaseKey(c.Rollout.Revision))
+		subject := fmt.Sprintf("revision %d", c.Rollout.Revision)
+		if c.Scope() != "" {
+			subject += " of " + c.Scope()
+		}
+		all = append(all, Problem{
+			Key: RolloutPaused, Severity: state.SeverityWarning, Subject: subject, Since: r.Ended, Project: c.Scope(),
+			Summary: fmt.Sprintf("the rollout of %s is paused: %s", subject, r.Why),
+			Hint:    "deploy a corrected file, run supervisord rollback, or remove the cause and run supervisord deploy --resume",
 		})
 	}
 	return all

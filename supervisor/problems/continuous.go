@@ -22,7 +22,7 @@ const (
 const archiveLateness = 90 * time.Second
 
 func (v View) archives() (all []Problem) {
-	for _, name := range v.Cluster.Spec.BackedUp() {
+	for _, name := range v.Cluster.BackedUp() {
 		if p, ok := v.ContinuousBackup(name); ok {
 			all = append(all, p)
 		}
@@ -33,7 +33,7 @@ func (v View) archives() (all []Problem) {
 // ContinuousBackup returns the most severe problem with a service's continuous backup, or
 // false if there is none.
 func (v View) ContinuousBackup(name string) (Problem, bool) {
-	if v.Cluster.Spec.ContinuousOf(name) == nil {
+	if v.Cluster.For(name).Spec.ContinuousOf(name) == nil {
 		return Problem{}, false
 	}
 	a, _ := v.Cluster.Archives.Get(name)

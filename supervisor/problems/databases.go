@@ -72,7 +72,7 @@ func (d Database) high() (Problem, bool) {
 // limit. A service scales out under load, which is when its connections must
 // not be refused.
 func (v View) pool(d Database, service string) (Problem, bool) {
-	s, pool := v.Cluster.Spec.Services[service], d.Pools[service]
+	s, pool := v.definition(service), d.Pools[service]
 	if s.Autoscale == nil || pool.Instances == 0 {
 		return Problem{}, false
 	}

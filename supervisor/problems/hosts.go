@@ -188,7 +188,7 @@ func (v View) links() (all []Problem) {
 		all = slices.Concat(all, datagrams(v, host), names(v, host))
 		for _, service := range slices.Sorted(maps.Keys(links)) {
 			p := Problem{
-				Key: LinkDown, Severity: state.SeverityError, Subject: "host " + host, Service: service,
+				Key: LinkDown, Severity: state.SeverityError, Subject: v.linkSubject(host, service), Service: service,
 				Summary: fmt.Sprintf("instances on %s cannot reach %s on other hosts: %s", host, service, links[service]),
 				Hint: "check that the other host is up (supervisord hosts) and that the port after --peer-listen (TCP 7947 by default) is open between the hosts; " +
 					"if the firewall of " + host + " was started, reloaded or flushed after Docker, run there: systemctl restart docker",
@@ -211,12 +211,12 @@ func datagrams(v View, host string) (all []Problem) {
 			// Datagrams go to the instances on the client's host.
 			continue
 		}
-		for _, port := range v.Cluster.Spec.Services[service].Container.Expose {
+		for _, port := range v.definition(service).Container.Expose {
 			if !strings.HasSuffix(port, "/udp") {
 				continue
 			}
 			all = append(all, Problem{
-				Key: DatagramsLost, Severity: state.SeverityWarning, Subject: "host " + host,
+				Key: DatagramsLost, Severity: state.SeverityWarning, Subject: v.linkSubject(host, service),
 				Summary: fmt.Sprintf("instances on %s cannot reach %s at %s: it runs on other hosts, and only TCP is relayed between hosts", host, service, port),
 				Hint:    "use deploy.placement.constraints to place it on the same host as its clients",
 			})
@@ -230,7 +230,7 @@ func datagrams(v View, host string) (all []Problem) {
 func (v View) checks(before []Problem) (all []Problem) {
 	known := map[Key]bool{}
 	for _, p := range before {
-		known[p.Key] = true
+		known[p.Key] = known[p.Key] || p.Project == ""
 	}
 	for _, host := range v.reporting() {
 		for _, c := range v.Facts[host].Checks {

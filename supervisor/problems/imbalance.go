@@ -28,7 +28,7 @@ const (
 // on the instance count.
 func memory(v View, name string) (all []Problem) {
 	found, subject := v.Memory[name], "service "+name
-	policy := v.Cluster.Spec.Services[name].Autoscale
+	policy := v.definition(name).Autoscale
 	if policy != nil && found.NotShared && policy.Bands[autoscale.Memory] != (autoscale.Band{}) && found.Use >= policy.Bands[autoscale.Memory].Above {
 		all = append(all, Problem{
 			Key: MemoryNotShared, Severity: state.SeverityWarning, Subject: subject,
@@ -109,7 +109,7 @@ func imbalanceCause(v View, name string, all []state.Instance, hot state.Instanc
 		mine := v.Samples[hot.ID].Use[m]
 		return mine > 0 && mine >= imbalanceFactor*meanOfOthers(v, all, hot, m)
 	}
-	in := v.Cluster.Spec.Services[name].Ingress
+	in := v.definition(name).Ingress
 	switch {
 	case !has(autoscale.Requests) && !has(autoscale.InFlight):
 		return "it does not get more requests than they do", restart

@@ -41,7 +41,7 @@ func (v View) job(name string) (all []Problem) {
 // missedRun returns a problem if the next run of a scheduled job is overdue.
 func (v View) missedRun(name string, run state.JobRun, running bool) (Problem, bool) {
 	late := v.Now.Sub(run.Next)
-	if !v.Cluster.Spec.Services[name].Scheduled() || run.Next.IsZero() || late <= 0 || run.State != "" && late < scheduleSlack {
+	if !v.definition(name).Scheduled() || run.Next.IsZero() || late <= 0 || run.State != "" && late < scheduleSlack {
 		return Problem{}, false
 	}
 	p := Problem{
@@ -78,7 +78,7 @@ func (v View) slowStarts() (all []Problem) {
 			continue
 		}
 		hint := v.stuckHint(i.Service)
-		if _, defined := v.Cluster.Spec.Services[i.Service]; !defined {
+		if _, defined := v.Cluster.Service(i.Service); !defined {
 			hint = fmt.Sprintf("it is removed once it is ready; if it is stuck, run docker stop %s on %s", i.Name, i.Host)
 		}
 		all = append(all, Problem{
@@ -93,7 +93,7 @@ func (v View) slowStarts() (all []Problem) {
 // restart command is rejected during a rollout of the service.
 func (v View) stuckHint(name string) string {
 	replace := "supervisord restart " + name
-	if v.Cluster.Rollout.Of(name) {
+	if v.Cluster.For(name).Rollout.Of(name) {
 		replace = fmt.Sprintf("supervisord stop %s and supervisord start %s, or deploy a fix", name, name)
 	}
 	return fmt.Sprintf("check its progress with supervisord logs %s; if it is stuck, run %s", name, replace)

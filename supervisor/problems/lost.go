@@ -28,6 +28,20 @@ const rebootTime = 3 * time.Minute
 // lostHost returns the problem of a lost host. It is an error if a service that
 // should be running has its data there.
 func (v View) lostHost(h state.Host) Problem {
+	return v.lostWith(h, slices.DeleteFunc(v.Cluster.Stranded(h.Name), v.Cluster.InPreview))
+}
+
+// strandedHint returns the advice for a service whose data is on a lost host. The advice for a
+// side project names no service of another project.
+func (v View) strandedHint(h state.Host, service string) string {
+	if v.Cluster.Owns(service) {
+		return v.lostHost(h).Hint
+	}
+	return v.lostWith(h, []string{service}).Hint
+}
+
+// lostWith is lostHost for some of the services that have their data on the host.
+func (v View) lostWith(h state.Host, stranded []string) Problem {
 	c := v.Cluster
 	p := Problem{
 		Key: HostLost, Severity: state.SeverityWarning, Subject: "host " + h.Name, Since: h.Lost,
@@ -37,7 +51,6 @@ func (v View) lostHost(h state.Host) Problem {
 	if c.InPool(h.Name) {
 		p.Hint = lostPoolHostHint(c)
 	}
-	stranded := c.Stranded(h.Name)
 	if len(stranded) == 0 {
 		return p
 	}
@@ -56,7 +69,7 @@ func (v View) lostHost(h state.Host) Problem {
 		case t.Kind == state.TaskRecover:
 			outcomes = append(outcomes, fmt.Sprintf("%s is being recovered on %s", name, t.Host))
 			continue
-		case c.Recoverable(name) && c.Spec.ContinuousOf(name) != nil:
+		case c.Recoverable(name) && c.For(name).Spec.ContinuousOf(name) != nil:
 			outcomes = append(outcomes, name+" is restored from its continuous backup")
 		case c.Recoverable(name):
 			outcomes = append(outcomes, name+" is restored from its newest backup")
@@ -82,7 +95,7 @@ func (v View) lostHost(h state.Host) Problem {
 // wanted reports whether a service should be running.
 func (v View) wanted(service string) bool {
 	scale, _ := v.Cluster.Scales.Get(service)
-	s := v.Cluster.Spec.Services[service]
+	s := v.definition(service)
 	_, exited := v.Cluster.ExitOf(service)
 	return scale.Wanted() > 0 && !s.Once() && !exited
 }
@@ -94,10 +107,10 @@ func (v View) strandedDown(all []Problem) []Problem {
 		for _, name := range slices.DeleteFunc(v.Cluster.Stranded(h.Name), func(name string) bool { return !v.wanted(name) }) {
 			down := Problem{
 				Key: ServiceDown, Severity: state.SeverityError, Subject: "service " + name, Since: h.Lost,
-				Summary: fmt.Sprintf("%s is down: its host %s is lost", name, h.Name), Hint: v.lostHost(h).Hint,
+				Summary: fmt.Sprintf("%s is down: its host %s is lost", name, h.Name), Hint: v.strandedHint(h, name),
 			}
 			all = append(slices.DeleteFunc(all, func(p Problem) bool { return p.Subject == down.Subject }), down)
-			if v.Cluster.Spec.Services[name].Database != nil {
+			if v.definition(name).Database != nil {
 				primary, _ := v.Cluster.PrimaryOf(name)
 				instance := cmp.Or(primary.Name, state.InstanceName(name, 1))
 				down.Key, down.Subject, down.Service = DatabaseDown, "database "+instance, name
@@ -125,7 +138,7 @@ func (v View) attributeToLostData(all []Problem) {
 				continue
 			}
 			all[n].Cause = cause.ID()
-			if p.Key == LinkDown {
+			if p.Key == LinkDown && p.Project == "" {
 				all[n].Hint = cause.Hint
 			}
 		}
@@ -147,9 +160,9 @@ func (v View) follows(p Problem, stranded string, lost time.Time) bool {
 	if !failing(p.Key) || p.Service == stranded {
 		return failing(p.Key)
 	}
-	s := v.Cluster.Spec.Services[p.Service]
+	s := v.definition(p.Service)
 	home, _ := v.Cluster.Hosts.Get(v.Cluster.HomeOf(s))
-	return !predates(p, lost) && !home.IsLost() && mayUse(s, v.Cluster.Spec.Services[stranded])
+	return !predates(p, lost) && !home.IsLost() && mayUse(s, v.definition(stranded))
 }
 
 // mayUse reports whether client depends on server or shares a network with it.
@@ -157,7 +170,7 @@ func mayUse(client, server state.Service) bool {
 	if slices.ContainsFunc(client.DependsOn, func(d state.Dependency) bool { return d.Service == server.Name }) {
 		return true
 	}
-	return slices.ContainsFunc(client.Container.Networks, func(a state.Attachment) bool {
+	return client.Project == server.Project && slices.ContainsFunc(client.Container.Networks, func(a state.Attachment) bool {
 		return slices.ContainsFunc(server.Container.Networks, func(b state.Attachment) bool { return a.Network == b.Network })
 	})
 }

@@ -86,6 +86,7 @@ type View struct {
 // fluctuating metric is included only from when the leader raises its alert
 // until the alert is cleared, unless most of a service's requests fail.
 func Find(v View) []Problem {
+	v.Cluster = v.Cluster.Main()
 	found := map[string]Problem{}
 	var all []Problem
 	now := conditions(v)
@@ -109,7 +110,7 @@ func Find(v View) []Problem {
 		}
 		p, still := found[id]
 		if !still {
-			p = Problem{Key: Key(a.Key), Severity: a.Severity, Subject: a.Subject, Summary: a.Summary, Hint: a.Hint}
+			p = Problem{Key: Key(a.Key), Severity: a.Severity, Subject: a.Subject, Summary: a.Summary, Hint: a.Hint, Project: a.Project}
 		}
 		all = append(all, p)
 	}
@@ -131,8 +132,10 @@ func conditions(v View) []Problem {
 		// Everything else that this host knows of the cluster is out of date.
 		return []Problem{p}
 	}
-	all := slices.Concat(v.hosts(), v.links(), hostUsageProblems(v), metrics(v), v.spec(), v.services(), v.storage(), v.certificates(), v.backups(), v.archives(), v.databases(), v.standbys(), v.hostPool(), publicAddress(v), receivers(v))
-	all = v.strandedDown(append(all, v.checks(all)...))
+	all := slices.Concat(v.hosts(), v.links(), hostUsageProblems(v), metrics(v), v.spec(), v.rollouts(), v.removals(),
+		v.services(), v.storage(), v.certificates(), v.backups(), v.archives(), v.databases(), v.standbys(), v.hostPool(),
+		publicAddress(v), receivers(v))
+	all = v.assignProjects(v.strandedDown(append(all, v.checks(all)...)))
 	v.attribute(all)
 	v.delayPoolAlerts(all)
 	for k, p := range all {

@@ -59,6 +59,7 @@ func rules() map[Key]Rule {
 		SpecRejected:    {},
 		RolloutPaused:   {},
 		AdoptionPending: {},
+		RemovalStuck:    {For: removalTime, Measured: true},
 
 		ServiceDown:        {For: 15 * time.Second},
 		ServiceIncomplete:  {For: time.Minute},

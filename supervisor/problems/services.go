@@ -2,7 +2,6 @@ package problems
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -73,7 +72,7 @@ const (
 )
 
 func (v View) services() (all []Problem) {
-	for _, name := range slices.Sorted(maps.Keys(v.Cluster.Spec.Services)) {
+	for name := range v.Cluster.Services() {
 		all = append(all, v.service(name)...)
 	}
 	return slices.Concat(all, v.slowStarts(), v.outOfMemory())
@@ -86,13 +85,30 @@ func (v View) service(name string) (all []Problem) {
 			Summary: fmt.Sprintf("%s was stopped by %s", name, scale.Rest.By), Hint: "supervisord start " + name,
 		}}
 	}
-	if v.Cluster.Spec.Services[name].Once() {
+	if v.definition(name).Once() {
 		return v.job(name)
 	}
 	if exit, exited := v.Cluster.ExitOf(name); exited {
 		return workerExited(name, exit)
 	}
+	if v.resting(name) {
+		return v.site(name)
+	}
+	if last, asleep := v.Cluster.SleepOf(name); asleep {
+		return append(v.site(name), Problem{
+			Key: ServiceDown, Severity: state.SeverityError, Subject: "service " + name, Since: last.Since,
+			Summary: name + " fell asleep without a working instance", Hint: "to try again, run supervisord start " + name,
+		})
+	}
 	return slices.Concat(v.availability(name), crashing(v, name), atMax(v, name), v.site(name), responseProblems(v, name), imbalance(v, name), memory(v, name))
+}
+
+// resting reports whether a service is asleep or within the time that it may take to wake, and
+// is not known to be broken.
+func (v View) resting(name string) bool {
+	last, asleep := v.Cluster.SleepOf(name)
+	inTime := last.Waking && v.Now.Sub(last.Since) < v.definition(name).StartTimeout()
+	return (asleep || inTime) && !v.Cluster.WakeFailed(name)
 }
 
 // availability compares the working instances of a service with its desired count. Any
@@ -152,7 +168,7 @@ func (v View) down(name, why, hint string) Problem {
 	}
 	// The first instances may pull their images, wait for their dependencies, and fail
 	// once or twice until those are up.
-	if first && !v.Cluster.Rollout.Paused || why == "" && p.Since.IsZero() {
+	if first && !v.Cluster.For(name).Rollout.Paused || why == "" && p.Since.IsZero() {
 		p.minDuration = firstStart
 	}
 	return p
@@ -285,7 +301,7 @@ func atMax(v View, name string) []Problem {
 // responseProblems returns the error ratio and latency problems of a service.
 func responseProblems(v View, name string) (all []Problem) {
 	r := served.RatesOf(v.Cluster, v.Samples, name)
-	if in := v.Cluster.Spec.Services[name].Ingress; r.Requests <= 0 || in != nil && in.Maintenance.On || !v.anyReady(name) {
+	if in := v.definition(name).Ingress; r.Requests <= 0 || in != nil && in.Maintenance.On || !v.anyReady(name) {
 		// The 503 responses of a service that is closed or down are no news.
 		return nil
 	}

@@ -53,9 +53,12 @@ func (v View) downSince(name string) (at time.Time) {
 			at = h.Lost
 		}
 	}
+	if wake, _ := v.Cluster.SleepOf(name); wake.Waking {
+		return wake.Since
+	}
 	// A service that was scaled to zero was not down until instances were desired again.
-	if began := v.Cluster.Rollout.Began; v.Cluster.Rollout.Of(name) && !at.IsZero() && at.Before(began) {
-		return began
+	if r := v.Cluster.For(name).Rollout; r.Of(name) && !at.IsZero() && at.Before(r.Began) {
+		return r.Began
 	}
 	return at
 }

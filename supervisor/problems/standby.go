@@ -3,8 +3,6 @@ package problems
 import (
 	"cmp"
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -23,11 +21,11 @@ const minFailoverHosts = 3
 
 func (v View) standbys() (all []Problem) {
 	c := v.Cluster
-	for _, name := range slices.Sorted(maps.Keys(c.Spec.Services)) {
+	for name, s := range c.Services() {
 		p, _ := c.Pairs.Get(name)
 		home, _ := c.Hosts.Get(p.Primary)
 		// The problem of a lost primary has the standby's status.
-		if !c.Spec.Services[name].HasStandby() || !v.wanted(name) || home.IsLost() {
+		if !s.HasStandby() || !v.wanted(name) || home.IsLost() {
 			continue
 		}
 		problem := Problem{Severity: state.SeverityWarning, Subject: "standby of " + name, Service: name}
@@ -41,7 +39,7 @@ func (v View) standbys() (all []Problem) {
 		}
 		if p.Standby.Lag.Seconds() > RuleOf(c.Spec, StandbyLag).Above {
 			problem.Key, problem.Summary = StandbyLag, fmt.Sprintf("the standby of %s on %s is %s behind", name, p.Standby.Host, state.Brief(p.Standby.Lag))
-			problem.Hint = fmt.Sprintf("look for long queries on %s, and check the disk and the CPU of %s", state.ReadOnlyName(name), p.Standby.Host)
+			problem.Hint = fmt.Sprintf("look for long queries on %s, and check the disk and the CPU of %s", state.ReadOnlyName(s.LocalName()), p.Standby.Host)
 			all = append(all, problem)
 		}
 	}

@@ -32,7 +32,7 @@ func (v View) splitStorage(g state.SplitGroup) Problem {
 	}
 	stray := g.Strays[0]
 	home, _ := v.Cluster.Hosts.Get(first.Host)
-	if k, against := v.Cluster.Spec.Services[stray.Service].Placement.Against(home); against {
+	if k, against := v.definition(stray.Service).Placement.Against(home); against {
 		p.Hint = fmt.Sprintf("remove the constraint %s from %s, or move the data: supervisord data move %s --to %s", k, stray.Service, first.Service, stray.Host)
 	} else {
 		p.Hint = fmt.Sprintf("start it on %s: supervisord restart %s", first.Host, stray.Service)

@@ -59,6 +59,7 @@ func (c Changes) Commands() []state.Command { return c.commands }
 // Look evaluates the next view. Raised alerts and the start times of other problems are
 // read from the state, so a new leader's Watch continues to track them.
 func (w *Watch) Look(v View) Changes {
+	v.Cluster = v.Cluster.Main()
 	if w.seen == nil || w.corrections != v.Cluster.Corrections {
 		w.seen, w.updated, w.corrections = map[string]sighting{}, map[string]time.Time{}, v.Cluster.Corrections
 	}
@@ -102,6 +103,7 @@ func (w *Watch) track(c *Changes, v View, p Problem, hold time.Duration) {
 	if current {
 		a.Cause, a.FirstStart = p.Cause, p.firstStart
 	}
+	a.Project, a.Muted = p.Project, v.isPreview(p.Project)
 	old, raised := v.Cluster.Alerts.Get(id)
 	_, recorded := v.Cluster.Onsets.Get(id)
 	switch lasted := v.Now.Sub(a.Since); {

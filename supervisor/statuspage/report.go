@@ -68,7 +68,7 @@ type outage struct {
 func statusOf(c state.Cluster, name string) serviceStatus {
 	s := c.Spec.Services[name]
 	scale, _ := c.Scales.Get(name)
-	if scale.Wanted() == 0 || s.Ingress != nil && s.Ingress.Maintenance.On {
+	if scale.Wanted() == 0 && !c.Asleep(name) || s.Ingress != nil && s.Ingress.Maintenance.On {
 		return maintenance
 	}
 	if run, _ := c.Jobs.Get(name); s.Once() && run.State == state.JobFailed {
@@ -82,6 +82,8 @@ func statusOf(c state.Cluster, name string) serviceStatus {
 		return is
 	}
 	switch {
+	case c.HoldsRequests(name) && !c.WakeFailed(name) && !raised(problems.ServiceDown):
+		return operational
 	// Check the alert too, because a crash-looping service is briefly ready.
 	case c.Working(name) == 0, failing && raised(problems.ServiceDown):
 		return down

@@ -214,6 +214,7 @@ func meanings() map[string]string {
 		"x-supervisor.tls.staging":                                "ACME directory for `supervisord certs rehearse`",
 		"x-supervisor.tls.orders_per_day":                         "maximum orders in 24 hours; a fifth is reserved for renewals",
 		"x-supervisor.tls.dns.exec":                               "program that sets DNS records, for wildcards and hosts that the CA cannot reach",
+		"x-supervisor.tls.dns.wildcards":                          "wildcard names to order certificates for, which cover the hostnames of side projects",
 		"x-supervisor.tls.dns.wait":                               "time to wait for a new record to propagate (default: 1m for Cloudflare and Route 53)",
 		"x-supervisor.tls.dns.rfc2136.server":                     "DNS server that accepts dynamic updates",
 		"x-supervisor.tls.dns.rfc2136.zone":                       "DNS zone of the records",

@@ -16,6 +16,7 @@ func kinds() map[problems.Key]string {
 		problems.HostMemory:          "memory usage of a host",
 		problems.HostDisk:            "usage of the disk that holds the daemon's state",
 		problems.HostNeeded:          "CPU usage has been growing for days, and the cluster will soon run out",
+		problems.RemovalStuck:        "a live host has not finished removing a side project",
 		problems.PoolFailing:         "the host pool cannot add, list, drain or delete machines",
 		problems.ClockSkew:           "a host's clock is wrong",
 		problems.LoopStalled:         "a daemon is running but not making progress",
