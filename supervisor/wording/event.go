@@ -25,9 +25,9 @@ func Event(e state.Event) string {
 	if e.Message != "" {
 		return e.Message
 	}
-	for _, group := range []func(state.Event) string{cluster, machine, spec, instance, release, certificate, backup, continuous, data, standby, storage, adoption, sleep, problem} {
+	for _, group := range []func(state.Event) string{cluster, project, machine, spec, instance, release, certificate, backup, continuous, data, standby, storage, adoption, sleep, problem} {
 		if sentence := group(e); sentence != "" {
-			return sentence
+			return withProject(e, sentence)
 		}
 	}
 	return withReason(strings.ReplaceAll(string(e.Kind), "_", " "), e.Reason)

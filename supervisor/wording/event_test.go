@@ -39,6 +39,11 @@ func examples() []state.Event {
 		return e
 	}
 	return []state.Event{
+		{Kind: state.EventProjectRemoving, Project: "pr-1"},
+		{Kind: state.EventProjectRemoving, Project: "pr-1", By: "ann"},
+		{Kind: state.EventProjectRemoving, Project: "pr-1", Expires: now},
+		{Kind: state.EventProjectRemoved, Project: "pr-1"},
+		{Kind: state.EventSpecAccepted, Project: "pr-1", Revision: 2, Change: &state.Difference{Changed: []string{"pr-1.web"}}},
 		{Kind: state.EventClusterStarted, Object: "3kq7c2"},
 		{Kind: state.EventClusterOpened},
 		{Kind: state.EventStorageRecorded, Service: "db", Host: "a", Target: "/var/lib/postgresql/data"},
