@@ -4,6 +4,7 @@
 import { path, post } from "../core/api.js";
 import * as format from "../core/format.js";
 import { html } from "../core/html.js";
+import { project } from "../core/project.js";
 import { signInWithCode, signInWithToken, signOut as endSession } from "../core/session.js";
 import { Changes, FileDiff } from "../parts/diff.js";
 import * as checks from "./checks.js";
@@ -19,7 +20,7 @@ export const deploy = (s) => ({
     : "New instances replace the current ones as update_config specifies. Services that share this image change too.",
   fields: [
     { name: "image", label: "Image", value: s.image },
-    !s.stateful && s.hostnames && { name: "canary", label: "Rollout", options: [["0", "All instances"], ...[5, 10, 25].map((n) => [String(n / 100), `Canary with ${n}% of the requests`])] },
+    !project && !s.stateful && s.hostnames && { name: "canary", label: "Rollout", options: [["0", "All instances"], ...[5, 10, 25].map((n) => [String(n / 100), `Canary with ${n}% of the requests`])] },
     { name: "pull", type: "checkbox", label: "Pull the tag again, even if the hosts have it" },
   ].filter(Boolean),
   async run({ image, canary, pull }) {

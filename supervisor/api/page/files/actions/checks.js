@@ -1,6 +1,6 @@
 // Checks that report how far an action has come. Each returns a function for track in
 // progress.js. An action is done only when the requested state is in effect.
-import { get, path } from "../core/api.js";
+import { get, path, withQuery } from "../core/api.js";
 import { cluster } from "../core/cluster.js";
 import * as format from "../core/format.js";
 
@@ -92,7 +92,7 @@ export const task = ({ task: { id } }, success) => async () => {
 
 /** @param {api.Host} response */
 export const drain = ({ name, instances: total, pool }) => async () => {
-  const [{ hosts }, { instances }] = await Promise.all([get("v1/hosts"), get("v1/instances")]);
+  const [{ hosts }, { instances }] = await Promise.all([get("v1/hosts"), get(withQuery("v1/instances", { project: "*" }))]);
   const host = hosts.find((h) => h.name === name);
   if (!host) return pool ? done(`${name} has left the cluster. The host pool deletes its machine.`) : failed(`${name} was removed.`);
   if (host.state !== "draining") return failed(`${name} is ${host.state}, not draining.`);

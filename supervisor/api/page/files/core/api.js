@@ -1,14 +1,15 @@
 // The client of the daemon's API. Paths are relative to the page, so that it works
 // behind a proxy under any prefix.
+import { inProject, scopeHints } from "./project.js";
 import { createStore, saved } from "./store.js";
 
 // ApiError is an error response, or a failure to get a response if status is 0.
 export class ApiError extends Error {
   /** @param {Partial<api.ExchangeError>} body */
   constructor(status, body) {
-    super(body.error || `the daemon returned status ${status}`);
+    super(scopeHints(body.error || `the daemon returned status ${status}`));
     this.status = status;
-    this.hint = body.hint || "";
+    this.hint = scopeHints(body.hint || "");
   }
 }
 
@@ -38,7 +39,7 @@ async function call(method, url, body, signal, key = saved.get("key")) {
   }
   let response;
   try {
-    response = await fetch(url, request);
+    response = await fetch(inProject(url), request);
   } catch (err) {
     throw new ApiError(0, { error: err.name === "TimeoutError" ? "the daemon did not respond in time" : "the daemon is unreachable" });
   }

@@ -1,13 +1,15 @@
 // The status of the cluster, which every view shows.
 import { get } from "./api.js";
-import { plural } from "./format.js";
+import { errorText, plural } from "./format.js";
 import { setClock } from "./clock.js";
 import { poll } from "./poll.js";
+import { project } from "./project.js";
 import { identify, session } from "./session.js";
 import { createStore, useStore } from "./store.js";
 
-// cluster has the last status, and the error if the latest request failed.
-/** @type {Store<{status?: api.Status, error?: Failure}>} */
+// cluster has the last status, and the error if the latest request failed. missing is the
+// reason why the project cannot be shown.
+/** @type {Store<{status?: api.Status, error?: Failure, missing?: string}>} */
 export const cluster = createStore({});
 
 export const useStatus = () => useStore(cluster).status;
@@ -21,13 +23,18 @@ export function watchCluster() {
         cluster.set({});
         return;
       }
+      if (session.get()?.projects && !project) {
+        cluster.set({ missing: `This token is limited to the projects ${session.get().projects}` });
+        return;
+      }
       const status = await get("v1/status", 10_000);
       setClock(status.at);
       cluster.set({ status });
       // A restart of the daemon ends all sessions.
       if (before && before.started_at !== status.started_at) await identify();
     } catch (error) {
-      cluster.set({ ...cluster.get(), error });
+      const missing = project && [400, 403, 404].includes(error.status);
+      cluster.set(missing ? { missing: errorText(error) } : { ...cluster.get(), error });
     }
   }, 2000, 15_000);
 }
@@ -66,6 +73,7 @@ export function verdict({ status, error }) {
   const changing = named("starting") || named("updating");
   if (changing) return say("busy", named("starting") ? "Starting" : "Updating", changing);
   if (status.services.length === 0) return say("idle", "No services", "Nothing is deployed");
+  if (status.project?.state === "asleep") return say("idle", "Asleep", `${status.project.name} is asleep`);
   if (named("stopped")) return say("good", "Healthy", `No problems, but ${named("stopped")}`);
   return say("good", "Healthy", "Everything is healthy");
 }

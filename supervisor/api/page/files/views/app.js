@@ -13,6 +13,7 @@ import { setFavicon, setTheme, theme, themes } from "../core/theme.js";
 import { Empty, IconButton, Link, NotFound, Notice, pageTitle, Panel, State } from "../parts/basics.js";
 import { Icon } from "../parts/icon.js";
 import { Palette } from "../parts/palette.js";
+import { ProjectNotice, ProjectSwitcher } from "../parts/projects.js";
 import { AllEvents, AllLogs, Audit } from "./activity.js";
 import { Alerts } from "./alerts.js";
 import { Certificates } from "./certificates.js";
@@ -72,6 +73,7 @@ function Sidebar({ status, state, current, shown, onSearch }) {
         <${IconButton} icon=${open ? "close" : "menu"} label="Menu" aria-expanded=${open} onClick=${() => setOpen(!open)} />
       </div>
       <div class="menu" onClick=${(event) => event.target.closest("a, button") && setOpen(false)}>
+        <${ProjectSwitcher} />
         <button type="button" class="find" disabled=${!status} onClick=${onSearch}><${Icon} name="search" />Search<kbd>Ctrl K</kbd></button>
         <nav aria-label="Main">
           ${shown.map((s) => html`
@@ -95,6 +97,7 @@ function Banners({ status, error }) {
     ${!error && status && !status.connected && html`
       <${Notice} tone="bad"><b>This host cannot reach a leader.</b> The data may be out of date, and changes are not possible here.<//>`}
     ${notice && html`<${Notice} tone="warn" tools=${html`<${IconButton} icon="close" label="Dismiss" onClick=${() => sessionNotice.set("")} />`}>${notice}<//>`}
+    ${status?.project && html`<${ProjectNotice} project=${status.project} />`}
     ${canary && html`
       <${Notice} tools=${html`<${Link} to=${["revisions"]}>Review the canary<//>`}>A canary receives ${format.percent(canary.share)} of the requests to ${canary.services.join(", ")}.<//>`}`;
 }
@@ -117,7 +120,7 @@ function useShortcuts(search) {
 }
 
 export function App() {
-  const { status, error } = useStore(cluster);
+  const { status, error, missing } = useStore(cluster);
   const { section: sectionName, rest: [name, tab = ""] } = useStore(route);
   const who = useStore(session);
   const title = useStore(pageTitle);
@@ -126,7 +129,7 @@ export function App() {
   const main = useRef();
   const first = useRef(true);
   const section = sections.find((s) => s.name === (sectionName || "services"));
-  const shown = sections.filter((s) => admin || !s.admin);
+  const shown = sections.filter((s) => (admin || !s.admin) && !(who?.projects && s.name === "hosts"));
   const state = (status || error) && verdict({ status, error });
   const locked = who?.require_token && who.role === "none";
 
@@ -149,6 +152,7 @@ export function App() {
       <div class=${classes("view", error && "stale")}>
         ${locked
           ? html`<${Panel}><${Empty} title="Sign in to view this cluster"><${ActionButton} action=${signIn()} primary /><//><//>`
+          : missing ? html`<${Panel}><${Empty} title="Choose another project">${missing}<//><//>`
           : status ? html`<${View} key=${`${sectionName}/${name}`} section=${section} name=${name} tab=${tab} />` : !error && html`<div class="loading" role="status">Loading…</div>`}
       </div>
     </main>

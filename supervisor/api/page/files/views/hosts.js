@@ -80,7 +80,9 @@ export function Hosts() {
       <${Panel} title=${`Connections between ${host} and other hosts`}><${Table} label="Connections" columns=${linkColumns} rows=${links} rowKey=${(/** @type {api.Link} */ l) => l.service ?? ""} /><//>`}`;
 }
 
-const HostInstances = ({ name }) => html`
+/** @param {Props<{status: api.Status}>} props */
+const HostInstances = ({ name, status }) => html`
+  ${(status.project || status.side_projects) && html`<p class="padded muted">Instances of other projects are not listed.</p>`}
   <${Loaded} result=${useGet("v1/instances")}>${(/** @type {api.Instances} */ { instances }) => html`<${InstanceTable} instances=${instances.filter((i) => i.host === name)} />`}<//>`;
 
 /** @param {Props<{host: api.Host}>} props */
@@ -105,7 +107,7 @@ export function Host({ name, tab }) {
   const h = status.hosts.find((one) => one.name === name);
   if (!h) return html`<${NotFound} title=${name} parent=${parent}>This host is not in the cluster.<//>`;
   const body = {
-    instances: html`<${Panel}><${HostInstances} name=${name} /><//>`,
+    instances: html`<${Panel}><${HostInstances} name=${name} status=${status} /><//>`,
     events: html`<${Panel}><${Events} filter=${{ host: name, limit: 1000 }} /><//>`,
     details: html`<${Details} host=${h} />`,
   }[tab] ?? html`

@@ -5,8 +5,10 @@ import { cluster, isJob, verdict } from "../core/cluster.js";
 import * as format from "../core/format.js";
 import { html } from "../core/html.js";
 import { useLoad } from "../core/poll.js";
+import { project } from "../core/project.js";
 import { divide, seriesOf } from "../core/range.js";
 import { useQuery } from "../core/router.js";
+import { session } from "../core/session.js";
 import { useStore } from "../core/store.js";
 import { Empty, Link, Meter, Panel, Search, Select, Stale, State, Tag, toneOf, useTitle } from "../parts/basics.js";
 import { Events } from "../parts/events.js";
@@ -58,7 +60,7 @@ const Trend = ({ service, value, points, least, tone }) => (service.hostnames
   : html`<span class="trend muted"><span>${format.none}</span><span class="sparkline"></span></span>`);
 
 /** @param {api.Service} s */
-const urgency = (s) => ["down", "degraded", "starting", "updating", "healthy", "stopped"].indexOf(s.state);
+const urgency = (s) => ["down", "degraded", "starting", "updating", "healthy", "asleep", "stopped"].indexOf(s.state);
 
 /** @param {Props<{service: api.Service}>} props */
 const Count = ({ service: s }) => html`
@@ -103,7 +105,7 @@ function Services({ services }) {
   const { trend, error, incomplete } = useTrends(view.shown);
   const states = [...new Set(services.map((s) => s.state))].sort().map((state) => [state, format.capitalize(state)]);
   const empty = services.length === 0
-    ? html`<${Empty} title="No services yet">Write a compose file with <code>supervisord new</code>, and deploy it with <code>supervisord deploy</code>.<//>`
+    ? html`<${Empty} title="No services yet">Write a compose file with <code>supervisord new</code>, and deploy it with <code>supervisord deploy${project && ` --project ${project}`}</code>.<//>`
     : html`<${Empty} title="No service matches"><a href="#/">Clear the filters</a><//>`;
   const tools = html`<${Select} name="state" label="State" options=${[["", "All states"], ...states]} /><${Search} label="Filter services" />`;
   return html`
@@ -140,12 +142,13 @@ function Summary({ status, state }) {
 export function Overview() {
   const { status, error } = useStore(cluster);
   const jobs = status.services.filter(isJob);
+  const limited = useStore(session)?.projects;
   useTitle("Overview");
   return html`
     <${Summary} status=${status} state=${verdict({ status, error })} />
     <${Problems} problems=${status.problems.filter((p) => p.severity !== "info")} />
     <${Services} services=${status.services.filter((s) => !isJob(s))} />
-    <${Panel} title="Hosts" note=${status.hosts.length}><${HostTable} hosts=${status.hosts} /><//>
+    ${!limited && html`<${Panel} title="Hosts" note=${status.hosts.length}><${HostTable} hosts=${status.hosts} /><//>`}
     ${jobs.length > 0 && html`<${Panel} title="Jobs" note=${jobs.length}><${JobTable} jobs=${jobs} limit=${10} /><//>`}
     <${Panel} title="Recent events" tools=${html`<${Link} to=${["events"]}>All events<//>`}><${Events} filter=${{ limit: 8 }} /><//>`;
 }

@@ -5,6 +5,7 @@ import { useStatus } from "../core/cluster.js";
 import * as format from "../core/format.js";
 import { html } from "../core/html.js";
 import { useGet } from "../core/poll.js";
+import { project } from "../core/project.js";
 import { useRole } from "../core/session.js";
 import { Empty, Facts, Header, Link, Loaded, NotFound, Notice, Panel, State, Tag, Time } from "../parts/basics.js";
 import { Changes, FileDiff } from "../parts/diff.js";
@@ -79,7 +80,7 @@ export function Revisions() {
         <${Panel}>
           <div class="stacked">
             <${Table} label="Revisions" columns=${columns} rows=${withPrevious(releases)} rowKey=${(/** @type {api.Release} */ r) => r.revision}
-              empty=${html`<${Empty} title="Nothing has been deployed yet">Run <code>supervisord deploy</code>.<//>`} />
+              empty=${html`<${Empty} title="Nothing has been deployed yet">Run <code>supervisord deploy${project && ` --project ${project}`}</code>.<//>`} />
           </div>
         <//>`}
     <//>`;

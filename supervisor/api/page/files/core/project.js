@@ -1,0 +1,24 @@
+// The side project that the web UI shows is in the URL, before the "#". Switching loads the
+// page again, so no data, dialog or request of one project carries over to another.
+
+// project is "" for the main project.
+export const project = new URLSearchParams(location.search).get("project") ?? "";
+
+// projectHref returns the link to a project's overview, or to another of its views.
+export function projectHref(name, hash = "#/") {
+  const url = new URL(location.href);
+  url.search = name && "project=" + encodeURIComponent(name);
+  url.hash = hash;
+  return url.href;
+}
+
+// inProject adds the project to the URL of a request, unless the URL already names one.
+export function inProject(url) {
+  if (!project || /[?&]project=/.test(url)) return url;
+  return `${url}${url.includes("?") ? "&" : "?"}project=${encodeURIComponent(project)}`;
+}
+
+const suggestedCommand = /\bsupervisord (?=(status|ps|events|logs|why|exec|run-once|run-job|up|deploy|rollback|revisions|restart|stop|start|scale|silence|backup(?! reconcile)|data|databases|volumes|certs)\b)/g;
+
+// scopeHints adds --project to the commands that a message suggests.
+export const scopeHints = (text) => (project ? text.replace(suggestedCommand, (start) => `${start}--project ${project} `) : text);
