@@ -156,7 +156,7 @@ func mayImport() map[string][]string {
 		},
 		"cmd/supervisord/internal/console":   nil,
 		"cmd/supervisord/internal/remote":    {"internal/excerpt", "internal/textfile"},
-		"cmd/supervisord/internal/cli":       {"cmd/supervisord/internal/remote", "cmd/supervisord/internal/console", "supervisor/api", "supervisor/membership"},
+		"cmd/supervisord/internal/cli":       {"cmd/supervisord/internal/remote", "cmd/supervisord/internal/console", "supervisor/api", "supervisor/membership", "supervisor/state"},
 		"cmd/supervisord/internal/progress":  {"cmd/supervisord/internal/cli", "cmd/supervisord/internal/console", "internal/ctxtime", "supervisor/api", "supervisor/problems", "supervisor/state"},
 		"cmd/supervisord/internal/preview":   {"autoscale", "supervisor/api", "supervisor/capacity", "supervisor/state"},
 		"cmd/supervisord/internal/firewall":  nil,

@@ -9,6 +9,7 @@ import (
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
 	"github.com/supervisord/supervisord/supervisor/api"
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // Printer prints a command's result as text or, with --json, as JSON.
@@ -60,9 +61,9 @@ func AboutService(ctx context.Context, client *api.Client, name string, err erro
 	}
 	var names []string
 	for _, s := range answer.Services {
-		names = append(names, s.Name)
+		names = append(names, state.Unqualify(client.Project(), s.Name))
 	}
-	near := Nearest(name, names)
+	near := Nearest(state.Unqualify(client.Project(), name), names)
 	if near == "" {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/supervisord/supervisord/supervisor/api"
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // completionTimeout is the timeout for daemon calls during shell completion.
@@ -49,7 +50,7 @@ func Services(ctx context.Context, client *api.Client) ([]string, error) {
 	answer, err := client.Services(ctx)
 	var names []string
 	for _, s := range answer.Services {
-		names = append(names, cobra.CompletionWithDesc(s.Name, s.Image))
+		names = append(names, cobra.CompletionWithDesc(state.Unqualify(client.Project(), s.Name), s.Image))
 	}
 	return names, err
 }
@@ -60,6 +61,18 @@ func Hosts(ctx context.Context, client *api.Client) ([]string, error) {
 	var names []string
 	for _, h := range answer.Hosts {
 		names = append(names, cobra.CompletionWithDesc(h.Name, h.State))
+	}
+	return names, err
+}
+
+// Projects returns the names of the side projects for shell completion.
+func Projects(ctx context.Context, client *api.Client) ([]string, error) {
+	answer, err := client.Projects(ctx)
+	var names []string
+	for _, p := range answer.Projects {
+		if !p.Main {
+			names = append(names, cobra.CompletionWithDesc(p.Name, string(p.State)))
+		}
 	}
 	return names, err
 }

@@ -11,7 +11,7 @@ import (
 // Confirm prompts for confirmation and returns an error unless the user types
 // "yes".
 func (e Env) Confirm(text string) error {
-	fmt.Fprintf(e.Err, "%s\nContinue? Type yes: ", text)
+	fmt.Fprintf(e.Err, "%s\nContinue? Type yes: ", e.ScopeHints(text))
 	line, err := bufio.NewReader(e.In).ReadString('\n')
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err

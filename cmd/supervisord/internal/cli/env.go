@@ -30,6 +30,9 @@ type Env struct {
 // Connection holds the global flags that specify how to reach the daemon.
 type Connection struct {
 	socket, url, token, ca, context string
+	project                         string
+	// check must accept the daemon before a command uses it. It may be nil.
+	check func(*api.Client) error
 	// dialer belongs to the latest client over SSH. It may be nil.
 	dialer *remote.Dialer
 }
@@ -42,6 +45,7 @@ func (c *Connection) Register(fs *pflag.FlagSet) {
 		fs.StringVar(&c.socket, "socket", defaultSocket, "unix socket of the daemon")
 		fs.StringVar(&c.url, "url", "", "URL of a daemon (ssh://user@host, http://host:port or https://host:port) to use instead of the socket")
 		fs.StringVar(&c.context, "context", "", "name of a cluster to reach over SSH; see supervisord context")
+		fs.StringVar(&c.project, "project", "", "side project to use instead of the main project; see supervisord projects")
 		fs.StringVar(&c.token, "token", "", "token that authorizes changes over --url")
 		fs.StringVar(&c.ca, "ca", "", "CA certificate for an https --url: api-ca.pem in the state directory of any host")
 	})
@@ -59,7 +63,7 @@ func (e Env) Client() (*api.Client, error) {
 	if err != nil {
 		return nil, Usage(err)
 	}
-	return c, nil
+	return c.InProject(e.To.project), nil
 }
 
 // WithClient calls f with a client for the daemon and then closes the client.
@@ -69,6 +73,11 @@ func (e Env) WithClient(f func(*api.Client) error) error {
 		return err
 	}
 	defer client.Close()
+	if e.To.check != nil {
+		if err := e.To.check(client); err != nil {
+			return err
+		}
+	}
 	return e.explainOlderDaemon(client, f(client))
 }
 
@@ -84,7 +93,9 @@ func (e Env) Lookup(name string) (value string, ok bool) {
 }
 
 // Screen returns a Screen for human-readable output on standard output.
-func (e Env) Screen() console.Screen { return console.NewScreen(e.Out, e.Lookup) }
+func (e Env) Screen() console.Screen {
+	return console.NewScreen(e.Out, e.Lookup).WithHints(e.ScopeHints)
+}
 
 // User returns the name of the invoking user, even under sudo.
 func (e Env) User() string {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -32,7 +31,7 @@ const ExitHelp = `Exit codes:
   2  invalid usage or invalid file
   3  the daemon is unreachable
   4  the daemon rejected the request
-  5  not found: no such service, instance, host, backup or revision
+  5  not found: no such project, service, instance, host, backup or revision
   6  the cluster has no leader; try again
   7  run: this host has left its cluster and has nothing to run`
 
@@ -98,7 +97,7 @@ func ExitCode(err error) int {
 
 // Report prints a command's error to stderr, followed by a hint if there is
 // one.
-func Report(stderr io.Writer, cmd *cobra.Command, err error) {
+func (e Env) Report(cmd *cobra.Command, err error) {
 	if _, ended := errors.AsType[exited](err); ended || errors.Is(err, ErrReported) {
 		return
 	}
@@ -112,9 +111,9 @@ func Report(stderr io.Writer, cmd *cobra.Command, err error) {
 	if below != "" {
 		name += ": " + below
 	}
-	fmt.Fprintf(stderr, "%s: %s\n", name, text)
+	fmt.Fprintf(e.Err, "%s: %s\n", name, e.ScopeHints(text))
 	if hint := hintOf(cmd, err); hint != "" {
-		fmt.Fprintf(stderr, "hint: %s\n", hint)
+		fmt.Fprintf(e.Err, "hint: %s\n", e.ScopeHints(hint))
 	}
 }
 

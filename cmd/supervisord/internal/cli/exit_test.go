@@ -36,7 +36,7 @@ func TestErrorsAreReportedWithACodeAndAHint(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var b strings.Builder
-			Report(&b, drain, c.err)
+			Env{Err: &b}.Report(drain, c.err)
 			if b.String() != c.want || ExitCode(c.err) != c.code {
 				t.Errorf("%d, %q; want %d, %q", ExitCode(c.err), b.String(), c.code, c.want)
 			}

@@ -1,8 +1,11 @@
 package commands
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,6 +29,7 @@ func apiTokenCommand(e cli.Env) *cobra.Command {
 
 func createAPIToken(e cli.Env) *cobra.Command {
 	var role string
+	var projects []string
 	var ttl time.Duration
 	c := &cobra.Command{
 		Use:   "create NAME",
@@ -36,18 +40,30 @@ only standard output, and cannot be shown again.
 Roles:
   read    view the status and read logs
   deploy  also change the images of existing services
-  admin   do everything, like root on every host`,
+  admin   do everything, like root on every host
+
+With --projects, the token works only in the matching side projects. With the
+deploy role, it can also create and remove them, and deploy compose files that
+give no access to the hosts.`,
 		Example: `  supervisord api-token create ci --role deploy
+  supervisord api-token create previews --role deploy --projects 'pr-*'
   supervisord api-token create prometheus --role read --ttl 8760h`,
 		Args: cli.Want("NAME"),
 	}
 	c.Flags().StringVar(&role, "role", string(state.APIRead), "read, deploy or admin")
+	c.Flags().StringSliceVar(&projects, "projects", nil, "limit the token to these side projects; * matches any text")
 	c.Flags().DurationVar(&ttl, "ttl", 90*24*time.Hour, "how long the token is valid, from 1 minute to 10 years")
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, args []string) (api.AccessToken, error) {
 		if ttl < time.Minute {
 			return api.AccessToken{}, cli.Usage(fmt.Errorf("--ttl %s: must be at least 1m", ttl))
 		}
-		return api.Access{Client: client}.CreateToken(ctx, api.CreateAccessToken{Name: args[0], Role: state.APIRole(role), TTLSeconds: ttl.Seconds()})
+		patterns := strings.Join(projects, ",")
+		if patterns == "" && c.Flags().Changed("projects") {
+			return api.AccessToken{}, cli.Usage(errors.New("--projects is empty; omit it for a token of the entire cluster"))
+		}
+		return api.Access{Client: client}.CreateToken(ctx, api.CreateAccessToken{
+			Name: args[0], Role: state.APIRole(role), TTLSeconds: ttl.Seconds(), Projects: patterns,
+		})
 	}, func(s console.Screen, t api.AccessToken) {
 		s.Printf("%s\n", t.Token)
 		fmt.Fprintf(e.Err, "token %s has the %s role and expires at %s; it is not shown again\n", t.Name, t.Role, console.Stamp(t.Expires))
@@ -63,13 +79,14 @@ func listAPITokens(e cli.Env) *cobra.Command {
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, _ []string) (api.AccessTokens, error) {
 		return api.Access{Client: client}.Tokens(ctx)
 	}, func(s console.Screen, a api.AccessTokens) {
-		rows := [][]console.Cell{console.Cells("NAME", "ROLE", "CREATED", "BY", "EXPIRES")}
+		rows := [][]console.Cell{console.Cells("NAME", "ROLE", "CREATED", "BY", "EXPIRES", "PROJECTS")}
 		for _, t := range a.Tokens {
 			expires := console.Cell{Text: console.Stamp(t.Expires)}
 			if t.Expired {
 				expires = console.Cell{Text: expires.Text + " (expired)", As: console.Faint}
 			}
-			rows = append(rows, append(console.Cells(t.Name, string(t.Role), console.Stamp(t.Created), console.OrDash(t.By)), expires))
+			row := console.Cells(t.Name, string(t.Role), console.Stamp(t.Created), console.OrDash(t.By))
+			rows = append(rows, append(row, expires, console.Cell{Text: cmp.Or(t.Projects, "(all)")}))
 		}
 		s.Table(rows)
 	})
@@ -105,6 +122,9 @@ func whoamiCommand(e cli.Env) *cobra.Command {
 		return id, err
 	}, func(s console.Screen, id api.Identity) {
 		s.Printf("name: %s\nrole: %s\n", console.OrDash(id.Name), id.Role)
+		if id.Projects != "" {
+			s.Printf("projects: %s\n", id.Projects)
+		}
 		if !id.Expires.IsZero() {
 			s.Printf("expires: %s\n", console.Stamp(id.Expires))
 		}

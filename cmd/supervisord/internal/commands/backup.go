@@ -82,7 +82,7 @@ continuous backup for gaps, and replays it up to that time.`,
 	c.Flags().StringVar(&at, "at", "", "test a continuous backup up to "+atUsage)
 	return task(&progress.Task{Env: e}, c, func(ctx context.Context, client *api.Client, id string) (api.TaskAnswer, error) {
 		if c.Flags().Changed("at") {
-			return verifyPoint(ctx, e, client, id, at)
+			return verifyPoint(ctx, e, client, e.Qualify(id), at)
 		}
 		return client.VerifyBackup(ctx, id, api.BackupUse{By: e.User()})
 	})

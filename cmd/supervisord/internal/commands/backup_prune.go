@@ -42,7 +42,7 @@ lost, the data is moving, or the backups are not reconciled.`,
 	c.Flags().BoolVar(&beforeDeploy, "before-deploy", false, "also remove the expired backups that rollback --with-data needs")
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, args []string) (pruneResult, error) {
-		r := pruneResult{Service: args[0], DryRun: dryRun, Removed: []state.Expiry{}, Held: []state.Expiry{}}
+		r := pruneResult{Service: e.Qualify(args[0]), DryRun: dryRun, Removed: []state.Expiry{}, Held: []state.Expiry{}}
 		all, err := client.Backups(ctx, r.Service)
 		if err != nil {
 			return r, cli.AboutService(ctx, client, r.Service, err)

@@ -26,7 +26,7 @@ The command fails unless the services become ready again.
 
 --to database:NAME   restore to a new database and leave the live one unchanged
 --to volume:NAME     restore files or a dump command's output to a new volume
---to service:NAME    replace the data of another service
+--to service:NAME    replace the data of another service, such as pr-12.db
 --to file:/PATH      write the decrypted dump to a file on the backup's host
 
 With --at, name a PostgreSQL service that has x-backup.continuous instead of a
@@ -53,8 +53,16 @@ func restore(e cli.Env) *cobra.Command {
 	w := &progress.Task{Env: e}
 	w.RegisterReadyTimeout(c)
 	task(w, c, func(ctx context.Context, client *api.Client, name string) (api.TaskAnswer, error) {
+		use.Service = e.Qualify(use.Service)
+		// A name with a dot may belong to another project's service.
+		if target, ok := strings.CutPrefix(use.To, "service:"); ok && !strings.Contains(target, ".") {
+			use.To = "service:" + e.Qualify(target)
+		}
 		find := func() (string, string, error) { return backupToRestore(ctx, client, name, &use) }
 		if c.Flags().Changed("at") {
+			if !strings.Contains(name, "/") {
+				name = e.Qualify(name)
+			}
 			find = func() (string, string, error) { return pointToRestore(name, at, &use) }
 		}
 		id, question, err := find()

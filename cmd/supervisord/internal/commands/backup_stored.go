@@ -11,7 +11,6 @@ import (
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/compose"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/tasks"
@@ -40,7 +39,7 @@ func storedIn(ctx context.Context, e cli.Env, file string, overrides []string, l
 	}
 	var settings state.BackupSettings
 	if file != "" {
-		project, err := loadProject(ctx, e.In, file, compose.Options{Environ: e.Environ, Overrides: overrides})
+		project, err := loadProject(ctx, e.In, file, composeOptions(e, overrides))
 		if err != nil {
 			return stored, cli.Invalid(err)
 		}

@@ -54,6 +54,7 @@ later, its old data is kept but not used.`,
 		Args:              cli.AtMostOne("SERVICE"),
 		ValidArgsFunction: cli.Names(e, cli.Services),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			args = e.QualifyAll(args)
 			if err := f.check(args); err != nil {
 				return cli.Usage(err)
 			}
@@ -110,7 +111,11 @@ func (r *recovery) empty() bool { return r.backup.ID == "" }
 
 // run recovers the services that can be recovered, and returns an error for the others.
 func (f *recoverFlags) run(ctx context.Context, client *api.Client, args []string) error {
-	status, err := client.Status(ctx)
+	all, err := cli.AllProjects(ctx, client)
+	if err != nil {
+		return err
+	}
+	status, err := all.Status(ctx)
 	if err != nil {
 		return err
 	}
@@ -120,7 +125,7 @@ func (f *recoverFlags) run(ctx context.Context, client *api.Client, args []strin
 	} else if err != nil {
 		return err
 	}
-	backups, err := client.Backups(ctx, "")
+	backups, err := all.Backups(ctx, "")
 	if err != nil {
 		return err
 	}

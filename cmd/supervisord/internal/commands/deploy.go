@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -49,7 +50,7 @@ again.
 
 A file that points a stateful service at different storage is rejected unless
 you confirm it with --change-storage SERVICE. A file from another project
-requires --replace-project.
+requires --project NAME to run alongside the main project, or --replace-project.
 
 With --canary 10%, new instances run alongside the current ones and receive that
 percentage of requests. If their error rate or latency is worse, they are
@@ -73,6 +74,7 @@ type deployFlags struct {
 	only, pull, resume       bool
 	upload, dryRun           bool
 	confirm                  confirmFlags
+	expire, idle             optionalDuration
 	// invalid holds the problems that up found, if the cluster's files may solve them.
 	invalid error
 	// local holds the project's warnings with this machine's paths.
@@ -125,6 +127,7 @@ func Deploy(e cli.Env) *cobra.Command {
 	c.Flags().BoolVar(&f.resume, "resume", false, "continue the paused release")
 	c.Flags().BoolVar(&f.noCache, "no-cache", false, "with --build, build without the cache")
 	c.Flags().StringVar(&f.canary, "canary", "", "deploy as a canary that receives this percentage of requests, such as 10%")
+	f.registerProjectOptions(c)
 	f.confirm.register(c)
 	f.Register(c)
 	return c
@@ -139,6 +142,10 @@ func (f *deployFlags) request(ctx context.Context) (d api.Deploy, err error) {
 	}
 	if d.Images, err = cli.Pairs("--image", "SERVICE=IMAGE", f.images); err != nil {
 		return d, err
+	}
+	for service, image := range maps.Clone(d.Images) {
+		delete(d.Images, service)
+		d.Images[f.Qualify(service)] = image
 	}
 	if d.Canary, err = parseShare(f.canary); err != nil {
 		return d, err
@@ -165,7 +172,7 @@ func (f *deployFlags) request(ctx context.Context) (d api.Deploy, err error) {
 func (f *deployFlags) deploy(ctx context.Context, client *api.Client, d api.Deploy) error {
 	begun, err := progress.WithPulls(ctx, f.Watch, client, func() (api.Deployed, error) { return f.send(ctx, client, d) })
 	f.citeLocalFiles(begun.Warnings)
-	printInputChanges(f.Err, "changed", begun)
+	printInputChanges(f.Env, "changed", begun)
 	switch {
 	case err != nil:
 		return err
@@ -207,6 +214,7 @@ func (f *deployFlags) resumeRelease(ctx context.Context) error {
 func (f *deployFlags) buildImages(ctx context.Context, images map[string]string, docker, platform string) error {
 	built, err := buildAll(ctx, buildOptions{
 		File: f.file, Overrides: f.overrides, Environ: f.Environ, NoCache: f.noCache, Docker: docker, Platform: platform,
+		Side: f.composeOptions().Side,
 		Tell: func(service, text string) {
 			if text = strings.TrimSpace(text); text != "" {
 				fmt.Fprintf(f.Err, "%s | %s\n", service, console.Printable(text))
@@ -217,6 +225,7 @@ func (f *deployFlags) buildImages(ctx context.Context, images map[string]string,
 		return err
 	}
 	for service, image := range built {
+		service = f.Qualify(service)
 		if _, given := images[service]; !given {
 			images[service] = image
 		}

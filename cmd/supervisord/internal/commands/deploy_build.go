@@ -22,6 +22,8 @@ type buildOptions struct {
 	// Overrides lists the files to merge over File.
 	Overrides []string
 	Environ   []string
+	// Side is the side project, if any.
+	Side compose.Side
 	// Platform is the platform of builds that set none. If empty, it is Docker's.
 	Platform string
 	// NoCache disables the build cache.
@@ -35,7 +37,7 @@ type buildOptions struct {
 // prefix of the image ID, so a rebuild gets a new name and the earlier image
 // remains available for a rollback.
 func buildAll(ctx context.Context, o buildOptions) (map[string]string, error) {
-	builds, err := compose.LoadBuilds(ctx, o.File, compose.Options{Environ: o.Environ, Overrides: o.Overrides})
+	builds, err := compose.LoadBuilds(ctx, o.File, compose.Options{Environ: o.Environ, Overrides: o.Overrides, Side: o.Side})
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +52,12 @@ func buildAll(ctx context.Context, o buildOptions) (map[string]string, error) {
 		if strings.Contains(b.Image, "@") {
 			return nil, fmt.Errorf("%s: services.%s.image: %s has a digest, so a build cannot be tagged with it; remove the digest", o.File, b.Service, b.Image)
 		}
+		b.Image = imageName(o.Side.Name, b.Service, b.Image)
 		options := composebuild.Options(b)
+		if o.Side.Name != "" {
+			// Only unique tags are removed with the project.
+			options.Tags = nil
+		}
 		options.NoCache = options.NoCache || o.NoCache
 		options.Platform = cmp.Or(options.Platform, o.Platform)
 		options.Tell = func(text string) { o.Tell(b.Service, text) }

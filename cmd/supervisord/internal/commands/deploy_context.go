@@ -51,7 +51,18 @@ func (f *deployFlags) withCluster(ctx context.Context, text string, do func(*api
 // is the ID that the context records. If it is empty, the daemon must run a file with the
 // same x-context, or no file yet.
 func checkContext(ctx context.Context, client *api.Client, name, cluster string) error {
+	if client.Project() != "" {
+		// A token that is limited to projects works in only one cluster, and cannot read the main project.
+		if who, err := (api.Access{Client: client}).WhoAmI(ctx); err != nil || who.Projects != "" {
+			return err
+		}
+	}
 	status, err := client.Status(ctx)
+	if client.Project() != "" && errors.Is(err, api.ErrNotFound) || status.Project != nil && status.Project.Services == 0 {
+		// The side project is new or removed, so the main project identifies the cluster.
+		client = client.InProject("")
+		status, err = client.Status(ctx)
+	}
 	switch {
 	case err != nil:
 		return err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"path/filepath"
 	"strings"
@@ -40,7 +39,9 @@ func (f *deployFlags) collect(ctx context.Context, text string) (*state.Bundle, 
 	if name == "-" {
 		name = stdinName
 	}
-	c, err := compose.Collect(ctx, name, []byte(text), compose.Options{Environ: f.Environ, Dir: filepath.Dir(f.file), Overrides: f.overrides})
+	options := f.composeOptions()
+	options.Dir = filepath.Dir(f.file)
+	c, err := compose.Collect(ctx, name, []byte(text), options)
 	if err != nil {
 		return nil, cli.Invalid(err)
 	}
@@ -48,11 +49,12 @@ func (f *deployFlags) collect(ctx context.Context, text string) (*state.Bundle, 
 		fmt.Fprintln(f.Err, "warning:", w)
 	}
 	c.Bundle.Checkout.Overwrite, f.local = f.overwrite, c.Local
-	return &c.Bundle, nil
+	return &c.Bundle, f.checkNotMainFiles(c.Bundle)
 }
 
 // send posts a deploy. A daemon that does not accept projects gets only the text.
 func (f *deployFlags) send(ctx context.Context, client *api.Client, d api.Deploy) (api.Deployed, error) {
+	client = client.WithProjectOptions(f.projectOptions())
 	begun, err := client.Deploy(ctx, d)
 	e, rejected := errors.AsType[*api.Error](err)
 	switch {
@@ -75,14 +77,14 @@ func (f *deployFlags) send(ctx context.Context, client *api.Client, d api.Deploy
 
 // printInputChanges prints the warnings of a deploy or rollback, and the names of the
 // variables and files that it changes.
-func printInputChanges(w io.Writer, verb string, begun api.Deployed) {
+func printInputChanges(e cli.Env, verb string, begun api.Deployed) {
 	for _, warning := range begun.Warnings {
-		fmt.Fprintln(w, "warning:", warning)
+		fmt.Fprintln(e.Err, "warning:", e.ScopeHints(warning))
 	}
 	if len(begun.Variables) > 0 {
-		fmt.Fprintf(w, "%s variables: %s\n", verb, console.Printable(strings.Join(begun.Variables, ", ")))
+		fmt.Fprintf(e.Err, "%s variables: %s\n", verb, console.Printable(strings.Join(begun.Variables, ", ")))
 	}
 	if len(begun.Files) > 0 {
-		fmt.Fprintf(w, "%s files: %s\n", verb, console.Printable(strings.Join(begun.Files, ", ")))
+		fmt.Fprintf(e.Err, "%s files: %s\n", verb, console.Printable(strings.Join(begun.Files, ", ")))
 	}
 }

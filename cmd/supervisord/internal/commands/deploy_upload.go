@@ -46,7 +46,7 @@ func (f *deployFlags) prepareImages(ctx context.Context, client *api.Client, ima
 	for service, image := range given {
 		var err error
 		if f.upload {
-			if images[service], err = u.uniqueName(ctx, image); err != nil {
+			if images[service], err = u.uniqueName(ctx, service, image); err != nil {
 				return err
 			}
 		}
@@ -79,7 +79,7 @@ type uploader struct {
 }
 
 // uniqueName tags a local image as a build would, and returns that name.
-func (u uploader) uniqueName(ctx context.Context, image string) (string, error) {
+func (u uploader) uniqueName(ctx context.Context, service, image string) (string, error) {
 	if strings.Contains(image, "@") {
 		return "", cli.Usage(fmt.Errorf("--upload: %s has a digest; specify the image by its tag", image))
 	}
@@ -87,7 +87,7 @@ func (u uploader) uniqueName(ctx context.Context, image string) (string, error) 
 	if err != nil {
 		return "", fmt.Errorf("--upload: %w", err)
 	}
-	name := engine.Unique(image, id)
+	name := engine.Unique(imageName(u.To.Project(), service, image), id)
 	return name, build.Tag(ctx, u.docker, id, name)
 }
 

@@ -21,7 +21,7 @@ func Down(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "down",
 		Short: "Stop all services and keep their data",
-		Long: `down stops every service in the cluster, like "supervisord stop". Their sites
+		Long: `down stops every service of one project, like "supervisord stop". Their sites
 return 503. Volumes, backups, the compose file and the daemon are not affected.
 It lists the services and asks for confirmation first. Run "supervisord up" to
 start everything again.
@@ -43,11 +43,16 @@ func down(ctx context.Context, client *api.Client, w *progress.Watch, yes bool) 
 	if err != nil {
 		return err
 	}
-	hosts, err := client.Hosts(ctx)
-	if err != nil {
-		return err
+	if client.Project() == "" {
+		status, err := client.Status(ctx)
+		if err != nil {
+			return err
+		}
+		fmt.Fprint(w.Err, poolAfterDown(status.Pool))
+		if status.SideProjects > 0 {
+			fmt.Fprintln(w.Err, "Side projects are not stopped; supervisord projects lists them.")
+		}
 	}
-	fmt.Fprint(w.Err, poolAfterDown(hosts.Pool))
 	var names, running, volumes []string
 	for _, s := range services.Services {
 		if s.Stopped != nil {

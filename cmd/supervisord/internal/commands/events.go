@@ -67,6 +67,7 @@ sequence number. -f follows new events and reconnects if the daemon restarts.
 
 // resolve completes the filter. Ages are relative to the daemon's clock.
 func (x *eventsCommand) resolve(ctx context.Context, client *api.Client) error {
+	x.filter.Services, x.filter.Instances = x.QualifyAll(x.filter.Services), x.QualifyAll(x.filter.Instances)
 	x.filter.Severity = state.Severity(x.severity)
 	switch {
 	case !slices.Contains([]string{"", "info", "warning", "error"}, x.severity):

@@ -51,6 +51,9 @@ func Exec(e cli.Env) *cobra.Command {
 		},
 		ValidArgsFunction: cli.Names(e, cli.Services),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := e.CheckContainerArgs(args[1:]); err != nil {
+				return err
+			}
 			name, argv := args[0], args[1:]
 			if argv[0] == "--" {
 				argv = argv[1:]

@@ -27,6 +27,11 @@ func mergeRepeatedFiles(c *cobra.Command) {
 	}
 }
 
+// composeOptions returns the options that load a compose file as the selected project.
+func composeOptions(e cli.Env, overrides []string) compose.Options {
+	return compose.Options{Environ: e.Environ, Overrides: overrides, Side: compose.Side{Name: e.To.Project()}}
+}
+
 // loadProject is like compose.Load, but reads standard input for "-".
 func loadProject(ctx context.Context, stdin io.Reader, file string, opts compose.Options) (*compose.Project, error) {
 	if file != "-" {

@@ -99,6 +99,9 @@ func movable(ctx context.Context, client *api.Client, host string) ([]string, er
 	if err != nil {
 		return nil, err
 	}
+	if client, err = cli.AllProjects(ctx, client); err != nil {
+		return nil, err
+	}
 	data := map[string]bool{}
 	for _, s := range h.Data {
 		data[s] = true

@@ -116,6 +116,10 @@ func awaitRoutable(ctx context.Context, e cli.Env) {
 // unroutable returns the services that have ready instances, but none that this
 // host's nginx routes to.
 func unroutable(ctx context.Context, client *api.Client) ([]string, error) {
+	client, err := cli.AllProjects(ctx, client)
+	if err != nil {
+		return nil, err
+	}
 	status, err := client.Status(ctx)
 	if err != nil {
 		return nil, err

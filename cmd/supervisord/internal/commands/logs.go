@@ -16,6 +16,7 @@ import (
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/internal/logfilter"
 	"github.com/supervisord/supervisord/supervisor/api"
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // logsFlags holds the flags of the logs command.
@@ -119,8 +120,9 @@ func showLogs(ctx context.Context, client *api.Client, name string, q api.LogsQu
 	if failed != nil {
 		return err
 	}
+	instance := state.Qualify(client.Project(), state.Unqualify(client.Project(), name))
 	for _, i := range instances.Instances {
-		if i.Name == name || i.IsAdopted() && i.Adopted.Name == name {
+		if i.Name == instance || i.IsAdopted() && i.Adopted.Name == name {
 			out.only = i.Name
 			return client.Logs(ctx, i.Service, q, out)
 		}
@@ -130,7 +132,7 @@ func showLogs(ctx context.Context, client *api.Client, name string, q api.LogsQu
 	}
 	if removed := instancePattern.FindStringSubmatch(name); removed != nil {
 		// The log of a removed instance gets no new lines.
-		out.only, q.Follow = name, false
+		out.only, q.Follow = instance, false
 		if failed := client.Logs(ctx, removed[1], q, out); out.found || failed != nil && !errors.Is(failed, api.ErrNotFound) {
 			return failed
 		}

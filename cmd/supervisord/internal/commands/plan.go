@@ -19,7 +19,6 @@ import (
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/ratefile"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/capacity"
-	"github.com/supervisord/supervisord/supervisor/compose"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -96,14 +95,17 @@ func Plan(e cli.Env) *cobra.Command {
 		if f.since < time.Minute || f.since > 24*time.Hour {
 			return cli.Usage(fmt.Errorf("--since %s: must be between 1m and 24h", f.since))
 		}
+		if f.pool.given() && e.To.Project() != "" {
+			return cli.Usage(errors.New("the host pool belongs to the main project, so its flags cannot be combined with --project"))
+		}
 		if f.perInstance != 0 && f.requests == "" {
 			fmt.Fprintln(e.Err, "warning: --per-instance has no effect without --requests")
 		}
-		project, err := loadProject(cmd.Context(), e.In, f.file, compose.Options{Environ: e.Environ, Overrides: *overrides})
+		project, err := loadProject(cmd.Context(), e.In, f.file, composeOptions(e, *overrides))
 		if err != nil {
 			return cli.Invalid(err)
 		}
-		return e.WithClient(func(client *api.Client) error { return f.run(cmd.Context(), client, project.Spec, args) })
+		return e.WithClient(func(client *api.Client) error { return f.run(cmd.Context(), client, project.Spec, e.QualifyAll(args)) })
 	}
 	return c
 }

@@ -19,6 +19,7 @@ func Ps(e cli.Env) *cobra.Command {
 		ValidArgsFunction: cli.Names(e, cli.Services),
 	}
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, services []string) (api.Instances, error) {
+		services = e.QualifyAll(services)
 		for _, name := range services {
 			if _, err := client.Service(ctx, name); err != nil {
 				return api.Instances{}, cli.AboutService(ctx, client, name, err)

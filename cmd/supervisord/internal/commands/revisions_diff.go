@@ -52,13 +52,13 @@ the running instances.`,
 
 // preview prints what a deploy would change. It fails if the deploy would be rejected.
 func (f *deployFlags) preview(ctx context.Context, client *api.Client, d api.Deploy) error {
-	diff, err := client.DryRun(ctx, d)
+	diff, err := client.WithProjectOptions(f.projectOptions()).DryRun(ctx, d)
 	if err != nil {
 		return err
 	}
 	f.citeLocalFiles(diff.Warnings)
 	for _, w := range diff.Warnings {
-		fmt.Fprintln(f.Err, "warning:", w)
+		fmt.Fprintln(f.Err, "warning:", f.ScopeHints(w))
 	}
 	err = (&cli.Printer{Env: f.Env, JSON: f.JSON}).Print(diff, func(s console.Screen) {
 		if diff.Same {

@@ -56,7 +56,7 @@ func rollback(ctx context.Context, client *api.Client, w *progress.Watch, body a
 	if err != nil {
 		return err
 	}
-	printInputChanges(w.Err, "taking back", begun)
+	printInputChanges(w.Env, "taking back", begun)
 	return w.Release(ctx, client, begun)
 }
 

@@ -34,7 +34,7 @@ func (p Program) Run(ctx context.Context) int {
 	root.SetArgs(p.Args)
 	cmd, err := root.ExecuteContextC(ctx)
 	if err != nil {
-		cli.Report(e.Err, cmd, err)
+		e.Report(cmd, err)
 	}
 	for _, w := range []io.Writer{e.Out, e.Err} {
 		// A failed flush cannot be printed, so report it through the exit code.
@@ -63,7 +63,7 @@ func groups(e cli.Env) []group {
 		{"work", "Access instances:", []*cobra.Command{Exec(e), runOnceCommand(e), Copy(e)}},
 		{"change", "Deploy and manage services:", []*cobra.Command{
 			Up(e), Down(e), Deploy(e), Rollback(e), Revisions(e), Canary(e), Promote(e), Abort(e),
-			Restart(e), Stop(e), Start(e), Scale(e), RunJob(e), Cache(e), Adopt(e),
+			Restart(e), Stop(e), Start(e), Scale(e), RunJob(e), Cache(e), Adopt(e), projectsCommand(e),
 		}},
 		{"data", "Databases and certificates:", []*cobra.Command{Backup(e), Data(e), Volumes(e), Databases(e), Certs(e)}},
 		{"hosts", "Hosts:", []*cobra.Command{
@@ -94,6 +94,9 @@ command line takes precedence.
 		RunE:          e.NeedsSubcommand,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
 			if err := e.Fill(cmd.Flags()); err != nil {
+				return err
+			}
+			if err := e.SelectProject(cmd); err != nil {
 				return err
 			}
 			if err := checkRunsHere(e, cmd); err != nil {
@@ -127,6 +130,8 @@ command line takes precedence.
 // addCompletion adds cobra's completion command and makes it fail for an
 // unknown shell. By default it would print its help and succeed.
 func addCompletion(e cli.Env, root *cobra.Command) {
+	// This fails only for a flag that is missing or already has a function.
+	_ = root.RegisterFlagCompletionFunc("project", cli.EveryName(e, cli.Projects))
 	root.InitDefaultCompletionCmd()
 	completion, _, err := root.Find([]string{"completion"})
 	if err != nil || completion == root {

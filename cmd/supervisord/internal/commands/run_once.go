@@ -42,6 +42,9 @@ func runOnceCommand(e cli.Env) *cobra.Command {
 		},
 		ValidArgsFunction: cli.Names(e, cli.Services),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := e.CheckContainerArgs(args[1:]); err != nil {
+				return err
+			}
 			f.command.Argv = commandOf(args)
 			if rest := args[1:]; rest[0] != "--" && rest[0] != "" && rest[0][0] == '-' && slices.Contains(rest, "--") {
 				return cli.Usage(errors.New("put the flags of run-once before SERVICE"))

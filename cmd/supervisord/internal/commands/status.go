@@ -115,7 +115,7 @@ func printStatus(s console.Screen, a statusAnswer) {
 	warnPartitioned(s, a.Status)
 	s.Table([][]console.Cell{
 		console.Cells("host", fmt.Sprintf("%s, supervisord %s, %s, up %s", a.Host, a.Version, leadership(a.Raft), console.Age(a.At.Sub(a.StartedAt)))),
-		console.Cells("project", projectLine(a.Spec)),
+		console.Cells("project", projectLine(a.Spec)+projectSettings(a.Project, a.At)),
 		{{Text: "health"}, {Text: a.Health.Overall, As: healthStyle(a.Health.Overall)}},
 	})
 	printProblems(s, a.Status)
@@ -151,6 +151,9 @@ func printStatus(s console.Screen, a statusAnswer) {
 		}
 	}
 	printExposures(s, exposures)
+	if a.Project == nil && a.SideProjects > 0 {
+		s.Paragraph("\nnot shown: "+console.Counted(a.SideProjects, "side project")+"; run supervisord projects", console.Faint)
+	}
 }
 
 // notableInstances returns the instances of the services that need attention, and those
@@ -218,7 +221,7 @@ func printProblem(s console.Screen, p problems.Problem, now time.Time) {
 	// The command gets its own line, so that wrapping cannot split it.
 	before, after, _ := strings.Cut(p.Hint, p.Command)
 	s.Paragraph(strings.TrimSpace(strings.Join(append(more, before), "; ")), console.Faint)
-	s.Printf("\n    %s\n\n", p.Command)
+	s.Printf("\n    %s\n\n", s.Hint(p.Command))
 	s.Paragraph(strings.Trim(after, " ()"), console.Faint)
 }
 

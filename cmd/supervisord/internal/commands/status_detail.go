@@ -35,7 +35,7 @@ func fetchService(ctx context.Context, client *api.Client, name string) (a servi
 	if a.status, err = client.Status(ctx); err != nil {
 		return a, err
 	}
-	events, err := client.FindEvents(ctx, api.EventFilter{Services: []string{name}}, nil, detailEvents)
+	events, err := client.FindEvents(ctx, api.EventFilter{Services: []string{a.Name}}, nil, detailEvents)
 	a.At, a.Events = a.status.At, events.Events
 	return a, err
 }

@@ -57,7 +57,7 @@ func requestCells(t *api.Traffic) (requests, failed console.Cell) {
 // isCalm reports whether a service needs no attention.
 func isCalm(v api.Service) bool {
 	switch v.State {
-	case api.ServiceHealthy, api.ServiceStopped, api.ServiceScheduled, api.ServiceCompleted:
+	case api.ServiceHealthy, api.ServiceStopped, api.ServiceScheduled, api.ServiceCompleted, api.ServiceAsleep:
 		return v.StateReason == "" && (v.Desired > 0 || v.Serving == 0)
 	}
 	return false
@@ -70,7 +70,7 @@ func stateCell(v api.Service) console.Cell {
 		cell.As = console.Good
 	case api.ServiceDown, api.ServiceFailed:
 		cell.As = console.Bad
-	case api.ServiceStopped, api.ServiceScheduled:
+	case api.ServiceStopped, api.ServiceScheduled, api.ServiceAsleep:
 		cell.As = console.Faint
 	case "":
 		// A daemon of an earlier version reports only the state of jobs.

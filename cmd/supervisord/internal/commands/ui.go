@@ -2,6 +2,7 @@ package commands
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/url"
 	"strings"
@@ -28,10 +29,17 @@ the daemon restarts. The link works once and expires after 10 minutes.`,
 	}
 	c.Flags().BoolVar(&signOut, "sign-out", false, "end all browser sessions on all hosts instead")
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, _ []string) (api.SignInCode, error) {
+		if signOut && e.To.Project() != "" {
+			return api.SignInCode{}, cli.Usage(errors.New("--sign-out applies to the entire cluster, and cannot be combined with --project"))
+		}
 		if signOut {
 			return api.SignInCode{}, api.Access{Client: client}.SignOutBrowsers(ctx)
 		}
-		return api.SignInCodeFrom(ctx, client)
+		code, err := api.SignInCodeFrom(ctx, client)
+		if e.To.Project() != "" {
+			code.Page += "?project=" + e.To.Project()
+		}
+		return code, err
 	}, func(s console.Screen, code api.SignInCode) {
 		if signOut {
 			s.Printf("all browsers that used a link are signed out; to lock out a browser that has a token, revoke the token\n")

@@ -18,7 +18,6 @@ import (
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/progress"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/compose"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/systemd"
 )
@@ -41,11 +40,15 @@ Without -f, it uses ` + defaultFile + ` in the current directory.
 If supervisord is installed on this host but has no compose file yet, up starts the
 daemon first. Otherwise the daemon must already be running.
 
+With --project, up creates or updates a side project, which has its own revisions,
+variables, networks and volumes. --expire and --idle stay set for later deploys.
+
 With --restore-from, up rebuilds a lost cluster on new hosts. It restores every
 service that has x-backup from its newest data, and only then starts any service.
 LOCATION is a backup target, or TARGET/CLUSTER if several clusters wrote there.`,
 		Example: `  supervisord up
   supervisord up -f docker-compose.prod.yml --build
+  supervisord up --project pr-12 --build --expire 3d --idle 15m
   supervisord up --restore-from s3://bucket/prod --signed-by KEY`,
 		Args: cli.Want(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -65,9 +68,12 @@ LOCATION is a backup target, or TARGET/CLUSTER if several clusters wrote there.`
 	c.Flags().BoolVar(&f.build, "build", false, "build images before deploying")
 	c.Flags().BoolVar(&f.noCache, "no-cache", false, "with --build, build without the cache")
 	c.Flags().BoolVar(&f.noBackup, "no-backup", false, "skip the backups required by x-backup.before_deploy")
+	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "show what the deploy would change, without secret values, and change nothing")
+	f.registerProjectOptions(c)
 	f.confirm.register(c)
 	restore.register(c)
 	f.Register(c)
+	c.MarkFlagsMutuallyExclusive("dry-run", "restore-from")
 	return c
 }
 
@@ -79,7 +85,7 @@ func (f *deployFlags) upRequest(ctx context.Context) (d api.Deploy, spec *state.
 	}
 	// The request reads standard input again.
 	var read bytes.Buffer
-	project, invalid := loadProject(ctx, io.TeeReader(f.In, &read), f.file, compose.Options{Environ: f.Environ, Overrides: f.overrides})
+	project, invalid := loadProject(ctx, io.TeeReader(f.In, &read), f.file, f.composeOptions())
 	if f.file == "-" {
 		f.In = &read
 	}
@@ -105,6 +111,9 @@ func (f *deployFlags) up(ctx context.Context, client *api.Client, d api.Deploy, 
 	if err := f.prepareImages(ctx, client, d.Images); err != nil {
 		return err
 	}
+	if f.dryRun {
+		return f.preview(ctx, client, d)
+	}
 	if err := f.deploy(ctx, client, d); err != nil {
 		return err
 	}
@@ -124,6 +133,13 @@ func (f *deployFlags) up(ctx context.Context, client *api.Client, d api.Deploy, 
 	}
 	if f.JSON || f.Detach || spec == nil {
 		return nil
+	}
+	if client.Project() != "" {
+		status, err := client.Status(ctx)
+		if err != nil {
+			return err
+		}
+		f.Screen().Printf("project %s%s\n", projectLine(status.Spec), projectSettings(status.Project, status.At))
 	}
 	sites := sitesOf(*spec, f.To.Hostname())
 	if len(sites) == 0 {

@@ -34,7 +34,7 @@ func (f *deployFlags) ensureDaemon(ctx context.Context, client *api.Client) erro
 		return err
 	case !errors.Is(err, api.ErrUnreachable):
 		return nil
-	case f.isFirstStart():
+	case f.isFirstStart() && !f.dryRun:
 		return f.begin(ctx, client)
 	case f.invalid != nil:
 		return cli.Invalid(f.invalid)

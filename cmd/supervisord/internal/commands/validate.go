@@ -65,12 +65,19 @@ also reported.`,
 	}
 	p := cli.NewPrinter(e, c)
 	files := composeFiles(c)
+	preview := c.Flags().Bool("preview", false, "with --project, validate the file for a project that expires")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		args, err := files(args)
 		if err != nil {
 			return err
 		}
-		project, err := loadProject(cmd.Context(), e.In, args[0], compose.Options{Environ: e.Environ, Overrides: args[1:], CannotWrite: installedService(cmd.Context()).cannotWrite, WarnUnstored: true})
+		if *preview && e.To.Project() == "" {
+			return cli.Usage(errors.New("--preview requires --project"))
+		}
+		options := composeOptions(e, args[1:])
+		options.CannotWrite, options.WarnUnstored = installedService(cmd.Context()).cannotWrite, true
+		options.Side.Preview = *preview
+		project, err := loadProject(cmd.Context(), e.In, args[0], options)
 		v, err := validationOf(args[0], project, err)
 		if err != nil {
 			return err

@@ -35,6 +35,8 @@ type Screen struct {
 	colour bool
 	// width is in columns. 0 disables wrapping.
 	width int
+	// hints may be nil; see WithHints.
+	hints func(string) string
 }
 
 // NewScreen returns a Screen that prints to w. lookup reads the environment, in
@@ -52,12 +54,27 @@ func NewScreen(w io.Writer, lookup func(name string) (string, bool)) Screen {
 	return s
 }
 
+// WithHints returns a Screen that passes paragraphs and the last column of tables through
+// rewrite, which adapts the commands that they suggest.
+func (s Screen) WithHints(rewrite func(string) string) Screen {
+	s.hints = rewrite
+	return s
+}
+
+// Hint adapts the commands that a text suggests, for use with Printf.
+func (s Screen) Hint(text string) string {
+	if s.hints == nil {
+		return text
+	}
+	return s.hints(text)
+}
+
 // Printf prints as fmt.Printf does.
 func (s Screen) Printf(format string, args ...any) { fmt.Fprintf(s.w, format, args...) }
 
 // Paragraph prints text wrapped to the terminal width.
 func (s Screen) Paragraph(text string, as Style) {
-	for _, line := range s.wrap(text, s.width) {
+	for _, line := range s.wrap(s.Hint(text), s.width) {
 		s.Printf("%s\n", s.paint(line, as))
 	}
 }

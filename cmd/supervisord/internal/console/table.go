@@ -60,6 +60,7 @@ func (s Screen) row(row []Cell, widths []int) {
 		column += widths[i] + len(between)
 	}
 	c := row[last]
+	c.Text = s.Hint(c.Text)
 	room := s.width - column
 	var lines []string
 	switch {

@@ -70,7 +70,7 @@ func (w *Watch) operate(ctx context.Context, client *api.Client, o api.Operation
 		case err != nil:
 			return nil, errors.Join(p.lastLines(ctx, p.failedNow(ctx)), err)
 		case !w.JSON:
-			w.Screen().Printf("%s\n", operatedSentence(o, services[n]))
+			w.Screen().Printf("%s\n", w.ScopeHints(operatedSentence(o, services[n])))
 		}
 	}
 	return services, nil

@@ -72,6 +72,7 @@ func (p *events) print(ctx context.Context) error {
 }
 
 func (p *events) line(at time.Time, text string) {
+	text = p.ScopeHints(text)
 	console.NewScreen(p.Err, p.Lookup).Table([][]console.Cell{console.Cells("  "+console.Stamp(at), console.Printable(text))})
 }
 

@@ -1,0 +1,142 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/supervisord/supervisord/supervisor/api"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// projectCommands lists the commands that act on the project that --project selects.
+func projectCommands() []string {
+	return []string{
+		"status", "top", "ps", "events", "logs", "why", "ui", "plan", "recommend", "replay", "alerts", "silence",
+		"exec", "run-once", "cp", "up", "down", "deploy", "rollback", "revisions", "revisions show", "revisions diff",
+		"restart", "stop", "start", "scale", "run-job", "cache purge", "validate",
+		"backup now", "backup list", "backup verify", "backup restore", "backup key", "backup acknowledge", "backup prune",
+		"data move", "data recover", "data switch", "volumes", "volumes forget", "databases",
+		"certs", "certs renew", "certs import", "certs rehearse",
+	}
+}
+
+// ignoresProject reports whether a command means the same in every project, and cannot change
+// the main project. That includes the commands that only group subcommands.
+func ignoresProject(path string) bool {
+	group, _, _ := strings.Cut(path, " ")
+	return slices.Contains([]string{"", "backup", "cache", "data", "hosts"}, path) ||
+		slices.Contains([]string{"projects", "context", "completion", "version", "whoami"}, group)
+}
+
+// SelectProject validates --project for a command. A command that is in neither list above
+// rejects the flag, so that a new command cannot act on the main project by omission.
+func (e Env) SelectProject(cmd *cobra.Command) error {
+	if cmd.Hidden {
+		// These are helper programs, and the command behind shell completion.
+		return nil
+	}
+	name := e.To.project
+	e.To.project = ""
+	_, path, _ := strings.Cut(cmd.CommandPath(), " ")
+	switch {
+	case !cmd.Flags().Changed("project") || ignoresProject(path):
+		return nil
+	case !slices.Contains(projectCommands(), path):
+		return &usageError{
+			err:  errors.New("this command does not support side projects"),
+			hint: "to run it for the main project or the entire cluster, " + omitProject,
+		}
+	case name == "":
+		// This is usually an unset variable in a script.
+		return &usageError{err: errors.New("--project is empty"), hint: "for the main project, " + omitProject}
+	}
+	if err := state.CheckProjectName(name); err != nil {
+		return Invalid(err)
+	}
+	e.To.project = name
+	e.To.check = func(client *api.Client) error { return e.checkSideProject(cmd.Context(), client) }
+	return nil
+}
+
+const omitProject = "omit --project and unset SUPERVISORD_PROJECT"
+
+// checkSideProject rejects the name of the main project, which a branch may have by accident.
+func (e Env) checkSideProject(ctx context.Context, client *api.Client) error {
+	all, err := client.Projects(ctx)
+	if errors.Is(err, api.ErrUnreachable) && !e.To.Remote() {
+		// The command reports this error itself, or starts the daemon.
+		return nil
+	}
+	if slices.ContainsFunc(all.Projects, func(p api.Project) bool { return p.Main && p.Name == e.To.project }) {
+		return Refused(e.To.project+" is the main project", "choose another name, or "+omitProject)
+	}
+	return err
+}
+
+// Project returns the selected side project, or "" for the main project.
+func (c *Connection) Project() string {
+	if c == nil {
+		return ""
+	}
+	return c.project
+}
+
+// Qualify returns the name that responses use for a service or instance of the selected project.
+func (e Env) Qualify(name string) string {
+	if name == "" {
+		return ""
+	}
+	return state.Qualify(e.To.Project(), state.Unqualify(e.To.Project(), name))
+}
+
+// QualifyAll applies Qualify to each name.
+func (e Env) QualifyAll(names []string) (qualified []string) {
+	for _, name := range names {
+		qualified = append(qualified, e.Qualify(name))
+	}
+	return qualified
+}
+
+var suggestedCommand = regexp.MustCompile(`\bsupervisord ((?:` + strings.Join(projectCommands(), "|") + `)\b)`)
+
+// ScopeHints adds --project to the commands that a message suggests. Without the flag,
+// "run supervisord rollback" would roll back the main project.
+func (e Env) ScopeHints(message string) string {
+	if e.To.Project() == "" {
+		return message
+	}
+	return suggestedCommand.ReplaceAllString(message, "supervisord --project "+e.To.project+" $1")
+}
+
+// AllProjects returns a client whose lists span all projects, for commands that concern a
+// host. If client has a project, it returns client.
+func AllProjects(ctx context.Context, client *api.Client) (*api.Client, error) {
+	// An older daemon rejects a client with a project, and reports no side projects.
+	status, err := client.Status(ctx)
+	if err != nil || status.SideProjects == 0 || client.Project() != "" {
+		return client, err
+	}
+	return client.InProject("*"), nil
+}
+
+// CheckContainerArgs catches a --project among the arguments after the service's name, which
+// go to the container.
+func (e Env) CheckContainerArgs(args []string) error {
+	at := slices.IndexFunc(args, func(arg string) bool {
+		return arg == "--" || arg == "--project" || strings.HasPrefix(arg, "--project=")
+	})
+	switch {
+	case at < 0 || args[at] == "--":
+	case strings.HasPrefix(args[0], "-"):
+		return Usage(errors.New("put --project before the service's name"))
+	case e.To.project == "":
+		fmt.Fprintf(e.Err, "warning: --project is passed to %s; to select a project, put it before the service's name\n", args[0])
+	}
+	return nil
+}

@@ -1,0 +1,124 @@
+package commands
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
+	"github.com/supervisord/supervisord/supervisor/compose"
+	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/systemd"
+)
+
+// registerProjectOptions adds the flags that apply only to side projects.
+func (f *deployFlags) registerProjectOptions(c *cobra.Command) {
+	c.Flags().Var(&f.expire, "expire", "with --project, remove the project and its data this long after its last deploy, such as 3d")
+	c.Flags().Var(&f.idle, "idle", "with --project, put the project to sleep after this long without requests, or 0 for never")
+	c.PreRunE = func(cmd *cobra.Command, _ []string) error {
+		side := f.To.Project() != ""
+		if !side && f.projectOptions() != (state.ProjectOptions{}) {
+			return cli.Usage(errors.New("--expire and --idle require --project"))
+		}
+		if f.expire.value != nil && *f.expire.value == 0 {
+			return cli.Usage(errors.New("--expire must be positive; omit it for a permanent project"))
+		}
+		for _, name := range []string{"canary", "restore-from", "replace-project"} {
+			if side && cmd.Flags().Changed(name) {
+				return cli.Usage(fmt.Errorf("--%s applies only to the main project, and cannot be combined with --project", name))
+			}
+		}
+		return nil
+	}
+}
+
+func (f *deployFlags) projectOptions() state.ProjectOptions {
+	return state.ProjectOptions{Expire: f.expire.value, Idle: f.idle.value}
+}
+
+func (f *deployFlags) composeOptions() compose.Options {
+	o := composeOptions(f.Env, f.overrides)
+	o.Side.Preview = f.expire.value != nil
+	return o
+}
+
+// optionalDuration is a duration flag that also accepts days. Its value is nil unless the flag is set.
+type optionalDuration struct{ value *time.Duration }
+
+var leadingDays = regexp.MustCompile(`^(\d{1,4})d(\d.*)?$`)
+
+func (d *optionalDuration) Type() string { return "duration" }
+
+func (d *optionalDuration) String() string {
+	if d.value == nil {
+		return ""
+	}
+	return d.value.String()
+}
+
+func (d *optionalDuration) Set(text string) error {
+	if m := leadingDays.FindStringSubmatch(text); m != nil {
+		days, err := strconv.Atoi(m[1])
+		if err != nil {
+			return err
+		}
+		text = fmt.Sprintf("%dh%s", 24*days, m[2])
+	}
+	value, err := time.ParseDuration(text)
+	if err != nil || value < 0 {
+		return errors.New("expected a duration such as 15m, 12h or 3d")
+	}
+	d.value = &value
+	return nil
+}
+
+// checkNotMainFiles keeps a side project that is deployed on a host from using the main project's
+// directory there, which has production's .env and secrets.
+func (f *deployFlags) checkNotMainFiles(b state.Bundle) error {
+	if f.To.Project() == "" {
+		return nil
+	}
+	config, _ := f.Lookup(cli.Variable("config"))
+	mainDir := filepath.Dir(cmp.Or(config, systemd.DefaultConfig))
+	paths := []string{b.Checkout.Dir}
+	for _, file := range b.Files {
+		if !filepath.IsAbs(file.Name) {
+			file.Name = filepath.Join(b.Checkout.Dir, file.Name)
+		}
+		paths = append(paths, file.Name)
+	}
+	for _, path := range paths {
+		if isInside(mainDir, path) {
+			return cli.Refused(fmt.Sprintf("%s belongs to the main project, so project %s cannot use it", path, f.To.Project()),
+				"deploy from a directory outside "+mainDir+" that has the side project's own compose file, .env and secrets")
+		}
+	}
+	return nil
+}
+
+// isInside reports whether an absolute path, or the target of its symbolic links, is dir or below dir.
+func isInside(dir, path string) bool {
+	below := func(dir, path string) bool { return strings.HasPrefix(path+"/", dir+"/") }
+	realDir, dirErr := filepath.EvalSymlinks(dir)
+	realPath, pathErr := filepath.EvalSymlinks(path)
+	return below(dir, path) || dirErr == nil && pathErr == nil && below(realDir, realPath)
+}
+
+// imageName returns the name for a service's built or uploaded image. A side project has its own
+// names, so that its builds never move a tag that another project uses.
+func imageName(project, service, image string) string {
+	if project == "" {
+		return image
+	}
+	words := strings.FieldsFunc(strings.ToLower(state.Unqualify(project, service)), func(r rune) bool {
+		return strings.ContainsRune("._-", r)
+	})
+	return state.Qualify(project, strings.Join(words, "-"))
+}
