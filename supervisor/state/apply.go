@@ -113,7 +113,12 @@ func setBack(c Cluster, was time.Time) Cluster {
 	}
 	for name, p := range c.Projects.All() {
 		p.Releases = shifted(s, p.Releases)
-		c.Projects = c.Projects.Put(name, shiftedOne(s, p))
+		moved := shiftedOne(s, p)
+		// The time may have jumped ahead after the deploy, which must not shorten a preview's lifetime.
+		if moved.Expires = p.Expires; p.Expires.After(c.Time.Add(p.Expire)) {
+			moved.Expires = c.Time.Add(p.Expire)
+		}
+		c.Projects = c.Projects.Put(name, moved)
 	}
 	c.Pool = shiftedOne(s, c.Pool)
 	c.Access = c.Access.setBack(s)
