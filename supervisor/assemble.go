@@ -329,6 +329,9 @@ func (n *Node) assembleLeader(p Parts) {
 	}
 	if n.releases != nil {
 		o.Reachable = n.releases.Reachable
+		o.ReachableIn = func(ctx context.Context, project string, revision uint64) error {
+			return n.releases.In(state.DeployTarget{Project: project}).Reachable(ctx, revision)
+		}
 	}
 	if p.recorded != nil {
 		log := p.Logger.With("part", "forecast")

@@ -84,6 +84,8 @@ type Options struct {
 	// Reachable returns an error if a revision cannot be rolled back to. If it
 	// is nil, the check is skipped.
 	Reachable func(ctx context.Context, revision uint64) error
+	// ReachableIn is Reachable for a side project.
+	ReachableIn func(ctx context.Context, project string, revision uint64) error
 	// Grace is how long a host may be silent before its instances are replaced.
 	Grace  time.Duration
 	Logger *slog.Logger
@@ -100,8 +102,9 @@ type Leader struct {
 	// corrections is the count of cluster time corrections that the telemetry
 	// belongs to.
 	corrections int
-	// poolHistory holds the observations of this leadership term.
-	poolHistory plan.PoolHistory
+	// poolHistory and previewHistory hold the observations of this leadership term.
+	poolHistory    plan.PoolHistory
+	previewHistory plan.PreviewHistory
 
 	mu    sync.Mutex
 	round plan.Result
@@ -137,7 +140,7 @@ func (l *Leader) Lead(ctx context.Context) error {
 	c, _ := l.Cluster.Current()
 	l.corrections = c.Corrections
 	l.Telemetry.Reset()
-	l.noEngineSince, l.poolHistory = time.Time{}, plan.PoolHistory{}
+	l.noEngineSince, l.poolHistory, l.previewHistory = time.Time{}, plan.PoolHistory{}, plan.PreviewHistory{}
 	defer l.clearRound()
 	span := l.inherit(c)
 	g, ctx := errgroup.WithContext(ctx)
@@ -157,13 +160,15 @@ func (l *Leader) Wake() {
 // rounds runs the planning loop.
 func (l *Leader) rounds(ctx context.Context) error {
 	var b brake
+	side := sideRollbacks{commit: l.commit}
+	defer side.group.Wait()
 	for {
 		c, changed := l.Cluster.Current()
 		next := time.Now().Add(maxPause)
 		reported := l.reported
 		if c.ID != "" {
 			r, late := l.plan(ctx, c)
-			if len(r.Steps) > 0 {
+			if r.Steps = side.start(ctx, r.Steps); len(r.Steps) > 0 {
 				// A commit changes the state, and the next round starts from
 				// the new state.
 				pause, first := b.pause(time.Now())
@@ -265,7 +270,7 @@ func (l *Leader) roundInput(c state.Cluster) (v plan.View, late time.Time) {
 // plan runs one round and stores its result for the API.
 func (l *Leader) plan(ctx context.Context, c state.Cluster) (r plan.Result, late time.Time) {
 	v, late := l.roundInput(c)
-	v.Grace = l.Grace
+	v.Grace, v.PreviewHistory = l.Grace, l.previewHistory
 	if l.Memory != nil {
 		v.Memory = capacity.WithFootprints(l.Memory(), v.Memory)
 	}
@@ -282,7 +287,7 @@ func (l *Leader) plan(ctx context.Context, c state.Cluster) (r plan.Result, late
 		v.Samples, v.Expected, v.PoolHistory = l.Telemetry.Measured().Samples, l.Expected, l.poolHistory
 	}
 	r = plan.Round(v)
-	l.poolHistory = r.NextPoolHistory
+	l.poolHistory, l.previewHistory = r.NextPoolHistory, r.NextPreviewHistory
 	l.keep(r)
 	l.yield(ctx, v)
 	return r, late
@@ -338,7 +343,7 @@ func (l *Leader) commit(ctx context.Context, steps []plan.Step) bool {
 	}
 	cmds := make([]state.Command, len(steps))
 	for i, s := range steps {
-		s.Command = l.checkRollback(ctx, s.Command)
+		s.Command = l.checkRollback(ctx, s)
 		cmds[i] = s.Command
 		l.Logger.InfoContext(ctx, "step", "command", state.Kind(s.Command), "of", s.Command, "why", s.Why)
 	}
@@ -357,23 +362,34 @@ func (l *Leader) commit(ctx context.Context, steps []plan.Step) bool {
 	return err == nil
 }
 
-// rollbackCheckTimeout limits the image check before a rollback. The check blocks the
-// leader's loop.
+// rollbackCheckTimeout limits the image check before a rollback. The main project's check
+// blocks the leader's loop.
 const rollbackCheckTimeout = 10 * time.Second
 
 // checkRollback replaces a rollback with a pause if the previous revision cannot be
 // restored, so that the remaining instances keep serving.
-func (l *Leader) checkRollback(ctx context.Context, cmd state.Command) state.Command {
-	back, ok := cmd.(state.RollBack)
-	if !ok || l.Reachable == nil {
-		return cmd
+func (l *Leader) checkRollback(ctx context.Context, s plan.Step) state.Command {
+	project, back, ok := s.RollBack()
+	if !ok {
+		return s.Command
 	}
 	ctx, cancel := context.WithTimeout(ctx, rollbackCheckTimeout)
 	defer cancel()
-	if err := l.Reachable(ctx, back.To); err != nil {
-		return state.PauseRollout{Revision: back.Revision, Why: fmt.Sprintf("%s; %v", back.Why, err)}
+	var err error
+	switch {
+	case project == "" && l.Reachable != nil:
+		err = l.Reachable(ctx, back.To)
+	case project != "" && l.ReachableIn != nil:
+		err = l.ReachableIn(ctx, project, back.To)
 	}
-	return cmd
+	if err == nil {
+		return s.Command
+	}
+	pause := state.PauseRollout{Revision: back.Revision, Why: fmt.Sprintf("%s; %v", back.Why, err)}
+	if project != "" {
+		return state.InProject{Project: project, Command: pause}
+	}
+	return pause
 }
 
 func (l *Leader) keep(r plan.Result) {

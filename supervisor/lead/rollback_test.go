@@ -31,3 +31,35 @@ func TestStepsThatAssumeRollbackAreNotCommittedWithIt(t *testing.T) {
 		}
 	}
 }
+
+// proposals is a Log that sends the commands proposed to it.
+type proposals chan state.Command
+
+func (p proposals) Propose(_ context.Context, cmds ...state.Command) error {
+	for _, cmd := range cmds {
+		p <- cmd
+	}
+	return nil
+}
+
+func TestImageCheckOfSideProjectDelaysNoOtherStep(t *testing.T) {
+	got, checked := make(proposals, 2), make(chan struct{})
+	reachable := func(_ context.Context, project string, _ uint64) error {
+		<-checked
+		return errors.New("the image of " + project + " is gone")
+	}
+	l := New(Options{Log: got, Logger: slog.New(slog.DiscardHandler), ReachableIn: reachable})
+	side := sideRollbacks{commit: l.commit}
+	back := state.InProject{Project: "pr-1", Command: state.RollBack{Revision: 2, To: 1, Why: "failed"}}
+	for range 2 {
+		if rest := side.start(t.Context(), []plan.Step{{Command: back}, {Command: state.Drain{}}}); len(rest) != 1 {
+			t.Errorf("remaining steps = %v, want the drain", rest)
+		}
+	}
+	close(checked)
+	side.group.Wait()
+	want := state.InProject{Project: "pr-1", Command: state.PauseRollout{Revision: 2, Why: "failed; the image of pr-1 is gone"}}
+	if first := <-got; first != want || len(got) > 0 {
+		t.Errorf("committed %+v and %d more, want only %+v", first, len(got), want)
+	}
+}

@@ -75,6 +75,9 @@ func (r *round) placeCanariesOf(k state.Canary, s state.Service) {
 			r.blocked[s.Name] = s
 			return
 		}
+		if r.reclaimInstance(host, s) {
+			continue
+		}
 		cmd := state.PlaceCanary{Canary: k.ID, Service: s.Name, Slot: r.freeSlot(s), Host: host, Revision: s.Hash, Why: "canary"}
 		if !r.do(cmd, "canary") {
 			return

@@ -51,7 +51,7 @@ func (r *round) retireSurplus(s state.Service, want int) {
 			case i.IsAdopted() && why == "":
 			case !s.Eligible(h):
 				// The last working instances serve until an eligible host takes over.
-				if want == 0 || r.Cluster.Working(s.Name) > 0 {
+				if want == 0 || r.Cluster.Working(s.Name) > 0 || r.Cluster.InPool(h.Name) && r.project().IsPreview() {
 					r.do(state.Drain{ID: i.ID, Why: cmp.Or(why, "its host "+h.Name+" is not eligible")}, "global")
 				}
 			case n == 0 || best.Phase != state.Ready || best.Unhealthy != "" || r.unwanted(s, best) != "":
@@ -120,7 +120,7 @@ func (r *round) dueHosts(s state.Service) []string {
 func (r *round) shortOfMemory(s state.Service) []string {
 	_, need := Need(s)
 	return slices.DeleteFunc(r.dueHosts(s), func(host string) bool {
-		return r.free[host].Memory >= need || s.Update.StopFirst && r.free[host].Instances[s.Name] > 0
+		return r.free[host].available(s.Project) >= need || s.Update.StopFirst && r.free[host].Instances[s.Name] > 0
 	})
 }
 

@@ -120,7 +120,8 @@ func (r *round) awaitsStart(s state.Service) string {
 	return ""
 }
 
-// place places one instance on the best host.
+// place places one instance on the best host, or evicts previews for it. It reports whether the next
+// instance may follow.
 func (r *round) place(s state.Service) bool {
 	host, why := r.choose(s)
 	if host == "" {
@@ -135,6 +136,10 @@ func (r *round) place(s state.Service) bool {
 		}
 		r.Pending[s.Name] = why
 		return false
+	}
+	if r.reclaimInstance(host, r.withSidecars(s)) {
+		// chooseGlobal would choose the same host again.
+		return !s.Global
 	}
 	cmd := state.Place{Service: s.Name, Slot: r.freeSlot(s), Host: host, Revision: s.Hash, Why: why}
 	cmd.Fallback = s.Hash != r.Cluster.Spec.Services[s.Name].Hash

@@ -24,8 +24,15 @@ func (r *round) resize(s state.Service) {
 		}
 	}
 	for n := 0; n < len(waiting) && busy < r.parallelism(s); n++ {
-		if i := waiting[n]; r.do(state.ResizeInstance{ID: i.ID, Was: i.Revision, Revision: s.Hash}, "only limits differ") {
-			r.free[i.Host].Memory -= s.Container.Resources.Memory() - memoryOf(r.Cluster, i)
+		i := waiting[n]
+		more := s.Container.Resources.Memory() - memoryOf(r.Cluster, i)
+		if r.reclaim(i.Host, s.Name, more) {
+			// adjustable counts the growth of this instance itself.
+			r.free[i.Host].Memory += more
+			return
+		}
+		if r.do(state.ResizeInstance{ID: i.ID, Was: i.Revision, Revision: s.Hash}, "only limits differ") {
+			r.free[i.Host].hold(s.Project, more)
 			busy++
 		}
 	}
@@ -38,7 +45,7 @@ func (r *round) adjustable(s state.Service, i state.Instance) bool {
 	if i.Revision == s.Hash || i.Phase != state.Ready || i.IsAdopted() || r.Cluster.CanPropose(state.ResizeInstance{}) != nil {
 		return false
 	}
-	if room, ok := r.free[i.Host]; !ok || growth(r.Cluster, s, i.Host) > max(0, room.Memory) {
+	if room, ok := r.free[i.Host]; !ok || growth(r.Cluster, s, i.Host) > max(0, room.available(s.Project)) {
 		return false
 	}
 	key := [2]string{i.Revision, s.Hash}
@@ -77,7 +84,7 @@ func growInPlace(c state.Cluster, next state.Spec, name string) bool {
 		return false
 	}
 	for host, room := range RoomsOf(c) {
-		if growth(c, next.Services[name], host) > max(0, room.Memory) {
+		if growth(c, next.Services[name], host) > max(0, room.available(c.Scope())) {
 			return false
 		}
 	}

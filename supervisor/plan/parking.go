@@ -163,7 +163,10 @@ func (p *round) steadyForSpares(s state.Service, scale state.Scale) bool {
 func (p *round) startSpares(s state.Service, n int) {
 	for range n {
 		host, why := p.choose(s)
-		if host == "" || !p.do(state.Place{Service: s.Name, Slot: p.freeSlot(s), Host: host, Revision: s.Hash, Why: why, Spare: true}, "a spare is missing") {
+		if host == "" || p.free[host].evicts(p.withSidecars(s).Container.Resources.Memory()) {
+			return
+		}
+		if !p.do(state.Place{Service: s.Name, Slot: p.freeSlot(s), Host: host, Revision: s.Hash, Why: why, Spare: true}, "a spare is missing") {
 			return
 		}
 		p.free[host].take(s.Name, s)
@@ -185,7 +188,7 @@ func (p *round) evictParkedOn(s state.Service, hosts ...string) (host string) {
 	_, need := Need(s)
 	best, least := "", 0
 	for _, name := range hosts {
-		held, n := p.free[name].Memory+p.leavingMemory(name), 0
+		held, n := p.free[name].available(s.Project)+p.leavingMemory(name), 0
 		for _, i := range p.parkedOn(name) {
 			if held >= need {
 				break
@@ -193,7 +196,7 @@ func (p *round) evictParkedOn(s state.Service, hosts ...string) (host string) {
 			held, n = held+memoryOf(p.Cluster, i), n+1
 		}
 		roomy := *p.free[name]
-		roomy.Memory = need
+		roomy.Memory, roomy.shares = need, shares{}
 		if held >= need && roomy.lacks(s, p.Cluster.HostFor(s)) == "" && (best == "" || n < least) {
 			best, least = name, n
 		}
@@ -202,14 +205,20 @@ func (p *round) evictParkedOn(s state.Service, hosts ...string) (host string) {
 		return ""
 	}
 	for _, i := range p.parkedOn(best)[:least] {
-		p.do(state.Drain{ID: i.ID, Why: s.Name + " needs its memory"}, "parked instances go first")
+		needs := s.Name
+		if !p.Cluster.Owns(i.Service) {
+			needs = "another project"
+		}
+		p.do(state.Drain{ID: i.ID, Why: needs + " needs its memory"}, "parked instances go first")
 	}
 	return best
 }
 
-// parkedOn returns a host's parked instances, least valuable first.
+// parkedOn returns the parked instances that the current project may remove from a host, least valuable first.
 func (p *round) parkedOn(host string) []state.Instance {
-	on := slices.DeleteFunc(p.Cluster.OnHost(host), func(i state.Instance) bool { return i.Phase != state.Parked })
+	on := slices.DeleteFunc(p.Cluster.OnHost(host), func(i state.Instance) bool {
+		return i.Phase != state.Parked || !mayDisplace(p.Cluster, i)
+	})
 	slices.SortFunc(on, func(a, b state.Instance) int { return cmp.Or(a.PhaseAt.Compare(b.PhaseAt), cmp.Compare(a.ID, b.ID)) })
 	return on
 }
@@ -218,7 +227,7 @@ func (p *round) parkedOn(host string) []state.Instance {
 // removed.
 func (p *round) leavingMemory(host string) (memory int64) {
 	for _, i := range p.Cluster.OnHost(host) {
-		if i.Role == state.RoleSpare && !i.Active() && i.Phase != state.Parked {
+		if i.Role == state.RoleSpare && !i.Active() && i.Phase != state.Parked && mayDisplace(p.Cluster, i) {
 			memory += memoryOf(p.Cluster, i)
 		}
 	}
@@ -249,10 +258,10 @@ func (rooms Rooms) unparked(i state.Instance, s state.Service) {
 	}
 }
 
-// withoutParked returns the cluster with all parked instances removed.
+// withoutParked returns the cluster without the parked instances that the view's project may remove.
 func withoutParked(c state.Cluster) state.Cluster {
 	for i := range c.Instances.Values() {
-		if i.Phase == state.Parked {
+		if i.Phase == state.Parked && mayDisplace(c, i) {
 			c.Instances = c.Instances.Delete(i.ID)
 		}
 	}

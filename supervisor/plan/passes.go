@@ -75,6 +75,11 @@ func judgingPasses() []Pass {
 			Commands: []state.Command{state.LoseHost{}, state.HostReturned{}},
 			run:      (*round).contact,
 		}, {
+			Name: "expiry", clusterWide: true,
+			Reads:    []Fact{FactClocks},
+			Commands: []state.Command{state.RemoveProject{}},
+			run:      (*round).expirePreviews,
+		}, {
 			Name: "rollout", Reads: []Fact{FactTraffic}, Writes: []Fact{FactDoubts},
 			Commands: []state.Command{state.PauseRollout{}, state.RollBack{}},
 			run:      (*round).rollout,
@@ -87,7 +92,7 @@ func judgingPasses() []Pass {
 		}, {
 			Name: "room", clusterWide: true,
 			Reads: []Fact{FactEngines, FactHosts}, Writes: []Fact{FactRoom},
-			run: func(r *round) { r.free = RoomsOf(r.Cluster).without(r.NoEngine).under(r.Hosts) },
+			run: (*round).measureRoom,
 		}, {
 			Name: "rebuild", Reads: []Fact{FactRoom}, Writes: []Fact{FactPending},
 			Commands: []state.Command{state.BeginTask{}, state.FinishTask{}, state.PauseRollout{}, state.FinishRebuild{}},
@@ -154,6 +159,9 @@ func actingPasses() []Pass {
 			Name: "canary", Reads: []Fact{FactRoom}, Writes: []Fact{FactRoom, FactPending},
 			Commands: []state.Command{state.PlaceCanary{}, state.Drain{}},
 			run:      (*round).placeCanaries,
+		}, {
+			Name: "reservations", Reads: []Fact{FactRoom, FactSuspects, FactStages, FactPending}, Writes: []Fact{FactRoom},
+			run: (*round).reserveForMain,
 		}, {
 			Name: "host pool", clusterWide: true,
 			Reads: []Fact{FactDemand, FactRoom, FactSuspects, FactStages, FactPending},

@@ -39,6 +39,7 @@ type Room struct {
 	load  float64
 	cores map[string]float64
 	claim claim
+	shares
 }
 
 // HostUse is a host's utilization. All values range from 0 to 1.
@@ -85,8 +86,14 @@ type Rooms map[string]*Room
 // RoomsOf computes the free capacity of every host.
 func RoomsOf(c state.Cluster) Rooms {
 	rooms := make(Rooms, c.Hosts.Len())
+	c = c.Main()
+	previews := map[string]bool{}
+	for name, p := range c.Projects.All() {
+		previews[name] = p.IsPreview()
+	}
 	for h := range c.Hosts.Values() {
 		rooms[h.Name] = &Room{Host: h, CPUs: h.CPUs, Memory: h.Memory, Instances: map[string]int{}}
+		rooms[h.Name].previews = previews
 	}
 	for i := range c.Instances.Values() {
 		// Draining and failed instances still hold their memory.
@@ -95,7 +102,7 @@ func RoomsOf(c state.Cluster) Rooms {
 		switch {
 		case !ok || i.Phase == state.Done:
 		case i.Phase == state.Parked:
-			room.Memory -= s.Container.Resources.Memory()
+			room.hold(s.Project, s.Container.Resources.Memory())
 		default:
 			room.take(i.Service, s)
 		}
@@ -114,7 +121,7 @@ func RoomsOf(c state.Cluster) Rooms {
 // setAside reserves the memory for a service's standby, if the host has that much.
 func (r *Room) setAside(s state.Service) {
 	_, memory := Need(s)
-	if memory > r.Memory {
+	if memory > r.available(s.Project) {
 		return
 	}
 	if r.standbys == nil {
@@ -185,7 +192,7 @@ func (rooms Rooms) hasEngine(host string) bool {
 func (r *Room) take(name string, s state.Service) {
 	cpus, memory := Need(s)
 	r.CPUs -= cpus
-	r.Memory -= memory
+	r.hold(s.Project, memory)
 	r.load += r.cores[name]
 	r.Instances[name]++
 }
@@ -217,15 +224,17 @@ func (r *Room) lacks(s state.Service, home string) string {
 		return fmt.Sprintf("already runs %d (max_replicas_per_node is %d)", r.Instances[s.Name], most)
 	case alone > 0 && r.Instances[s.Name] >= alone:
 		return "already has an instance that uses the same port or address"
-	case r.freeFor(s.Name) < memory:
-		return fmt.Sprintf("has %d MiB of free memory but needs %d MiB", r.freeFor(s.Name)>>20, memory>>20)
+	case r.freeFor(&s) < memory && s.Project != "" && memory <= r.Memory:
+		return "reserves its free memory for another project"
+	case r.freeFor(&s) < memory:
+		return fmt.Sprintf("has %d MiB of free memory but needs %d MiB", r.freeFor(&s)>>20, memory>>20)
 	}
 	return ""
 }
 
 // Choose picks the host for a new instance of a service. Among the eligible
 // hosts with enough memory it prefers, in order: a disk that is not full, the
-// fewest instances under its spread label values, a CPU that is not full, the
+// fewest instances under its spread label values, a CPU that is not full, no eviction of previews, the
 // fewest instances of the service, the most free CPU, the most free memory, and
 // the name.
 //
@@ -267,6 +276,7 @@ func (rooms Rooms) Choose(s state.Service, home, avoid string) (host, why string
 		return cmp.Or(
 			cmpBool(a.Host.Name != avoid, b.Host.Name != avoid),
 			cmpBool(!a.Full, !b.Full),
+			cmp.Compare(rooms.evictionCost(a, &s), rooms.evictionCost(b, &s)),
 			cmp.Compare(a.Instances[s.Name], b.Instances[s.Name]),
 			cmpBool(!a.inPool(), !b.inPool()),
 			cmp.Compare(b.CPUs, a.CPUs),

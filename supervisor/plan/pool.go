@@ -97,7 +97,7 @@ func (r *round) completePoolInput() {
 		// Missing replicas are part of the demand already.
 		s := r.blocked[name]
 		need, isWorkload := in.history.last().services[name]
-		if !s.Global && (!isWorkload || in.rooms.count(name) >= need.count && r.replacesOrAdds(s)) {
+		if !s.Global && !c.InPreview(name) && (!isWorkload || in.rooms.count(name) >= need.count && r.replacesOrAdds(s)) {
 			in.waiting = append(in.waiting, s)
 		}
 	}
@@ -105,18 +105,23 @@ func (r *round) completePoolInput() {
 		if i.Role != state.RoleJob || i.Active() || r.Now.Sub(i.PhaseAt) >= peakWindow(in.pool) {
 			continue
 		}
-		if s := c.Spec.Services[i.Service]; s.Scheduled() {
+		if s := serviceOf(c, i.Service); s.Scheduled() && !c.InPreview(s.Name) {
 			in.jobs = append(in.jobs, s)
 		}
 	}
-	in.deploying = c.Rollout.Active() && !c.Rollout.Stalled
+	permanent, _ := projectNames(c)
+	for _, project := range permanent {
+		ro := c.In(project).Rollout
+		in.deploying = in.deploying || ro.Active() && !ro.Stalled
+	}
 	for scale := range c.Scales.Values() {
-		in.deploying = in.deploying || scale.Restarting()
+		in.deploying = in.deploying || scale.Restarting() && !c.InPreview(scale.Service)
 	}
 }
 
 // replacesOrAdds reports whether a blocked instance is needed in addition to its service's desired count.
 func (r *round) replacesOrAdds(s state.Service) bool {
+	defer r.enter(s.Project)()
 	return r.Cluster.Canary.Of(s.Name) || r.count(s).outdated > 0
 }
 
@@ -124,10 +129,10 @@ func (r *round) replacesOrAdds(s state.Service) bool {
 func (r *round) occupants() map[string]string {
 	occupants := map[string]string{}
 	for i := range r.Cluster.Instances.Values() {
-		if !i.Active() || i.Owner != "" || !r.Cluster.InPool(i.Host) {
+		if !i.Active() || i.Owner != "" || !r.Cluster.InPool(i.Host) || r.Cluster.InPreview(i.Service) {
 			continue
 		}
-		s := r.Cluster.Spec.Services[i.Service]
+		s := serviceOf(r.Cluster, i.Service)
 		scale, _ := r.Cluster.Scales.Get(i.Service)
 		only := movingInterrupts(s, scale.Wanted())
 		if s.Global {
@@ -197,7 +202,7 @@ func (r *round) abandon(here []state.Instance) {
 // stalledOn returns the name of an instance on a draining machine whose service has stopped moving, or "".
 func (r *round) stalledOn(m state.Machine, here []state.Instance) string {
 	for _, i := range here {
-		if i.Phase != state.Ready || i.Role != state.RoleServing || i.Owner != "" {
+		if i.Phase != state.Ready || i.Role != state.RoleServing || i.Owner != "" || r.Cluster.InPreview(i.Service) {
 			continue
 		}
 		s, last := definitionOf(r.Cluster, i), m.PhaseAt

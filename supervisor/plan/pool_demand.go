@@ -32,6 +32,29 @@ func (r *round) measureDemand() {
 	r.pool = in
 	d := demand{at: r.Now, services: map[string]serviceDemand{}}
 	usage := map[string]float64{}
+	permanent, previews := projectNames(r.Cluster)
+	for _, project := range permanent {
+		r.addWorkloads(project, d, usage)
+	}
+	for _, project := range previews {
+		// The CPU of previews is neither a workload's nor fixed, so it adds no machine.
+		for id, i := range r.Cluster.Instances.Prefix(state.Qualify(project, "")) {
+			usage[i.Host] += r.Samples[id].CPUCores
+		}
+	}
+	d.fixed = r.fixedLoad(usage)
+	in.history, in.demand = r.PoolHistory.observe(d, peakWindow(*pool))
+	if in.unmeasured != "" {
+		in.history.since = r.Now
+	}
+	in.history.noEngine = r.NextPoolHistory.noEngine
+	r.balance()
+	r.NextPoolHistory = in.history
+}
+
+// addWorkloads adds a project's workloads to the pool's input and to d. usage is as in coresOf.
+func (r *round) addWorkloads(project string, d demand, usage map[string]float64) {
+	defer r.enter(project)()
 	for _, name := range sortedNames(r.Cluster.Spec.Services) {
 		s := r.Cluster.Spec.Services[name]
 		if r.held(s) {
@@ -48,20 +71,12 @@ func (r *round) measureDemand() {
 		}
 		d.services[name] = r.demandOf(s, cores)
 		movable := !movingInterrupts(s, d.services[name].count) && !r.adopted(name)
-		in.workloads = append(in.workloads, workload{r.withSidecars(s), movable})
+		r.pool.workloads = append(r.pool.workloads, workload{r.withSidecars(s), movable})
 	}
-	d.fixed = r.fixedLoad(usage)
-	in.history, in.demand = r.PoolHistory.observe(d, peakWindow(*pool))
-	if in.unmeasured != "" {
-		in.history.since = r.Now
-	}
-	in.history.noEngine = r.NextPoolHistory.noEngine
-	r.balance()
-	r.NextPoolHistory = in.history
 }
 
 func isWorkload(c state.Cluster, s state.Service) bool {
-	return !s.Global && !s.Once() && s.SidecarOf() == "" && !c.NeedsPermanentHost(s)
+	return !s.Global && !s.Once() && s.SidecarOf() == "" && !c.InPreview(s.Name) && !c.NeedsPermanentHost(s)
 }
 
 // coresOf returns the CPU usage of a service's ready instances, and adds it to usage by host, where NaN
@@ -113,7 +128,8 @@ func (r *round) fixedLoad(workloads map[string]float64) map[string]float64 {
 	}
 	global := map[string]float64{}
 	for i := range r.Cluster.Instances.Values() {
-		if i.Phase == state.Ready && r.Cluster.Spec.Services[i.Service].Global && r.Cluster.InPool(i.Host) {
+		pooled := i.Phase == state.Ready && r.Cluster.InPool(i.Host) && !r.Cluster.InPreview(i.Service)
+		if pooled && serviceOf(r.Cluster, i.Service).Global {
 			global[i.Host] += r.Samples[i.ID].CPUCores
 			measured[anyPoolHost] = max(measured[anyPoolHost], global[i.Host])
 		}

@@ -34,7 +34,7 @@ func (r *round) balance() {
 		free := r.free[name]
 		free.load, free.cores = room.load, room.cores
 		// A move must not wait for other instances to leave.
-		room.Memory, room.NoEngine = free.Memory, free.NoEngine
+		room.Memory, room.NoEngine = free.available(""), free.NoEngine
 	}
 	idle := func(w *workload) bool { return moves[w.Name].id == "" && r.atRest(w.Service) }
 	start := func(w *workload, host, why string) {
@@ -44,7 +44,7 @@ func (r *round) balance() {
 	if room, claimed := rooms[k.host]; claimed && room.Memory < k.memory {
 		for _, w := range p.heaviest {
 			inTheWay := w.Name != k.service && room.Instances[w.Name] > 0
-			if inTheWay && idle(w) && r.canLeave(r.Cluster.Spec.Services[w.Name], k.host) {
+			if inTheWay && idle(w) && r.canLeave(serviceOf(r.Cluster, w.Name), k.host) {
 				start(w, k.host, k.service+" needs its memory on "+k.host)
 				break
 			}
@@ -66,7 +66,7 @@ func (r *round) balance() {
 func (r *round) evictForMove(p packing, allowed func(*workload) bool) {
 	parked := false
 	for i := range r.Cluster.Instances.Values() {
-		if room, known := p.rooms[i.Host]; known && i.Role == state.RoleSpare && !i.Active() {
+		if room, known := p.rooms[i.Host]; known && i.Role == state.RoleSpare && !i.Active() && mayDisplace(r.Cluster, i) {
 			room.Memory, parked = room.Memory+memoryOf(r.Cluster, i), true
 		}
 	}
@@ -74,6 +74,7 @@ func (r *round) evictForMove(p packing, allowed func(*workload) bool) {
 		return
 	}
 	if w, _, to := p.nextMove(limitToAdd(), allowed); w != nil {
+		defer r.enter(w.Project)()
 		r.evictParkedOn(w.Service, to.Host.Name)
 	}
 }
@@ -113,6 +114,7 @@ func (r *round) separates(s state.Service, host string, perHost map[string]int) 
 // atRest reports whether all instances of a service have been serving for settledFor, and none is due for
 // replacement or has failed recently.
 func (r *round) atRest(s state.Service) bool {
+	defer r.enter(s.Project)()
 	for i := range r.Cluster.Replicas(s.Name) {
 		// A leaving instance may hold the port or the slot on the host to move to.
 		limited := s.Placement.MaxPerHost > 0 || s.Update.StopFirst || s.Container.PerHost() > 0
@@ -134,18 +136,19 @@ type claim struct {
 }
 
 // freeFor returns the memory that is available to a service.
-func (r *Room) freeFor(service string) int64 {
-	if _, isWorkload := r.cores[service]; isWorkload && service != r.claim.service {
-		return max(0, r.Memory-r.claim.memory)
+func (r *Room) freeFor(s *state.Service) int64 {
+	if _, isWorkload := r.cores[s.Name]; isWorkload && s.Name != r.claim.service || s.Project != "" {
+		return max(0, r.available(s.Project)-r.claim.memory)
 	}
-	return r.Memory
+	return r.available(s.Project)
 }
 
 // claimFor returns a permanent host that can take an instance of a service once workloads have moved
 // away. It returns the zero claim if there is no such host, or if the service can use the pool itself.
+// Only the main project makes others move.
 func (r *round) claimFor(s state.Service) claim {
 	c := r.Cluster
-	if c.Spec.HostPool == nil || s.Global || newMachineRoom(c).lacks(s, r.follows(s)) == "" {
+	if s.Project != "" || c.Spec.HostPool == nil || s.Global || newMachineRoom(c).lacks(s, r.follows(s)) == "" {
 		return claim{}
 	}
 	return r.claimAmong(r.free, s, r.follows(s))
@@ -166,7 +169,7 @@ func (r *round) claimAmong(rooms Rooms, s state.Service, home string) claim {
 			case i.Phase == state.Draining || i.Phase == state.Failed:
 				gone = append(gone, i)
 			case !i.Active() || i.Role != state.RoleServing:
-			case i.Service != s.Name && r.canLeave(c.Spec.Services[i.Service], h.Name):
+			case i.Service != s.Name && r.canLeave(serviceOf(c, i.Service), h.Name):
 				gone = append(gone, i)
 			case i.Service == s.Name && stopsFirst && !predecessor && superseded(c.Spec.Services[s.Name], i):
 				gone, predecessor = append(gone, i), true
@@ -182,7 +185,7 @@ func (r *round) claimAmong(rooms Rooms, s state.Service, home string) claim {
 
 // claimForStandby makes the following round free memory for a standby on one of the given hosts.
 func (r *round) claimForStandby(rooms Rooms, s state.Service) {
-	if r.pool != nil && r.standbyClaim.host == "" {
+	if r.pool != nil && s.Project == "" && r.standbyClaim.host == "" {
 		r.standbyClaim = r.claimAmong(rooms, s, "")
 	}
 }

@@ -37,6 +37,9 @@ func poolRule(c state.Cluster, platform string) func(state.Service) string {
 	}
 	permanent := map[definition]bool{}
 	return func(s state.Service) string {
+		if s.Project != "" && !s.Global && s.SidecarOf() == "" && c.InPreview(s.Name) {
+			return "is a pool host, which takes no previews"
+		}
 		key := definition{s.Name, s.Hash, s.Replicas, s.Autoscale != nil}
 		if _, known := permanent[key]; !known {
 			permanent[key] = c.NeedsPermanentHost(s)
@@ -58,7 +61,7 @@ func poolRule(c state.Cluster, platform string) func(state.Service) string {
 func newMachineRoom(c state.Cluster) *Room {
 	const ampleMemory = 1 << 50
 	h := state.Host{
-		Name: "a new pool host", Labels: c.Spec.HostPool.Labels,
+		Name: "a new pool host", Labels: c.Main().Spec.HostPool.Labels,
 		CPUs: c.Pool.CPUs, Memory: cmp.Or(c.Pool.Memory, ampleMemory), Platform: c.Pool.Platform,
 	}
 	if h.CPUs == 0 {
@@ -67,10 +70,9 @@ func newMachineRoom(c state.Cluster) *Room {
 		}
 	}
 	room := &Room{Host: h, CPUs: h.CPUs, Memory: h.Memory, Instances: map[string]int{}, poolRule: poolRule(c, h.Platform)}
-	for _, name := range sortedNames(c.Spec.Services) {
-		s := c.Spec.Services[name]
-		owner := c.Spec.Services[cmp.Or(s.SidecarOf(), name)]
-		if owner.Global && owner.Eligible(h) && stopped(c, name) == "" && room.lacks(s, "") == "" {
+	for name, s := range c.Services() {
+		owner := serviceOf(c, cmp.Or(s.SidecarOf(), name))
+		if owner.Global && !c.InPreview(name) && owner.Eligible(h) && stopped(c, name) == "" && room.lacks(s, "") == "" {
 			room.take(name, s)
 		}
 	}
@@ -86,7 +88,8 @@ func (r *Room) named(host string) *Room {
 
 // poolCouldTake reports whether the pool may add a host that suits an instance of a service.
 func poolCouldTake(c state.Cluster, s state.Service) bool {
-	if c.Spec.HostPool == nil || s.Global || c.Authority == (state.Authority{}) || c.Pool.Copied != "" {
+	pool := c.Main().Spec.HostPool
+	if pool == nil || s.Global || c.Authority == (state.Authority{}) || c.Pool.Copied != "" {
 		return false
 	}
 	joined := 0
@@ -95,7 +98,7 @@ func poolCouldTake(c state.Cluster, s state.Service) bool {
 			joined++
 		}
 	}
-	return joined < c.Spec.HostPool.Max && newMachineRoom(c).lacks(s, c.HostFor(s)) == ""
+	return joined < pool.Max && newMachineRoom(c).lacks(s, c.HostFor(s)) == ""
 }
 
 // movingInterrupts reports whether a drain can stop all of a service's instances at the same time.
@@ -151,12 +154,13 @@ func (rooms Rooms) hostsOf(service string) (n int) {
 	return n
 }
 
-// settledRooms returns the rooms as they will be once the parked and leaving instances are gone. Instances
-// counts only the replicas. The instances of a draining host stay in its room.
+// settledRooms returns the rooms as they will be without previews and without parked and leaving instances.
+// Instances counts only the replicas. The instances of a draining host stay in its room.
 func (r *round) settledRooms() Rooms {
 	rooms := make(Rooms, len(r.free))
 	for name, free := range r.free {
 		room := *free
+		room.shares = shares{}
 		room.CPUs, room.Memory, room.Instances, room.Full = room.Host.CPUs, room.Host.Memory, map[string]int{}, false
 		for _, memory := range free.standbys {
 			room.Memory -= memory
@@ -168,7 +172,7 @@ func (r *round) settledRooms() Rooms {
 	}
 	for i := range r.Cluster.Instances.Values() {
 		room, known := rooms[i.Host]
-		if !known || !i.Active() || i.Role == state.RoleSpare {
+		if !known || !i.Active() || i.Role == state.RoleSpare || r.Cluster.InPreview(i.Service) {
 			continue
 		}
 		room.take(i.Service, definitionOf(r.Cluster, i))

@@ -153,7 +153,7 @@ func (w *poolWorld) measure() plan.View {
 	}
 	names := slices.Sorted(maps.Keys(ready))
 	share := func(name string) float64 {
-		return min(w.Spec.Services[name].Container.Resources.CPULimit, w.load[name]/float64(len(ready[name])))
+		return min(w.For(name).Spec.Services[name].Container.Resources.CPULimit, w.load[name]/float64(len(ready[name])))
 	}
 	for _, name := range names {
 		for _, i := range ready[name] {
@@ -166,7 +166,8 @@ func (w *poolWorld) measure() plan.View {
 	}
 	v := plan.View{
 		Now: w.now, Cluster: w.Cluster, Hosts: w.use, Samples: map[string]autoscale.Sample{}, PoolHistory: w.last.NextPoolHistory,
-		Frames: func(name string) []autoscale.Frame { return w.frames[name] }, TimeToServe: map[string]time.Duration{},
+		PreviewHistory: w.last.NextPreviewHistory,
+		Frames:         func(name string) []autoscale.Frame { return w.frames[name] }, TimeToServe: map[string]time.Duration{},
 	}
 	for _, name := range names {
 		served, full := 0., false
@@ -182,7 +183,7 @@ func (w *poolWorld) measure() plan.View {
 				w.hostsShort++
 			}
 		}
-		f := autoscale.Frame{At: w.now, Counted: len(ready[name]), CPUs: w.Spec.Services[name].Container.Resources.CPULimit}
+		f := autoscale.Frame{At: w.now, Counted: len(ready[name]), CPUs: w.For(name).Spec.Services[name].Container.Resources.CPULimit}
 		f.Use[autoscale.CPU], f.Use[autoscale.Requests] = served/float64(f.Counted)/f.CPUs, w.load[name]*requestsPerCore
 		f.Use[autoscale.InFlight] = (w.load[name]*latency + max(0, w.load[name]-served)) * requestsPerCore
 		w.frames[name], v.TimeToServe[name] = append(w.frames[name], f), w.start+time.Second

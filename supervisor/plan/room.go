@@ -37,7 +37,7 @@ func (r *round) makeRoom(s state.Service) string {
 // drainForRoom drains the instances in the way of a service's next one. It returns their
 // host, or "" if there are none.
 func (r *round) drainForRoom(s state.Service) (host string) {
-	if n := r.count(s); n.active > n.ready || r.inUpdateDelay(s) {
+	if n := r.count(s); n.active+r.reclaiming[s.Name] > n.ready || r.inUpdateDelay(s) {
 		return ""
 	}
 	why := fmt.Sprintf("there is no room for the next instance of %s alongside it", s.Name)
@@ -143,16 +143,16 @@ func (r *round) roomWithout(host string, gone []state.Instance) *Room {
 	room := *now
 	room.Instances = maps.Clone(room.Instances)
 	for _, i := range gone {
-		room.Memory += memoryOf(r.Cluster, i)
+		room.hold(r.Cluster.ProjectOf(i.Service), -memoryOf(r.Cluster, i))
 		room.Instances[i.Service]--
 		for _, s := range r.sidecarsOf(i.Service) {
 			if sidecar, _ := r.Cluster.SidecarIn(i, s.Name); sidecar.Active() {
-				room.Memory += memoryOf(r.Cluster, sidecar)
+				room.hold(s.Project, -memoryOf(r.Cluster, sidecar))
 			}
 		}
 	}
 	for _, i := range r.parkedOn(host) {
-		room.Memory += memoryOf(r.Cluster, i)
+		room.hold(r.Cluster.ProjectOf(i.Service), -memoryOf(r.Cluster, i))
 	}
 	return &room
 }
@@ -187,6 +187,9 @@ func (r *round) fitsInTheEnd(s state.Service) bool {
 func (r *round) replaceable(s state.Service, i state.Instance) string {
 	host, why := r.choose(s)
 	s = r.withSidecars(s)
+	if r.reclaimGrowth(s, i, host) {
+		return r.Pending[s.Name]
+	}
 	// Unlike a permanent host, a machine is drained without an operator who accepts the loss of an instance.
 	waits := r.Cluster.InPool(i.Host) && !s.Global && r.free.hasEngine(i.Host)
 	if i.Revision == s.Hash && !waits || i.IsAdopted() || r.Cluster.Rollout.Back || host != "" && !s.Global || r.fitsWithout(s, i.Host, []state.Instance{i}) {

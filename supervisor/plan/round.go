@@ -67,6 +67,8 @@ type View struct {
 	Expected func(service string, from, to time.Time) float64
 	// PoolHistory is the NextPoolHistory of this leader's previous round.
 	PoolHistory PoolHistory
+	// PreviewHistory is the NextPreviewHistory of this leader's previous round.
+	PreviewHistory PreviewHistory
 }
 
 // Step is a command with its reason.
@@ -96,8 +98,9 @@ type Result struct {
 	Next time.Time
 	// Pool is the decision of the host pool, even if that changes nothing. It is nil without a pool.
 	Pool *PoolDecision
-	// NextPoolHistory is input for the next round, whether or not the steps are committed.
-	NextPoolHistory PoolHistory
+	// NextPoolHistory and NextPreviewHistory are input for the next round, whether or not the steps are committed.
+	NextPoolHistory    PoolHistory
+	NextPreviewHistory PreviewHistory
 }
 
 // round is the state of a round in progress.
@@ -133,6 +136,8 @@ type round struct {
 	waits  map[string]string
 	// makingRoom is the set of services whose next instance fits once others have stopped.
 	makingRoom map[string]bool
+	// reclaiming maps a service to the number of its instances that wait for previews to stop.
+	reclaiming map[string]int
 	// followed caches the results of follows.
 	followed map[string]string
 	// blocked maps service name to the definition, with its sidecars, of an instance that found no host.
@@ -146,7 +151,7 @@ type round struct {
 func newRound(v View) *round {
 	return &round{
 		View: v, moving: map[string]string{}, panics: map[string]bool{}, relieved: map[string]bool{}, fits: map[[2]string]bool{},
-		sidecarMemory: map[string]int64{}, keep: map[string]int{},
+		sidecarMemory: map[string]int64{}, keep: map[string]int{}, reclaiming: map[string]int{},
 		doubts: map[string]string{}, stages: map[string]state.Stage{}, waits: map[string]string{},
 		makingRoom: map[string]bool{}, followed: map[string]string{}, blocked: map[string]state.Service{},
 		Result: Result{

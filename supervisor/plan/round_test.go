@@ -35,7 +35,7 @@ func newWorld(t testing.TB, services ...state.Service) *world {
 func (w *world) must(cmds ...state.Command) {
 	w.t.Helper()
 	var errs []error
-	w.Cluster, errs = state.Apply(w.Cluster, w.Index+1, state.Proposal{At: w.now, Commands: cmds})
+	w.Cluster, errs = state.Apply(w.Cluster, w.Index+1, state.Proposal{At: w.now, Commands: cmds, Corrections: w.Corrections})
 	if err := errors.Join(errs...); err != nil {
 		w.t.Fatal(err)
 	}

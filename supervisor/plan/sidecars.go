@@ -232,6 +232,9 @@ func (r *round) placeSidecar(s state.Service, owner state.Instance) (why string)
 	if lack := r.free[owner.Host].lacks(s, cmp.Or(r.Cluster.HostFor(s), owner.Host)); lack != "" {
 		return fmt.Sprintf("%s runs on %s, which %s", owner.Name, owner.Host, lack)
 	}
+	if r.reclaimInstance(owner.Host, s) {
+		return r.Pending[s.Name]
+	}
 	cmd := state.Place{
 		Service: s.Name, Slot: r.freeSlot(s), Host: owner.Host, Owner: owner.Name, Revision: s.Hash,
 		Fallback: s.Hash != r.Cluster.Spec.Services[s.Name].Hash, Why: "it shares the network of " + owner.Name,

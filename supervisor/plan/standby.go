@@ -177,9 +177,12 @@ func (r *round) placeStandby(s state.Service, p state.Pair) {
 		return
 	}
 	room.release(s.Name)
-	if _, memory := Need(s); p.Switch.Phase == "" && memory > max(0, room.Memory) {
+	if _, memory := Need(s); p.Switch.Phase == "" && memory > max(0, room.available(s.Project)) {
 		r.pend(s.Name, fmt.Sprintf("its standby needs %d MiB of memory on %s", memory>>20, p.Standby.Host))
 		r.claimForStandby(Rooms{p.Standby.Host: room}, s)
+		return
+	}
+	if r.reclaimInstance(p.Standby.Host, s) && p.Switch.Phase == "" {
 		return
 	}
 	if r.do(state.PlaceStandby{Service: s.Name, Slot: r.freeSlot(s), Revision: s.Hash}, "the standby has its data") {

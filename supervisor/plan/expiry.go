@@ -1,0 +1,58 @@
+package plan
+
+import (
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// expiryGrace delays the removal of a preview whose lifetime ended while no leader was running. Hosts that
+// start with a wrong clock cannot tell that from downtime, so it exceeds minSkewDuration.
+const expiryGrace = 15 * time.Minute
+
+// PreviewHistory carries observations about previews from one round to the next. It is immutable. A new
+// leader starts with the zero value.
+type PreviewHistory struct {
+	// Rounds have run without a gap between since and last.
+	since, last time.Time
+	// limits maps each host that has evicted previews recently to the memory that they may have there.
+	limits map[string]previewLimit
+}
+
+// expirePreviews removes the previews whose lifetime has ended.
+func (r *round) expirePreviews() {
+	since := r.PreviewHistory.since
+	if r.Now.Sub(r.PreviewHistory.last).Abs() > observationGap {
+		since = r.Now
+	}
+	r.NextPreviewHistory.since, r.NextPreviewHistory.last = since, r.Now
+	for p := range r.Cluster.Projects.Values() {
+		if !p.IsPreview() || p.Removed() {
+			continue
+		}
+		due := p.Expires
+		if since.Sub(due) > observationGap {
+			due = since.Add(expiryGrace)
+		}
+		if r.Now.Before(due) {
+			r.wake(due)
+		} else if r.clocksPassed(p.Expires) {
+			r.do(state.RemoveProject{Project: p.Name, Expired: true}, "its lifetime has ended")
+		}
+	}
+}
+
+// clocksPassed reports whether the clocks of at least half of the available hosts have passed a time.
+func (r *round) clocksPassed(at time.Time) bool {
+	lead := 0
+	for h := range r.Cluster.Hosts.Values() {
+		switch {
+		case h.IsLost():
+		case r.Now.Add(r.Clocks[h.Name].Ahead).Before(at):
+			lead--
+		default:
+			lead++
+		}
+	}
+	return lead >= 0
+}
