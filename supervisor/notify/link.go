@@ -16,7 +16,10 @@ func (m message) link(e state.Event) string {
 	if m.ui == "" {
 		return ""
 	}
-	subject := ""
+	page, subject := m.ui+"/", ""
+	if e.Project != "" {
+		page += "?project=" + url.QueryEscape(e.Project)
+	}
 	switch {
 	case e.Alert != nil:
 		subject = e.Alert.Subject
@@ -24,12 +27,12 @@ func (m message) link(e state.Event) string {
 		subject = "service " + e.Service
 	}
 	if name, ok := strings.CutPrefix(subject, "service "); ok {
-		return m.ui + "/#/services/" + url.PathEscape(name)
+		return page + "#/services/" + url.PathEscape(name)
 	}
 	if name, ok := strings.CutPrefix(subject, "host "); ok {
-		return m.ui + "/#/hosts/" + url.PathEscape(name)
+		return page + "#/hosts/" + url.PathEscape(name)
 	}
-	return m.ui + "/"
+	return page
 }
 
 // runbook returns the URL of the runbook for an event's problem, or "" if there is none.

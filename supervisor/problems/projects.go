@@ -87,7 +87,7 @@ func (v View) projectOf(p Problem) string {
 func (v View) projectOfImage(image string) (project string) {
 	uses := func(spec state.Spec) bool {
 		for _, s := range spec.Services {
-			if slices.Contains(s.Container.Calls(), image) || s.Container.Named == image {
+			if slices.Contains(s.Container.Calls(), image) {
 				return true
 			}
 		}
@@ -120,7 +120,7 @@ func (v View) removals() (all []Problem) {
 			all = append(all, Problem{
 				Key: RemovalStuck, Severity: state.SeverityWarning, Subject: "host " + h.Name,
 				Summary: fmt.Sprintf("%s has not finished removing these projects: %s", h.Name, strings.Join(names, ", ")),
-				Hint:    "another container may be using a volume or network; on " + h.Name + ", run: journalctl -u supervisord",
+				Hint:    "run supervisord --project " + names[0] + " events to see the cause, or check the daemon's log on " + h.Name,
 			})
 		}
 	}

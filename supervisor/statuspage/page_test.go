@@ -183,3 +183,18 @@ func TestEachServiceHasItsOwnBadge(t *testing.T) {
 		}
 	}
 }
+
+func TestSleepingServiceIsOperational(t *testing.T) {
+	for scale, want := range map[*state.Scale]string{
+		{Desired: 1, Asleep: true}:                                   "operational",
+		{Desired: 1, Sleep: state.Sleep{Waking: true}}:               "operational",
+		{Desired: 1, Asleep: true, Sleep: state.Sleep{Failed: true}}: "down",
+	} {
+		c, history := example()
+		c.Instances, c.Scales = state.Table[state.Instance]{}, c.Scales.Put("shop-backend", *scale)
+		p := &statuspage.Page{Cluster: fixed(c), History: history, Now: func() time.Time { return now }, Log: slog.New(slog.DiscardHandler)}
+		if got := get(p, "/badge/shop-api.svg").Body.String(); !strings.Contains(got, want) {
+			t.Errorf("%+v: got %s, want %s", *scale, got, want)
+		}
+	}
+}

@@ -204,10 +204,15 @@ func serviceSpec(spec state.Spec, service string) state.Spec {
 	s := spec.Services[service]
 	out := state.Spec{Services: map[string]state.Service{service: s}, Volumes: map[string]state.Volume{}}
 	for _, m := range spec.DataOf(service) {
+		declared := false
 		for key, v := range spec.Volumes {
 			if v.Name == m.Source && m.Type == "volume" {
-				out.Volumes[key] = v
+				out.Volumes[key], declared = v, true
 			}
+		}
+		if !declared && m.Type == "volume" && m.Source != "" && s.Project != "" {
+			// Docker would create it without the label by which the project's removal finds it.
+			out.Volumes[m.Source] = state.Volume{Name: m.Source}
 		}
 	}
 	return out

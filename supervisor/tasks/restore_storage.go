@@ -233,7 +233,7 @@ func (k storageKind) restoreBeside(ctx context.Context, w *work, places []state.
 	var names []string
 	for n, m := range places {
 		note.Places = append(note.Places, swapPlace{Live: m})
-		s := stager{swapper: k.swapper, place: &note.Places[n], save: func() error { return k.saveSwapNote(w.task.ID, note) }}
+		s := stager{swapper: k.swapper, service: w.task.Service, place: &note.Places[n], save: func() error { return k.saveSwapNote(w.task.ID, note) }}
 		volume := name
 		if len(places) > 1 {
 			volume += "_" + treeName(n, m.Target)

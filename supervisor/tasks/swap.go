@@ -304,7 +304,7 @@ func (k swapper) exchange(ctx context.Context, t state.Task, places []swapPlace)
 	for {
 		for _, p := range places {
 			if err == nil && p.Swap.Absent && p.Live.Type == "volume" {
-				err = k.createLive(ctx, p.Live.Source)
+				err = k.createLive(ctx, t.Service, p.Live.Source)
 			}
 		}
 		if err == nil {

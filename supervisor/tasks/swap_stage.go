@@ -15,6 +15,7 @@ import (
 type stager struct {
 	swapper swapper
 	task    string
+	service string
 	place   *swapPlace
 	// dir is the place's directory in helper containers.
 	dir string
@@ -31,7 +32,7 @@ func (s stager) volume(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	v := s.swapper.declaredVolume(p.Live.Source)
+	v := s.swapper.declaredVolume(s.service, p.Live.Source)
 	if !exists && v.External {
 		return fmt.Errorf("it is external and does not exist on this host: run docker volume create %s", v.Name)
 	}
@@ -44,7 +45,7 @@ func (s stager) volume(ctx context.Context) error {
 	absent := !exists && (v.Driver == "" || v.Driver == "local") && len(v.Options) == 0
 	parent := path.Dir(path.Dir(staged))
 	if !absent && (live == "" || path.Dir(path.Dir(live)) != parent) {
-		if err := s.swapper.createLive(ctx, p.Live.Source); err != nil {
+		if err := s.swapper.createLive(ctx, s.service, p.Live.Source); err != nil {
 			return err
 		}
 		s.inside()
@@ -56,7 +57,7 @@ func (s stager) volume(ctx context.Context) error {
 		return err
 	}
 	s.inside()
-	return s.swapper.createLive(ctx, p.Live.Source)
+	return s.swapper.createLive(ctx, s.service, p.Live.Source)
 }
 
 var notInVolumeNames = regexp.MustCompile(`[^a-zA-Z0-9_.-]+`)
@@ -94,7 +95,7 @@ func (s stager) newVolume(ctx context.Context, name string) (dir string, err err
 	if err := s.save(); err != nil {
 		return "", err
 	}
-	if err := s.swapper.storage.CreateVolume(ctx, state.Volume{Name: name}, ""); err != nil {
+	if err := s.swapper.storage.CreateVolume(ctx, state.Volume{Name: name}.OwnedBy(s.swapper.current(s.service).Scope()), ""); err != nil {
 		return "", err
 	}
 	dir, _, err = s.swapper.storage.VolumePath(ctx, name)
@@ -127,7 +128,7 @@ func (k swapper) stage(ctx context.Context, t state.Task, places []state.Mount) 
 	note.Places = make([]swapPlace, 0, len(places))
 	for n, m := range places {
 		note.Places = append(note.Places, swapPlace{Live: m, Swap: volumetool.Swap{Tag: t.Began.UTC().Format("20060102-150405")}})
-		s := stager{k, t.ID, &note.Places[n], helperDir(n), func() error { return k.saveSwapNote(t.ID, note) }}
+		s := stager{k, t.ID, t.Service, &note.Places[n], helperDir(n), func() error { return k.saveSwapNote(t.ID, note) }}
 		if m.Type == "volume" {
 			err = s.volume(ctx)
 		} else {
@@ -144,21 +145,19 @@ func (k swapper) stage(ctx context.Context, t state.Task, places []state.Mount) 
 }
 
 // createLive creates a missing volume as the compose file defines it.
-func (k swapper) createLive(ctx context.Context, name string) error {
+func (k swapper) createLive(ctx context.Context, service, name string) error {
 	if _, exists, err := k.storage.VolumePath(ctx, name); err != nil || exists {
 		return err
 	}
-	return k.storage.CreateVolume(ctx, k.declaredVolume(name), "")
+	return k.storage.CreateVolume(ctx, k.declaredVolume(service, name), "")
 }
 
-func (k swapper) declaredVolume(name string) state.Volume {
-	c, _ := k.Cluster.Current()
-	for view := range c.Views() {
-		for _, v := range view.Spec.Volumes {
-			if v.Name == name {
-				return v
-			}
+func (k swapper) declaredVolume(service, name string) state.Volume {
+	c := k.current(service)
+	for _, v := range c.Spec.Volumes {
+		if v.Name == name {
+			return v.OwnedBy(c.Scope())
 		}
 	}
-	return state.Volume{Name: name}
+	return state.Volume{Name: name}.OwnedBy(c.Scope())
 }

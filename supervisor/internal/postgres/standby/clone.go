@@ -133,6 +133,13 @@ func (w *worker) build(ctx context.Context, p state.Pair) error {
 		name = data[0].Source
 	}
 	name += "_before_" + p.Standby.Since.UTC().Format("20060102-150405")
+	if s.Project != "" {
+		// Docker would create it without the label by which the project's removal finds it.
+		owned := state.Spec{Services: c.Spec.Services, Volumes: map[string]state.Volume{name: {Name: name}}}
+		if err := w.Engine.Prepare(ctx, owned); err != nil {
+			return err
+		}
+	}
 	if _, err := w.runScript(ctx, s, p, append(data, state.Mount{Type: "volume", Source: name, Target: keptDir, NoCopy: true}), "keep"); err != nil {
 		return fmt.Errorf("move the earlier data to volume %s: %w", name, err)
 	}
