@@ -27,11 +27,13 @@ import (
 // backend returns the daemon's implementation of the API.
 func (s *Supervisor) backend() api.Backend {
 	n := s.node
+	releases := releaseBackend{n.releases, s.pullOverview(), s.awaitsProject, s.options.Config}
+	previews := previewBackend{n.releases, s.pins()}
 	return api.Backend{
 		ClusterBackend:  n.cluster,
 		HostBackend:     s,
 		InstanceBackend: instances.All{Host: s.options.Host, Local: s.instances(), Peers: n.peers},
-		ReleaseBackend:  releaseBackend{n.releases, s.pullOverview(), s.awaitsProject, s.options.Config},
+		ReleaseBackend:  releases,
 		AdoptionBackend: n.candidates,
 		TaskBackend:     n.orders(),
 		LocationBackend: n.orders(),
@@ -41,7 +43,8 @@ func (s *Supervisor) backend() api.Backend {
 		HistoryBackend:  s.allHistory(),
 		NotifyBackend:   n.notifier,
 		UploadBackend:   s.engine,
-		PreviewBackend:  previewBackend{n.releases, s.pins()},
+		PreviewBackend:  previews,
+		ProjectBackend:  projectBackend{releases, previews},
 	}
 }
 

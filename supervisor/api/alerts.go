@@ -70,19 +70,25 @@ func (v view) alerts() Alerts {
 	body := Alerts{At: v.now, Alerts: []Alert{}, Silences: []state.Silence{}, Receivers: []Receiver{}}
 	now := v.problems()
 	for a := range v.Alerts.Values() {
+		if !v.includes(a.Project) {
+			continue
+		}
 		body.Alerts = append(body.Alerts, Alert{problems.Renewed(a, now), problems.Silenced(v.Cluster, v.now, a.Subject, a.Key)})
 	}
 	slices.SortStableFunc(body.Alerts, func(a, b Alert) int { return b.Since.Compare(a.Since) })
 	for s := range v.Silences.Values() {
-		if s.Covers(v.now) {
+		if _, name := splitSubject(s.Subject); s.Covers(v.now) && (v.project == "" || v.shows(name) || v.hasAlert(s.Subject)) {
 			body.Silences = append(body.Silences, s)
 		}
+	}
+	if v.limited {
+		return body
 	}
 	known := map[string]Receiver{}
 	for _, r := range v.local.Receivers {
 		known[r.Name] = r
 	}
-	for name, r := range v.Spec.Notify.Receivers {
+	for name, r := range v.entire.Spec.Notify.Receivers {
 		if _, here := known[name]; !here {
 			known[name] = Receiver{Name: name, Type: r.Type}
 		}
@@ -106,7 +112,7 @@ func (s *server) silence(r *http.Request) (any, error) {
 	case d < 0 || body.Seconds > longest.Seconds():
 		return nil, invalid("a silence can last at most 30 days")
 	}
-	subject, err := s.view().subject(body.Subject)
+	subject, err := s.view(r).subject(body.Subject)
 	if err != nil {
 		return nil, err
 	}
@@ -114,14 +120,35 @@ func (s *server) silence(r *http.Request) (any, error) {
 	if err := s.propose(r, state.SilenceAlerts{Subject: subject, For: d, By: body.By}); err != nil {
 		return nil, err
 	}
-	return s.view().alerts(), nil
+	return s.view(r).alerts(), nil
+}
+
+// splitSubject splits a subject such as "backups of db" before its last word.
+func splitSubject(subject string) (kind, name string) {
+	at := strings.LastIndex(subject, " ") + 1
+	return subject[:at], subject[at:]
+}
+
+// hasAlert reports whether the view's project has an alert about a subject other than a host.
+func (v view) hasAlert(subject string) bool {
+	for a := range v.Alerts.Values() {
+		if a.Subject == subject && a.Project == v.project {
+			return !strings.HasPrefix(subject, "host ")
+		}
+	}
+	return false
 }
 
 // subject resolves an operator's input, which may be a subject, the name in a
 // subject, or a kind of problem.
 func (v view) subject(text string) (string, error) {
+	// A silence in a side project must not cover a host or a kind of problem, which all projects share.
+	if kind, name := splitSubject(text); !v.hasAlert(text) {
+		text = kind + v.qualify(name)
+	}
+	v = v.unfiltered()
 	known := map[string]bool{}
-	for name := range v.Spec.Services {
+	for name := range v.Services() {
 		known["service "+name] = true
 	}
 	for name := range v.Hosts.All() {
@@ -130,7 +157,7 @@ func (v view) subject(text string) (string, error) {
 	for name := range v.Spec.Notify.Receivers {
 		known["receiver "+name] = true
 	}
-	for _, name := range v.Spec.BackedUp() {
+	for _, name := range v.backedUp() {
 		known["backups of "+name] = true
 	}
 	for a := range v.Alerts.Values() {

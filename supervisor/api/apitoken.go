@@ -69,32 +69,38 @@ const (
 
 func (s *server) accessRoutes() []route {
 	return []route{
-		{pattern: "GET /v1/whoami", needs: needsNothing, summary: "Get the caller's name and role",
+		{pattern: "GET /v1/whoami", needs: needsNothing, scope: scopeCluster, summary: "Get the caller's name and role",
 			response: Identity{}, answer: s.whoami},
-		{pattern: "GET /v1/api-tokens", needs: needsAdmin, summary: "List API tokens",
+		{pattern: "GET /v1/api-tokens", needs: needsAdmin, scope: scopeCluster, summary: "List API tokens",
 			response: AccessTokens{}, answer: s.accessTokens},
-		{pattern: "POST /v1/api-tokens", needs: needsAdmin, summary: "Create an API token",
+		{pattern: "POST /v1/api-tokens", needs: needsAdmin, scope: scopeCluster, summary: "Create an API token",
 			request: CreateAccessToken{}, response: AccessToken{}, answer: s.createAccessToken},
-		{pattern: "DELETE /v1/api-tokens/{name}", needs: needsAdmin, summary: "Revoke an API token",
+		{pattern: "DELETE /v1/api-tokens/{name}", needs: needsAdmin, scope: scopeCluster, summary: "Revoke an API token",
 			response: AccessTokens{}, answer: s.revokeAccessToken},
-		{pattern: "GET /v1/audit", needs: needsAdmin, summary: "List who changed what, when and from where",
+		{pattern: "GET /v1/audit", needs: needsAdmin, scope: scopeCluster,
+			summary: "List who changed what, when and from where",
 			query: []param{
 				{"who", paramString, "List only the entries of this user or API token"},
 				{"since", paramTime, "Omit earlier entries"},
 				{"limit", paramInt, "Maximum number of entries. The default is 100"},
 			},
 			response: Audit{}, answer: s.auditTrail},
-		{pattern: "POST /v1/sign-in/code", needs: needsRead, summary: "Create a single-use code that signs a browser in with the caller's role",
+		{pattern: "POST /v1/sign-in/code", needs: needsRead, scope: scopeCluster, projectToken: needsRead,
+			summary:  "Create a single-use code that signs a browser in with the caller's role",
 			response: SignInCode{}, answer: s.code},
-		{pattern: "POST /v1/sign-in", needs: needsNothing, summary: "Exchange a sign-in code for a session key",
+		{pattern: "POST /v1/sign-in", needs: needsNothing, scope: scopeCluster,
+			summary: "Exchange a sign-in code for a session key",
 			request: SignIn{}, response: SignedIn{}, answer: s.signIn},
-		{pattern: "GET /v1/sign-in", needs: needsRead, summary: "Check that a session key is valid",
+		{pattern: "GET /v1/sign-in", needs: needsRead, scope: scopeCluster, projectToken: needsRead,
+			summary:  "Check that a session key is valid",
 			response: struct{}{}, answer: s.signedIn},
-		{pattern: "DELETE /v1/sign-in", needs: needsRead, summary: "End the caller's session",
+		{pattern: "DELETE /v1/sign-in", needs: needsRead, scope: scopeCluster, projectToken: needsRead,
+			summary:  "End the caller's session",
 			response: struct{}{}, answer: s.signOut},
-		{pattern: "DELETE /v1/sign-ins", needs: needsAdmin, summary: "End all browser sessions on all hosts",
+		{pattern: "DELETE /v1/sign-ins", needs: needsAdmin, scope: scopeCluster,
+			summary:  "End all browser sessions on all hosts",
 			response: struct{}{}, answer: s.signOutAll},
-		{pattern: "GET /v1/openapi.json", needs: needsNothing, summary: "Get the OpenAPI document",
+		{pattern: "GET /v1/openapi.json", needs: needsNothing, scope: scopeCluster, summary: "Get the OpenAPI document",
 			response: struct{}{}, answer: s.openAPI},
 	}
 }
@@ -104,7 +110,9 @@ func (s *server) whoami(r *http.Request) (any, error) {
 	if errors.Is(c.denied, ErrUnavailable) {
 		return nil, c.denied
 	}
-	id := Identity{Name: c.name, Role: string(c.role), Kind: c.kind, Expires: c.expires, RequireToken: s.RequireToken}
+	id := Identity{
+		Name: c.name, Role: string(c.role), Kind: c.kind, Expires: c.expires, RequireToken: s.RequireToken, Projects: c.projects,
+	}
 	if c.role == "" {
 		id.Role = "none"
 		if bearer(r) != "" {
@@ -115,7 +123,10 @@ func (s *server) whoami(r *http.Request) (any, error) {
 }
 
 func accessTokenOf(t state.APIToken, now time.Time) AccessToken {
-	return AccessToken{Name: t.Name, Role: t.Role, By: t.By, Created: t.Created, Expires: t.Expires, Expired: !now.Before(t.Expires)}
+	return AccessToken{
+		Name: t.Name, Role: t.Role, By: t.By, Created: t.Created, Expires: t.Expires, Expired: !now.Before(t.Expires),
+		Projects: t.Projects,
+	}
 }
 
 func (s *server) accessTokens(*http.Request) (any, error) {
@@ -141,6 +152,7 @@ func (s *server) createAccessToken(r *http.Request) (any, error) {
 	secret := tokenPrefix + rand.Text()
 	cmd := state.AddAPIToken{
 		Name: body.Name, Role: body.Role, Hash: hashToken(secret), TTL: time.Duration(body.TTLSeconds * float64(time.Second)), By: callerOf(r).name,
+		Projects: body.Projects,
 	}
 	if err := cmd.Validate(); err != nil {
 		return nil, invalid("%v", err)
@@ -153,6 +165,7 @@ func (s *server) createAccessToken(r *http.Request) (any, error) {
 	if !applied || t.Hash != cmd.Hash {
 		// This host has yet to apply the commit.
 		t = state.APIToken{Name: cmd.Name, Role: cmd.Role, By: cmd.By, Created: s.Now(), Expires: s.Now().Add(cmd.TTL)}
+		t.Projects = cmd.Projects
 	}
 	created := accessTokenOf(t, s.Now())
 	created.Token = secret
@@ -199,7 +212,10 @@ func (c *caller) mayDeploy(d Deploy) error {
 	if c.has(needsAdmin) {
 		return nil
 	}
-	if !changesOnlyImages(d) || len(d.Images) == 0 && !d.Pull {
+	if c.limited() && !projectTokenMaySend(d) {
+		return c.outOfScope(needsClusterToken)
+	}
+	if !c.limited() && (!changesOnlyImages(d) || len(d.Images) == 0 && !d.Pull) {
 		return &Error{
 			Status:  http.StatusForbidden,
 			Message: fmt.Sprintf("%s has the %s role, which can only change the images of existing services", c.name, c.role),

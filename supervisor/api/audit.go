@@ -62,7 +62,7 @@ func (s *server) auditTrail(r *http.Request) (any, error) {
 	if s.Audit != nil {
 		pending = s.Audit.Pending()
 	}
-	v, who := s.view(), r.URL.Query().Get("who")
+	v, who := s.view(r), r.URL.Query().Get("who")
 	entries, seen := []state.AuditEntry{}, map[string]bool{}
 	for _, e := range slices.Concat(slices.Collect(v.Access.Audit.Values()), pending, fileEdits(v.Cluster)) {
 		name := strings.TrimSuffix(e.Who, viaBrowser)
@@ -154,7 +154,8 @@ func (c *caller) note(name, value string) {
 // it is text. Other text, such as files, keys and arguments, may be secret.
 func auditedText(name string) bool {
 	switch name {
-	case "service", "services", "images", "image", "host", "backup", "to", "name", "names", "role", "subject", "receiver", "path", "values":
+	case "service", "services", "images", "image", "host", "backup", "to", "name", "names", "role", "subject", "receiver", "path", "values",
+		"projects":
 		return true
 	}
 	return false
@@ -216,13 +217,13 @@ func (c *caller) noteResult(response any) {
 	}
 }
 
-// admitSession attributes a session to the caller and notes its program, but not the
-// program's arguments.
+// admitSession attributes a session to the caller, qualifies its names, and notes its program, but
+// not the program's arguments.
 func (c *caller) admitSession(o *session.Order) {
-	o.By = c.attribute(o.By)
+	o.By, o.Instance = c.attribute(o.By), c.qualify(o.Instance)
 	command := o.Run
 	if o.Once != nil {
-		command = &o.Once.Command
+		command, o.Once.Service = &o.Once.Command, c.qualify(o.Once.Service)
 		c.note("service", o.Once.Service)
 	}
 	for _, p := range [][2]string{{"instance", o.Instance}, {"read", o.Read}, {"write", o.Write}, {"stat", o.Stat}} {

@@ -35,7 +35,7 @@ func (s *server) editAutoscale(r *http.Request) (any, error) {
 		return nil, err
 	}
 	name := r.PathValue("name")
-	c, _ := s.backend.Current()
+	c := s.current(r)
 	service, ok := c.Spec.Services[name]
 	editor, editable := s.backend.ReleaseBackend.(autoscaleEditor)
 	switch {
@@ -50,19 +50,23 @@ func (s *server) editAutoscale(r *http.Request) (any, error) {
 		return nil, invalid("body: values: %v", err)
 	case len(keys) == 0:
 		active, _ := c.Releases.Get(state.ReleaseKey(c.Spec.Revision))
-		return Deployed{Release: s.view().release(active), Unchanged: true, LastEvent: c.LastEvent}, nil
+		return Deployed{Release: s.view(r).release(active), Unchanged: true, LastEvent: c.LastEvent}, nil
 	case !editable || c.Spec.Source == "":
 		return nil, &Error{Status: http.StatusConflict, Message: "the text of the active compose file is not available", Hint: "edit the file and deploy it"}
 	}
-	text, err := editor.SetAutoscale([]byte(c.Spec.Source), name, keys)
+	text, err := editor.SetAutoscale([]byte(c.Spec.Source), state.Unqualify(c.Scope(), name), keys)
 	if err != nil {
 		return nil, &Error{Status: http.StatusConflict, Message: "the scaling settings " + err.Error(), Hint: "edit the compose file and deploy it"}
 	}
-	done, err := s.backend.Deploy(r.Context(), Deploy{Text: string(text), By: body.By})
+	deployer, err := s.deployer(r, state.ProjectOptions{})
+	if err != nil {
+		return nil, err
+	}
+	done, err := deployer.Deploy(r.Context(), Deploy{Text: string(text), By: body.By})
 	if err != nil {
 		return nil, notCommitted(err)
 	}
-	v := s.view()
+	v := s.view(r)
 	found, _ := v.Releases.Get(state.ReleaseKey(done.Revision))
 	if p := found.Spec.Services[name].Autoscale; p != nil {
 		if _, left, err := scalekeys.EditService(*p, found.Spec.Services[name].Idle > 0, body.Values); err != nil || len(left) > 0 {

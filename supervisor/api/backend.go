@@ -31,10 +31,11 @@ type Backend struct {
 	CacheBackend
 	HistoryBackend
 	NotifyBackend
-	// UploadBackend, PreviewBackend and LocationBackend may be nil.
+	// UploadBackend, PreviewBackend, LocationBackend and ProjectBackend may be nil.
 	UploadBackend
 	PreviewBackend
 	LocationBackend
+	ProjectBackend
 }
 
 // HistoryBackend provides the history recorded by all hosts.

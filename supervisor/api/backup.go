@@ -2,13 +2,13 @@ package api
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/internal/symptoms"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -117,7 +117,7 @@ type BackupUse struct {
 }
 
 func (v view) backupOf(r state.BackupRecord) Backup {
-	return Backup{BackupRecord: r, Partial: len(r.Missing) > 0, Restorable: r.Restorable(), SharedWith: plan.RestoredWith(v.Cluster, r.Service)}
+	return Backup{BackupRecord: r, Partial: len(r.Missing) > 0, Restorable: r.Restorable(), SharedWith: plan.RestoredWith(v.For(r.Service), r.Service)}
 }
 
 func streak(s state.Streak) *Failures {
@@ -130,6 +130,7 @@ func streak(s state.Streak) *Failures {
 // backupStatus returns a service's backup status, or nil if it has neither
 // backups nor an x-backup key.
 func (v view) backupStatus(name string) *BackupStatus {
+	v = v.forService(name)
 	b := v.Spec.BackupOf(name)
 	line, _ := v.BackupLines.Get(name)
 	archive, _ := v.Archives.Get(name)
@@ -185,7 +186,7 @@ func keysOf(m map[string]string) func(func(string) bool) {
 // status.
 func (v view) backupNames() []string {
 	seen := map[string]string{}
-	for _, name := range v.Spec.BackedUp() {
+	for _, name := range v.backedUp() {
 		seen[name] = ""
 	}
 	for r := range v.Backups.Values() {
@@ -200,7 +201,7 @@ func (v view) backupNames() []string {
 // externalBackups returns the backup status of the external databases. A service's
 // status is reported with the service.
 func (v view) externalBackups() (all []BackupStatus) {
-	for _, name := range v.Spec.BackedUp() {
+	for _, name := range v.backedUp() {
 		if _, ok := v.Spec.ExternalDatabase(name); ok {
 			all = append(all, *v.backupStatus(name))
 		}
@@ -209,7 +210,7 @@ func (v view) externalBackups() (all []BackupStatus) {
 }
 
 func (s *server) backups(r *http.Request) (any, error) {
-	v := s.view()
+	v := s.view(r)
 	only := r.URL.Query().Get("service")
 	body := Backups{At: v.now, Services: []BackupStatus{}, Backups: []Backup{}, Expired: map[string][]state.Expiry{}, Revision: v.Spec.Revision}
 	for _, name := range v.backupNames() {
@@ -221,7 +222,7 @@ func (s *server) backups(r *http.Request) (any, error) {
 			continue
 		}
 		body.Services = append(body.Services, *st)
-		if expired := v.Expired(name, v.now); len(expired) > 0 {
+		if expired := v.For(name).Expired(name, v.now); len(expired) > 0 {
 			body.Expired[name] = expired
 		}
 		for b := range v.BackupsOf(name) {
@@ -241,7 +242,7 @@ func (s *server) acknowledgeDrop(r *http.Request) (any, error) {
 	if err := readBody(r, &body); err != nil {
 		return nil, err
 	}
-	record, ok := s.view().FindBackup(r.PathValue("id"))
+	record, ok := s.view(r).FindBackup(r.PathValue("id"))
 	if !ok {
 		return nil, &Error{Status: http.StatusNotFound, Message: fmt.Sprintf("backup %q not found", r.PathValue("id")), Hint: "run supervisord backup list to list the backups"}
 	}
@@ -250,7 +251,7 @@ func (s *server) acknowledgeDrop(r *http.Request) (any, error) {
 	if err := s.propose(r, state.AcknowledgeDrop{Backup: record.ID, By: by}); err != nil {
 		return nil, err
 	}
-	return s.view().backupStatus(record.Service), nil
+	return s.view(r).backupStatus(record.Service), nil
 }
 
 func (s *server) backupNow(r *http.Request) (any, error) {
@@ -272,6 +273,10 @@ func (s *server) useBackup(kind state.TaskKind) func(*http.Request) (any, error)
 }
 
 func (s *server) order(r *http.Request, o TaskOrder) (any, error) {
+	o, err := callerOf(r).qualifyOrder(s.current(r), o)
+	if err != nil {
+		return nil, err
+	}
 	if o.By == "" {
 		o.By = "an operator"
 	}
@@ -285,10 +290,10 @@ func (s *server) order(r *http.Request, o TaskOrder) (any, error) {
 
 // taskAnswer returns the status of a task, or false if the task is unknown or
 // no longer recorded.
-func (s *server) taskAnswer(ctx context.Context, id string) (TaskAnswer, bool) {
-	v := s.view()
+func (s *server) taskAnswer(request *http.Request, id string) (TaskAnswer, bool) {
+	v := s.view(request)
 	if r, ok := v.TaskResultOf(id); ok {
-		a := TaskAnswer{Ended: true, Task: r.Task, Result: &r, Restored: plan.RestoredBy(v.Cluster, r)}
+		a := TaskAnswer{Ended: true, Task: r.Task, Result: &r, Restored: plan.RestoredBy(v.For(r.Service), r)}
 		if b, ok := v.FindBackup(r.Backup); ok && r.Error == "" {
 			made := v.backupOf(b)
 			a.Record = &made
@@ -300,7 +305,7 @@ func (s *server) taskAnswer(ctx context.Context, id string) (TaskAnswer, bool) {
 			continue
 		}
 		a := TaskAnswer{Task: t}
-		for _, p := range s.backend.TaskProgress(ctx, t.Host) {
+		for _, p := range s.backend.TaskProgress(request.Context(), t.Host) {
 			if p.ID == id {
 				a.Progress = &p
 			}
@@ -315,7 +320,7 @@ func noTask(id string) error {
 }
 
 func (s *server) task(r *http.Request) (any, error) {
-	a, ok := s.taskAnswer(r.Context(), r.PathValue("id"))
+	a, ok := s.taskAnswer(r, r.PathValue("id"))
 	if !ok {
 		return nil, noTask(r.PathValue("id"))
 	}
@@ -329,7 +334,7 @@ const progressEvery = 500 * time.Millisecond
 // with a TaskAnswer every half second. The last event has the result.
 func (s *server) taskStream(w http.ResponseWriter, r *http.Request) {
 	id := r.PathValue("id")
-	a, ok := s.taskAnswer(r.Context(), id)
+	a, ok := s.taskAnswer(r, id)
 	if !ok {
 		s.fail(w, r, noTask(id))
 		return
@@ -359,7 +364,7 @@ func (s *server) taskStream(w http.ResponseWriter, r *http.Request) {
 		case <-s.Stopping:
 			return
 		case <-tick.C:
-			a, ok = s.taskAnswer(r.Context(), id)
+			a, ok = s.taskAnswer(r, id)
 		}
 	}
 }
@@ -439,16 +444,20 @@ type Databases struct {
 
 // databasesHandler returns the handler for GET /v1/databases.
 func (s *server) databasesHandler() func(*http.Request) (any, error) {
-	return func(*http.Request) (any, error) {
-		v := s.view()
+	return func(r *http.Request) (any, error) {
+		v := s.view(r)
 		return Databases{At: v.now, Databases: v.databases(), Continuous: v.continuousBackups(), Standbys: v.standbys()}, nil
 	}
 }
 
 // databases returns the monitored databases that still exist.
 func (v view) databases() []Database {
-	all := symptoms.Databases(v.Cluster, v.local.Databases)
+	all := symptoms.Databases(v.entire, v.local.Databases)
+	all = slices.DeleteFunc(all, func(d Database) bool { return !v.shows(d.Name) })
 	for k, d := range all {
+		all[k].Clients = slices.DeleteFunc(slices.Clone(d.Clients), func(c exchange.DatabaseClient) bool {
+			return v.limited && c.Service != "" && !v.shows(c.Service)
+		})
 		// A standby itself can only tell the age of its last transaction, which grows while the
 		// primary is idle.
 		p, _ := v.Pairs.Get(d.Name)

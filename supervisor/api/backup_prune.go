@@ -24,7 +24,8 @@ func (s *server) pruneNow(r *http.Request) (any, error) {
 	if err := readBody(r, &body); err != nil {
 		return nil, err
 	}
-	v := s.view()
+	body.Service = callerOf(r).qualify(body.Service)
+	v := s.view(r).unfiltered().forService(body.Service)
 	cmd := state.PruneNow{Service: body.Service, Revision: body.Revision, By: cmp.Or(body.By, "an operator")}
 	for _, e := range v.ExpiredBackups(body.Service, v.now) {
 		if b, _ := v.FindBackup(e.ID); body.BeforeDeploy && e.Hold == state.HeldByRevision {
@@ -35,7 +36,7 @@ func (s *server) pruneNow(r *http.Request) (any, error) {
 	if err := s.proposeIfSupported(r, cmd); err != nil {
 		return nil, err
 	}
-	return s.view().backupStatus(body.Service), nil
+	return s.view(r).unfiltered().backupStatus(body.Service), nil
 }
 
 // removing counts the base backups of an archive whose files are being removed.

@@ -15,6 +15,7 @@ import (
 	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/supervisor/api/signin"
 	"github.com/supervisord/supervisord/supervisor/internal/peercred"
+	"github.com/supervisord/supervisord/supervisor/internal/redact"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -43,6 +44,12 @@ type caller struct {
 	// through a session. expires is zero if the credential does not expire.
 	tokenHash string
 	expires   time.Time
+	// projects is state.APIToken.Projects of that token.
+	projects string
+	// selection is set by enterProject.
+	selection
+	// secrets caches the secrets of a project token's project.
+	secrets *redact.Cache
 	// verbatim exempts a successful response from redaction.
 	verbatim bool
 	// details are the parameters of the request for the audit trail.
@@ -115,7 +122,7 @@ func (s *server) authenticate(r *http.Request) *caller {
 	if err != nil {
 		c = caller{kind: kindAnonymous, denied: err}
 	}
-	c.from = addressOf(r.RemoteAddr)
+	c.from, c.secrets = addressOf(r.RemoteAddr), &redact.Cache{}
 	return &c
 }
 
@@ -135,10 +142,15 @@ func (s *server) identify(r *http.Request) (caller, error) {
 	}
 	cluster, _ := s.backend.Current()
 	if isSession && s.honors(cluster, grant) {
-		return caller{kind: kindSession, name: grant.Name, role: roleOf(grant), tokenHash: grant.TokenHash, expires: expires}, nil
+		t, _ := s.validToken(cluster, grant.TokenHash)
+		return caller{
+			kind: kindSession, name: grant.Name, role: roleOf(grant), tokenHash: grant.TokenHash, expires: expires, projects: t.Projects,
+		}, nil
 	}
 	if t, ok := s.validToken(cluster, hashToken(sent)); ok && s.awaitCluster(r.Context()) {
-		return caller{kind: kindToken, name: "token " + t.Name, role: t.Role, tokenHash: t.Hash, expires: t.Expires}, nil
+		return caller{
+			kind: kindToken, name: "token " + t.Name, role: t.Role, tokenHash: t.Hash, expires: t.Expires, projects: t.Projects,
+		}, nil
 	}
 	// People choose the token in the file, so it is the only one that guessing can find.
 	// The delay precedes the comparison, so that giving up early reveals nothing.

@@ -93,8 +93,8 @@ func noCanary() error {
 	return &Error{Status: http.StatusNotFound, Message: "there is no canary", Hint: "start one with supervisord deploy --canary 10%"}
 }
 
-func (s *server) canary(*http.Request) (any, error) {
-	k := s.view().canary()
+func (s *server) canary(r *http.Request) (any, error) {
+	k := s.view(r).canary()
 	if k == nil {
 		return nil, noCanary()
 	}
@@ -107,7 +107,7 @@ func (s *server) promote(r *http.Request) (any, error) {
 	if err := readBody(r, &body); err != nil {
 		return nil, err
 	}
-	before := s.view()
+	before := s.view(r)
 	k := before.canary()
 	switch {
 	case k == nil || k.State != state.CanaryServing:
@@ -123,7 +123,7 @@ func (s *server) promote(r *http.Request) (any, error) {
 	if err := s.propose(r, state.Promote{Canary: k.ID, By: body.By}); err != nil {
 		return nil, err
 	}
-	v := s.view()
+	v := s.view(r)
 	found, _ := v.Releases.Get(state.ReleaseKey(v.Spec.Revision))
 	return Deployed{Release: v.release(found), LastEvent: before.LastEvent}, nil
 }
@@ -146,7 +146,7 @@ func (s *server) abort(r *http.Request) (any, error) {
 	if err := readBody(r, &body); err != nil {
 		return nil, err
 	}
-	k := s.view().canary()
+	k := s.view(r).canary()
 	if k == nil || k.State != state.CanaryServing {
 		return nil, noCanary()
 	}
@@ -157,5 +157,5 @@ func (s *server) abort(r *http.Request) (any, error) {
 	if err := s.propose(r, state.EndCanary{Canary: k.ID, Why: "by " + body.By}); err != nil {
 		return nil, err
 	}
-	return s.view().canary(), nil
+	return s.view(r).canary(), nil
 }

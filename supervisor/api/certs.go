@@ -169,7 +169,7 @@ func (v view) cert(h state.SecureHost) Cert {
 	return out
 }
 
-func (s *server) certs(*http.Request) (any, error) { return s.view().certs(), nil }
+func (s *server) certs(r *http.Request) (any, error) { return s.view(r).certs(), nil }
 
 // findCert looks up a TLS hostname in the compose file.
 func (v view) findCert(name string) (state.SecureHost, error) {
@@ -184,7 +184,7 @@ func (v view) findCert(name string) (state.SecureHost, error) {
 // renewCert requests an immediate order of a certificate and responds with its
 // status.
 func (s *server) renewCert(r *http.Request) (any, error) {
-	h, err := s.view().findCert(r.PathValue("name"))
+	h, err := s.view(r).findCert(r.PathValue("name"))
 	if err != nil {
 		return nil, err
 	}
@@ -192,14 +192,14 @@ func (s *server) renewCert(r *http.Request) (any, error) {
 		return nil, err
 	}
 	s.Log.InfoContext(r.Context(), "certificate renewal requested", "name", h.Name)
-	return s.view().cert(h), nil
+	return s.view(r).cert(h), nil
 }
 
 // maxCertBody is the maximum body size of an import, which holds a chain and a key.
 const maxCertBody = 128 << 10
 
 func (s *server) importCert(r *http.Request) (any, error) {
-	h, err := s.view().findCert(r.PathValue("name"))
+	h, err := s.view(r).findCert(r.PathValue("name"))
 	if err != nil {
 		return nil, err
 	}
@@ -211,7 +211,7 @@ func (s *server) importCert(r *http.Request) (any, error) {
 		return nil, notCommitted(err)
 	}
 	s.Log.InfoContext(r.Context(), "certificate import requested", "name", h.Name)
-	return s.view().cert(h), nil
+	return s.view(r).cert(h), nil
 }
 
 func (s *server) rehearse(r *http.Request) (any, error) {
@@ -219,7 +219,7 @@ func (s *server) rehearse(r *http.Request) (any, error) {
 	if err := readBodyOf(r, maxBody, &body); err != nil {
 		return nil, err
 	}
-	v := s.view()
+	v := s.view(r)
 	if v.Spec.TLS == nil {
 		return nil, &Error{Status: http.StatusConflict, Message: "the compose file has no x-supervisor.tls", Hint: "set x-supervisor.tls to order certificates from a CA"}
 	}

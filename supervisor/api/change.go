@@ -28,7 +28,7 @@ func (s *server) scale(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, _ := s.backend.Current()
+	c := s.current(r)
 	if _, ok := c.Spec.Services[name]; !ok {
 		return nil, noService(name)
 	}
@@ -43,7 +43,7 @@ func (s *server) scale(r *http.Request) (any, error) {
 		count = slog.Int("count", *body.Count)
 	}
 	s.Log.InfoContext(r.Context(), "scaling requested", "service", name, count)
-	v := s.view()
+	v := s.view(r)
 	if _, ok := v.Spec.Services[name]; !ok {
 		return nil, noService(name)
 	}
@@ -71,7 +71,7 @@ func (s *server) operate(command func(service, by string) state.Command) func(*h
 		if err := readBody(r, &body); err != nil {
 			return nil, err
 		}
-		c, _ := s.backend.Current()
+		c := s.current(r)
 		if _, ok := c.Spec.Services[name]; !ok {
 			return nil, noService(name)
 		}
@@ -83,7 +83,7 @@ func (s *server) operate(command func(service, by string) state.Command) func(*h
 		if err := s.propose(r, cmd); err != nil {
 			return nil, err
 		}
-		return Operated{Service: s.view().service(name), LastEvent: c.LastEvent}, nil
+		return Operated{Service: s.view(r).service(name), LastEvent: c.LastEvent}, nil
 	}
 }
 
@@ -127,7 +127,7 @@ func (s *server) runJob() func(*http.Request) (any, error) {
 		if err := readBody(r, &body); err != nil {
 			return nil, err
 		}
-		c, _ := s.backend.Current()
+		c := s.current(r)
 		if _, ok := c.Spec.Services[name]; !ok {
 			return nil, noService(name)
 		}
@@ -141,7 +141,7 @@ func (s *server) runJob() func(*http.Request) (any, error) {
 		if err := s.propose(r, state.RunJob{Service: name, By: body.By, Args: body.Args, Again: true}); err != nil {
 			return nil, err
 		}
-		return JobBegun{Service: s.view().service(name), LastEvent: c.LastEvent}, nil
+		return JobBegun{Service: s.view(r).service(name), LastEvent: c.LastEvent}, nil
 	}
 }
 
@@ -250,25 +250,22 @@ type Purged struct {
 	Hosts []exchange.Purged `json:"hosts"`
 }
 
-// purge returns a handler that removes cached responses from nginx on every
-// host.
-func purge(b Backend) func(*http.Request) (any, error) {
-	return func(r *http.Request) (any, error) {
-		name := r.PathValue("name")
-		c, _ := b.Current()
-		if _, ok := c.Spec.Services[name]; !ok {
-			return nil, noService(name)
-		}
-		var body Purge
-		if err := readBody(r, &body); err != nil {
-			return nil, err
-		}
-		if body.Path != "" && !strings.HasPrefix(body.Path, "/") {
-			return nil, invalid("path %q: must start with a slash", body.Path)
-		}
-		hosts, err := b.PurgeCache(r.Context(), name, body.Path)
-		return Purged{hosts}, err
+// purge removes cached responses from nginx on every host.
+func (s *server) purge(r *http.Request) (any, error) {
+	name := r.PathValue("name")
+	c := s.current(r)
+	if _, ok := c.Spec.Services[name]; !ok {
+		return nil, noService(name)
 	}
+	var body Purge
+	if err := readBody(r, &body); err != nil {
+		return nil, err
+	}
+	if body.Path != "" && !strings.HasPrefix(body.Path, "/") {
+		return nil, invalid("path %q: must start with a slash", body.Path)
+	}
+	hosts, err := s.backend.PurgeCache(r.Context(), name, body.Path)
+	return Purged{hosts}, err
 }
 
 // Caches provides the client calls for the response cache.

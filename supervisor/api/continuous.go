@@ -36,6 +36,7 @@ type ContinuousBackup struct {
 
 // continuousBackup returns nil unless a service has or had a continuous backup.
 func (v view) continuousBackup(name string) *ContinuousBackup {
+	v = v.forService(name)
 	a, _ := v.Archives.Get(name)
 	out := &ContinuousBackup{Service: name, Enabled: v.Spec.ContinuousOf(name) != nil, Windows: append([]state.Window{}, a.Windows()...), Tested: a.Tested}
 	if !out.Enabled && len(out.Windows) == 0 {

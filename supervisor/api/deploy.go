@@ -134,8 +134,8 @@ func (v view) release(r state.Release) Release {
 	return out
 }
 
-func (s *server) releases(*http.Request) (any, error) {
-	v := s.view()
+func (s *server) releases(r *http.Request) (any, error) {
+	v := s.view(r)
 	body := Releases{Releases: []Release{}}
 	for r := range v.Releases.Values() {
 		body.Releases = append(body.Releases, v.release(r))
@@ -150,8 +150,12 @@ type Pulls struct {
 	Pulls []ImagePull `json:"pulls"`
 }
 
-func (s *server) pulls() func(*http.Request) (any, error) {
-	return func(r *http.Request) (any, error) { return Pulls{s.backend.AllPulls(r.Context())}, nil }
+func (s *server) pulls(r *http.Request) (any, error) {
+	c, who := s.current(r), callerOf(r)
+	hidden := func(p ImagePull) bool {
+		return who.limited() && !uploadedFor(who.project, p.Image) && !usesImage(c, p.Image)
+	}
+	return Pulls{slices.DeleteFunc(slices.Clone(s.backend.AllPulls(r.Context())), hidden)}, nil
 }
 
 func noRevision(text string) error {
@@ -164,7 +168,7 @@ func (s *server) oneRelease(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, invalid("revision %q: expected a number", text)
 	}
-	v := s.view()
+	v := s.view(r)
 	found, ok := v.Releases.Get(state.ReleaseKey(n))
 	if !ok {
 		return nil, noRevision(text)
@@ -176,20 +180,20 @@ func (s *server) oneRelease(r *http.Request) (any, error) {
 
 // deploy applies a compose file and responds once the change is committed.
 func (s *server) deploy(r *http.Request) (any, error) {
-	var body Deploy
-	if err := readBodyOf(r, maxDeploy, &body); err != nil {
+	body, deployer, err := s.readDeploy(r)
+	if err != nil {
 		return nil, err
 	}
-	c, _ := s.backend.Current()
+	c := s.current(r)
 	if share := body.Canary; share != 0 && !(share > 0 && share <= state.MaxCanaryShare) {
 		return nil, invalid("canary %v: expected a fraction above 0 and at most %v", share, state.MaxCanaryShare)
 	}
-	s.Log.InfoContext(r.Context(), "deploy requested", "by", body.By, "images", body.Images, "canary", body.Canary)
-	done, err := s.backend.Deploy(r.Context(), body)
+	s.Log.InfoContext(r.Context(), "deploy requested", "project", c.Scope(), "by", body.By, "images", body.Images, "canary", body.Canary)
+	done, err := deployer.Deploy(r.Context(), body)
 	if err != nil {
 		return nil, notCommitted(err)
 	}
-	v := s.view()
+	v := s.view(r)
 	found, _ := v.Releases.Get(state.ReleaseKey(done.Revision))
 	d := Deployed{Release: v.release(found), Unchanged: done.Revision == c.Spec.Revision, Warnings: done.Warnings, LastEvent: c.LastEvent}
 	d.Warnings = slices.Concat(d.Warnings, v.RetentionWarnings(c.Spec, v.now), diff.PoolWarnings(c, v.Spec))
@@ -211,7 +215,7 @@ func (s *server) rollback(r *http.Request) (any, error) {
 	if err := readBody(r, &body); err != nil {
 		return nil, err
 	}
-	c, _ := s.backend.Current()
+	c := s.current(r)
 	to := body.Revision
 	if to == 0 {
 		if to = lastHealthy(c); to == 0 {
@@ -220,7 +224,7 @@ func (s *server) rollback(r *http.Request) (any, error) {
 	} else if _, ok := c.Releases.Get(state.ReleaseKey(to)); !ok {
 		return nil, noRevision(strconv.FormatUint(to, 10))
 	}
-	s.Log.InfoContext(r.Context(), "rollback requested", "to", to, "by", body.By)
+	s.Log.InfoContext(r.Context(), "rollback requested", "project", c.Scope(), "to", to, "by", body.By)
 	target, _ := c.Releases.Get(state.ReleaseKey(to))
 	if err := c.CheckGroups(target.Spec); err != nil {
 		return nil, &Error{Status: http.StatusConflict, Message: err.Error()}
@@ -228,14 +232,19 @@ func (s *server) rollback(r *http.Request) (any, error) {
 	if e := c.CheckChange(target.Spec, body.Confirm); e != nil {
 		return nil, unconfirmed(e)
 	}
-	err := s.backend.Reachable(r.Context(), to)
+	deployer, err := s.deployer(r, state.ProjectOptions{})
+	if err != nil {
+		return nil, err
+	}
+	err = deployer.Reachable(r.Context(), to)
 	if _, version := errors.AsType[*dbversion.Error](err); err != nil && !(version && body.NoVersionCheck) {
 		return nil, notCommitted(err)
 	}
-	if err := s.propose(r, state.RollBack{Revision: c.Spec.Revision, To: to, By: body.By, Confirm: body.Confirm}); err != nil {
+	back := state.RollBack{Revision: c.Spec.Revision, To: to, By: body.By, Confirm: body.Confirm}
+	if err := s.propose(r, c.Scoped(back)); err != nil {
 		return nil, err
 	}
-	v := s.view()
+	v := s.view(r)
 	found, _ := v.Releases.Get(state.ReleaseKey(v.Spec.Revision))
 	change := state.ChangedInputs(c.Spec, target.Spec)
 	return Deployed{

@@ -31,16 +31,18 @@ type PreviewBackend interface {
 
 func (s *server) diffRoutes() []route {
 	return []route{
-		{pattern: "POST /v1/deploy/dry-run", needs: needsDeploy, summary: "Show what a deploy would change",
-			request: Deploy{}, response: Diff{}, answer: s.dryRun, unaudited: true},
-		{pattern: "GET /v1/revisions/{from}/diff/{to}", needs: needsRead, summary: "Compare two revisions",
+		{pattern: "POST /v1/deploy/dry-run", needs: needsDeploy, scope: scopeNew, projectToken: needsDeploy,
+			summary: "Show what a deploy would change",
+			query:   projectOptionParams(), request: Deploy{}, response: Diff{}, answer: s.dryRun, unaudited: true},
+		{pattern: "GET /v1/revisions/{from}/diff/{to}", needs: needsRead, scope: scopeProject, projectToken: needsRead,
+			summary:  "Compare two revisions",
 			response: Diff{}, answer: s.diffRevisions},
 	}
 }
 
 func (s *server) dryRun(r *http.Request) (any, error) {
-	var body Deploy
-	if err := readBodyOf(r, maxDeploy, &body); err != nil {
+	body, deployer, err := s.readDeploy(r)
+	if err != nil {
 		return nil, err
 	}
 	if body.Canary != 0 {
@@ -49,8 +51,8 @@ func (s *server) dryRun(r *http.Request) (any, error) {
 	if s.backend.PreviewBackend == nil {
 		return nil, &Error{Status: http.StatusNotFound, Message: "this server does not support dry runs"}
 	}
-	c, _ := s.backend.Current()
-	spec, warnings, err := s.backend.Preview(r.Context(), c, body)
+	c := s.current(r)
+	spec, warnings, err := deployer.Preview(r.Context(), c, body)
 	if e, ok := errors.AsType[*dbversion.Error](err); ok {
 		return nil, versionConflict(e)
 	} else if err != nil {
@@ -65,7 +67,7 @@ func (s *server) dryRun(r *http.Request) (any, error) {
 }
 
 func (s *server) diffRevisions(r *http.Request) (any, error) {
-	c, _ := s.backend.Current()
+	c := s.current(r)
 	from, err := specOfRevision(c, r.PathValue("from"))
 	if err != nil {
 		return nil, err

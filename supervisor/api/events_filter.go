@@ -110,6 +110,10 @@ func (c *Client) FindEvents(ctx context.Context, f EventFilter, after *uint64, l
 		values.Set("after", strconv.FormatUint(*after, 10))
 	}
 	found, err := get[Events](ctx, c, "v1/events", values)
+	if c.project != "" {
+		// The daemon has applied the filter with qualified names.
+		return found, err
+	}
 	// A daemon of an earlier version ignores the filter.
 	found.Events = slices.DeleteFunc(found.Events, func(e state.Event) bool { return !f.Matches(e) })
 	return found, err

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -75,8 +74,8 @@ func (v view) host(h state.Host) Host {
 			out.Data = append(out.Data, home.Service)
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(v.Spec.Services)) {
-		if s := v.Spec.Services[name]; !s.HasHome() && v.HostFor(s) == h.Name {
+	for name, s := range v.Services() {
+		if !s.HasHome() && v.For(name).HostFor(s) == h.Name {
 			out.Readers = append(out.Readers, name)
 		}
 	}
@@ -91,7 +90,7 @@ func noHost(name string) error {
 }
 
 func (s *server) oneHost(r *http.Request) (any, error) {
-	v := s.view()
+	v := s.view(r)
 	h, ok := v.Hosts.Get(r.PathValue("name"))
 	if !ok {
 		return nil, noHost(r.PathValue("name"))
@@ -111,7 +110,7 @@ type RemoveHost struct {
 func (s *server) changeHost(make func(r *http.Request, v view, name string) (state.Command, error)) func(*http.Request) (any, error) {
 	return func(r *http.Request) (any, error) {
 		name := r.PathValue("name")
-		v := s.view()
+		v := s.view(r)
 		before, ok := v.Hosts.Get(name)
 		pooled := v.InPool(name)
 		if !ok && !pooled {
@@ -125,7 +124,7 @@ func (s *server) changeHost(make func(r *http.Request, v view, name string) (sta
 			return nil, err
 		}
 		s.Log.InfoContext(r.Context(), "host change requested", "command", cmd)
-		v = s.view()
+		v = s.view(r)
 		if now, still := v.Hosts.Get(name); still {
 			before = now
 		}
@@ -204,8 +203,8 @@ type Token struct {
 	Joined int `json:"joined"`
 }
 
-func (s *server) tokens(*http.Request) (any, error) {
-	v := s.view()
+func (s *server) tokens(r *http.Request) (any, error) {
+	v := s.view(r)
 	body := Tokens{Tokens: []Token{}}
 	for t := range v.Tokens.Values() {
 		body.Tokens = append(body.Tokens, Token{
@@ -286,8 +285,8 @@ type HostCertificate struct {
 	Member bool `json:"member"`
 }
 
-func (s *server) certificates(*http.Request) (any, error) {
-	v := s.view()
+func (s *server) certificates(r *http.Request) (any, error) {
+	v := s.view(r)
 	body := HostCertificates{Certificates: []HostCertificate{}}
 	for c := range v.HostCertificates.Values() {
 		if v.now.Before(c.Expires) {

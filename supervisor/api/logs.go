@@ -6,6 +6,7 @@ import (
 	"io"
 	"iter"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -111,7 +112,11 @@ type logLister = func(c state.Cluster, service string) iter.Seq[part]
 
 // logParts returns a function that lists the logs selected by a request.
 func logParts(r *http.Request, c state.Cluster, service string, since time.Time) (logLister, error) {
-	s, ok := c.Spec.Services[service]
+	selected := callerOf(r).selection
+	s, ok := c.Service(service)
+	if !selected.all {
+		c = c.Only(selected.project)
+	}
 	// The list is fixed now, because a stream follows later instances while they run.
 	saved := savedLogs(c, service, since)
 	if !ok && service != "" && len(saved) == 0 {
@@ -122,11 +127,26 @@ func logParts(r *http.Request, c state.Cluster, service string, since time.Time)
 	case err != nil:
 		return nil, err
 	case !ofNginx:
-		return withSaved(saved), nil
+		return withSaved(saved, selected), nil
 	case ok && s.Ingress == nil:
 		return nil, &Error{Status: http.StatusConflict, Message: "nginx sends no requests to " + service, Hint: "nginx only sends requests to services with x-ingress"}
+	case service == "" && selected.project != "":
+		return loggedForProject(selected.project), nil
 	}
 	return loggedByNginx, nil
+}
+
+// loggedForProject lists the nginx logs of all sites of a side project.
+func loggedForProject(project string) logLister {
+	return func(c state.Cluster, _ string) iter.Seq[part] {
+		var parts []part
+		for name, s := range c.Services() {
+			if s.Project == project && s.Ingress != nil {
+				parts = slices.AppendSeq(parts, loggedByNginx(c, name))
+			}
+		}
+		return slices.Values(parts)
+	}
 }
 
 // instanceLogs returns the logs of a service's instances, or of all instances if

@@ -36,7 +36,7 @@ func savedLogs(c state.Cluster, service string, since time.Time) (parts []part) 
 			continue
 		}
 		// A job's log is the log of its last run.
-		earlierRun := !p.failed && c.Spec.Services[e.Service].Once()
+		earlierRun := !p.failed && c.For(e.Service).Spec.Services[e.Service].Once()
 		tooMany := p.failed && failures[e.Service] == maxFailedLogs
 		if recent && (earlierRun || tooMany || c.Time.Sub(e.At) > savedLogsAge) {
 			continue
@@ -64,9 +64,16 @@ func failedLog(instance, host string) part {
 	return part{name: instance, log: LogQuery{Failed: instance, Host: host}, failed: true}
 }
 
-// withSaved returns a function like instanceLogs that also lists the given logs.
-func withSaved(saved []part) logLister {
+// withSaved returns a function like instanceLogs that lists the given logs and the logs of the
+// selected projects.
+func withSaved(saved []part, selected selection) logLister {
 	return func(c state.Cluster, service string) iter.Seq[part] {
-		return slices.Values(slices.AppendSeq(slices.Clone(saved), instanceLogs(c, service)))
+		parts := slices.Clone(saved)
+		for p := range instanceLogs(c, service) {
+			if selected.includes(c.ProjectOf(p.log.Instance)) {
+				parts = append(parts, p)
+			}
+		}
+		return slices.Values(parts)
 	}
 }

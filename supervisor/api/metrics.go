@@ -17,7 +17,6 @@ import (
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/exchange"
-	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -80,8 +79,8 @@ type collector struct {
 
 // eventKey is the key by which events are counted.
 type eventKey struct {
-	service string
-	kind    state.EventKind
+	project, service string
+	kind             state.EventKind
 }
 
 func newCollector(b Backend, of scope, now func() time.Time) *collector {
@@ -130,7 +129,7 @@ func (m metrics) thisHost(reported view) {
 		}
 	}
 	for _, name := range m.names() {
-		if m.Spec.Services[name].Ingress != nil {
+		if m.For(name).Spec.Services[name].Ingress != nil {
 			m.traffic(name, m.local.Traffic[name])
 		}
 	}
@@ -156,9 +155,13 @@ func (c *collector) count(cluster state.Cluster) map[eventKey]uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, e := range cluster.EventsAfter(c.counted) {
-		c.events[eventKey{e.Service, e.Kind}]++
+		c.events[eventKey{e.Project, e.Service, e.Kind}]++
 		c.counted = e.Seq
 	}
+	maps.DeleteFunc(c.events, func(key eventKey, _ uint64) bool {
+		_, exists := cluster.Projects.Get(key.project)
+		return key.project != "" && !exists
+	})
 	return maps.Clone(c.events)
 }
 
@@ -371,7 +374,7 @@ func (m metrics) instance(i Instance) {
 	m.gauge("instance_cpu_throttled_ratio", "Fraction of scheduling periods in which an instance was throttled by its CPU limit.", i.Sample.Throttled, l...)
 	m.gauge("instance_cpu_cores", "CPU usage of an instance in cores.", i.Sample.CPUCores, l...)
 	m.gauge("instance_memory_bytes", "Memory usage of an instance, excluding reclaimable cache.", float64(i.Sample.MemoryBytes), l...)
-	if m.Spec.Services[i.Service].Ingress == nil {
+	if m.For(i.Service).Spec.Services[i.Service].Ingress == nil {
 		return
 	}
 	m.gauge("instance_requests_per_second", "Requests that nginx on all hosts sends to an instance.", i.Sample.Use[autoscale.Requests], l...)
@@ -392,7 +395,7 @@ func (m metrics) health(v view) {
 	latest := v.reports[len(v.reports)-1]
 	all := []string{Degraded, Healthy, Unhealthy}
 	m.gauge("health_timestamp_seconds", "Unix time of the latest health report.", unix(latest.At))
-	m.oneOf("health_status", "Health of this host and its dependencies: 1 for the current state.", "status", v.health().Overall, append(all, Unknown))
+	m.oneOf("health_status", "Health of this host and its dependencies: 1 for the current state.", "status", v.in("").health().Overall, append(all, Unknown))
 	parts := monitoringOf(latest)
 	for _, c := range latest.Components {
 		m.oneOf("health_component_status", "Health of a component: 1 for the current state.", "status", c.Status, all, "component", c.Name)
@@ -406,19 +409,19 @@ func (m metrics) health(v view) {
 // the service is created, so that its first event also registers as an
 // increase.
 func (m metrics) eventCounters(seen map[eventKey]uint64) {
-	for name := range m.Spec.Services {
+	for name, s := range m.Services() {
 		for direction, kind := range map[string]state.EventKind{"in": state.EventScaledIn, "out": state.EventScaledOut} {
-			m.counter("scale_events_total", "Scaling decisions that changed a service's instance count.", float64(seen[eventKey{name, kind}]), "service", name, "direction", direction)
+			m.counter("scale_events_total", "Scaling decisions that changed a service's instance count.", float64(seen[eventKey{s.Project, name, kind}]), "service", name, "direction", direction)
 		}
-		m.counter("instance_failures_total", "Instances of a service that failed and were replaced.", float64(seen[eventKey{name, state.EventInstanceFailed}]), "service", name)
-		m.counter("instance_unhealthy_total", "Instances of a service that became unhealthy.", float64(seen[eventKey{name, state.EventInstanceUnhealthy}]), "service", name)
+		m.counter("instance_failures_total", "Instances of a service that failed and were replaced.", float64(seen[eventKey{s.Project, name, state.EventInstanceFailed}]), "service", name)
+		m.counter("instance_unhealthy_total", "Instances of a service that became unhealthy.", float64(seen[eventKey{s.Project, name, state.EventInstanceUnhealthy}]), "service", name)
 	}
 	for result, kind := range map[string]state.EventKind{
 		"healthy": state.EventReleaseHealthy, "failed": state.EventReleaseFailed, "paused": state.EventReleasePaused, "rolled_back": state.EventRolledBack,
 	} {
 		var n uint64
 		for what, times := range seen {
-			if what.kind == kind {
+			if what.kind == kind && what.project == "" {
 				n += times
 			}
 		}
@@ -479,12 +482,4 @@ func unix(t time.Time) float64 {
 		return 0
 	}
 	return float64(t.UnixMilli()) / 1000
-}
-
-func (m metrics) problems(all []problems.Problem) {
-	// Several problems can have the same labels, and a duplicate would fail the scrape.
-	same := func(a, b problems.Problem) bool { return a.ID() == b.ID() && a.Severity == b.Severity }
-	for _, p := range slices.CompactFunc(slices.Clone(all), same) {
-		m.gauge("problem", "Current problems: 1 for each problem.", 1, "key", string(p.Key), "subject", p.Subject, "severity", string(p.Severity))
-	}
 }

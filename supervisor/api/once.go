@@ -37,6 +37,7 @@ func (s *server) serveOnce(w http.ResponseWriter, r *http.Request, q *session.Re
 // hostForOnce returns the host for a one-off container: the host with the service's
 // data, the requested host, or else the best of the others.
 func hostForOnce(c state.Cluster, o session.Once, local string) (string, error) {
+	c = c.For(o.Service)
 	s, known := c.Spec.Services[o.Service]
 	conflict := func(hint, format string, args ...any) (string, error) {
 		return "", &Error{Status: http.StatusConflict, Message: fmt.Sprintf(format, args...), Hint: hint}

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/supervisord/supervisord/supervisor/internal/openapi"
@@ -74,6 +75,10 @@ func (rt route) operation(tag string, schemas openapi.Schemas) openapi.Operation
 		},
 	}
 	op.Role, op.Description, op.Security = rt.needs.describe()
+	if rt.projectToken != 0 {
+		op.ProjectRole, _, _ = rt.projectToken.describe()
+		op.Description += " Accepts a project token with the " + op.ProjectRole + " role."
+	}
 	if rt.unhealthy {
 		op.Responses["503"] = openapi.Response{Description: "Not healthy", Content: op.Responses["200"].Content}
 	}
@@ -86,7 +91,7 @@ func (rt route) operation(tag string, schemas openapi.Schemas) openapi.Operation
 	for _, m := range pathParam.FindAllStringSubmatch(path, -1) {
 		op.Parameters = append(op.Parameters, openapi.Parameter{Name: m[1], In: "path", Required: true, Schema: &openapi.Schema{Type: "string"}})
 	}
-	for _, p := range rt.query {
+	for _, p := range slices.Concat(rt.projectParams(), rt.query) {
 		schema := &openapi.Schema{Type: string(p.kind)}
 		if p.kind == paramTime {
 			schema = &openapi.Schema{Type: "string", Format: string(paramTime)}

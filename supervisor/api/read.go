@@ -27,7 +27,7 @@ func (s *server) liveness(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *server) monitoring(w http.ResponseWriter, r *http.Request) {
-	body := s.view().health()
+	body := s.view(r).health()
 	status := http.StatusOK
 	if body.Overall == Unhealthy || body.Overall == Unknown {
 		status = http.StatusServiceUnavailable
@@ -35,17 +35,17 @@ func (s *server) monitoring(w http.ResponseWriter, r *http.Request) {
 	s.write(w, r, status, body)
 }
 
-func (s *server) monitoringHistory(*http.Request) (any, error) {
-	reports := s.backend.Reports()
-	body := MonitoringHistory{Reports: make([]Monitoring, len(reports))}
-	for i, report := range reports {
-		body.Reports[i] = monitoringOf(report)
+func (s *server) monitoringHistory(r *http.Request) (any, error) {
+	v := s.view(r)
+	body := MonitoringHistory{Reports: make([]Monitoring, len(v.reports))}
+	for i, report := range v.reports {
+		body.Reports[i] = monitoringOf(v.report(report))
 	}
 	return body, nil
 }
 
-func (s *server) systemMetrics(*http.Request) (any, error) {
-	v := s.view()
+func (s *server) systemMetrics(r *http.Request) (any, error) {
+	v := s.view(r)
 	body := SystemMetrics{At: v.now, Host: v.local.Host, Machine: v.local.Machine, Raft: v.local.Raft, Instances: []InstanceUse{}}
 	for _, i := range v.instances() {
 		body.Instances = append(body.Instances, InstanceUse{Name: i.Name, Service: i.Service, Phase: i.Phase, Sample: i.Sample})
@@ -53,38 +53,47 @@ func (s *server) systemMetrics(*http.Request) (any, error) {
 	return body, nil
 }
 
-func (s *server) status(*http.Request) (any, error) {
-	v := s.view()
+func (s *server) status(r *http.Request) (any, error) {
+	v := s.view(r)
 	health := v.health()
 	// Status has a separate field for problems.
 	health.Problems = nil
-	return Status{
+	body := Status{
 		At: v.now, Cluster: v.ID, Host: v.local.Host, Version: v.local.Version, StartedAt: v.local.StartedAt,
 		URL: s.Page, Raft: v.local.Raft, Spec: v.spec(), Health: health, Problems: v.problems(),
-		Hosts: v.hosts(), Services: v.services(), External: v.externalBackups(), Outside: v.externalBackups(), LastEvent: v.LastEvent, Canary: v.activeCanary(),
-		Connected: v.local.Connected, Links: v.local.Links, Databases: withoutClients(v.databases()), Pool: v.pool(),
-	}, nil
+		Hosts: v.unfiltered().hosts(), Services: v.services(), External: v.externalBackups(), Outside: v.externalBackups(), LastEvent: v.LastEvent, Canary: v.activeCanary(),
+		Connected: v.local.Connected, Links: v.links(), Databases: withoutClients(v.databases()), Pool: v.unfiltered().pool(),
+	}
+	if v.project == "" {
+		body.SideProjects = v.sideProjects()
+	} else {
+		body.Project = new(v.projectStatus())
+	}
+	if v.limited {
+		return body.forProjectToken(), nil
+	}
+	return body, nil
 }
 
-func (s *server) hosts(*http.Request) (any, error) {
-	v := s.view()
+func (s *server) hosts(r *http.Request) (any, error) {
+	v := s.view(r)
 	return Hosts{Hosts: v.hosts(), Pool: v.pool()}, nil
 }
 
-func (s *server) services(*http.Request) (any, error) {
-	return Services{s.view().services()}, nil
+func (s *server) services(r *http.Request) (any, error) {
+	return Services{s.view(r).services()}, nil
 }
 
 func (s *server) service(r *http.Request) (any, error) {
-	v, name := s.view(), r.PathValue("name")
+	v, name := s.view(r), r.PathValue("name")
 	if _, ok := v.Spec.Services[name]; !ok {
 		return nil, noService(name)
 	}
 	return v.detail(name), nil
 }
 
-func (s *server) instances(*http.Request) (any, error) {
-	v := s.view()
+func (s *server) instances(r *http.Request) (any, error) {
+	v := s.view(r)
 	return Instances{At: v.now, Instances: v.instances()}, nil
 }
 
@@ -93,7 +102,7 @@ func (s *server) instance(r *http.Request) (any, error) {
 }
 
 func (s *server) findInstance(r *http.Request) (Instance, error) {
-	v, name := s.view(), r.PathValue("name")
+	v, name := s.view(r), r.PathValue("name")
 	i, ok := v.find(name)
 	if !ok {
 		return Instance{}, noInstance(name)
@@ -124,8 +133,8 @@ func (s *server) instanceHistory(r *http.Request) (any, error) {
 	return body, nil
 }
 
-func (s *server) decisions(*http.Request) (any, error) {
-	v := s.view()
+func (s *server) decisions(r *http.Request) (any, error) {
+	v := s.view(r)
 	body := Decisions{Decisions: []Explanation{}}
 	for _, name := range v.names() {
 		body.Decisions = append(body.Decisions, v.explain(name))
@@ -134,7 +143,7 @@ func (s *server) decisions(*http.Request) (any, error) {
 }
 
 func (s *server) decision(r *http.Request) (any, error) {
-	v, name := s.view(), r.PathValue("service")
+	v, name := s.view(r), r.PathValue("service")
 	if _, ok := v.Spec.Services[name]; !ok {
 		return nil, noService(name)
 	}
@@ -164,7 +173,9 @@ func (s *server) events(r *http.Request) (any, error) {
 	if _, first, ok := c.Events.First(); ok {
 		body.Oldest = first.Seq
 	}
-	events := slices.DeleteFunc(c.EventsAfter(after), func(e state.Event) bool { return !filter.Matches(e) })
+	events := slices.DeleteFunc(c.EventsAfter(after), func(e state.Event) bool {
+		return !callerOf(r).includes(e.Project) || !filter.Matches(e)
+	})
 	if over := len(events) - int(limit); over > 0 && r.URL.Query().Has("after") {
 		events = events[:limit]
 	} else if over > 0 {

@@ -46,7 +46,7 @@ func (v view) recovery(service string) *Recovery {
 	for host, facts := range v.symptoms().Facts {
 		unready[host] = slices.ContainsFunc(facts.Checks, func(c problems.Check) bool { return c.Name == "recovery:"+service })
 	}
-	hosts, why := plan.RecoveryHosts(v.Cluster, service, unready)
+	hosts, why := plan.RecoveryHosts(v.entire.For(service), service, unready)
 	return &Recovery{
 		From: home.Name, Hosts: append([]string{}, hosts...), Obstacle: why, Restorable: v.Recoverable(service),
 		After: v.RecoversAfter(service), Shared: v.RecoverableByOwners(service),

@@ -8,11 +8,17 @@ import (
 	"net/url"
 
 	"github.com/supervisord/supervisord/supervisor/internal/redact"
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// secrets returns the cluster's current secrets.
-func (s *server) secrets() redact.Secrets {
+// secrets returns the secrets to remove from a caller's responses. A project token gets only its
+// project's data, in which redacting other projects' secrets would confirm guesses.
+func (s *server) secrets(ctx context.Context) redact.Secrets {
 	c, _ := s.backend.Current()
+	if who, ok := ctx.Value(callerKey{}).(*caller); ok && who.limited() {
+		p, _ := c.Projects.Get(who.project)
+		return who.secrets.Of(state.Cluster{Spec: p.Spec, Releases: p.Releases, Hosts: c.Hosts})
+	}
 	return s.known.Of(c)
 }
 
@@ -22,7 +28,7 @@ func (s *server) redacted(r *http.Request, document []byte) []byte {
 	// A query that cannot be decoded is not repeated in decoded form either.
 	query, _ := url.QueryUnescape(r.URL.RawQuery)
 	sent := r.URL.Path + " " + r.URL.RawQuery + " " + query + " " + r.Header.Get("Last-Event-ID") + " " + r.Method
-	return s.secrets().Except(sent).JSON(document, callerOf(r).has(needsRead))
+	return s.secrets(r.Context()).Except(sent).JSON(document, callerOf(r).has(needsRead))
 }
 
 // redactedLogs removes secrets from the logs of callers other than administrators, who
@@ -30,14 +36,15 @@ func (s *server) redacted(r *http.Request, document []byte) []byte {
 // find a secret either.
 type redactedLogs struct {
 	InstanceBackend
-	secrets func() redact.Secrets
+	secrets func(context.Context) redact.Secrets
 }
 
 func (l redactedLogs) Logs(ctx context.Context, q LogQuery, stdout, stderr io.Writer) error {
 	if c, ok := ctx.Value(callerKey{}).(*caller); ok && c.has(needsAdmin) {
 		return l.InstanceBackend.Logs(ctx, q, stdout, stderr)
 	}
-	out, errs := &redact.LineWriter{To: stdout, Secrets: l.secrets}, &redact.LineWriter{To: stderr, Secrets: l.secrets}
+	secrets := func() redact.Secrets { return l.secrets(ctx) }
+	out, errs := &redact.LineWriter{To: stdout, Secrets: secrets}, &redact.LineWriter{To: stderr, Secrets: secrets}
 	err := l.InstanceBackend.Logs(ctx, q, out, errs)
 	return errors.Join(err, out.Flush(), errs.Flush())
 }

@@ -13,6 +13,9 @@ type route struct {
 	// pattern is the http.ServeMux pattern, including the method.
 	pattern string
 	needs   permission
+	scope   routeScope
+	// projectToken replaces needs for a token that is limited to projects. Zero denies such tokens.
+	projectToken permission
 	// summary is one line in the imperative, without a period.
 	summary string
 	query   []param
@@ -86,6 +89,7 @@ func (s *server) groups() []routeGroup {
 		{"Scaling and history", s.historyRoutes()},
 		{"Events and logs", s.streamRoutes()},
 		{"Deploys", slices.Concat(s.releaseRoutes(), s.diffRoutes(), s.uploadRoutes())},
+		{"Projects", s.projectRoutes()},
 		{"Operations", s.operationRoutes()},
 		{"Backups and data", slices.Concat(s.backupRoutes(), s.dataRoutes(), s.standbyRoutes())},
 		{"TLS certificates", s.certRoutes()},
@@ -125,19 +129,33 @@ func (s *server) protect(rt route) http.Handler {
 		c.verbatim = rt.verbatim
 		ctx, ended := s.untilRevoked(r, c)
 		defer ended()
-		r = r.WithContext(context.WithValue(ctx, callerKey{}, c))
+		r = r.Clone(context.WithValue(ctx, callerKey{}, c))
 		if audited {
 			out := &auditWriter{ResponseWriter: w, record: func(status int) { s.record(r, status) }}
 			// A handler that writes nothing responds with 200.
 			defer out.start(http.StatusOK)
 			w = out
 		}
-		if !s.may(r, rt.needs) {
-			s.fail(w, r, denial(c, rt.needs))
+		if err := s.admit(rt, r); err != nil {
+			s.fail(w, r, err)
 			return
 		}
 		serve(w, r)
 	})
+}
+
+// admit returns an error unless the caller may use the route in the request's project.
+func (s *server) admit(rt route, r *http.Request) error {
+	c, needs := callerOf(r), rt.needs
+	if c.limited() {
+		if needs = rt.projectToken; needs == 0 {
+			return c.outOfScope(needsClusterToken)
+		}
+	}
+	if !s.may(r, needs) {
+		return denial(c, needs)
+	}
+	return s.enterProject(rt, r)
 }
 
 // may reports whether the caller of a request has a permission.

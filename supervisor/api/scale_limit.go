@@ -16,7 +16,7 @@ func checkCount(c state.Cluster, s state.Service, count *int) error {
 			hosts++
 		}
 	}
-	if pool := c.Spec.HostPool; pool != nil {
+	if pool := c.Main().Spec.HostPool; pool != nil {
 		if _, against := s.Placement.Against(state.Host{Labels: pool.Labels}); !against {
 			joined := c.Hosts.Len() - len(c.PermanentHosts())
 			hosts += max(0, pool.Max-joined)

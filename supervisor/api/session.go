@@ -57,7 +57,7 @@ func resolveInstance(c state.Cluster, o session.Order, host string) (state.Insta
 			return i, nil
 		}
 	}
-	if _, ok := c.Spec.Services[o.Instance]; !ok {
+	if _, ok := c.Service(o.Instance); !ok {
 		return state.Instance{}, &Error{Status: http.StatusNotFound, Message: `instance or service "` + o.Instance + `" not found`, Hint: "run supervisord ps to list the instances"}
 	}
 	var best state.Instance

@@ -61,7 +61,8 @@ func (d Data) Switch(ctx context.Context, service string, o SwitchOrder) (Standb
 
 func (s *server) standbyRoutes() []route {
 	return []route{
-		{pattern: "POST /v1/services/{name}/switch", needs: needsAdmin, summary: "Make a database's standby its primary",
+		{pattern: "POST /v1/services/{name}/switch", needs: needsAdmin, scope: scopeProject,
+			summary: "Make a database's standby its primary",
 			request: SwitchOrder{}, response: Standby{}, answer: s.switchPrimary},
 	}
 }
@@ -72,26 +73,26 @@ func (s *server) switchPrimary(r *http.Request) (any, error) {
 		return nil, err
 	}
 	name := r.PathValue("name")
-	v := s.view()
+	v := s.view(r)
 	if _, ok := v.Spec.Services[name]; !ok {
 		return nil, &Error{Status: http.StatusNotFound, Message: fmt.Sprintf("service %q not found", name)}
 	}
 	// An unhealthy primary serves no clients that a switch could cut off.
 	primary, _ := v.PrimaryOf(name)
-	if why := plan.SwitchCutsOff(v.Cluster, name, problems.BrokenLinks(v.symptoms().Facts)); why != "" && primary.Unhealthy == "" {
+	if why := plan.SwitchCutsOff(v.entire.For(name), name, problems.BrokenLinks(v.symptoms().Facts)); why != "" && primary.Unhealthy == "" {
 		return nil, &Error{Status: http.StatusConflict, Message: name + " was not switched, because " + why, Hint: "run supervisord status"}
 	}
 	if err := s.propose(r, state.SwitchPrimary{Service: name, By: cmp.Or(body.By, "an operator"), Force: body.Force, Cancel: body.Cancel}); err != nil {
 		return nil, err
 	}
-	return s.view().standby(name), nil
+	return s.view(r).standby(name), nil
 }
 
 // standbys returns the status of the services that set x-database.standby, sorted by name.
 func (v view) standbys() (all []Standby) {
 	for _, name := range v.names() {
 		// A promotion outlasts the removal of the key.
-		if p, _ := v.Pairs.Get(name); v.Spec.Services[name].HasStandby() || p.Switch.Phase == state.SwitchPromoting || p.Switch.Canceled {
+		if p, _ := v.Pairs.Get(name); v.For(name).Spec.Services[name].HasStandby() || p.Switch.Phase == state.SwitchPromoting || p.Switch.Canceled {
 			all = append(all, v.standby(name))
 		}
 	}
@@ -101,6 +102,7 @@ func (v view) standbys() (all []Standby) {
 const synchronous = "synchronous"
 
 func (v view) standby(service string) Standby {
+	v = v.forService(service)
 	p, _ := v.Pairs.Get(service)
 	i, _ := v.StandbyOf(service)
 	out := Standby{Service: service, Primary: v.HomeOf(v.Spec.Services[service]), Host: p.Standby.Host, Error: cmp.Or(p.Standby.Unfit, p.Error)}

@@ -129,7 +129,7 @@ func (v view) summarize(out *Service, s state.Service) {
 
 // problemsOf returns the problems of a service, most severe first.
 func (v view) problemsOf(service string) (its []problems.Problem) {
-	for _, p := range v.problems() {
+	for _, p := range v.found() {
 		if p.Service == service {
 			its = append(its, p)
 		}

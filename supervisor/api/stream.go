@@ -50,7 +50,7 @@ func (s *server) stream(w http.ResponseWriter, r *http.Request) {
 	beat := time.NewTicker(s.Heartbeat)
 	defer beat.Stop()
 	for {
-		last = out.events(c, last)
+		last = out.events(c, callerOf(r).selection, last)
 		if err := out.flush(); err != nil {
 			s.Log.DebugContext(r.Context(), "event stream ended", "err", err)
 			return
@@ -154,14 +154,16 @@ func (o *streamWriter) flush() error {
 	return o.err
 }
 
-// events writes the events after a position and returns the new position.
-func (o *streamWriter) events(c state.Cluster, last uint64) uint64 {
+// events writes the selected projects' events after a position and returns the new position.
+func (o *streamWriter) events(c state.Cluster, p selection, last uint64) uint64 {
 	events := c.EventsAfter(last)
 	if len(events) > 0 && events[0].Seq > last+1 {
 		o.data(gap, last, Gap{First: last + 1, Last: events[0].Seq - 1})
 	}
 	for _, e := range events {
-		o.data("", e.Seq, redactEvent(e, o.logs))
+		if p.includes(e.Project) {
+			o.data("", e.Seq, redactEvent(e, o.logs))
+		}
 		last = e.Seq
 	}
 	return last

@@ -56,18 +56,23 @@ const uploadStallTimeout = 2 * time.Minute
 
 func (s *server) uploadRoutes() []route {
 	return []route{
-		{pattern: "POST /v1/images/check", needs: needsDeploy, summary: "Find out which layers of an image this host has",
+		{pattern: "POST /v1/images/check", needs: needsDeploy, scope: scopeNew, projectToken: needsDeploy,
+			summary: "Find out which layers of an image this host has",
 			request: ImageQuery{}, response: ImageCheck{}, unaudited: true, answer: s.checkImage},
-		{pattern: "POST /v1/images", needs: needsDeploy, summary: "Upload an image as a gzipped tar of config.json and layer-N.tar",
+		{pattern: "POST /v1/images", needs: needsDeploy, scope: scopeNew, projectToken: needsDeploy,
+			summary:  "Upload an image as a gzipped tar of config.json and layer-N.tar",
 			query:    []param{{"name", paramString, "The image's name, with a tag that ends in a dash and 12 digits of its ID"}},
 			consumes: mediaBinary, response: ImageUploaded{}, serve: s.uploadImage},
 	}
 }
 
 // acceptsUpload returns an error if an image cannot be uploaded under a name.
-func (s *server) acceptsUpload(name string) error {
+func (s *server) acceptsUpload(r *http.Request, name string) error {
 	if !uploadName.MatchString(name) {
 		return invalid("image %q: expected NAME:TAG-ID, where ID is the first 12 digits of the image's ID", name)
+	}
+	if err := callerOf(r).mayUpload(s.current(r), name); err != nil {
+		return err
 	}
 	if s.backend.UploadBackend == nil {
 		return &Error{Status: http.StatusNotFound, Message: "this server does not accept images"}
@@ -84,7 +89,7 @@ func (s *server) checkImage(r *http.Request) (any, error) {
 	if body.Image == "" {
 		return check, nil
 	}
-	err := s.acceptsUpload(body.Image)
+	err := s.acceptsUpload(r, body.Image)
 	if err != nil {
 		return nil, err
 	}
@@ -97,7 +102,7 @@ func (s *server) checkImage(r *http.Request) (any, error) {
 func (s *server) uploadImage(w http.ResponseWriter, r *http.Request) {
 	name := r.URL.Query().Get("name")
 	callerOf(r).note("image", name)
-	if err := s.acceptsUpload(name); err != nil {
+	if err := s.acceptsUpload(r, name); err != nil {
 		s.fail(w, r, err)
 		return
 	}

@@ -19,7 +19,12 @@ import (
 
 // view is a snapshot of the data from which responses are built.
 type view struct {
+	// Cluster has the rows of the selected projects, and entire has the rows of all projects.
 	state.Cluster
+	entire state.Cluster
+	selection
+	// limited is set for a project token.
+	limited bool
 	local   Local
 	reports []HealthReport
 	now     time.Time
@@ -27,17 +32,21 @@ type view struct {
 	found func() []problems.Problem
 }
 
-func (s *server) view() view { return newView(s.backend, s.Now()) }
-
+// newView returns the view of all projects.
 func newView(b Backend, now time.Time) view {
 	c, _ := b.Current()
-	v := view{Cluster: c, local: b.Local(), reports: b.Reports(), now: now.UTC()}
+	v := view{Cluster: c, entire: c, selection: selection{all: true}, local: b.Local(), reports: b.Reports(), now: now.UTC()}
 	v.found = sync.OnceValue(func() []problems.Problem { return problems.Find(v.symptoms()) })
 	return v
 }
 
-// names returns the sorted service names.
-func (v view) names() []string { return slices.Sorted(maps.Keys(v.Spec.Services)) }
+// names returns the service names, sorted by project and name.
+func (v view) names() (names []string) {
+	for _, spec := range v.specs() {
+		names = append(names, slices.Sorted(maps.Keys(spec.Services))...)
+	}
+	return names
+}
 
 func (v view) spec() Spec {
 	s := Spec{Revision: v.Spec.Revision, Hash: v.Spec.Hash, Project: v.Spec.Project, Problems: []SpecProblem{}}
@@ -45,7 +54,7 @@ func (v view) spec() Spec {
 		s.State, s.Why = r.State, r.Why
 	}
 	for h := range v.Hosts.Values() {
-		if h.SpecError != "" {
+		if h.SpecError != "" && v.project == "" {
 			s.Problems = append(s.Problems, SpecProblem{h.Name, h.SpecError})
 		}
 	}
@@ -69,6 +78,7 @@ func (v view) services() []Service {
 }
 
 func (v view) service(name string) Service {
+	v = v.forService(name)
 	s := v.Spec.Services[name]
 	scale, _ := v.Scales.Get(name)
 	out := Service{
@@ -257,6 +267,7 @@ func (v view) find(name string) (state.Instance, bool) {
 }
 
 func (v view) explain(name string) Explanation {
+	v = v.forService(name)
 	s := v.Spec.Services[name]
 	scale, _ := v.Scales.Get(name)
 	e := Explanation{
@@ -287,12 +298,12 @@ func (v view) explain(name string) Explanation {
 
 // latestHealth returns the newest report. Its overall state is Unknown if the
 // report is missing or stale.
-func latestHealth(reports []HealthReport, now time.Time) Monitoring {
-	if len(reports) == 0 {
+func (v view) latestHealth() Monitoring {
+	if len(v.reports) == 0 {
 		return Monitoring{Overall: Unknown, Databases: []Component{}}
 	}
-	m := monitoringOf(reports[len(reports)-1])
-	if now.Sub(m.At) > staleAfter {
+	m := monitoringOf(v.report(v.reports[len(v.reports)-1]))
+	if v.now.Sub(m.At) > staleAfter {
 		m.Overall = Unknown
 	}
 	return m
@@ -323,15 +334,6 @@ func monitoringOf(r HealthReport) Monitoring {
 	return m
 }
 
-// problems returns the current problems as seen by this host.
-func (v view) problems() []problems.Problem {
-	all := v.found()
-	if all == nil {
-		all = []problems.Problem{}
-	}
-	return all
-}
-
 // Symptoms returns the input from which problems are derived, for a backend at a time.
 //
 // Deprecated: Use the problems that Client.Status returns.
@@ -345,7 +347,7 @@ func (v view) symptoms() problems.View {
 			Facts: l.Facts, Pending: l.Pending, Decisions: l.Decisions, Samples: l.Samples,
 			Skew: l.Skew, Memory: l.Memory, FullAt: l.FullAt, Databases: l.Databases,
 		},
-	}.View(v.Cluster, v.now)
+	}.View(v.entire, v.now)
 }
 
 // FactsOf returns a host's health, derived from its reports, links and resource usage.
@@ -361,7 +363,7 @@ func FactsOf(l Local, reports []HealthReport) problems.Facts {
 // host's components and the current problems, so it is never healthy while a
 // problem affects clients or operators.
 func (v view) health() Monitoring {
-	m := latestHealth(v.reports, v.now)
+	m := v.latestHealth()
 	if m.Overall == Unknown {
 		return m
 	}

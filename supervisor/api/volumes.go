@@ -66,7 +66,7 @@ func volumesOf(c state.Cluster) Volumes {
 	for s := range c.Storage.Values() {
 		v := Volume{
 			Name: s.Source, Type: s.Type, Anonymous: s.Anonymous, Service: s.Service, Host: s.Host, Target: s.Target,
-			InUse: c.InUse(s), Missing: s.Missing, Size: s.Size, Measured: s.Measured,
+			InUse: c.For(s.Service).InUse(s), Missing: s.Missing, Size: s.Size, Measured: s.Measured,
 		}
 		for b := range c.BackupsOf(s.Service) {
 			if b.Began.After(v.BackupAt) && c.CapturedBy(s, b.Began) {
@@ -100,9 +100,8 @@ func (all Volumes) Find(f ForgetVolume) (Volume, error) {
 	return found, &Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("%s is recorded on %s", f.Name, strings.Join(hosts, " and ")), Hint: "choose one with --host"}
 }
 
-func (s *server) volumes(*http.Request) (any, error) {
-	c, _ := s.backend.Current()
-	return volumesOf(c), nil
+func (s *server) volumes(r *http.Request) (any, error) {
+	return volumesOf(s.view(r).Cluster), nil
 }
 
 func (s *server) forgetVolume(r *http.Request) (any, error) {
@@ -110,8 +109,7 @@ func (s *server) forgetVolume(r *http.Request) (any, error) {
 	if err := readBody(r, &body); err != nil {
 		return nil, err
 	}
-	c, _ := s.backend.Current()
-	v, err := volumesOf(c).Find(body)
+	v, err := volumesOf(s.view(r).Cluster).Find(body)
 	if err != nil {
 		return nil, err
 	}

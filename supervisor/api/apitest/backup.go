@@ -3,6 +3,7 @@ package apitest
 import (
 	"context"
 	"net/http"
+	"strings"
 
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -14,6 +15,9 @@ func (b *Backend) BeginTask(ctx context.Context, o api.TaskOrder) (state.Task, e
 	cmd := state.BeginTask{Kind: o.Kind, Service: o.Service, Backup: o.Backup, To: o.To, By: o.By, Before: o.Before}
 	if r, ok := c.FindBackup(o.Backup); ok {
 		cmd.Service = r.Service
+	}
+	if to, ok := strings.CutPrefix(o.To, "service:"); ok && c.ProjectOf(to) != c.ProjectOf(cmd.Service) {
+		cmd.Service = to
 	}
 	if cmd.Service == "" {
 		return state.Task{}, &api.Error{Status: http.StatusNotFound, Message: "there is no backup " + o.Backup}

@@ -96,12 +96,12 @@ func ExampleDecision(at time.Time, instances int, cpu float64) autoscale.Decisio
 
 func (b *Backend) launch(service string, slot int) {
 	c, _ := b.Current()
-	b.Must(state.Place{Service: service, Slot: slot, Host: "alpha", Revision: c.Spec.Services[service].Hash, Why: service + " wants one more"})
+	b.Must(state.Place{Service: service, Slot: slot, Host: "alpha", Revision: c.For(service).Spec.Services[service].Hash, Why: service + " wants one more"})
 	c, _ = b.Current()
 	id := state.InstanceID(service, slot, c.Index)
 	b.Advance(300 * time.Millisecond)
 	o := state.Observe{ID: id, Phase: state.Ready, Container: "c0ffee" + id}
-	if c.Spec.Services[service].Ingress != nil {
+	if c.For(service).Spec.Services[service].Ingress != nil {
 		o.Address = "10.0.0.1:" + []string{"4000", "4001", "4002", "4003"}[slot-1]
 	}
 	b.Must(o)
@@ -110,7 +110,7 @@ func (b *Backend) launch(service string, slot int) {
 func (b *Backend) crash(service, why string) {
 	for range 3 {
 		c, _ := b.Current()
-		b.Must(state.Place{Service: service, Slot: 1, Host: "alpha", Revision: c.Spec.Services[service].Hash, Why: service + " wants one"})
+		b.Must(state.Place{Service: service, Slot: 1, Host: "alpha", Revision: c.For(service).Spec.Services[service].Hash, Why: service + " wants one"})
 		c, _ = b.Current()
 		id := state.InstanceID(service, 1, c.Index)
 		b.Must(state.Fail{ID: id, Reason: why})

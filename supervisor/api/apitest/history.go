@@ -65,7 +65,7 @@ func (b *Backend) Recorded(_ context.Context, q exchange.RecordedQuery) (exchang
 // decision made just after the backend scaled out.
 func (b *Backend) Decided(_ context.Context, q exchange.DecidedQuery) (*exchange.Decided, map[string]string, error) {
 	c, _ := b.Current()
-	s := c.Spec.Services[q.Service]
+	s := c.For(q.Service).Spec.Services[q.Service]
 	if s.Autoscale == nil || q.To.Before(Epoch()) {
 		return nil, nil, nil
 	}

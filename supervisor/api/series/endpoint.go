@@ -83,7 +83,8 @@ func (e Endpoint) query(ctx context.Context, values url.Values) (Answer, error) 
 			}
 		}
 	}
-	a := Answer{From: q.From, To: q.To(), StepSeconds: int(q.Step / time.Second), Series: []Series{}, Marks: marks(recorded.Events, q.Subjects)}
+	c, _ := e.Current()
+	a := Answer{From: q.From, To: q.To(), StepSeconds: int(q.Step / time.Second), Series: []Series{}, Marks: marks(c, recorded.Events, q.Subjects)}
 	for n, subject := range q.Subjects {
 		for _, m := range wanted {
 			if slices.Contains(m.of, subject.Kind) {
@@ -106,7 +107,7 @@ func (e Endpoint) exists(s exchange.Subject) bool {
 	c, _ := e.Current()
 	switch s.Kind {
 	case exchange.OfService:
-		_, ok := c.Spec.Services[s.Name]
+		_, ok := c.Service(s.Name)
 		return ok
 	case exchange.OfHost:
 		_, ok := c.Hosts.Get(s.Name)
@@ -119,7 +120,7 @@ func (e Endpoint) exists(s exchange.Subject) bool {
 	}
 	// An instance that failed before it was ready is gone without any history.
 	name, numbered := strings.CutSuffix(strings.TrimRight(s.Name, "0123456789"), "-")
-	_, ok := c.Spec.Services[name]
+	_, ok := c.Service(name)
 	return numbered && ok
 }
 
@@ -223,8 +224,8 @@ func list(values url.Values, name string) []string {
 	return out
 }
 
-// subjects returns the subjects named in the request, or all services if there
-// are none. Removed subjects are accepted because they still have a history.
+// subjects returns the subjects named in the request, or all of the project's services
+// if there are none. Removed subjects are accepted because they still have a history.
 func (e Endpoint) subjects(values url.Values) ([]exchange.Subject, error) {
 	var out []exchange.Subject
 	for _, kind := range []string{exchange.OfService, exchange.OfInstance, exchange.OfHost} {
@@ -234,7 +235,7 @@ func (e Endpoint) subjects(values url.Values) ([]exchange.Subject, error) {
 	}
 	if len(out) == 0 {
 		c, _ := e.Current()
-		for _, name := range slices.Sorted(maps.Keys(c.Spec.Services)) {
+		for _, name := range slices.Sorted(maps.Keys(c.In(values.Get("project")).Spec.Services)) {
 			out = append(out, exchange.Subject{Kind: exchange.OfService, Name: name})
 		}
 	}
@@ -288,10 +289,10 @@ func marked(k state.EventKind) bool {
 
 // marks returns the events that concern the subjects, including cluster-wide
 // events.
-func marks(events []state.Event, subjects []exchange.Subject) []Mark {
+func marks(c state.Cluster, events []state.Event, subjects []exchange.Subject) []Mark {
 	out := []Mark{}
 	for _, event := range events {
-		if !marked(event.Kind) || !slices.ContainsFunc(subjects, func(s exchange.Subject) bool { return concerns(event, s) }) {
+		if !marked(event.Kind) || !slices.ContainsFunc(subjects, func(s exchange.Subject) bool { return concerns(c, event, s) }) {
 			continue
 		}
 		e := wording.Told(event)
@@ -300,7 +301,10 @@ func marks(events []state.Event, subjects []exchange.Subject) []Mark {
 	return out
 }
 
-func concerns(e state.Event, s exchange.Subject) bool {
+func concerns(c state.Cluster, e state.Event, s exchange.Subject) bool {
+	if s.Kind != exchange.OfHost && e.Project != c.ProjectOf(s.Name) {
+		return false
+	}
 	switch s.Kind {
 	case exchange.OfService:
 		return e.Service == s.Name || e.Service == "" && e.Instance == ""

@@ -86,7 +86,7 @@ func canceled() error {
 // simulable returns a service if its scaling can be simulated.
 func (e Endpoint) simulable(name string) (state.Service, error) {
 	c, _ := e.Current()
-	s, ok := c.Spec.Services[name]
+	s, ok := c.Service(name)
 	switch {
 	case !ok:
 		return s, &exchange.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("service %q not found", name), Hint: "see /v1/services"}
@@ -98,11 +98,11 @@ func (e Endpoint) simulable(name string) (state.Service, error) {
 	return s, nil
 }
 
-// editedPolicy applies the query's keys, other than the period, to a policy.
+// editedPolicy applies the query's keys, other than the period and the project, to a policy.
 func editedPolicy(p autoscale.Policy, sleeps bool, query url.Values) (autoscale.Policy, map[string]string, error) {
 	values := map[string]float64{}
 	for key := range query {
-		if key == "from" || key == "to" {
+		if key == "from" || key == "to" || key == "project" {
 			continue
 		}
 		x, err := strconv.ParseFloat(query.Get(key), 64)

@@ -52,6 +52,8 @@ type Operation struct {
 	Security []map[string][]string `json:"security"`
 	// Role is the least role that the operation requires.
 	Role string `json:"x-role"`
+	// ProjectRole is the least role of a project token, or empty if the operation requires another token.
+	ProjectRole string `json:"x-project-role,omitempty"`
 }
 
 // Parameter is a path or query parameter.

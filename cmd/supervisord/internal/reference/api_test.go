@@ -24,10 +24,11 @@ type apiDocument struct {
 }
 
 type apiOperation struct {
-	Summary    string
-	Tags       []string
-	Role       string `json:"x-role"`
-	Parameters []struct {
+	Summary     string
+	Tags        []string
+	Role        string `json:"x-role"`
+	ProjectRole string `json:"x-project-role"`
+	Parameters  []struct {
 		Name, In, Description string
 		Schema                apiSchema
 	}
@@ -95,6 +96,9 @@ func apiPage(t *testing.T) string {
 
 func (op apiOperation) text() string {
 	text := fmt.Sprintf("%s.\n\n- Role: %s\n", op.Summary, op.Role)
+	if op.ProjectRole != "" {
+		text += "- Role of a project token: " + op.ProjectRole + "\n"
+	}
 	for _, p := range op.Parameters {
 		if p.In == "query" {
 			text += fmt.Sprintf("- Query `%s` (%s): %s\n", p.Name, p.Schema.text(), p.Description)
