@@ -114,6 +114,7 @@ type logLister = func(c state.Cluster, service string) iter.Seq[part]
 func logParts(r *http.Request, c state.Cluster, service string, since time.Time) (logLister, error) {
 	selected := callerOf(r).selection
 	s, ok := c.Service(service)
+	ok = ok && selected.includes(s.Project)
 	if !selected.all {
 		c = c.Only(selected.project)
 	}

@@ -279,6 +279,9 @@ func (m metrics) service(name string) {
 		m.gauge("service_cpu_utilization_ratio", "Mean CPU usage of ready instances, as a fraction of their limit.", *s.CPU, "service", name)
 		m.gauge("service_memory_utilization_ratio", "Mean memory usage of ready instances, as a fraction of their limit.", *s.Memory, "service", name)
 	}
+	if s.Sleep != nil {
+		m.gauge("service_asleep", "Whether a service that scales to zero is asleep.", number(s.Sleep.Asleep), "service", name)
+	}
 	if s.Autoscaled {
 		m.autoscaled(s)
 	}

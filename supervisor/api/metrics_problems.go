@@ -15,13 +15,14 @@ func (m metrics) problems(all []problems.Problem) {
 	for project := range m.Views() {
 		side, isSide := m.Projects.Get(project.Scope())
 		for _, p := range slices.CompactFunc(problems.In(all, side.Name), same) {
-			l := labels{"key", string(p.Key), "subject", p.Subject, "severity", string(p.Severity)}
 			if !isSide {
-				m.gauge("problem", "Current problems: 1 for each problem.", 1, l...)
+				m.gauge("problem", "Current problems: 1 for each problem.", 1,
+					"key", string(p.Key), "subject", p.Subject, "severity", string(p.Severity))
 				continue
 			}
-			l = append(l, "project", side.Name, "preview", strconv.FormatBool(side.IsPreview()))
-			m.gauge("project_problem", "Current problems of side projects: 1 for each problem.", 1, l...)
+			m.gauge("project_problem", "Current problems of side projects: 1 for each problem.", 1,
+				"project", side.Name, "preview", strconv.FormatBool(side.IsPreview()),
+				"key", string(p.Key), "subject", p.Subject, "severity", string(p.Severity))
 		}
 	}
 }

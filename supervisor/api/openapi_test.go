@@ -140,6 +140,10 @@ func examples() map[string]example {
 		"POST /v1/takeover/adopt":          {body: `{"services": ["backend"], "by": "root"}`},
 		"POST /v1/api-tokens":              {body: `{"name": "ci", "role": "deploy"}`},
 		"DELETE /v1/api-tokens/{name}":     {prepare: func(_ *apitest.Backend, params map[string]string) { params["tokens"] = "old" }},
+		"POST /v1/projects/{project}/remove": {by, func(b *apitest.Backend, params map[string]string) {
+			b.AddProject("staging", state.ProjectOptions{})
+			params["projects"] = "staging"
+		}},
 
 		"POST /v1/sign-in/code":                 {},
 		"DELETE /v1/sign-in":                    {},

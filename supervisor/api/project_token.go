@@ -3,6 +3,7 @@ package api
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -56,7 +57,7 @@ func uploadedFor(project, image string) bool {
 func usesImage(c state.Cluster, image string) bool {
 	for _, spec := range c.RetainedSpecs() {
 		for _, s := range spec.Services {
-			if k := s.Container; image == k.Image || image == k.Named || image == k.Source() {
+			if k := s.Container; image == k.Image || image == k.Named || slices.Contains(k.Calls(), image) {
 				return true
 			}
 		}

@@ -122,7 +122,9 @@ func (v view) summarize(out *Service, s state.Service) {
 	} else {
 		out.State = v.serviceState(*out, troubled)
 	}
-	if out.Desired == 0 {
+	if v.Asleep(s.Name) {
+		out.State = ServiceAsleep
+	} else if out.Desired == 0 {
 		out.State = ServiceStopped
 	}
 }
@@ -157,6 +159,8 @@ func (v view) serviceState(s Service, troubled bool) ServiceState {
 	switch {
 	case s.Exited:
 		return ServiceDown
+	case s.Serving == 0 && v.Waking(s.Name) && !v.WakeFailed(s.Name) && !troubled:
+		return ServiceStarting
 	case s.Serving == 0:
 		_, raised := v.Alerts.Get(state.Alert{Key: string(problems.ServiceDown), Subject: "service " + s.Name}.ID())
 		if s.Failures == nil && !raised && served.FirstStart(v.Cluster, s.Name) {

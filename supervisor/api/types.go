@@ -238,6 +238,8 @@ type Service struct {
 	// the last restart.
 	Stopped *state.Rest    `json:"stopped,omitempty"`
 	Restart *state.Restart `json:"restart,omitempty"`
+	// Sleep is omitted unless the service scales to zero, alone or with its project.
+	Sleep *Sleep `json:"sleep,omitempty"`
 	// Stateful services own data and are never duplicated.
 	Stateful bool `json:"stateful"`
 	// Phases counts the instances by phase. Outdated counts the instances that

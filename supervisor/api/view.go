@@ -87,9 +87,11 @@ func (v view) service(name string) Service {
 		Pending: v.local.Pending[name], Failures: v.failures(name), Rejected: v.rejected(name),
 	}
 	if s.Autoscale != nil {
-		out.Autoscaled, out.Min, out.Max = true, s.Autoscale.Min, s.Autoscale.Max
+		out.Autoscaled, out.Min, out.Max = true, s.MinInstances(), s.Autoscale.Max
 	}
-	if d, ok := v.local.Decisions[name]; ok {
+	if out.Sleep = v.sleep(name); v.Asleep(name) {
+		out.Sentence = out.Sleep.explain(name, "")
+	} else if d, ok := v.local.Decisions[name]; ok {
 		out.Sentence, out.Reason = d.Sentence(name), d.Reason
 	}
 	for i := range v.Replicas(name) {
@@ -284,7 +286,7 @@ func (v view) explain(name string) Explanation {
 	switch {
 	case scale.Stopped():
 		e.Sentence = fmt.Sprintf("%s has no instances: it was stopped by %s", name, scale.Rest.By)
-	case e.Autoscaled && decided:
+	case e.Autoscaled && decided && !v.Asleep(name):
 		e.Latest, e.Sentence = &d, d.Sentence(name)
 	case e.Hold != nil:
 		e.Sentence = fmt.Sprintf("%s stays at %d: an operator is holding it there", name, e.Desired)
@@ -293,6 +295,7 @@ func (v view) explain(name string) Explanation {
 	default:
 		e.Sentence = fmt.Sprintf("%s stays at %d: it is not autoscaled, so deploy.replicas sets the count", name, e.Desired)
 	}
+	e.Sentence = now.Sleep.explain(name, e.Sentence)
 	return e
 }
 
