@@ -109,11 +109,7 @@ func (k *checker) applied(h *simHost, e raftstore.Entry, before, after state.Clu
 		next, errs := state.Apply(c, e.Index, state.Proposal{At: p.At, Commands: []state.Command{cmd}, Corrections: p.Corrections})
 		k.sim.tracef("commit %d: %v %v", e.Index, lazyCommand{cmd}, lazyErr{errs[0]})
 		if errs[0] == nil {
-			k.command(c, next, cmd)
-			k.lifecycle(c, next, cmd)
-			if w := k.sim.cfg.world; w != nil {
-				w.committed(c, next, cmd)
-			}
+			k.accepted(c, next, cmd)
 		}
 		c = next
 	}
@@ -144,6 +140,8 @@ func short(cmd state.Command) string {
 	switch cmd := cmd.(type) {
 	case state.SetSpec:
 		return "SetSpec " + cmd.Spec.Hash
+	case state.InProject:
+		return "in " + cmd.Project + ": " + short(cmd.Command)
 	case state.StartCanary:
 		return fmt.Sprintf("StartCanary %s %.2f", cmd.Spec.Hash, cmd.Share)
 	case state.ScaleTo:

@@ -94,7 +94,7 @@ func (w *world) serveClients(c state.Cluster) {
 	}
 	for _, m := range entries {
 		for _, site := range m.host.balance.Config().Sites {
-			w.route(m, site, w.rateOf(c.Spec.Services[site.Service])/float64(len(entries)), at)
+			w.route(m, site, w.rateOf(serviceIn(c, site.Service))/float64(len(entries)), at)
 		}
 	}
 	demand, capacity, asked := map[string]float64{}, map[string]float64{}, map[*simHost]float64{}
@@ -153,7 +153,7 @@ func (w *world) route(m *machine, site lbconfig.Site, rate float64, at map[strin
 // lacksDatabase reports whether a service depends on a database that does not respond.
 func (w *world) lacksDatabase(c state.Cluster, s state.Service) bool {
 	for _, d := range s.DependsOn {
-		if c.Spec.Services[d.Service].Database == nil {
+		if serviceIn(c, d.Service).Database == nil {
 			continue
 		}
 		responds := false

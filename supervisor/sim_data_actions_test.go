@@ -99,7 +99,7 @@ func (d *dataModel) move(st step) {
 // homeOf returns the host that has the data of a service, or nil.
 func (d *dataModel) homeOf(service string) *dataHost {
 	defer d.lock()()
-	return d.hosts[d.cluster.HomeOf(d.cluster.Spec.Services[service])]
+	return d.hosts[d.cluster.HomeOf(serviceIn(d.cluster, service))]
 }
 
 // loseHome powers off the host with the data of a service, and calls whileLost once the cluster has

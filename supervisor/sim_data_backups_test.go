@@ -190,13 +190,15 @@ func (d *dataModel) backedUpData(spec state.Spec, service string) (all writeSet)
 
 // leaveRevision records the data of a revision that is no longer active.
 func (d *dataModel) leaveRevision(c state.Cluster, by state.Command) {
+	if d.notePolicy(c); c.Scope() != "" {
+		return // only the main project is rolled back with data
+	}
 	_, rollback := by.(state.RollBack)
 	left := &revisionData{time.Now(), rollback || len(d.cluster.Rollout.Services) == 0, map[string]writeSet{}}
 	for _, service := range c.Spec.BackedUp() {
 		left.services[service] = d.backedUpData(c.Spec, service)
 	}
 	d.backups.left[c.Spec.Revision] = left
-	d.notePolicy(c)
 }
 
 // backupAge is how much older than a deploy the backup before it may be.

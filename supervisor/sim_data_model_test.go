@@ -125,7 +125,7 @@ func (d *dataModel) deed(h *simHost, deed agenttest.Deed) {
 	defer d.lock()()
 	host, id := d.hostOf(h), deed.Container.ID
 	if l := host.launches[deed.Container.Name]; deed.Kind == agenttest.Created {
-		s := d.cluster.Spec.Services[l.Service]
+		s := serviceIn(d.cluster, l.Service)
 		if mounts := storageMounts(l.Spec.Mounts); (len(mounts) > 0 || s.Once()) && !s.Global {
 			d.containers[id] = &dataContainer{id: id, host: host, launch: l, mounts: mounts, service: s}
 		}
@@ -139,6 +139,7 @@ func (d *dataModel) deed(h *simHost, deed agenttest.Deed) {
 		k.running, k.idle, k.server = true, false, postgresServer{}
 		host.mount(k.mounts)
 		d.checkContents(k)
+		d.checkVolumeOwner(k)
 		d.migrate(k)
 	case agenttest.Paused, agenttest.Stopping:
 		k.idle = true
@@ -216,7 +217,7 @@ func (d *dataModel) acknowledge(k *dataContainer) {
 	name := k.launch.Service
 	for _, m := range k.mounts {
 		at := slices.IndexFunc(d.claims, func(c *claim) bool { return c.service == name && c.heldIn([]state.Mount{m}) })
-		if c := (&claim{service: name, mount: m}); at < 0 && !m.ReadOnly && c.heldIn(d.cluster.Spec.Services[name].Container.Mounts) {
+		if c := (&claim{service: name, mount: m}); at < 0 && !m.ReadOnly && c.heldIn(serviceIn(d.cluster, name).Container.Mounts) {
 			at, d.claims = len(d.claims), append(d.claims, c)
 		}
 		if at >= 0 && !m.ReadOnly {
@@ -254,7 +255,7 @@ func (d *dataModel) checkContents(k *dataContainer) {
 		return
 	}
 	// Only a stateless instance may run alongside a newer one, which may have more mounts.
-	outdated := !k.launch.OwnsData && i.Revision != d.cluster.Spec.Services[i.Service].Hash
+	outdated := !k.launch.OwnsData && i.Revision != serviceIn(d.cluster, i.Service).Hash
 	for _, c := range d.claims {
 		m := mountAt(k.mounts, c.mount.Target)
 		if c.service != i.Service || outdated && !c.heldIn(k.mounts) {
@@ -301,12 +302,12 @@ func (d *dataModel) unmountedBelow(k *dataContainer) (absent, emptied writeSet) 
 // commit follows the commands with which operators give up data, and those of backups.
 func (d *dataModel) commit(before, after state.Cluster, cmd state.Command) {
 	defer d.lock()()
-	d.cluster = after
+	d.cluster = after.Main()
 	if after.Spec.Revision != before.Spec.Revision {
 		d.leaveRevision(before, cmd)
 		// Storage that every host sees makes no service stateful, so leaving it needs no confirmation.
 		d.claims = slices.DeleteFunc(d.claims, func(c *claim) bool {
-			return inside(pathOf(c.mount), networkRoot) && !c.heldIn(after.Spec.Services[c.service].Container.Mounts)
+			return inside(pathOf(c.mount), networkRoot) && !c.heldIn(serviceIn(after, c.service).Container.Mounts)
 		})
 	}
 	switch cmd := cmd.(type) {
@@ -315,8 +316,10 @@ func (d *dataModel) commit(before, after state.Cluster, cmd state.Command) {
 	case state.RollBack:
 		d.confirm(cmd.Confirm)
 		if cmd.Failed && after.Spec.Revision != before.Spec.Revision {
-			d.dropAddedMounts()
+			d.dropAddedMounts(after)
 		}
+	case state.RemoveProject:
+		d.giveUpProject(after)
 	case state.ForgetStorage:
 		for _, m := range []state.Mount{{Type: "volume", Source: cmd.Source}, {Type: "bind", Source: cmd.Source}} {
 			d.hosts[cmd.Host].giveUpUnmounted(m)
@@ -330,7 +333,9 @@ func (d *dataModel) commit(before, after state.Cluster, cmd state.Command) {
 			d.giveUpUnreplicated(before, cmd)
 		}
 	case state.SkipReleaseBackup:
-		d.backups.left[cmd.Revision-1].exempt = true
+		if after.Scope() == "" {
+			d.backups.left[cmd.Revision-1].exempt = true
+		}
 	case state.ClaimBackup, state.ReportUnknownFiles, state.ReconcileBackups:
 		d.noteEvidence(before, cmd)
 	case state.PruneNow:
@@ -359,14 +364,14 @@ func (d *dataModel) confirm(confirmed *state.Confirmation) {
 				h.giveUpUnmounted(c.mount)
 			}
 		}
-		return !c.heldIn(d.cluster.Spec.Services[c.service].Container.Mounts)
+		return !c.heldIn(serviceIn(d.cluster, c.service).Container.Mounts)
 	})
 }
 
 // dropAddedMounts ends the claims on mounts that a failed release has added.
-func (d *dataModel) dropAddedMounts() {
+func (d *dataModel) dropAddedMounts(view state.Cluster) {
 	d.claims = slices.DeleteFunc(d.claims, func(c *claim) bool {
-		s, defined := d.cluster.Spec.Services[c.service]
+		s, defined := view.Spec.Services[c.service]
 		return defined && mountAt(s.Container.Mounts, c.mount.Target).Target == ""
 	})
 }
@@ -386,7 +391,7 @@ func (d *dataModel) obstacle(c state.Cluster, service string) string {
 		return "its primary is being switched"
 	}
 	defer d.lock()()
-	s := c.Spec.Services[service]
+	s := serviceIn(c, service)
 	for _, h := range d.hosts {
 		for _, m := range storageMounts(s.Container.Mounts) {
 			if h.unmounted.overlaps(pathOf(m)) {
@@ -395,7 +400,7 @@ func (d *dataModel) obstacle(c state.Cluster, service string) string {
 		}
 		// The invariants of storage judge how the data has left the host.
 		for _, v := range c.ExpectedStorage(h.name) {
-			if v.Missing != "" && c.Spec.Needs(s, v.Mount()) && h.local.contents(pathOf(v.Mount())).count() == 0 {
+			if v.Missing != "" && c.For(service).Spec.Needs(s, v.Mount()) && h.local.contents(pathOf(v.Mount())).count() == 0 {
 				return v.Mount().Place() + " has lost its data"
 			}
 		}
@@ -435,7 +440,7 @@ func (d *dataModel) unfinished(c state.Cluster) string {
 	}
 	for line := range c.BackupLines.Values() {
 		_, busy := c.Tasks.Get(line.Service)
-		if line.Next.IsZero() || time.Since(line.Next) < recent || busy || c.Spec.BackupOf(line.Service) == nil {
+		if line.Next.IsZero() || time.Since(line.Next) < recent || busy || c.For(line.Service).Spec.BackupOf(line.Service) == nil {
 			continue
 		}
 		if n := d.w.node(); n != nil && n.leader.Round().Pending[line.Service] == "" {

@@ -275,7 +275,7 @@ func (pg *postgresFiles) execute(a failover.Action) {
 // clone mirrors clone.sh. It need not keep the earlier data, which no service uses again.
 func (p pairWorker) clone(c state.Cluster, pair state.Pair) (built bool) {
 	from := p.model.primaryFor(p.dataHost, pair.Service)
-	path := pathOf(mountAt(c.Spec.Services[pair.Service].Container.Mounts, postgresDirectory))
+	path := pathOf(mountAt(serviceIn(c, pair.Service).Container.Mounts, postgresDirectory))
 	uses := func(k *dataContainer) bool { return k.host == p.dataHost && k.dataDirectory() == path }
 	if from == nil || slices.ContainsFunc(p.model.running(), uses) {
 		return false
@@ -294,7 +294,7 @@ func (p pairWorker) clone(c state.Cluster, pair state.Pair) (built bool) {
 // unfinishedPair returns a switch that has not ended, or a standby that could take over by now and
 // cannot. It returns "" if there is none.
 func unfinishedPair(c state.Cluster) string {
-	for name, s := range c.Spec.Services {
+	for name, s := range c.Services() {
 		p, _ := c.Pairs.Get(name)
 		if p.Switch.Phase != "" && !p.PromotionFailed(c) && c.SurvivesHostLoss() {
 			return fmt.Sprintf("the switch of %s is still %s", name, p.Switch.Phase)

@@ -58,7 +58,7 @@ func (r backupRunner) run(ctx context.Context) error {
 			if wanted[t.ID] = true; t.Host == r.name && modeled(t) && started[t.ID] == nil {
 				whileWanted, cancel := context.WithCancel(ctx)
 				started[t.ID] = cancel
-				running.Go(func() { r.carryOut(whileWanted, c, t) })
+				running.Go(func() { r.carryOut(whileWanted, c.For(t.Service), t) })
 			}
 		}
 		for id, cancel := range started {
@@ -276,6 +276,7 @@ func (r backupRunner) stage(ctx context.Context, c state.Cluster, t state.Task, 
 		return errors.New("nothing to restore")
 	}
 	c, _ = r.cluster.Current()
+	c = c.For(t.Service)
 	for _, p := range staged {
 		if !p.mount.Within(c.Spec.Services[t.Service].Container.Mounts) {
 			return fmt.Errorf("%s no longer mounts %s", t.Service, p.mount.Place())
@@ -352,6 +353,7 @@ func (r backupRunner) recover(ctx context.Context, c state.Cluster, t state.Task
 		return err
 	}
 	c, _ = r.cluster.Current()
+	c = c.For(t.Service)
 	reserved := plan.RecoveredStorage(c, t.Service, r.name)
 	if err := r.reserve(t, reserved); err != nil {
 		return err

@@ -66,6 +66,7 @@ func attachData(w *world) hooks {
 			defer d.lock()()
 			host := d.hostOf(h)
 			p.Engine, p.HasFiles = storageEngine{p.Engine, host}, host.hasFiles
+			p.removal = append(p.removal, host.removeProject)
 			p.Tasks = &tasks.Options{Containers: noScratches{}, Data: moveData{host}, Notes: filepath.Join(notes, h.name)}
 		},
 		assembled: d.assembled, commit: d.commit, deed: d.deed, tick: d.tick, unsettled: d.unsettled, obstacle: d.obstacle,

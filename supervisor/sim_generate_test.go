@@ -144,7 +144,7 @@ func generate(seed uint64, forced []string) scenario {
 			sc.steps = append(sc.steps, g.duringRelease()...)
 		}
 	}
-	return sc
+	return withSideProjects(sc, *g, slices.Contains(forced, "side projects"))
 }
 
 // duringRelease draws a fault that hits while a release is in progress or just after its

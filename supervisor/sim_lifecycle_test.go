@@ -146,7 +146,7 @@ func missing(c state.Cluster, s state.Service) int {
 // exception is a one-shot command: a worker that exited with code 0 soon after its start.
 func (k *checker) health(c state.Cluster) {
 	var found []problems.Problem
-	for name, s := range c.Spec.Services {
+	for name, s := range c.Services() {
 		exit := k.facts.exited[name]
 		if missing(c, s) <= 0 || exit.revision == s.Hash && exit.uptime < state.DefaultWorkerUptime {
 			continue

@@ -38,11 +38,8 @@ type duties struct {
 	busyWith string
 	// calmSince is the last time with a fault or without a leader.
 	calmSince time.Time
-	// progress is the best score that the release with the revision progressOf has reached.
-	progress   int
-	progressOf uint64
-	// fewest is the lowest number of instances that this release has had to provide.
-	fewest int
+	// leftovers describes what remains of removed projects.
+	leftovers []string
 }
 
 const (
@@ -87,6 +84,20 @@ func (w *world) checkLiveness(seen observation) {
 		w.calmSince = time.Now()
 		return
 	}
+	for view := range seen.Views() {
+		w.checkServices(observation{Cluster: view, obstacles: seen.obstacles})
+	}
+	w.checkProjects(seen.Cluster)
+	for i := range seen.Instances.Values() {
+		w.checkInstance(seen.For(i.Service), i)
+	}
+	w.checkContainers(seen.Cluster)
+	w.checkCanary(seen.Cluster)
+	w.checkImages(seen.Cluster)
+}
+
+// checkServices checks the release and the services of one project.
+func (w *world) checkServices(seen observation) {
 	w.checkRelease(seen)
 	for _, s := range seen.Spec.Services {
 		if s.Once() {
@@ -99,12 +110,6 @@ func (w *world) checkLiveness(seen observation) {
 			w.checkScaling(seen.Cluster, s)
 		}
 	}
-	for i := range seen.Instances.Values() {
-		w.checkInstance(seen.Cluster, i)
-	}
-	w.checkContainers(seen.Cluster)
-	w.checkCanary(seen.Cluster)
-	w.checkImages(seen.Cluster)
 }
 
 // timeoutsOf returns the longest time that one step of a service's rollout may take.
@@ -140,19 +145,19 @@ func (w *world) checkRelease(seen observation) {
 		score, timeouts = score+n.current-n.outdated, max(timeouts, timeoutsOf(s))
 		desired += wanted(c, s)
 	}
-	if w.progressOf != r.Revision || desired < w.fewest {
-		w.fewest = desired
+	if w.of(c).progressOf != r.Revision || desired < w.of(c).fewest {
+		w.of(c).fewest = desired
 	}
-	if w.progressOf != r.Revision || score > w.progress {
-		w.progress, w.progressOf = score, r.Revision
+	if w.of(c).progressOf != r.Revision || score > w.of(c).progress {
+		w.of(c).progress, w.of(c).progressOf = score, r.Revision
 	}
 	for _, b := range w.boxes {
-		if b.running && isMigration(b.definition) && !w.machines[b.host].away {
+		if b.running && c.Owns(b.instance) && isMigration(b.definition) && !w.machines[b.host].away {
 			w.owe("release-ends", b.instance, time.Hour, func() string { return b.instance + " has been running" })
 			return
 		}
 	}
-	subject, obstacle := fmt.Sprint(r.Revision, " at ", w.progress, " of ", w.fewest), w.releaseObstacle(seen)
+	subject, obstacle := fmt.Sprint(r.Revision, " at ", w.of(c).progress, " of ", w.of(c).fewest), w.releaseObstacle(seen)
 	detail := func() string {
 		text := fmt.Sprintf("revision %d has been %s without progress (%q); the obstacle is %q", r.Revision, r.State, r.Why, obstacle)
 		for _, name := range c.Rollout.Services {
@@ -204,7 +209,7 @@ func (w *world) checkJob(seen observation, s state.Service) {
 	if b != nil && b.behavior.EndsAfter == 0 && s.Job.Timeout == 0 {
 		return // the run hangs, and its timeout has been removed
 	}
-	if s.Scheduled() && run.Due.After(laterOf(w.stepped, w.releaseBegan).Add(2*time.Minute)) {
+	if s.Scheduled() && run.Due.After(laterOf(w.stepped, w.of(c).releaseBegan).Add(2*time.Minute)) {
 		w.watch("job-ends", subject, bound, detail)
 	} else {
 		w.owe("job-ends", subject, bound, detail)
@@ -327,6 +332,7 @@ func (w *world) unreachable(c state.Cluster, i state.Instance, on *machine) stri
 // checkContainers checks that no container outlives its instance or its service.
 func (w *world) checkContainers(c state.Cluster) {
 	for id, b := range w.boxes {
+		c := c.For(id)
 		_, known := c.Instances.Get(id)
 		_, kept := c.Spec.Services[b.definition.Name]
 		if b.running && !w.machines[b.host].away && (!known || !kept && c.Rollout.Revision == 0 && staysUp(b.definition)) {
@@ -367,9 +373,12 @@ func (w *world) checkImages(c state.Cluster) {
 		return false
 	}
 	for image := range w.images {
-		used := uses(c.Spec, image) || c.Canary.Active() && uses(c.Canary.Spec, image)
-		for r := range c.Releases.Values() {
-			used = used || uses(r.Spec, image)
+		used := c.Canary.Active() && uses(c.Canary.Spec, image)
+		for view := range c.Views() {
+			used = used || uses(view.Spec, image)
+			for r := range view.Releases.Values() {
+				used = used || uses(r.Spec, image)
+			}
 		}
 		switch {
 		case used:

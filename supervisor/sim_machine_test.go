@@ -105,6 +105,10 @@ func (r *passRecorder) View(c state.Cluster) (v plan.View, late time.Time) {
 
 // Propose implements lead.Log.
 func (r *passRecorder) Propose(ctx context.Context, cmds ...state.Command) error {
+	if _, scoped := cmds[0].(state.InProject); scoped && len(cmds) == 1 {
+		// This may be a rollback that runs alongside a later round, whose view is in use.
+		return r.log.Propose(ctx, cmds...)
+	}
 	r.mu.Lock()
 	v := r.view
 	r.mu.Unlock()

@@ -29,15 +29,15 @@ func (w *world) memoryOf(i state.Instance) int64 {
 }
 
 // fitsOn reports whether another instance of a definition fits on a host, once the instances
-// for which leaves returns true are gone. leaves may be nil. Parked instances give way.
+// for which leaves returns true are gone. leaves may be nil. Parked instances and previews give way.
 func (w *world) fitsOn(c state.Cluster, s state.Service, h *simHost, leaves func(state.Instance) bool) bool {
 	record, joined := c.Hosts.Get(h.name)
 	if !joined || w.machines[h].away || !mayRunOn(c, s, record) {
 		return false
 	}
-	free, own := w.machines[h].memory, 0
+	free, own := w.machines[h].memory-w.withheldFrom(c, s, h), 0
 	for i := range c.Instances.Values() {
-		if i.Host != h.name || i.Phase == state.Done || i.Phase == state.Parked || leaves != nil && leaves(i) {
+		if i.Host != h.name || givesWay(c, i, s) || leaves != nil && leaves(i) {
 			continue
 		}
 		if free -= w.memoryOf(i); i.Service == s.Name {
@@ -51,7 +51,7 @@ func (w *world) fitsOn(c state.Cluster, s state.Service, h *simHost, leaves func
 func setAsideOn(c state.Cluster, h *simHost) (memory int64) {
 	for p := range c.Pairs.Values() {
 		if _, exists := c.StandbyOf(p.Service); !exists && p.Standby.Host == h.name {
-			memory += c.Spec.Services[p.Service].Container.Resources.Memory()
+			memory += serviceIn(c, p.Service).Container.Resources.Memory()
 		}
 	}
 	return memory
@@ -90,9 +90,9 @@ func (w *world) capacityFor(c state.Cluster, s state.Service) (total int) {
 		if !w.fitsOn(c, s, h, own) {
 			continue
 		}
-		free := w.machines[h].memory - setAsideOn(c, h)
+		free := w.machines[h].memory - w.withheldFrom(c, s, h) - setAsideOn(c, h)
 		for _, i := range c.OnHost(h.name) {
-			if !own(i) && i.Phase != state.Done && i.Phase != state.Parked {
+			if !own(i) && !givesWay(c, i, s) {
 				free -= w.memoryOf(i)
 			}
 		}

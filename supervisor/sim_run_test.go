@@ -108,7 +108,7 @@ func newWorld(t *testing.T, sc scenario, dir string) *world {
 	}
 	w.actions = w.operatorActions()
 	maps.Copy(w.actions, w.faultActions())
-	features := allFeatures()
+	features := append(allFeatures(), feature{attach: attachSideProjects})
 	if sc.pooled {
 		features = append(features, feature{attach: attachCloud})
 	}
@@ -231,7 +231,7 @@ func (w *world) tickEverySecond(ctx context.Context) {
 			if h.unsettled != nil && seen.unsettled == "" {
 				seen.unsettled = h.unsettled(c)
 			}
-			for name := range c.Spec.Services {
+			for name := range c.Services() {
 				if h.obstacle != nil && seen.obstacles[name] == "" {
 					seen.obstacles[name] = h.obstacle(c, name)
 				}
@@ -251,13 +251,13 @@ func (w *world) state() state.Cluster {
 	return w.latest
 }
 
-// committed is called once for each accepted command, with the checker locked.
+// committed is called once for each accepted command, in the view of its project and with the checker locked.
 func (w *world) committed(before, after state.Cluster, cmd state.Command) {
 	if after.Rebuild.Active() && after.Instances.Len() > 0 {
 		w.fail("rebuild-first", "an instance exists before %v are restored", after.Unrestored())
 	}
 	w.guard.Lock()
-	w.latest = after
+	w.latest = after.Main()
 	w.reached[state.Kind(cmd)] = true
 	if after.Spec.Revision != before.Spec.Revision || after.Canary.ID != before.Canary.ID {
 		for _, spec := range []state.Spec{after.Canary.Spec, after.Spec} {
@@ -266,7 +266,10 @@ func (w *world) committed(before, after state.Cluster, cmd state.Command) {
 			}
 		}
 	}
-	w.checkCommand(before, after, cmd)
+	w.checkProjectCommand(before, cmd)
+	if !isEviction(cmd) {
+		w.checkCommand(before, after, cmd)
+	}
 	w.guard.Unlock()
 	for _, h := range w.hooks {
 		if h.commit != nil {

@@ -19,17 +19,18 @@ type past struct {
 	completed map[string]completedRun
 	// placed maps instance ID to the circumstances of its placement.
 	placed map[string]placementFacts
-	// failedShare maps each service of a release that has failed and is paused to the fraction
-	// of its instances that had the new definition at that time. It is nil otherwise.
-	failedShare map[string]float64
+	// projects maps project name to its facts. reclaimed is the last time that a permanent project may have
+	// used the memory of evicted previews, or zero before the first eviction.
+	projects  map[string]*projectFacts
+	reclaimed time.Time
 	// images is the set of all images that a revision or a canary has used.
 	images map[string]bool
 	// deploying counts the deploys in progress, and operated is the time of the last stop, start,
 	// scale or drain.
 	deploying int
 	operated  time.Time
-	// releaseBegan and canaryBegan are the start times of the last release and canary.
-	releaseBegan, canaryBegan time.Time
+	// canaryBegan is the start time of the last canary.
+	canaryBegan time.Time
 	// stoppedAt maps a service to the last time that an operator stopped it.
 	stoppedAt map[string]time.Time
 }
@@ -53,7 +54,7 @@ type placementFacts struct {
 func newPast() past {
 	return past{
 		introduced: map[string]time.Time{}, completed: map[string]completedRun{}, placed: map[string]placementFacts{},
-		images: map[string]bool{}, stoppedAt: map[string]time.Time{},
+		images: map[string]bool{}, projects: map[string]*projectFacts{}, stoppedAt: map[string]time.Time{},
 	}
 }
 
@@ -110,7 +111,7 @@ func (w *world) noteRevision(before, after state.Cluster) {
 	if after.Spec.Revision == before.Spec.Revision {
 		return
 	}
-	w.releaseBegan = time.Now()
+	w.of(after).releaseBegan = time.Now()
 	w.noteImages(after.Spec)
 	for name, s := range after.Spec.Services {
 		if after.Rollout.Back {
@@ -247,7 +248,7 @@ func newShare(c state.Cluster, service string) float64 {
 // A stateful service has no choice once the new definition has run on its data.
 func (w *world) checkShare(before, after state.Cluster, service string, cmd state.Command) {
 	s := after.Spec.Services[service]
-	atPause, failed := w.failedShare[service]
+	atPause, failed := w.of(after).failedShare[service]
 	good, ok := lastGood(after, service)
 	if !failed || !ok || good.Hash == s.Hash || s.Stateful || good.Stateful || s.Once() {
 		return
@@ -277,12 +278,12 @@ func (w *world) checkVerdicts(before, after state.Cluster) {
 	now, _ := after.Releases.Get(state.ReleaseKey(before.Spec.Revision))
 	switch {
 	case now.State == state.ReleaseFailed && was.State != now.State, after.Rollout.Paused && !before.Rollout.Paused:
-		if !w.hasCause(before, before.Spec, w.releaseBegan.Add(-time.Minute)) {
+		if !w.hasCause(before, before.Spec, w.of(after).releaseBegan.Add(-time.Minute)) {
 			w.fail("good-release-passes", "revision %d is %s without cause: %s", now.Revision, now.State, now.Why)
 		}
-		w.failedShare = map[string]float64{}
+		w.of(after).failedShare = map[string]float64{}
 		for _, name := range after.Rollout.Services {
-			w.failedShare[name] = newShare(after, name)
+			w.of(after).failedShare[name] = newShare(after, name)
 		}
 	case before.Rollout.Paused && !after.Rollout.Paused && before.Spec.Revision == after.Spec.Revision && w.deploying == 0:
 		if before.Rollout.Good == 0 {
@@ -293,7 +294,7 @@ func (w *world) checkVerdicts(before, after state.Cluster) {
 		w.checkHealthyRelease(before)
 	}
 	if !after.Rollout.Paused {
-		w.failedShare = nil
+		w.of(after).failedShare = nil
 	}
 	if k := after.Canary; k.State == state.CanaryFailed && before.Canary.Active() && !w.hasCause(before, k.Spec, w.canaryBegan) {
 		w.fail("good-canary-passes", "a canary with a share of %.2f failed without cause: %s", k.Share, k.Why)
@@ -312,21 +313,21 @@ func (w *world) hasCause(c state.Cluster, spec state.Spec, began time.Time) bool
 			return true
 		}
 	}
-	return w.harmed.After(began.Add(-90*time.Second)) || w.slowed > 0
+	return laterOf(w.harmed, w.of(c).evicted).After(began.Add(-90*time.Second)) || w.slowed > 0
 }
 
 // checkHealthyRelease checks that a release whose version fails half of its requests is not
 // called healthy, if nothing obscures the comparison with the old version.
 func (w *world) checkHealthyRelease(c state.Cluster) {
-	quiet := w.releaseBegan.Add(-time.Minute)
-	if c.Rollout.Back || w.calmSince.After(quiet) || w.operated.After(quiet) || w.rate < 15 {
+	quiet := w.of(c).releaseBegan.Add(-time.Minute)
+	if c.Rollout.Back || w.calmSince.After(quiet) || laterOf(w.operated, w.of(c).evicted).After(quiet) || w.rate < 15 {
 		return
 	}
 	for _, name := range c.Rollout.Services {
 		s := c.Spec.Services[name]
 		good, ok := lastGood(c, name)
 		compared := ok && flawOf(good) == "" && len(s.DependsOn)+len(good.DependsOn) == 0 && s.Update.OnFailure != state.OnFailureContinue
-		if compared && flawOf(s) == returnsErrors && wanted(c, s) > 0 && w.introduced[name].Equal(w.releaseBegan) {
+		if compared && flawOf(s) == returnsErrors && wanted(c, s) > 0 && w.introduced[name].Equal(w.of(c).releaseBegan) {
 			w.fail("bad-release-fails", "revision %d is healthy, and %s fails half of its requests", c.Spec.Revision, name)
 		}
 	}
@@ -436,6 +437,9 @@ func (w *world) checkStop(b *box) {
 		return
 	}
 	i, _ := w.latest.Instances.Get(b.instance)
+	if i.Reason == evictionReason || isRemoved(w.latest, i.Service) {
+		return
+	}
 	if isMigration(b.definition) && i.Role == state.RoleJob && w.stoppedAt[i.Service].Before(w.placed[b.instance].at) {
 		w.fail("migration-finishes", "%s is stopped after %s: %s", b.instance, time.Since(b.startedAt).Round(time.Second), i.Reason)
 	}

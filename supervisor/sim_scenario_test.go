@@ -48,6 +48,8 @@ type step struct {
 	n       int
 	lasts   time.Duration
 	edit    composeKeys
+	// project is the side project that the step concerns, or "".
+	project string
 }
 
 // composeKeys is a compose file or an edit of one. It maps a dotted path to a value in YAML's
@@ -181,6 +183,9 @@ func (st step) String() string {
 		fmt.Fprintf(&b, "after %s, ", st.after)
 	}
 	b.WriteString(strings.TrimSpace(st.action + " " + st.service))
+	if st.project != "" {
+		b.WriteString(" in " + st.project)
+	}
 	if st.host != 0 {
 		fmt.Fprintf(&b, " host=%d", st.host)
 	}

@@ -26,7 +26,7 @@ func (w *world) operatorActions() map[string]func(step) {
 	return map[string]func(step){
 		"deploy":          func(st step) { w.deploy(st, 0) },
 		"edit":            func(st step) { w.host(st).write(w.edited(st.edit)) },
-		"rollback":        func(step) { w.rollBack(previousHealthy(w.state())) },
+		"rollback":        w.rollBack,
 		"deploy-when-due": w.deployWhenDue,
 		"releases": func(st step) {
 			for n := range st.n {
@@ -43,7 +43,7 @@ func (w *world) operatorActions() map[string]func(step) {
 		"canary-abort":   canary(func(id uint64) state.Command { return state.EndCanary{Canary: id, Why: "by " + operator} }),
 		"restart":        func(st step) { w.command(state.RestartService{Service: st.service, By: operator}) },
 		"run-job": func(st step) {
-			if w.state().Spec.Services[st.service].Once() {
+			if serviceIn(w.state(), st.service).Once() {
 				w.command(state.RunJob{Service: st.service, By: operator, Again: true})
 			}
 		},
@@ -107,13 +107,14 @@ func (w *world) deploy(st step, share float64) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
 	defer cancel()
-	d := exchange.Deploy{Text: w.edited(st.edit).text, By: operator, Canary: share}
+	target, text := w.deployTarget(st)
+	d := exchange.Deploy{Text: text, By: operator, Canary: share}
 	w.locked(func() { w.deploying++ })
 	defer w.locked(func() { w.deploying-- })
-	_, err := p.node.releases.Deploy(ctx, d)
+	_, err := p.node.releases.In(target).Deploy(ctx, d)
 	if e, ok := errors.AsType[*state.UnconfirmedError](err); ok && st.n == 1 {
 		d.Confirm = confirmationOf(e)
-		_, err = p.node.releases.Deploy(ctx, d)
+		_, err = p.node.releases.In(target).Deploy(ctx, d)
 	}
 	if err != nil {
 		w.tracef("rejected: %v", err)
@@ -156,11 +157,13 @@ func previousHealthy(c state.Cluster) (revision uint64) {
 	return revision
 }
 
-// rollBack returns to a revision, and confirms any change of storage.
-func (w *world) rollBack(to uint64) {
-	c := w.state()
+// rollBack returns to the previous healthy revision, and confirms any change of storage.
+func (w *world) rollBack(st step) {
+	c := w.state().In(st.project)
+	to := previousHealthy(c)
 	if target, ok := c.Releases.Get(state.ReleaseKey(to)); ok {
-		w.command(state.RollBack{Revision: c.Spec.Revision, To: to, By: operator, Confirm: confirmationOf(c.CheckChange(target.Spec, nil))})
+		confirm := confirmationOf(c.CheckChange(target.Spec, nil))
+		w.command(c.Scoped(state.RollBack{Revision: c.Spec.Revision, To: to, By: operator, Confirm: confirm}))
 	}
 }
 
@@ -265,7 +268,7 @@ func (w *world) powerOff(h *simHost, lasts time.Duration) {
 	h.end(agenttest.ErrKilled)
 	for _, k := range h.engine.Own() {
 		// Docker reports this code after a power cut, so an interrupted run does not look complete.
-		if w.state().Spec.Services[k.Service].Once() {
+		if serviceIn(w.state(), k.Service).Once() {
 			h.engine.Crash(k.ID, 255)
 		}
 	}
