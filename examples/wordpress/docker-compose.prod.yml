@@ -14,7 +14,8 @@ services:
       db: {condition: service_healthy}
     volumes:
       # All instances share WordPress's files and uploads, so they stay on one host.
-      - {type: bind, source: /srv/wordpress, target: /var/www/html, x-shared: host}
+      # The directory is /srv/wordpress, and a side project gets its own.
+      - {type: bind, source: "/srv/${COMPOSE_PROJECT_NAME}", target: /var/www/html, x-shared: host}
     deploy: {resources: {limits: {cpus: "1.0", memory: 512M}}}
     x-deploy: {ready_within: 3m}
     x-autoscale:
@@ -26,7 +27,7 @@ services:
       port: 9000
       protocol: fastcgi
       fastcgi: {scripts: ["/*.php", /wp-admin/]}
-      files: [{path: /, dir: /srv/wordpress}]
+      files: [{path: /, dir: "/srv/${COMPOSE_PROJECT_NAME}"}]
       max_body: 20m
       health: {path: /health}
   db:

@@ -38,6 +38,7 @@ func Collect(ctx context.Context, file string, data []byte, opts Options) (c Col
 		return c, fmt.Errorf("find the project directory: %w", err)
 	}
 	g := Gathering{Options: Options{Environ: opts.Environ, Dir: clientRoot + dir, FS: clientFS{os.DirFS("/")}}}
+	g.Side = opts.Side
 	g.Directories = func(string) bool { return true }
 	g.Expected = func(name string) bool { return isIn(clientRoot, name) }
 	for _, name := range opts.Overrides {

@@ -37,6 +37,9 @@ func (r *report) readDotEnv(f *files, opts Gathering) variables {
 	r.home = process["HOME"]
 	// The daemon's working directory is unrelated to the file's location.
 	process["PWD"], process["HOME"] = opts.Dir, homeDir
+	if r.side.Name != "" {
+		process[consts.ComposeProjectName] = r.side.Name
+	}
 	name := filepath.Join(opts.Dir, ".env")
 	data, err := f.read(name)
 	r.usage.use(name, state.InputEnv)

@@ -73,6 +73,7 @@ type report struct {
 	usage usage
 	// home is the home directory in the process environment. It may be empty.
 	home string
+	side Side
 }
 
 // at reports a problem with the value v.

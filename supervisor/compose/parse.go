@@ -143,8 +143,13 @@ func newParser(file string, data []byte, g Gathering) (*parser, error) {
 	if !filepath.IsAbs(g.Dir) {
 		return nil, fmt.Errorf("parse %s: the directory %q is not absolute", file, g.Dir)
 	}
+	if g.Side != (Side{}) {
+		if err := state.CheckProjectName(g.Side.Name); err != nil {
+			return nil, err
+		}
+	}
 	r := &report{
-		file: file, lines: lineCount(data), dir: filepath.Clean(g.Dir), usage: usage{gathering: true},
+		file: file, lines: lineCount(data), dir: filepath.Clean(g.Dir), usage: usage{gathering: true}, side: g.Side,
 		files: &files{fs: g.FS, seen: map[string]bool{}, cannotWrite: g.CannotWrite},
 	}
 	p := &parser{report: r, text: data, options: g, identify: g.Identify}
@@ -166,6 +171,9 @@ func (p *parser) run(ctx context.Context) {
 }
 
 func (p *parser) project() (*Project, error) {
+	if p.side.Name != "" && len(p.errs) == 0 {
+		p.finishSide()
+	}
 	if err := p.err(); err != nil {
 		return nil, err
 	}
@@ -212,6 +220,9 @@ func (r *report) read(ctx context.Context, node *yaml.Node, env variables, files
 	}
 
 	b := &builder{report: r, env: env, files: files, dir: dir, name: name, profiles: profiles(env)}
+	if r.side.Restricted {
+		b.restrictKeys()
+	}
 	b.project = r.load(ctx, written, name, dir, env)
 	return b.spec(name), b.builds
 }

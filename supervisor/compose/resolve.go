@@ -110,6 +110,11 @@ func (r *resolver) mapping(p place, v *value, n *yaml.Node) {
 			continue
 		}
 		at := p.child(key.Value)
+		if why := r.side.ignores(at); why != "" {
+			file, line := k.pos().in(r.report)
+			r.warnings = append(r.warnings, Warning{file, line, k.col, at.shown().String(), "ignored: " + why})
+			continue
+		}
 		if first := v.get(key.Value); first != nil {
 			r.at(at, k, fmt.Sprintf("duplicate key, first defined on line %d", first.keyLine), "")
 			continue

@@ -276,6 +276,10 @@ func readHSTS(at **lbconfig.HSTS) shape {
 
 // checkTLS checks the services' TLS settings against x-supervisor.tls.
 func (b *builder) checkTLS(spec state.Spec) {
+	if b.side.Name != "" {
+		// The main project has the certificate source and the listeners.
+		return
+	}
 	for _, name := range b.serviceNames() {
 		in := spec.Services[name].Ingress
 		if in == nil || in.TLS != lbconfig.TLSAuto {

@@ -177,6 +177,7 @@ func composeExample(t *testing.T, e exampleStack) *exampleRun {
 		t.Fatal(err)
 	}
 	local := strings.NewReplacer(append(images, "\nname: "+e.name, "\nname: "+r.name,
+		"/srv/${COMPOSE_PROJECT_NAME}", filepath.Join(s.Dir, "html"),
 		"/var/backups/supervisord", filepath.Join(s.Dir, "backups"), "/srv/wordpress", filepath.Join(s.Dir, "html"))...)
 	rewriteFile(t, r.file, local.Replace)
 	rewriteFile(t, s.Compose(), local.Replace)

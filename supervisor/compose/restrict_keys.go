@@ -1,0 +1,162 @@
+package compose
+
+import (
+	"slices"
+	"strings"
+)
+
+// restrictedKeys maps each mapping of a compose file to the keys that a project token may use in it.
+// Paths are as in Keys, without "[]". All other keys are rejected, and restrictValues limits the
+// values of some allowed keys.
+func restrictedKeys() map[string]string {
+	all := map[string]string{
+		"":              "name version include services networks volumes secrets configs x-context x-supervisor",
+		"include":       "path env_file project_directory",
+		"services":      anyName,
+		"networks":      anyName,
+		"volumes":       anyName,
+		"secrets":       anyName,
+		"configs":       anyName,
+		"networks.NAME": "attachable driver enable_ipv4 internal labels",
+		"volumes.NAME":  "driver labels x-shared",
+		"secrets.NAME":  "environment file labels",
+		"configs.NAME":  "content environment file labels",
+		"services.NAME": `attach build cap_drop command configs container_name cpu_period cpu_quota cpus depends_on
+			deploy develop dns_opt dns_search domainname entrypoint env_file environment expose extends extra_hosts
+			group_add healthcheck hostname image init labels links logging mem_limit mem_reservation memswap_limit
+			network_mode networks pids_limit platform profiles pull_policy pull_refresh_after read_only restart scale
+			secrets security_opt shm_size stdin_open stop_grace_period stop_signal tmpfs tty ulimits user volumes
+			volumes_from working_dir x-autoscale x-database x-deploy x-ingress x-schedule`,
+	}
+	for _, table := range []map[string]string{restrictedServiceKeys(), restrictedExtensionKeys()} {
+		for path, keys := range table {
+			all["services.NAME."+path] = keys
+		}
+	}
+	return all
+}
+
+// anyName stands for the keys that the file's author chooses.
+const anyName = "NAME"
+
+func restrictedServiceKeys() map[string]string {
+	return map[string]string{
+		"configs":         "source target uid gid mode",
+		"secrets":         "source target uid gid mode",
+		"depends_on":      anyName,
+		"depends_on.NAME": "condition required restart",
+		"env_file":        "path required format",
+		"extends":         "service file",
+		"healthcheck":     "test interval timeout retries start_period start_interval disable",
+		"logging":         "driver options",
+		"logging.options": "max-size max-file compress mode tag",
+		"networks":        anyName,
+		"networks.NAME":   "aliases priority gw_priority use_service_name_alias",
+		"ulimits":         anyName,
+		"ulimits.NAME":    "soft hard",
+		"volumes":         "type source target read_only consistency bind volume tmpfs x-shared",
+		"volumes.bind":    "create_host_path selinux",
+		"volumes.volume":  "nocopy",
+		"volumes.tmpfs":   "size mode",
+
+		"deploy": "endpoint_mode labels mode placement replicas resources restart_policy rollback_config update_config",
+
+		"deploy.placement":              "constraints preferences max_replicas_per_node",
+		"deploy.placement.preferences":  "spread",
+		"deploy.resources":              "limits reservations",
+		"deploy.resources.limits":       "cpus memory pids",
+		"deploy.resources.reservations": "cpus memory",
+		"deploy.restart_policy":         "condition delay max_attempts window",
+		"deploy.update_config":          "delay failure_action max_failure_ratio monitor order parallelism",
+	}
+}
+
+func restrictedExtensionKeys() map[string]string {
+	return map[string]string{
+		"x-database": "engine port standby",
+		"x-deploy":   "ready_within",
+		"x-schedule": "cron timezone timeout",
+
+		"x-autoscale": `cpu idle in_flight latency max memory metric min park requests sample_every scale_in scale_out
+			schedule spares unpark warm_up`,
+		"x-autoscale.cpu":       "scale_in_below scale_out_above",
+		"x-autoscale.memory":    "scale_in_below scale_out_above",
+		"x-autoscale.in_flight": "per_instance",
+		"x-autoscale.requests":  "per_instance",
+		"x-autoscale.latency":   "p50 p95 p99",
+		"x-autoscale.metric":    "command every in labels name path per_instance port shared",
+		"x-autoscale.scale_in":  "cooldown max_step stabilization window",
+		"x-autoscale.scale_out": "cooldown max_step stabilization window",
+		"x-autoscale.schedule":  "at max min timezone",
+		"x-autoscale.unpark":    "exec http signal",
+
+		"x-ingress": `allow balance basic_auth buffer_responses canonical_host cors drain error_pages fastcgi health
+			hosts hsts maintenance max_body max_response_headers paths port protocol rate_limit request_headers
+			response_headers retry slow_start static sticky strip_prefix timeouts tls zone_limit`,
+		"x-ingress.cors":        "credentials headers max_age methods origins",
+		"x-ingress.error_pages": "502 503 504",
+		"x-ingress.fastcgi":     "index root scripts",
+		"x-ingress.health":      "body every fall headers host ignore_errors method path port rise service status timeout type",
+		"x-ingress.hsts":        "include_subdomains max_age preload",
+		"x-ingress.maintenance": "on page",
+		"x-ingress.rate_limit":  "burst rate",
+		"x-ingress.static":      "ignore_cookies max_age path",
+		"x-ingress.sticky":      "cookie",
+		"x-ingress.timeouts":    "connect read send websocket",
+	}
+}
+
+const notForTokens = "not allowed with a token that is limited to projects"
+
+// allowlist checks a tree against restrictedKeys.
+type allowlist struct {
+	*report
+	allowed map[string]string
+	// known is the set of the paths of all keys. Other tools' extensions and free-form keys are not in it.
+	known map[string]bool
+}
+
+func newAllowlist(r *report) allowlist {
+	a := allowlist{r, restrictedKeys(), map[string]bool{}}
+	for _, k := range Keys() {
+		a.known[strings.ReplaceAll(k.Path, "[]", "")] = true
+	}
+	return a
+}
+
+// restrictKeys rejects the keys that a project token may not use. The tree has all files, anchors,
+// variables and extended services resolved.
+func (b *builder) restrictKeys() {
+	root := b.root.withoutKeys()
+	if all := root.get("services"); all != nil {
+		// The loader resolves extends separately, so a disabled service may still contribute keys.
+		extends := slices.ContainsFunc(all.names, func(name string) bool { return all.get(name).get("extends") != nil })
+		root.set("services", mapped(all, func(name string, service *value) *value {
+			if extends || b.enabled(name) {
+				return service
+			}
+			return nil
+		}))
+	}
+	newAllowlist(b.report).check("", nil, root)
+}
+
+// check checks the value at p, whose path in restrictedKeys is path.
+func (a allowlist) check(path string, p place, v *value) {
+	for i, item := range v.items {
+		a.check(path, p.child(index(i)), item)
+	}
+	allowed := strings.Fields(a.allowed[path])
+	for _, name := range v.names {
+		key := name
+		if slices.Contains(allowed, anyName) {
+			key = anyName
+		}
+		switch child := strings.TrimPrefix(path+"."+key, "."); {
+		case slices.Contains(allowed, key):
+			a.check(child, p.child(name), v.fields[name])
+		case a.known[child], len(allowed) > 0 && !strings.HasPrefix(name, "x-"):
+			a.key(p.child(name), v.fields[name], notForTokens, "")
+		}
+	}
+}
