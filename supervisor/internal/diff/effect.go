@@ -89,10 +89,11 @@ func predict(c state.Cluster, spec state.Spec, cmd state.Command) (Diff, error) 
 	if err != nil || d.Same {
 		return d, err
 	}
-	next, rejected := state.Apply(c, c.Index+1, state.Proposal{At: c.Time, Commands: []state.Command{cmd}})
+	next, rejected := state.Apply(c.Main(), c.Index+1, state.Proposal{At: c.Time, Commands: []state.Command{c.Scoped(cmd)}})
 	if err := errors.Join(rejected...); err != nil {
 		return d, err
 	}
+	next = next.In(c.Scope())
 	for n := range d.Services {
 		d.Services[n].count(c, next)
 	}

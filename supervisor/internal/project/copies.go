@@ -50,7 +50,7 @@ func (k *Copies) Source(m state.Mount) (string, error) {
 }
 
 func (k *Copies) write(c state.Cluster, want state.FileCopy) (string, error) {
-	for _, spec := range c.RetainedSpecs() {
+	for _, spec := range c.AllSpecs() {
 		for _, d := range directoriesOf(spec) {
 			if d.ID == want.ID {
 				return k.writeDirectory(*spec.Inputs, d, want.Name())
@@ -89,7 +89,7 @@ func isProgram(f state.InputFile, mode uint32) bool {
 // findFile returns the first matching file of the retained revisions, starting with the
 // active one.
 func findFile(c state.Cluster, matches func(state.Inputs, state.InputFile) bool) (state.InputFile, bool) {
-	for _, spec := range c.RetainedSpecs() {
+	for _, spec := range c.AllSpecs() {
 		if spec.Inputs == nil {
 			continue
 		}
@@ -145,14 +145,14 @@ func isLost(s state.Storage, path string) bool {
 // settled reports whether the state is current.
 func (k *Copies) Run(ctx context.Context, settled func() bool) error {
 	type version struct {
-		revision, canary uint64
-		settled          bool
+		generation, canary uint64
+		settled            bool
 	}
 	var last version
 	for {
 		c, changed := k.Cluster.Current()
 		// A host without a leader restarts its containers, so they need their files even then.
-		if now := (version{c.Spec.Revision, c.Canary.ID, settled()}); now != last {
+		if now := (version{c.Generation(), c.Canary.ID, settled()}); now != last {
 			last = now
 			if err := k.tidy(now.settled); err != nil {
 				k.Log.WarnContext(ctx, "cannot update the copies of mounted files", "err", err)
@@ -183,8 +183,9 @@ func (k *Copies) tidy(prune bool) error {
 	if !prune {
 		return errors.Join(errs...)
 	}
+	errs = append(errs, writeSideKeys(c))
 	used := map[string]bool{}
-	for _, spec := range c.RetainedSpecs() {
+	for _, spec := range c.AllSpecs() {
 		for _, m := range bindMounts(spec) {
 			used[m.Copy.Name()] = true
 		}

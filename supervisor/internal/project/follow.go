@@ -185,8 +185,12 @@ func (f *follower) preserve(path string, e entry) error {
 // aside renames a file, or the target of a symbolic link.
 func (f *follower) aside(path, why string) error { return f.rename(resolved(path), why) }
 
+func asideName(path, why string) string {
+	return path + "." + why + "-" + time.Now().UTC().Format("20060102T150405.000Z")
+}
+
 func (f *follower) rename(path, why string) error {
-	to := path + "." + why + "-" + time.Now().UTC().Format("20060102T150405.000Z")
+	to := asideName(path, why)
 	if err := os.Rename(path, to); err != nil {
 		return err
 	}

@@ -34,6 +34,7 @@ type Host struct {
 
 	file       compose.File
 	dir        string
+	side       compose.Side
 	recordPath string
 	secret     func(context.Context) ([]byte, error)
 	wake       chan struct{}

@@ -28,6 +28,8 @@ type sources struct {
 	overrides []string
 	// directories and expected are as in compose.Gathering.
 	directories, expected func(path string) bool
+	// visible reports whether a path that files lacks may be read on this host. If it is nil, all may.
+	visible func(path string) bool
 }
 
 // identifier returns the function that computes the IDs of files and variables.
@@ -47,8 +49,11 @@ func (h *Host) identifier(ctx context.Context) (func(content []byte) string, err
 // therefore mean the same wherever a deploy comes from, and data stays in place.
 func (h *Host) gather(ctx context.Context, text []byte, s sources) (spec state.Spec, warnings, consulted []string, err error) {
 	g := compose.Gathering{
-		Options:  compose.Options{Environ: pairsOf(s.environ), Dir: h.dir, FS: s.files},
+		Options:  compose.Options{Environ: pairsOf(s.environ), Dir: h.dir, FS: s.files, Side: h.side},
 		Defaults: pairsOf(s.defaults), Directories: s.directories, Expected: s.expected,
+	}
+	if s.visible != nil {
+		g.FS = fencedView{s.files, s.visible}
 	}
 	if g.Identify, err = h.identifier(ctx); err != nil {
 		return spec, nil, nil, err
@@ -377,8 +382,13 @@ func (h *Host) WithImages(ctx context.Context, c state.Cluster, text []byte, ima
 	if err != nil {
 		return state.Spec{}, err
 	}
-	spec := declared(c.Spec)
-	spec.Source, spec.Revision = string(text), 0
+	return withImages(c.Spec, parsed, images)
+}
+
+// withImages returns the active spec with the text of parsed, and with its images if they are among images.
+func withImages(active, parsed state.Spec, images map[string]string) (state.Spec, error) {
+	spec := declared(active)
+	spec.Source, spec.Revision = parsed.Source, 0
 	if spec.Inputs != nil {
 		spec.Inputs = new(*spec.Inputs)
 		spec.Inputs.Unstored = nil

@@ -45,12 +45,12 @@ const opaque = uint32(fs.ModeIrregular)
 
 // ReadDir implements fs.ReadDirFS. It merges the view's entries with those on disk.
 func (v view) ReadDir(name string) ([]fs.DirEntry, error) {
-	entries, err := fs.ReadDir(os.DirFS("/"), name)
-	switch dir, replaced := v["/"+name]; {
-	case err != nil && !replaced:
-		return nil, err
-	case dir != nil && dir.Mode&opaque != 0:
-		entries = nil
+	var entries []fs.DirEntry
+	if dir, replaced := v["/"+name]; dir == nil || dir.Mode&opaque == 0 {
+		var err error
+		if entries, err = fs.ReadDir(os.DirFS("/"), name); err != nil && !replaced {
+			return nil, err
+		}
 	}
 	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
 		_, replaced := v[path.Join("/", name, e.Name())]

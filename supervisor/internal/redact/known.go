@@ -16,13 +16,16 @@ import (
 )
 
 // Of returns the secrets of the active revision, the canary and the retained revisions,
-// whose instances may still be running.
+// whose instances may still be running. It covers all projects.
 func Of(c state.Cluster) Secrets {
 	k := newCollector()
-	k.spec(c.Spec)
-	k.spec(c.Canary.Spec)
-	for _, r := range slices.Backward(slices.Collect(c.Releases.Values())) {
-		k.spec(r.Spec)
+	// The main project comes first, so it has the first claim on maxSecrets.
+	for view := range c.Views() {
+		k.spec(view.Spec)
+		k.spec(view.Canary.Spec)
+		for _, r := range slices.Backward(slices.Collect(view.Releases.Values())) {
+			k.spec(r.Spec)
+		}
 	}
 	for name := range c.Hosts.All() {
 		k.public[name] = true
@@ -48,15 +51,16 @@ type Cache struct {
 }
 
 type cacheKey struct {
-	revision, canary uint64
-	hash             string
+	generation, canary uint64
+	hash               string
 }
 
 // Of returns the secrets of a cluster.
 func (k *Cache) Of(c state.Cluster) Secrets {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if key := (cacheKey{c.Spec.Revision, c.Canary.ID, c.Spec.Hash}); key != k.key {
+	c = c.Main()
+	if key := (cacheKey{c.Generation(), c.Canary.ID, c.Spec.Hash}); key != k.key {
 		k.key, k.secrets = key, Of(c)
 	}
 	return k.secrets

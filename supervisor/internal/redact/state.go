@@ -32,6 +32,9 @@ func Commands(c state.Cluster, cmds []state.Command) []state.Command {
 
 func command(cmd state.Command, clean func(string) string) state.Command {
 	switch c := cmd.(type) {
+	case state.InProject:
+		c.Command = command(c.Command, clean)
+		return c
 	case state.Fail:
 		c.Reason = clean(c.Reason)
 		return c

@@ -1,0 +1,141 @@
+package project
+
+import (
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// fence separates a side project from the files of other projects.
+type fence struct {
+	Side
+	// taken lists the files that other projects use outside of their directories.
+	taken []string
+}
+
+func (s Side) fence(c state.Cluster) fence {
+	f := fence{Side: s}
+	for other := range c.Views() {
+		if other.Scope() == c.Scope() {
+			continue
+		}
+		f.taken = append(f.taken, other.Spec.Backup.Identity, other.Spec.Backup.S3Credentials)
+		for _, m := range bindMounts(other.Spec) {
+			if within(m.Target, "/run/secrets") {
+				f.taken = append(f.taken, filepath.Clean(m.Source))
+			}
+		}
+		if in := other.Spec.Inputs; in != nil {
+			for _, file := range in.Files {
+				if filepath.IsAbs(file.Name) && (file.Kind == state.InputEnv || file.Kind == state.InputSecret) {
+					f.taken = append(f.taken, file.Name)
+				}
+			}
+		}
+	}
+	return f
+}
+
+// foreign reports whether an absolute path, or the target of its symbolic links, belongs to another project.
+func (f fence) foreign(path string) bool {
+	if !filepath.IsAbs(path) {
+		return false
+	}
+	path = filepath.Clean(path)
+	target := resolved(path)
+	if within(target, resolved(f.own.dir)) {
+		return false
+	}
+	return within(path, f.main.dir) || within(target, resolved(f.main.dir)) ||
+		slices.Contains(f.taken, path) || slices.Contains(f.taken, target)
+}
+
+// visible reports whether the daemon may read a path of this host for the project.
+func (f fence) visible(path string) bool { return !f.own.side.Restricted && !f.foreign(path) }
+
+// check returns an error if one of the paths belongs to another project. A restricted project
+// cannot use host paths at all, and must not learn what they resolve to.
+func (f fence) check(paths []string) error {
+	if f.own.side.Restricted {
+		return nil
+	}
+	if at := slices.IndexFunc(paths, f.foreign); at >= 0 {
+		return fmt.Errorf("%s belongs to another project; give project %s its own, with a relative path that stays "+
+			"inside the directory of the compose file", paths[at], f.own.side.Name)
+	}
+	return nil
+}
+
+// checkBundle rejects the files of other projects that a client on a host has read.
+func (f fence) checkBundle(b state.Bundle) error {
+	if b.Checkout != nil && len(b.Files) > 0 && !f.own.side.Restricted && resolved(b.Checkout.Dir) == resolved(f.main.dir) {
+		return fmt.Errorf("%s has the main project's variables and secrets; deploy from another directory", f.main.dir)
+	}
+	var paths []string
+	for _, file := range b.Files {
+		paths = append(paths, file.Name)
+	}
+	return f.check(paths)
+}
+
+// explain returns the reason if a consulted file seemed to be missing because it belongs to another project.
+func (f fence) explain(supplied view, consulted []string) error {
+	return f.check(slices.DeleteFunc(consulted, func(path string) bool { return supplied[path] != nil }))
+}
+
+// checkSpec checks the host paths that containers, nginx and backups would use.
+func (f fence) checkSpec(spec state.Spec) error {
+	paths := []string{spec.Backup.Identity, spec.Backup.S3Credentials}
+	for _, m := range bindMounts(spec) {
+		if m.Copy.ID == "" {
+			paths = append(paths, m.Source)
+		}
+	}
+	for _, v := range spec.Volumes {
+		paths = append(paths, v.Options["device"])
+	}
+	for _, s := range spec.Services {
+		if s.Ingress != nil {
+			for _, served := range s.Ingress.Own.Files {
+				paths = append(paths, served.Dir)
+			}
+		}
+	}
+	slices.Sort(paths)
+	return f.check(paths)
+}
+
+// fencedView is a view that has only the visible files of the host.
+type fencedView struct {
+	files   view
+	visible func(path string) bool
+}
+
+func (v fencedView) has(name string) bool { return v.files["/"+name] != nil || v.visible("/"+name) }
+
+// Open implements fs.FS.
+func (v fencedView) Open(name string) (fs.File, error) {
+	if !v.has(name) {
+		return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrNotExist}
+	}
+	return v.files.Open(name)
+}
+
+// Stat implements fs.StatFS.
+func (v fencedView) Stat(name string) (fs.FileInfo, error) {
+	if !v.has(name) {
+		return nil, &fs.PathError{Op: "stat", Path: name, Err: fs.ErrNotExist}
+	}
+	return v.files.Stat(name)
+}
+
+// ReadDir implements fs.ReadDirFS.
+func (v fencedView) ReadDir(name string) ([]fs.DirEntry, error) {
+	if !v.has(name) {
+		return nil, &fs.PathError{Op: "readdir", Path: name, Err: fs.ErrNotExist}
+	}
+	return v.files.ReadDir(name)
+}
