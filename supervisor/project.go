@@ -8,9 +8,11 @@ import (
 	"path/filepath"
 
 	"github.com/supervisord/supervisord/supervisor/compose"
+	"github.com/supervisord/supervisord/supervisor/engine"
 	"github.com/supervisord/supervisord/supervisor/internal/project"
 	"github.com/supervisord/supervisord/supervisor/membership"
 	"github.com/supervisord/supervisord/supervisor/peer"
+	"github.com/supervisord/supervisord/supervisor/release"
 	"github.com/supervisord/supervisord/supervisor/replica"
 	"github.com/supervisord/supervisord/supervisor/specsync"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -35,6 +37,17 @@ func (s *Supervisor) newProject() *projectParts {
 			// systemd removes RunDir when the daemon stops, while containers keep running.
 			Dir: filepath.Clean(o.RunDir) + "-files", ProgramDir: filepath.Join(o.StateDir, "programs"),
 		},
+	}
+}
+
+// newReleases returns the parts of a Releases that use this host's files and engine.
+func (s *Supervisor) newReleases() *release.Releases {
+	names := engine.Names{Engine: s.engine}
+	return &release.Releases{
+		File: s.file, Projects: s.project.host, Survey: s.survey, Unapplied: s.unapplied().Warnings,
+		Names: names, Images: s.engine, Pin: s.pins().Pin, Pull: s.pull, Digest: names.Digest,
+		ImageEnvironment: s.imageEnvironment, ImageVolumes: names.Volumes,
+		SideProjects: func(p state.Project, restricted bool) release.Projects { return s.project.host.Side(p, restricted) },
 	}
 }
 

@@ -36,7 +36,6 @@ import (
 	"github.com/supervisord/supervisord/supervisor/membership"
 	"github.com/supervisord/supervisord/supervisor/peer"
 	"github.com/supervisord/supervisord/supervisor/probe"
-	"github.com/supervisord/supervisord/supervisor/release"
 	"github.com/supervisord/supervisord/supervisor/replica"
 	"github.com/supervisord/supervisord/supervisor/sample"
 	"github.com/supervisord/supervisord/supervisor/seal"
@@ -265,7 +264,7 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 		names:     s.namesOptions(own),
 		archiver:  s.archiverOptions(own),
 		tunnels:   s.tunnelOptions(own),
-		releases:  &release.Releases{File: s.file, Projects: s.project.host, Names: s.pins().Names, Images: s.engine, Pin: s.pins().Pin, Pull: s.pull, ImageEnvironment: s.imageEnvironment, ImageVolumes: engine.Names{Engine: s.engine}.Volumes, Unapplied: s.unapplied().Warnings, Survey: s.survey},
+		releases:  s.newReleases(),
 		project:   s.project.host,
 		logs:      s.logs,
 		history:   s.history,

@@ -63,7 +63,7 @@ func mayImport() map[string][]string {
 		"supervisor/instances":          {"internal/ctxtime", "supervisor/exchange", "supervisor/session", "supervisor/state"},
 		"supervisor/idle":               {"supervisor/exchange", "supervisor/state", "supervisor/tick"},
 		"supervisor/images":             {"supervisor/exchange", "supervisor/state"},
-		"supervisor/release":            {"backup/sink", "supervisor/exchange", "supervisor/internal/dbversion", "supervisor/plan", "supervisor/state"},
+		"supervisor/release":            {"backup/sink", "lbconfig", "supervisor/exchange", "supervisor/internal/dbversion", "supervisor/plan", "supervisor/state"},
 		"supervisor/health":             {"lbconfig", "supervisor/exchange", "supervisor/probe", "supervisor/state", "supervisor/tick"},
 		"supervisor/agent":              {"internal/excerpt", "internal/ctxtime", "lbconfig", "supervisor/internal/redact", "supervisor/state", "supervisor/tick"},
 		"supervisor/network":            {"internal/ctxtime", "supervisor/plan", "supervisor/relay", "supervisor/state", "supervisor/tick"},

@@ -121,7 +121,12 @@ func (s *server) forgetVolume(r *http.Request) (any, error) {
 
 // unconfirmed returns the response to a change that needs a confirmation.
 func unconfirmed(e *state.UnconfirmedError) *Error {
-	return &Error{Status: http.StatusConflict, Message: e.Error(), Hint: "nothing was changed; if this is intended, repeat the command with " + e.Flags()}
+	hint := "if this is intended, repeat the command with " + e.Flags()
+	if e.Project != "" {
+		hint = "to run both projects, add --project with a new name; to replace " + e.Project +
+			", repeat the command with " + e.Flags()
+	}
+	return &Error{Status: http.StatusConflict, Message: e.Error(), Hint: "nothing was changed; " + hint}
 }
 
 // Volumes lists the storage that services use or have used.

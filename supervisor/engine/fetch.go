@@ -212,6 +212,21 @@ func (n Names) Look(ctx context.Context, name string) (found release.Named, ok b
 	return found, true, nil
 }
 
+// Digest returns the digest that a tag has in its registry. It pulls nothing, so no local tag moves.
+func (n Names) Digest(ctx context.Context, name string) (string, error) {
+	auth, err := credentials(name)
+	if err != nil {
+		return "", err
+	}
+	short, cancel := n.withTimeout(ctx)
+	defer cancel()
+	found, err := n.api().DistributionInspect(short, name, auth)
+	if err != nil {
+		return "", failure(ctx, err, "look up %s in its registry", name)
+	}
+	return found.Descriptor.Digest.String(), nil
+}
+
 // Environment returns the variables that an image defines, or nil if this host lacks the image.
 func (n Names) Environment(ctx context.Context, name string) ([]string, error) {
 	i, err := n.inspectIfPresent(ctx, name)

@@ -64,6 +64,9 @@ type Releases struct {
 	// Pull pulls a tag from its registry and returns the image that it names. If it is
 	// nil, images that this host has are not pulled again.
 	Pull func(ctx context.Context, image string) (state.Pin, error)
+	// Digest returns the digest of a tag in its registry. If it is nil, side projects pull the tags
+	// that they share with other projects.
+	Digest func(ctx context.Context, image string) (string, error)
 	// Names finds the images that pull_policy forbids to pull. It may be nil.
 	Names Names
 	// ImageEnvironment returns the variables that an image defines, or nil if this host cannot
@@ -89,6 +92,8 @@ type Releases struct {
 	SideProjects func(p state.Project, restricted bool) Projects
 
 	target state.DeployTarget
+	// project is the side project as the deploy will leave it; see admit.
+	project state.Project
 }
 
 // Deploy applies a compose file. It parses the file as this host would parse
@@ -100,6 +105,9 @@ func (r *Releases) Deploy(ctx context.Context, d exchange.Deploy) (done exchange
 	c := r.current()
 	if !r.Cluster.Connected() {
 		return done, &exchange.Error{Status: http.StatusServiceUnavailable, Message: "this host cannot reach the cluster; deploy from another host"}
+	}
+	if r, d, err = r.admit(c, d); err != nil {
+		return done, err
 	}
 	if err := r.checkRebuild(ctx, c, d); err != nil {
 		return done, err
@@ -114,6 +122,8 @@ func (r *Releases) Deploy(ctx context.Context, d exchange.Deploy) (done exchange
 		return done, err
 	case spec.Same(c.Spec) && paused(c) && d.Canary == 0 && c.Supports(state.StageFormat):
 		return done, r.resume(ctx, c, d)
+	case changesNothing(c, spec, d) && c.Scope() != "":
+		return done, r.renew(ctx, c)
 	case changesNothing(c, spec, d):
 		return done, r.recordProvenance(ctx, c, spec)
 	}
@@ -146,7 +156,10 @@ func (r *Releases) start(ctx context.Context, c state.Cluster, spec state.Spec, 
 	if d.Canary > 0 {
 		return c.Spec.Revision, r.propose(ctx, state.StartCanary{Spec: spec, Base: c.Spec.Revision, Share: d.Canary, By: r.author(d)})
 	}
-	return r.commit(ctx, state.SetSpec{Spec: spec, Base: c.Spec.Revision, Host: r.Host, By: r.author(d), Confirm: d.Confirm, BackedUp: !later}, r.rebuild(d)...)
+	return r.commit(ctx, state.SetSpec{
+		Spec: spec, Base: c.Spec.Revision, Host: r.Host, By: r.author(d), Confirm: d.Confirm, BackedUp: !later,
+		Options: r.target.Options,
+	}, r.rebuild(d)...)
 }
 
 func (r *Releases) author(d exchange.Deploy) string { return cmp.Or(d.By, "a deploy on "+r.Host) }
@@ -155,6 +168,9 @@ func paused(c state.Cluster) bool { return c.Rollout.Paused || c.Rollout.Stalled
 
 // resume continues the paused release, which an operator has deployed again.
 func (r *Releases) resume(ctx context.Context, c state.Cluster, d exchange.Deploy) error {
+	if err := r.renew(ctx, c); err != nil {
+		return err
+	}
 	cmds := []state.Command{state.ResumeRollout{Revision: c.Rollout.Revision, By: r.author(d)}}
 	if d.NoBackup {
 		for _, name := range c.Rollout.Backups {
@@ -203,7 +219,7 @@ func (r *Releases) specOf(ctx context.Context, c state.Cluster, d exchange.Deplo
 		}
 	}
 	for _, service := range slices.Sorted(maps.Keys(d.Images)) {
-		if text, err = r.File.SetImage(text, service, d.Images[service]); err != nil {
+		if text, err = r.File.SetImage(text, state.Unqualify(c.Scope(), service), d.Images[service]); err != nil {
 			return state.Spec{}, nil, invalidFile(err)
 		}
 	}
@@ -211,7 +227,8 @@ func (r *Releases) specOf(ctx context.Context, c state.Cluster, d exchange.Deplo
 		return state.Spec{}, nil, err
 	}
 	for service, image := range d.Images {
-		if got := spec.Services[service].Container.Image; got != image {
+		// A preview omits its scheduled jobs.
+		if got := spec.Services[service].Container.Image; got != image && (got != "" || !r.project.IsPreview()) {
 			return state.Spec{}, nil, invalidFile(fmt.Errorf("an override keeps the image of %s at %q", service, got))
 		}
 	}
@@ -266,7 +283,8 @@ func (r *Releases) imageHosts(c state.Cluster, spec state.Spec, s state.Service)
 	}
 	onPermanentHost := slices.ContainsFunc(hosts, func(h state.Host) bool { return !c.InPool(h.Name) })
 	onPoolHost := slices.ContainsFunc(hosts, func(h state.Host) bool { return c.InPool(h.Name) })
-	if spec.HostPool == nil || slices.ContainsFunc(hosts, isSource) || onPermanentHost && !onPoolHost {
+	c.Spec = spec
+	if c.Main().Spec.HostPool == nil || slices.ContainsFunc(hosts, isSource) || onPermanentHost && !onPoolHost {
 		return hosts
 	}
 	self, _ := c.Hosts.Get(r.Host)
@@ -348,6 +366,9 @@ func (r *Releases) Reachable(ctx context.Context, revision uint64) error {
 	to, ok := c.Releases.Get(state.ReleaseKey(revision))
 	if !ok {
 		return &exchange.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("revision %d is no longer retained", revision)}
+	}
+	if err := r.checkRollback(ctx, c, to.Spec); err != nil {
+		return err
 	}
 	c = r.withoutSilentHosts(ctx, c)
 	err := r.ensureImages(ctx, c, to.Spec)

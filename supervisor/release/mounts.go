@@ -32,9 +32,16 @@ func (r *Releases) compareMounts(ctx context.Context, c state.Cluster, spec stat
 		return nil, nil
 	}
 	in := spec.Inputs
-	found, warnings := r.survey(ctx, c, in.Unstored)
+	surveyed := slices.Clone(in.Unstored)
+	if c.Scope() != "" {
+		// Hosts resolve relative names in the main project's directory.
+		for n, name := range surveyed {
+			surveyed[n] = absolute(in.Dir, name)
+		}
+	}
+	found, warnings := r.survey(ctx, c, surveyed)
 	var emptied, flags []string
-	for _, name := range in.Unstored {
+	for n, name := range in.Unstored {
 		path := absolute(in.Dir, name)
 		own := clientsCopy(b, in.Dir, path)
 		var lacking, differing []string
@@ -43,7 +50,7 @@ func (r *Releases) compareMounts(ctx context.Context, c state.Cluster, spec stat
 			alternative = "; to replace the hosts' copies with yours, add --overwrite " + name
 		}
 		for _, host := range slices.Sorted(maps.Keys(found)) {
-			there, users := found[host][name], usersOf(c, spec, host, path)
+			there, users := found[host][surveyed[n]], usersOf(c, spec, host, path)
 			switch {
 			case len(users) == 0, there == state.FingerprintUnknown:
 			case !there.HasContent():

@@ -55,7 +55,8 @@ func (p Pins) Pin(ctx context.Context, c state.Cluster, spec state.Spec, again f
 			var pin state.Pin
 			if known && old.Container.Named == image {
 				pin = old.Pin()
-				if again(name) {
+				// The local tag says nothing about a pin by digest; see pinnedByDigest.
+				if again(name) && !strings.Contains(pin.Image, "@") {
 					pin = p.repin(ctx, c, image, pin)
 				}
 			} else {

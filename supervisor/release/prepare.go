@@ -20,16 +20,23 @@ func (r *Releases) prepare(ctx context.Context, c state.Cluster, d exchange.Depl
 	if err != nil {
 		return spec, nil, withNotes(err, notes)
 	}
+	builds := lastBuilds
+	if c.Scope() != "" {
+		builds = lastSideBuilds
+	}
 	if d.Text == "" {
 		warnings = nil
-	} else if kept, more := lastBuilds(c.Spec, spec, d.Images); len(kept)+len(more) > 0 && c.Supports(state.CheckoutFormat) {
+	} else if kept, more := builds(c.Spec, spec, d.Images); len(kept)+len(more) > 0 && c.Supports(state.CheckoutFormat) {
 		maps.Copy(kept, d.Images)
 		d.Images, notes = kept, append(notes, more...)
 		if spec, warnings, err = r.specWithBuilds(ctx, c, d, spec); err != nil {
 			return spec, nil, withNotes(err, notes)
 		}
 	}
-	warnings = slices.Concat(warnings, notes, r.unwantedPulls(ctx, c, spec))
+	if err := r.checkNeighbors(c, spec); err != nil {
+		return spec, nil, err
+	}
+	warnings = slices.Concat(warnings, notes, certificateWarnings(c, spec), r.unwantedPulls(ctx, c, spec))
 	if spec, err = r.pin(ctx, c, spec, d); err != nil {
 		return spec, warnings, err
 	}
@@ -98,6 +105,10 @@ func buildOf(spec state.Spec, image string) string {
 	return ""
 }
 
+func keepsBuild(service, image string) string {
+	return fmt.Sprintf("%s keeps its last build, %s; add --build to build it again", service, image)
+}
+
 // lastBuilds returns the active builds for the services that would otherwise get whatever their plain
 // image name means on a host. A build has only a unique tag, so that name is missing or older code.
 func lastBuilds(active, spec state.Spec, given map[string]string) (images map[string]string, notes []string) {
@@ -139,7 +150,7 @@ func lastBuilds(active, spec state.Spec, given map[string]string) (images map[st
 			continue
 		}
 		if s.HasBuild {
-			notes = append(notes, fmt.Sprintf("%s keeps its last build, %s; add --build to build it again", name, images[name]))
+			notes = append(notes, keepsBuild(name, images[name]))
 		}
 	}
 	return images, notes

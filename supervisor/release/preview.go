@@ -18,6 +18,11 @@ func (r *Releases) Preview(ctx context.Context, c state.Cluster, d exchange.Depl
 	if !r.Cluster.Connected() {
 		return state.Spec{}, nil, &exchange.Error{Status: http.StatusServiceUnavailable, Message: "this host cannot reach the cluster; use another host"}
 	}
+	c = c.In(r.target.Project)
+	r, d, err := r.admit(c, d)
+	if err != nil {
+		return state.Spec{}, nil, err
+	}
 	dry := *r
 	dry.Images = withoutFetch{}
 	dry.Pin = Pins{Names: withoutFetch{pins.Names}, Log: pins.Log}.Pin

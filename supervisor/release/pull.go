@@ -21,7 +21,7 @@ func (r *Releases) pin(ctx context.Context, c state.Cluster, spec state.Spec, d 
 	again := func(service string) bool {
 		return d.Text != "" || d.Images[service] != "" || d.Pull && len(d.Images) == 0
 	}
-	pulled := map[string]state.Pin{}
+	pulled, byDigest := map[string]state.Pin{}, map[string]state.Service{}
 	for _, name := range slices.Sorted(maps.Keys(spec.Services)) {
 		s := spec.Services[name]
 		image := s.Container.Image
@@ -29,22 +29,31 @@ func (r *Releases) pin(ctx context.Context, c state.Cluster, spec state.Spec, d 
 		if _, done := pulled[image]; done || !wanted || !again(name) || r.Pull == nil || immutable.MatchString(image) {
 			continue
 		}
-		pin, err := r.Pull(ctx, image)
+		var err error
+		if r.sharesTag(c, image) {
+			byDigest[name], err = r.pinnedByDigest(ctx, c.Spec.Services[name], image)
+		} else {
+			pulled[image], err = r.Pull(ctx, image)
+		}
 		if err != nil {
 			return spec, &exchange.Error{Status: http.StatusConflict, Message: fmt.Sprintf("cannot pull the image of %s: %v", name, err),
 				Hint: "nothing was changed; if the image is in no registry, set pull_policy: never"}
 		}
-		pulled[image] = pin
 	}
 	active := c
 	// Pin distrusts a local tag that differs from the active pin, because the tag may be
 	// stale. A tag that was just pulled is not, so its active pin is hidden.
-	c.Spec.Services = maps.Clone(c.Spec.Services)
+	c.Spec.Services = map[string]state.Service{}
+	maps.Copy(c.Spec.Services, active.Spec.Services)
 	maps.DeleteFunc(c.Spec.Services, func(name string, old state.Service) bool {
 		pin, fresh := pulled[spec.Services[name].Container.Image]
 		return fresh && again(name) && (pin.Digest == "" || pin.Digest != old.Container.Digest)
 	})
-	spec = r.Pin(ctx, c, spec, again)
+	maps.Copy(c.Spec.Services, byDigest)
+	spec = r.Pin(ctx, c, spec, func(service string) bool {
+		_, resolved := byDigest[service]
+		return again(service) && !resolved
+	})
 	if r.storesProjects(active) {
 		spec = r.Projects.Finish(active, spec)
 	}
@@ -65,4 +74,21 @@ func (r *Releases) unwantedPulls(ctx context.Context, c state.Cluster, spec stat
 		}
 	}
 	return warnings
+}
+
+// sharesTag reports whether a side project must not pull a tag, because the next deploy of another
+// project would then get the new image.
+func (r *Releases) sharesTag(c state.Cluster, image string) bool {
+	uses := func(s state.Service) bool { return plainTag(imageOf(s)) == plainTag(image) }
+	return r.Digest != nil && c.Scope() != "" && slices.ContainsFunc(otherServices(c), uses)
+}
+
+// pinnedByDigest returns a definition whose pin is the image that a tag has in its registry. That is the
+// active definition if the tag has not moved.
+func (r *Releases) pinnedByDigest(ctx context.Context, active state.Service, image string) (state.Service, error) {
+	digest, err := r.Digest(ctx, image)
+	if err != nil || active.Container.Named == image && active.Container.Digest == digest {
+		return active, err
+	}
+	return state.Service{Container: state.Container{Named: image, Image: repository(image) + "@" + digest}}, nil
 }

@@ -46,7 +46,7 @@ func (r *Releases) withSharedImages(ctx context.Context, c state.Cluster, d exch
 			stays = "it is a database"
 		case len(targets) > 1:
 			stays = "the services that share it get different images"
-		case repository(to) != repository(imageOf(s)):
+		case repository(to) != repository(imageOf(s)) && !isSideBuild(c.Scope(), to):
 			stays = to + " is in another repository"
 		case !r.canSetImage(ctx, c, d, images, name, to):
 			stays = "an alias or override sets its image"

@@ -4,17 +4,15 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 
-	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // checkGroups returns an error if spec would split a storage group.
 func checkGroups(c state.Cluster, spec state.Spec) error {
 	if err := c.CheckGroups(spec); err != nil {
-		return &exchange.Error{Status: http.StatusConflict, Message: err.Error(), Hint: "nothing was changed"}
+		return conflict(err)
 	}
 	return nil
 }

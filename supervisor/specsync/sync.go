@@ -258,7 +258,7 @@ func (s *Sync) checkEdit(ctx context.Context, c state.Cluster, spec state.Spec) 
 			return fmt.Errorf("%w; copy the files there, or set x-local: true on the mount", err)
 		}
 	}
-	if err := c.CheckGroups(spec); err != nil {
+	if err := errors.Join(c.CheckGroups(spec), c.CheckIsolation(spec)); err != nil {
 		return err
 	}
 	if e := c.CheckChange(spec, nil); e != nil {
