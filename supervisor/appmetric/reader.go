@@ -272,7 +272,7 @@ func (r *Reader) keep(ctx context.Context, due round, found []measured, errs []e
 	failure := ""
 	if err := errors.Join(errs...); err != nil {
 		c, _ := r.Cluster.Current()
-		failure = firstLine(redact.Of(c).Truncated(err.Error()))
+		failure = firstLine(redact.OfProject(c, c.ProjectOf(due.service)).Truncated(err.Error()))
 	}
 	if failure != "" && s.failure == "" {
 		r.Log.WarnContext(ctx, "cannot read a service's custom metric; the service will not scale in on it", "service", due.service, "err", failure)

@@ -22,6 +22,9 @@ func (r *Releases) checkNeighbors(c state.Cluster, spec state.Spec) error {
 	others := otherServices(c)
 	for _, name := range slices.Sorted(maps.Keys(spec.Services)) {
 		s := spec.Services[name]
+		if r.target.Restricted {
+			err = cmp.Or(err, checkCache(c, s))
+		}
 		for _, other := range others {
 			err = cmp.Or(err, checkAliases(spec, s, other))
 			if r.target.Restricted {
@@ -113,6 +116,16 @@ func checkHostnames(s, other state.Service) error {
 		}
 	}
 	return nil
+}
+
+// checkCache rejects caching behind a trusted proxy. All sites share a cache, whose keys then have the
+// forwarded hostname, so one site could store responses for another.
+func checkCache(c state.Cluster, s state.Service) error {
+	if s.Ingress == nil || len(s.Ingress.Static) == 0 || len(c.Main().Spec.Nginx.TrustedProxies) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s: with trusted_proxies, a token that is limited to projects cannot use x-ingress.static; "+
+		"remove the key, for example with static: !reset [] in an override", s.Name)
 }
 
 // checkImage rejects an image that was uploaded for another project, and a variant of another project's

@@ -103,6 +103,11 @@ func TestSideProjectHasItsOwnFiles(t *testing.T) {
 	if text := secrets.Of(c.Main()).Text("token-of-pr-1 token-of-shop"); strings.Contains(text, "token") {
 		t.Errorf("not redacted: %s", text)
 	}
+	// A preview's failures must not reveal whether they contain production's secrets.
+	failure := state.Fail{ID: "pr-1.web-1", Reason: "token-of-pr-1 token-of-shop"}
+	if got := redact.Commands(c.Main(), []state.Command{failure})[0].(state.Fail).Reason; got != redact.Mark+" token-of-shop" {
+		t.Errorf("the preview's failure is %q", got)
+	}
 	longer := preview(false)
 	longer.Options.Expire = new(2 * time.Hour)
 	if p, _ := h.deployTo(longer, exchange.Deploy{}).Projects.Get("pr-1"); p.Expire != 2*time.Hour || p.Spec.Revision != 3 {
@@ -171,7 +176,8 @@ func TestSideDeployRejections(t *testing.T) {
 	const device = "volumes: {data: {driver_opts: {type: none, o: bind, device: /srv/data}}}\n"
 	h := withMain(t, map[string]string{composeFile: shared + device + `services:
   web: {image: "shop-web:latest-0123456789ab", x-ingress: {port: 80, hosts: [shop.test, "*.shop.test", _]}}
-  db: {image: "store:1"}`})
+  db: {image: "store:1"}
+x-supervisor: {nginx: {trusted_proxies: [127.0.0.1/32]}}`})
 	site := func(host string) string { return webWith("x-ingress: {port: 80, hosts: [" + host + "]}") }
 	many := "services:\n"
 	for n := range 199 {
@@ -190,6 +196,8 @@ func TestSideDeployRejections(t *testing.T) {
 	} {
 		h.wantRejected(preview(true), exchange.Deploy{Text: text}, want)
 	}
+	cached := webWith("x-ingress: {port: 80, hosts: [pr-1.test], static: [{path: /a/, max_age: 1h}]}")
+	h.wantRejected(preview(true), exchange.Deploy{Text: cached}, "trusted_proxies")
 	plain := exchange.Deploy{Text: site("api-pr-1.test")}
 	h.wantRejected(preview(false), exchange.Deploy{Text: plain.Text, Canary: 0.1}, "canaries")
 	h.wantRejected(state.DeployTarget{Restricted: true}, plain, "requires --project")

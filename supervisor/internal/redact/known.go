@@ -19,17 +19,23 @@ import (
 // whose instances may still be running. It covers all projects.
 func Of(c state.Cluster) Secrets {
 	k := newCollector()
-	// The main project comes first, so it has the first claim on maxSecrets.
-	for view := range c.Views() {
-		k.spec(view.Spec)
-		k.spec(view.Canary.Spec)
-		for _, r := range slices.Backward(slices.Collect(view.Releases.Values())) {
-			k.spec(r.Spec)
-		}
+	k.project(c.Main())
+	main := k.secrets()
+	if c.Projects.Len() == 0 {
+		return main
 	}
-	for name := range c.Hosts.All() {
-		k.public[name] = true
+	for name := range c.Projects.All() {
+		k.project(c.In(name))
 	}
+	// The names in a side project must not make a secret of the main project public.
+	return k.secrets(main.values...)
+}
+
+// OfProject is Of for one project. Use it for text that the project's containers can choose, with
+// which they could otherwise guess the secrets of other projects; see Secrets.Truncated.
+func OfProject(c state.Cluster, project string) Secrets {
+	k := newCollector()
+	k.project(c.In(project))
 	return k.secrets()
 }
 
@@ -111,11 +117,24 @@ func newCollector() *collector {
 	return &collector{values: map[string]bool{}, public: map[string]bool{}, seen: map[[2]string]bool{}}
 }
 
-func (k *collector) secrets() Secrets {
+func (k *collector) project(view state.Cluster) {
+	k.spec(view.Spec)
+	k.spec(view.Canary.Spec)
+	for _, r := range slices.Backward(slices.Collect(view.Releases.Values())) {
+		k.spec(r.Spec)
+	}
+	for name := range view.Hosts.All() {
+		k.public[name] = true
+	}
+}
+
+// secrets returns the collected values that are not public, and the given values.
+func (k *collector) secrets(given ...string) Secrets {
 	public := strings.Join(slices.Collect(maps.Keys(k.public)), "\n")
 	values := slices.DeleteFunc(slices.Collect(maps.Keys(k.values)), func(v string) bool { return strings.Contains(public, v) || strings.Contains(Mark, v) })
+	values = append(values, given...)
 	slices.SortFunc(values, func(a, b string) int { return cmp.Or(len(b)-len(a), strings.Compare(a, b)) })
-	return newSecrets(values)
+	return newSecrets(slices.Compact(values))
 }
 
 // add adds a secret, also in the forms that it has in URLs and quoted strings.

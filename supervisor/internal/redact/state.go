@@ -1,9 +1,9 @@
 package redact
 
 import (
+	"cmp"
 	"maps"
 	"slices"
-	"sync"
 
 	"github.com/supervisord/supervisord/internal/quote"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -16,18 +16,48 @@ import (
 // therefore repeat a changed command forever. Those proposers call Of themselves.
 func Commands(c state.Cluster, cmds []state.Command) []state.Command {
 	// Most commands have no such text, and need not collect the secrets.
-	secrets := sync.OnceValue(func() Secrets { return Of(c) })
-	clean := func(text string) string {
-		if text == "" {
-			return ""
-		}
-		return secrets().Truncated(text)
-	}
+	secrets := map[string]Secrets{}
 	cmds = slices.Clone(cmds)
 	for i, cmd := range cmds {
-		cmds[i] = command(cmd, clean)
+		cmds[i] = command(cmd, func(text string) string {
+			if text == "" {
+				return ""
+			}
+			project := projectOf(c, cmd)
+			if _, ok := secrets[project]; !ok && project == "" {
+				secrets[project] = Of(c)
+			} else if !ok {
+				secrets[project] = OfProject(c, project)
+			}
+			return secrets[project].Truncated(text)
+		})
 	}
 	return cmds
+}
+
+// projectOf returns the side project that a command's text comes from, or "".
+func projectOf(c state.Cluster, cmd state.Command) string {
+	switch cmd := cmd.(type) {
+	case state.InProject:
+		return cmd.Project
+	case state.Fail:
+		return c.ProjectOf(cmd.ID)
+	case state.ReportHealth:
+		return c.ProjectOf(cmd.ID)
+	case state.ReportSlowStart:
+		return c.ProjectOf(cmd.ID)
+	case state.InstanceResized:
+		return c.ProjectOf(cmd.ID)
+	case state.FinishTask:
+		return c.ProjectOf(cmd.Service)
+	case state.Note:
+		return cmp.Or(cmd.Event.Project, c.ProjectOf(cmd.Event.Service), c.ProjectOf(cmd.Event.Instance))
+	case state.RaiseAlert:
+		return cmd.Alert.Project
+	case state.UpdateAlert:
+		return cmd.Alert.Project
+	}
+	return ""
 }
 
 func command(cmd state.Command, clean func(string) string) state.Command {
