@@ -47,3 +47,16 @@ func TestDefaultValuesReplaceAutomaticSizing(t *testing.T) {
 		t.Errorf("got %+v, %v, %v", p, text, err)
 	}
 }
+
+func TestEditServiceTurnsSleepOnAndOff(t *testing.T) {
+	for _, tc := range []struct {
+		sleeps bool
+		least  float64
+		want   string
+	}{{false, 0, "0"}, {false, 1, ""}, {true, 0, ""}, {true, 1, "1"}} {
+		p, text, err := scalekeys.EditService(autoscale.Policy{Min: 1, Max: 4}, tc.sleeps, map[string]float64{"min": tc.least})
+		if err != nil || p.Min != 1 || text["min"] != tc.want {
+			t.Errorf("%+v: got min %d, keys %v, error %v", tc, p.Min, text, err)
+		}
+	}
+}
