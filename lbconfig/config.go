@@ -42,6 +42,8 @@ type Config struct {
 	// Challenge is the loopback address of the server for ACME challenges under
 	// /.well-known/acme-challenge/, for every hostname. "" disables it.
 	Challenge string
+	// Wake is the loopback address that nginx notifies when it holds a request. It may be "".
+	Wake string
 	// Fallback is the certificate for TLS requests to a name without a site.
 	Fallback Certificate
 	Sites    []Site
@@ -51,6 +53,9 @@ type Config struct {
 type Site struct {
 	// Service names the site, its file and its upstream.
 	Service string
+	// Project is the side project with whose name and a dot Service starts, or "". A site
+	// without a project wins any conflict.
+	Project string
 	Ingress Ingress
 	// Servers may be empty, in which case the site responds with 503.
 	Servers []Server
@@ -63,6 +68,7 @@ type Site struct {
 	// Closed makes the site respond to all requests with 503, regardless of its
 	// servers.
 	Closed bool
+	Sleep  Sleep
 }
 
 // Server is one backend of a site.

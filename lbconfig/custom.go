@@ -102,7 +102,7 @@ func Texts(c Config) map[string]Text {
 	}
 	for _, s := range c.Sites {
 		own := s.Ingress.Own
-		add(own.Directives, directivesExt)
+		add(c.directivesOf(s), directivesExt)
 		add(s.Ingress.Users, usersExt)
 		add(own.Maintenance.Page, pageExt)
 		for _, page := range own.ErrorPages {
@@ -133,7 +133,7 @@ func viewOfOwn(s Site, id string, c Config) ownView {
 	texts := cmp.Or(c.Texts, defaultTexts)
 	own := s.Ingress.Own
 	v := ownView{Files: viewsOfFiles(own.Files)}
-	if name := own.Directives.name(directivesExt); name != "" {
+	if name := c.directivesOf(s).name(directivesExt); name != "" {
 		v.Directives = path.Join(texts, name)
 		if own.Directives.LogsItself() {
 			v.RequestLog = c.Supplement.Requests

@@ -44,9 +44,12 @@ func Instances(c Config) []byte {
 			// an earlier version reads the list until nginx is reloaded.
 			list(fmt.Sprintf("_%d.%s", limit, site.Service), near)
 		}
-		// The definitions have that form for the same reason.
+		// The definitions and the sleep settings have that form for the same reason.
 		for n, servers := range definitions(site) {
 			list(fmt.Sprintf("_d%d.%s", n, site.Service), servers)
+		}
+		if site.Sleep.Timeout > 0 {
+			list(c.sleepEntry(site), nil)
 		}
 	}
 	// So do the direct routes.

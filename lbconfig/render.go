@@ -20,10 +20,14 @@ var balancer string
 //go:embed templates/downloads.lua
 var downloads string
 
+//go:embed templates/sleep.lua
+var sleep string
+
 var templates = template.Must(template.New("").
 	Funcs(template.FuncMap{
 		"q": quote, "time": nginxTime, "in": in, "of": of, "lookalikes": lookalikes, "list": list,
 		"balancer": func() string { return balancer }, "downloads": func() string { return downloads },
+		"sleep": func() string { return sleep }, "holdInPlace": holdInPlace,
 	}).
 	ParseFS(templateFiles, "templates/*.tmpl"))
 

@@ -17,7 +17,14 @@ type Supplement struct {
 	// Forwarded is the path of a log that gets the peer's address for each request
 	// whose X-Forwarded-For is dropped because the peer is not trusted. "" disables it.
 	Forwarded string
+	// Hashes selects the hash tables to enlarge.
+	Hashes Hashes
+	// AccessHandler reports that the main file sets access_by_lua, which sites must not override.
+	AccessHandler bool
 }
+
+// Hashes selects hash tables of nginx. With their default size, names may have about 46 characters.
+type Hashes struct{ ServerNames, Variables, Maps bool }
 
 func (s Supplement) validate(p *problems) {
 	if s.Requests != "" && !isPath(s.Requests) {

@@ -61,9 +61,18 @@ func (p *problems) add(field, format string, args ...any) {
 
 var nameForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$`)
 
+// isName reports whether a service or an instance of the site may have a name. The project does
+// not count toward its length.
+func (s Site) isName(name string) bool {
+	if local, ok := strings.CutPrefix(name, s.Project+"."); ok && nameForm.MatchString(s.Project) {
+		name = local
+	}
+	return nameForm.MatchString(name)
+}
+
 // Validate checks the Config and returns nil or joined *FieldErrors. If two
 // sites claim the same hostname, or their names differ only in case, the error
-// is attributed to the service that sorts later.
+// is attributed to the site that sorts later by project and service.
 func (c Config) Validate() error {
 	var errs []error
 	p := problems{}
@@ -77,11 +86,14 @@ func (c Config) Validate() error {
 	}
 	c.Supplement.validate(&p)
 	c.validateTLS(&p)
+	c.validateWake(&p)
 	errs = append(errs, p.errs...)
 	names, hosts := map[string]string{}, map[string]string{}
-	for _, site := range sortedSites(c.Sites) {
+	sites := sortedSites(c.Sites)
+	slices.SortStableFunc(sites, func(a, b Site) int { return cmp.Compare(a.Project, b.Project) })
+	for _, site := range sites {
 		p := problems{service: site.Service}
-		if !nameForm.MatchString(site.Service) {
+		if !site.isName(site.Service) {
 			p.add("service", `%q is not a service name: expected at most 63 letters, digits, "_", "." and "-", starting with a letter or digit`, site.Service)
 		}
 		// nginx compares upstream names case-insensitively.
@@ -101,8 +113,8 @@ func (c Config) Validate() error {
 			hosts[h] = site.Service
 		}
 		site.Ingress.validate(&p)
-		validateServers("servers", site.Servers, &p)
-		validateServers("leaving", site.Leaving, &p)
+		validateServers(site, "servers", site.Servers, &p)
+		validateServers(site, "leaving", site.Leaving, &p)
 		site.validateCertificates(&p)
 		errs = append(errs, p.errs...)
 	}
@@ -156,10 +168,10 @@ func parseListen(s string) (string, error) {
 
 const maxWeight = 10_000
 
-func validateServers(field string, servers []Server, p *problems) {
+func validateServers(site Site, field string, servers []Server, p *problems) {
 	for i, s := range servers {
 		at := index(field, i)
-		if s.Instance != "" && !nameForm.MatchString(s.Instance) {
+		if s.Instance != "" && !site.isName(s.Instance) {
 			p.add(at+".instance", "%q is not an instance name", s.Instance)
 		}
 		ap, err := netip.ParseAddrPort(s.Address)

@@ -46,6 +46,7 @@ type commonView struct {
 	KeepIdle   time.Duration
 	Fallback   Certificate
 	Challenge  string
+	Wake       string
 	Supplement Supplement
 }
 
@@ -103,6 +104,8 @@ type siteView struct {
 	BufferDownloads bool
 	// Closed makes all requests get a 503.
 	Closed bool
+	// MaySleep is set if requests can wait for a server.
+	MaySleep bool
 	ownView
 	// Repeat is set in the view for retrying a request that an instance did not
 	// receive.
@@ -157,6 +160,7 @@ func viewOf(site Site, l listeners, c Config) siteView {
 	if v.Dynamic = c.Instances != ""; !v.Dynamic {
 		v.Next, v.Assets = ring(v.Servers, sortedServers(site.Leaving)), viewOfAssets(site)
 	}
+	v.MaySleep = v.Dynamic && c.canHold(site)
 	v.RetriesMissing = v.Dynamic && !v.GRPC
 	// A location has only one header filter, so a custom filter takes precedence.
 	customFilter := strings.Contains(ingress.Directives.Text, "header_filter_by_lua")

@@ -38,7 +38,9 @@ func (e Entry) Addresses() []string {
 	for rest := []byte(e.Upstream); len(rest) > 0; {
 		var first []byte
 		first, rest = next(rest)
-		all = append(all, string(first))
+		if len(first) > 0 {
+			all = append(all, string(first))
+		}
 	}
 	return all
 }

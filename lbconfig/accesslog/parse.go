@@ -88,6 +88,9 @@ func Parse(line []byte) iter.Seq[Attempt] {
 			at, address = next(address)
 			code, status = next(status)
 			seconds, took = next(took)
+			if len(at) == 0 {
+				continue // the site was asleep
+			}
 			a, ok := attempt(at, code, seconds)
 			a.Client = client
 			if a.Status == 404 {

@@ -55,7 +55,16 @@ func (a *Applier) degrade(ctx context.Context, cfg lbconfig.Config) (lbconfig.Ou
 	cfg.IPv6, cfg.Instances = a.ipv6, a.instances()
 	var uncounted string
 	cfg.Supplement, uncounted = a.main.supplement(a.opts.AccessLog, a.opts.CacheDir)
+	if len(sideFiles(cfg)) == 0 {
+		// Previews have long names. Otherwise the sizes stay free for the operator to set.
+		cfg.Supplement.Hashes = lbconfig.Hashes{}
+	}
 	outcome, err := a.relisten(ctx, cfg)
+	if refused, is := errors.AsType[*ConfigError](err); is && strings.Contains(refused.Reason, `_size" directive is duplicate`) {
+		// A file that only nginx can read sets a size.
+		cfg.Supplement.Hashes = lbconfig.Hashes{}
+		outcome, err = a.relisten(ctx, cfg)
+	}
 	if cfg.Instances != "" && mayDegrade(ctx, err) {
 		less := cfg
 		less.Instances = ""

@@ -89,6 +89,7 @@ func (m mainConf) include() *regexp.Regexp {
 // is the reason that requests are not counted, or "" if they are.
 func (m mainConf) supplement(accessLog, cacheDir string) (s lbconfig.Supplement, why string) {
 	var ours, others, off, cache bool
+	s.Hashes = lbconfig.Hashes{ServerNames: true, Variables: true, Maps: true}
 	for words := range inHTTP(m.file, m.root) {
 		switch {
 		case words[0] == "access_log" && len(words) > 1:
@@ -97,6 +98,14 @@ func (m mainConf) supplement(accessLog, cacheDir string) (s lbconfig.Supplement,
 			ours = ours || len(words) > 2 && words[1] == accessLog && words[2] == "supervisord"
 		case words[0] == "proxy_cache_path":
 			cache = cache || slices.ContainsFunc(words, isZone)
+		case strings.HasPrefix(words[0], "access_by_lua"):
+			s.AccessHandler = true
+		case words[0] == "server_names_hash_bucket_size":
+			s.Hashes.ServerNames = false
+		case words[0] == "variables_hash_bucket_size":
+			s.Hashes.Variables = false
+		case words[0] == "map_hash_bucket_size", words[0] == "map": // the first map fixes the size
+			s.Hashes.Maps = false
 		}
 	}
 	if !cache && isDir(filepath.Dir(cacheDir)) {

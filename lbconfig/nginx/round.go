@@ -241,18 +241,23 @@ func (r *round) salvage(ctx context.Context, cause error) error {
 			return err
 		}
 	}
-	if err := r.test(ctx, r.want.number); err != nil {
+	err := r.test(ctx, r.want.number)
+	if errors.As(err, &refused) {
 		// None of the changed sites is at fault.
+		err = r.withoutSideSites(ctx, wanted, err)
+	}
+	if err != nil {
 		return err
 	}
-	for _, name := range slices.Sorted(maps.Keys(wanted)) {
+	for _, name := range r.mainFirst(wanted) {
+		good := r.want.files[name]
 		if err := r.set(name, wanted[name]); err != nil {
 			return err
 		}
 		err := r.test(ctx, r.want.number)
 		if errors.As(err, &refused) {
 			r.reject(r.services[name], refused.Reason)
-			err = r.set(name, r.live.files[name])
+			err = r.set(name, good)
 		}
 		if err != nil {
 			return err

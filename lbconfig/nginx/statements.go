@@ -9,13 +9,13 @@ import (
 	"strings"
 )
 
-// statement holds the words of a simple nginx directive.
+// statement holds the words of an nginx directive, without its block.
 type statement []string
 
 // maxIncludeDepth is the maximum include depth.
 const maxIncludeDepth = 8
 
-// inHTTP yields the simple directives directly in the http block of a file,
+// inHTTP yields the directives directly in the http block of a file,
 // including those from included files. Files under the directory without are
 // skipped, unless it is "". It only inspects the configuration and leaves
 // validation to nginx, so it skips anything unreadable.
@@ -48,6 +48,9 @@ func (w walker) walk(file string, blocks []string, depth int) bool {
 	for word, plain := range tokens(string(text)) {
 		switch {
 		case plain && word == "{":
+			if slices.Equal(blocks, w.path) && len(words) > 0 && !w.yield(words) {
+				return false
+			}
 			blocks, words = append(blocks, strings.Join(words, " ")), nil
 		case plain && word == "}":
 			if words = nil; len(blocks) > outer {

@@ -3,6 +3,7 @@ package nginx
 import (
 	"bufio"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net"
@@ -10,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/supervisord/supervisord/lbconfig"
 )
 
 // askGeneration queries the status server at address for the generation it
@@ -44,6 +47,18 @@ func askVersion(ctx context.Context, address string) (string, error) {
 	return text, nil
 }
 
+// Activity queries the status server at address for the sites that may sleep, by service.
+func Activity(ctx context.Context, address string) (sites map[string]lbconfig.SiteActivity, err error) {
+	text, err := askUpTo(ctx, address, "GET /activity", 1<<20)
+	if err == nil {
+		err = json.Unmarshal([]byte(text), &sites)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("querying nginx at %s for the activity of its sites: %w", address, err)
+	}
+	return sites, nil
+}
+
 // askNumber sends a request whose response is a number.
 func askNumber(ctx context.Context, address, request string, bits int) (uint64, error) {
 	text, err := ask(ctx, address, request)
@@ -61,6 +76,11 @@ func askNumber(ctx context.Context, address, request string, bits int) (uint64, 
 // connection, because a connection stays with the worker, and thus the
 // generation, that accepted it.
 func ask(ctx context.Context, address, request string) (string, error) {
+	return askUpTo(ctx, address, request, 1<<10)
+}
+
+// askUpTo is ask for a response of up to limit bytes.
+func askUpTo(ctx context.Context, address, request string, limit int64) (string, error) {
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "tcp", address)
 	if err != nil {
@@ -77,13 +97,13 @@ func ask(ctx context.Context, address, request string) (string, error) {
 		return "", err
 	}
 	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, 1<<10))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, limit))
 	if err != nil {
 		return "", err
 	}
 	text := strings.TrimSpace(string(body))
 	if resp.StatusCode != http.StatusOK {
-		return "", fmt.Errorf("status %s: %q; check that nginx is listening there", resp.Status, text)
+		return "", fmt.Errorf("status %s: %.1024q; check that nginx is listening there", resp.Status, text)
 	}
 	return text, nil
 }

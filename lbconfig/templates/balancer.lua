@@ -4,6 +4,7 @@
 -- incomplete list is rejected, and the previous list stays active.
 local balancer = require "ngx.balancer"
 local ffi = require "ffi"
+local sleep = require "supervisord_sleep"
 local shared = ngx.shared.supervisord_instances
 local M = {}
 
@@ -149,6 +150,7 @@ local function find(name)
         if all then
             sites, version = all, now
             attach_routes(all)
+            sleep.attach(all)
             for _, site in pairs(all) do
                 -- Workers must not all begin with the same instance.
                 local stable, canary = site.groups.server, site.groups.canary
@@ -364,7 +366,12 @@ end
 local function attempts()
     local tried, last = {}, nil
     local statuses = (ngx.var.upstream_status or ""):gmatch("[%d-]+")
-    for address in (ngx.var.upstream_addr or ""):gmatch("[%[%]%x:.]+:%d+") do
+    local addresses = ngx.var.upstream_addr or ""
+    -- A request that was held starts with an attempt that has no address.
+    for _ in addresses:match("^[ :]*"):gmatch(":") do
+        statuses()
+    end
+    for address in addresses:gmatch("[%[%]%x:.]+:%d+") do
         last = published[address] or address
         tried[last] = statuses() or "-"
     end
@@ -419,6 +426,9 @@ end
 -- after a 404 for an asset.
 function M.pick(name, method, key)
     local site = find(name)
+    if site and site.sleep then
+        site = sleep.admit(site)
+    end
     if not site or #site.servers == 0 then
         return ngx.exit(ngx.DECLINED)
     end
@@ -489,8 +499,9 @@ end
 
 -- start is called when nginx reads its configuration: an active list
 -- is kept.
-function M.start(path)
+function M.start(path, daemon)
     file = path
+    sleep.start(find, daemon)
     if shared:get("version") then
         return
     end
@@ -525,6 +536,12 @@ function M.answer()
         end
     end
     ngx.say(ngx.crc32_long(shared:get("list") or ""))
+end
+
+-- activity responds with the activity of the sites that may sleep.
+function M.activity()
+    find("") -- reads the latest list
+    return sleep.report(sites)
 end
 
 return M

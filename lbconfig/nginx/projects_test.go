@@ -1,0 +1,66 @@
+package nginx_test
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/supervisord/supervisord/lbconfig"
+)
+
+func sideSite(project, service string, backends ...string) lbconfig.Site {
+	s := site(project+"."+service, backends...)
+	s.Project = project
+	return s
+}
+
+func TestSideProjectsWithLongNames(t *testing.T) {
+	t.Parallel()
+	bothWays(t, func(t *testing.T, p *private) {
+		other := backend(t, "other")
+		sites := []lbconfig.Site{sideSite("a", "b", backend(t, "side")), site("a-b", other), site("a_2eb", other)}
+		for n := range 40 {
+			s := sideSite(fmt.Sprintf("%s%02d", strings.Repeat("p-", 19), n), strings.Repeat("s-", 29)+"s", other)
+			s.Ingress.StickyCookie = "session"
+			sites = append(sites, s)
+		}
+		for range 2 {
+			p.serve(sites...)
+			for n, want := range map[int]string{0: "side", 1: "other", 2: "other", 42: "other"} {
+				if a := p.do("GET /", "Host: "+sites[n].Ingress.Hosts[0]); a.body != want {
+					t.Errorf("%s: got %q", sites[n].Service, a.body)
+				}
+			}
+			p.writeConf(p.stock("access_log off;")) // has the default hash sizes
+		}
+	})
+}
+
+func TestSideProjectsNeverBlockTheMainProject(t *testing.T) {
+	t.Parallel()
+	p := startNginx(t)
+	side, production := backend(t, "side"), backend(t, "production")
+	if err := os.WriteFile(p.path("extra.conf"), nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	decayed, good := sideSite("a", "decayed", side), sideSite("a", "good", side)
+	decayed.Ingress.Directives = text("a.conf", "include "+p.path("extra.conf")+";")
+	p.serve(decayed, good)
+	if err := os.Remove(p.path("extra.conf")); err != nil {
+		t.Fatal(err)
+	}
+	clashing := sideSite("a", "clashing", side)
+	clashing.Ingress.Hosts = []string{"web.test"}
+	out, err := p.applier().Apply(t.Context(), p.config(decayed, good, clashing, site("web", production)))
+	if err != nil || !slices.Equal(slices.Sorted(maps.Keys(out.Rejected)), []string{"a.clashing", "a.decayed"}) {
+		t.Fatal(out.Rejected, err)
+	}
+	for host, want := range map[string]string{"web.test": "production", "a.good.test": "side"} {
+		if a := p.do("GET /", "Host: "+host); a.body != want {
+			t.Errorf("%s: got %q", host, a.body)
+		}
+	}
+}

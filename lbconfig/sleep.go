@@ -1,0 +1,129 @@
+package lbconfig
+
+import (
+	"fmt"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// WakePath is the path to which nginx posts at Config.Wake.
+const WakePath = "/.supervisord/wake"
+
+// Sleep configures a site that may scale to zero. It has no effect without Config.Instances.
+// Only a change of Timeout to or from 0 needs a reload.
+type Sleep struct {
+	// Timeout is how long a request may be held. It is 0 for a site that never sleeps.
+	Timeout time.Duration
+	// Hold makes requests wait while the site has no server.
+	Hold bool
+	// Healthy makes nginx respond to the health path meanwhile with 200 instead of 503.
+	Healthy bool
+}
+
+// SiteActivity is the status server's report on a site that may sleep.
+type SiteActivity struct {
+	// Requests rises with every request that needs a server, except for those of the health path.
+	Requests uint64 `json:"requests"`
+	// Open is the number of requests in flight to the servers, including those of the health path.
+	Open int `json:"open"`
+	// Waiting reports whether a request is being held.
+	Waiting bool `json:"waiting"`
+	// Conflict reports that nginx cannot hold the site's requests, because it might have to
+	// replace the operator's access_by_lua handler.
+	Conflict bool `json:"conflict"`
+}
+
+func (c Config) validateWake(p *problems) {
+	ap, err := netip.ParseAddrPort(c.Wake)
+	if c.Wake != "" && (err != nil || !ap.Addr().IsLoopback() || ap.Addr().Zone() != "") {
+		p.add("wake", "%q is not a loopback address with a port", c.Wake)
+	}
+}
+
+// sleepEntry returns the name under which the instance list has a site's sleep settings.
+func (c Config) sleepEntry(s Site) string {
+	mode := "awake"
+	switch {
+	case !c.canHold(s):
+		mode = "conflict"
+	case s.Sleep.Hold && s.Sleep.Healthy:
+		mode = "healthy"
+	case s.Sleep.Hold:
+		mode = "unhealthy"
+	}
+	var path, query string
+	if s.Ingress.Health.Path != "/" && s.Ingress.checksOwnPort() {
+		path, query, _ = strings.Cut(s.Ingress.Health.Path, "?")
+	}
+	return fmt.Sprintf("_sleep.%s.%d.%x.%x.%s", mode, s.Sleep.Timeout.Milliseconds(), decoded(path), query, s.Service)
+}
+
+var (
+	// customPass matches a directive that sends requests to a service.
+	customPass    = regexp.MustCompile(`\b(?:proxy|grpc|fastcgi|uwsgi)_pass\s+["']?(?:\w+://)?service_([\w.-]+)`)
+	customInclude = regexp.MustCompile(`(?m)^[^#\n]*\binclude\s+([^\s;]+)`)
+)
+
+// canHold reports whether a site may sleep and nginx can hold all of its requests. gRPC and
+// custom locations need an access handler, of which a location has only one.
+func (c Config) canHold(s Site) bool {
+	if s.Sleep.Timeout <= 0 {
+		return false
+	}
+	grpc := s.Ingress.Protocol == ProtocolGRPC
+	for n := range c.Sites {
+		other := &c.Sites[n]
+		text := other.Ingress.Directives.Text
+		needsHandler := grpc && hostsKey(*other) == hostsKey(s) || passesTo(text, s.Service)
+		if needsHandler && (c.Supplement.AccessHandler || maySetAccessHandler(text)) {
+			return false
+		}
+	}
+	return true
+}
+
+func passesTo(directives, service string) bool {
+	isService := func(match []string) bool { return match[1] == service }
+	return strings.Contains(directives, service) &&
+		slices.ContainsFunc(customPass.FindAllStringSubmatch(directives, -1), isService)
+}
+
+// maySetAccessHandler assumes the worst of included files, other than nginx's lists of parameters.
+func maySetAccessHandler(directives string) bool {
+	unknown := func(match []string) bool { return !strings.HasSuffix(match[1], "_params") }
+	return strings.Contains(directives, "access_by_lua") ||
+		slices.ContainsFunc(customInclude.FindAllStringSubmatch(directives, -1), unknown)
+}
+
+// holdInPlace returns the directive that holds a location's requests in the access phase.
+func holdInPlace(service string) string {
+	return `access_by_lua_block { package.loaded.supervisord_sleep.hold_in_place("` + service + `") }`
+}
+
+// directivesOf returns a site's custom directives, in which the locations that use a service
+// that may sleep hold their requests. Line numbers do not change.
+func (c Config) directivesOf(s Site) Text {
+	t := s.Ingress.Directives
+	if c.Instances == "" || t.Text == "" {
+		return t
+	}
+	t.Text = customPass.ReplaceAllStringFunc(t.Text, func(pass string) string {
+		service := customPass.FindStringSubmatch(pass)[1]
+		if slices.ContainsFunc(c.Sites, func(to Site) bool { return to.Service == service && c.canHold(to) }) {
+			return holdInPlace(service) + " " + pass
+		}
+		return pass
+	})
+	return t
+}
+
+// Unanswered returns the location that handles nginx's first 502 for a request.
+func (v siteView) Unanswered() string {
+	if v.MaySleep {
+		return "@hold" + v.Suffix
+	}
+	return "@second_502" + v.Suffix
+}
