@@ -20,7 +20,7 @@ import (
 // removed.
 func (b *Nginx) Purge(ctx context.Context, o exchange.PurgeOrder) (int, error) {
 	c, _ := b.Cluster.Current()
-	s := c.Spec.Services[o.Service]
+	s, _ := c.Service(o.Service)
 	if s.Ingress == nil {
 		return 0, fmt.Errorf("%s has no x-ingress here", o.Service)
 	}
@@ -52,7 +52,7 @@ const purgeTimeout = time.Minute
 // lbconfig.Purge for the meaning of path.
 func (a Caches) PurgeCache(ctx context.Context, service, path string) ([]exchange.Purged, error) {
 	c, _ := a.Here.Cluster.Current()
-	s := c.Spec.Services[service]
+	s, _ := c.Service(service)
 	if s.Ingress == nil || len(s.Ingress.Static) == 0 {
 		return nil, &exchange.Error{
 			Status: http.StatusConflict, Message: fmt.Sprintf("%s has no cached paths", service),

@@ -31,6 +31,8 @@ type logFormat struct {
 	router lbconfig.Router
 	// names maps an address to the instance that has it, and since when.
 	names map[string]named
+	// created maps the sites of side projects to the time at which the project was created.
+	created map[string]time.Time
 	// routes may be nil.
 	routes Routes
 }
@@ -41,11 +43,14 @@ type named struct {
 }
 
 func formOf(c state.Cluster, routes Routes, errors bool) logFormat {
-	f := logFormat{errors: errors, routes: routes, names: map[string]named{}}
+	f := logFormat{errors: errors, routes: routes, names: map[string]named{}, created: map[string]time.Time{}}
 	var sites []lbconfig.Site
-	for name, s := range c.Spec.Services {
+	for name, s := range c.Services() {
 		if s.Ingress != nil {
 			sites = append(sites, lbconfig.Site{Service: name, Ingress: *s.Ingress})
+			if p, ok := c.Projects.Get(s.Project); ok {
+				f.created[name] = p.Created.Truncate(time.Second)
+			}
 		}
 	}
 	f.router = lbconfig.NewRouter(sites)
@@ -76,10 +81,19 @@ func (f logFormat) read(text []byte) line {
 		}
 		asked = append(asked, address)
 	}
-	return line{at: e.Time, service: f.router.Service(e.Host, e.URI), text: printable(fmt.Sprintf(
+	return line{at: e.Time, service: f.serviceAt(e.Host, e.URI, e.Time), text: printable(fmt.Sprintf(
 		"%s %s%s %d level=%s time=%s client=%s instance=%s request_id=%s",
 		cmp.Or(e.Method, "-"), e.Host, e.URI, e.Status, level(e.Status), e.Took, e.Client, cmp.Or(strings.Join(asked, ","), "-"), e.RequestID,
 	))}
+}
+
+// serviceAt returns the service of a request. It returns "" for a request that is older than the
+// service's project, because another project had the hostname then.
+func (f logFormat) serviceAt(host, uri string, at time.Time) string {
+	if service := f.router.Service(host, uri); !at.Before(f.created[service]) {
+		return service
+	}
+	return ""
 }
 
 // level returns the conventional log level for a response status.
@@ -117,7 +131,7 @@ func (f logFormat) readError(text string) line {
 		l.text = printable(text[len(errorTime)+1:])
 	}
 	if m := errorRequest.FindStringSubmatch(text); m != nil {
-		l.service = f.router.Service(m[2], m[1])
+		l.service = f.serviceAt(m[2], m[1], l.at)
 	}
 	return l
 }

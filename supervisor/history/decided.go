@@ -17,6 +17,9 @@ import (
 // other versions of the algorithm.
 func (k *Recorder) Replay(ctx context.Context, q exchange.DecidedQuery) (exchange.Replayed, error) {
 	var out exchange.Replayed
+	if err := k.dropRemovedProjects(); err != nil {
+		return out, err
+	}
 	var failed error
 	_, err := k.Decisions.Read(q.Service, q.From, q.To, func(r autoscale.Record) bool {
 		again := r.Decision
@@ -77,6 +80,9 @@ const explainedWithin = 2 * time.Minute
 // range, or nil if the host was not deciding then. Most decisions are not
 // recorded individually and are recomputed from the frames up to that time.
 func (k *Recorder) Decided(_ context.Context, q exchange.DecidedQuery) (*exchange.Decided, error) {
+	if err := k.dropRemovedProjects(); err != nil {
+		return nil, err
+	}
 	var last *autoscale.Record
 	rest, err := k.Decisions.Read(q.Service, q.To.Add(-explainedWithin), q.To, func(r autoscale.Record) bool {
 		last = &r

@@ -81,7 +81,7 @@ func (k *Recorder) holdPoolReport(c state.Cluster, r exchange.Report) {
 
 func (k *Recorder) recordPoolTotal(c state.Cluster, now time.Time) {
 	totals := map[exchange.Subject]*row{}
-	for name, s := range c.Spec.Services {
+	for name, s := range recordedServices(c) {
 		totals[exchange.Subject{Kind: exchange.OfService, Name: name}] = idleRow(s)
 	}
 	for host, report := range k.pool {

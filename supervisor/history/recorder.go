@@ -46,6 +46,12 @@ type Recorder struct {
 	mu   sync.Mutex
 	last time.Time
 	pool map[string]poolReport
+	// buffered holds the side projects that have been measured since the daemon started. mu guards it.
+	buffered map[string]recordedProject
+
+	// projectFiles guards stored, the side projects on disk, which is nil until they are read.
+	projectFiles sync.Mutex
+	stored       map[string]recordedProject
 }
 
 // NewRecorder returns a Recorder. Call Run to start writing.
@@ -53,6 +59,7 @@ func NewRecorder(o RecorderOptions) *Recorder {
 	return &Recorder{
 		RecorderOptions: o, Decisions: NewTape(filepath.Join(o.Dir, "decisions")), series: NewSeries(o.Dir),
 		events: newEventLog(filepath.Join(o.Dir, "events")), pool: map[string]poolReport{},
+		buffered: map[string]recordedProject{},
 	}
 }
 
@@ -101,7 +108,7 @@ func (k *Recorder) flush() error {
 	if since := k.series.since(eventDays + 1); since.Before(oldest) {
 		oldest = since
 	}
-	return errors.Join(k.series.Flush(), k.events.record(c), k.events.prune(oldest), k.Decisions.Flush(now, oldest))
+	return errors.Join(k.storeProjects(), k.series.Flush(), k.events.record(c), k.events.prune(oldest), k.Decisions.Flush(now, oldest))
 }
 
 // Take records this host's measurements. It does not block on the disk.
@@ -109,6 +116,7 @@ func (k *Recorder) Take(r exchange.Report) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	c, _ := k.Cluster.Current()
+	k.noteProjects(c)
 	for subject, one := range rowsOf(c, r, k.last) {
 		k.series.add(r.At, subject, one)
 	}
@@ -135,6 +143,9 @@ func rowsOf(c state.Cluster, r exchange.Report, previous time.Time) iter.Seq2[ex
 			}
 		}
 		for name, one := range t.instances {
+			if p, _ := c.Projects.Get(c.ProjectOf(name)); p.Removed() {
+				continue
+			}
 			if !yield(exchange.Subject{Kind: exchange.OfInstance, Name: name}, one) {
 				return
 			}
@@ -173,7 +184,7 @@ type tally struct {
 }
 
 func (t *tally) count() {
-	for name, s := range t.cluster.Spec.Services {
+	for name, s := range recordedServices(t.cluster) {
 		t.services[name] = t.service(name, s)
 	}
 	for _, sample := range t.report.Samples {
@@ -298,7 +309,7 @@ func (t *tally) instance(i state.Instance) *row {
 	if one == nil {
 		one = &row{}
 		t.instances[i.Name] = one
-		if t.cluster.Spec.Services[i.Service].Ingress != nil {
+		if s, _ := t.cluster.Service(i.Service); s.Ingress != nil {
 			t.begin(one)
 		}
 	}
@@ -319,11 +330,14 @@ func (t *tally) answered(one *row, counts accesslog.Counts) {
 
 // Recorded returns the data that this host has recorded.
 func (k *Recorder) Recorded(_ context.Context, q exchange.RecordedQuery) (exchange.Recorded, error) {
+	if err := k.dropRemovedProjects(); err != nil {
+		return exchange.Recorded{}, err
+	}
 	subjects, err := k.series.Read(q)
 	if err != nil {
 		return exchange.Recorded{}, err
 	}
 	c, _ := k.Cluster.Current()
 	events, err := k.events.read(c, q.From, q.To())
-	return exchange.Recorded{Subjects: subjects, Events: events}, err
+	return exchange.Recorded{Subjects: subjects, Events: withoutRemovedProjects(c, events)}, err
 }

@@ -104,3 +104,9 @@ func (s *Starts) TimeToServe(service string) time.Duration {
 	}
 	return took[len(took)/2]
 }
+
+// ForgetService drops the starts of a service.
+func (s *Starts) ForgetService(service string) {
+	delete(s.took, service)
+	delete(s.overloaded, service)
+}

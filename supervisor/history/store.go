@@ -142,3 +142,10 @@ func (s *Store) Forget(instance string) {
 	defer s.mu.Unlock()
 	delete(s.instances, instance)
 }
+
+// ForgetService immediately drops the frames of a service.
+func (s *Store) ForgetService(service string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.services, service)
+}

@@ -81,7 +81,7 @@ func (v View) explains(cause, p Problem) bool {
 	case StorageMissing, AdoptionPending:
 		return p.Service == cause.Service && failing(p.Key)
 	case NginxDown:
-		return p.Key == NginxOutdated && p.Subject == cause.Subject
+		return (p.Key == NginxOutdated || p.Key == CannotSleep) && p.Subject == cause.Subject
 	case HostLost:
 		// Only the instances that were lost with the host are missing because of it.
 		started := cmp.Or(p.Since, v.Now)

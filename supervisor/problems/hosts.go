@@ -59,6 +59,10 @@ type Facts struct {
 	Stalled string `json:"stalled,omitempty"`
 	// TrafficUnknown is set if the host cannot count the requests to its nginx.
 	TrafficUnknown bool `json:"traffic_unknown,omitempty"`
+	// Quiet maps the unused sites that may sleep, and whose requests this host can hold, to the time
+	// since they were last used. CannotHold is the reason why the host keeps sites awake, or "".
+	Quiet      map[string]time.Duration `json:"quiet,omitempty"`
+	CannotHold string                   `json:"cannot_hold,omitempty"`
 }
 
 // BrokenLinks returns the Links of each host that has any.

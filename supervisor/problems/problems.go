@@ -132,7 +132,7 @@ func conditions(v View) []Problem {
 		// Everything else that this host knows of the cluster is out of date.
 		return []Problem{p}
 	}
-	all := slices.Concat(v.hosts(), v.links(), hostUsageProblems(v), metrics(v), v.spec(), v.rollouts(), v.removals(),
+	all := slices.Concat(v.hosts(), v.links(), hostUsageProblems(v), sleepObstacles(v), metrics(v), v.spec(), v.rollouts(), v.removals(),
 		v.services(), v.storage(), v.certificates(), v.backups(), v.archives(), v.databases(), v.standbys(), v.hostPool(),
 		publicAddress(v), receivers(v))
 	all = v.assignProjects(v.strandedDown(append(all, v.checks(all)...)))

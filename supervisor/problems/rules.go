@@ -50,6 +50,7 @@ func rules() map[Key]Rule {
 		EngineDown:      {For: 5 * time.Second},
 		NginxDown:       {For: 5 * time.Second},
 		NginxFull:       {},
+		CannotSleep:     {For: 5 * time.Minute},
 		UntrustedProxy:  {For: 5 * time.Minute},
 		PathMTU:         {},
 		NginxOutdated:   {For: 10 * time.Second},

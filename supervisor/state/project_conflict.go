@@ -41,6 +41,8 @@ func (c Cluster) CheckIsolation(next Spec) error {
 func (c Cluster) checkNames(next Spec) error {
 	for _, name := range next.subjects() {
 		switch {
+		case name == statusSite && c.view != nil:
+			return fmt.Errorf("the name %s is reserved for the status page", name)
 		case c.Owns(name):
 		case c.view == nil:
 			return fmt.Errorf("the name %s belongs to project %s", name, c.ProjectOf(name))

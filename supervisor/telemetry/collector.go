@@ -55,6 +55,8 @@ type Collector struct {
 	queues queues
 	// responses is the evidence on which releases are judged.
 	responses responses
+	// quiet is keyed by host name.
+	quiet map[string]quietReport
 }
 
 // NewCollector returns an empty Collector. now returns the cluster time.
@@ -91,6 +93,7 @@ func (k *Collector) reset(now time.Time) {
 	k.frames, k.parts = history.New(), map[string]map[string][]autoscale.Frame{}
 	k.inherited, k.past = nil, map[string][]autoscale.Frame{}
 	k.databases, k.queues = databaseSamples{}, queues{}
+	k.quiet = map[string]quietReport{}
 	k.began, k.looked = now, now
 	k.starts, k.responses = history.NewStarts(k.began), responses{}
 	k.traffic, k.demand, k.learned = traffic{}, clients{}, map[string]learned{}
@@ -113,6 +116,8 @@ func (k *Collector) Report(r exchange.Report) {
 			r.Facts.Checks[n].Since = c.Since.Add(-off)
 		}
 	}
+	// Only the planner needs the quiet sites, whereas the other facts go to every host.
+	k.quiet[r.Host], r.Facts.Quiet = quietReport{now, r.Facts.Quiet}, nil
 	k.facts[r.Host] = r.Facts
 	delete(k.noEngine, r.Host)
 	if r.NoEngine != "" {
@@ -161,7 +166,7 @@ func (k *Collector) View(c state.Cluster) (v plan.View, late time.Time) {
 	v.Connections, v.Queues = k.connectionUsage(c), k.watchQueues(c)
 	v.Traffic, v.Trials = k.clients(c)
 	v.NoEngine, v.Hosts, v.Clocks = k.withoutEngine(), k.hostUse(c), k.clocksOf()
-	v.BrokenLinks = k.brokenLinks()
+	v.BrokenLinks, v.QuietSince = k.brokenLinks(), k.quietSince(c)
 	v.Responses = k.responsesOf(c, v.Hosts)
 	return v, late
 }
@@ -193,7 +198,7 @@ func (k *Collector) gather(c state.Cluster) (late time.Time) {
 	defer k.mu.Unlock()
 	now := k.advance()
 	var seen map[string]requestStats
-	for name, s := range c.Spec.Services {
+	for name, s := range awake(c) {
 		if s.Autoscale == nil {
 			continue
 		}
@@ -218,9 +223,15 @@ func (k *Collector) gather(c state.Cluster) (late time.Time) {
 		k.watchStarts(c, name)
 		k.learn(c, s, f)
 	}
-	maps.DeleteFunc(k.learned, func(name string, _ learned) bool { return c.Spec.Services[name].Autoscale == nil })
+	maps.DeleteFunc(k.learned, func(name string, _ learned) bool { return policyOf(c, name) == nil })
 	k.starts.Keep(func(id string) bool { _, ok := c.Instances.Get(id); return ok })
-	maps.DeleteFunc(k.framedAt, func(name string, _ time.Time) bool { return c.Spec.Services[name].Autoscale == nil })
+	for name := range k.framedAt {
+		if policyOf(c, name) == nil {
+			delete(k.framedAt, name)
+			k.frames.ForgetService(name)
+			k.starts.ForgetService(name)
+		}
+	}
 	maps.DeleteFunc(k.latest, func(id string, _ autoscale.Sample) bool { _, ok := c.Instances.Get(id); return !ok })
 	return late
 }
@@ -242,7 +253,7 @@ func (k *Collector) timesToServe(c state.Cluster) map[string]time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	times := map[string]time.Duration{}
-	for name := range c.Spec.Services {
+	for name := range awake(c) {
 		took := k.starts.TimeToServe(name)
 		if took == 0 {
 			took = slowStart(c, name)

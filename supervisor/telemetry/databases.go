@@ -91,7 +91,7 @@ func attributeConnections(c state.Cluster, d exchange.Database) *plan.Connection
 	for h := range c.Hosts.Values() {
 		hosts[h.Address] = d.Instance == ""
 	}
-	proxied := c.Spec.Services[d.Name].HasStandby()
+	proxied := c.For(d.Name).Spec.Services[d.Name].HasStandby()
 	for _, client := range d.Clients {
 		switch {
 		case client.Service != "":
@@ -112,7 +112,7 @@ func attributeConnections(c state.Cluster, d exchange.Database) *plan.Connection
 		}
 		if each := usage.PerInstance[i.Service]; each > 0 {
 			relayed = max(0, relayed-each)
-		} else if refersTo(c.Spec, i.Service, d.Name) {
+		} else if refersTo(c.For(d.Name).Spec, i.Service, d.Name) {
 			presumed = append(presumed, i.Service)
 		}
 	}
@@ -127,7 +127,7 @@ func attributeConnections(c state.Cluster, d exchange.Database) *plan.Connection
 
 // refersTo reports whether a service depends on a database, or has its host name in a variable.
 func refersTo(spec state.Spec, service, database string) bool {
-	s, host := spec.Services[service], database
+	s, host := spec.Services[service], state.Unqualify(spec.Services[database].Project, database)
 	for _, dependency := range s.DependsOn {
 		if dependency.Service == database {
 			return true

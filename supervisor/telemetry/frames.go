@@ -23,7 +23,7 @@ func (k *Collector) framesOf(c state.Cluster) func(service string) []autoscale.F
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		own := k.frames.Frames(service)
-		policy := c.Spec.Services[service].Autoscale
+		policy := policyOf(c, service)
 		if policy == nil || len(k.parts)+len(k.inherited) == 0 || k.now().Sub(k.began) > policy.Span() {
 			delete(k.past, service)
 			delete(k.inherited, service)

@@ -53,6 +53,8 @@ type Options struct {
 	Own func() map[string]float64
 	// Facts returns this host's health. It may be nil.
 	Facts func() problems.Facts
+	// Quiet returns problems.Facts.Quiet. It may be nil.
+	Quiet func(ctx context.Context) map[string]time.Duration
 	// NoEngine returns the reason why Docker is unreachable on this host, or ""
 	// if it is reachable. It may be nil.
 	NoEngine func() string
@@ -98,7 +100,7 @@ func NewObserver(o Options) *Observer {
 // simultaneously.
 func (o *Observer) Run(ctx context.Context) error {
 	c, _ := o.Cluster.Current()
-	every := sampleEvery(c.Spec)
+	every := sampleEvery(c)
 	t := time.NewTimer(untilNext(o.Cluster.Now(), every))
 	defer t.Stop()
 	for {
@@ -108,7 +110,7 @@ func (o *Observer) Run(ctx context.Context) error {
 		case <-t.C:
 			c, _ := o.Cluster.Current()
 			o.observe(ctx, o.Cluster.Now(), c)
-			t.Reset(untilNext(o.Cluster.Now(), sampleEvery(c.Spec)))
+			t.Reset(untilNext(o.Cluster.Now(), sampleEvery(c)))
 		}
 	}
 }
@@ -122,9 +124,9 @@ func untilNext(now time.Time, every time.Duration) time.Duration {
 	return now.Truncate(every).Add(every).Sub(now)
 }
 
-func sampleEvery(spec state.Spec) time.Duration {
+func sampleEvery(c state.Cluster) time.Duration {
 	every := defaultInterval
-	for _, s := range spec.Services {
+	for _, s := range awake(c) {
 		if s.Autoscale != nil && s.Autoscale.SampleEvery > 0 {
 			every = min(every, s.Autoscale.SampleEvery)
 		}
@@ -158,6 +160,9 @@ func (o *Observer) observe(ctx context.Context, now time.Time, c state.Cluster) 
 		r.Facts = o.Facts()
 	}
 	r.Facts.TrafficUnknown = r.Traffic == nil
+	if o.Quiet != nil {
+		r.Facts.Quiet = o.Quiet(ctx)
+	}
 	if o.NoEngine != nil {
 		r.NoEngine = o.NoEngine()
 	}
@@ -194,11 +199,11 @@ func (o *Observer) inFlight(ctx context.Context, now time.Time, c state.Cluster,
 	}
 	for id, n := range o.waiting {
 		// The arrival rate includes the growth of a queue, so an old count would make it jump.
-		if i, _ := c.Instances.Get(id); n >= possibleQueue && c.Spec.Services[i.Service].Autoscale != nil {
+		if i, _ := c.Instances.Get(id); n >= possibleQueue && policyOf(c, i.Service) != nil {
 			lasts = 0
 		}
 	}
-	if o.waiting != nil && now.Sub(o.counted).Abs() < lasts && !scaledByInFlight(c.Spec) && !nearCPULimit(c, r.Samples) {
+	if o.waiting != nil && now.Sub(o.counted).Abs() < lasts && !scaledByInFlight(c) && !nearCPULimit(c, r.Samples) {
 		return o.waiting
 	}
 	o.waiting, o.counted = o.countInFlight(ctx, c), now
@@ -207,8 +212,8 @@ func (o *Observer) inFlight(ctx context.Context, now time.Time, c state.Cluster,
 
 // scaledByInFlight reports whether any service scales on requests in flight or
 // on the request rate, which includes them.
-func scaledByInFlight(spec state.Spec) bool {
-	for _, s := range spec.Services {
+func scaledByInFlight(c state.Cluster) bool {
+	for _, s := range awake(c) {
 		if p := s.Autoscale; p != nil && (p.Bands[autoscale.InFlight].Above > 0 || p.Bands[autoscale.Requests].Above > 0) {
 			return true
 		}
@@ -226,7 +231,7 @@ func nearCPULimit(c state.Cluster, samples []autoscale.Sample) bool {
 			return false
 		}
 		i, _ := c.Instances.Get(s.Instance)
-		return c.Spec.Services[i.Service].Autoscale != nil
+		return policyOf(c, i.Service) != nil
 	})
 }
 
@@ -299,7 +304,7 @@ func trimmed(counts accesslog.Counts) accesslog.Counts {
 // interval has elapsed.
 func (o *Observer) frame(now time.Time, c state.Cluster, latest map[string]autoscale.Sample) {
 	var seen map[string]requestStats
-	for name, s := range c.Spec.Services {
+	for name, s := range awake(c) {
 		if s.Autoscale == nil {
 			continue
 		}
@@ -315,7 +320,12 @@ func (o *Observer) frame(now time.Time, c state.Cluster, latest map[string]autos
 		o.clients.complete(&f, seen, c, s, o.Host)
 		o.history.RecordFrame(name, f)
 	}
-	maps.DeleteFunc(o.framedAt, func(name string, _ time.Time) bool { return c.Spec.Services[name].Autoscale == nil })
+	for name := range o.framedAt {
+		if policyOf(c, name) == nil {
+			delete(o.framedAt, name)
+			o.history.ForgetService(name)
+		}
+	}
 }
 
 // due reports whether an interval has elapsed. Timers are inexact, so slightly
@@ -328,7 +338,7 @@ func members(c state.Cluster, service, host string) []autoscale.Member {
 	var m []autoscale.Member
 	for i := range c.Replicas(service) {
 		if i.Phase == state.Ready && (host == "" || i.Host == host) {
-			m = append(m, autoscale.Member{ID: i.ID, ReadySince: readySince(i, c.Spec.Services[service].Autoscale)})
+			m = append(m, autoscale.Member{ID: i.ID, ReadySince: readySince(i, policyOf(c, service))})
 		}
 	}
 	return m
@@ -366,7 +376,7 @@ func (o *Observer) Recall(_ context.Context, span time.Duration) (exchange.Memor
 	c, _ := o.Cluster.Current()
 	now := o.Cluster.Now()
 	m := exchange.Memory{At: now, Frames: map[string][]autoscale.Frame{}}
-	for name, s := range c.Spec.Services {
+	for name, s := range awake(c) {
 		if s.Autoscale == nil {
 			continue
 		}

@@ -31,24 +31,29 @@ func (p *responses) add(traffic map[string]accesslog.Counts) {
 	}
 }
 
-// look records the queued reports. It returns a copy of the record during a rollout, and
-// nil otherwise.
+// look records the queued reports. It returns a copy of the records of the projects that have
+// a rollout, or nil if none has.
 func (p *responses) look(c state.Cluster, now time.Time, hosts map[string]plan.HostUse) map[string][]plan.Second {
 	if p.byService == nil {
 		p.byService = map[string][]plan.Second{}
 	}
 	for of, second := range p.read(c, hosts) {
 		second.At, second.Definition = now, of.definition
-		p.byService[of.service] = appendSecond(p.byService[of.service], *second, c.Rollout)
+		p.byService[of.service] = appendSecond(p.byService[of.service], *second, c.For(of.service).Rollout)
 	}
-	if c.Rollout.Revision != 0 {
-		all := make(map[string][]plan.Second, len(p.byService))
-		for name, seconds := range p.byService {
-			all[name] = slices.Clone(seconds)
+	var all map[string][]plan.Second
+	for view := range c.Views() {
+		if view.Rollout.Revision != 0 {
+			all = map[string][]plan.Second{}
 		}
-		return all
 	}
 	for name, seconds := range p.byService {
+		if all != nil && c.For(name).Rollout.Revision != 0 {
+			// A removed project may have had the same name.
+			project, _ := c.Projects.Get(c.ProjectOf(name))
+			all[name] = slices.DeleteFunc(slices.Clone(seconds), func(s plan.Second) bool { return s.At.Before(project.Created) })
+			continue
+		}
 		switch n := slices.IndexFunc(seconds, func(s plan.Second) bool { return now.Sub(s.At) <= responsesMaxAge }); {
 		case n < 0:
 			delete(p.byService, name)
@@ -56,7 +61,7 @@ func (p *responses) look(c state.Cluster, now time.Time, hosts map[string]plan.H
 			p.byService[name] = slices.Delete(seconds, 0, n)
 		}
 	}
-	return nil
+	return all
 }
 
 type serviceDefinition struct{ service, definition string }

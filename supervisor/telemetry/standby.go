@@ -155,11 +155,11 @@ func (s *Standby) frames(c state.Cluster) map[string][]autoscale.Frame {
 	future := s.o.Cluster.Now().Add(sameClock)
 	maps.DeleteFunc(s.copies, func(name string, store *history.Store) bool {
 		frames := store.Frames(name)
-		return c.Corrections != s.corrections || c.Spec.Services[name].Autoscale == nil || firstFrom(frames, future) < len(frames)
+		return c.Corrections != s.corrections || policyOf(c, name) == nil || firstFrom(frames, future) < len(frames)
 	})
 	s.corrections = c.Corrections
 	all := map[string][]autoscale.Frame{}
-	for name, service := range c.Spec.Services {
+	for name, service := range awake(c) {
 		if service.Autoscale == nil {
 			continue
 		}
@@ -178,7 +178,7 @@ func (s *Standby) HandOver() (missing time.Duration) {
 	c, _ := s.o.Cluster.Current()
 	all, now := s.frames(c), s.o.Cluster.Now()
 	for name, frames := range all {
-		p := c.Spec.Services[name].Autoscale
+		p := policyOf(c, name)
 		gap := p.Span()
 		if n := len(frames); n > 0 {
 			gap = min(gap, now.Sub(frames[n-1].At)+p.SampleEvery)

@@ -3,6 +3,7 @@ package telemetry
 import (
 	"maps"
 	"sync"
+	"time"
 
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/internal/served"
@@ -10,26 +11,38 @@ import (
 )
 
 // totals counts the responses of this host's nginx to each service's clients since the
-// daemon started. The counters never decrease, even if instances are removed.
+// daemon started. The counters never decrease, even if instances are removed. They are dropped
+// with their side project.
 type totals struct {
 	mu sync.Mutex
 	by map[string]accesslog.Counts
+	// created maps the services of side projects to the time at which the project was created.
+	created map[string]time.Time
 }
 
 // add records the traffic since the last call. seen is keyed by instance ID.
 func (t *totals) add(c state.Cluster, seen map[string]accesslog.Counts) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for name, created := range t.created {
+		if p, _ := c.Projects.Get(c.ProjectOf(name)); p.Removed() || !p.Created.Equal(created) {
+			delete(t.by, name)
+			delete(t.created, name)
+		}
+	}
 	if len(seen) == 0 {
 		return
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
 	if t.by == nil {
-		t.by = map[string]accesslog.Counts{}
+		t.by, t.created = map[string]accesslog.Counts{}, map[string]time.Time{}
 	}
 	for name, counts := range served.ByService(c, seen) {
 		sum := t.by[name]
 		sum.Merge(counts)
 		t.by[name] = sum
+		if p, ok := c.Projects.Get(c.ProjectOf(name)); ok {
+			t.created[name] = p.Created
+		}
 	}
 }
 

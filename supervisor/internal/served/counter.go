@@ -24,9 +24,9 @@ type Counter struct {
 	Logs    Logs
 	Current func() (state.Cluster, <-chan struct{})
 
-	// router was built for the spec with this revision.
-	router   lbconfig.Router
-	revision uint64
+	// router was built for this state.Cluster.Generation.
+	router     lbconfig.Router
+	generation uint64
 }
 
 // Read returns what nginx has logged since the last call: the attempts by address, and
@@ -66,14 +66,14 @@ func (k *Counter) Read() (map[string]accesslog.Counts, error) {
 // prepare updates the router, and returns a map from address to service.
 func (k *Counter) prepare() map[string]string {
 	c, _ := k.Current()
-	if k.revision != c.Spec.Revision {
+	if k.generation != c.Generation() {
 		var sites []lbconfig.Site
-		for name, s := range c.Spec.Services {
+		for name, s := range c.Services() {
 			if s.Ingress != nil {
 				sites = append(sites, lbconfig.Site{Service: name, Ingress: *s.Ingress})
 			}
 		}
-		k.router, k.revision = lbconfig.NewRouter(sites), c.Spec.Revision
+		k.router, k.generation = lbconfig.NewRouter(sites), c.Generation()
 	}
 	owners := map[string]string{}
 	for i := range c.Instances.Values() {

@@ -1,0 +1,23 @@
+package problems
+
+import (
+	"fmt"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// CannotSleep means that sites stay awake because a host could not hold their requests.
+const CannotSleep Key = "cannot_sleep"
+
+func sleepObstacles(v View) (all []Problem) {
+	for _, host := range v.reporting() {
+		if why := v.Facts[host].CannotHold; why != "" {
+			all = append(all, Problem{
+				Key: CannotSleep, Severity: state.SeverityWarning, Subject: "host " + host,
+				Summary: fmt.Sprintf("%s keeps idle sites awake: %s", host, why),
+				Hint:    "a site sleeps only if nginx on every host can hold its requests; run supervisord doctor there",
+			})
+		}
+	}
+	return all
+}
