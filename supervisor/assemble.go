@@ -29,6 +29,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/tunnel"
 	"github.com/supervisord/supervisord/supervisor/internal/publish"
 	"github.com/supervisord/supervisord/supervisor/internal/removal"
+	"github.com/supervisord/supervisord/supervisor/internal/wake"
 	"github.com/supervisord/supervisord/supervisor/lead"
 	"github.com/supervisord/supervisord/supervisor/membership"
 	"github.com/supervisord/supervisord/supervisor/network"
@@ -162,6 +163,8 @@ type Parts struct {
 	tunnels *tunnel.Options
 	// removal has the steps that delete the leftovers of a removed side project.
 	removal []removal.Step
+	// activity polls nginx. Nil keeps all sites awake.
+	activity wake.Poll
 	// uiURL is notify.Options.UIURL.
 	uiURL string
 	// project is specsync.Sync.Project.
@@ -209,6 +212,7 @@ type Node struct {
 	pairs      *standby.Standbys
 	releases   *release.Releases
 	health     hostHealth
+	waker      *wake.Waker
 	notifier   *notify.Sender
 	history    *history.Recorder
 	// optional is a pointer because Node was released as a comparable type.
@@ -238,6 +242,7 @@ func Assemble(p Parts) *Node {
 	n := &Node{optional: &optionalLoops{}, log: p.Log, peers: p.Peers, health: p.health, history: p.history, started: time.Now()}
 	n.cluster = replica.NewCluster(replica.Options{Replica: p.Replica, Log: p.Log, Peers: p.Peers, Self: p.Self, Logger: part("cluster")})
 	host := p.Self.Name
+	n.assembleWaker(&p)
 	n.assembleAgentHelpers(p)
 	n.agent = agent.New(n.agentOptions(p, part("agent")))
 	n.collector, n.board = telemetry.NewCollector(n.cluster.Now), databases.NewBoard(n.cluster.Now)
@@ -419,6 +424,9 @@ func (n *Node) observerOptions(p Parts, looked func() []exchange.Database, log *
 	}
 	if n.health != nil {
 		o.Facts = n.facts
+	}
+	if n.waker != nil {
+		o.Quiet = n.waker.Quiet
 	}
 	return o
 }

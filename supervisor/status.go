@@ -49,6 +49,9 @@ func (n *Node) ownHealth() symptoms.Host {
 	if n.metrics != nil {
 		h.Metrics = n.metrics.Failures()
 	}
+	if n.waker != nil {
+		h.CannotHold = n.waker.Obstacle()
+	}
 	// A daemon that has just started has not completed a round yet.
 	if err := n.alive(); err != nil && time.Since(n.started) > stuckAfter {
 		h.Stalled = err.Error()

@@ -257,6 +257,7 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 		Runtime:   metricCommands{s.engine},
 		Journal:   s.history.Decisions,
 		Record:    s.history.Take,
+		activity:  s.balance.Activity,
 		uiURL:     s.listeners.URL(),
 		Logger:    o.Log,
 		health:    s.health,

@@ -121,6 +121,7 @@ func mayImport() map[string][]string {
 		"supervisor/engine/internal/helper": nil,
 
 		"supervisor/internal/direct": {"lbconfig", "lbconfig/accesslog", "supervisor/agent", "supervisor/internal/served", "supervisor/state"},
+		"supervisor/internal/wake":   {"internal/ctxtime", "lbconfig", "supervisor/state"},
 		"supervisor/internal/served": {"autoscale", "lbconfig", "lbconfig/accesslog", "supervisor/state"},
 
 		"supervisor/internal/ordered":  {"supervisor/agent", "supervisor/state"},
@@ -134,7 +135,7 @@ func mayImport() map[string][]string {
 			"supervisor/internal/names", "supervisor/internal/postgres/pitr", "supervisor/internal/postgres/tunnel", "supervisor/internal/witness",
 			"supervisor/internal/ordered", "supervisor/internal/publish",
 			"supervisor/internal/pool", "supervisor/internal/pool/hetzner", "supervisor/internal/pool/program",
-			"supervisor/internal/direct", "supervisor/internal/served",
+			"supervisor/internal/direct", "supervisor/internal/served", "supervisor/internal/wake",
 			"supervisor/adoption", "supervisor/agent", "supervisor/api", "supervisor/appmetric", "supervisor/balance", "supervisor/certs", "supervisor/compose", "supervisor/compose/watch", "supervisor/databases", "supervisor/engine", "supervisor/engine/relays",
 			"supervisor/exchange", "supervisor/forecast", "supervisor/health", "supervisor/history", "supervisor/idle", "supervisor/images", "supervisor/instances", "supervisor/internal/symptoms", "supervisor/lead", "supervisor/listen", "supervisor/membership", "supervisor/network", "supervisor/notify", "supervisor/peer",
 			"supervisor/plan", "supervisor/probe", "supervisor/problems", "supervisor/relay", "supervisor/release", "supervisor/replica", "supervisor/sample", "supervisor/seal", "supervisor/session",

@@ -156,8 +156,14 @@ func (a *Agent) awaitReady(ctx context.Context, s state.Service, i state.Instanc
 	// Use this host's clock, because the times in the state come from another
 	// host.
 	deadline := time.Now().Add(limit)
-	slow := false
+	began, slow := time.Now(), false
+	cluster, _ := a.Replica.Current()
+	waking := cluster.Waking(i.Service)
 	for wait := startFirst; ; wait = min(wait*3/2, startLongest) {
+		if waking {
+			// Clients are waiting, so polling may add only 5% to the start.
+			wait = min(wait, startFirst+time.Since(began)/20)
+		}
 		// This comes first, so that a sidecar that becomes ready meanwhile gets another check.
 		extended := !s.Stateful && a.sidecarStarts(i)
 		err := a.check(ctx, s, c)

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 
@@ -20,21 +19,40 @@ func Sites(c state.Cluster, listen []string, status string, now time.Time) (cfg 
 	if len(c.Spec.Nginx.Listen) > 0 {
 		cfg.Listen = c.Spec.Nginx.Listen
 	}
-	for _, name := range slices.Sorted(maps.Keys(c.Spec.Services)) {
-		s := c.Spec.Services[name]
+	for name, s := range c.Services() {
 		if s.Ingress == nil {
 			continue
 		}
-		servers, at := serversOf(c, s, now)
+		servers, at := serversOf(c.In(s.Project), s, now)
 		if !at.IsZero() && (next.IsZero() || at.Before(next)) {
 			next = at
 		}
 		scale, _ := c.Scales.Get(name)
 		cfg.Sites = append(cfg.Sites, lbconfig.Site{
 			Service: name, Ingress: *s.Ingress, Servers: servers, Closed: s.Ingress.Maintenance.On || scale.Stopped(),
+			Project: s.Project, Sleep: sleepOf(c, s, len(servers) > 0),
 		})
 	}
 	return cfg, next
+}
+
+// sleepOf returns the sleep settings of a service's site.
+func sleepOf(c state.Cluster, s state.Service, hasServers bool) lbconfig.Sleep {
+	if !c.MaySleep(s.Name) {
+		return lbconfig.Sleep{}
+	}
+	sleep := lbconfig.Sleep{Timeout: s.StartTimeout()}
+	switch {
+	case hasServers:
+	case c.HoldsRequests(s.Name):
+		sleep.Hold, sleep.Healthy = true, !c.WakeFailed(s.Name)
+	default:
+		// A wake can overtake the drain of the last instance, and then ends before there is a new one.
+		scale, _ := c.Scales.Get(s.Name)
+		failure, _ := c.Failures.Get(s.Name)
+		sleep.Hold = scale.Wanted() > 0 && failure.Last.Before(scale.Sleep.Since)
+	}
+	return sleep
 }
 
 // backendsOf returns the instances that may serve a service's site: its own, and those of

@@ -48,6 +48,8 @@ type Host struct {
 	Machine exchange.Machine
 	// Stalled is the reason why the daemon's loop counts as stuck, if it does.
 	Stalled string
+	// CannotHold is as in problems.Facts.
+	CannotHold string
 }
 
 // Link is the status of the connection to a service on another host.
@@ -61,7 +63,7 @@ type Link struct {
 func (h Host) Facts() problems.Facts {
 	return problems.Facts{
 		Checks: failedChecks(h.Reports), Links: brokenLinks(h.Links), Linked: linkedServices(h.Links),
-		Names: h.Names, Metrics: h.Metrics, Use: h.Machine.Use(), Stalled: h.Stalled,
+		Names: h.Names, Metrics: h.Metrics, Use: h.Machine.Use(), Stalled: h.Stalled, CannotHold: h.CannotHold,
 	}
 }
 
