@@ -151,6 +151,25 @@ func (b *Tab) Go(url string) {
 	})`, url)
 }
 
+// Loads calls act, and waits until the browser has loaded another document.
+func (b *Tab) Loads(act func()) {
+	b.t.Helper()
+	Call[bool](b, `() => window.replaced = true`)
+	act()
+	ctx, cancel := context.WithTimeout(b.ctx, timeout)
+	defer cancel()
+	for ; ; time.Sleep(50 * time.Millisecond) {
+		// The evaluation fails while the browser is between two documents.
+		loaded, err := chromedp.Run(ctx, chromedp.Evaluate[bool](`!window.replaced && document.readyState === "complete"`))
+		if loaded {
+			return
+		}
+		if ctx.Err() != nil {
+			b.t.Fatalf("no other document was loaded: %v", err)
+		}
+	}
+}
+
 // Until waits until check returns "". Otherwise check describes what is missing.
 func (b *Tab) Until(check func() string) {
 	b.t.Helper()

@@ -52,6 +52,9 @@ type Project struct {
 	Serving   int      `json:"serving"`
 	Desired   int      `json:"desired"`
 	Hostnames []string `json:"hostnames,omitempty"`
+	// Listen and ListenTLS are the nginx addresses that all projects share.
+	Listen    []string `json:"listen,omitempty"`
+	ListenTLS []string `json:"listen_tls,omitempty"`
 	// Problems counts the warnings and errors.
 	Problems int `json:"problems"`
 	// ExpireSeconds is a preview's lifetime after each deploy, and Expires is the end of that lifetime.
@@ -120,6 +123,8 @@ func (v view) projectStatus() Project {
 		Revision: v.Spec.Revision, Release: release.State, Deployed: release.At, Created: p.Created,
 		ExpireSeconds: p.Expire.Seconds(), Expires: p.Expires, IdleSeconds: p.Idle.Seconds(), WaitingFor: v.UnconfirmedHosts(p),
 	}
+	nginx := v.Main().Spec.Nginx
+	out.Listen, out.ListenTLS = nginx.Listen, nginx.ListenTLS
 	states := map[ServiceState]bool{}
 	for _, s := range services {
 		states[s.State] = true

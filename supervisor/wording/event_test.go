@@ -42,6 +42,7 @@ func examples() []state.Event {
 		{Kind: state.EventProjectRemoving, Project: "pr-1"},
 		{Kind: state.EventProjectRemoving, Project: "pr-1", By: "ann"},
 		{Kind: state.EventProjectRemoving, Project: "pr-1", Expires: now},
+		{Kind: state.EventProjectRemovalBlocked, Project: "pr-1", Host: "a", Reason: "volume pr-1_data is in use"},
 		{Kind: state.EventProjectRemoved, Project: "pr-1"},
 		{Kind: state.EventSpecAccepted, Project: "pr-1", Revision: 2, Change: &state.Difference{Changed: []string{"pr-1.web"}}},
 		{Kind: state.EventClusterStarted, Object: "3kq7c2"},

@@ -6,6 +6,8 @@ func project(e state.Event) string {
 	switch {
 	case e.Kind == state.EventProjectRemoved:
 		return "project " + e.Project + " was removed from all hosts"
+	case e.Kind == state.EventProjectRemovalBlocked:
+		return withReason("host "+e.Host+" cannot finish removing project "+e.Project, e.Reason)
 	case e.Kind != state.EventProjectRemoving:
 		return ""
 	case !e.Expires.IsZero():

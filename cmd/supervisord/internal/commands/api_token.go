@@ -65,6 +65,9 @@ give no access to the hosts.`,
 			Name: args[0], Role: state.APIRole(role), TTLSeconds: ttl.Seconds(), Projects: patterns,
 		})
 	}, func(s console.Screen, t api.AccessToken) {
+		if t.Projects != "" {
+			fmt.Fprintln(e.Err, "note: unless the daemons run with --require-token, reading the status of any project needs no token")
+		}
 		s.Printf("%s\n", t.Token)
 		fmt.Fprintf(e.Err, "token %s has the %s role and expires at %s; it is not shown again\n", t.Name, t.Role, console.Stamp(t.Expires))
 	})

@@ -54,8 +54,7 @@ func restore(e cli.Env) *cobra.Command {
 	w.RegisterReadyTimeout(c)
 	task(w, c, func(ctx context.Context, client *api.Client, name string) (api.TaskAnswer, error) {
 		use.Service = e.Qualify(use.Service)
-		// A name with a dot may belong to another project's service.
-		if target, ok := strings.CutPrefix(use.To, "service:"); ok && !strings.Contains(target, ".") {
+		if target, ok := strings.CutPrefix(use.To, "service:"); ok {
 			use.To = "service:" + e.Qualify(target)
 		}
 		find := func() (string, string, error) { return backupToRestore(ctx, client, name, &use) }
@@ -93,6 +92,10 @@ func restore(e cli.Env) *cobra.Command {
 func backupToRestore(ctx context.Context, client *api.Client, name string, use *api.BackupUse) (id, question string, err error) {
 	i := strings.LastIndex(name, "/")
 	if i < 0 {
+		if client.Project() != "" && strings.HasPrefix(use.To, "service:") {
+			// A side project can be filled from the backup of any project.
+			client = client.InProject("*")
+		}
 		b, err := find(ctx, client, name)
 		return b.ID, progress.RestoreQuestion(b, use.To), err
 	}

@@ -25,6 +25,13 @@ func Ps(e cli.Env) *cobra.Command {
 				return api.Instances{}, cli.AboutService(ctx, client, name, err)
 			}
 		}
+		if len(services) > 0 {
+			// A qualified name needs no --project.
+			var err error
+			if client, err = cli.AllProjects(ctx, client); err != nil {
+				return api.Instances{}, err
+			}
+		}
 		a, err := client.Instances(ctx)
 		if len(services) > 0 {
 			a.Instances = slices.DeleteFunc(a.Instances, func(i api.Instance) bool { return !slices.Contains(services, i.Service) })

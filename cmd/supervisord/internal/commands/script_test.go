@@ -52,6 +52,7 @@ func TestScripts(t *testing.T) {
 			"until":       cmdUntil,
 			"daemon":      cmdDaemon,
 			"pool":        cmdPool,
+			"project":     cmdProject,
 		},
 	})
 }

@@ -32,7 +32,12 @@ func fetchService(ctx context.Context, client *api.Client, name string) (a servi
 	if a.ServiceDetail, err = client.Service(ctx, name); err != nil {
 		return a, cli.AboutService(ctx, client, name, err)
 	}
-	if a.status, err = client.Status(ctx); err != nil {
+	// A qualified name needs no --project.
+	all, err := cli.AllProjects(ctx, client)
+	if err != nil {
+		return a, err
+	}
+	if a.status, err = all.Status(ctx); err != nil {
 		return a, err
 	}
 	events, err := client.FindEvents(ctx, api.EventFilter{Services: []string{a.Name}}, nil, detailEvents)

@@ -139,6 +139,9 @@ func (f *deployFlags) up(ctx context.Context, client *api.Client, d api.Deploy, 
 		if err != nil {
 			return err
 		}
+		if p := status.Project; p != nil {
+			spec.Nginx.Listen, spec.Nginx.ListenTLS = p.Listen, p.ListenTLS
+		}
 		f.Screen().Printf("project %s%s\n", projectLine(status.Spec), projectSettings(status.Project, status.At))
 	}
 	sites := sitesOf(*spec, f.To.Hostname())

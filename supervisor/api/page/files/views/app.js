@@ -128,8 +128,9 @@ export function App() {
   const [searching, setSearching] = useState(false);
   const main = useRef();
   const first = useRef(true);
-  const section = sections.find((s) => s.name === (sectionName || "services"));
-  const shown = sections.filter((s) => (admin || !s.admin) && !(who?.projects && s.name === "hosts"));
+  const permitted = sections.filter((s) => !(who?.projects && s.name === "hosts"));
+  const section = permitted.find((s) => s.name === (sectionName || "services"));
+  const shown = permitted.filter((s) => admin || !s.admin);
   const state = (status || error) && verdict({ status, error });
   const locked = who?.require_token && who.role === "none";
 

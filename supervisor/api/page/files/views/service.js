@@ -129,6 +129,7 @@ export function Service({ name, tab }) {
     <${Problems} problems=${status.problems.filter((p) => p.service === name)} limit=${1} />
     <${Exposure} service=${s} />
     ${s.stopped && html`<${Notice}>Stopped by ${s.stopped.by}, <${Ago} at=${s.stopped.since} />.<//>`}
+    ${s.sleep?.asleep && html`<${Notice}>Fell asleep <${Ago} at=${s.sleep.since} />, after ${s.sleep.why}.<//>`}
     ${s.pending && s.state !== "down" && html`<${Notice}>Waiting: ${format.localTimes(s.pending)}<//>`}
     <${Tabs} base=${["services", name]} tabs=${tabs} current=${tab} query=${rangeQuery(query)} />
     <${Tab} service=${s} tab=${tab} />`;

@@ -1,0 +1,94 @@
+package commands
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/supervisord/supervisord/supervisor/compose"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// cmdProject changes a side project of the fake daemon: project ACTION NAME
+func cmdProject(ts *testscript.TestScript, _ bool, args []string) {
+	d := ts.Value(daemonKey{}).(*fakeDaemon)
+	b, name := d.backend, args[1]
+	switch args[0] {
+	case "add":
+		b.AddProject(name, state.ProjectOptions{Idle: new(time.Minute)})
+	case "sleeps":
+		b.Advance(2 * time.Minute)
+		b.Must(state.SleepService{Service: name + ".web", Project: true, Why: "1m without requests"})
+	case "loses-host":
+		b.Must(state.RegisterHost{Name: name, Server: "s2", Address: "10.0.0.2", Version: "1.0.0", Format: state.Format})
+		b.Must(state.LoseHost{Name: name, Why: "no heartbeat"})
+	case "alpha-confirms":
+		d.serving.Go(func() {
+			for d.ctx.Err() == nil {
+				c, changed := b.Current()
+				if p, _ := c.Projects.Get(name); p.Removing() {
+					b.Must(state.ConfirmRemoval{Project: name, Host: "alpha", Index: p.Removal.Index})
+					return
+				}
+				select {
+				case <-changed:
+				case <-d.ctx.Done():
+				}
+			}
+		})
+	default:
+		ts.Fatalf("unknown: project %s", args[0])
+	}
+}
+
+// An older daemon ignores the project, so it must not get any change.
+func TestProjectCommandsLeaveOlderDaemonAlone(t *testing.T) {
+	older := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodGet {
+			t.Errorf("the daemon got %s %s", r.Method, r.URL)
+		}
+		http.Error(w, `{"error": "no such endpoint: /v1/projects"}`, http.StatusNotFound)
+	}))
+	defer older.Close()
+	for _, line := range []string{"down --yes", "rollback", "stop web", "deploy --image web=web:2", "exec web true"} {
+		var out strings.Builder
+		args := append([]string{"--url", older.URL, "--project", "staging"}, strings.Fields(line)...)
+		code := Program{Args: args, Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out}.Run(t.Context())
+		if code != 4 || !strings.Contains(out.String(), "does not support side projects") {
+			t.Errorf("%s: exit code %d: %s", line, code, &out)
+		}
+	}
+}
+
+func TestSideBuildSetsOnlyItsUniqueTag(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs a real engine")
+	}
+	file := filepath.Join(t.TempDir(), "compose.yml")
+	text := `services:
+  Web_:
+    image: supervisord-test-side:1
+    build: {tags: ["supervisord-test-side:2"], dockerfile_inline: "FROM scratch\nLABEL test=side-build"}`
+	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	images, err := buildAll(t.Context(), buildOptions{File: file, Side: compose.Side{Name: "test-side"}, Tell: func(string, string) {}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	name := images["Web_"]
+	tags, err := exec.Command("docker", "image", "inspect", "--format", "{{.RepoTags}}", name).Output()
+	if err != nil || !strings.HasPrefix(name, "test-side.web:latest-") || string(tags) != "["+name+"]\n" {
+		t.Errorf("%s has the tags %s: %v", name, tags, err)
+	}
+	if out, err := exec.Command("docker", "rmi", name).CombinedOutput(); err != nil {
+		t.Errorf("%v: %s", err, out)
+	}
+}
