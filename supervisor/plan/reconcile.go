@@ -293,7 +293,7 @@ func (r *round) shrink(s state.Service, want int) {
 		if r.held(s) && victim.Revision != s.Hash {
 			why += ", and its release is not ready for the new version"
 		}
-		cmd := state.Drain{ID: victim.ID, Why: why}
+		cmd := state.Drain{ID: victim.ID, Why: why, Asleep: r.Cluster.Asleep(s.Name)}
 		if victim.Phase == state.Ready {
 			cmd.KeepReady, cmd.Park = want, (want > 0 || sleepsAlone(r.Cluster, s.Name)) && r.mayPark(s, victim)
 			if r.Cluster.Supports(stateformat.Tasks) {

@@ -259,3 +259,15 @@ func TestAProjectThatCannotSleepRejectsIdle(t *testing.T) {
 		}
 	}
 }
+
+func TestAWakeOvertakesAPlannedSleep(t *testing.T) {
+	w := newSleepWorld(t, "", idleSite("v1"))
+	w.now = w.now.Add(idleTime)
+	p := state.Proposal{At: w.now, Commands: []state.Command{state.WakeService{Service: "web"}}}
+	for _, s := range plan.Round(plan.View{Now: w.now, Cluster: w.Cluster, QuietSince: w.quiet}).Steps {
+		p.Commands = append(p.Commands, s.Command)
+	}
+	if c, errs := state.Apply(w.Cluster, w.Index+1, p); len(errs) != 3 || c.Asleep("web") || c.Working("web") != 1 {
+		t.Errorf("the sleep and its drain must be rejected: %v", errs)
+	}
+}

@@ -165,6 +165,9 @@ type Drain struct {
 	// Park pauses the container after draining instead of removing it. It
 	// requires format 3.
 	Park bool `json:"park,omitempty"`
+	// Asleep rejects the command unless the service is asleep: a wake may have overtaken the plan.
+	// It requires format 12.
+	Asleep bool `json:"asleep,omitempty"`
 }
 
 // Gone records that a draining or failed instance has been completely removed.

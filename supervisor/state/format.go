@@ -82,7 +82,12 @@ func (cmd Place) format() int {
 	return formatIf(cmd.Spare)
 }
 
-func (cmd Drain) format() int { return formatIf(cmd.Park) }
+func (cmd Drain) format() int {
+	if cmd.Asleep {
+		return stateformat.Projects
+	}
+	return formatIf(cmd.Park)
+}
 
 func (cmd Park) format() int {
 	if cmd.UnroutedIndex != 0 {

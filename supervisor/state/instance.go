@@ -282,6 +282,9 @@ func (cmd Drain) apply(ch *change) error {
 	if scale, _ := ch.Scales.Get(i.Service); cmd.Desired > 0 && scale.Wanted() > cmd.Desired {
 		return refuse("the desired count of %s is now %d, not %d", i.Service, scale.Wanted(), cmd.Desired)
 	}
+	if cmd.Asleep && !ch.Asleep(i.Service) {
+		return refuse("%s is awake", i.Service)
+	}
 	if left := ch.otherReady(i); left < cmd.KeepReady {
 		return refuse("without %s only %d of %s would be ready, %d must stay", i.Name, left, i.Service, cmd.KeepReady)
 	}
