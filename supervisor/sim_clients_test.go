@@ -63,6 +63,9 @@ func (b *box) usableCores() float64 { return cmp.Or(b.cpus, 1) }
 // rateOf returns the request rate of a site. An operator gives a service without autoscaling
 // enough replicas for its load.
 func (w *world) rateOf(s state.Service) float64 {
+	if w.latest.MaySleep(s.Name) {
+		return 0
+	}
 	rate := float64(cmp.Or(w.spike, w.rate))
 	if s.Autoscale == nil {
 		return min(rate, 0.75*float64(s.Replicas)/requestCost)

@@ -144,7 +144,8 @@ func generate(seed uint64, forced []string) scenario {
 			sc.steps = append(sc.steps, g.duringRelease()...)
 		}
 	}
-	return withSideProjects(sc, *g, slices.Contains(forced, "side projects"))
+	sc = withSideProjects(sc, *g, slices.Contains(forced, "side projects"))
+	return withSleep(sc, *g, slices.Contains(forced, "sleep"))
 }
 
 // duringRelease draws a fault that hits while a release is in progress or just after its

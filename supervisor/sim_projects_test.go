@@ -89,6 +89,9 @@ func (w *world) deployTarget(st step) (target state.DeployTarget, text string) {
 	}
 	keys = keys.with(st.edit).without("x-supervisor")
 	maps.DeleteFunc(keys, func(path, _ string) bool { return strings.HasSuffix(path, ".tls") })
+	if keys.has("wiki", "x-autoscale.idle") {
+		target.Options.Idle = new(simIdle)
+	}
 	text = strings.NewReplacer(
 		".test]", "."+st.project+".test]", "/srv", "/opt/"+st.project, networkRoot, networkRoot+"/"+st.project,
 	).Replace(keys.yaml())

@@ -108,7 +108,7 @@ func newWorld(t *testing.T, sc scenario, dir string) *world {
 	}
 	w.actions = w.operatorActions()
 	maps.Copy(w.actions, w.faultActions())
-	features := append(allFeatures(), feature{attach: attachSideProjects})
+	features := append(allFeatures(), feature{attach: attachSideProjects}, feature{attach: attachSleep})
 	if sc.pooled {
 		features = append(features, feature{attach: attachCloud})
 	}

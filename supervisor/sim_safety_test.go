@@ -324,6 +324,9 @@ func (w *world) checkHealthyRelease(c state.Cluster) {
 		return
 	}
 	for _, name := range c.Rollout.Services {
+		if c.MaySleep(name) {
+			continue // it has no steady load
+		}
 		s := c.Spec.Services[name]
 		good, ok := lastGood(c, name)
 		compared := ok && flawOf(good) == "" && len(s.DependsOn)+len(good.DependsOn) == 0 && s.Update.OnFailure != state.OnFailureContinue
@@ -339,7 +342,7 @@ func (w *world) floor(c state.Cluster, s state.Service, i state.Instance) int {
 	defer w.guard.Unlock()
 	scale, _ := c.Scales.Get(s.Name)
 	switch {
-	case scale.Stopped() || s.Once() || isVacated(c, s.Name):
+	case scale.Stopped() || scale.Asleep || s.Once() || isVacated(c, s.Name):
 		return 0
 	case s.Update.StopFirst || w.definitionOf(i).Stateful || w.hasSurplusOn(c, s, i.Host):
 		return 0
@@ -355,7 +358,7 @@ func (w *world) mayMakeRoom(c state.Cluster, s state.Service, i state.Instance) 
 	w.guard.Lock()
 	defer w.guard.Unlock()
 	full := !w.fitsOn(c, s, w.hostNamed(i.Host), nil) || w.makesRoomForJob(c, i)
-	return isStopped(c, s.Name) || isOutdated(s, i) && full && c.Working(s.Name) >= leastReady(c, s)
+	return isStopped(c, s.Name) || c.Asleep(s.Name) || isOutdated(s, i) && full && c.Working(s.Name) >= leastReady(c, s)
 }
 
 func isOutdated(s state.Service, i state.Instance) bool {
