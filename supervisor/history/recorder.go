@@ -256,7 +256,11 @@ func (t *tally) service(name string, s state.Service) *row {
 		one.set(wanted, float64(scale.Wanted()))
 	}
 	closed := s.Ingress != nil && s.Ingress.Maintenance.On
-	if scale.Wanted() > 0 && !s.Once() && !closed && (working > 0 || !served.FirstStart(t.cluster, name)) {
+	last, asleep := t.cluster.SleepOf(name)
+	if waking := last.Waking && t.report.At.Sub(last.Since) < s.StartTimeout(); (asleep || waking) && !closed && !t.cluster.WakeFailed(name) {
+		// Clients only wait, so this is no outage.
+		one.set(up, 1)
+	} else if scale.Wanted() > 0 && !s.Once() && !closed && (working > 0 || !served.FirstStart(t.cluster, name)) {
 		one.set(up, float64(min(1, working)))
 	}
 	if s.Ingress != nil {

@@ -219,7 +219,7 @@ func Short(c state.Cluster, next state.Spec) map[string]string {
 		s, old := next.Services[name], c.Spec.Services[name]
 		scale, known := c.Scales.Get(name)
 		switch {
-		case s.Hash == old.Hash, known && scale.Wanted() == 0, !known && s.Replicas == 0:
+		case s.Hash == old.Hash, known && scale.Wanted() == 0 && !scale.Asleep, !known && s.Replicas == 0:
 			continue
 		case known && (s.Stateful || s.Update.StopFirst || s.SidecarOf() != "" || growInPlace(c, next, name)):
 			continue

@@ -97,7 +97,7 @@ func (v View) wanted(service string) bool {
 	scale, _ := v.Cluster.Scales.Get(service)
 	s := v.definition(service)
 	_, exited := v.Cluster.ExitOf(service)
-	return scale.Wanted() > 0 && !s.Once() && !exited
+	return (scale.Wanted() > 0 || scale.Asleep) && !s.Once() && !exited
 }
 
 // strandedDown replaces the problems of services whose data is on a lost host. Their

@@ -156,7 +156,7 @@ func usersOf(c state.Cluster, spec state.Spec, host, path string) (users []state
 // because a host has nothing at path. own is the client's copy and there the host's.
 func losesFiles(c state.Cluster, users []state.Service, path string, own, there state.Fingerprint) string {
 	for _, s := range users {
-		old, serving := c.Spec.Services[s.Name], false
+		old, serving := c.Spec.Services[s.Name], c.Asleep(s.Name)
 		for i := range c.Replicas(s.Name) {
 			serving = serving || i.Phase == state.Ready
 		}
