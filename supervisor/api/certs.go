@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/internal/symptoms"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -121,12 +122,14 @@ func CertsHealth(c state.Cluster, now time.Time, problems map[string]string) (st
 
 func (v view) certs() Certs {
 	out := Certs{At: v.now, Certs: []Cert{}, OrdersPerDay: v.CertOrdersPerDay()}
-	if t := v.Spec.TLS; t != nil {
+	if t := v.Main().Spec.TLS; t != nil {
 		out.CA, out.Challenge = t.CA, t.Challenge()
 	}
 	out.OrdersToday = v.RecentCertOrders(v.now)
-	for h := range v.Spec.SecureHosts() {
-		out.Certs = append(out.Certs, v.cert(h))
+	for h := range v.SecureHosts() {
+		if v.includes(v.ProjectOf(h.Service)) {
+			out.Certs = append(out.Certs, v.cert(h))
+		}
 	}
 	slices.SortFunc(out.Certs, func(a, b Cert) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Service, b.Service)) })
 	return out
@@ -139,6 +142,10 @@ func (v view) cert(h state.SecureHost) Cert {
 		out.Issuer, out.Names, out.Fingerprint = c.Issuer, c.Names, c.Fingerprint
 		out.NotBefore, out.NotAfter, out.Imported = c.NotBefore, c.NotAfter, c.CA == ""
 		out.State = symptoms.CertState(c, v.now)
+	}
+	if _, covered := v.CoveringCertificate(h, v.now); covered {
+		out.Waits = "it uses the certificate for " + c.Name
+		return out
 	}
 	if !h.Ordered() {
 		// Any order or planned renewal is left from an earlier tls: auto.
@@ -154,7 +161,7 @@ func (v view) cert(h state.SecureHost) Cert {
 	out.LastAttempt, out.Host, out.Failures = o.Began, o.Host, o.Failures
 	out.Error, out.FailedChallenge, out.FailedAt = o.Error, o.Challenge, o.At
 	out.Ordering = !o.Began.IsZero() && o.Ended.IsZero()
-	if v.Spec.TLS != nil {
+	if v.Main().Spec.TLS != nil {
 		out.NextAttempt = o.Next
 		if out.RenewAt.After(o.Next) {
 			out.NextAttempt = out.RenewAt
@@ -200,6 +207,10 @@ const maxCertBody = 128 << 10
 
 func (s *server) importCert(r *http.Request) (any, error) {
 	h, err := s.view(r).findCert(r.PathValue("name"))
+	if name := strings.ToLower(r.PathValue("name")); err != nil && strings.HasPrefix(name, "*.") {
+		// A wildcard for side projects need not be in any compose file.
+		h, err = state.SecureHost{Name: name, Mode: lbconfig.TLSManual}, nil
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -220,7 +231,7 @@ func (s *server) rehearse(r *http.Request) (any, error) {
 		return nil, err
 	}
 	v := s.view(r)
-	if v.Spec.TLS == nil {
+	if v.Main().Spec.TLS == nil {
 		return nil, &Error{Status: http.StatusConflict, Message: "the compose file has no x-supervisor.tls", Hint: "set x-supervisor.tls to order certificates from a CA"}
 	}
 	names := []string{}
@@ -242,7 +253,7 @@ func (s *server) rehearse(r *http.Request) (any, error) {
 		return nil, notCommitted(err)
 	}
 	slices.SortFunc(results, func(a, b Rehearsal) int { return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.Name, b.Name)) })
-	return Rehearsed{CA: v.Spec.TLS.Staging, Results: results}, nil
+	return Rehearsed{CA: v.Main().Spec.TLS.Staging, Results: results}, nil
 }
 
 // certMetrics exports the certificate metrics.

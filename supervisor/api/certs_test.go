@@ -97,6 +97,7 @@ func TestChangesOfCertificates(t *testing.T) {
 		"renew what is brought": {"/v1/certs/own.example.com/renew", "{}", http.StatusConflict, "must be imported"},
 		"import":                {"/v1/certs/missing.example.com/import", `{"cert":"PEM","key":"` + apitest.Secret + `"}`, http.StatusOK, `"issuer":"Own CA"`},
 		"import what is wrong":  {"/v1/certs/own.example.com/import", `{"cert":"wrong","key":"` + apitest.Secret + `"}`, http.StatusUnprocessableEntity, "not for own.example.com"},
+		"import a wildcard":     {"/v1/certs/*.preview.test/import", `{"cert":"PEM","key":"x"}`, http.StatusOK, `"issuer":"Own CA"`},
 		"import for a stranger": {"/v1/certs/x.example.com/import", `{"cert":"PEM","key":"x"}`, http.StatusNotFound, "with tls"},
 		"rehearse":              {"/v1/certs/rehearse", `{"names":["www.example.com"]}`, http.StatusOK, `"ca":"https://staging.ca.example.com/directory"`},
 		"rehearse all":          {"/v1/certs/rehearse", `{}`, http.StatusOK, `"name":"wrong.example.com","error":"dns: NXDOMAIN`},

@@ -320,6 +320,11 @@ func (b *builder) hasAgeIdentity() bool {
 	return b.root.get("x-supervisor").get("backup").get("age_identity_file") != nil
 }
 
+func (b *builder) hasS3Credentials() bool {
+	s3 := b.root.get("x-supervisor").get("backup").get("s3")
+	return s3.get("credentials_file") != nil || s3.get("instance_role_endpoint") != nil
+}
+
 // checkBackup reports warnings about a valid backup configuration.
 func (b *builder) checkBackup(p place, s *state.Backup) {
 	if s == nil {
@@ -331,6 +336,9 @@ func (b *builder) checkBackup(p place, s *state.Backup) {
 	for _, target := range s.To {
 		if strings.HasPrefix(target, "s3://") && len(s.EncryptTo) == 0 {
 			b.warn(p, "backups in "+target+" are not encrypted; set encrypt_to to an age public key")
+		}
+		if strings.HasPrefix(target, "s3://") && b.side.Name != "" && !b.hasS3Credentials() {
+			b.warn(p, "backups to "+target+" will fail: a side project needs its own x-supervisor.backup.s3.credentials_file")
 		}
 		if filepath.IsAbs(target) && b.files.cannotWrite != nil {
 			if err := b.files.cannotWrite(target); err != nil {

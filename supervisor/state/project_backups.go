@@ -22,19 +22,12 @@ func (c Cluster) BackedUp() (names []string) {
 	return names
 }
 
-// maxDataName is the longest qualified name that fits the path of a tunnel's socket and a backup's ID.
-const maxDataName = 76
-
-// checkDataNames returns an error if a side project's service could not store its backups or
-// reach its standby under its qualified name.
-func checkDataNames(next Spec) error {
-	for _, name := range next.subjects() {
-		backedUp := next.BackupOf(name) != nil
-		if other, reserved := strings.CutSuffix(name, ".wal"); reserved && backedUp {
+// checkBackupNames returns an error if the qualified name of a side project's service is the
+// directory in which a target stores the WAL of another service.
+func checkBackupNames(next Spec) error {
+	for _, name := range next.BackedUp() {
+		if other, reserved := strings.CutSuffix(name, ".wal"); reserved {
 			return fmt.Errorf("the backups of %s would be in the WAL directory of a service named %s; rename the service", name, other)
-		}
-		if len(name) > maxDataName && (backedUp || next.Services[name].HasStandby()) {
-			return fmt.Errorf("%s has backups or a standby, so its name must have at most %d characters", name, maxDataName)
 		}
 	}
 	return nil

@@ -18,7 +18,7 @@ func (c Cluster) CheckIsolation(next Spec) error {
 	if err := c.checkNames(next); err != nil {
 		return err
 	}
-	if err := checkDataNames(next); err != nil && c.view != nil {
+	if err := checkBackupNames(next); err != nil && c.view != nil {
 		return err
 	}
 	wanted := claimsOf(next)

@@ -3,6 +3,8 @@ package tasks
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -232,5 +234,42 @@ func TestFilesAreRestoredIntoThePreviewsVolumes(t *testing.T) {
 	}
 	if s, _ := c.Service(app.Name); s.Backup != nil {
 		t.Error("the view has changed the state")
+	}
+}
+
+// specDisk is a disk that rejects a copy whose spec lacks the service's volume.
+type specDisk struct{ *disk }
+
+func (d specDisk) Save(ctx context.Context, task string, spec state.Spec, service string, have []byte, to io.Writer) error {
+	if spec.SideProject() != "staging" || spec.Volumes["staging_db"].Name == "" {
+		return fmt.Errorf("the spec is %+v", spec)
+	}
+	return d.disk.Save(ctx, task, spec, service, have, to)
+}
+
+func TestSideProjectIsMovedAndRecovered(t *testing.T) {
+	o := newOutage(t)
+	spec, db := o.c.Spec, o.c.Spec.Services["db"]
+	db.Name, db.Project, db.Container.Mounts = "staging.db", "staging", []state.Mount{{Type: "volume", Source: "staging_db", Target: "/data"}}
+	spec.Project, spec.Services = db.Project, map[string]state.Service{db.Name: db}
+	o.commit(state.RegisterHost{Name: "c", Server: "c", Peer: "c:1", Format: state.Format}, state.RegisterHost{Name: "b", Server: "b", Format: state.Format})
+	o.commit(state.InProject{Project: db.Project, Command: state.SetSpec{Spec: spec}}, state.Place{Service: db.Name, Slot: 1, Host: "c", Revision: "1"})
+	id := state.InstanceID(db.Name, 1, o.c.Index)
+	o.commit(state.Observe{ID: id, Phase: state.Ready, Container: "staging"})
+	first, data := o.newHost("c")
+	data.disk.text, first.Data = "staging", specDisk{data.disk}
+	if r := o.order(first, exchange.TaskOrder{Kind: state.TaskBackup, Service: db.Name}); r.Error != "" {
+		t.Fatal(r.Error)
+	}
+	o.commit(state.Drain{ID: id}, state.Gone{ID: id})
+
+	o.b.Peers = &source{Sender: Sender{first}}
+	if r := o.order(o.b, exchange.TaskOrder{Kind: state.TaskMove, Service: db.Name, To: "b"}); r.Error != "" || o.db.disk.has() != "staging" {
+		t.Fatalf("the move brought %q: %s", o.db.disk.has(), r.Error)
+	}
+	o.commit(state.LoseHost{Name: "b"})
+	last, data := o.newHost("a")
+	if r := o.order(last, exchange.TaskOrder{Kind: state.TaskRecover, Service: db.Name, To: "a"}); r.Error != "" || data.disk.has() != "staging" {
+		t.Errorf("the recovery brought %q: %s", data.disk.has(), r.Error)
 	}
 }

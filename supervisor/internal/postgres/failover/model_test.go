@@ -151,7 +151,7 @@ func (w *world) finishCommits(h *host) {
 
 // source returns the host whose server a standby's tunnel reaches.
 func (w *world) source(h *host) *host {
-	primary, _ := h.cluster.PrimaryOf("db")
+	primary, _ := h.cluster.PrimaryOf(w.db)
 	from := w.host(primary.Host)
 	if from == nil || from == h || from.server == nil || from.server.instance != primary.ID || !w.linked(h, from) || from.disk.standby {
 		return nil
@@ -195,7 +195,7 @@ func (h *host) stuck() bool { return h.disk.standby && h.disk.limit > h.server.l
 // start starts a server. A standby exits if its limit is too low for the WAL that it repeats.
 func (w *world) start(h *host, i state.Instance) {
 	h.server = &server{instance: i.ID, enforced: h.disk.waitsFor, limit: w.limit}
-	if p, _ := h.cluster.Pairs.Get("db"); i.Role == state.RoleStandby && !p.Standby.Limits.IsZero() {
+	if p, _ := h.cluster.Pairs.Get(w.db); i.Role == state.RoleStandby && !p.Standby.Limits.IsZero() {
 		h.server.limit = p.Standby.Limits.Connections
 	}
 	h.disk.replayed = h.disk.redo
@@ -276,7 +276,7 @@ func (w *world) execute(h *host, a *failover.Action) {
 }
 
 func (w *world) clone(h *host) {
-	p, _ := h.cluster.Pairs.Get("db")
+	p, _ := h.cluster.Pairs.Get(w.db)
 	from := w.source(h)
 	if from == nil || h.server != nil || w.rand.IntN(2) == 0 {
 		return
@@ -358,8 +358,8 @@ func (w *world) agent(h *host) {
 
 // keepLease starts or lifts a primary's lease, sooner or later.
 func (w *world) keepLease(h *host) {
-	p, _ := h.cluster.Pairs.Get("db")
-	if i, _ := h.cluster.PrimaryOf("db"); h.server != nil && h.server.instance == i.ID && w.rand.IntN(3) == 0 {
+	p, _ := h.cluster.Pairs.Get(w.db)
+	if i, _ := h.cluster.PrimaryOf(w.db); h.server != nil && h.server.instance == i.ID && w.rand.IntN(3) == 0 {
 		h.server.keeper = failover.LeaseName(p)
 	}
 }

@@ -23,6 +23,9 @@ var (
 // world is a cluster with one database. It runs the real state, planner and machine, one
 // second per tick.
 type world struct {
+	// db is the name of the database, qualified with its project.
+	project, db string
+
 	rand  *rand.Rand
 	now   time.Time
 	hosts []*host
@@ -56,8 +59,11 @@ type world struct {
 // mutation replaces the machine's decision.
 type mutation func(w *world, h *host, in failover.Input) failover.Action
 
-func newWorld(seed uint64, hosts int) *world {
+func newWorld(seed uint64, hosts int) *world { return newWorldIn("", seed, hosts) }
+
+func newWorldIn(project string, seed uint64, hosts int) *world {
 	w := &world{
+		project: project, db: state.Qualify(project, "db"),
 		rand: rand.New(rand.NewPCG(seed, 1)), now: time.Unix(1e9, 0), cluster: state.New(), steps: map[state.PairStep]int{},
 		cut: map[[2]string]bool{}, thawed: map[string]time.Time{}, contact: map[string]time.Time{}, limit: 100,
 	}
@@ -74,10 +80,11 @@ func newWorld(seed uint64, hosts int) *world {
 
 func (w *world) deploy(standby bool) {
 	hash := fmt.Sprint(w.cluster.Index)
-	w.commit(state.SetSpec{By: "an operator", Base: w.cluster.Spec.Revision, Spec: state.Spec{Hash: hash, Services: map[string]state.Service{"db": {
-		Name: "db", Hash: hash, Replicas: 1, Stateful: true, Database: &state.Database{Engine: "postgres", Standby: standby},
-		Container: state.Container{Image: hash, Mounts: []state.Mount{{Type: "volume", Source: "db", Target: "/data"}}},
-	}}}})
+	c := w.cluster.In(w.project)
+	w.commit(c.Scoped(state.SetSpec{By: "an operator", Base: c.Spec.Revision, Spec: state.Spec{Project: w.project, Hash: hash, Services: map[string]state.Service{w.db: {
+		Name: w.db, Project: w.project, Hash: hash, Replicas: 1, Stateful: true, Database: &state.Database{Engine: "postgres", Standby: standby},
+		Container: state.Container{Image: hash, Mounts: []state.Mount{{Type: "volume", Source: w.db, Target: "/data"}}},
+	}}}}))
 }
 
 func (w *world) violate(format string, args ...any) {
@@ -108,7 +115,7 @@ func (w *world) commit(cmds ...state.Command) {
 		w.steps[step.Step]++
 	}
 	// Clients connect as soon as any host sees that the instance is ready.
-	if i, _ := w.cluster.PrimaryOf("db"); i.Phase == state.Ready {
+	if i, _ := w.cluster.PrimaryOf(w.db); i.Phase == state.Ready {
 		if s := w.host(i.Host).server; s != nil && s.instance == i.ID {
 			s.routed = true
 		}
@@ -191,7 +198,7 @@ func (w *world) daemon(h *host) {
 	}
 	w.keepLease(h)
 	for range 1 + w.rand.IntN(3) {
-		in := failover.Input{Cluster: h.cluster, Service: "db", Host: h.name, Server: h.observe(), Now: w.now, Cloned: h.cloned}
+		in := failover.Input{Cluster: h.cluster, Service: w.db, Host: h.name, Server: h.observe(), Now: w.now, Cloned: h.cloned}
 		var a failover.Action
 		if w.mutate != nil {
 			a = w.mutate(w, h, in)
@@ -246,7 +253,7 @@ func (w *world) heal(h *host) {
 
 // disturb injects a fault, or repairs a host.
 func (w *world) disturb() {
-	p, _ := w.cluster.Pairs.Get("db")
+	p, _ := w.cluster.Pairs.Get(w.db)
 	h, other := w.hosts[w.rand.IntN(len(w.hosts))], w.hosts[w.rand.IntN(len(w.hosts))]
 	if primary := w.host(p.Primary); primary != nil && w.rand.IntN(3) == 0 {
 		h = primary
@@ -287,32 +294,32 @@ func (w *world) operate(h *host) {
 	w.limit = 50 * (1 + w.rand.IntN(4))
 	switch w.rand.IntN(10) {
 	case 0:
-		w.commit(state.RestartService{Service: "db", By: "an operator"})
+		w.commit(state.RestartService{Service: w.db, By: "an operator"})
 	case 1:
-		w.commit(state.StopService{Service: "db", By: "an operator"})
+		w.commit(state.StopService{Service: w.db, By: "an operator"})
 	case 2:
-		w.commit(state.StartService{Service: "db", By: "an operator"})
+		w.commit(state.StartService{Service: w.db, By: "an operator"})
 	case 3:
 		w.deploy(w.rand.IntN(3) > 0)
 	case 4:
 		w.commit(state.DrainHost{Name: h.name})
 	default:
-		w.commit(state.SwitchPrimary{Service: "db", By: "an operator"})
+		w.commit(state.SwitchPrimary{Service: w.db, By: "an operator"})
 	}
 }
 
 // settle runs until the primary accepts writes, and the standby is as ready as it can be.
 func (w *world) settle() {
 	for start := w.now; w.violation == ""; w.tick() {
-		p, paired := w.cluster.Pairs.Get("db")
-		primary, _ := w.cluster.PrimaryOf("db")
+		p, paired := w.cluster.Pairs.Get(w.db)
+		primary, _ := w.cluster.PrimaryOf(w.db)
 		ready := p.Standby.Streaming && (len(w.hosts) < 3 || p.CanFailOver(w.cluster)) && p.Switch.Phase == ""
 		if ready {
 			standby := w.host(p.Standby.Host)
 			// A higher limit stays until the release has ended.
-			ready = standby.server != nil && !standby.stuck() && (standby.server.limit == standby.disk.limit || w.cluster.Rollout.Paused)
+			ready = standby.server != nil && !standby.stuck() && (standby.server.limit == standby.disk.limit || w.cluster.In(w.project).Rollout.Paused)
 		}
-		if !w.cluster.Spec.Services["db"].HasStandby() {
+		if !w.cluster.In(w.project).Spec.Services[w.db].HasStandby() {
 			ready = !paired && primary.ID != "" && w.host(primary.Host).disk.waitsFor == "" && len(w.host(primary.Host).disk.slots) == 0
 		}
 		if ready && primary.Phase == state.Ready && w.lastWrite.Equal(w.now) && w.now.After(start) {
@@ -327,7 +334,7 @@ func (w *world) settle() {
 
 // simulate runs one seed: a start, faults, and a recovery once all hosts are back.
 func simulate(seed uint64, mutate mutation) *world {
-	w := newWorld(seed, []int{3, 3, 3, 3, 5, 2}[seed%6])
+	w := newWorldIn([]string{"", "staging"}[seed/6%2], seed, []int{3, 3, 3, 3, 5, 2}[seed%6])
 	w.mutate = mutate
 	for pause := 5 + w.rand.IntN(30); w.cluster.Index < 400 && w.now.Unix() < 1e9+240 && w.violation == ""; w.tick() {
 		if pause--; pause < 0 {
@@ -340,7 +347,7 @@ func simulate(seed uint64, mutate mutation) *world {
 		w.heal(h)
 		w.commit(state.DrainHost{Name: h.name, Off: true})
 	}
-	w.commit(state.StartService{Service: "db", By: "an operator"})
+	w.commit(state.StartService{Service: w.db, By: "an operator"})
 	w.settle()
 	return w
 }
@@ -398,8 +405,8 @@ func TestSimCatchesBrokenRules(t *testing.T) {
 			}
 			return a
 		}},
-		"synchronous without a lease": {3, []string{twice}, func(_ *world, h *host, in failover.Input) failover.Action {
-			if p, _ := in.Cluster.Pairs.Get("db"); h.server != nil {
+		"synchronous without a lease": {3, []string{twice}, func(w *world, h *host, in failover.Input) failover.Action {
+			if p, _ := in.Cluster.Pairs.Get(w.db); h.server != nil {
 				in.Server.Sessions, h.server.keeper = []string{failover.LeaseName(p)}, ""
 			}
 			return h.machine.Next(in)
@@ -437,15 +444,15 @@ func TestUnfitStandbyIsNotSynchronous(t *testing.T) {
 		w := newWorld(1, 3)
 		w.calm = true
 		w.settle()
-		before, _ := w.cluster.Pairs.Get("db")
+		before, _ := w.cluster.Pairs.Get(w.db)
 		standby, joins := w.host(before.Standby.Host).server, w.steps[state.StepJoin]
 		fault(standby, true)
 		for second := range 120 {
 			if w.tick(); second == 60 {
-				w.commit(state.SwitchPrimary{Service: "db", By: "an operator"})
+				w.commit(state.SwitchPrimary{Service: w.db, By: "an operator"})
 			}
 		}
-		p, _ := w.cluster.Pairs.Get("db")
+		p, _ := w.cluster.Pairs.Get(w.db)
 		if p.Sync != state.SyncOff || w.steps[state.StepJoin] != joins || !strings.Contains(p.Standby.Unfit, want) ||
 			p.Switch.ID != 0 {
 			t.Errorf("%s: the pair is %+v after the steps %v", want, p, w.steps)
