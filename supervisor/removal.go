@@ -13,6 +13,9 @@ func (s *Supervisor) removalSteps() []removal.Step {
 	return []removal.Step{
 		engine.Projects{Engine: s.engine}.Remove,
 		func(_ context.Context, _ state.Cluster, p state.Project) error { return s.logs.RemoveProject(p.Name) },
+		func(_ context.Context, _ state.Cluster, p state.Project) error {
+			return s.project.host.RemoveSide(p.Name, p.Removal.Volumes)
+		},
 	}
 }
 

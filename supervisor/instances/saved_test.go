@@ -74,3 +74,19 @@ func TestSavedLogsStayWithinTheirLimits(t *testing.T) {
 		}
 	}
 }
+
+func TestRemoveProjectDeletesOnlyItsLogs(t *testing.T) {
+	logs := savedIn(t.TempDir(), "")
+	for _, instance := range []string{"pr-1.web-1", "pool+pr-1.web-2", "pr-12.web-1", "pr-1"} {
+		if err := logs.SaveStopped(t.Context(), instance, "c"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := logs.RemoveProject("pr-1"); err != nil {
+		t.Fatal(err)
+	}
+	left, err := os.ReadDir(logs.Dir)
+	if err != nil || len(left) != 2 || left[0].Name() != "pr-1.stopped@c" || left[1].Name() != "pr-12.web-1.stopped@c" {
+		t.Errorf("the logs %v remain: %v", left, err)
+	}
+}

@@ -333,6 +333,9 @@ func (n *Names) carries(v view, s snapshot) bool {
 // finds every name. It reports whether a load balancer has the names that a service has on the
 // given networks. If not, the service's container must take the names itself.
 func (n *Names) Await(ctx context.Context, service string, networks []state.Attachment) (bool, error) {
+	if c, _ := n.Cluster.Current(); needsNoBalancer(c, service) {
+		return false, nil
+	}
 	err := n.reconcile(ctx)
 	if slices.ContainsFunc(n.snapshots(service), func(s snapshot) bool { return s.confirmed.IsZero() }) {
 		// The daemon has just started, and has not contacted the load balancer yet.
@@ -342,4 +345,11 @@ func (n *Names) Await(ctx context.Context, service string, networks []state.Atta
 	definition := describe(c.ID, service, networks).Definition
 	has := slices.ContainsFunc(n.snapshots(service), func(s snapshot) bool { return s.Definition == definition && s.wanted && s.works() })
 	return has && plan.Balanced(c.For(service).Spec, service), err
+}
+
+// needsNoBalancer reports whether a service is a side project's database that calls no other service.
+// A sleeping project wakes sooner if its database and its load balancers start concurrently.
+func needsNoBalancer(c state.Cluster, service string) bool {
+	s, _ := c.Service(service)
+	return s.Project != "" && s.Database != nil && len(s.DependsOn) == 0 && !plan.Balanced(c.In(s.Project).Spec, service)
 }

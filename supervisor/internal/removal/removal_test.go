@@ -1,0 +1,85 @@
+package removal_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/removal"
+	"github.com/supervisord/supervisord/supervisor/replica/replicatest"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// host is a host with one obstacle to the removal of the project "pr".
+type host struct {
+	*replicatest.Cluster
+	obstacle  atomic.Value
+	deletions atomic.Int32
+}
+
+func (h *host) Connected() bool { return h.obstacle.Load() != "stale state" }
+
+func (h *host) Propose(ctx context.Context, cmds ...state.Command) error {
+	if h.obstacle.Load() == "no commit" {
+		return context.DeadlineExceeded
+	}
+	return h.Cluster.Propose(ctx, cmds...)
+}
+
+func (h *host) services() ([]string, bool) {
+	if h.obstacle.Load() == "container" {
+		return []string{"pr.web"}, true
+	}
+	return []string{"web", ""}, h.obstacle.Load() != "not listed"
+}
+
+func (h *host) delete(_ context.Context, _ state.Cluster, p state.Project) error {
+	if p.Name == "blocked" {
+		return errors.New("volume is in use")
+	}
+	h.deletions.Add(1)
+	return nil
+}
+
+func TestRemovalWaitsUntilItIsSafeAndDeletesOnce(t *testing.T) {
+	for obstacle, early := range map[string]int32{"stale state": 0, "container": 0, "not listed": 0, "no commit": 1} {
+		synctest.Test(t, func(t *testing.T) {
+			h := &host{Cluster: replicatest.New(t, "a")}
+			h.obstacle.Store(obstacle)
+			for _, name := range []string{"blocked", "pr"} {
+				web := state.Service{Name: name + ".web", Project: name, Hash: "1", Replicas: 1}
+				spec := state.Spec{Project: name, Hash: "1", Services: map[string]state.Service{web.Name: web}}
+				h.Must(t, state.InProject{Project: name, Command: state.SetSpec{Spec: spec}}, state.RemoveProject{Project: name})
+			}
+			r := removal.Remover{
+				Host: "a", Cluster: h, Services: h.services, Steps: []removal.Step{h.delete}, Log: slog.New(slog.DiscardHandler),
+			}
+			go func() { _ = r.Run(t.Context()) }()
+			expect := func(deletions int32, projects int) {
+				t.Helper()
+				time.Sleep(time.Minute)
+				if c, _ := h.Current(); h.deletions.Load() != deletions || c.Projects.Len() != projects {
+					t.Fatalf("%s: %d deletions and %d projects, want %d and %d",
+						obstacle, h.deletions.Load(), c.Projects.Len(), deletions, projects)
+				}
+			}
+			expect(early, 2)
+			h.obstacle.Store("")
+			expect(1, 1)
+			c, _ := h.Current()
+			reasons := ""
+			for e := range c.Only("blocked").Events.Values() {
+				if e.Kind == state.EventProjectRemovalBlocked {
+					reasons += e.Reason
+				}
+			}
+			if reasons != "volume is in use" {
+				t.Errorf("%s: the events report %q, want the cause once", obstacle, reasons)
+			}
+		})
+	}
+}
