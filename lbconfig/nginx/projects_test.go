@@ -22,9 +22,9 @@ func TestSideProjectsWithLongNames(t *testing.T) {
 	bothWays(t, func(t *testing.T, p *private) {
 		other := backend(t, "other")
 		sites := []lbconfig.Site{sideSite("a", "b", backend(t, "side")), site("a-b", other), site("a_2eb", other)}
+		sites[2].Ingress.Hosts = []string{"encoded.test"}
 		for n := range 40 {
 			s := sideSite(fmt.Sprintf("%s%02d", strings.Repeat("p-", 19), n), strings.Repeat("s-", 29)+"s", other)
-			s.Ingress.StickyCookie = "session"
 			sites = append(sites, s)
 		}
 		for range 2 {
