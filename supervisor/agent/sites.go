@@ -41,18 +41,8 @@ func sleepOf(c state.Cluster, s state.Service, hasServers bool) lbconfig.Sleep {
 	if !c.MaySleep(s.Name) {
 		return lbconfig.Sleep{}
 	}
-	sleep := lbconfig.Sleep{Timeout: s.StartTimeout()}
-	switch {
-	case hasServers:
-	case c.HoldsRequests(s.Name):
-		sleep.Hold, sleep.Healthy = true, !c.WakeFailed(s.Name)
-	default:
-		// A wake can overtake the drain of the last instance, and then ends before there is a new one.
-		scale, _ := c.Scales.Get(s.Name)
-		failure, _ := c.Failures.Get(s.Name)
-		sleep.Hold = scale.Wanted() > 0 && failure.Last.Before(scale.Sleep.Since)
-	}
-	return sleep
+	hold := !hasServers && c.HoldsRequests(s.Name)
+	return lbconfig.Sleep{Timeout: s.StartTimeout(), Hold: hold, Healthy: hold && !c.WakeFailed(s.Name)}
 }
 
 // backendsOf returns the instances that may serve a service's site: its own, and those of
