@@ -202,8 +202,10 @@ func recordedServices(c state.Cluster) iter.Seq2[string, state.Service] {
 }
 
 func hasInstances(c state.Cluster, project string) bool {
-	for range c.Instances.Prefix(state.Qualify(project, "")) {
-		return true
+	for id := range c.Instances.Prefix(state.Qualify(project, "")) {
+		if c.ProjectOf(id) == project {
+			return true
+		}
 	}
 	return false
 }

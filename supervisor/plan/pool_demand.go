@@ -39,7 +39,9 @@ func (r *round) measureDemand() {
 	for _, project := range previews {
 		// The CPU of previews is neither a workload's nor fixed, so it adds no machine.
 		for id, i := range r.Cluster.Instances.Prefix(state.Qualify(project, "")) {
-			usage[i.Host] += r.Samples[id].CPUCores
+			if r.Cluster.InPreview(id) {
+				usage[i.Host] += r.Samples[id].CPUCores
+			}
 		}
 	}
 	d.fixed = r.fixedLoad(usage)

@@ -25,7 +25,8 @@ var writeOldLog = flag.Bool("write-old-log", false, "write the log of this versi
 // new one instead.
 func TestOldLogsGiveTheStateTheyGave(t *testing.T) {
 	if *writeOldLog {
-		keepOldLog(t, filepath.Join("testdata", "v12-pool"))
+		keepOldLog(t, filepath.Join("testdata", "v12-pool"), commitPool)
+		keepOldLog(t, filepath.Join("testdata", "v12-projects"), commitProjects)
 	}
 	logs, err := filepath.Glob("testdata/v*.log")
 	if err != nil || len(logs) == 0 {
@@ -96,7 +97,7 @@ func indented(t *testing.T, data []byte) string {
 }
 
 // keepOldLog writes a log with every new command, and the resulting state.
-func keepOldLog(t *testing.T, path string) {
+func keepOldLog(t *testing.T, path string, script func(func(...state.Command), *state.Cluster)) {
 	t.Helper()
 	var log bytes.Buffer
 	c, index, now := state.New(), uint64(0), epoch
@@ -115,7 +116,7 @@ func keepOldLog(t *testing.T, path string) {
 			t.Fatal(errs)
 		}
 	}
-	commitPool(commit, &c)
+	script(commit, &c)
 	if err := os.WriteFile(path+".log", log.Bytes(), 0o644); err != nil {
 		t.Fatal(err)
 	}

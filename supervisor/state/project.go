@@ -131,7 +131,9 @@ func (c *Cluster) switchTo(project string) {
 func (c Cluster) ProjectOf(name string) string { return c.projectOf(name) }
 
 func (c *Cluster) projectOf(name string) string {
-	prefix, _, qualified := strings.Cut(name, ".")
+	prefix, rest, _ := strings.Cut(name, ".")
+	// The main project's IDs of instances and tasks, such as "web-1.57", end in a number.
+	qualified := strings.Trim(rest, "0123456789") != ""
 	if qualified && (prefix == c.view.scope() || c.Projects.tree.get(prefix) != nil) {
 		return prefix
 	}

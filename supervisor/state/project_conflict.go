@@ -47,7 +47,7 @@ func (c Cluster) checkNames(next Spec) error {
 		case c.view == nil:
 			return fmt.Errorf("the name %s belongs to project %s", name, c.ProjectOf(name))
 		default:
-			return fmt.Errorf("%s is not a service of project %s", name, c.Scope())
+			return fmt.Errorf("%s is not a valid service name in project %s", name, c.Scope())
 		}
 	}
 	if c.view == nil || c.Spec.Revision > 0 {

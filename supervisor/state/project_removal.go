@@ -101,7 +101,7 @@ func (cmd ConfirmRemoval) apply(ch *change) error {
 // ProjectActiveOn reports whether a side project has an instance or a task on a host.
 func (c Cluster) ProjectActiveOn(project, host string) bool {
 	for _, i := range c.Instances.Prefix(Qualify(project, "")) {
-		if i.Host == host {
+		if i.Host == host && c.projectOf(i.Service) == project {
 			return true
 		}
 	}

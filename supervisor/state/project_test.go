@@ -83,7 +83,7 @@ func TestProjectsShareNoResources(t *testing.T) {
 	for want, edit := range map[string]func(*state.Service){
 		"hostname _ belongs to project shop": func(s *state.Service) { s.Ingress.Hosts = []string{"_"} },
 		"hostname ONE.test":                  func(s *state.Service) { s.Ingress.Hosts = []string{"ONE.test"} },
-		"not a service of project two":       func(s *state.Service) { s.Name = "web" },
+		"not a valid service name":           func(s *state.Service) { s.Name = "web" },
 		"volume one_data":                    mount("volume", "one_data", true),
 		"directory /srv/files/a":             mount("bind", "/srv/files/a", true),
 		"directory /srv/maps":                mount("bind", "/srv/maps", false),
@@ -173,4 +173,31 @@ func TestSideProjectsAreSealed(t *testing.T) {
 	if err != nil || !bytes.Equal(bytesOf(t, read), bytesOf(t, c)) || read.In("staging").Spec.Source != secret {
 		t.Errorf("the snapshot is read as %s: %v", bytesOf(t, read), err)
 	}
+}
+
+func TestProjectNamedLikeAnInstance(t *testing.T) {
+	l := newPoolLog(t)
+	l.accept(deploySide(l.Cluster, sideSpec("web-1", "1"), 0), state.Place{Service: "web", Slot: 1, Host: "a", Revision: "w-1"})
+	if id := state.InstanceID("web", 1, l.Index); !l.Owns(id) || l.ProjectActiveOn("web-1", "a") {
+		t.Errorf("%s does not belong to the main project alone", id)
+	}
+}
+
+// commitProjects commits the life of a preview, and ends with a side project that sleeps.
+func commitProjects(commit func(...state.Command), c *state.Cluster) {
+	commit(state.CreateCluster{ID: "c1"}, poolRegistration("a", "a"), state.SetSpec{Spec: spec("1"), By: "root"})
+	commit(state.AddAPIToken{Name: "ci", Role: state.APIDeploy, Hash: "h", TTL: time.Hour, Projects: "pr-*"})
+	commit(deploySide(*c, sideSpec("pr-1", "1"), time.Second))
+	commit(state.RemoveProject{Project: "pr-1", Expired: true})
+	commit(state.ConfirmRemoval{Project: "pr-1", Host: "a", Index: c.Index})
+
+	staging, idle := c.In("staging"), time.Second
+	commit(staging.Scoped(state.SetSpec{Spec: sideSpec("staging", "2"), By: "root", Options: state.ProjectOptions{Idle: &idle}}))
+	commit(state.Place{Service: "staging.web", Slot: 1, Host: "a", Revision: "2"})
+	id := state.InstanceID("staging.web", 1, c.Index)
+	commit(state.Observe{ID: id, Phase: state.Starting, Container: "c"}, state.Observe{ID: id, Phase: state.Ready, Container: "c"})
+	commit(staging.Scoped(state.FinishRollout{Revision: 1}))
+	sleep := state.SleepService{Service: "staging.web", Project: true, Why: "1s without requests"}
+	commit(sleep, state.WakeService{Service: "staging.web", Why: "a request"})
+	commit(sleep, state.Drain{ID: id, Asleep: true})
 }
