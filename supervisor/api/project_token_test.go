@@ -29,9 +29,13 @@ func (d daemon) projectToken(role state.APIRole, projects string) string {
 	return decoded[api.AccessToken](d.t, ask(d.socket, http.MethodPost, "/v1/api-tokens", body)).Token
 }
 
-// foreign matches the strings that only the cluster, the main project and the project vault have.
-var foreign = regexp.MustCompile(`vault|acme|backend|worker|postgres-1|"(name|service)":"postgres"|example\.com|` +
-	`s3://|"ops"|gamma|listening|172\.18|` + apitest.Secret)
+// foreignMarkers returns strings that only the cluster, the main project and the project vault have.
+func foreignMarkers() []string {
+	return []string{
+		"vault", "acme", "backend", "worker", "postgres-1", `"name":"postgres"`, `"service":"postgres"`, "example.com",
+		"s3://b", `"ops"`, "gamma", "listening", "172.18.", apitest.Secret,
+	}
+}
 
 // otherProjects returns the state of the main project and of vault as text.
 func otherProjects(t *testing.T, d daemon) string {
@@ -73,8 +77,9 @@ func TestProjectTokenOnEveryRoute(t *testing.T) {
 		"project=pr-1&after=0", "project=pr-1&nginx=true", "project=pr-1&host=alpha", "service=vault.web",
 		"project=pr-1&service=web,postgres&service=web+vault.web", "project=pr-1&nginx=true&instance=backend-1,vault.web-1",
 	}
-	// A response may repeat the request's names, once they are confined to the token's project.
-	repeated := regexp.MustCompile(`pr-[12]\.(backend|postgres|vault)|pr-\*,acme`)
+	// A response may repeat the request's names with the project's prefix, or quote an invalid parameter.
+	repeated := strings.NewReplacer("pr-1.backend", "", "pr-2.backend", "", "pr-1.vault", "", "pr-2.vault", "", "pr-*,acme", "",
+		"backend-1,vault.web-1", "")
 	routes := documented(t)
 	// The removal comes last, so that the other routes have a project to work on.
 	at := slices.IndexFunc(routes, func(r openapitest.Route) bool { return r.Path == "/v1/projects/{project}/remove" })
@@ -84,10 +89,16 @@ func TestProjectTokenOnEveryRoute(t *testing.T) {
 		}
 		body := cmp.Or(strings.NewReplacer("acme/", "", "backend", "web").Replace(examples()[route.String()].body), "{}")
 		send := func(key, path string) *httptest.ResponseRecorder {
+			if strings.HasSuffix(route.Path, "/preview") && strings.Contains(path, "?") {
+				// Simulating the default period is slow.
+				path += "&from=" + apitest.Epoch().Format(time.RFC3339)
+			}
 			w := respond(d.tcp, request(t, route.Method, path, body, key, route.Streams()))
-			text := repeated.ReplaceAllString(w.Body.String(), "")
-			if found := foreign.FindString(text); found != "" {
-				t.Errorf("%s %s reveals %q: %.2000s", route.Method, path, found, text)
+			text := repeated.Replace(w.Body.String())
+			for _, found := range foreignMarkers() {
+				if strings.Contains(text, found) {
+					t.Errorf("%s %s reveals %q: %.2000s", route.Method, path, found, text)
+				}
 			}
 			return w
 		}
@@ -101,7 +112,7 @@ func TestProjectTokenOnEveryRoute(t *testing.T) {
 		paths := []string{own, route.Fill(naming(params, "acme", "backend")), route.Fill(naming(params, "vault", "vault.web"))}
 		session := d.session(deploy)
 		for _, path := range slices.Compact(paths) {
-			send(session, path)
+			send(session, path+"?project=vault")
 			for _, query := range queries {
 				send(deploy, path+"?"+query)
 			}

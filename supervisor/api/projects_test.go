@@ -97,6 +97,7 @@ func TestProjectSelection(t *testing.T) {
 		{"GET /v1/decisions/web/at?project=pr-1", "", 200, "pr-1.web"},
 		{"GET /v1/services/backend?project=pr-1", "", 404, "not found"},
 		{"GET /v1/logs/pr-1.web?project=acme", "", 404, "not found"},
+		{"GET /v1/series?project=pr-1&service=1", "", 404, "not found"},
 		{"GET /v1/status?project=pr-2", "", 404, `project \"pr-2\" not found`},
 		{"GET /v1/status?project=PR_2", "", 400, "lowercase"},
 		{"GET /v1/hosts?project=pr-2", "", 200, "alpha"},

@@ -47,7 +47,7 @@ type selection struct {
 func (p selection) includes(project string) bool { return p.all || p.project == project }
 
 // qualify returns the cluster-wide name of a service or instance. If the request names a side
-// project, the result is always within that project.
+// project, the result always has that project's prefix.
 func (p selection) qualify(name string) string {
 	if !p.explicit || name == "" {
 		return name
@@ -95,6 +95,22 @@ func (s *server) enterProject(rt route, r *http.Request) error {
 	who.selection = p
 	if p.explicit || r.URL.Query().Has("project") {
 		qualifyRequest(p, rt, r)
+	}
+	return checkOwnNames(c.In(p.project), rt, r)
+}
+
+// checkOwnNames returns an error if a request to a side project has a name outside of it. A prefix
+// is not proof: a name such as "staging.1" belongs to the main project.
+func checkOwnNames(c state.Cluster, rt route, r *http.Request) error {
+	query := rt.namesInQuery(r)
+	names := slices.Concat(query["service"], query["instance"])
+	if part := rt.namePart(); part != "" && part != "id" {
+		names = append(names, r.PathValue(part))
+	}
+	for _, name := range names {
+		if c.Scope() != "" && !c.Owns(name) {
+			return noService(name)
+		}
 	}
 	return nil
 }

@@ -125,8 +125,11 @@ func (v view) service(name string) Service {
 	out.CPU, out.Memory, out.MemoryBytes = v.meanUsage(name)
 	out.MemoryLimit = s.Container.Resources.MemoryLimit
 	out.Backup = v.backupStatus(name)
-	out.Exposure, out.Recovery = v.ExposureOf(name), v.recovery(name)
-	out.Unprotected = v.Unprotected(name)
+	out.Recovery = v.recovery(name)
+	// A preview ignores x-backup, and its data is disposable.
+	if !v.InPreview(name) {
+		out.Exposure, out.Unprotected = v.ExposureOf(name), v.Unprotected(name)
+	}
 	if out.Exposure != "" {
 		out.ExposureNote = wording.Exposure(name, out.Exposure, out.Unprotected)
 	}
