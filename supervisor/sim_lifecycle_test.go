@@ -143,12 +143,16 @@ func missing(c state.Cluster, s state.Service) int {
 }
 
 // health checks that every service that lacks working instances has a problem. The only
-// exception is a one-shot command: a worker that exited with code 0 soon after its start.
+// exceptions are sleep, a wake that is on time, and a one-shot command: a worker that exited with
+// code 0 soon after its start.
 func (k *checker) health(c state.Cluster) {
 	var found []problems.Problem
 	for name, s := range c.Services() {
 		exit := k.facts.exited[name]
 		if missing(c, s) <= 0 || exit.revision == s.Hash && exit.uptime < state.DefaultWorkerUptime {
+			continue
+		}
+		if last, asleep := c.SleepOf(name); asleep || last.Waking && !c.WakeFailed(name) && c.Time.Sub(last.Since) < s.StartTimeout() {
 			continue
 		}
 		if found == nil {
