@@ -41,7 +41,8 @@ func sideFiles(name string) map[string]string {
 // withMain returns a host that runs a main project.
 func withMain(t *testing.T, files map[string]string) *host {
 	h := newHost(t, replicatest.New(t, "a"), "a", nil)
-	h.environ = []string{"PASSWORD=of-the-daemon"}
+	h.environ = []string{"PASSWORD=password-of-shop"}
+	h.cluster.Must(t, state.RegisterHost{Name: "a", Server: "a", Format: state.Format, CPUs: 8, Memory: 32 << 30})
 	h.start().releases.SideProjects = func(p state.Project, restricted bool) release.Projects {
 		return h.project.Side(p, restricted)
 	}
