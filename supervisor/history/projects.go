@@ -43,6 +43,9 @@ func (k *Recorder) noteProjects(c state.Cluster) {
 // dropRemovedProjects deletes the metrics and decisions of the side projects that have been removed.
 // It must precede every write and read.
 func (k *Recorder) dropRemovedProjects() error {
+	if k.Cluster == nil {
+		return nil // the Recorder only reads decisions
+	}
 	k.projectFiles.Lock()
 	defer k.projectFiles.Unlock()
 	if err := k.loadProjects(); err != nil {
