@@ -29,13 +29,18 @@ func sideSpec(project string, services ...state.Service) state.Spec {
 func (w *world) deployIn(project string, o state.ProjectOptions, services ...state.Service) {
 	w.t.Helper()
 	c := w.In(project)
-	w.must(c.Scoped(state.SetSpec{Spec: sideSpec(project, services...), Base: c.Spec.Revision, Options: o}))
+	w.must(c.Scoped(state.SetSpec{Spec: sideSpec(project, services...), Base: c.Spec.Revision, By: "a test", Options: o}))
+}
+
+func (w *world) deployMain(services ...state.Service) {
+	w.deployIn("", state.ProjectOptions{}, services...)
 }
 
 // sharedHost returns a settled cluster of one host with 8 GiB and no pool. It runs the main project's services,
 // and previews pr-1, pr-2 and so on with one instance of 2 GiB each.
 func sharedHost(t testing.TB, previews int, services ...state.Service) *poolWorld {
-	w := &poolWorld{world: newWorld(t, services...), stop: 3 * time.Second, frames: map[string][]autoscale.Frame{}}
+	w := &poolWorld{world: newWorld(t), stop: 3 * time.Second, frames: map[string][]autoscale.Frame{}}
+	w.deployMain(services...)
 	for n := range previews {
 		w.deployIn(fmt.Sprint("pr-", n+1), previewOptions(), poolService("web", 1, 2))
 	}
@@ -61,7 +66,7 @@ func TestRolloutEvictsOnePreviewOnceForItsSurge(t *testing.T) {
 	s := poolService("web", 2, 2)
 	s.Update.Delay = 3 * time.Minute
 	w := sharedHost(t, 2, s)
-	for w.spec(revised(s)); w.Rollout.Active(); w.run(1) {
+	for w.deployMain(revised(s)); w.Rollout.Active(); w.run(1) {
 		if w.Working("web") < 2 || w.Working("pr-2.web") != 1 || w.Rollout.Stalled {
 			t.Fatalf("web has %d instances and pr-2.web %d; pending: %v", w.Working("web"), w.Working("pr-2.web"), w.last.Pending)
 		}
@@ -77,7 +82,7 @@ func TestRolloutEvictsOnePreviewOnceForItsSurge(t *testing.T) {
 func TestLostHostEvictsPreviewsForAllReplacementsTogether(t *testing.T) {
 	w := sharedHost(t, 4)
 	w.must(state.RegisterHost{Name: "b", Address: "10.0.0.2", CPUs: 4, Memory: 8 << 30, Format: state.Format})
-	w.spec(poolService("web", 4, 2))
+	w.deployMain(poolService("web", 4, 2))
 	w.run(30)
 	if got := len(w.OnHost("b")); w.placed != 5 || got != 4 {
 		t.Fatalf("%d placements, %d on b; want one preview to move so that web has a second host", w.placed, got)
@@ -100,7 +105,7 @@ func TestLargerDatabaseServesUntilPreviewsHaveLeft(t *testing.T) {
 			db.Stateful = true
 			w := sharedHost(t, 2, db)
 			db.Hash, db.Container.Image, db.Container.Resources.MemoryLimit = "v2", image, 6<<30
-			w.spec(db)
+			w.deployMain(db)
 			w.run(3)
 			w.expectServing("db", 1, 0)
 			w.run(10)
@@ -154,7 +159,7 @@ func TestOnlyPermanentProjectsUseThePool(t *testing.T) {
 func TestFailedReleaseRollsBackOnlyItsProject(t *testing.T) {
 	w := sharedHost(t, 1, poolService("web", 1, 1))
 	before := w.Spec.Revision
-	w.spec(revised(poolService("web", 1, 1)))
+	w.deployMain(revised(poolService("web", 1, 1)))
 	w.deployIn("pr-1", previewOptions(), revised(poolService("web", 1, 2)))
 	w.run(1)
 	w.failAll("pr-1.web")
@@ -170,7 +175,7 @@ func TestHungJobHoldsNeitherOtherProjectsNorItsRemoval(t *testing.T) {
 	w := sharedHost(t, 0)
 	w.deployIn("staging", state.ProjectOptions{}, job)
 	w.run(2)
-	w.spec(job)
+	w.deployMain(job)
 	if w.run(2); w.placed != 2 {
 		t.Fatalf("%d jobs were placed, want 2; pending: %v", w.placed, w.last.Pending)
 	}

@@ -49,6 +49,10 @@ func (r *round) spread(s state.Service, want int) {
 		if to, _ = r.choose(s); r.tooBusyToSpread(s, to, serving) {
 			return
 		}
+		if to != "" && len(serving) > 1 && r.free[to].evicts(r.withSidecars(s).Container.Resources.Memory()) {
+			// Only a second host is worth an eviction.
+			return
+		}
 	case active == want+1 && len(starting) == 1:
 		// Its replacement is already starting.
 		to = starting[0].Host
