@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/served"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -175,7 +176,7 @@ func metrics(v View) (all []Problem) {
 		if s.MetricIn() == "" || unread[name] != nil || scale.Wanted() == 0 || v.Cluster.Waking(s.MetricIn()) {
 			continue
 		}
-		if _, found := v.Cluster.MetricSource(s); !found {
+		if _, found := v.Cluster.MetricSource(s); !found && !served.FirstStart(v.Cluster, s.MetricIn()) {
 			all = append(all, Problem{
 				Key: MetricUnknown, Severity: state.SeverityWarning, Subject: "service " + name,
 				Summary: fmt.Sprintf("the scaling metric of %s cannot be read: %s has no ready instance", name, s.MetricIn()),
