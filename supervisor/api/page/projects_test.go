@@ -31,6 +31,7 @@ func TestProjectSwitcher(t *testing.T) {
 	tab.Shows("main", "pr-1.web has started")
 
 	d.Advance(2 * time.Minute)
+	d.Report(api.HealthReport{At: d.Now(), Overall: api.Healthy})
 	d.Must(state.SleepService{Service: "pr-1.web", Project: true, Why: "1m without requests"})
 	tab.Go("#/services/pr-1.web")
 	tab.Shows("#verdict", "Asleep")
