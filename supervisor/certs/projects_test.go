@@ -64,7 +64,7 @@ func newPreviews(t *testing.T, tls state.TLS, hosts ...string) *previews {
 	t.Cleanup(func() { p.check(p.Close()) })
 	main := siteSpec("", "www.example.test")
 	main.TLS = &tls
-	preview := state.SetSpec{Spec: siteSpec("pr", hosts...), Options: state.ProjectOptions{Expire: new(time.Hour)}}
+	preview := state.SetSpec{By: "ci", Spec: siteSpec("pr", hosts...), Options: state.ProjectOptions{Expire: new(time.Hour)}}
 	p.commit(state.CreateCluster{ID: "c"}, state.RegisterHost{Name: "a", Format: state.Format}, state.SetSpec{Spec: main},
 		state.InProject{Project: "pr", Command: preview})
 	p.now = p.now.Add(time.Minute)

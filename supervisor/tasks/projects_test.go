@@ -33,7 +33,6 @@ func (f *restoreFixture) deploySide(project string, b *state.Backup, o state.Pro
 	spec := state.Spec{Project: project, Hash: "1", Services: map[string]state.Service{db.Name: db}}
 	f.commit(state.InProject{Project: project, Command: state.SetSpec{Spec: spec, Base: f.c.In(project).Spec.Revision, Options: o}})
 	f.startSide(project)
-	f.commit(state.InProject{Project: project, Command: state.FinishRollout{Revision: f.c.In(project).Spec.Revision}})
 }
 
 func (f *restoreFixture) startSide(project string) {
