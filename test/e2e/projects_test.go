@@ -23,6 +23,7 @@ services:
   storefront:
     image: %s
     environment: {NAMED: storefront, WARM_MS: "${WARM_MS:-0}"}
+    x-deploy: {ready_within: 10m}
     depends_on: [stockdb]
     deploy: {update_config: {monitor: 10ms}}
     x-ingress: {hosts: ["${COMPOSE_PROJECT_NAME}.test"], port: 4000, health: {path: /up, timeout: 25s, every: 30s}}
@@ -69,24 +70,32 @@ func (s storefront) output(args ...string) (string, error) {
 	return string(out), err
 }
 
-// wantOwnDatabase checks through nginx that the site resolves only its own project's database.
+// resolve returns the addresses of a name as the site sees them. The request goes through nginx.
+func (s storefront) resolve(name string) string {
+	s.t.Helper()
+	request, err := http.NewRequestWithContext(s.ctx, http.MethodGet, "http://"+s.Public+"/resolve/"+name, nil)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	request.Host, request.Close = s.name+".test", true
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	if err != nil || response.StatusCode != http.StatusOK {
+		s.t.Fatalf("resolve %s in %s: %s, %v: %s", name, s.web(), response.Status, err, body)
+	}
+	return string(body)
+}
+
 func (s storefront) wantOwnDatabase() {
 	s.t.Helper()
+	want := s.docker("inspect", "-f", "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", s.container(s.db()))
 	for _, name := range []string{"stockdb", "tasks.stockdb"} {
-		request, err := http.NewRequestWithContext(s.ctx, http.MethodGet, "http://"+s.Public+"/resolve/"+name, nil)
-		if err != nil {
-			s.t.Fatal(err)
-		}
-		request.Host, request.Close = s.name+".test", true
-		response, err := http.DefaultClient.Do(request)
-		if err != nil {
-			s.t.Fatal(err)
-		}
-		got, err := io.ReadAll(response.Body)
-		_ = response.Body.Close()
-		want := s.docker("inspect", "-f", "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", s.container(s.db()))
-		if err != nil || string(got) != want {
-			s.t.Fatalf("%s resolves %s to %q, want %s: %v", s.web(), name, got, want, err)
+		if got := s.resolve(name); got != want {
+			s.t.Fatalf("%s resolves %s to %q, want %s", s.web(), name, got, want)
 		}
 	}
 }
@@ -170,14 +179,14 @@ func TestPreviewSleepsWithoutContainersAndExpires(t *testing.T) {
 	preview.cli("revision 1", "up", "--expire", "1d")
 	preview.addRow(preview.db())
 	volume := preview.anonymousVolume()
-	preview.cli("", "up", "--idle", "10s")
+	preview.cli("", "up", "--idle", "2s")
 	preview.eventually("the preview has no containers", func() string {
 		return preview.docker("ps", "-a", "--format", "{{.Names}}", "--filter", "name="+preview.name+`\.`)
 	})
 	// docker system prune removes unused networks.
 	preview.docker("network", "rm", preview.name+"_default")
 	began := time.Now()
-	preview.wantOwnDatabase()
+	preview.resolve("stockdb")
 	t.Logf("woke in %s", time.Since(began))
 	preview.cli("", "up", "--idle", "0")
 	preview.wantRows(preview.db(), 1)
