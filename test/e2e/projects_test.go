@@ -18,7 +18,7 @@ import (
 )
 
 // storefrontFile has a named volume, a directory, and the anonymous volume of the database's image.
-const storefrontFile = `name: PROJECT
+const storefrontFile = `name: %s
 services:
   storefront:
     image: %s
@@ -44,9 +44,8 @@ type storefront struct {
 
 // newStorefronts starts a daemon without any project.
 func newStorefronts(t *testing.T) (main, side storefront) {
-	build(t)
-	file := fmt.Sprintf(storefrontFile, buildApp(t), dbtest.PostgresImage(t))
-	l := newCheckout(t, map[string]string{"docker-compose.prod.yml": file})
+	l := newCheckout(t, nil)
+	l.save(l.dir, "docker-compose.prod.yml", fmt.Sprintf(storefrontFile, l.project(), buildApp(t), dbtest.PostgresImage(t)))
 	l.startDaemon()
 	// Parallel tests share Docker, so the name must be unique.
 	name := "side-" + strings.ReplaceAll(l.address, ".", "-")

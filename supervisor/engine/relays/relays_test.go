@@ -55,6 +55,9 @@ func TestHelpersRequestAccessToTheDaemonsFilesAndAStableRoute(t *testing.T) {
 	for _, kind := range []string{"gateway", "proxy", "load balancer", "lease keeper"} {
 		request := <-created
 		host := request.HostConfig
+		if kind == "gateway" && host.Sysctls["net.ipv4.ip_forward"] != "0" {
+			t.Errorf("the gateway routes between the networks of projects: %v", host.Sysctls)
+		}
 		if !slices.Contains(host.SecurityOpt, "label=disable") || !host.UsernsMode.IsHost() {
 			t.Errorf("the %s cannot open the daemon's files: %q, user namespace %q", kind, host.SecurityOpt, host.UsernsMode)
 		}
