@@ -111,16 +111,7 @@ func setBack(c Cluster, was time.Time) Cluster {
 	if c.Machines.Len() > 0 {
 		c.Machines = shifted(s, c.Machines)
 	}
-	for name, p := range c.Projects.All() {
-		p.Releases = shifted(s, p.Releases)
-		moved := shiftedOne(s, p)
-		// The time may have jumped ahead after the deploy, which must not shorten a preview's lifetime.
-		if moved.Expires = p.Expires; p.Expires.After(c.Time.Add(p.Expire)) {
-			moved.Expires = c.Time.Add(p.Expire)
-		}
-		c.Projects = c.Projects.Put(name, moved)
-	}
-	c.Pool = shiftedOne(s, c.Pool)
+	c.Projects, c.Pool = c.projectsSetBack(s), shiftedOne(s, c.Pool)
 	c.Access = c.Access.setBack(s)
 	if c.Archives.Len() > 0 {
 		c.Archives = convert(c.Archives, func(a Archive) Archive { return a.setBack(s) })
@@ -151,6 +142,19 @@ func setBack(c Cluster, was time.Time) Cluster {
 		return r
 	})
 	return c
+}
+
+func (c Cluster) projectsSetBack(s shift) Table[Project] {
+	for name, p := range c.Projects.All() {
+		p.Releases = shifted(s, p.Releases)
+		moved := shiftedOne(s, p)
+		// The time may have jumped ahead after the deploy, which must not shorten a preview's lifetime.
+		if moved.Expires = p.Expires; p.Expires.After(c.Time.Add(p.Expire)) {
+			moved.Expires = c.Time.Add(p.Expire)
+		}
+		c.Projects = c.Projects.Put(name, moved)
+	}
+	return c.Projects
 }
 
 func refuse(format string, args ...any) error {
