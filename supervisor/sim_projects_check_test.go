@@ -138,6 +138,8 @@ func (w *world) checkProjectCommand(c state.Cluster, cmd state.Command) {
 		if cmd.Expired && time.Until(p.Expires) > state.MaxSkew && w.calmSince.Before(p.Created) {
 			w.fail("expiry", "%s is removed %s early", p.Name, time.Until(p.Expires))
 		}
+		// A new project with this name starts at revision 1 again.
+		*w.of(c) = projectFacts{}
 		for name := range w.completed {
 			if c.Owns(name) {
 				delete(w.completed, name)
