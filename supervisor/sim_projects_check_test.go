@@ -150,6 +150,8 @@ func (w *world) checkProjectCommand(c state.Cluster, cmd state.Command) {
 			return
 		}
 		w.reached["eviction"], w.reclaimed, w.of(c).evicted = true, time.Now(), time.Now()
+		// The release advances again from what the eviction has left.
+		w.of(c).progressOf = 0
 		i, _ := c.Instances.Get(cmd.ID)
 		host := w.hostNamed(i.Host)
 		free := w.machines[host].memory - setAsideOn(c, host)
