@@ -21,12 +21,17 @@ type usage struct {
 	busy bool
 	// used is the latest time at which the site may have been in use.
 	used time.Time
+	// requested is the time of the last poll that found a new or waiting request.
+	requested time.Time
 }
 
 // after returns the usage after another poll. Open requests count only if the site has been busy
 // ever since a counted request, because any others are from monitors.
 func (u usage) after(a lbconfig.SiteActivity, now time.Time) usage {
-	next := usage{SiteActivity: a, used: u.used}
+	next := usage{SiteActivity: a, used: u.used, requested: u.requested}
+	if u.needed(a) {
+		next.requested = now
+	}
 	next.busy = u.used.IsZero() || a.Requests != u.Requests || a.Waiting || u.busy && a.Open > 0
 	if next.busy || u.busy && u.Open > 0 {
 		next.used = now
@@ -38,6 +43,12 @@ func (u usage) after(a lbconfig.SiteActivity, now time.Time) usage {
 // falls if nginx restarts.
 func (u usage) needed(a lbconfig.SiteActivity) bool {
 	return a.Waiting || !u.used.IsZero() && a.Requests > u.Requests
+}
+
+// overlooked reports whether a site is asleep within the idle time of a request. The leader has then
+// decided before it received this host's report of the request.
+func (u usage) overlooked(c state.Cluster, service string, now time.Time) bool {
+	return !u.requested.IsZero() && c.Asleep(service) && now.Sub(u.requested) < c.IdleTime(service)
 }
 
 // Quiet polls nginx and returns how long each site that may sleep has been unused. It omits a site
@@ -110,7 +121,7 @@ func (w *Waker) record(c state.Cluster, sites map[string]lbconfig.SiteActivity, 
 		u := before.after(sites[name], now)
 		w.sites[name] = u
 		switch scale, _ := c.Scales.Get(name); {
-		case before.needed(u.SiteActivity):
+		case before.needed(u.SiteActivity), u.overlooked(c, name, now):
 			found.pending[name] = "a request"
 		case !u.busy && !u.Conflict && !scale.Sleep.Project && !outdated(c, host, name):
 			found.quiet[name] = now.Sub(u.used)

@@ -109,6 +109,23 @@ func TestPollsWakeThroughAnElection(t *testing.T) {
 	}
 }
 
+func TestARequestJustBeforeTheSleepWakesTheSite(t *testing.T) {
+	for wakes, delay := range []time.Duration{time.Minute, time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHost(t, false)
+			h.Quiet(t.Context())
+			h.activity.Requests++
+			h.Quiet(t.Context())
+			time.Sleep(delay)
+			h.c.Scales = h.c.Scales.Put("web", state.Scale{Service: "web", Asleep: true})
+			h.Quiet(t.Context())
+			if synctest.Wait(); h.wakes != wakes {
+				t.Errorf("asleep %s after a request: %d wakes", delay, h.wakes)
+			}
+		})
+	}
+}
+
 func TestOnlyNginxNotifies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHost(t, true)
