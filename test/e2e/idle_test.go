@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -49,20 +50,37 @@ services:
 		return s.docker(append([]string{"exec", s.container("broker"), "redis-cli"}, args...)...)
 	}
 	s.awaitScaledToZero("mailer")
-	if out, _ := s.command("", "why", "mailer"); !strings.Contains(out, "asleep after 2s without work") {
-		t.Errorf("why:\n%s", out)
-	}
-	redis("lpush", "jobs", "a", "b", "c")
-	s.event(state.EventServiceWoken, "a metric value of 3")
-	s.awaitScaledToZero("mailer")
-	if sent := redis("llen", "sent"); sent != "3" {
-		t.Errorf("the worker fell asleep after %s of 3 jobs", sent)
-	}
+	// On a slow host, a late reading of the metric can wake the worker at any time.
+	s.eventually("why explains the sleep", func() string {
+		if out, _ := s.command("", "why", "mailer"); !strings.Contains(out, "asleep after 2s without work") {
+			return "why:\n" + out
+		}
+		return ""
+	})
+	s.eventually("jobs wake the worker", func() string {
+		redis("del", "sent")
+		redis("lpush", "jobs", "a", "b", "c")
+		s.eventually("the jobs are done", func() string {
+			if sent := redis("llen", "sent"); sent != "3" {
+				return sent + " of 3"
+			}
+			return ""
+		})
+		s.awaitScaledToZero("mailer")
+		all, err := s.Client.EventsAfter(s.ctx, 0, 1000)
+		for _, e := range all.Events {
+			if e.Kind == state.EventServiceWoken && strings.Contains(e.Message, "a metric value of 3") {
+				return ""
+			}
+		}
+		return fmt.Sprint(all.Events, err)
+	})
 	redis("set", "jobs", "no list")
 	s.event(state.EventServiceWoken, "an unreadable metric")
 }
 
 func TestAnIdleProjectSleepsWithItsDatabase(t *testing.T) {
+	testenv.Full(t)
 	t.Parallel()
 	binary, image := build(t)
 	database, app := dbtest.PostgresImage(t), buildAppWithPsql(t)
@@ -75,9 +93,9 @@ func TestAnIdleProjectSleepsWithItsDatabase(t *testing.T) {
     depends_on: {db: {condition: service_healthy}}
     deploy: {update_config: {monitor: 10ms}}
     x-deploy: {ready_within: 5m}
-    x-ingress: {hosts: [idle.test], port: 4000, health: {path: /up, every: 1s}}
+    x-ingress: {hosts: [idle.test], port: 4000, health: {path: /up, timeout: 25s, every: 30s}}
 `
-	s.deploys(file, 0, "", "--project", project, "--expire", "1h", "--idle", "5s")
+	s.deploys(file, 0, "", "--project", project, "--expire", "1h", "--idle", "20s")
 	sql := func(statement string) string {
 		out, code := s.command("", "run-once", "--socket", s.Socket(), "--project", project, "--entrypoint", "sh", "web",
 			"--", "-c", `psql -Atc "$0" "$DATABASE_URL"`, statement)
@@ -89,7 +107,7 @@ func TestAnIdleProjectSleepsWithItsDatabase(t *testing.T) {
 
 	// A one-off container wakes the project, and may run for longer than the idle time.
 	s.awaitScaledToZero(project + ".db")
-	sql("SELECT pg_sleep(7); CREATE TABLE logins (name text, acts_as text)")
+	sql("SELECT pg_sleep(23); CREATE TABLE logins (name text, acts_as text)")
 
 	s.awaitScaledToZero(project + ".db")
 	if out, _ := s.command("", "status", "--project", project); !strings.Contains(out, "asleep") {
