@@ -13,7 +13,7 @@ import (
 // outdated instances are replaced start-first.
 func (r *round) grow(s state.Service, desired int) {
 	if r.count(s).active == 0 && desired > 0 {
-		if why := cmp.Or(r.undecided(s), r.awaitsStart(s)); why != "" {
+		if why := cmp.Or(r.undecided(s), r.awaitsStart(s), r.awaitsWakeOrder(s)); why != "" {
 			r.Pending[s.Name] = why
 			return
 		}
@@ -101,6 +101,10 @@ func (r *round) awaitsStart(s state.Service) string {
 		}
 		if d.Completed && !c.Completed(d.Service) {
 			return openJob(c, d.Service)
+		}
+		// The service would still be running without its stopped dependency if it had not slept.
+		if c.Waking(s.Name) && stopped(c, d.Service) != "" {
+			continue
 		}
 		// A completed job counts as having started.
 		up, word := c.Completed(d.Service), "has not started"

@@ -40,7 +40,8 @@ type View struct {
 	// has reported no request and no open connection. A site is omitted if it is in use, if a report
 	// is missing, or if a host could not hold its requests.
 	QuietSince map[string]time.Time
-	// Queues maps each service whose metric is read in another service to its work.
+	// Queues maps each service whose metric is read in another service to its work. It also has the
+	// other workers of projects that may sleep, whose metric counts as 0.
 	Queues map[string]Queue
 	// Contact maps host name to the time of last contact. It is nil if hosts
 	// are not monitored. Grace is how long a host may be silent.

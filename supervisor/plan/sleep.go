@@ -9,7 +9,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// Queue describes the work of a service whose metric is read in another service.
+// Queue describes the work of a service in View.Queues.
 type Queue struct {
 	// Length is the latest value of the metric.
 	Length float64
@@ -26,6 +26,9 @@ const (
 	metricPatience = 10 * time.Second
 	// parkPatience is how long a wake waits for an instance that is about to be parked.
 	parkPatience = 2 * time.Second
+	// workerPause is how long the CPU of a worker without a metric must be idle before its project sleeps.
+	// It is short, because health checks and housekeeping would interrupt an entire idle time.
+	workerPause = 3 * time.Second
 )
 
 // sleep wakes the services of a project that have work, and puts idle ones to sleep. Requests wake
@@ -112,14 +115,34 @@ func (r *round) sleepProject(p state.Project, names []string) {
 	latest := later(release.At, release.Ended)
 	for _, name := range names {
 		since, idle := r.idleSince(r.Cluster.Spec.Services[name])
-		if !idle {
+		if !idle || r.runsJob(name) {
 			return
 		}
 		latest = later(latest, since)
 	}
-	if r.elapsed(latest, p.Idle) {
+	if r.elapsed(latest, p.Idle) && r.elapsed(r.dataReplaced(), p.Idle) {
 		r.do(state.SleepService{Service: names[0], Project: true, Why: idleFor(p.Idle, true)}, "idle")
 	}
+}
+
+// runsJob reports whether a worker without a metric may be in the middle of a job.
+func (r *round) runsJob(service string) bool {
+	q, watched := r.Queues[service]
+	if !watched || r.Cluster.Spec.Services[service].MetricIn() != "" {
+		return false
+	}
+	return q.IdleSince.IsZero() || !r.elapsed(q.IdleSince, workerPause)
+}
+
+// dataReplaced returns when the project's last restore, move or recovery ended. The services that
+// such a task has stopped must start again, which shows that the data works.
+func (r *round) dataReplaced() (last time.Time) {
+	for t := range r.Cluster.TaskResults.Values() {
+		if t.Kind != state.TaskBackup && t.Uses() != "" && r.Cluster.Owns(t.Uses()) {
+			last = later(last, t.Ended)
+		}
+	}
+	return last
 }
 
 // idleSince returns the time since which a service is known to have had nothing to do.
@@ -182,7 +205,7 @@ func sleepsAlone(c state.Cluster, service string) bool {
 // resting stops the instances of a sleeping service, in reverse dependency order. It reports whether
 // no instance may be placed now.
 func (r *round) resting(s state.Service, scale state.Scale) bool {
-	if scale.Asleep && r.count(s).active > 0 && !r.awaitsDependents(s.Name, scale.Sleep.Since) {
+	if scale.Asleep && r.count(s).active > 0 && !r.awaitsSleepOrder(s, scale.Sleep) {
 		r.shrink(s, 0)
 	}
 	if !scale.Sleep.Waking || parkedOf(r.Cluster, s) > 0 {

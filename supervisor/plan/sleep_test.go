@@ -213,8 +213,12 @@ func TestSidecarsAndGlobalServicesSleepWithTheirProject(t *testing.T) {
 	sidecar := state.Service{Name: "p.proxy", Hash: "v1", Replicas: 1}
 	sidecar.Container.Networks = []state.Attachment{{Network: "service:p.web"}}
 	w := newSleepWorld(t, "p", site, db, sidecar, state.Service{Name: "p.agent", Hash: "v1", Global: true})
+	w.wants(w.after(idleTime), "SleepService", "drain p.agent-1 v1", "drain p.web-1 v1")
+	w.gone()
 	w.fallAsleep("p.proxy")
 	w.must(state.WakeService{Service: "p.proxy"})
+	w.after(0)
+	w.ready()
 	if w.after(0); w.Instances.Len() != 4 {
 		t.Errorf("%d instances after the wake, want 4", w.Instances.Len())
 	}

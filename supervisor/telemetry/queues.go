@@ -15,7 +15,7 @@ const (
 	idleOfLimit = 0.5
 )
 
-// queues holds the work of each service whose metric is read in another service.
+// queues holds plan.View.Queues.
 type queues struct {
 	// at is the time of the last update.
 	at time.Time
@@ -31,7 +31,7 @@ func (k *Collector) watchQueues(c state.Cluster) map[string]plan.Queue {
 	before := k.queues
 	k.queues = queues{at: now, by: map[string]plan.Queue{}}
 	for name, s := range c.Services() {
-		if s.MetricIn() == "" {
+		if s.MetricIn() == "" && !isProjectWorker(c, s) {
 			continue
 		}
 		last := before.by[name]
@@ -41,7 +41,7 @@ func (k *Collector) watchQueues(c state.Cluster) map[string]plan.Queue {
 		length, known := k.demand.queueLength(now, name)
 		q := plan.Queue{Length: length}
 		switch {
-		case !known:
+		case !known && s.MetricIn() != "":
 			q.UnknownSince = cmp.Or(last.UnknownSince, now)
 		case length == 0 && k.cpuIdle(now, c, s):
 			q.IdleSince = cmp.Or(last.IdleSince, now)
@@ -49,6 +49,15 @@ func (k *Collector) watchQueues(c state.Cluster) map[string]plan.Queue {
 		k.queues.by[name] = q
 	}
 	return k.queues.by
+}
+
+// isProjectWorker reports whether a service may be running jobs that its project's sleep would interrupt.
+func isProjectWorker(c state.Cluster, s state.Service) bool {
+	if s.Project == "" || s.Ingress != nil || s.Database != nil || s.Once() {
+		return false
+	}
+	p, _ := c.Projects.Get(s.Project)
+	return p.Idle > 0 && !c.Asleep(s.Name)
 }
 
 // queueLength returns the highest value of a service's metric in the hosts' recent reports.
@@ -66,7 +75,10 @@ func (k *clients) queueLength(now time.Time, service string) (length float64, kn
 func (k *Collector) cpuIdle(now time.Time, c state.Cluster, s state.Service) bool {
 	threshold := min(idleCores, cmp.Or(idleOfLimit*s.Container.Resources.CPULimit, idleCores))
 	for i := range c.Replicas(s.Name) {
-		if sample := k.latest[i.ID]; i.Active() && (now.Sub(sample.At) > clientsStale || sample.CPUCores > threshold) {
+		if !i.Active() || c.OnLostHost(i) {
+			continue
+		}
+		if sample := k.latest[i.ID]; now.Sub(sample.At) > clientsStale || sample.CPUCores > threshold {
 			return false
 		}
 	}

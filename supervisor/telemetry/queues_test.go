@@ -45,3 +45,21 @@ func TestAWorkerIsIdleOnlyWhileReportsProveIt(t *testing.T) {
 	report(time.Minute, 0)
 	expect("without the worker's host", plan.Queue{})
 }
+
+func TestTheWorkersOfAnIdleProjectNeedNoMetric(t *testing.T) {
+	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	k, c := NewCollector(func() time.Time { return now }), state.New()
+	p := state.Project{Name: "p", Idle: time.Minute}
+	p.Spec.Services = map[string]state.Service{
+		"p.worker": {Name: "p.worker", Project: "p"}, "p.db": {Name: "p.db", Project: "p", Database: &state.Database{}},
+	}
+	const id = "p.worker-1.1"
+	c.Projects = c.Projects.Put("p", p)
+	c.Instances = c.Instances.Put(id, state.Instance{ID: id, Service: "p.worker", Phase: state.Ready})
+	for cores, want := range map[float64]plan.Queue{0.5: {}, 0.01: {IdleSince: now}} {
+		k.Report(exchange.Report{Host: "a", At: now, Samples: []autoscale.Sample{{Instance: id, At: now, CPUCores: cores}}})
+		if got := k.watchQueues(c); len(got) != 1 || got["p.worker"] != want {
+			t.Errorf("at %g cores: got %+v, want only the worker with %+v", cores, got, want)
+		}
+	}
+}
