@@ -94,7 +94,7 @@ func judgingPasses() []Pass {
 			Reads: []Fact{FactEngines, FactHosts}, Writes: []Fact{FactRoom},
 			run: (*round).measureRoom,
 		}, {
-			Name: "rebuild", Reads: []Fact{FactRoom}, Writes: []Fact{FactPending},
+			Name: "rebuild", Reads: []Fact{FactRoom}, Writes: []Fact{FactRoom, FactPending},
 			Commands: []state.Command{state.BeginTask{}, state.FinishTask{}, state.PauseRollout{}, state.FinishRebuild{}},
 			run:      (*round).rebuild,
 			holds:    func(r *round) bool { return r.Cluster.Rebuild.Active() },

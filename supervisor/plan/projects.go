@@ -49,7 +49,8 @@ func (r *round) enter(project string) (leave func()) {
 // owned iterates over the rows that belong to the project of a view. The keys must start with a service name.
 func owned[T state.Instance | state.Scale | state.Task](c state.Cluster, table state.Table[T]) iter.Seq[T] {
 	return func(yield func(T) bool) {
-		all := c.Scope() != "" || c.Projects.Len() == 0
+		// The prefix is not enough: the main project's instance web-1.57 is not in a project named web-1.
+		all := c.Scope() == "" && c.Projects.Len() == 0
 		for key, row := range table.Prefix(state.Qualify(c.Scope(), "")) {
 			if (all || c.Owns(key)) && !yield(row) {
 				return

@@ -242,3 +242,43 @@ func BenchmarkSleepingPreviews(b *testing.B) {
 		}
 	}
 }
+
+func TestProjectNamedLikeAnInstanceLeavesThatInstanceAlone(t *testing.T) {
+	w := sharedHost(t, 0, poolService("web", 1, 1))
+	w.deployIn("web-1", previewOptions(), poolService("api", 1, 1))
+	if w.run(20); w.placed != 1 {
+		t.Errorf("%d instances were placed, want only the preview's", w.placed)
+	}
+}
+
+func TestSideProjectTakesNoMemoryDuringRebuild(t *testing.T) {
+	w := &poolWorld{world: newWorld(t), frames: map[string][]autoscale.Frame{}}
+	w.must(beginRebuild)
+	db := backedUpIn("db", "postgres", volumeOf("db"))
+	db.Container.Resources = state.Resources{MemoryLimit: 1 << 30}
+	w.deployMain(db, poolService("web", 1, 5))
+	w.deployIn("staging", state.ProjectOptions{}, poolService("large", 1, 4), poolService("small", 1, 1))
+	w.run(10)
+	w.endRecovery("db", "")
+	w.run(20)
+	w.expectServing("web", 1, 0)
+	w.expectServing("staging.small", 1, 0)
+}
+
+func TestEvictionCountsSidecars(t *testing.T) {
+	sidecar := func(owner string) state.Service {
+		s := poolService("proxy", 1, 2)
+		s.Container.Networks = []state.Attachment{{Network: "service:" + owner}}
+		return s
+	}
+	w := sharedHost(t, 0)
+	for _, project := range []string{"pr-1", "pr-2"} {
+		w.deployIn(project, previewOptions(), poolService("web", 1, 2), sidecar(project+".web"))
+	}
+	w.run(30)
+	w.deployMain(poolService("web", 1, 2), sidecar("web"))
+	w.run(30)
+	for service, want := range map[string]int{"web": 1, "proxy": 1, "pr-1.proxy": 0, "pr-2.web": 1, "pr-2.proxy": 1} {
+		w.expectServing(service, want, 0)
+	}
+}

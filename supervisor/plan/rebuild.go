@@ -19,6 +19,8 @@ func (r *round) rebuild() {
 		r.do(state.FinishRebuild{}, "all data is restored")
 		return
 	}
+	// The main project's later passes do not run during a rebuild, but the side projects' passes do.
+	r.reserveForMain()
 	// The restored services have no instances yet, but will need their room.
 	for _, name := range sortedNames(r.Cluster.Spec.Services) {
 		if room, known := r.free[r.Cluster.DataHostOf(name)]; known {
