@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -318,12 +319,13 @@ func (cmd RemoveHost) apply(ch *change) error {
 	if err != nil {
 		return err
 	}
-	var data []string
+	var homes []string
 	for home := range ch.Homes.Values() {
 		if home.Host == h.Name {
-			data = append(data, home.Service)
+			homes = append(homes, home.Service)
 		}
 	}
+	data := slices.DeleteFunc(slices.Clone(homes), ch.deletesDataOf)
 	here := ch.OnHost(h.Name)
 	switch {
 	case len(data) > 0 && !cmd.AbandonData && h.IsLost():
@@ -339,7 +341,7 @@ func (cmd RemoveHost) apply(ch *change) error {
 	case !inPool && len(ch.PermanentHosts()) == 1:
 		return refuse("host %s is the only permanent host, and the hosts of the pool cannot run without it", h.Name)
 	}
-	ch.dropHost(h, data)
+	ch.dropHost(h, homes)
 	if inPool {
 		ch.retireMachine(m, removedByOperator)
 	}

@@ -39,13 +39,15 @@ func (c Cluster) CheckIsolation(next Spec) error {
 
 // checkNames keeps ProjectOf unambiguous, although the main project's names may have dots.
 func (c Cluster) checkNames(next Spec) error {
+	// A name such as php8.2 is the main project's, but its instances would be in a project named php8.
+	ownsInstances := func(service string) bool { return c.Owns(InstanceID(service, 1, 1)) }
 	for _, name := range next.subjects() {
 		switch {
 		case name == statusSite && c.view != nil:
 			return fmt.Errorf("the name %s is reserved for the status page", name)
-		case c.Owns(name):
+		case c.Owns(name) && ownsInstances(name):
 		case c.view == nil:
-			return fmt.Errorf("the name %s belongs to project %s", name, c.ProjectOf(name))
+			return fmt.Errorf("the name %s belongs to project %s", name, c.ProjectOf(InstanceID(name, 1, 1)))
 		default:
 			return fmt.Errorf("%s is not a valid service name in project %s", name, c.Scope())
 		}
@@ -56,7 +58,7 @@ func (c Cluster) checkNames(next Spec) error {
 	own := c.Only(c.Scope())
 	taken := own.Instances.Len()+own.Storage.Len()+own.Homes.Len()+own.Backups.Len()+own.Archives.Len() > 0
 	for _, spec := range c.Main().RetainedSpecs() {
-		taken = taken || slices.ContainsFunc(spec.subjects(), c.Owns)
+		taken = taken || slices.ContainsFunc(spec.subjects(), ownsInstances)
 	}
 	if taken {
 		return fmt.Errorf("the main project has a service whose name starts with %q; choose another project name", Qualify(c.Scope(), ""))

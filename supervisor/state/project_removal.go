@@ -129,20 +129,45 @@ func (ch *change) finishRemoval(p Project) {
 	releases := p.Releases
 	p.Releases, p.Removal.Confirmed, p.Removal.Done = Table[Release]{}, nil, true
 	ch.Projects = ch.Projects.Put(p.Name, p)
+	// Not all data has records, for example that of global services. Without the project, nothing
+	// could delete that data, except for the expiry of a preview with the same name.
+	leavesData := false
 	for r := range releases.Values() {
 		ch.retire(r.Spec)
+		leavesData = leavesData || !p.Removal.Volumes && r.Spec.mayStoreData()
 	}
 	foreign := func(key string) bool { return ch.projectOf(key) != p.Name }
 	if p.Removal.Volumes {
 		ch.dropCertificates(releases)
 		ch.Storage, ch.Homes, ch.Pairs = filterKeys(ch.Storage, foreign), filterKeys(ch.Homes, foreign), filterKeys(ch.Pairs, foreign)
 	}
-	if own := ch.Only(p.Name); own.Storage.Len()+own.Homes.Len()+own.Backups.Len()+own.Archives.Len() == 0 {
+	if own := ch.Only(p.Name); !leavesData && own.Storage.Len()+own.Homes.Len()+own.Backups.Len()+own.Archives.Len() == 0 {
 		ch.keepServices(foreign)
 		ch.Projects = ch.Projects.Delete(p.Name)
 	}
 	ch.ProjectChanges++
 	ch.event(Event{Kind: EventProjectRemoved, Project: p.Name, By: p.Removal.By})
+}
+
+// mayStoreData reports whether the spec has a volume of its own or a writable mount.
+func (s Spec) mayStoreData() bool {
+	for _, v := range s.Volumes {
+		if !v.External {
+			return true
+		}
+	}
+	for name := range s.Services {
+		if len(s.DataOf(name)) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// deletesDataOf reports whether a service's project is being removed with its data.
+func (c Cluster) deletesDataOf(service string) bool {
+	p, _ := c.Projects.Get(c.projectOf(service))
+	return p.Removing() && p.Removal.Volumes
 }
 
 // postponeExpiry keeps the remaining lifetime of each preview if the time is set forward.

@@ -201,3 +201,15 @@ func commitProjects(commit func(...state.Command), c *state.Cluster) {
 	commit(sleep, state.WakeService{Service: "staging.web", Why: "a request"})
 	commit(sleep, state.Drain{ID: id, Asleep: true})
 }
+
+func TestProjectNamedLikeAServiceWithAVersion(t *testing.T) {
+	main := spec("2")
+	main.Services["php8.2"] = state.Service{Name: "php8.2", Hash: "1", Replicas: 1}
+	l := newPoolLog(t)
+	l.accept(l.revise(main))
+	l.reject(deploySide(l.Cluster, sideSpec("php8", "1"), 0), "choose another project name")
+
+	l = newPoolLog(t)
+	l.accept(deploySide(l.Cluster, sideSpec("php8", "1"), 0))
+	l.reject(l.revise(main), "belongs to project php8")
+}

@@ -129,7 +129,10 @@ func ReleaseKey(revision uint64) string { return eventKey(revision) }
 func (ch *change) beginRelease(old Spec, r Release) {
 	before := ch.Rollout
 	good, compare := old.Revision, old
-	if before.Revision != 0 {
+	if p, _ := ch.Projects.Get(ch.Scope()); p.Removed() {
+		// The empty revision of a removal is not a rollback target.
+		good = 0
+	} else if before.Revision != 0 {
 		// A revision that never became healthy is not a rollback target.
 		good = before.Good
 		if g, ok := ch.Releases.Get(ReleaseKey(good)); ok {

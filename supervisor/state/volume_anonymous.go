@@ -84,6 +84,10 @@ func (c Cluster) KeepsVolume(service, revision string, m Mount) bool {
 			return true
 		}
 	}
+	if c.deletesDataOf(service) {
+		// The removal finds only the anonymous volumes that have records.
+		return false
+	}
 	s, known := c.Definition(service, revision)
 	if !known {
 		s = c.Spec.Services[service]
