@@ -41,5 +41,11 @@ func (n *Node) servicesWithContainers() (all []string, known bool) {
 			all = append(all, k.Service)
 		}
 	}
+	if n.tasks != nil {
+		// A canceled task leaves the state first, and may create a volume until it returns.
+		for _, t := range n.tasks.Progress() {
+			all = append(all, t.Service)
+		}
+	}
 	return all, known
 }
