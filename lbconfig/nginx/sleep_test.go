@@ -328,7 +328,7 @@ func TestSleepLimitsHeldRequests(t *testing.T) {
 }
 
 // BenchmarkAwakeSite alternates between an ordinary site and one that may sleep, with the same nginx
-// and instance. It reports the medians of the pairs.
+// and instance. It reports the medians of the pairs. Run it with -benchtime 30x.
 func BenchmarkAwakeSite(b *testing.B) {
 	p := startNginx(b)
 	a, ordinary := p.applier(withLua), site("a", backend(b, "ok"))
@@ -338,20 +338,18 @@ func BenchmarkAwakeSite(b *testing.B) {
 	sites, ways := []lbconfig.Site{ordinary, sleepy}, []*way{{private: p}, {private: p}}
 	var lost, cpu []float64
 	for b.Loop() {
-		for pair := range 30 {
-			for _, n := range []int{pair % 2, 1 - pair%2} {
-				if _, err := a.Apply(b.Context(), p.config(sites[n])); err != nil {
-					b.Fatal(err)
-				}
-				for len(p.workers()) > 2 {
-					time.Sleep(5 * time.Millisecond)
-				}
-				ways[n].saturate(b)
+		pair := len(lost)
+		for _, n := range []int{pair % 2, 1 - pair%2} {
+			if _, err := a.Apply(b.Context(), p.config(sites[n])); err != nil {
+				b.Fatal(err)
 			}
-			last := len(lost)
-			lost = append(lost, 100*(1-ways[1].rate[last]/ways[0].rate[last]))
-			cpu = append(cpu, ways[1].cpu[last]-ways[0].cpu[last])
+			for len(p.workers()) > 2 {
+				time.Sleep(5 * time.Millisecond)
+			}
+			ways[n].saturate(b)
 		}
+		lost = append(lost, 100*(1-ways[1].rate[pair]/ways[0].rate[pair]))
+		cpu = append(cpu, ways[1].cpu[pair]-ways[0].cpu[pair])
 	}
 	for unit, values := range map[string][]float64{"req/s": ways[0].rate, "cpu-µs/req": ways[0].cpu, "lost-%": lost, "added-cpu-µs/req": cpu} {
 		b.ReportMetric(slices.Sorted(slices.Values(values))[len(values)/2], unit)

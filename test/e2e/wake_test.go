@@ -81,8 +81,8 @@ func TestSleepLosesNoRequests(t *testing.T) {
 
 // BenchmarkWake measures the first response of a sleeping site whose instance is parked, and of one that
 // has no container. For comparison, it creates and starts a container with Docker alone.
+// Run it with -benchtime 15x.
 func BenchmarkWake(b *testing.B) {
-	const runs = 15
 	s := startSleepingSites(b, "wake-parked", "wake-removed")
 	bare := startBare(s)
 	network, err := rig.Docker(s.ctx, "inspect", "--format", "{{.HostConfig.NetworkMode}}", s.awaitRest()[0].Container)
@@ -91,18 +91,16 @@ func BenchmarkWake(b *testing.B) {
 	}
 	took := map[string][]time.Duration{}
 	for b.Loop() {
-		for range runs {
-			time.Sleep(rand.N(300 * time.Millisecond))
-			for _, name := range []string{"wake-parked", "wake-removed"} {
-				began := time.Now()
-				if err := (sleeptest.Site{Address: s.Public, Service: name}).Get(s.ctx); err != nil {
-					b.Fatal(err)
-				}
-				took[name] = append(took[name], time.Since(began))
+		time.Sleep(rand.N(300 * time.Millisecond))
+		for _, name := range []string{"wake-parked", "wake-removed"} {
+			began := time.Now()
+			if err := (sleeptest.Site{Address: s.Public, Service: name}).Get(s.ctx); err != nil {
+				b.Fatal(err)
 			}
-			took["engine"] = append(took["engine"], bare.coldStart(b, strings.TrimSpace(network)))
-			s.awaitRest()
+			took[name] = append(took[name], time.Since(began))
 		}
+		took["engine"] = append(took["engine"], bare.coldStart(b, strings.TrimSpace(network)))
+		s.awaitRest()
 	}
 	for name, all := range took {
 		quantiles(b, name, all)
