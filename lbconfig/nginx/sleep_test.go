@@ -343,9 +343,7 @@ func BenchmarkAwakeSite(b *testing.B) {
 			if _, err := a.Apply(b.Context(), p.config(sites[n])); err != nil {
 				b.Fatal(err)
 			}
-			for len(p.workers()) > 2 {
-				time.Sleep(5 * time.Millisecond)
-			}
+			time.Sleep(100 * time.Millisecond) // the old workers exit
 			ways[n].saturate(b)
 		}
 		lost = append(lost, 100*(1-ways[1].rate[pair]/ways[0].rate[pair]))
