@@ -25,7 +25,7 @@ const (
 	// daemon that has restarted, needs a moment for the first reading.
 	metricPatience = 10 * time.Second
 	// parkPatience is how long a wake waits for an instance that is about to be parked.
-	parkPatience = 2 * time.Second
+	parkPatience = 3 * time.Second
 	// workerPause is how long the CPU of a worker without a metric must be idle before its project sleeps.
 	// It is short, because health checks and housekeeping would interrupt an entire idle time.
 	workerPause = 3 * time.Second
