@@ -149,7 +149,11 @@ func createBare(ctx context.Context, e *Engine, name string, c creation) (string
 	if usual && known != nil {
 		host.LogConfig = *known
 	}
-	made, err := e.api().ContainerCreate(short, c.config, &host, c.network, c.platform, name)
+	config, err := maskImageLabels(short, e, *c.config)
+	if err != nil {
+		return "", err
+	}
+	made, err := e.api().ContainerCreate(short, &config, &host, c.network, c.platform, name)
 	if err != nil || !usual || known != nil {
 		return made.ID, err
 	}

@@ -124,7 +124,7 @@ func (e *Engine) replaceable(ctx context.Context, n network.Summary) (attached [
 		return nil, false, fmt.Errorf("list its containers: %w", err)
 	}
 	for _, c := range attached {
-		_, relay := c.Labels[labelRelay]
+		relay := c.Labels[labelRelay] != ""
 		if !relay && (c.Labels[LabelCluster] != e.cluster || c.State != container.StateExited) {
 			return nil, false, nil
 		}

@@ -98,6 +98,9 @@ func (e *Engine) createHelper(ctx context.Context, h helper.Spec) (id string, er
 	short, cancel := e.withTimeout(ctx)
 	defer cancel()
 	h.Name = "svd-data-" + strings.ToLower(rand.Text()[:10])
+	if h.Config, err = maskImageLabels(short, e, h.Config); err != nil {
+		return "", err
+	}
 	return helper.Create(short, e.api(), h)
 }
 
