@@ -23,7 +23,7 @@ func (r *Releases) checkNeighbors(c state.Cluster, spec state.Spec) error {
 	for _, name := range slices.Sorted(maps.Keys(spec.Services)) {
 		s := spec.Services[name]
 		if r.target.Restricted {
-			err = cmp.Or(err, checkCache(c, s))
+			err = cmp.Or(err, checkCache(c, s), checkImpliedTag(c, s), checkPlatform(c, s))
 		}
 		for _, other := range others {
 			err = cmp.Or(err, checkAliases(spec, s, other))

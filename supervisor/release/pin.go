@@ -99,6 +99,10 @@ func (p Pins) repin(ctx context.Context, c state.Cluster, image string, pin stat
 	if here && pinned.Pin.Image == now.Pin.Image || pin.Digest != "" && pin.Digest == now.Pin.Digest {
 		return pin
 	}
+	// Copying another project's image to this host also moves the tag.
+	if here && now.Created.Before(pinned.Created) && pinnedOnlyByOthers(c, now.Pin.Image) {
+		return pin
+	}
 	if err != nil || here {
 		return now.Pin
 	}
