@@ -62,14 +62,15 @@ func (g *GC) Run(ctx context.Context) error {
 }
 
 func (g *GC) clean(ctx context.Context, c state.Cluster) {
+	images := unused(c)
 	for image := range g.done {
 		// The image may be deployed and retired again.
-		if c.Keeps(image) {
+		if !slices.Contains(images, image) {
 			delete(g.done, image)
 		}
 	}
-	for _, image := range c.Retired {
-		if g.done[image] || c.Keeps(image) {
+	for _, image := range images {
+		if g.done[image] {
 			continue
 		}
 		err := g.remove(ctx, image)
