@@ -126,10 +126,7 @@ func (r *router) follow(ctx context.Context, c state.Cluster, force bool) (wait 
 		if out.Reloaded {
 			r.at = time.Now()
 		}
-		r.applied, r.known, r.rejected = cfg, true, out.Rejected
-		if len(r.rejected) > 0 {
-			r.rejected = redact.Of(c).Values(r.rejected)
-		}
+		r.applied, r.known, r.rejected = cfg, true, redact.Rejections(c, out.Rejected)
 	}
 	err = r.confirm(ctx, c)
 	return r.leavers.wait(wait), err

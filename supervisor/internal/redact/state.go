@@ -24,15 +24,30 @@ func Commands(c state.Cluster, cmds []state.Command) []state.Command {
 				return ""
 			}
 			project := projectOf(c, cmd)
-			if _, ok := secrets[project]; !ok && project == "" {
-				secrets[project] = Of(c)
-			} else if !ok {
-				secrets[project] = OfProject(c, project)
+			if _, ok := secrets[project]; !ok {
+				secrets[project] = forTextOf(c, project)
 			}
 			return secrets[project].Truncated(text)
 		})
 	}
 	return cmds
+}
+
+// Rejections redacts the reasons why nginx rejected sites. The keys are service names.
+func Rejections(c state.Cluster, reasons map[string]string) map[string]string {
+	reasons = maps.Clone(reasons)
+	for service, why := range reasons {
+		reasons[service] = forTextOf(c, c.ProjectOf(service)).Truncated(why)
+	}
+	return reasons
+}
+
+// forTextOf returns the secrets to remove from text that comes from a project.
+func forTextOf(c state.Cluster, project string) Secrets {
+	if project == "" {
+		return Of(c)
+	}
+	return OfProject(c, project)
 }
 
 // projectOf returns the side project that a command's text comes from, or "".
@@ -117,9 +132,6 @@ func command(cmd state.Command, clean func(string) string) state.Command {
 func (s Secrets) Notification(e state.Event) state.Event {
 	return event(e, func(text string) string { return s.Text(quote.Strip(text)) })
 }
-
-// Values returns a copy of a map without secrets in its values.
-func (s Secrets) Values(m map[string]string) map[string]string { return values(m, s.Truncated) }
 
 func event(e state.Event, clean func(string) string) state.Event {
 	e.Reason, e.Detail, e.Message, e.Missing = clean(e.Reason), clean(e.Detail), clean(e.Message), values(e.Missing, clean)
