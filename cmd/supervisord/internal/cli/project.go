@@ -127,7 +127,7 @@ func AllProjects(ctx context.Context, client *api.Client) (*api.Client, error) {
 
 // CheckContainerArgs catches a --project among the arguments after the service's name, which
 // go to the container.
-func (e Env) CheckContainerArgs(args []string) error {
+func (e Env) CheckContainerArgs(ctx context.Context, args []string) error {
 	at := slices.IndexFunc(args, func(arg string) bool {
 		return arg == "--" || arg == "--project" || strings.HasPrefix(arg, "--project=")
 	})
@@ -136,7 +136,31 @@ func (e Env) CheckContainerArgs(args []string) error {
 	case strings.HasPrefix(args[0], "-"):
 		return Usage(errors.New("put --project before the service's name"))
 	case e.To.project == "":
-		fmt.Fprintf(e.Err, "warning: --project is passed to %s; to select a project, put it before the service's name\n", args[0])
+		name, joined := strings.CutPrefix(args[at], "--project=")
+		if !joined && at+1 < len(args) {
+			name = args[at+1]
+		}
+		e.To.check = func(client *api.Client) error { return e.checkPassedProject(ctx, client, args[0], name) }
+	}
+	return nil
+}
+
+// checkPassedProject rejects a --project for a container's program if it names a side project. Programs
+// such as gcloud have the same flag, so other values pass.
+func (e Env) checkPassedProject(ctx context.Context, client *api.Client, program, name string) error {
+	all, err := client.Projects(ctx)
+	if err != nil && !errors.Is(err, api.ErrNotFound) {
+		return err
+	}
+	side := slices.DeleteFunc(all.Projects, func(p api.Project) bool { return p.Main })
+	if slices.ContainsFunc(side, func(p api.Project) bool { return p.Name == name }) {
+		return &usageError{
+			err:  errors.New("put --project before the service's name"),
+			hint: "to pass the flag to " + program + " instead, put -- after the service's name",
+		}
+	}
+	if len(side) > 0 {
+		fmt.Fprintf(e.Err, "warning: --project is passed to %s; to select a project, put it before the service's name\n", program)
 	}
 	return nil
 }

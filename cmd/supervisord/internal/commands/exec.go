@@ -51,7 +51,7 @@ func Exec(e cli.Env) *cobra.Command {
 		},
 		ValidArgsFunction: cli.Names(e, cli.Services),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := e.CheckContainerArgs(args[1:]); err != nil {
+			if err := e.CheckContainerArgs(cmd.Context(), args[1:]); err != nil {
 				return err
 			}
 			name, argv := args[0], args[1:]

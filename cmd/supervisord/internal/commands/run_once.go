@@ -42,7 +42,7 @@ func runOnceCommand(e cli.Env) *cobra.Command {
 		},
 		ValidArgsFunction: cli.Names(e, cli.Services),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := e.CheckContainerArgs(args[1:]); err != nil {
+			if err := e.CheckContainerArgs(cmd.Context(), args[1:]); err != nil {
 				return err
 			}
 			f.command.Argv = commandOf(args)
