@@ -120,6 +120,7 @@ func (s *scene) duringProductionRollout(h *hosts.Host, f func()) {
 }
 
 // restingUsage describes the CPU and memory usage of a host's daemons over 20 seconds.
+// The figures of supervisord include its helper containers.
 func (s *scene) restingUsage(h *hosts.Host) string {
 	const measure = `usage() { for p in $(pidof $1); do cat /proc/$p/stat; done | awk '{t += $14+$15; m += $24} END {print t, m}'; }
 sleep 10

@@ -106,10 +106,12 @@ func (s *scene) visit(h *hosts.Host, name, path string, flags ...string) string 
 }
 
 // awaitNoTrace waits until no host has a project, container, network, volume or file whose name contains text.
+// Only nginx's active configuration counts, because the previous one is retained until the next reload.
 func (s *scene) awaitNoTrace(text string) {
 	s.Helper()
 	const list = `supervisord projects; docker ps -a --format '{{.Names}} {{.Labels}}'; docker network ls; docker volume ls
-find /etc/supervisord /var/lib/supervisord /etc/nginx /var/log/nginx /var/cache/nginx 2>/dev/null || true`
+nginx -T 2>&1
+find /etc/supervisord /var/lib/supervisord /etc/nginx /var/log/nginx /var/cache/nginx -not -path '*/supervisord.d/gen-*' 2>/dev/null || true`
 	for _, h := range s.Hosts {
 		s.eventually("nothing is left on "+h.Name, 3*time.Minute, func() (left string) {
 			time.Sleep(time.Second)
