@@ -48,7 +48,7 @@ func Links(c state.Cluster) map[string][]Link {
 	hosts, upgraded := residents(c), c.Supports(stateformat.Names)
 	for name, s := range c.Services() {
 		networks := named(s)
-		if len(networks) == 0 || s.Once() || paired(c, s) {
+		if len(networks) == 0 || !callable(s) || paired(c, s) {
 			continue
 		}
 		at := whereabouts(c, s)

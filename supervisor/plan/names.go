@@ -13,7 +13,7 @@ import (
 func Balanced(spec state.Spec, service string) bool {
 	s := spec.Services[service]
 	networks := named(s)
-	if len(networks) == 0 || s.Once() || s.EndpointMode == state.EndpointDNSRR {
+	if len(networks) == 0 || !callable(s) || s.EndpointMode == state.EndpointDNSRR {
 		return false
 	}
 	for _, a := range networks {
@@ -37,6 +37,12 @@ func Balanced(spec state.Spec, service string) bool {
 		clients = clients || shared
 	}
 	return clients
+}
+
+// callable reports whether other services may connect to a service by name. Such a connection cannot
+// wake a service that scales to zero, and starting helper containers for it would delay every wake.
+func callable(s state.Service) bool {
+	return !s.Once() && (s.Idle == 0 || s.EndpointMode == state.EndpointVIP)
 }
 
 // networkUse reports whether anything but a service may be on a network, and whether the

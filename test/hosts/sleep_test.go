@@ -18,7 +18,8 @@ func TestSleepAcrossHosts(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it takes long")
 	}
-	s := start(t)
+	s := bootWith(t, 3, false)
+	s.install()
 	services := []string{"parked1", "parked2", "parked3", "parked4", "removed1", "removed2"}
 	compose := "services:\n" + strings.Replace(sleeptest.Service("slow", image, false), "{WORK_MS", "{START_DELAY: 3s, WORK_MS", 1)
 	for _, name := range services {
