@@ -3,6 +3,7 @@
 package hosts_test
 
 import (
+	"context"
 	"flag"
 	"strings"
 	"testing"
@@ -31,6 +32,17 @@ func TestSleepAcrossHosts(t *testing.T) {
 		s.exec(h, join...)
 	}
 	s.eventually("three voters", 3*time.Minute, s.voters(3))
+	t.Cleanup(func() {
+		// With cgroup v1, a host cannot be killed while it has a paused container.
+		const resume = "systemctl stop supervisord; docker ps -q --filter status=paused | xargs -r docker unpause"
+		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
+		defer cancel()
+		for _, h := range s.Hosts {
+			if _, err := h.Exec(ctx, "sh", "-ec", resume); err != nil {
+				t.Error(err)
+			}
+		}
+	})
 	var addresses []string
 	for _, h := range s.Hosts {
 		addresses = append(addresses, h.IP+":80")
