@@ -24,12 +24,16 @@ const previewFile = `services:
     environment: {WORK_MS: "${WORK_MS:-1}"}
     depends_on: [store]
     secrets: [key]
-    deploy: {resources: {limits: {memory: 256M}}, update_config: {monitor: 1s}}
+    deploy: &deploy
+      resources: {limits: {memory: 256M}}
+      update_config: {monitor: 1s}
+      endpoint_mode: ${MODE:-vip}
+      placement: {constraints: ["node.hostname == ${HOME_HOST}"]}
     x-ingress: {hosts: ["${COMPOSE_PROJECT_NAME}.example.com"], port: 4000, drain: 1s, health: {path: /admin/monitoring/health}}
   store:
     image: ` + image + `
     volumes: ["data:/data"]
-    deploy: {resources: {limits: {memory: 256M}}, update_config: {monitor: 1s}, placement: {constraints: ["node.hostname == ${HOME_HOST}"]}}
+    deploy: *deploy
 volumes: {data: {}}
 secrets: {key: {file: key.txt}}
 `
@@ -73,8 +77,18 @@ func TestPreviews(t *testing.T) {
 	began := time.Now()
 	for n := 1; n <= *previewCount; n++ {
 		deploys.Go(func() error {
-			_, err := up(n, "HOME_HOST="+leader.Name, "--idle 10s")
-			return err
+			variables := "HOME_HOST=" + leader.Name
+			if n > 4 {
+				// Stable addresses would double the number of containers to start.
+				variables += " MODE=dnsrr"
+			}
+			for end := time.Now().Add(projectWait); ; time.Sleep(time.Second) {
+				// With two of three hosts, a busy machine causes moments without a leader.
+				_, err := up(n, variables, "--idle 10s")
+				if err == nil || !strings.Contains(err.Error(), "exit status 6") || time.Now().After(end) {
+					return err
+				}
+			}
 		})
 	}
 	s.must(deploys.Wait())
