@@ -25,6 +25,8 @@ func meaningless() map[string]string {
 
 		"Inputs": deployed, "Services.Container.Mounts.Copy": deployed,
 
+		"Services.Project": "is set only with --project, which the export rejects",
+
 		"Services.Autoscale.ExplicitCPU": "marks the CPU band as written; the band is converted either way",
 
 		"Services.Declared": deployed, "Services.Container.Named": deployed, "Services.Container.Digest": deployed,
