@@ -25,9 +25,9 @@ type Sleep struct {
 
 // SiteActivity is the status server's report on a site that may sleep.
 type SiteActivity struct {
-	// Requests rises with every request that needs a server, except for those of the health path.
+	// Requests rises with every request that needs a server, except for requests to the health path.
 	Requests uint64 `json:"requests"`
-	// Open is the number of requests in flight to the servers, including those of the health path.
+	// Open is the number of requests in flight to the servers, including requests to the health path.
 	Open int `json:"open"`
 	// Waiting reports whether a request is being held.
 	Waiting bool `json:"waiting"`

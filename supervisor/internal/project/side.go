@@ -125,7 +125,7 @@ func (s Side) addBundle(to *sources, b state.Bundle) error {
 	return s.own.addBundle(to, b, state.Spec{}, record{})
 }
 
-// copiedSecrets warns about the env files and secrets that equal those of the main project, as when
+// copiedSecrets warns about the env files and secrets that the main project has too, as when
 // one checkout deploys both.
 func copiedSecrets(main, spec state.Spec) (warnings []string) {
 	for _, f := range spec.Inputs.Files {
