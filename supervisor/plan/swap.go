@@ -26,10 +26,8 @@ func DataHost(c state.Cluster, service string) string {
 // waits for the first instance, which creates the storage. It also waits for missing storage,
 // because the backup of an empty mount point would displace the real ones.
 func filesHost(c state.Cluster, service string) string {
-	for s := range c.Storage.Values() {
-		if s.Service == service && s.Current() && s.Missing != "" {
-			return ""
-		}
+	if _, missing := missingStorage(c, service); missing {
+		return ""
 	}
 	for i := range c.Of(service) {
 		if i.Phase == state.Assigned || i.Phase == state.Starting {
@@ -37,6 +35,16 @@ func filesHost(c state.Cluster, service string) string {
 		}
 	}
 	return DataHost(c, service)
+}
+
+// missingStorage returns storage of a service that its host has reported as absent or empty.
+func missingStorage(c state.Cluster, service string) (state.Storage, bool) {
+	for s := range c.Storage.Values() {
+		if s.Service == service && s.Current() && s.Missing != "" {
+			return s, true
+		}
+	}
+	return state.Storage{}, false
 }
 
 var volumePattern = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,127}$`)

@@ -109,6 +109,13 @@ func backupHost(c state.Cluster, service string) (string, error) {
 		return "", &Refusal{Reason: RefusalUnavailable, Message: service + " has no x-backup key", Hint: "add x-backup to specify the database and where its backups go"}
 	}
 	host := ServingHost(c, service)
+	if s, missing := missingStorage(c, service); host == "" && missing {
+		fault := "does not exist"
+		if s.Missing == state.StorageEmpty {
+			fault = "is empty"
+		}
+		return "", unavailable("%s of %s %s on %s, so there is nothing to back up", s.Mount().Place(), service, fault, s.Host)
+	}
 	if host == "" && (c.Asleep(service) || c.Waking(service)) {
 		// The task wakes the service and waits for it.
 		host = DataHost(c, service)

@@ -2,11 +2,29 @@ package plan_test
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
+
+func TestBackupOfMissingStorageNamesTheCause(t *testing.T) {
+	for _, engine := range []string{"files", "postgres"} {
+		for fault, want := range map[state.StorageFault]string{state.StorageAbsent: "does not exist", state.StorageEmpty: "is empty"} {
+			c := state.New()
+			c.Hosts, c.Homes = c.Hosts.Put("a", state.Host{Name: "a"}), c.Homes.Put("db", state.Home{Service: "db", Host: "a"})
+			c.Spec.Services = map[string]state.Service{"db": {Name: "db", Stateful: true, Backup: &state.Backup{Engine: engine}}}
+			c.Scales = c.Scales.Put("db", state.Scale{Service: "db", Desired: 1, Asleep: true})
+			lost := state.Storage{Service: "db", Host: "a", Type: "volume", Source: "shop_data", Target: "/data", Missing: fault}
+			c.Storage = c.Storage.Put(lost.Key(), lost)
+			_, _, err := plan.TaskHost(c, plan.TaskOrder{Kind: state.TaskBackup, Service: "db"})
+			if want = "volume shop_data of db " + want + " on a"; err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%s: got %v, want %q", engine, err, want)
+			}
+		}
+	}
+}
 
 func TestTaskHostForBackupAndRestore(t *testing.T) {
 	database := func(name string) state.Service {
