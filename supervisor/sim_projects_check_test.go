@@ -14,7 +14,8 @@ import (
 // Every invariant of the generated simulation holds in each project. Side projects add these:
 //
 //   - isolation: a command for one project changes nothing of another, and no volume has another project's writes.
-//   - eviction: only previews are evicted, and only from a host that is short of memory.
+//   - eviction: only previews and stateless instances of other side projects are evicted, and only from a
+//     host that is short of memory. Only the main project evicts the latter.
 //   - expiry: a preview is removed when its lifetime ends, and not before.
 //   - removal-ends: every available host confirms a removal.
 //   - nothing-left: neither the state nor a host has anything of a project after its removal.
@@ -115,11 +116,23 @@ func (k *checker) accepted(before, after state.Cluster, outer state.Command) {
 	}
 }
 
-const evictionReason = "a permanent project needs its memory"
+// The reasons for evicting an instance of a preview, and of a permanent side project.
+const (
+	evictionReason     = "a permanent project needs its memory"
+	displacementReason = "the main project needs its memory"
+)
 
 func isEviction(cmd state.Command) bool {
 	drain, _ := cmd.(state.Drain)
-	return drain.Why == evictionReason
+	return drain.Why == evictionReason || drain.Why == displacementReason
+}
+
+// isDisplaceable reports whether the main project may have the memory of a permanent side project's instance.
+func isDisplaceable(c state.Cluster, i state.Instance) bool {
+	view := c.For(i.Service)
+	stateful := slices.ContainsFunc(view.Spec.Sidecars(i.Service), func(s state.Service) bool { return s.Stateful })
+	permanent := view.Scope() != "" && !c.InPreview(i.Service)
+	return permanent && i.Role == state.RoleServing && i.Owner == "" && !c.HoldsData(i) && !stateful
 }
 
 func isRemoved(c state.Cluster, service string) bool {
@@ -149,7 +162,11 @@ func (w *world) checkProjectCommand(c state.Cluster, cmd state.Command) {
 		if !isEviction(cmd) {
 			return
 		}
-		w.reached["eviction"], w.reclaimed, w.of(c).evicted = true, time.Now(), time.Now()
+		if w.of(c).evicted = time.Now(); p.IsPreview() {
+			w.reached["eviction"], w.reclaimed = true, time.Now()
+		} else {
+			w.reached["displacement"] = true
+		}
 		// The release advances again from what the eviction has left.
 		w.of(c).progressOf = 0
 		i, _ := c.Instances.Get(cmd.ID)
@@ -158,7 +175,7 @@ func (w *world) checkProjectCommand(c state.Cluster, cmd state.Command) {
 		for _, other := range c.OnHost(i.Host) {
 			free -= w.memoryOf(other)
 		}
-		if !p.IsPreview() || free >= awaitedBefore(c, p) {
+		if !p.IsPreview() && !isDisplaceable(c, i) || free >= awaitedBefore(c, p) {
 			w.fail("eviction", "%s is evicted from %s, which has %d MiB free", i.ID, i.Host, free>>20)
 		}
 	}
@@ -301,6 +318,11 @@ func TestSimProjects(t *testing.T) {
 		}},
 		"a surge on a full host": {1, 384, "eviction", []step{{action: "deploy", settled: true, edit: image("web:2")}}},
 		"a full host is lost":    {3, 128, "eviction", []step{{action: "lose-host", settled: true, host: 1}}},
+		"production scales into the memory of staging": {1, 384, "displacement", []step{
+			{action: "remove-project", project: "pr-1", settled: true},
+			{action: "deploy", project: "staging", settled: true},
+			{action: "deploy", settled: true, edit: composeKeys{"services.web." + keyReplicas: "4"}},
+		}},
 		"expiry while a host is down": {3, 4096, "confirm_removal", []step{
 			{action: "deploy", project: "pr-2", lasts: 40 * time.Second},
 			{action: "reboot", after: 20 * time.Second, host: 1, lasts: time.Minute},

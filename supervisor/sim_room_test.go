@@ -152,6 +152,8 @@ func (w *world) isStuckOnData(c state.Cluster, service string) bool {
 func (w *world) repairObstacle(seen observation, s state.Service) string {
 	c, source := seen.Cluster, s
 	good, existed := lastGood(c, s.Name)
+	// The main project has the first claim on memory.
+	yields := func(i state.Instance) bool { return s.Project == "" && s.SidecarOf() == "" && isDisplaceable(c, i) }
 	switch {
 	case c.Rollout.Of(s.Name) && !existed:
 		return "it has no good revision"
@@ -164,13 +166,13 @@ func (w *world) repairObstacle(seen observation, s state.Service) string {
 	case existed && !s.Stateful:
 		// Only the container is taken from the good revision.
 		source.Container, source.Hash = good.Container, good.Hash
-		if !w.hasRoom(c, good, nil) {
+		if !w.hasRoom(c, good, yields) {
 			return "there is no room"
 		}
-	case existed && !w.hasRoom(c, good, nil):
+	case existed && !w.hasRoom(c, good, yields):
 		return "there is no room"
 	}
-	if s.Global && !w.everyHostHasRoom(c, source, false) || !w.hasRoom(c, source, nil) {
+	if s.Global && !w.everyHostHasRoom(c, source, false) || !w.hasRoom(c, source, yields) {
 		return "there is no room"
 	}
 	if w.count(c, s).working == 0 {

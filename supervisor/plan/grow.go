@@ -124,7 +124,7 @@ func (r *round) awaitsStart(s state.Service) string {
 	return ""
 }
 
-// place places one instance on the best host, or evicts previews for it. It reports whether the next
+// place places one instance on the best host, or evicts side projects for it. It reports whether the next
 // instance may follow.
 func (r *round) place(s state.Service) bool {
 	host, why := r.choose(s)
@@ -136,6 +136,9 @@ func (r *round) place(s state.Service) bool {
 			why = cmp.Or(r.makeRoom(r.withSidecars(s)), why)
 		}
 		if on == "" && !r.makingRoom[s.Name] {
+			if !r.surgeCanWait(s) && r.displace(r.withSidecars(s)) {
+				return !s.Global
+			}
 			r.blocked[s.Name] = r.withSidecars(s)
 		}
 		r.Pending[s.Name] = why

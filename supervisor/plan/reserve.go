@@ -66,7 +66,8 @@ func (r *round) missing(s state.Service) (count int, home string) {
 	return count, r.follows(s)
 }
 
-// roomsForMain returns copies of the rooms as they are, and as they would be without side projects.
+// roomsForMain returns copies of the rooms as they are, and as they would be without side projects and
+// without the instances that are stopping.
 func (r *round) roomsForMain() (now, alone Rooms) {
 	now, alone = Rooms{}, Rooms{}
 	for name, room := range r.free {
@@ -74,7 +75,9 @@ func (r *round) roomsForMain() (now, alone Rooms) {
 		alone[name].lent = 0
 	}
 	for i := range r.Cluster.Instances.Values() {
-		if room, known := alone[i.Host]; known && i.Phase != state.Done && !r.Cluster.Owns(i.Service) {
+		room, known := alone[i.Host]
+		stopping := i.Phase == state.Draining && !i.Parking
+		if known && i.Phase != state.Done && (stopping || !r.Cluster.Owns(i.Service)) {
 			room.Memory += memoryOf(r.Cluster, i)
 		}
 	}

@@ -198,6 +198,9 @@ func (r *round) replaceable(s state.Service, i state.Instance) string {
 	if h, _ := r.Cluster.Hosts.Get(i.Host); s.Global && !s.Eligible(h) {
 		return ""
 	}
+	if r.displace(s, i) {
+		return r.Pending[s.Name]
+	}
 	if s.Global {
 		why = i.Host + " " + r.roomWithout(i.Host, []state.Instance{i}).lacks(s, "")
 	}
@@ -207,9 +210,23 @@ func (r *round) replaceable(s state.Service, i state.Instance) string {
 
 // Short maps each service for which a spec cannot be rolled out to the reason:
 // there is no capacity for the first instance of its new definition, and neither the
-// rollout nor the host pool can make room for it.
+// rollout, the host pool nor a side project can make room for it.
 func Short(c state.Cluster, next state.Spec) map[string]string {
-	short := map[string]string{}
+	short, _ := firstPlacements(c, next)
+	return short
+}
+
+// Displaced returns the services of permanent side projects that would lose an instance to the first
+// new instances of a spec.
+func Displaced(c state.Cluster, next state.Spec) []string {
+	_, displaced := firstPlacements(c, next)
+	slices.Sort(displaced)
+	return slices.Compact(displaced)
+}
+
+// firstPlacements tries to place the first new instance of each service of a spec; see Short and Displaced.
+func firstPlacements(c state.Cluster, next state.Spec) (short map[string]string, displaced []string) {
+	short = map[string]string{}
 	// Parked instances would be removed to make room.
 	r := newRound(View{Now: c.Time, Cluster: withoutParked(c)})
 	r.free = RoomsOf(r.Cluster)
@@ -230,13 +247,21 @@ func Short(c state.Cluster, next state.Spec) map[string]string {
 			s = r.withSidecars(s)
 		}
 		host, why := r.chooseHost(s, "")
-		if host != "" {
+		switch {
+		case host != "":
 			r.free[host].take(name, s)
-		} else if len(r.roomVictims(s)) == 0 && !poolCouldTake(r.Cluster, s) && r.claimFor(s).host == "" {
+		case len(r.roomVictims(s)) > 0, poolCouldTake(r.Cluster, s), r.claimFor(s).host != "":
+		case !r.displace(s):
 			short[name] = why
 		}
 	}
-	return short
+	for _, step := range r.Steps {
+		if drain, ok := step.Command.(state.Drain); ok {
+			i, _ := c.Instances.Get(drain.ID)
+			displaced = append(displaced, i.Service)
+		}
+	}
+	return short, displaced
 }
 
 // asReleased returns the cluster with next as its spec and with the counts that next sets.

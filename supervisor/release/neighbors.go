@@ -9,16 +9,18 @@ import (
 	"strings"
 
 	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// maxServices is the number of services that a cluster supports in all of its projects.
-const maxServices = 200
+// maxServices is the number of services that a cluster supports in its permanent projects.
+// maxPreviewServices is the number in its previews, which have no backups, schedules or alerts.
+const maxServices, maxPreviewServices = 200, 400
 
 // checkNeighbors returns an error if a spec cannot run alongside the other projects. It runs before
 // any image is pulled or backup is taken.
 func (r *Releases) checkNeighbors(c state.Cluster, spec state.Spec) error {
-	err := cmp.Or(c.CheckIsolation(spec), r.project.CheckIdle(spec), checkServiceCount(c, spec), checkDevices(c, spec))
+	err := cmp.Or(c.CheckIsolation(spec), r.project.CheckIdle(spec), r.checkServiceCount(c, spec), checkDevices(c, spec))
 	others := otherServices(c)
 	for _, name := range slices.Sorted(maps.Keys(spec.Services)) {
 		s := spec.Services[name]
@@ -49,13 +51,21 @@ func otherServices(c state.Cluster) (all []state.Service) {
 }
 
 // checkServiceCount limits only side projects that add services, so previews never block production.
-func checkServiceCount(c state.Cluster, spec state.Spec) error {
-	total := len(otherServices(c)) + len(spec.Services)
-	if c.Scope() == "" || total <= maxServices || len(spec.Services) <= len(c.Spec.Services) {
+func (r *Releases) checkServiceCount(c state.Cluster, spec state.Spec) error {
+	kind, limit, total := "permanent projects", maxServices, len(spec.Services)
+	if r.project.IsPreview() {
+		kind, limit = "previews", maxPreviewServices
+	}
+	for _, other := range otherServices(c) {
+		if c.InPreview(other.Name) == r.project.IsPreview() {
+			total++
+		}
+	}
+	if c.Scope() == "" || total <= limit || len(spec.Services) <= len(c.Spec.Services) {
 		return nil
 	}
-	return fmt.Errorf("all projects together would have %d services, and the limit is %d; "+
-		"remove a project with supervisord projects remove", total, maxServices)
+	return fmt.Errorf("all %s together would have %d services, and the limit is %d; "+
+		"remove a project with supervisord projects remove", kind, total, limit)
 }
 
 // checkDevices rejects a volume that has its own name, but another project's directory or network share.
@@ -152,6 +162,19 @@ func plainTag(image string) string {
 		name = strings.TrimPrefix(name, prefix)
 	}
 	return withTag(cmp.Or(builtFrom(name), name))
+}
+
+// displacementWarnings announces the instances of side projects that a release stops to get their memory.
+func displacementWarnings(c state.Cluster, spec state.Spec) []string {
+	if c.Projects.Len() == 0 {
+		return nil
+	}
+	displaced := plan.Displaced(c, c.WithStorage(spec))
+	if len(displaced) == 0 {
+		return nil
+	}
+	return []string{"the hosts are full, so instances of " + strings.Join(displaced, ", ") +
+		" are stopped for as long as the main project needs their memory"}
 }
 
 // certificateWarnings names the sites of a side project for which no certificate can be ordered.

@@ -51,6 +51,9 @@ func (r *Releases) prepare(ctx context.Context, c state.Cluster, d exchange.Depl
 	if err != nil || changesNothing(c, spec, d) {
 		return spec, warnings, err
 	}
+	if d.Canary == 0 {
+		warnings = append(warnings, displacementWarnings(c, spec)...)
+	}
 	if !d.NoVersionCheck {
 		err = r.CheckVersions(ctx, c, spec)
 	}
