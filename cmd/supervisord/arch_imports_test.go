@@ -92,7 +92,7 @@ func mayImport() map[string][]string {
 		"supervisor/internal/pool/program":    {"supervisor/internal/hook", "supervisor/internal/redact"},
 		"supervisor/internal/publish":         {"internal/ctxtime", "internal/excerpt", "supervisor/internal/dnszone", "supervisor/internal/hook", "supervisor/problems", "supervisor/state", "supervisor/tick"},
 
-		"supervisor/internal/project":           {"supervisor/compose", "supervisor/exchange", "supervisor/seal", "supervisor/state"},
+		"supervisor/internal/project":           {"supervisor/compose", "supervisor/exchange", "supervisor/internal/redact", "supervisor/seal", "supervisor/state"},
 		"internal/helper/lease":                 {"internal/ctxtime"},
 		"supervisor/internal/postgres/admin":    {"backup/dump", "supervisor/state"},
 		"supervisor/internal/postgres/failover": {"supervisor/internal/postgres/admin", "supervisor/state"},

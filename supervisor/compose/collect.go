@@ -39,6 +39,9 @@ func Collect(ctx context.Context, file string, data []byte, opts Options) (c Col
 	}
 	g := Gathering{Options: Options{Environ: opts.Environ, Dir: clientRoot + dir, FS: clientFS{os.DirFS("/")}}}
 	g.Side = opts.Side
+	if opts.DotEnv != "" {
+		g.DotEnv = clientRoot + opts.DotEnv
+	}
 	g.Directories = func(string) bool { return true }
 	g.Expected = func(name string) bool { return isIn(clientRoot, name) }
 	for _, name := range opts.Overrides {
@@ -119,7 +122,7 @@ func (p *parser) checkout(in state.Inputs) *state.Checkout {
 // their machines and directories change. Host names are not used, because those of laptops change too.
 func placeOf(dir string, env variables) string {
 	if ci := strings.ToLower(env["CI"]); ci != "" && ci != "false" && ci != "0" || env["TF_BUILD"] != "" || env["JENKINS_URL"] != "" {
-		return "ci"
+		return state.PlaceCI
 	}
 	machine, err := os.ReadFile("/etc/machine-id")
 	if err != nil {

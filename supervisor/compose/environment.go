@@ -59,6 +59,25 @@ func (r *report) readDotEnv(f *files, opts Gathering) variables {
 	return env
 }
 
+// substitutedFS is a file system in which one name refers to another file.
+type substitutedFS struct {
+	fs.FS
+	name, substitute string
+}
+
+func (s substitutedFS) resolve(name string) string {
+	if name == s.name {
+		return s.substitute
+	}
+	return name
+}
+
+// Open implements fs.FS.
+func (s substitutedFS) Open(name string) (fs.File, error) { return s.FS.Open(s.resolve(name)) }
+
+// Stat implements fs.StatFS.
+func (s substitutedFS) Stat(name string) (fs.FileInfo, error) { return fs.Stat(s.FS, s.resolve(name)) }
+
 // variablesOf parses "NAME=value" strings. The last value of a name wins.
 func variablesOf(pairs []string) variables {
 	all := variables{}

@@ -56,6 +56,8 @@ type Options struct {
 	// WarnUnstored adds a warning for each secret, mounted file or directory that cannot be part of a
 	// revision.
 	WarnUnstored bool
+	// DotEnv is the absolute path of a file that is read in place of the project's .env. It may be empty.
+	DotEnv string
 	// Side is zero for the main project.
 	Side Side
 }
@@ -147,6 +149,9 @@ func newParser(file string, data []byte, g Gathering) (*parser, error) {
 		if err := state.CheckProjectName(g.Side.Name); err != nil {
 			return nil, err
 		}
+	}
+	if g.DotEnv != "" && g.FS != nil {
+		g.FS = substitutedFS{FS: g.FS, name: inRoot(filepath.Join(g.Dir, ".env")), substitute: inRoot(g.DotEnv)}
 	}
 	r := &report{
 		file: file, lines: lineCount(data), dir: filepath.Clean(g.Dir), usage: usage{gathering: true}, side: g.Side,

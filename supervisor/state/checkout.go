@@ -23,7 +23,12 @@ type Checkout struct {
 	Mounts map[string]Fingerprint `json:"mounts,omitempty"`
 	// Overwrite names the variables, files and directories that may replace newer values.
 	Overwrite []string `json:"overwrite,omitempty"`
+	// ShareSecrets confirms that a side project may have secrets of the main project.
+	ShareSecrets bool `json:"share_secrets,omitempty"`
 }
+
+// PlaceCI is the ID that all CI jobs share. Any other Checkout.ID is a checksum.
+const PlaceCI = "ci"
 
 // Fingerprint identifies the content of a file or directory. It is a checksum, or one of the constants.
 type Fingerprint string

@@ -40,7 +40,7 @@ func TestExampleProjects(t *testing.T) {
 		s.must(err)
 		file := strings.ReplaceAll(images.Replace(string(text)), p.example+".example.com", p.name+".example.com")
 		s.must(first.Write(s.Context(), dir+"/docker-compose.prod.yml", file))
-		s.must(first.Write(s.Context(), dir+"/.env", "DB_PASSWORD=password-of-"+p.name+"\nDB_ROOT_PASSWORD=for-the-administrator\n"))
+		s.must(first.Write(s.Context(), dir+"/.env", "DB_PASSWORD=password-of-"+p.name+"\nDB_ROOT_PASSWORD=root-of-"+p.name+"\n"))
 		if p.example == "django" {
 			s.must(first.Copy(s.Context(), source+"/nginx.conf", dir+"/nginx.conf", "644"))
 		}

@@ -1,7 +1,6 @@
 package project
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -50,8 +49,7 @@ func (s Side) Resolve(ctx context.Context, c state.Cluster, text []byte, b *stat
 		return spec, nil, errors.Join(err, fence.explain(from.files, consulted))
 	}
 	if !s.own.side.Restricted {
-		warnings = slices.Concat(warnings, s.own.keepData(c.Spec, spec.Inputs), s.hostPathWarnings(spec),
-			copiedSecrets(c.Main().Spec, spec))
+		warnings = slices.Concat(warnings, s.own.keepData(c.Spec, spec.Inputs), s.hostPathWarnings(spec))
 	}
 	if b != nil {
 		notes, err := s.own.unsent(*b, *spec.Inputs)
@@ -60,7 +58,11 @@ func (s Side) Resolve(ctx context.Context, c state.Cluster, text []byte, b *stat
 		}
 		warnings = append(warnings, notes...)
 	}
-	return spec, warnings, fence.checkSpec(spec)
+	if err := fence.checkSpec(spec); err != nil {
+		return spec, warnings, err
+	}
+	notes, err := s.checkSecrets(c, spec, b)
+	return spec, append(warnings, notes...), err
 }
 
 // WithImages is as in Host. If the Side is restricted, the entire revision must pass the restrictions.
@@ -123,19 +125,6 @@ func (s Side) addBundle(to *sources, b state.Bundle) error {
 		}
 	}
 	return s.own.addBundle(to, b, state.Spec{}, record{})
-}
-
-// copiedSecrets warns about the env files and secrets that the main project has too, as when
-// one checkout deploys both.
-func copiedSecrets(main, spec state.Spec) (warnings []string) {
-	for _, f := range spec.Inputs.Files {
-		secret := f.Kind == state.InputEnv || f.Kind == state.InputSecret || f.Kind == state.InputKey
-		if theirs, _ := main.Inputs.File(f.Name); secret && len(f.Data) > 0 && bytes.Equal(f.Data, theirs.Data) {
-			warnings = append(warnings, f.Name+" has the same content as in the main project, so this project gets "+
-				"production's values; if they are secret, deploy with a separate file")
-		}
-	}
-	return warnings
 }
 
 // hostPathWarnings names the host paths that a project uses outside of its directory.

@@ -140,11 +140,6 @@ func TestSideProjectNeverGetsMainFiles(t *testing.T) {
 	onHost := exchange.Deploy{Text: webWith("env_file: data/own.env")}
 	h.wantRejected(preview(true), onHost, "does not exist")
 	wantVariable(t, h.deployTo(preview(false), onHost).Spec, "pr-1.web", "A=1")
-
-	done, err := h.releases.In(preview(false)).Deploy(t.Context(), newDirectory(t, sideFiles("shop")).request())
-	if !strings.Contains(fmt.Sprint(done.Warnings), ".env has the same content") {
-		t.Errorf("production's .env gives %v, %v", done.Warnings, err)
-	}
 }
 
 func TestSideProjectDirectory(t *testing.T) {
@@ -172,6 +167,23 @@ func TestSideProjectDirectory(t *testing.T) {
 	}
 }
 
+func TestPreviewsHaveASeparateServiceLimit(t *testing.T) {
+	h := withMain(t, sideFiles("shop"))
+	services := func(count int) exchange.Deploy {
+		text := "services:\n"
+		for n := range count {
+			text += fmt.Sprintf("  s%d: {image: web}\n", n)
+		}
+		return exchange.Deploy{Text: text}
+	}
+	staging, second := state.DeployTarget{Project: "staging"}, preview(false)
+	second.Project = "pr-2"
+	h.deployTo(preview(false), services(240))
+	h.wantRejected(second, services(161), "previews together would have 401 services, and the limit is 400")
+	h.wantRejected(staging, services(200), "permanent projects together would have 201 services, and the limit is 200")
+	h.deployTo(staging, services(199))
+}
+
 func TestSideDeployRejections(t *testing.T) {
 	const shared = "networks: {default: {name: proxy, external: true}}\n"
 	const device = "volumes: {data: {driver_opts: {type: none, o: bind, device: /srv/data}}}\n"
@@ -180,12 +192,8 @@ func TestSideDeployRejections(t *testing.T) {
   db: {image: "store:1"}
 x-supervisor: {nginx: {trusted_proxies: [127.0.0.1/32]}}`})
 	site := func(host string) string { return webWith("x-ingress: {port: 80, hosts: [" + host + "]}") }
-	many := "services:\n"
-	for n := range 199 {
-		many += fmt.Sprintf("  s%d: {image: web}\n", n)
-	}
 	for text, want := range map[string]string{
-		site("shop.test"): "belongs to project", many: "limit is 200", webWith("") + device: "same device",
+		site("shop.test"): "belongs to project", webWith("") + device: "same device",
 		shared + "services: {app: {image: web}, db: {image: store}}": "would also resolve",
 	} {
 		h.wantRejected(preview(false), exchange.Deploy{Text: text}, want)

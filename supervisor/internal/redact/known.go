@@ -170,19 +170,9 @@ func (k *collector) variable(name, value string) {
 		return
 	}
 	k.seen[[2]string{name, value}] = true
-	spans := urlSecrets(value)
-	for _, span := range spans {
-		k.add(value[span[0]:span[1]])
-		if decoded, err := url.PathUnescape(value[span[0]:span[1]]); err == nil {
-			k.add(decoded)
-		}
-	}
-	for _, m := range inlinePassword.FindAllStringSubmatch(value, -1) {
-		k.add(m[1] + m[2])
-	}
-	named := secretName.MatchString(name) && !settingName.MatchString(name)
+	inURL := k.passwords(value)
 	runs := generated(value)
-	if named || len(spans) == 0 && !strings.ContainsAny(value, " \n") && len(runs) > 0 {
+	if namesSecret(name) || !inURL && !strings.ContainsAny(value, " \n") && len(runs) > 0 {
 		k.add(value)
 		// A message may have only a part, such as the path of a webhook's URL.
 		for _, run := range runs {
@@ -193,6 +183,26 @@ func (k *collector) variable(name, value string) {
 			k.add(credential)
 		}
 	}
+}
+
+// namesSecret reports whether the name of a variable indicates a secret.
+func namesSecret(name string) bool {
+	return secretName.MatchString(name) && !settingName.MatchString(name)
+}
+
+// passwords adds the passwords within a URL or another connection string. It reports whether a URL had one.
+func (k *collector) passwords(value string) bool {
+	spans := urlSecrets(value)
+	for _, span := range spans {
+		k.add(value[span[0]:span[1]])
+		if decoded, err := url.PathUnescape(value[span[0]:span[1]]); err == nil {
+			k.add(decoded)
+		}
+	}
+	for _, m := range inlinePassword.FindAllStringSubmatch(value, -1) {
+		k.add(m[1] + m[2])
+	}
+	return len(spans) > 0
 }
 
 // generated returns a value's long runs of both letters and digits.

@@ -75,6 +75,8 @@ type deployFlags struct {
 	upload, dryRun           bool
 	confirm                  confirmFlags
 	expire, idle             optionalDuration
+	envFile                  string
+	shareSecrets             bool
 	// invalid holds the problems that up found, if the cluster's files may solve them.
 	invalid error
 	// local holds the project's warnings with this machine's paths.
@@ -97,7 +99,8 @@ func Deploy(e cli.Env) *cobra.Command {
 			if f.resume {
 				return f.resumeRelease(cmd.Context())
 			}
-			if needsFile := f.build || len(f.overrides) > 0 || len(f.images) == 0 && !f.pull; needsFile && !cmd.Flags().Changed("file") && exists(defaultFile) {
+			needsFile := f.build || len(f.overrides) > 0 || f.envFile != "" || len(f.images) == 0 && !f.pull
+			if needsFile && !cmd.Flags().Changed("file") && exists(defaultFile) {
 				f.file = defaultFile
 			}
 			d, err := f.request(cmd.Context())
@@ -193,7 +196,7 @@ func (f *deployFlags) deploy(ctx context.Context, client *api.Client, d api.Depl
 
 // resumeRelease deploys the active revision again, if its release is paused.
 func (f *deployFlags) resumeRelease(ctx context.Context) error {
-	changes := f.file != "" || f.canary != "" || len(f.images)+len(f.overrides)+len(f.overwrite) > 0 || f.confirm.confirmed() != nil
+	changes := f.file != "" || f.envFile != "" || f.canary != "" || len(f.images)+len(f.overrides)+len(f.overwrite) > 0 || f.confirm.confirmed() != nil
 	if changes || f.build || f.pull || f.upload || f.only || f.dryRun {
 		return cli.Usage(errors.New("--resume continues the active revision unchanged, and cannot be combined with a file, images or --dry-run"))
 	}
@@ -213,8 +216,7 @@ func (f *deployFlags) resumeRelease(ctx context.Context) error {
 // overriding those given explicitly.
 func (f *deployFlags) buildImages(ctx context.Context, images map[string]string, docker, platform string) error {
 	built, err := buildAll(ctx, buildOptions{
-		File: f.file, Overrides: f.overrides, Environ: f.Environ, NoCache: f.noCache, Docker: docker, Platform: platform,
-		Side: f.composeOptions().Side,
+		File: f.file, Options: f.composeOptions(), NoCache: f.noCache, Docker: docker, Platform: platform,
 		Tell: func(service, text string) {
 			if text = strings.TrimSpace(text); text != "" {
 				fmt.Fprintf(f.Err, "%s | %s\n", service, console.Printable(text))

@@ -19,11 +19,8 @@ type buildOptions struct {
 	Docker string
 	// File is the compose file, whose build keys specify what to build.
 	File string
-	// Overrides lists the files to merge over File.
-	Overrides []string
-	Environ   []string
-	// Side is the side project, if any.
-	Side compose.Side
+	// Options specifies how File is loaded.
+	compose.Options
 	// Platform is the platform of builds that set none. If empty, it is Docker's.
 	Platform string
 	// NoCache disables the build cache.
@@ -37,7 +34,7 @@ type buildOptions struct {
 // prefix of the image ID, so a rebuild gets a new name and the earlier image
 // remains available for a rollback.
 func buildAll(ctx context.Context, o buildOptions) (map[string]string, error) {
-	builds, err := compose.LoadBuilds(ctx, o.File, compose.Options{Environ: o.Environ, Overrides: o.Overrides, Side: o.Side})
+	builds, err := compose.LoadBuilds(ctx, o.File, o.Options)
 	if err != nil {
 		return nil, err
 	}

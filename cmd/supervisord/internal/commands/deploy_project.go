@@ -32,6 +32,9 @@ func (f *deployFlags) collect(ctx context.Context, text string) (*state.Bundle, 
 		if len(f.overwrite) > 0 {
 			return nil, cli.Usage(errors.New("--overwrite requires -f FILE"))
 		}
+		if f.envFile != "" {
+			return nil, cli.Usage(errors.New("--env-file requires -f FILE"))
+		}
 		return nil, nil
 	}
 	// The directory of "-" is the current one.
@@ -48,7 +51,7 @@ func (f *deployFlags) collect(ctx context.Context, text string) (*state.Bundle, 
 	for _, w := range c.Warnings {
 		fmt.Fprintln(f.Err, "warning:", w)
 	}
-	c.Bundle.Checkout.Overwrite, f.local = f.overwrite, c.Local
+	c.Bundle.Checkout.Overwrite, c.Bundle.Checkout.ShareSecrets, f.local = f.overwrite, f.shareSecrets, c.Local
 	return &c.Bundle, f.checkNotMainFiles(c.Bundle)
 }
 

@@ -22,10 +22,15 @@ import (
 func (f *deployFlags) registerProjectOptions(c *cobra.Command) {
 	c.Flags().Var(&f.expire, "expire", "with --project, remove the project and its data this long after its last deploy, such as 3d")
 	c.Flags().Var(&f.idle, "idle", "with --project, put the project to sleep after this long without requests, or 0 for never")
+	c.Flags().StringVar(&f.envFile, "env-file", "", "with --project, read `FILE` in place of .env")
+	c.Flags().BoolVar(&f.shareSecrets, "share-secrets", false, "with --project, allow passwords and keys that the main project also has")
 	c.PreRunE = func(cmd *cobra.Command, _ []string) error {
 		side := f.To.Project() != ""
 		if !side && f.projectOptions() != (state.ProjectOptions{}) {
 			return cli.Usage(errors.New("--expire and --idle require --project"))
+		}
+		if !side && (f.envFile != "" || f.shareSecrets) {
+			return cli.Usage(errors.New("--env-file and --share-secrets require --project"))
 		}
 		if f.expire.value != nil && *f.expire.value == 0 {
 			return cli.Usage(errors.New("--expire must be positive; omit it for a permanent project"))
@@ -35,8 +40,22 @@ func (f *deployFlags) registerProjectOptions(c *cobra.Command) {
 				return cli.Usage(fmt.Errorf("--%s applies only to the main project, and cannot be combined with --project", name))
 			}
 		}
+		return f.findEnvFile()
+	}
+}
+
+// findEnvFile makes the path of --env-file absolute. Unlike .env, the file must exist.
+func (f *deployFlags) findEnvFile() (err error) {
+	if f.envFile == "" {
 		return nil
 	}
+	if _, err = compose.ReadFile(f.envFile); err == nil {
+		f.envFile, err = filepath.Abs(f.envFile)
+	}
+	if err != nil {
+		return cli.Usage(fmt.Errorf("--env-file: %w", err))
+	}
+	return nil
 }
 
 func (f *deployFlags) projectOptions() state.ProjectOptions {
@@ -45,7 +64,7 @@ func (f *deployFlags) projectOptions() state.ProjectOptions {
 
 func (f *deployFlags) composeOptions() compose.Options {
 	o := composeOptions(f.Env, f.overrides)
-	o.Side.Preview = f.expire.value != nil
+	o.Side.Preview, o.DotEnv = f.expire.value != nil, f.envFile
 	return o
 }
 
@@ -89,7 +108,9 @@ func (f *deployFlags) checkNotMainFiles(b state.Bundle) error {
 	mainDir := filepath.Dir(cmp.Or(config, systemd.DefaultConfig))
 	paths := []string{b.Checkout.Dir}
 	for _, file := range b.Files {
-		if !filepath.IsAbs(file.Name) {
+		if file.Name == ".env" && f.envFile != "" {
+			file.Name = f.envFile
+		} else if !filepath.IsAbs(file.Name) {
 			file.Name = filepath.Join(b.Checkout.Dir, file.Name)
 		}
 		paths = append(paths, file.Name)

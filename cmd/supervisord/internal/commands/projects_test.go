@@ -79,7 +79,8 @@ func TestSideBuildSetsOnlyItsUniqueTag(t *testing.T) {
 	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	images, err := buildAll(t.Context(), buildOptions{File: file, Side: compose.Side{Name: "test-side"}, Tell: func(string, string) {}})
+	options := compose.Options{Side: compose.Side{Name: "test-side"}}
+	images, err := buildAll(t.Context(), buildOptions{File: file, Options: options, Tell: func(string, string) {}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -42,12 +42,15 @@ daemon first. Otherwise the daemon must already be running.
 
 With --project, up creates or updates a side project, which has its own revisions,
 variables, networks and volumes. --expire and --idle stay set for later deploys.
+A password or key of the main project is rejected, so give the side project its
+own with --env-file FILE, or confirm with --share-secrets.
 
 With --restore-from, up rebuilds a lost cluster on new hosts. It restores every
 service that has x-backup from its newest data, and only then starts any service.
 LOCATION is a backup target, or TARGET/CLUSTER if several clusters wrote there.`,
 		Example: `  supervisord up
   supervisord up -f docker-compose.prod.yml --build
+  supervisord up --project staging --env-file .env.staging
   supervisord up --project pr-12 --build --expire 3d --idle 15m
   supervisord up --restore-from s3://bucket/prod --signed-by KEY`,
 		Args: cli.Want(),
