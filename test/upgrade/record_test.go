@@ -48,6 +48,10 @@ func TestRecordFixture(t *testing.T) {
 		s.certificate()
 	}
 	s.deploy("v2")
+	_, noProjects := s.try("projects")
+	if noProjects == nil {
+		s.deploySide("staging", "v1")
+	}
 	s.eventually("there is a snapshot", func() error {
 		if found, err := filepath.Glob(filepath.Join(s.Dir, "state/snapshots/*[0-9]/state.bin")); len(found) == 0 {
 			return errors.Join(err, errors.New("none yet"))
@@ -60,6 +64,11 @@ func TestRecordFixture(t *testing.T) {
 	must(t, s.Start(s.ctx))
 	s.deploy("v3")
 	s.run("rollback")
+	if noProjects == nil {
+		s.deploySide("staging", "v2")
+		s.deploySide("pr-1", "v1", "--expire", "3d", "--idle", "1h")
+		s.run("api-token", "create", "previews", "--role", "deploy", "--projects", "pr-*")
+	}
 	reported := map[string]json.RawMessage{}
 	for name, args := range reports {
 		reported[name] = json.RawMessage(s.run(append(args, "--json")...))

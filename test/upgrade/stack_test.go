@@ -250,12 +250,7 @@ func (s *stack) serves(version string) {
 // certificate waits for a trusted certificate and returns its serial number.
 func (s *stack) certificate() (serial string) {
 	s.t.Helper()
-	transport := &http.Transport{
-		TLSClientConfig: &tls.Config{RootCAs: s.ca.Trust()},
-		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, network, s.Secure)
-		},
-	}
+	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: s.ca.Trust()}, DialContext: dialer(s.Secure)}
 	s.eventually("the site has a certificate", func() error {
 		_, connection, err := s.get("https://"+siteName+"/", transport)
 		if err == nil {
@@ -264,6 +259,13 @@ func (s *stack) certificate() (serial string) {
 		return err
 	})
 	return serial
+}
+
+// dialer returns a dial function that connects to one address, whatever the hostname.
+func dialer(address string) func(ctx context.Context, network, _ string) (net.Conn, error) {
+	return func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}
 }
 
 func (s *stack) get(url string, transport *http.Transport) (string, *tls.ConnectionState, error) {

@@ -17,7 +17,7 @@ import (
 const (
 	// Latest is the release that the API and upgrade tests compare with. Advance it
 	// after each release, and keep the previous value in Compatible.
-	Latest = "c0065568"
+	Latest = "3bfe161c"
 	// Format8 is the last release with state format 8, before releases recorded their stages and
 	// backups had ledgers.
 	Format8 = "f2c5d376"
@@ -28,6 +28,8 @@ const (
 	Format9 = "b9557ea4"
 	// Format10 is the last release with state format 10, before sidecars and capacity estimates.
 	Format10 = "2fcc2d82"
+	// Format11 is the last release with state format 11, before the host pool and side projects.
+	Format11 = "c0065568"
 	// Baseline is the first release with a compatibility promise.
 	Baseline = "c7aaaa7"
 	// Oldest is the oldest release with certificates and backups.
@@ -35,7 +37,9 @@ const (
 )
 
 // Compatible returns the releases whose Go API this version must keep, oldest first.
-func Compatible() []string { return []string{Baseline, Format7, Format8, Format9, Format10, Latest} }
+func Compatible() []string {
+	return []string{Baseline, Format7, Format8, Format9, Format10, Format11, Latest}
+}
 
 // Root returns the root directory of the checkout.
 func Root(t testing.TB) string {
