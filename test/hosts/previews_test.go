@@ -38,15 +38,26 @@ volumes: {data: {}}
 secrets: {key: {file: key.txt}}
 `
 
+// fourGiB makes a host report 4 GiB of memory, which fewer than eight previews fill while they are awake.
+const fourGiB = `sed -E 's/^(MemTotal:).*/\1 4194304 kB/; s/^(MemFree:|MemAvailable:).*/\1 3145728 kB/; s/^(Buffers:|Cached:|SReclaimable:).*/\1 0 kB/' \
+	/proc/meminfo >/run/meminfo
+mount --bind /run/meminfo /proc/meminfo`
+
 // TestPreviews fails a preview's release during a production rollout. It then creates and removes
 // many sleeping previews while a host is down, which has the data of the first preview.
 func TestPreviews(t *testing.T) {
 	testenv.Full(t)
 	s := bootWith(t, 3, false)
+	for _, h := range s.Hosts {
+		s.exec(h, "sh", "-ec", fourGiB)
+	}
 	s.install()
 	form(s)
 	leader := s.leader()
 	absent := s.without(leader)[0]
+	if out := s.exec(leader, "docker", "info", "--format", "{{.MemTotal}}"); strings.TrimSpace(out) != fmt.Sprint(4<<30) {
+		t.Fatalf("the host has %s bytes of memory, want 4 GiB", out)
+	}
 	s.must(leader.Write(s.Context(), "/root/preview/docker-compose.prod.yml", previewFile))
 	s.must(leader.Write(s.Context(), "/root/preview/key.txt", "the key of a preview"))
 	up := func(n int, variables, flags string) (string, error) {
@@ -83,9 +94,11 @@ func TestPreviews(t *testing.T) {
 				variables += " MODE=dnsrr"
 			}
 			for end := time.Now().Add(projectWait); ; time.Sleep(time.Second) {
-				// With two of three hosts, a busy machine causes moments without a leader.
-				_, err := up(n, variables, "--idle 10s")
-				if err == nil || !strings.Contains(err.Error(), "exit status 6") || time.Now().After(end) {
+				// With two of three hosts, a busy machine causes moments without a leader. The host
+				// is full until earlier previews have fallen asleep.
+				out, err := up(n, variables, "--idle 10s")
+				temporary := strings.Contains(fmt.Sprint(err), "exit status 6") || strings.Contains(fmt.Sprint(out, err), "no capacity")
+				if err == nil || !temporary || time.Now().After(end) {
 					return err
 				}
 			}
@@ -134,12 +147,14 @@ func (s *scene) duringProductionRollout(h *hosts.Host, f func()) {
 }
 
 // restingUsage describes the CPU and memory usage of a host's daemons over 20 seconds.
-// The figures of supervisord include its helper containers.
+// Memory is the proportional set size. The figures of supervisord include its helper containers.
 func (s *scene) restingUsage(h *hosts.Host) string {
-	const measure = `usage() { for p in $(pidof $1); do cat /proc/$p/stat; done | awk '{t += $14+$15; m += $24} END {print t, m}'; }
+	const measure = `ticks() { for p in $(pidof $1); do cat /proc/$p/stat; done | awk '{t += $14+$15} END {print t}'; }
+memory() { for p; do cat /proc/$p/smaps_rollup 2>/dev/null || true; done | awk '/^Pss:/ {m += $2} END {print int(m/1024)}'; }
 sleep 10
 for name in supervisord dockerd nginx; do
-	(before=$(usage $name); sleep 20; echo $name $before $(usage $name) | awk '{printf "%s %.2f%% %d MiB; ", $1, ($4-$2)/20, $5/256}') &
-done; wait`
+	(before=$(ticks $name); sleep 20; echo $name $before $(ticks $name) $(memory $(pidof $name)) | awk '{printf "%s %.2f%% %d MiB; ", $1, ($3-$2)/20, $4}') &
+done; wait
+echo "all processes $(memory $(ps -eo pid=)) MiB"`
 	return s.exec(h, "sh", "-ec", measure)
 }
