@@ -27,7 +27,7 @@ func mayImport() map[string][]string {
 		"supervisor/mirror":          {"internal/xattr"},
 		"supervisor/compose/values":  nil,
 		// The replicated state holds policies and sites as values.
-		"supervisor/state":         {"autoscale", "backup", "lbconfig"},
+		"supervisor/state":         {"autoscale", "backup", "internal/ctxtime", "lbconfig"},
 		"supervisor/plan":          {"autoscale", "backup", "lbconfig/accesslog", "supervisor/capacity", "supervisor/state"},
 		"supervisor/capacity":      {"autoscale"},
 		"supervisor/history":       {"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/served", "supervisor/state"},

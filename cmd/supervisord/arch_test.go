@@ -211,6 +211,7 @@ func purityRule(s source) []string {
 		}
 	}
 	found = append(found, s.uses("time", "Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick", "Sleep")...)
+	found = append(found, s.uses(module+"/internal/ctxtime", "Sleep", "WithStall")...)
 	ast.Inspect(s.tree, func(n ast.Node) bool {
 		switch n.(type) {
 		case *ast.GoStmt:
@@ -367,6 +368,8 @@ func TestArchitectureRulesCanFail(t *testing.T) {
 		{"a clock where it may be", "purity", "supervisor/agent", "a.go", `import "time"; var x = time.Now()`, ""},
 		{"a clock in a test", "purity", "autoscale", "a_test.go", `import "time"; var x = time.Now()`, ""},
 		{"a timer", "purity", "supervisor/plan", "a.go", `import "time"; var x = time.NewTimer(1)`, "uses time.NewTimer"},
+		{"a wait", "purity", "supervisor/state", "a.go", `import ` + own + `internal/ctxtime"; var x = ctxtime.Sleep`, "ctxtime.Sleep"},
+		{"a backoff is a formula", "purity", "supervisor/state", "a.go", `import ` + own + `internal/ctxtime"; var x = ctxtime.Backoff`, ""},
 		{"a file", "purity", "supervisor/state", "a.go", `import "os"`, `may not import "os"`},
 		{"a process", "purity", "lbconfig", "a.go", `import "os/exec"`, `may not import "os/exec"`},
 		{"a connection", "purity", "lbconfig", "a.go", `import "net/http"`, `may not import "net/http"`},

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/internal/ctxtime"
 )
 
 // Backup is the x-backup key of a service, or the backup key of an external
@@ -177,11 +178,8 @@ const (
 )
 
 func (s Streak) failed(now time.Time, reason string) Streak {
-	d := taskBackoffBase
-	for n := 0; n < s.Count && d < taskBackoffMax; n++ {
-		d *= 2
-	}
-	return Streak{Count: s.Count + 1, Last: now, Retry: now.Add(min(d, taskBackoffMax)), Reason: reason}
+	delay := ctxtime.Backoff(s.Count+1, taskBackoffBase, taskBackoffMax)
+	return Streak{Count: s.Count + 1, Last: now, Retry: now.Add(delay), Reason: reason}
 }
 
 // maxBackups is the maximum number of backup records per service, so that the

@@ -3,6 +3,8 @@ package state
 import (
 	"slices"
 	"time"
+
+	"github.com/supervisord/supervisord/internal/ctxtime"
 )
 
 // The backoff between attempts to run a failing service. The first failure is
@@ -255,16 +257,7 @@ func Failing(c Cluster, service string, now time.Time) (f FailureStreak, failing
 }
 
 // Backoff returns the delay after the nth consecutive failure.
-func Backoff(n int) time.Duration {
-	if n < 2 {
-		return 0
-	}
-	d := backoffBase
-	for ; n > 2 && d < backoffMax; n-- {
-		d *= 2
-	}
-	return min(d, backoffMax)
-}
+func Backoff(n int) time.Duration { return ctxtime.Backoff(n-1, backoffBase, backoffMax) }
 
 func (cmd Drain) apply(ch *change) error {
 	i, ok := ch.Instances.Get(cmd.ID)

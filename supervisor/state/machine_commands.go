@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"strconv"
 	"time"
+
+	"github.com/supervisord/supervisord/internal/ctxtime"
 )
 
 const (
@@ -255,7 +257,7 @@ func (ch *change) countMachineFailure(m Machine, reason string) {
 	// Machines that were in progress together are one attempt.
 	if !m.Requested.Before(p.FailedAt) {
 		p.Failures++
-		delay := min(firstMachineRetry<<min(p.Failures-1, 10), lastMachineRetry)
+		delay := ctxtime.Backoff(p.Failures, firstMachineRetry, lastMachineRetry)
 		if !m.Created.IsZero() {
 			p.JoinFailures++
 		}
