@@ -10,7 +10,7 @@ import (
 )
 
 // WithExplicitBuffering disables buffering for the sites that have "buffer_responses: false" in the text of
-// a compose file. A revision from before format 11 has no other record of that value.
+// a compose file. A revision from before stateformat.Capacity has no other record of that value.
 func WithExplicitBuffering(sites []lbconfig.Site, source string) []lbconfig.Site {
 	var file struct {
 		Services map[string]struct {

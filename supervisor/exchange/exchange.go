@@ -145,9 +145,9 @@ type LogQuery struct {
 	Nginx string `json:"nginx,omitempty"`
 	Host  string `json:"host,omitempty"`
 	// Failed is the name of a failed instance whose log Host has saved. It requires
-	// format 7.
+	// stateformat.Names.
 	Failed string `json:"failed,omitempty"`
-	// Stopped is like Failed, for an instance that was removed without failing. It requires format 11.
+	// Stopped is like Failed, for an instance that was removed without failing. It requires stateformat.Capacity.
 	Stopped string `json:"stopped,omitempty"`
 	// Service, if set, limits nginx's lines to the requests for that service.
 	Service string `json:"service,omitempty"`

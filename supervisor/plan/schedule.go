@@ -81,7 +81,7 @@ func (r *round) arm(s subject, line state.BackupLine) {
 }
 
 // skipsRun reports whether a stored due time is later than the schedule's next one.
-// Versions before format 6 stored a day that matches both of a cron line's day
+// Versions before stateformat.Lifecycle stored a day that matches both of a cron line's day
 // fields, which can be months away. The hour's margin prevents a leader with a
 // slow clock from repeating a run.
 func skipsRun(text, zone string, stored, now time.Time) bool {

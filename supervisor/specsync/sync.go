@@ -56,7 +56,7 @@ type Sync struct {
 	// CheckMounts rejects an edit that gives serving instances an empty directory in place of
 	// files. It may be nil.
 	CheckMounts func(ctx context.Context, c state.Cluster, spec state.Spec) error
-	// Project syncs the project's other files once all hosts support format 8. It may be
+	// Project syncs the project's other files once all hosts support stateformat.Sealed. It may be
 	// nil.
 	Project Project
 

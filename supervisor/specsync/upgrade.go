@@ -26,7 +26,7 @@ func encodeInputs(inputs map[string]string) string {
 // daemon computed was.Hash.
 //
 // Inputs that only one side has do not count, because versions may read different
-// files. Versions before format 6 recorded none.
+// files. Versions before stateformat.Lifecycle recorded none.
 func inputsChanged(was Synced, e Edit) bool {
 	if e.Inputs == nil {
 		return true

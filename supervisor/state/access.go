@@ -12,7 +12,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
-// Access holds the API's credentials and audit trail. It requires format 8.
+// Access holds the API's credentials and audit trail. It requires stateformat.Sealed.
 type Access struct {
 	// Tokens holds the API tokens by name.
 	Tokens Table[APIToken] `json:"tokens,omitzero"`
@@ -57,7 +57,7 @@ type APIToken struct {
 	Created time.Time `json:"created"`
 	Expires time.Time `json:"expires"`
 	// Projects limits the token to the side projects that match one of these comma-separated
-	// patterns. It is empty for a token of the entire cluster, and requires format 12.
+	// patterns. It is empty for a token of the entire cluster, and requires stateformat.Projects.
 	Projects string `json:"projects,omitempty"`
 }
 

@@ -38,7 +38,7 @@ type Token struct {
 	// unlimited. Servers lists those that have joined.
 	Hosts   int      `json:"hosts,omitempty"`
 	Servers []string `json:"servers,omitempty"`
-	// Machine is the only host name that the token admits, if it is set. It requires format 12.
+	// Machine is the only host name that the token admits, if it is set. It requires stateformat.HostPool.
 	Machine string `json:"machine,omitempty"`
 }
 
@@ -89,7 +89,7 @@ type AddToken struct {
 	Hash    string    `json:"hash"`
 	Expires time.Time `json:"expires"`
 	// Hosts is the number of hosts that may join with the token, or 0 for
-	// unlimited. A non-zero value requires format 3.
+	// unlimited. A non-zero value requires stateformat.Operations.
 	Hosts int `json:"hosts,omitempty"`
 }
 
@@ -106,7 +106,7 @@ type Admit struct {
 	Server string `json:"server"`
 	Host   string `json:"host"`
 	// Serial and Expires are the certificate's serial number and expiry. They
-	// require format 3.
+	// require stateformat.Operations.
 	Serial  string    `json:"serial,omitempty"`
 	Expires time.Time `json:"expires,omitzero"`
 }
@@ -275,14 +275,13 @@ func (cmd RevokeHostCertificate) apply(ch *change) error {
 	return nil
 }
 
-func (cmd AddToken) format() int { return formatIf(cmd.Hosts != 0) }
+func (cmd AddToken) format() int { return operationsFormatIf(cmd.Hosts != 0) }
 
-func (cmd Admit) format() int { return formatIf(cmd.Serial != "") }
+func (cmd Admit) format() int { return operationsFormatIf(cmd.Serial != "") }
 
-// formatIf returns the state format that a command requires: 3 if it uses a
-// format 3 field, and 1 otherwise.
-func formatIf(says bool) int {
-	if says {
+// operationsFormatIf returns the format of a command that may use a field of stateformat.Operations.
+func operationsFormatIf(usesField bool) int {
+	if usesField {
 		return stateformat.Operations
 	}
 	return stateformat.Initial

@@ -52,7 +52,7 @@ func Apply(c Cluster, index uint64, p Proposal) (Cluster, []error) {
 const MaxSkew = 5 * time.Second
 
 // CorrectTime adjusts the cluster time, which otherwise only advances. It
-// requires format 4.
+// requires stateformat.Files.
 type CorrectTime struct {
 	// By is the adjustment, negative to set the time back.
 	By time.Duration `json:"by"`

@@ -80,7 +80,7 @@ type ArchiveServer struct {
 type Chain struct {
 	ID     string      `json:"id"`
 	Source ChainSource `json:"source"`
-	// Timelines follow the timeline of Source, from oldest to newest. They require format 9.
+	// Timelines follow the timeline of Source, from oldest to newest. They require stateformat.Stages.
 	Timelines []Timeline `json:"timelines,omitempty"`
 	// Receiver is the host that streams and uploads the WAL.
 	Receiver string `json:"receiver"`
@@ -90,7 +90,7 @@ type Chain struct {
 	// Closed is zero while the chain has a replication slot.
 	Closed time.Time `json:"closed,omitzero"`
 	// Forked means that another copy of the state has continued the chain. Its files are never
-	// changed or deleted again. It requires format 9.
+	// changed or deleted again. It requires stateformat.Stages.
 	Forked bool `json:"forked,omitempty"`
 	// Copies has one entry for each target. The targets are all buckets, or all
 	// directories on Receiver.

@@ -30,7 +30,7 @@ func (h Chain) TimelineEnd(id uint32) LSN {
 	return ^LSN(0)
 }
 
-// ContinueChain continues a chain on the promoted standby on Host. It requires format 9.
+// ContinueChain continues a chain on the promoted standby on Host. It requires stateformat.Stages.
 type ContinueChain struct {
 	Service string `json:"service"`
 	Host    string `json:"host"`

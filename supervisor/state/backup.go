@@ -40,7 +40,7 @@ type Backup struct {
 	// MaxDrop is the fraction of rows or size that a backup may lose compared with
 	// the previous one before pruning is paused. Zero means DefaultMaxDrop.
 	MaxDrop float64 `json:"max_drop,omitempty"`
-	// Continuous enables point-in-time recovery. It requires format 8.
+	// Continuous enables point-in-time recovery. It requires stateformat.Sealed.
 	Continuous *Continuous `json:"continuous,omitempty"`
 }
 
@@ -67,9 +67,9 @@ type BackupSettings struct {
 	NoEnvironment bool `json:"-"`
 }
 
-// backupsNeedFormat6 reports whether the spec has backup settings that older
+// backupsNeedLifecycleFormat reports whether the spec has backup settings that older
 // versions would drop.
-func (s Spec) backupsNeedFormat6() bool {
+func (s Spec) backupsNeedLifecycleFormat() bool {
 	return s.Backup.S3VirtualHosted || s.Backup.S3RoleEndpoint != "" || s.Backup.StallTimeout != 0 ||
 		slices.ContainsFunc(s.BackedUp(), func(name string) bool { return s.BackupOf(name).MaxDrop != 0 })
 }
@@ -96,7 +96,7 @@ type BackupRecord struct {
 	Missing   map[string]string `json:"missing,omitempty"`
 	Encrypted bool              `json:"encrypted,omitempty"`
 	// Proof distinguishes this backup from anything else that a target may hold
-	// under its name. It requires format 3.
+	// under its name. It requires stateformat.Operations.
 	Proof backup.Proof `json:"proof,omitzero"`
 	// Signer is the public key that verifies the manifest's signature.
 	Signer string `json:"signer,omitempty"`
@@ -115,9 +115,9 @@ type BackupRecord struct {
 	DrillSeconds float64   `json:"drill_seconds,omitempty"`
 	Damaged      string    `json:"damaged,omitempty"`
 	// Unrestorable is the reason why the server, as configured when the backup was
-	// taken, could not restore it in place (format 6).
+	// taken, could not restore it in place (stateformat.Lifecycle).
 	Unrestorable string `json:"unrestorable,omitempty"`
-	// Drop is set if the backup is much smaller than the previous one (format 6).
+	// Drop is set if the backup is much smaller than the previous one (stateformat.Lifecycle).
 	Drop *BackupDrop `json:"drop,omitempty"`
 }
 

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// The backup engines that are not database engines. They require format 8.
+// The backup engines that are not database engines. They require stateformat.Sealed.
 const (
 	// EngineFiles archives the files of a service's volumes and directories.
 	EngineFiles = "files"

@@ -36,9 +36,9 @@ type Cluster struct {
 	Homes  Table[Home]  `json:"homes"`
 	Events Table[Event] `json:"events"`
 	// Storage holds the volumes and directories that services use or have used, by
-	// Storage.Key. It requires format 6.
+	// Storage.Key. It requires stateformat.Lifecycle.
 	Storage Table[Storage] `json:"storage,omitzero"`
-	// Pairs holds the primaries and standbys of databases, by service. It requires format 8.
+	// Pairs holds the primaries and standbys of databases, by service. It requires stateformat.Sealed.
 	Pairs Table[Pair] `json:"pairs,omitzero"`
 	// Authority is the CA for the hosts' certificates, and is zero until the
 	// cluster is opened to other hosts. Tokens holds the join tokens by ID.
@@ -57,7 +57,7 @@ type Cluster struct {
 	Releases Table[Release] `json:"releases,omitzero"`
 	Rollout  Rollout        `json:"rollout,omitzero"`
 	// Progress holds the stage of each service that a release or restart is updating. It
-	// requires format 9.
+	// requires stateformat.Stages.
 	Progress Table[Progress] `json:"progress,omitzero"`
 	// Retired lists the images used only by releases that are no longer
 	// retained, oldest first. Every host removes its copies.
@@ -70,7 +70,7 @@ type Cluster struct {
 	// Takeovers holds the adoption decisions for unmanaged containers, keyed by
 	// service.
 	Takeovers Table[Takeover] `json:"takeovers,omitzero"`
-	// Publication is the status of the public address. It requires format 8.
+	// Publication is the status of the public address. It requires stateformat.Sealed.
 	Publication Publication `json:"publication,omitzero"`
 	// SealKey is the ID of the active sealing key, or empty if there is none
 	// yet.
@@ -92,15 +92,15 @@ type Cluster struct {
 	BackupLines Table[BackupLine]   `json:"backup_lines,omitzero"`
 	Tasks       Table[Task]         `json:"tasks,omitzero"`
 	TaskResults Table[TaskResult]   `json:"task_results,omitzero"`
-	// Archives holds the continuous backups by service. It requires format 8.
+	// Archives holds the continuous backups by service. It requires stateformat.Sealed.
 	Archives Table[Archive] `json:"archives,omitzero"`
-	// Pruning holds the delays of deletions by service. It requires format 9.
+	// Pruning holds the delays of deletions by service. It requires stateformat.Stages.
 	Pruning Table[Pruning] `json:"pruning,omitzero"`
-	// Ledgers holds the backups that this state has started, by service. It requires format 9.
+	// Ledgers holds the backups that this state has started, by service. It requires stateformat.Stages.
 	Ledgers Table[Ledger] `json:"ledgers,omitzero"`
-	// Rebuild is the rebuild in progress. It requires format 10.
+	// Rebuild is the rebuild in progress. It requires stateformat.Checkouts.
 	Rebuild Rebuild `json:"rebuild,omitzero"`
-	// Machines holds the machines of the host pool by name. Machines and Pool require format 12.
+	// Machines holds the machines of the host pool by name. Machines and Pool require stateformat.HostPool.
 	Machines Table[Machine] `json:"machines,omitzero"`
 	Pool     PoolStatus     `json:"pool,omitzero"`
 	// LastEvent is the sequence number of the newest event.
@@ -113,7 +113,7 @@ type Cluster struct {
 	// Onsets holds the start times of problems that are not raised yet, by ID.
 	Onsets Table[Onset] `json:"onsets,omitzero"`
 	// Projects holds the side projects by name, and ProjectChanges counts the changes of their
-	// specs. They require format 12.
+	// specs. They require stateformat.Projects.
 	Projects       Table[Project] `json:"projects,omitzero"`
 	ProjectChanges uint64         `json:"project_changes,omitempty"`
 
@@ -138,9 +138,9 @@ type Scale struct {
 	// Decision is the decision that set Desired. It is zero if the spec or an
 	// operator set it.
 	Decision autoscale.Decision `json:"decision,omitzero"`
-	// Capacity is the confirmed capacity of an instance. It requires format 11.
+	// Capacity is the confirmed capacity of an instance. It requires stateformat.Capacity.
 	Capacity Capacity `json:"capacity,omitzero"`
-	// Asleep makes Wanted return 0, and Sleep describes its last change. They require format 12.
+	// Asleep makes Wanted return 0, and Sleep describes its last change. They require stateformat.Projects.
 	Asleep bool  `json:"asleep,omitempty"`
 	Sleep  Sleep `json:"sleep,omitzero"`
 }
@@ -156,7 +156,7 @@ type FailureStreak struct {
 	Reason string `json:"reason"`
 	Host   string `json:"host,omitempty"`
 	// Unstartable is the hash of an earlier definition whose container could not be
-	// started, if that was the last failure. It requires format 9.
+	// started, if that was the last failure. It requires stateformat.Stages.
 	Unstartable string `json:"unstartable,omitempty"`
 	// TakenSlots lists the slots whose names are used by unmanaged containers.
 	TakenSlots []int `json:"taken_slots,omitempty"`
@@ -242,7 +242,7 @@ type Instance struct {
 	// Address stays empty without an ingress.
 	Container string `json:"container,omitempty"`
 	Address   string `json:"address,omitempty"`
-	// Owner is the ID of the instance whose network namespace a sidecar shares. It requires format 11.
+	// Owner is the ID of the instance whose network namespace a sidecar shares. It requires stateformat.Capacity.
 	Owner string `json:"owner,omitempty"`
 	// Adopted is set if another tool created the container; see Adoption.
 	Adopted Adoption `json:"adopted,omitzero"`
@@ -260,9 +260,9 @@ type Instance struct {
 	// out.
 	Slow bool `json:"slow,omitempty"`
 	// SlowStart is the health check result of a stateful instance that is still
-	// starting after its start timeout. It requires format 6.
+	// starting after its start timeout. It requires stateformat.Lifecycle.
 	SlowStart string `json:"slow_start,omitempty"`
-	// Killed reports whether the instance was killed while stopping. It requires format 6.
+	// Killed reports whether the instance was killed while stopping. It requires stateformat.Lifecycle.
 	Killed bool `json:"killed,omitempty"`
 	// Resizing is set while the instance's limits are being changed to those of
 	// its definition, and ResizedAt is when that last happened. ResizeError is

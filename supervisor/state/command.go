@@ -66,10 +66,10 @@ type SetSpec struct {
 	// a release that is rolled out and can be rolled back to.
 	By string `json:"by,omitempty"`
 	// Confirm lists the services that may leave their storage behind. A host without
-	// format 6 has no storage records and ignores it.
+	// stateformat.Lifecycle has no storage records and ignores it.
 	Confirm *Confirmation `json:"confirm,omitempty"`
 	// BackedUp reports that the backups required before a release were taken or waived, so
-	// that the rollout does not take them. A host without format 9 never takes them.
+	// that the rollout does not take them. A host without stateformat.Stages never takes them.
 	BackedUp bool `json:"backed_up,omitempty"`
 	// Options applies only within InProject.
 	Options ProjectOptions `json:"options,omitzero"`
@@ -105,16 +105,16 @@ type Place struct {
 	// command is rejected if that is no longer current.
 	Revision string `json:"revision"`
 	Why      string `json:"why"`
-	// Spare parks the instance as soon as it is healthy. It requires format 3.
+	// Spare parks the instance as soon as it is healthy. It requires stateformat.Operations.
 	Spare bool `json:"spare,omitempty"`
 	// Desired is the desired count that the placement was planned for. The
-	// command is rejected if the count has since dropped. It requires format 5.
+	// command is rejected if the count has since dropped. It requires stateformat.Facts.
 	Desired int `json:"desired,omitempty"`
 	// Fallback means that Revision is the service's Cluster.Fallback instead. It requires
-	// format 9.
+	// stateformat.Stages.
 	Fallback bool `json:"fallback,omitempty"`
 	// Owner is the name of the instance that a sidecar joins. Its ID is unknown if the same
-	// entry places it. It requires format 11.
+	// entry places it. It requires stateformat.Capacity.
 	Owner string `json:"owner,omitempty"`
 }
 
@@ -146,7 +146,7 @@ type Fail struct {
 	Return bool `json:"return,omitempty"`
 	// Stopped means that the container was stopped manually or along with its
 	// host or Docker, which does not count against the service or its release.
-	// It requires format 3.
+	// It requires stateformat.Operations.
 	Stopped bool `json:"stopped,omitempty"`
 }
 
@@ -163,10 +163,10 @@ type Drain struct {
 	// is rejected if the count has since risen. Zero disables the check.
 	Desired int `json:"desired,omitempty"`
 	// Park pauses the container after draining instead of removing it. It
-	// requires format 3.
+	// requires stateformat.Operations.
 	Park bool `json:"park,omitempty"`
 	// Asleep rejects the command unless the service is asleep: a wake may have overtaken the plan.
-	// It requires format 12.
+	// It requires stateformat.Projects.
 	Asleep bool `json:"asleep,omitempty"`
 }
 
@@ -198,7 +198,7 @@ type Proposal struct {
 	Commands []Command
 	// Corrections is the number of cluster time corrections known to the
 	// proposer. At is ignored if there has been another since. It requires
-	// format 4.
+	// stateformat.Files.
 	Corrections int
 }
 

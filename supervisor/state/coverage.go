@@ -15,7 +15,7 @@ type coverage struct {
 	byName bool
 }
 
-// coverageByName is the coverage before format 9: any backup of the same source counts.
+// coverageByName is the coverage before stateformat.Stages: any backup of the same source counts.
 func (s Spec) coverageByName(service string) coverage {
 	return coverage{Spec: s, service: service, sameCopy: func(string, Mount) bool { return true }, byName: true}
 }

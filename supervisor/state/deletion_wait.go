@@ -46,7 +46,7 @@ func (r Retention) covers(other Retention) bool {
 	return sameDays && r.widened(other) == r
 }
 
-// Pruning records what delays the deletion of a service's backups. It requires format 9.
+// Pruning records what delays the deletion of a service's backups. It requires stateformat.Stages.
 type Pruning struct {
 	// Former is the retention from before the change at Shortened. It applies for another day.
 	Former    Retention `json:"former,omitzero"`
@@ -130,7 +130,7 @@ func (ch *change) followCorrection(by time.Duration) {
 }
 
 // PruneNow ends the waits of a service, so that its expired backups are removed immediately. It
-// requires format 9.
+// requires stateformat.Stages.
 type PruneNow struct {
 	Service string `json:"service"`
 	// Revision must be active, so that an operator cannot confirm a later change unseen.

@@ -26,7 +26,7 @@ func (c Cluster) Supports(format int) bool {
 }
 
 // supports reports whether the host's daemon supports a format. A host that
-// registered no format supports format 1.
+// registered no format supports stateformat.Initial.
 func (h Host) supports(format int) bool { return max(1, h.Format) >= format }
 
 // formatted is implemented by commands whose content may require a later format
@@ -67,7 +67,7 @@ func formatOf(cmd Command) int {
 	return needs
 }
 
-func (cmd Fail) format() int { return formatIf(cmd.Stopped) }
+func (cmd Fail) format() int { return operationsFormatIf(cmd.Stopped) }
 
 func (cmd Place) format() int {
 	if cmd.Owner != "" {
@@ -79,14 +79,14 @@ func (cmd Place) format() int {
 	if cmd.Desired > 0 {
 		return stateformat.Facts
 	}
-	return formatIf(cmd.Spare)
+	return operationsFormatIf(cmd.Spare)
 }
 
 func (cmd Drain) format() int {
 	if cmd.Asleep {
 		return stateformat.Projects
 	}
-	return formatIf(cmd.Park)
+	return operationsFormatIf(cmd.Park)
 }
 
 func (cmd Park) format() int {

@@ -12,7 +12,7 @@ func (c Cluster) CheckGroups(next Spec) error {
 	next = c.WithStorage(next)
 	next.Services = maps.Clone(next.Services)
 	for name, s := range next.Services {
-		// A revision from before format 9 does not list the storage that all hosts share.
+		// A revision from before stateformat.Stages does not list the storage that all hosts share.
 		s.SharedMounts = slices.Concat(s.SharedMounts, c.Spec.Services[name].SharedMounts)
 		next.Services[name] = s
 	}

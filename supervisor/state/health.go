@@ -17,7 +17,7 @@ type ReportHealth struct {
 	Slow bool `json:"slow,omitempty"`
 }
 
-func (cmd ReportHealth) format() int { return formatIf(cmd.Slow) }
+func (cmd ReportHealth) format() int { return operationsFormatIf(cmd.Slow) }
 
 // Suspect records that so many of a service's instances are unhealthy that the
 // check or a shared dependency is probably at fault, or that one Instance fails
@@ -34,7 +34,7 @@ type Suspicion struct {
 	Why     string    `json:"why"`
 	Since   time.Time `json:"since"`
 	// Instance is the name of the instance that fails client requests, if the suspicion
-	// is about one. It is recorded from format 8 on.
+	// is about one. It is recorded from stateformat.Sealed on.
 	Instance string `json:"instance,omitempty"`
 }
 

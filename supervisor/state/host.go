@@ -33,7 +33,7 @@ type Host struct {
 	// Format is the Format of the host's daemon. Zero means 1.
 	Format int `json:"format,omitempty"`
 	// Platform is the host's OS and architecture, such as "linux/arm64". It is
-	// empty until all hosts support format 6.
+	// empty until all hosts support stateformat.Lifecycle.
 	Platform string `json:"platform,omitempty"`
 	// Lost is when the leader declared the host lost, or zero while it is in
 	// contact.
@@ -61,7 +61,7 @@ type Host struct {
 	Surveyed string    `json:"surveyed,omitempty"`
 	Foreign  []Foreign `json:"foreign,omitempty"`
 	// Superseded is the data on a lost host that a recovery has replaced. It is
-	// reported and cleared when the host returns. It requires format 6.
+	// reported and cleared when the host returns. It requires stateformat.Lifecycle.
 	Superseded []SupersededData `json:"superseded,omitempty"`
 }
 
@@ -134,7 +134,7 @@ type RegisterHost struct {
 	// Surveys means that the host will report its docker compose containers. No
 	// service's first instance is placed until it has.
 	Surveys bool `json:"surveys,omitempty"`
-	// Platform requires format 6.
+	// Platform requires stateformat.Lifecycle.
 	Platform string `json:"platform,omitempty"`
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // HostPool is x-supervisor.host_pool, which adds and removes hosts with the load. Either Exec or
-// Hetzner is set. It requires format 12.
+// Hetzner is set. It requires stateformat.HostPool.
 type HostPool struct {
 	// Min and Max bound the number of machines. Machines in every phase count toward Max.
 	Min int `json:"min,omitempty"`

@@ -49,7 +49,7 @@ func (f BundleFile) String() string { return f.Name + " " + redacted }
 func (f BundleFile) GoString() string { return f.String() }
 
 // Inputs holds everything but the main file's text that a spec was resolved from.
-// It requires format 8.
+// It requires stateformat.Sealed.
 type Inputs struct {
 	// Dir is the directory against which relative paths were resolved.
 	Dir string `json:"dir"`
@@ -131,7 +131,7 @@ const (
 )
 
 // FileCopy identifies the copy of an InputFile that a container mounts in place of the
-// host's file. It requires format 8.
+// host's file. It requires stateformat.Sealed.
 type FileCopy struct {
 	// ID is the ID of the InputFile, which may be a directory.
 	ID   string `json:"id"`
@@ -168,7 +168,7 @@ func (s Spec) Same(other Spec) bool {
 		maps.Equal(fileIDs(a), fileIDs(b)) && maps.Equal(variableIDs(a), variableIDs(b)) && s.sameSharedMounts(other)
 }
 
-// sameSharedMounts distinguishes a file from its resolution before format 9.
+// sameSharedMounts distinguishes a file from its resolution before stateformat.Stages.
 func (s Spec) sameSharedMounts(other Spec) bool {
 	for name, service := range s.Services {
 		if !slices.Equal(service.SharedMounts, other.Services[name].SharedMounts) {

@@ -22,7 +22,7 @@ type Job struct {
 	// It is empty for a job that runs with each release.
 	Schedule string `json:"schedule,omitempty"`
 	Timezone string `json:"timezone,omitempty"`
-	// Timeout limits each run of a scheduled job; 0 means no limit. It requires format 6.
+	// Timeout limits each run of a scheduled job; 0 means no limit. It requires stateformat.Lifecycle.
 	Timeout time.Duration `json:"timeout,omitempty"`
 }
 
@@ -53,7 +53,7 @@ type JobRun struct {
 	Schedule string    `json:"schedule,omitempty"`
 	Timezone string    `json:"timezone,omitempty"`
 	// Uptime is how long a worker ran before it exited with code 0. PriorUptime is
-	// the longest uptime of its earlier instances. Both are recorded from format 6 on.
+	// the longest uptime of its earlier instances. Both are recorded from stateformat.Lifecycle on.
 	Uptime      time.Duration `json:"uptime_ns,omitempty"`
 	PriorUptime time.Duration `json:"prior_uptime_ns,omitempty"`
 }

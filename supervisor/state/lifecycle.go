@@ -144,7 +144,7 @@ func (c Cluster) RolledBackAutomatically() bool {
 }
 
 // ReportSlowStart records that a stateful instance has exceeded its start timeout.
-// The instance keeps running. It requires format 6.
+// The instance keeps running. It requires stateformat.Lifecycle.
 type ReportSlowStart struct {
 	ID string `json:"id"`
 	// Reason is the result of the latest health check.
@@ -169,7 +169,7 @@ func (cmd ReportSlowStart) apply(ch *change) error {
 }
 
 // ReportKill records that an instance was killed instead of stopping cleanly. It
-// requires format 6.
+// requires stateformat.Lifecycle.
 type ReportKill struct {
 	ID     string `json:"id"`
 	Reason string `json:"reason"`

@@ -7,7 +7,7 @@ import (
 )
 
 // Compatible returns spec in a form that all hosts support, if only its
-// SharedMounts, MountedFiles or StreamResponses prevent that. Before format 7, a mounted file made a
+// SharedMounts, MountedFiles or StreamResponses prevent that. Before stateformat.Names, a mounted file made a
 // service stateful. A compose file that worked must stay deployable during an upgrade.
 func (c Cluster) Compatible(spec Spec) Spec {
 	if !c.Supports(stateformat.Capacity) && spec.disablesBuffering() {

@@ -24,7 +24,7 @@ func (s Service) ScalesOnConnections() bool {
 	return s.Ingress == nil && s.Autoscale != nil && s.Autoscale.Bands[autoscale.InFlight] != autoscale.Band{}
 }
 
-func (s Spec) namesNeedFormat7() bool {
+func (s Spec) needsNamesFormat() bool {
 	for _, service := range s.Services {
 		restarts := slices.ContainsFunc(service.DependsOn, func(d Dependency) bool { return d.Restart })
 		if restarts || service.EndpointMode != "" || service.ScalesOnConnections() {

@@ -35,7 +35,7 @@ const (
 )
 
 // Pair is the replication status of a PostgreSQL service. It outlives the compose key until
-// the primary has no replication settings left. It requires format 8.
+// the primary has no replication settings left. It requires stateformat.Sealed.
 type Pair struct {
 	Service string `json:"service"`
 	// Version increases with every change except a report. A host's step is rejected unless
@@ -63,7 +63,7 @@ type Pair struct {
 	// the next attempt.
 	Failures int       `json:"failures,omitempty"`
 	Retry    time.Time `json:"retry,omitzero"`
-	// Limits are the limits for the standby's next instance. They require format 10.
+	// Limits are the limits for the standby's next instance. They require stateformat.Checkouts.
 	Limits ServerLimits `json:"limits,omitzero"`
 }
 
@@ -90,7 +90,7 @@ type Standby struct {
 	Lag       time.Duration `json:"lag,omitempty"`
 	// Revision and Limits are the definition and the limits that the last instance was given.
 	// Unfit is the reason why it could not take over although it may receive WAL. These fields
-	// require format 10.
+	// require stateformat.Checkouts.
 	Revision string       `json:"revision,omitempty"`
 	Limits   ServerLimits `json:"limits,omitzero"`
 	Unfit    string       `json:"unfit,omitempty"`

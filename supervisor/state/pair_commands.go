@@ -7,7 +7,7 @@ import (
 )
 
 // AssignStandby chooses the host of a service's standby. It replaces an existing standby.
-// It requires format 8.
+// It requires stateformat.Sealed.
 type AssignStandby struct {
 	Service string `json:"service"`
 	// Version is the version of the pair, or 0 if there is none yet.
@@ -45,7 +45,7 @@ func (cmd AssignStandby) apply(ch *change) error {
 	return nil
 }
 
-// PlaceStandby creates the instance of a standby whose data is complete. It requires format 8.
+// PlaceStandby creates the instance of a standby whose data is complete. It requires stateformat.Sealed.
 type PlaceStandby struct {
 	Service string `json:"service"`
 	Slot    int    `json:"slot"`
@@ -96,7 +96,7 @@ func (cmd PlaceStandby) apply(ch *change) error {
 }
 
 // SwitchPrimary makes a service's standby its primary. A primary that serves is shut down
-// first. It requires format 8.
+// first. It requires stateformat.Sealed.
 type SwitchPrimary struct {
 	Service string `json:"service"`
 	By      string `json:"by"`
@@ -170,7 +170,7 @@ const (
 	StepOffer PairStep = "offer"
 	// StepReport sets Streaming and Lag.
 	StepReport PairStep = "report"
-	// StepLimits sets Limits. It requires format 10.
+	// StepLimits sets Limits. It requires stateformat.Checkouts.
 	StepLimits PairStep = "limits"
 	// StepJoin precedes making commits wait for the standby.
 	StepJoin PairStep = "join"
@@ -188,9 +188,9 @@ const (
 const (
 	// StepBuilt: the standby's data is complete.
 	StepBuilt PairStep = "built"
-	// StepRestart: the standby needs a new instance with at least Limits. It requires format 10.
+	// StepRestart: the standby needs a new instance with at least Limits. It requires stateformat.Checkouts.
 	StepRestart PairStep = "restart"
-	// StepFitness records why the standby could not take over, or clears that. It requires format 10.
+	// StepFitness records why the standby could not take over, or clears that. It requires stateformat.Checkouts.
 	StepFitness PairStep = "fitness"
 	// StepHandOver: the standby has replayed the primary's shutdown checkpoint at Position.
 	StepHandOver PairStep = "hand_over"
@@ -211,7 +211,7 @@ const (
 )
 
 // AdvancePair takes a step. It is rejected if the pair has changed since Version, so of a
-// release and a promotion only the first to be committed takes place. It requires format 8.
+// release and a promotion only the first to be committed takes place. It requires stateformat.Sealed.
 type AdvancePair struct {
 	Service string   `json:"service"`
 	Version uint64   `json:"version"`

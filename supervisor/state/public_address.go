@@ -17,7 +17,7 @@ const (
 )
 
 // PublicAddress is x-supervisor.public_address, which keeps clients pointed at
-// healthy hosts. Either Exec or a DNS provider is set. It requires format 8.
+// healthy hosts. Either Exec or a DNS provider is set. It requires stateformat.Sealed.
 type PublicAddress struct {
 	// Hosts limits the hosts that may be published. Empty means all.
 	Hosts []string `json:"hosts,omitempty"`
@@ -66,9 +66,9 @@ type Route53 struct {
 	CredentialsFile string `json:"credentials_file,omitempty"`
 }
 
-// addressNeedsFormat8 reports whether the spec has DNS or zone settings that older
+// addressNeedsSealedFormat reports whether the spec has DNS or zone settings that older
 // versions would drop.
-func (s Spec) addressNeedsFormat8() bool {
+func (s Spec) addressNeedsSealedFormat() bool {
 	for _, service := range s.Services {
 		if service.Ingress != nil && service.Ingress.ZoneLimit != nil {
 			return true

@@ -64,10 +64,10 @@ type Rollout struct {
 	// Paused reports whether the rollout is waiting for an operator.
 	Paused bool `json:"paused,omitempty"`
 	// Routes is the Raft log index that every host's nginx must have applied, or 0 if the
-	// release changes no site. It requires format 7.
+	// release changes no site. It requires stateformat.Names.
 	Routes uint64 `json:"routes,omitempty"`
 
-	// The remaining fields require format 9.
+	// The remaining fields require stateformat.Stages.
 
 	// Stalled reports whether the rollout has missed its deadline. It is still active.
 	Stalled bool `json:"stalled,omitempty"`
@@ -93,10 +93,10 @@ const maxReleases = 10
 type FinishRollout struct {
 	Revision uint64 `json:"revision"`
 	// Verify rejects the command if a service of the rollout has lost an instance since
-	// the command was planned. It requires format 6.
+	// the command was planned. It requires stateformat.Lifecycle.
 	Verify bool `json:"verify,omitempty"`
 	// Full reports that an autoscaler wants more instances than fit. Verify then expects only
-	// the minimum of autoscaled services. It requires format 9.
+	// the minimum of autoscaled services. It requires stateformat.Stages.
 	Full bool `json:"full,omitempty"`
 }
 

@@ -9,7 +9,7 @@ import (
 const restoreCheckPrefix = "check:"
 
 // RestoreCheck returns the Task.To of a restore that changes nothing. The task succeeds
-// if the backup is intact and fits its service in the given revision. It needs format 6.
+// if the backup is intact and fits its service in the given revision. It needs stateformat.Lifecycle.
 func RestoreCheck(revision uint64) string {
 	return restoreCheckPrefix + strconv.FormatUint(revision, 10)
 }

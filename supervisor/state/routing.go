@@ -1,8 +1,8 @@
 package state
 
-// routingNeedsFormat7 reports whether an older host would route the spec's
+// routingNeedsNamesFormat reports whether an older host would route the spec's
 // requests or place its instances differently.
-func (s Spec) routingNeedsFormat7() bool {
+func (s Spec) routingNeedsNamesFormat() bool {
 	for _, service := range s.Services {
 		if service.Global || len(service.MountedFiles) > 0 {
 			return true

@@ -46,7 +46,7 @@ type Wake struct {
 type Park struct {
 	ID string `json:"id"`
 	// UnroutedIndex is the Raft log index since which no host routes to the
-	// instance, or 0 if it never had requests. It requires format 4.
+	// instance, or 0 if it never had requests. It requires stateformat.Files.
 	UnroutedIndex uint64 `json:"unrouted_index,omitempty"`
 }
 
@@ -140,7 +140,7 @@ type OwnMetric struct {
 	Labels map[string]string `json:"labels,omitempty"`
 	// Command prints the value.
 	Command []string `json:"command,omitempty"`
-	// In is the service in which Command runs, if that is another service. It requires format 12.
+	// In is the service in which Command runs, if that is another service. It requires stateformat.Projects.
 	In string `json:"in,omitempty"`
 	// Shared means that all instances report the same value, as for a shared
 	// queue, so it is counted once. Otherwise the values are summed.

@@ -24,7 +24,7 @@ const (
 )
 
 // SealedCommand is an encrypted command. It must be opened before it is applied, and
-// requires format 8.
+// requires stateformat.Sealed.
 type SealedCommand struct {
 	Sealed Sealed `json:"sealed"`
 	// opened is the decrypted command, or nil.

@@ -11,7 +11,7 @@ import (
 )
 
 // Settings holds the less common container settings of docker create. They
-// require format 3; see Spec.format.
+// require stateformat.Operations; see Spec.format.
 type Settings struct {
 	Hostname   string `json:"hostname,omitempty"`
 	Domainname string `json:"domainname,omitempty"`
@@ -162,13 +162,13 @@ func (s Spec) format() int {
 		return stateformat.Capacity
 	case s.needsCheckoutFormat():
 		return stateformat.Checkouts
-	case s.Inputs != nil, s.addressNeedsFormat8(), s.Notify.UIURL != "":
+	case s.Inputs != nil, s.addressNeedsSealedFormat(), s.Notify.UIURL != "":
 		return stateformat.Sealed
 	case s.backsUpStorage(), s.hasStandby(), s.backsUpContinuously():
 		return stateformat.Sealed
-	case s.routingNeedsFormat7(), s.namesNeedFormat7():
+	case s.routingNeedsNamesFormat(), s.needsNamesFormat():
 		return stateformat.Names
-	case slices.ContainsFunc(services, hasJobTimeout), s.backupsNeedFormat6(), s.TLS.needsFormat6():
+	case slices.ContainsFunc(services, hasJobTimeout), s.backupsNeedLifecycleFormat(), s.TLS.needsLifecycleFormat():
 		return stateformat.Lifecycle
 	case s.StatusPage != nil, slices.ContainsFunc(services, hasFiles):
 		return stateformat.Files
@@ -179,12 +179,12 @@ func (s Spec) format() int {
 }
 
 func (s Service) needsOperationsFormat() bool {
-	return s.Job != nil || s.OneHost || s.Container.newer() ||
+	return s.Job != nil || s.OneHost || s.Container.needsOperationsFormat() ||
 		s.Ingress != nil && s.Ingress.IsNew() ||
 		s.Autoscale != nil && s.Autoscale.OfService()
 }
 
-func (c Container) newer() bool {
+func (c Container) needsOperationsFormat() bool {
 	if c.Named != "" || !reflect.ValueOf(c.Settings).IsZero() {
 		return true
 	}

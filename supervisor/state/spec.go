@@ -20,7 +20,7 @@ type Spec struct {
 	// Source is the file's text, which is copied to the other hosts' files.
 	Source string `json:"source,omitempty"`
 	// Inputs holds the project's other files and its variables. It is nil for a spec
-	// that was resolved before all hosts supported format 8.
+	// that was resolved before all hosts supported stateformat.Sealed.
 	Inputs *Inputs `json:"inputs,omitempty"`
 	// Project is the prefix for network and volume names, as in docker compose,
 	// so that both tools find the same data.
@@ -75,7 +75,7 @@ type Service struct {
 	Replicas  int               `json:"replicas"`
 	Autoscale *autoscale.Policy `json:"autoscale,omitempty"`
 	// Idle is the time without work after which the service sleeps. It is 0 unless
-	// x-autoscale.min is 0, and requires format 12.
+	// x-autoscale.min is 0, and requires stateformat.Projects.
 	Idle time.Duration `json:"idle,omitempty"`
 	// Parking is nil if instances are never parked.
 	Parking *Parking `json:"parking,omitempty"`
@@ -93,13 +93,13 @@ type Service struct {
 	OneHost bool `json:"one_host,omitempty"`
 	// MountedFiles lists the writable host files of a service that is not
 	// stateful. The service may have changed them, so it stays on their host. It
-	// requires format 7.
+	// requires stateformat.Names.
 	MountedFiles []string `json:"mounted_files,omitempty"`
 	// SharedMounts lists the sources with x-shared: any that the service reads, or writes to
-	// although it has a home. It is part of no hash, and requires format 9.
+	// although it has a home. It is part of no hash, and requires stateformat.Stages.
 	SharedMounts []string `json:"shared_mounts,omitempty"`
 	// Global services run one instance on each eligible host, whatever Replicas
-	// is. It requires format 7.
+	// is. It requires stateformat.Names.
 	Global bool `json:"global,omitempty"`
 	// Declared is set if anonymous volumes were added to Container; see
 	// Cluster.WithStorage.
@@ -116,7 +116,7 @@ type Service struct {
 	// part of no hash and needs no format: older daemons always use that period.
 	ExplicitGrace bool `json:"explicit_grace,omitempty"`
 	// EndpointMode is deploy.endpoint_mode, or empty if the file does not set it. It
-	// requires format 7.
+	// requires stateformat.Names.
 	EndpointMode EndpointMode `json:"endpoint_mode,omitempty"`
 	// PullPolicy is pull_policy. It applies only while a file is deployed, so it is
 	// neither stored nor hashed.
@@ -240,7 +240,7 @@ type Dependency struct {
 	// Completed requires a job to have completed.
 	Completed bool `json:"completed,omitempty"`
 	// Restart restarts the dependent after a release or an operator has replaced the
-	// dependency's instances. It requires format 7.
+	// dependency's instances. It requires stateformat.Names.
 	Restart bool `json:"restart,omitempty"`
 }
 
@@ -254,7 +254,7 @@ type Database struct {
 	Address string `json:"address,omitempty"`
 	// Port is the container port of a database service.
 	Port int `json:"port,omitempty"`
-	// Standby requests a PostgreSQL standby on another host. It requires format 8.
+	// Standby requests a PostgreSQL standby on another host. It requires stateformat.Sealed.
 	Standby bool `json:"standby,omitempty"`
 	// Backup and Login are set for an external database that has backups.
 	Backup *Backup `json:"backup,omitempty"`
@@ -320,7 +320,7 @@ type Container struct {
 	Expose     []string `json:"expose,omitempty"`
 	Mounts     []Mount  `json:"mounts,omitempty"`
 	// Files are written into the container before it starts. They require
-	// format 4.
+	// stateformat.Files.
 	Files       []File       `json:"files,omitempty"`
 	Networks    []Attachment `json:"networks,omitempty"`
 	Healthcheck *Healthcheck `json:"healthcheck,omitempty"`

@@ -3,7 +3,7 @@ package state
 import "slices"
 
 // VacateStorage stops every service that mounts the storage until a restore ends. It is
-// proposed once the restored data is ready to be swapped in, and requires format 8.
+// proposed once the restored data is ready to be swapped in, and requires stateformat.Sealed.
 type VacateStorage struct {
 	Task    string  `json:"task"`
 	Service string  `json:"service"`

@@ -58,14 +58,14 @@ type Task struct {
 	Source string `json:"source,omitempty"`
 	Vacant bool   `json:"vacant,omitempty"`
 	// Storage lists the volumes and directories that a restore is replacing. No service
-	// that mounts them may run. It requires format 8.
+	// that mounts them may run. It requires stateformat.Sealed.
 	Storage []Mount `json:"storage,omitempty"`
 	// Transfer is what a move takes along.
 	Transfer Transfer `json:"transfer,omitzero"`
 }
 
 // RestoreOptions selects what to restore and how to verify it first. It
-// requires format 3.
+// requires stateformat.Operations.
 type RestoreOptions struct {
 	// Only is the single database to restore from the backup. The default is
 	// all.
@@ -77,9 +77,9 @@ type RestoreOptions struct {
 	From string `json:"from,omitempty"`
 	// SignedBy is the key that the manifest must be signed with.
 	SignedBy string `json:"signed_by,omitempty"`
-	// Empty makes a recovery start the service without data. It requires format 6.
+	// Empty makes a recovery start the service without data. It requires stateformat.Lifecycle.
 	Empty bool `json:"empty,omitempty"`
-	// Join lets a move switch to the destination's copy of shared storage. It requires format 9.
+	// Join lets a move switch to the destination's copy of shared storage. It requires stateformat.Stages.
 	Join bool `json:"join,omitempty"`
 }
 
@@ -107,7 +107,7 @@ type BeginTask struct {
 	By      string   `json:"by"`
 	Before  uint64   `json:"before,omitempty"`
 	// Policy is the revision whose retention has selected the backups of a prune. If it is set,
-	// the command is rejected once another revision is active. It requires format 9.
+	// the command is rejected once another revision is active. It requires stateformat.Stages.
 	Policy uint64 `json:"policy,omitempty"`
 	RestoreOptions
 	// Due is the due time of a scheduled run, and Next is the following one.
@@ -136,7 +136,7 @@ type FinishTask struct {
 	Bad     map[string]string `json:"bad,omitempty"`
 	Seconds float64           `json:"seconds,omitempty"`
 	// Fallback is the backup that a recovery restored because the task's first
-	// choice was damaged. It requires format 6.
+	// choice was damaged. It requires stateformat.Lifecycle.
 	Fallback string `json:"fallback,omitempty"`
 }
 
@@ -156,7 +156,7 @@ func (cmd BeginTask) format() int {
 	if cmd.Empty {
 		return recoveryFormat
 	}
-	return formatIf(cmd.RestoreOptions != (RestoreOptions{}) || cmd.Kind.Relocates())
+	return operationsFormatIf(cmd.RestoreOptions != (RestoreOptions{}) || cmd.Kind.Relocates())
 }
 
 func (cmd FinishTask) format() int {
@@ -166,7 +166,7 @@ func (cmd FinishTask) format() int {
 	if cmd.Fallback != "" {
 		return recoveryFormat
 	}
-	return formatIf(cmd.Record != nil && !cmd.Record.Proof.IsZero())
+	return operationsFormatIf(cmd.Record != nil && !cmd.Record.Proof.IsZero())
 }
 
 // TaskResultOf returns the result of a finished task.

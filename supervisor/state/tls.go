@@ -36,8 +36,8 @@ type TLS struct {
 	EABKeyFile string `json:"eab_key_file,omitempty"`
 }
 
-// needsFormat6 reports whether t has settings that older versions would drop.
-func (t *TLS) needsFormat6() bool { return t != nil && (t.Profile != "" || t.EABKeyID != "") }
+// needsLifecycleFormat reports whether t has settings that older versions would drop.
+func (t *TLS) needsLifecycleFormat() bool { return t != nil && (t.Profile != "" || t.EABKeyID != "") }
 
 // DNS configures how challenge records are set: by a program or at a DNS
 // provider.
@@ -46,13 +46,13 @@ type DNS struct {
 	// also passed "present" or "cleanup", the record name and the record value.
 	Exec    []string `json:"exec,omitempty"`
 	RFC2136 *RFC2136 `json:"rfc2136,omitempty"`
-	// Cloudflare and Route53 require format 8.
+	// Cloudflare and Route53 require stateformat.Sealed.
 	Cloudflare *Cloudflare `json:"cloudflare,omitempty"`
 	Route53    *Route53    `json:"route53,omitempty"`
 	// Wait is the delay between setting a record and validation by the CA.
 	Wait time.Duration `json:"wait,omitempty"`
 	// Wildcards lists lowercase names, such as "*.preview.example.com", whose certificates are
-	// ordered although no service has them. It requires format 12.
+	// ordered although no service has them. It requires stateformat.Projects.
 	Wildcards []string `json:"wildcards,omitempty"`
 }
 

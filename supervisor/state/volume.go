@@ -122,7 +122,7 @@ func (c Cluster) ExpectedStorage(host string) (all []Storage) {
 }
 
 // RecordStorage reports the writable mounts of an instance's container. It
-// requires format 6.
+// requires stateformat.Lifecycle.
 type RecordStorage struct {
 	ID     string  `json:"id"`
 	Mounts []Mount `json:"mounts"`
@@ -300,7 +300,7 @@ func (ch *change) bindStorage() {
 }
 
 // ReportStorage reports what a host found when it checked recorded storage. It
-// requires format 6.
+// requires stateformat.Lifecycle.
 type ReportStorage struct {
 	// Key is the record's key.
 	Key     string       `json:"key"`
@@ -323,7 +323,7 @@ func (cmd ReportStorage) apply(ch *change) error {
 }
 
 // ForgetStorage removes the records of a volume or directory, so that its service
-// starts with new storage. It deletes no data, and requires format 6.
+// starts with new storage. It deletes no data, and requires stateformat.Lifecycle.
 type ForgetStorage struct {
 	Host   string `json:"host"`
 	Source string `json:"source"`

@@ -38,7 +38,7 @@ func (c Cluster) workerExited(s Service, run JobRun) bool {
 	if run.Uptime > 0 || !run.Ended.Equal(run.Due) {
 		return true
 	}
-	// Before format 6, a rollback marks every worker as completed at the moment it
+	// Before stateformat.Lifecycle, a rollback marks every worker as completed at the moment it
 	// becomes due. Only an exited instance proves such a mark right.
 	_, exited := c.exitedInstance(s)
 	return exited
@@ -141,7 +141,7 @@ func (ch jobs) resumeWorker(service string) bool {
 }
 
 // ResumeWorker clears the completion mark of a worker that must keep running: it has
-// been scaled out, or a rollback before format 6 set the mark. It requires format 6.
+// been scaled out, or a rollback before stateformat.Lifecycle set the mark. It requires stateformat.Lifecycle.
 type ResumeWorker struct {
 	Service string `json:"service"`
 }
