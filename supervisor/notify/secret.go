@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/supervisord/supervisord/internal/textfile"
+	"github.com/supervisord/supervisord/supervisor/internal/redact"
 )
 
 // maxSecret is the maximum size of a secret in bytes.
@@ -56,7 +57,7 @@ func (s secrets) redact(err error) error {
 	text := err.Error()
 	for _, secret := range append([]string{s.url, s.token, s.key}, partsOf(s.url)...) {
 		if len(secret) > 3 {
-			text = strings.ReplaceAll(text, secret, "***")
+			text = strings.ReplaceAll(text, secret, redact.Mark)
 		}
 	}
 	if text == err.Error() {

@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -19,5 +20,12 @@ func TestSecretFilesAreDecoded(t *testing.T) {
 		if got, err := readSecret(file); got != want || err != nil {
 			t.Errorf("%q: got %q, %v, want %q", saved, got, err, want)
 		}
+	}
+}
+
+func TestErrorsGetTheCommonRedactionMark(t *testing.T) {
+	err := secrets{token: "hunter22"}.redact(errors.New("401: hunter22 is not valid"))
+	if want := "401: [redacted] is not valid"; err.Error() != want {
+		t.Errorf("got %q, want %q", err, want)
 	}
 }
