@@ -2,7 +2,6 @@ package tasks
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -91,7 +90,7 @@ func (k commandFormat) runCommand(ctx context.Context, container string, s state
 func (k commandFormat) extract(ctx context.Context, w *work, r restoration, a archive, storage []state.Mount) error {
 	s, check := r.service, w.task.Kind == state.TaskDrill
 	w.progress.Enter("start")
-	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: "svd-restore-" + strings.ToLower(rand.Text()[:10]), Spec: s.Container, Storage: storage})
+	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: scratchName("restore"), Spec: s.Container, Storage: storage})
 	if err != nil {
 		return serverError{err}
 	}
@@ -173,7 +172,7 @@ func (k storageKind) checkFiles(ctx context.Context, w *work, s state.Service, s
 	w.progress.Enter("check")
 	spec := s.Container
 	spec.Entrypoint, spec.Command = argv, []string{}
-	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: "svd-drill-" + strings.ToLower(rand.Text()[:10]), Spec: spec, Storage: storage})
+	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: scratchName("drill"), Spec: spec, Storage: storage})
 	if err != nil {
 		return serverError{err}
 	}

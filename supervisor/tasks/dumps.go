@@ -2,7 +2,6 @@ package tasks
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -43,7 +42,7 @@ func (k dumpKind) test(ctx context.Context, c state.Cluster, w *work, cmd *state
 // container.
 func (k dumpKind) tryRestore(ctx context.Context, s state.Service, w *work, a archive) (detail string, err error) {
 	w.progress.Enter("start")
-	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: "svd-drill-" + strings.ToLower(rand.Text()[:10]), Spec: s.Container})
+	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: scratchName("drill"), Spec: s.Container})
 	if err != nil {
 		return "", serverError{err}
 	}
@@ -272,7 +271,7 @@ type recovered struct {
 // container of the service.
 func (k dumpKind) fillData(ctx context.Context, w *work, s state.Service) (got recovered, err error) {
 	w.progress.Enter("start")
-	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: "svd-recover-" + strings.ToLower(rand.Text()[:10]), Spec: s.Container, Keep: true})
+	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: scratchName("recover"), Spec: s.Container, Keep: true})
 	if err != nil {
 		return got, err
 	}

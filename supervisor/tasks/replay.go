@@ -2,11 +2,9 @@ package tasks
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/backup"
@@ -109,7 +107,7 @@ func (k walKind) recover(ctx context.Context, c state.Cluster, w *work, cmd *sta
 // replay runs a replay in a temporary container of a service, with the storage that s
 // selects, and shuts the server down cleanly.
 func (k walKind) replay(ctx context.Context, c state.Cluster, w *work, r *pitr.Replay, service state.Service, s Scratch) (detail string, err error) {
-	s.Task, s.Name, s.Spec = w.task.ID, "svd-replay-"+strings.ToLower(rand.Text()[:10]), service.Container
+	s.Task, s.Name, s.Spec = w.task.ID, scratchName("replay"), service.Container
 	container := &replayContainer{tools: k.hostTools, scratch: s}
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)

@@ -2,7 +2,6 @@ package tasks
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"path"
@@ -267,7 +266,7 @@ func (k storageKind) tryRestore(ctx context.Context, s state.Service, w *work, a
 	}
 	var storage []state.Mount
 	for _, m := range r.places {
-		v := state.Volume{Name: "svd-drill-" + strings.ToLower(rand.Text()[:10])}
+		v := state.Volume{Name: scratchName("drill")}
 		if err := k.storage.CreateVolume(ctx, v, w.task.ID); err != nil {
 			return "", serverError{err}
 		}
