@@ -45,6 +45,8 @@ type limitedTarget struct {
 	abandoned atomic.Pointer[error]
 }
 
+var _ prefixLister = (*limitedTarget)(nil)
+
 func (t *limitedTarget) sent() int64 {
 	if s, ok := t.target.(interface{ Sent() int64 }); ok {
 		return s.Sent()

@@ -17,6 +17,9 @@ type transport interface {
 	raft.WithClose
 }
 
+// Store finds these methods with a type assertion, and would silently stop extending the lease.
+var _, _ transport = (*raft.NetworkTransport)(nil), (*raft.InmemTransport)(nil)
+
 // lease is a transport that extends the library's leader lease, which cannot be changed
 // at run time. While the timeouts are raised (factor > 1), it FABRICATES a successful reply
 // to a heartbeat that is slow or has failed, provided that the follower really replied within

@@ -1,6 +1,8 @@
 package supervisor
 
 import (
+	"context"
+
 	"github.com/supervisord/supervisord/supervisor/agent"
 )
 
@@ -12,4 +14,7 @@ var (
 	_ interface {
 		SetAutoscale(text []byte, service string, values map[string]string) ([]byte, error)
 	} = releaseBackend{}
+	_ interface {
+		ScratchLog(ctx context.Context, id string) (string, error)
+	} = databaseContainers{}
 )
