@@ -225,6 +225,9 @@ func (p pairWorker) step(ctx context.Context, c state.Cluster, pair state.Pair) 
 	case "", failover.Propose:
 	case failover.Clone:
 		acted = p.clone(c, pair)
+	case failover.ReadControl:
+		// A standby that fails to start may have no container. Servers have no limits in this model.
+		machine.Done(a)
 	default:
 		k.update(func(dir *directory) { dir.postgres.execute(a) })
 		machine.Done(a)
