@@ -80,7 +80,7 @@ test-databases:
 	./.ci/install test
 	./.ci/databases
 
-# The tests that need only Go.
+# The quick tests that need only Go.
 unit:
 	$(GO) test -vet=off -short -p 4 ./...
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/sink"
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 // take backs up text and returns the manifest as stored in the target.
@@ -164,6 +165,7 @@ func TestRestoreLoadsNothingFromDamagedArchive(t *testing.T) {
 
 // Decompression stops at the recorded dump size.
 func TestDecompressionBombIsRejected(t *testing.T) {
+	testenv.Long(t)
 	dir := t.TempDir()
 	m := take(t, dir, make([]byte, 512<<20), nil)
 	if m.Size > 1<<20 {

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/raftstore"
 	"github.com/supervisord/supervisord/raftstore/pki"
 	"github.com/supervisord/supervisord/raftstore/wire"
@@ -320,6 +321,7 @@ func TestAutopilotReplacesLostVoter(t *testing.T) {
 // A leader without a majority appends entries that are later truncated from its
 // log.
 func TestRestartAfterLogTruncation(t *testing.T) {
+	testenv.Long(t)
 	machines := make([]*registers, 3)
 	c := newWired(t, 3, func(i int) raftstore.Machine {
 		machines[i] = &registers{}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/agent/agenttest"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -16,6 +17,7 @@ import (
 // and databases that start slowly. It ends with a rollback and a crash of everything,
 // from which the cluster must recover without another release.
 func TestSimLifecycle(t *testing.T) {
+	testenv.Long(t)
 	simulateSeeds(t, simConfig{hosts: 1, finale: (*chaos).rollBackAndCrash, disturb: func(x *chaos) []disturbance {
 		return append(lifecycle(x, 3),
 			disturbance{3, x.editBad},

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/raftstore/pki"
 	"github.com/supervisord/supervisord/supervisor/internal/pool"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -26,6 +27,7 @@ const (
 // TestSimPool takes a cluster with a host pool through a peak, with failing provider calls, lost pool
 // hosts, elections and releases. The invariants of TestSimGenerated apply too.
 func TestSimPool(t *testing.T) {
+	testenv.Long(t)
 	defer debug.SetGCPercent(debug.SetGCPercent(800))
 	seeds := seedsToRun(40)
 	if *simSeed < 0 {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -301,6 +302,7 @@ func (d *dataModel) checkVolumeOwner(k *dataContainer) {
 
 // TestSimProjects plays fixed scenarios with side projects, and checks that each gets as far as intended.
 func TestSimProjects(t *testing.T) {
+	testenv.Long(t)
 	project := composeKeys{"volumes.data": "{}", "services.files.volumes": "[data:/data]"}
 	addService(project, "files", "files:1")
 	addService(project, "web", "web:1")

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -12,6 +13,7 @@ import (
 // TestSimSidecars releases a service and its sidecar, separately and together, while hosts are
 // drained, partitioned and powered off.
 func TestSimSidecars(t *testing.T) {
+	testenv.Long(t)
 	runs, first := max(*simRuns, 2), 1
 	if *simSeed >= 0 {
 		runs, first = 1, *simSeed

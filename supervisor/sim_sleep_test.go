@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -250,6 +251,7 @@ func (m *sleepModel) keepsAwake(d *demand) bool {
 
 // TestSimSleep checks that services and projects do fall asleep, and wake for the expected reasons.
 func TestSimSleep(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	const long = 2 * simIdle
 	sc := scenario{hosts: slices.Repeat([]hostSize{roomyHost()}, 3), project: sleepers(), steps: []step{

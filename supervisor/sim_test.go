@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 // The simulation runs entire clusters in virtual time, with the real Raft log,
@@ -49,11 +51,13 @@ func TestSimPlanned(t *testing.T) {
 // TestSimCluster runs clusters of three and five hosts with all kinds of
 // faults, including network and host failures.
 func TestSimCluster(t *testing.T) {
+	testenv.Long(t)
 	simulateSeeds(t, simConfig{hosts: 3, disturb: clustered})
 }
 
 // TestSimClusterPlanned is TestSimPlanned for three hosts.
 func TestSimClusterPlanned(t *testing.T) {
+	testenv.Long(t)
 	simulateSeeds(t, simConfig{hosts: 3, disturb: clusteredPlan, planned: true})
 }
 

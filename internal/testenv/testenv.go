@@ -24,6 +24,14 @@ func Full(t testing.TB) {
 	}
 }
 
+// Long skips a test that takes several seconds under "make unit", which is meant to end within a minute.
+func Long(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("takes several seconds: run make test, or omit -short")
+	}
+}
+
 // Missing stops a test that lacks a prerequisite, which what describes. The test
 // fails in CI and under "make test", where a skip would hide lost coverage.
 // Otherwise, and always with -short, it is skipped.

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/nginx"
 )
@@ -222,6 +223,7 @@ func TestUnchangedFilesAreNotWrittenAgain(t *testing.T) {
 }
 
 func TestOldWorkersThatNeverStop(t *testing.T) {
+	testenv.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
 		if _, err := f.applier().Apply(t.Context(), config(1, "a=a.x")); err != nil {

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/lbconfig/nginx"
 )
 
@@ -34,6 +35,7 @@ func (d dieAt) Handle(context.Context, slog.Record) error {
 // TestKilledAtEachStep runs Apply in a process that dies at its nth step, for
 // each n. The next Apply must reach the correct result.
 func TestKilledAtEachStep(t *testing.T) {
+	testenv.Long(t)
 	if dir := os.Getenv("APPLY_AND_DIE_IN"); dir != "" {
 		n, err := strconv.Atoi(os.Getenv("APPLY_AND_DIE_AT"))
 		if err != nil {

@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 // tunnel starts a proxy and returns its address. It forwards connections whose
@@ -58,6 +60,7 @@ func segmentOf(t *testing.T, c *net.TCPConn) (size int) {
 }
 
 func TestANetworkThatDropsLargePackets(t *testing.T) {
+	testenv.Long(t)
 	// This is an MTU of 1280 minus the IPv6 and TCP headers.
 	const inTunnel = 1220
 	for _, tc := range []struct {

@@ -154,6 +154,7 @@ func problemsIn(t testing.TB, err error) []*Error {
 
 // Parsing the same input twice gives identical output, regardless of map order.
 func TestParseIsDeterministic(t *testing.T) {
+	testenv.Long(t)
 	for _, file := range append(archives(t, "good"), archives(t, "bad")...) {
 		data, opts := archive(t, file)
 		first, firstErr := Parse(t.Context(), name, data, opts)

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -67,6 +68,7 @@ func raiseAll(t *testing.T, c *replicated, summaries ...string) {
 }
 
 func TestBurstWithFailuresIsDeliveredExactlyOnce(t *testing.T) {
+	testenv.Long(t)
 	for _, kind := range []state.ReceiverType{state.ReceiverPagerDuty, state.ReceiverWebhook} {
 		t.Run(string(kind), func(t *testing.T) {
 			t.Parallel()
@@ -102,6 +104,7 @@ func TestBurstWithFailuresIsDeliveredExactlyOnce(t *testing.T) {
 }
 
 func TestRetryWaitsAsRequestedAndKeepsItsID(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	to := newScripted(t, func(n int, _ string, h http.Header) int {
 		if n > 0 {

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -146,6 +147,7 @@ func TestMail(t *testing.T) {
 }
 
 func TestDeferredRecipientGetsTheMessageLater(t *testing.T) {
+	testenv.Long(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -155,6 +156,7 @@ func kindsOf(t *testing.T, bodies []string) (kinds []string) {
 // TestInFlightNotificationSurvivesLeaderChange changes the leader while a
 // receiver is slow to respond.
 func TestInFlightNotificationSurvivesLeaderChange(t *testing.T) {
+	testenv.Long(t)
 	to := newSink(t)
 	to.entered, to.goOn = make(chan struct{}), make(chan struct{})
 	c := shared(t, state.Receiver{Type: state.ReceiverWebhook, URL: to.URL})
@@ -181,6 +183,7 @@ func TestInFlightNotificationSurvivesLeaderChange(t *testing.T) {
 }
 
 func TestFailingReceiverIsRetriedAndSecretRedacted(t *testing.T) {
+	testenv.Long(t)
 	to := newSink(t)
 	to.answer(http.StatusForbidden)
 	c := shared(t, state.Receiver{Type: state.ReceiverSlack, URLFile: secretFile(t, to.URL+"/T0-secret")})
@@ -262,6 +265,7 @@ func TestSecretFilePermissions(t *testing.T) {
 }
 
 func TestTheHeartbeatStopsWhenTheDaemonIsStuck(t *testing.T) {
+	testenv.Long(t)
 	to := newSink(t)
 	c := &replicated{changed: make(chan struct{})}
 	c.c.Spec.Notify = state.Notify{HeartbeatFile: secretFile(t, to.URL+"/beat"), HeartbeatEvery: time.Second}
@@ -309,6 +313,7 @@ func TestFailingAlertmanagerStaysFailingBetweenRefreshes(t *testing.T) {
 }
 
 func TestFormerLeaderHasNoFailingReceiver(t *testing.T) {
+	testenv.Long(t)
 	to := newSink(t)
 	to.status, to.entered, to.goOn = http.StatusServiceUnavailable, make(chan struct{}), make(chan struct{})
 	defer close(to.goOn)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/plan"
@@ -346,6 +347,7 @@ func simulate(t testing.TB, seed uint64, broken float64) (outcome state.ReleaseS
 }
 
 func TestSimulatedReleases(t *testing.T) {
+	testenv.Long(t)
 	for _, tc := range []struct {
 		broken      float64
 		runs        int

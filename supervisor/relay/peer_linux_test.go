@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/relay"
 )
 
@@ -48,6 +49,7 @@ func throughRelays(t *testing.T) (near, far *net.TCPConn) {
 
 // Both ends pause, so every hop has a closed window in both directions.
 func TestPausedReadersKeepTheirConnection(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	near, far := throughRelays(t)
 	const size, pause = 64 << 20, 25 * time.Second
@@ -70,6 +72,7 @@ func TestPausedReadersKeepTheirConnection(t *testing.T) {
 
 // The response fits into the kernel's buffers, so the relays are done while the client still pauses.
 func TestPausedReaderGetsTheEndOfAResponse(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	near, far := throughRelays(t)
 	const size, pause = 512 << 10, 25 * time.Second
@@ -86,6 +89,7 @@ func TestPausedReaderGetsTheEndOfAResponse(t *testing.T) {
 }
 
 func TestDeadPeerOfABusyConnectionIsDetected(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	near, far := throughRelays(t)
 	// The socket drops all packets, and without keepalive it sends none.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/helper/lease"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/failover"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -355,6 +356,7 @@ func simulate(seed uint64, mutate mutation) *world {
 // No server acknowledges a commit that was sent after its successor was promoted, no acknowledged row is
 // lost, and writes resume without an operator when the faults end.
 func TestSimFailover(t *testing.T) {
+	testenv.Long(t)
 	steps := map[state.PairStep]int{}
 	for seed := *first; seed < *first+uint64(*runs); seed++ {
 		w := simulate(seed, nil)
@@ -378,6 +380,7 @@ func TestSimFailover(t *testing.T) {
 
 // The simulation must find a violation if any one rule is broken.
 func TestSimCatchesBrokenRules(t *testing.T) {
+	testenv.Long(t)
 	const lost, twice = "lacks acknowledged row", "after its successor"
 	for name, c := range map[string]struct {
 		// start is a seed that has found the violation, which shortens the search.
