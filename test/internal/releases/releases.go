@@ -36,8 +36,12 @@ const (
 	Oldest = "bbc9f5d"
 )
 
-// Compatible returns the releases whose Go API this version must keep, oldest first.
+// Compatible returns the releases whose Go API this version must keep, oldest first. Latest has kept the
+// API of all releases before it, so only the full tier spends the time to build each of them.
 func Compatible() []string {
+	if !testenv.IsFull() {
+		return []string{Baseline, Latest}
+	}
 	return []string{Baseline, Format7, Format8, Format9, Format10, Format11, Latest}
 }
 
