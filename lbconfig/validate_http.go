@@ -123,7 +123,7 @@ func (i Ingress) validateProtocol(p *problems) {
 	case "":
 		return
 	case ProtocolFastCGI, ProtocolUWSGI:
-		i.validateGateway(p)
+		i.validateCGI(p)
 		return
 	case ProtocolGRPC:
 	default:

@@ -96,8 +96,8 @@ type siteView struct {
 	Inherits bool
 	// GRPC is set if the instances serve gRPC.
 	GRPC bool
-	// Gateway is nil unless the instances speak FastCGI or uwsgi.
-	Gateway *gatewayView
+	// CGI is nil unless the instances speak FastCGI or uwsgi.
+	CGI *cgiView
 	// Buffer is Ingress.BufferResponses.
 	Buffer bool
 	// BufferDownloads is set if the headers of each response decide whether it is buffered.
@@ -152,7 +152,7 @@ func viewOf(site Site, l listeners, c Config) siteView {
 		Access:             viewOfAccess(ingress.Access, c),
 		Part:               ingress.Part,
 		GRPC:               ingress.Protocol == ProtocolGRPC,
-		Gateway:            viewOfGateway(ingress),
+		CGI:                viewOfCGI(ingress),
 		Buffer:             ingress.BufferResponses,
 		Closed:             site.Closed,
 	}
@@ -343,8 +343,8 @@ func (v siteView) Pass(to string) string {
 	if v.GRPC {
 		return "grpc_pass grpc://" + to
 	}
-	if v.Gateway != nil {
-		return v.Gateway.Module + "_pass " + to
+	if v.CGI != nil {
+		return v.CGI.Module + "_pass " + to
 	}
 	return "proxy_pass http://" + to
 }

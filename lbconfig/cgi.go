@@ -52,11 +52,11 @@ var (
 	scriptForm = formUpTo(512, `^/`+scriptDirs+`(?:|\*\.php|`+scriptFile+`)$`)
 )
 
-// maxGatewayHeader is the longest header name that fits into nginx's table of
+// maxCGIHeader is the longest header name that fits into nginx's table of
 // CGI variables, whose bucket size is fixed.
-const maxGatewayHeader = 46
+const maxCGIHeader = 46
 
-func (i Ingress) validateGateway(p *problems) {
+func (i Ingress) validateCGI(p *problems) {
 	fastCGI := i.Protocol == ProtocolFastCGI
 	conflicts := map[string]bool{
 		"static": len(i.Static) > 0, "timeouts.websocket": i.Timeouts.WebSocket != 0, "strip_prefix": fastCGI && i.StripPrefix,
@@ -72,8 +72,8 @@ func (i Ingress) validateGateway(p *problems) {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(i.RequestHeaders)) {
-		if len(name) > maxGatewayHeader {
-			p.add("request_headers."+name, "the name has %d characters; at most %d with protocol: %s", len(name), maxGatewayHeader, i.Protocol)
+		if len(name) > maxCGIHeader {
+			p.add("request_headers."+name, "the name has %d characters; at most %d with protocol: %s", len(name), maxCGIHeader, i.Protocol)
 		}
 	}
 	if h := i.Health; (h.Type == HealthHTTP || h.Type == HealthGRPC) && i.checksOwnPort() {
@@ -165,8 +165,8 @@ func (f FastCGI) withDefaults() FastCGI {
 	return f
 }
 
-// gatewayView is the template view of a site that speaks FastCGI or uwsgi.
-type gatewayView struct {
+// cgiView is the template view of a site that speaks FastCGI or uwsgi.
+type cgiView struct {
 	// Module is the prefix of nginx's directives for the protocol.
 	Module string
 	// Root and Route are set for FastCGI.
@@ -174,31 +174,31 @@ type gatewayView struct {
 	Route *scriptRoute
 }
 
-// viewOfGateway returns nil for other protocols. i must have its defaults.
-func viewOfGateway(i Ingress) *gatewayView {
+// viewOfCGI returns nil for other protocols. i must have its defaults.
+func viewOfCGI(i Ingress) *cgiView {
 	switch i.Protocol {
 	case ProtocolFastCGI:
-		return &gatewayView{Module: i.Protocol, Root: i.FastCGI.Root, Route: new(i.FastCGI.route())}
+		return &cgiView{Module: i.Protocol, Root: i.FastCGI.Root, Route: new(i.FastCGI.route())}
 	case ProtocolUWSGI:
-		return &gatewayView{Module: i.Protocol}
+		return &cgiView{Module: i.Protocol}
 	}
 	return nil
 }
 
 // Module returns the prefix of the nginx directives that pass requests on.
 func (v siteView) Module() string {
-	if v.Gateway != nil {
-		return v.Gateway.Module
+	if v.CGI != nil {
+		return v.CGI.Module
 	}
 	return "proxy"
 }
 
 // Scripts returns the route of a FastCGI site, or nil.
 func (v siteView) Scripts() *scriptRoute {
-	if v.Gateway == nil {
+	if v.CGI == nil {
 		return nil
 	}
-	return v.Gateway.Route
+	return v.CGI.Route
 }
 
 // HasScripts reports whether the site or one of its parts speaks FastCGI, so
