@@ -82,15 +82,15 @@ func (l *lease) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raf
 		return l.send(id, to, args, response)
 	}
 	a, asked := l.ask(id, to, args)
-	patient := time.NewTimer(l.usual / 2)
-	defer patient.Stop()
+	timeout := time.NewTimer(l.usual / 2)
+	defer timeout.Stop()
 	err := errSlow
 	select {
 	case <-asked:
 		l.mu.Lock()
 		err = a.err
 		l.mu.Unlock()
-	case <-patient.C:
+	case <-timeout.C:
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -85,17 +85,17 @@ func (s *Store) start(c Config, m Machine) error {
 	}
 	s.fresh = !has
 	over := s.transport
-	t, patient := over.(transport)
-	patient = patient && c.Transport != nil // otherwise there are no peers
+	t, extendsLease := over.(transport)
+	extendsLease = extendsLease && c.Transport != nil // otherwise there are no peers
 	s.lease = newLease(t, rc.LeaderLeaseTimeout, &s.activity)
-	if patient {
+	if extendsLease {
 		over = s.lease
 	}
 	s.raft, err = raft.NewRaft(rc, fsm{m}, s.stores.Log, s.stores.Stable, s.stores.Snapshots, over)
 	if err != nil {
 		return fmt.Errorf("start Raft: %w", err)
 	}
-	if patient {
+	if extendsLease {
 		s.adapting.Go(func() {
 			s.adapt()
 			s.lease.asking.Wait()

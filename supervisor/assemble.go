@@ -246,14 +246,14 @@ func Assemble(p Parts) *Node {
 	n.assembleAgentHelpers(p)
 	n.agent = agent.New(n.agentOptions(p, part("agent")))
 	n.collector, n.board = telemetry.NewCollector(n.cluster.Now), databases.NewBoard(n.cluster.Now)
-	var looked func() []exchange.Database
+	var freshDatabases func() []exchange.Database
 	if p.Databases != nil {
 		o := *p.Databases
 		o.Host, o.Cluster, o.Log = host, n.cluster, part("databases")
 		o.Addresses = func() map[string]string { return addressesOf(n.agent.Containers(), n.network) }
 		n.databases = databases.NewWatcher(o)
 		n.addLoop(n.databases.Run)
-		looked = n.databases.Fresh
+		freshDatabases = n.databases.Fresh
 	}
 	if p.Runtime != nil {
 		n.metrics = appmetric.New(appmetric.Options{
@@ -273,7 +273,7 @@ func Assemble(p Parts) *Node {
 	n.assembleLeader(p)
 	n.view = lead.NewView(n.cluster, n.leader, p.Peers, part("leader"))
 	n.sender = telemetry.NewSender(n.cluster, p.Peers, n.reported, part("telemetry"))
-	n.observer = telemetry.NewObserver(n.observerOptions(p, looked, part("telemetry")))
+	n.observer = telemetry.NewObserver(n.observerOptions(p, freshDatabases, part("telemetry")))
 	n.sync = n.newSync(p)
 	n.assembleRemoval(p)
 	if p.Others != nil {
@@ -411,10 +411,10 @@ func (n *Node) agentOptions(p Parts, log *slog.Logger) agent.Options {
 	return o
 }
 
-func (n *Node) observerOptions(p Parts, looked func() []exchange.Database, log *slog.Logger) telemetry.Options {
+func (n *Node) observerOptions(p Parts, freshDatabases func() []exchange.Database, log *slog.Logger) telemetry.Options {
 	o := telemetry.Options{
 		Host: p.Self.Name, Cluster: n.cluster, Measure: measure(p.Replica, n.agent.Containers, p.Sampler), Access: p.Access, InFlight: p.InFlight,
-		Databases: looked, NoEngine: agent.OutageOf(n.agent), Suspect: n.agent.Suspect, Send: recorded(n.sender.Send, p.Record), Log: log,
+		Databases: freshDatabases, NoEngine: agent.OutageOf(n.agent), Suspect: n.agent.Suspect, Send: recorded(n.sender.Send, p.Record), Log: log,
 	}
 	if n.metrics != nil {
 		o.Own = n.metrics.Values

@@ -127,7 +127,7 @@ set -f
 exec 5>&1
 while read -r what mark; do
 	[ -n "$what" ] || continue
-	said=$(look 2>&1 >&5 5>&-) || printf '%s %s %s\n' "$mark" "$?" "$(echo $said)"
+	message=$(look 2>&1 >&5 5>&-) || printf '%s %s %s\n' "$mark" "$?" "$(echo $message)"
 	printf '%s\n' "$mark"
 done
 `

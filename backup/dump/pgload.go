@@ -26,11 +26,11 @@ help=$(pg_restore --help) || exit
 case $help in *--no-subscriptions*) more="$more --no-subscriptions";; esac
 restore() {
 	if [ -z "$newer" ]; then pg_restore --exit-on-error --no-password $more -d "$db" "$@"; return; fi
-	said=$(pg_restore --no-password $more -d "$db" "$@" 2>&1 >/dev/null 7>&- 8>&-) && return
+	message=$(pg_restore --no-password $more -d "$db" "$@" 2>&1 >/dev/null 7>&- 8>&-) && return
 	code=$?
-	errors=$(printf '%s\n' "$said" | grep -c 'error: ') unknown=$(printf '%s\n' "$said" | grep -c 'error: .*unrecognized configuration parameter "transaction_timeout"')
+	errors=$(printf '%s\n' "$message" | grep -c 'error: ') unknown=$(printf '%s\n' "$message" | grep -c 'error: .*unrecognized configuration parameter "transaction_timeout"')
 	[ "$errors" -gt 0 ] && [ "$errors" = "$unknown" ] && return
-	printf '%s\n' "$said" >&2
+	printf '%s\n' "$message" >&2
 	return "$code"
 }
 # From version 17 on, pg_restore begins with a setting that older servers do not

@@ -46,7 +46,7 @@ func TestADrainGoesInOrder(t *testing.T) {
 		if own := r.engine.Own(); len(own) != 1 || own[0].ID != other.Container {
 			t.Errorf("left: %+v", own)
 		}
-		if f := said[state.Fail](r.state); len(f) != 0 {
+		if f := proposed[state.Fail](r.state); len(f) != 0 {
 			t.Errorf("reported as failed: %+v", f)
 		}
 	})

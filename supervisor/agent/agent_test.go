@@ -66,7 +66,7 @@ func TestAnInstanceThatNeverAnswersFails(t *testing.T) {
 			t.Fatalf("%s after 59 s, want starting", p)
 		}
 		r.until(5*time.Second, "failed and cleared", func() bool { return r.phase(id) == "" })
-		if f := said[state.Fail](r.state); len(f) != 1 || !strings.HasPrefix(f[0].Reason, "not ready within 1m0s: ") {
+		if f := proposed[state.Fail](r.state); len(f) != 1 || !strings.HasPrefix(f[0].Reason, "not ready within 1m0s: ") {
 			t.Errorf("reported %+v", f)
 		}
 		if own := r.engine.Own(); len(own) != 0 {
@@ -98,7 +98,7 @@ func TestTakenPortIsSkipped(t *testing.T) {
 		if i := r.ready("web", 1); i.Address != "10.0.0.1:4002" {
 			t.Errorf("it is at %s, want the first port that is free", i.Address)
 		}
-		if f := said[state.Fail](r.state); len(f) != 0 {
+		if f := proposed[state.Fail](r.state); len(f) != 0 {
 			t.Errorf("a taken port was reported as a failure: %+v", f)
 		}
 		if own := r.engine.Own(); len(own) != 1 {
@@ -115,7 +115,7 @@ func TestForeignContainerWithSameNameIsLeftAlone(t *testing.T) {
 		r.start()
 		id := r.place("web", 1)
 		r.until(5*time.Second, "failed and gone", func() bool { return r.phase(id) == "" })
-		f := said[state.Fail](r.state)
+		f := proposed[state.Fail](r.state)
 		if len(f) != 1 || !f[0].NameTaken {
 			t.Errorf("reported %+v, want that the name is taken", f)
 		}
@@ -133,7 +133,7 @@ func TestAMissingImageIsReported(t *testing.T) {
 	onHost(t, agenttest.Options{Images: []string{"worker"}}, agenttest.BalancerOptions{}, func(r *rig) {
 		id := r.place("web", 1)
 		r.until(5*time.Second, "failed and gone", func() bool { return r.phase(id) == "" })
-		if f := said[state.Fail](r.state); len(f) != 1 || !strings.Contains(f[0].Reason, agent.ErrNoImage.Error()) {
+		if f := proposed[state.Fail](r.state); len(f) != 1 || !strings.Contains(f[0].Reason, agent.ErrNoImage.Error()) {
 			t.Errorf("reported %+v", f)
 		}
 	})
@@ -169,7 +169,7 @@ func TestKilledDuringALaunch(t *testing.T) {
 				if own, running := r.engine.Own(), r.did(agenttest.Started); len(own) > 1 || len(running) > 1 {
 					t.Errorf("it was started %d times; there is %+v", len(running), own)
 				}
-				if orphans := said[state.Note](r.state); len(orphans) > 1 {
+				if orphans := proposed[state.Note](r.state); len(orphans) > 1 {
 					t.Errorf("removed as unknown: %+v", orphans)
 				}
 			})
@@ -186,7 +186,7 @@ func TestADaemonThatStopsOrIsKilledLeavesAllAsItIs(t *testing.T) {
 				r.ready("worker", 1)
 				r.ready("db", 1)
 				before, served := r.engine.Own(), len(r.balance.Served()["web"])
-				deeds, commands := len(r.did(everything...)), len(said[state.Fail](r.state))
+				deeds, commands := len(r.did(everything...)), len(proposed[state.Fail](r.state))
 				for range 3 {
 					r.stop(cause)
 					time.Sleep(time.Minute)
@@ -196,8 +196,8 @@ func TestADaemonThatStopsOrIsKilledLeavesAllAsItIs(t *testing.T) {
 				if n := len(r.did(everything...)); n != deeds {
 					t.Errorf("done to containers: %+v", r.did(everything...)[deeds:])
 				}
-				if n := len(said[state.Fail](r.state)); n != commands {
-					t.Errorf("reported as failed: %+v", said[state.Fail](r.state))
+				if n := len(proposed[state.Fail](r.state)); n != commands {
+					t.Errorf("reported as failed: %+v", proposed[state.Fail](r.state))
 				}
 				if after := r.engine.Own(); len(after) != len(before) || len(r.balance.Served()["web"]) != served {
 					t.Errorf("there is %+v, served %v", after, r.balance.Served())
@@ -227,7 +227,7 @@ func TestACrashIsReportedTakenOutOfTheRoutesAndCleared(t *testing.T) {
 				}
 				r.until(150*time.Millisecond, "out of the routes", func() bool { return !r.routed(i.Address) })
 				r.until(time.Second, "cleared", func() bool { return r.phase(i.ID) == "" })
-				f := said[state.Fail](r.state)
+				f := proposed[state.Fail](r.state)
 				if len(f) != 1 || f[0].ID != i.ID || !strings.HasPrefix(f[0].Reason, tc.want) && !strings.HasPrefix(f[0].Reason, "its container was removed") {
 					t.Errorf("reported %+v, want %q", f, tc.want)
 				}
@@ -244,7 +244,7 @@ func TestLastLogLinesOfFailedInstanceAreKept(t *testing.T) {
 		i := r.ready("web", 1)
 		r.engine.Crash(i.Container, 1)
 		r.until(time.Second, "cleared", func() bool { return r.phase(i.ID) == "" })
-		notes := said[state.Note](r.state)
+		notes := proposed[state.Note](r.state)
 		if len(notes) != 1 || notes[0].Event.Detail != "line 1 of web-1 | line 2 of web-1" {
 			t.Errorf("noted %+v", notes)
 		}
@@ -415,7 +415,7 @@ func TestOrphansAreRemovedAndForeignContainersStay(t *testing.T) {
 		r.start()
 		r.until(5*time.Second, "removed", func() bool { return len(r.engine.Own()) == 0 })
 		r.until(time.Second, "noted", func() bool {
-			n := said[state.Note](r.state)
+			n := proposed[state.Note](r.state)
 			return len(n) == 1 && n[0].Event.Kind == state.EventOrphanRemoved && strings.Contains(n[0].Event.Object, orphan)
 		})
 		if all := r.engine.Containers(); len(all) != 1 || all[0].ID != foreign || !all[0].Running {

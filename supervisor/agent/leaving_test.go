@@ -37,13 +37,13 @@ func TestLastInstanceOfADefinitionServesAssetsBeforeItIsUnrouted(t *testing.T) {
 		r.state.must(t, state.Drain{ID: old[0].ID})
 		r.until(time.Second, "the first is gone without a delay", func() bool { return r.phase(old[0].ID) == "" })
 
-		last, reports := old[1], len(said[state.ConfirmRoutes](r.state))
+		last, reports := old[1], len(proposed[state.ConfirmRoutes](r.state))
 		r.state.must(t, state.Drain{ID: last.ID})
 		time.Sleep(agent.AssetGrace - 100*time.Millisecond)
 		if r.routed(last.Address) || r.leaving() != 1 || r.confirmedWithout(last.ID) || len(r.did(agenttest.Stopping)) != 1 {
 			t.Fatalf("want %s to serve only assets, unconfirmed: %+v\n%s", last.Name, r.balance.Config().Sites, r.dump())
 		}
-		if n := len(said[state.ConfirmRoutes](r.state)) - reports; n > 1 {
+		if n := len(proposed[state.ConfirmRoutes](r.state)) - reports; n > 1 {
 			t.Errorf("%d confirmations during the grace period", n)
 		}
 		r.until(time.Second, "confirmed", func() bool { return r.confirmedWithout(last.ID) })

@@ -70,7 +70,7 @@ func TestJobIgnoresHealthCheckOfItsImage(t *testing.T) {
 		id := r.place("db", 1)
 		time.Sleep(6 * time.Minute)
 		if r.phase(id) != state.Done {
-			t.Errorf("the job is %q: %+v", r.phase(id), said[state.Fail](r.state))
+			t.Errorf("the job is %q: %+v", r.phase(id), proposed[state.Fail](r.state))
 		}
 	})
 }

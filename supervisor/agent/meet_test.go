@@ -75,7 +75,7 @@ func TestAdoptionUndoKeepsContainerRunning(t *testing.T) {
 		if len(r.did(agenttest.Stopping, agenttest.Removed)) > 0 || r.engine.RestartPolicy(i.Container) != "unless-stopped" {
 			t.Errorf("it was touched: %v, restart policy %q", r.did(agenttest.Stopping, agenttest.Removed), r.engine.RestartPolicy(i.Container))
 		}
-		if notes := said[state.Note](r.state); len(notes) > 0 {
+		if notes := proposed[state.Note](r.state); len(notes) > 0 {
 			t.Errorf("it is told of as %v", notes)
 		}
 		// Adopt it again.
@@ -88,8 +88,8 @@ func TestAnAdoptedContainerThatDiesHasFailed(t *testing.T) {
 	onHost(t, agenttest.Options{}, agenttest.BalancerOptions{}, func(r *rig) {
 		i := r.adopts("web", "shop_web_1", "172.17.0.9:80")
 		r.engine.Crash(i.Container, 3)
-		r.until(time.Second, "failed", func() bool { return len(said[state.Fail](r.state)) == 1 })
-		if got := said[state.Fail](r.state)[0]; got.Reason != "its container stopped with exit code 3" {
+		r.until(time.Second, "failed", func() bool { return len(proposed[state.Fail](r.state)) == 1 })
+		if got := proposed[state.Fail](r.state)[0]; got.Reason != "its container stopped with exit code 3" {
 			t.Errorf("it failed: %+v", got)
 		}
 		r.until(5*time.Second, "cleared", func() bool { return r.phase(i.ID) == "" && len(r.engine.Containers()) == 0 })
@@ -100,7 +100,7 @@ func TestAnAdoptedContainerThatIsNotThereHasFailed(t *testing.T) {
 	onHost(t, agenttest.Options{}, agenttest.BalancerOptions{}, func(r *rig) {
 		r.state.must(t, state.Adopt{By: "root", Containers: []state.Adoptee{{Service: "db", Host: "a", Container: "nowhere", Name: "shop_db_1"}}})
 		r.until(5*time.Second, "gone", func() bool { c, _ := r.state.Current(); return c.Instances.Len() == 0 })
-		if got := said[state.Fail](r.state); len(got) != 1 || got[0].Reason != "its container was removed outside supervisord" {
+		if got := proposed[state.Fail](r.state); len(got) != 1 || got[0].Reason != "its container was removed outside supervisord" {
 			t.Errorf("it failed: %+v", got)
 		}
 	})

@@ -21,7 +21,7 @@ func TestAnEngineRestartThatSparesContainersChangesNothing(t *testing.T) {
 		if now := r.did(everything...); len(now) != deeds {
 			t.Errorf("done to containers: %+v", now[deeds:])
 		}
-		if f := said[state.Fail](r.state); len(f) != 0 {
+		if f := proposed[state.Fail](r.state); len(f) != 0 {
 			t.Errorf("reported as failed: %+v", f)
 		}
 	})
@@ -38,7 +38,7 @@ func TestPortsThatAreClosedWhileTheEngineRestartsAreNoFailure(t *testing.T) {
 		time.Sleep(18 * time.Second)
 		r.engine.FailProbes(nil)
 		time.Sleep(time.Minute)
-		if reports := said[state.ReportHealth](r.state); len(reports) != 0 {
+		if reports := proposed[state.ReportHealth](r.state); len(reports) != 0 {
 			t.Errorf("reported %+v", reports)
 		}
 	})
@@ -55,7 +55,7 @@ func TestAClusterWaitsForTheEngineToRestoreAPort(t *testing.T) {
 				time.Sleep(outage)
 				r.closed.Clear()
 				time.Sleep(time.Minute)
-				if failed := said[state.Fail](r.state); len(failed) != want {
+				if failed := proposed[state.Fail](r.state); len(failed) != want {
 					t.Errorf("reported as failed: %+v, want %d", failed, want)
 				}
 			})

@@ -71,7 +71,7 @@ func TestParkingPausesIdleInstance(t *testing.T) {
 		if told := r.engine.Heard(i.Container); !slices.Equal(told, []string{"SIGUSR1"}) {
 			t.Errorf("it was told %q", told)
 		}
-		if f := said[state.Fail](r.state); len(f) > 0 {
+		if f := proposed[state.Fail](r.state); len(f) > 0 {
 			t.Errorf("reported as failed: %+v", f)
 		}
 	})

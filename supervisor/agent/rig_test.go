@@ -102,8 +102,8 @@ func (r *replicated) lead(leads bool) {
 	r.leader = leads
 }
 
-// said returns the commands of type C committed so far.
-func said[C state.Command](r *replicated) []C {
+// proposed returns the commands of type C committed so far.
+func proposed[C state.Command](r *replicated) []C {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var all []C

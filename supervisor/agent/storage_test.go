@@ -18,7 +18,7 @@ func TestSlowInstanceWithImageVolumeIsLeftRunning(t *testing.T) {
 		r.state.must(t, state.RecordStorage{ID: id, Mounts: []state.Mount{{Type: "volume", Source: strings.Repeat("a", 64), Target: "/data"}}})
 		time.Sleep(11 * time.Minute)
 		if r.phase(id) != state.Ready {
-			t.Errorf("the instance is %q: %+v", r.phase(id), said[state.Fail](r.state))
+			t.Errorf("the instance is %q: %+v", r.phase(id), proposed[state.Fail](r.state))
 		}
 	})
 }

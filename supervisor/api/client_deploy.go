@@ -35,14 +35,14 @@ func postDeploy[T any](ctx context.Context, c *Client, path string, d Deploy) (r
 
 // postWithoutTimeout sends a POST request without a response timeout.
 func postWithoutTimeout[T any](ctx context.Context, c *Client, path string, body any) (T, error) {
-	patient, end := patient(c)
+	waiting, end := withoutResponseTimeout(c)
 	defer end()
-	return send[T](ctx, patient, http.MethodPost, path, body)
+	return send[T](ctx, waiting, http.MethodPost, path, body)
 }
 
-// patient returns a copy of c without a response timeout, so only the caller's
+// withoutResponseTimeout returns a copy of c without a response timeout, so only the caller's
 // context limits the wait.
-func patient(c *Client) (patient *Client, end func()) {
+func withoutResponseTimeout(c *Client) (waiting *Client, end func()) {
 	transport, ok := c.http.Transport.(*http.Transport)
 	if !ok {
 		return c, func() {}

@@ -92,9 +92,9 @@ func Talk(ctx context.Context, c *Client, o session.Order, in <-chan session.Fra
 		return session.End{}, err
 	}
 	r.Header.Set("Content-Type", "application/octet-stream")
-	patient, end := patient(c)
+	waiting, end := withoutResponseTimeout(c)
 	defer end()
-	ended, err := session.Talk(patient.do, r, o, in, out)
+	ended, err := session.Talk(waiting.do, r, o, in, out)
 	if errors.Is(err, session.ErrCutOff) && ctx.Err() == nil {
 		err = &UnreachableError{Where: c.where, Err: err}
 	}

@@ -157,7 +157,7 @@ func (c *Client) UploadImage(ctx context.Context, name string, stream io.Reader)
 		return ImageUploaded{}, err
 	}
 	r.Header.Set("Content-Type", mediaBinary)
-	patient, end := patient(c)
+	waiting, end := withoutResponseTimeout(c)
 	defer end()
-	return roundTrip[ImageUploaded](patient, r)
+	return roundTrip[ImageUploaded](waiting, r)
 }

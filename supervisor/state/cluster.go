@@ -351,22 +351,22 @@ func (c Cluster) InRole(service string, role Role) iter.Seq[Instance] {
 }
 
 // Unrouted reports whether the nginx of every host that is not lost is known to
-// have removed the instance since it began to drain. The calling host, asks, is
+// have removed the instance since it began to drain. The host named caller is
 // checked even if the state marks it as lost.
-func (c Cluster) Unrouted(i Instance, asks string) bool {
+func (c Cluster) Unrouted(i Instance, caller string) bool {
 	if i.Phase == Ready {
 		return false
 	}
 	since := i.PhaseIndex
 	if i.Role == RoleSpare {
-		if StaleSite(c, i.Service, asks) {
+		if StaleSite(c, i.Service, caller) {
 			return false
 		}
 		// A spare was unrouted before it was parked, or never had requests.
 		since = i.UnroutedIndex
 	}
 	for h := range c.Hosts.Values() {
-		if h.IsLost() && h.Name != asks {
+		if h.IsLost() && h.Name != caller {
 			continue
 		}
 		// A site that nginx rejected keeps its previous configuration, which
@@ -381,11 +381,11 @@ func (c Cluster) Unrouted(i Instance, asks string) bool {
 // StaleSite reports whether the nginx of any host that is not lost may still
 // have an old configuration of a service's site. That can include the address
 // of a removed instance that a new one has since reused, so even a spare may
-// get requests. The calling host, asks, is checked even if the state marks it
+// get requests. The host named caller is checked even if the state marks it
 // as lost.
-func StaleSite(c Cluster, service, asks string) bool {
+func StaleSite(c Cluster, service, caller string) bool {
 	for h := range c.Hosts.Values() {
-		if h.IsLost() && h.Name != asks {
+		if h.IsLost() && h.Name != caller {
 			continue
 		}
 		if c.blocksSite(h, service) || h.NginxError != "" {

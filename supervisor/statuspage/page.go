@@ -190,9 +190,9 @@ func templates() (*template.Template, error) {
 			}
 			return "operational"
 		},
-		"date":   func(t time.Time) string { return t.UTC().Format("2 January 2006") },
-		"clock":  func(t time.Time) string { return t.UTC().Format("2 January 2006, 15:04 UTC") },
-		"lasted": lasted,
+		"date":           func(t time.Time) string { return t.UTC().Format("2 January 2006") },
+		"clock":          func(t time.Time) string { return t.UTC().Format("2 January 2006, 15:04 UTC") },
+		"outageDuration": outageDuration,
 	}).Parse(page)
 }
 

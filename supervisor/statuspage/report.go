@@ -225,8 +225,8 @@ func badges(services []state.PublicService) map[string]state.PublicService {
 	return all
 }
 
-// lasted formats the duration of an outage.
-func lasted(from, until time.Time) string {
+// outageDuration formats the duration of an outage.
+func outageDuration(from, until time.Time) string {
 	minutes := int(until.Sub(from).Round(time.Minute).Minutes())
 	switch {
 	case until.Sub(from) < time.Minute:

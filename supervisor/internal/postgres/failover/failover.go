@@ -237,9 +237,9 @@ func (t turn) step(step state.PairStep, reason string) Action {
 	return Action{Kind: Propose, Step: state.AdvancePair{Service: t.Service, Version: t.pair.Version, Step: step, Reason: reason, Instance: t.instance.ID}}
 }
 
-// complain records an error unless the state already has it. It seldom replaces another
+// recordError records an error unless the state already has it. It seldom replaces another
 // error, because the two hosts would otherwise take turns without pause.
-func (t turn) complain(reason string) Action {
+func (t turn) recordError(reason string) Action {
 	if t.pair.Error == reason || t.pair.Error != "" && t.Now.Sub(t.complained) < reportEvery {
 		return Action{}
 	}

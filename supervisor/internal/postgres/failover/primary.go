@@ -40,13 +40,13 @@ func (t turn) primary() Action {
 		if t.pair.Switch.Phase == state.SwitchPreparing {
 			return t.step(state.StepAbort, "cannot query the primary")
 		}
-		return t.complain("cannot query the primary: " + t.Server.Error)
+		return t.recordError("cannot query the primary: " + t.Server.Error)
 	case !t.up:
 		// The standby cannot connect yet.
 		t.heard = t.Now
 		return Action{}
 	case t.Server.Recovery:
-		return t.complain("the primary is itself a standby")
+		return t.recordError("the primary is itself a standby")
 	}
 	s, connected := t.sender()
 	if connected && (s.Flushed >= t.Server.Position || s.Flushed > t.position) {
@@ -181,7 +181,7 @@ func (t turn) offer() Action {
 	}
 	source := t.Cluster.Spec.DirectorySource(t.Service, t.Server.Directory)
 	if why := t.cloneObstacle(source); why != "" {
-		return t.complain(why)
+		return t.recordError(why)
 	}
 	if _, exists := t.slot(); !exists {
 		return Action{Kind: CreateSlot, Name: t.name()}
@@ -240,7 +240,7 @@ func (t turn) join() Action {
 		return Action{}
 	}
 	if why := t.syncObstacle(); why != "" {
-		return t.complain(why)
+		return t.recordError(why)
 	}
 	standby, _ := t.Cluster.StandbyOf(t.Service)
 	// A change of the limits is in the WAL from before the primary's start, and may pause the replay.

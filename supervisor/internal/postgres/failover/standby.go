@@ -32,7 +32,7 @@ func (t turn) standby() Action {
 	// An image initializes a new database if it finds no data.
 	switch other := t.up && t.Server.System != p.Origin.System; {
 	case p.Switch.Phase == state.SwitchPromoting && other:
-		return t.complain(state.OtherDatabase)
+		return t.recordError(state.OtherDatabase)
 	case p.Switch.Phase == state.SwitchPromoting:
 		return firstOf(t.raiseLimits, t.reportFitness, t.promote)
 	case other || t.up && !t.Server.Recovery:
@@ -96,14 +96,14 @@ func (t turn) reportFitness() Action {
 	case why == "":
 		return t.step(state.StepError, "")
 	}
-	return t.complain(unfitPrefix + why)
+	return t.recordError(unfitPrefix + why)
 }
 
 func (t turn) build() Action {
 	if t.Cloned == t.pair.Serial {
 		return t.step(state.StepBuilt, "")
 	}
-	if a := t.complain(t.CloneError); t.CloneError != "" && a.Kind != "" {
+	if a := t.recordError(t.CloneError); t.CloneError != "" && a.Kind != "" {
 		return a
 	}
 	return Action{Kind: Clone}

@@ -66,7 +66,7 @@ func (t *slotKeeper) check(ctx context.Context, c state.Cluster) state.ArchiveSe
 	status.Streaming, status.Error = false, ""
 	p, err := newServer(t.Containers, t.container, c.For(t.service).Spec.Services[t.service])
 	if err == nil {
-		err = t.tend(ctx, c, p, &status)
+		err = t.reconcile(ctx, c, p, &status)
 	}
 	if ctx.Err() != nil {
 		return status
@@ -102,7 +102,7 @@ func (t *slotKeeper) observe(ctx context.Context, p *server) (facts, error) {
 	return f, err
 }
 
-func (t *slotKeeper) tend(ctx context.Context, c state.Cluster, p *server, status *state.ArchiveServer) error {
+func (t *slotKeeper) reconcile(ctx context.Context, c state.Cluster, p *server, status *state.ArchiveServer) error {
 	f, err := t.observe(ctx, p)
 	if err != nil {
 		return err
