@@ -35,7 +35,7 @@ func (r *round) push(ctx context.Context) (changed bool, err error) {
 	}
 	got, err := r.process.Instances(ctx, false)
 	if err != nil || got == want {
-		return false, nil //nolint:nilerr // nginx is asked again when it has the configuration that answers
+		return false, nil //nolint:nilerr // the query is repeated once nginx has a configuration that supports it
 	}
 	r.step("changing instances", r.live.number)
 	got, err = r.process.Instances(ctx, true)

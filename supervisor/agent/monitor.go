@@ -116,10 +116,10 @@ func (m *monitors) stop() {
 	m.wg.Wait()
 }
 
-// check asks an instance once. What can be asked from outside decides; where
-// there is nothing to ask, the container's own check does, and where there is
-// none either, that it runs. A job is judged by its exit code alone: it usually runs the
-// image of a server, and would fail that server's check.
+// check checks an instance's health once. It uses the daemon's probe if one applies, and
+// otherwise the container's Docker health check. Without either, a running container is healthy.
+// A job is judged by its exit code alone: it usually runs the image of a server, and would fail
+// that server's check.
 func (a *Agent) check(ctx context.Context, s state.Service, c Container) error {
 	if s.Once() {
 		return nil

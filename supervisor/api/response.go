@@ -70,7 +70,7 @@ func (s *server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	if r.ContentLength < 0 {
 		// A session's request body stays open until the caller gets the
 		// response. The server responds without draining the body only if the
-		// connection is to be closed.
+		// connection must be closed.
 		w.Header().Set("Connection", "close")
 	}
 	s.write(w, r, e.Status, e)

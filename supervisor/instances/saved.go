@@ -124,7 +124,7 @@ func (s *SavedLogs) RemoveProject(project string) error {
 	defer s.mu.Unlock()
 	files, err := s.list("")
 	for _, f := range files {
-		// The outcome is cut off, because a project may have the name of an instance, such as web-1.
+		// The outcome is removed first, because a project may have the name of an instance, such as web-1.
 		series, _, _ := strings.Cut(originalName(f.Name()), "@")
 		if instance := strings.TrimSuffix(series, filepath.Ext(series)); strings.HasPrefix(instance, project+".") {
 			err = errors.Join(err, os.Remove(filepath.Join(s.Dir, f.Name())))

@@ -16,7 +16,7 @@ const (
 	maxDeferred = 50
 )
 
-// deferral is an email that some recipients have yet to accept. It is retried beside later
+// deferral is an email that some recipients have yet to accept. It is retried alongside later
 // messages, so that one full mailbox does not hold up the alerts of the other recipients.
 type deferral struct {
 	message     message

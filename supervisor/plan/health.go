@@ -21,16 +21,15 @@ func (r *round) health(s state.Service) {
 
 // heal decides what to do with the unhealthy instances of a service.
 //
-// One that is unhealthy among others is given up at once, one after the other: the
-// next one only when the one before has been replaced by a healthy one. When more
-// than half are unhealthy it is more likely the check, or something that they share,
-// that is at fault, and taking them out would make an outage of it (what Envoy
-// and Consul call panic): they keep serving, and each leaves only when a new one
-// in its place is ready. It then returns why the check is suspected.
+// Unhealthy instances are failed immediately, but one at a time: the next is failed only after
+// the previous one has a healthy replacement. If more than half are unhealthy, the check or a
+// shared dependency is more likely at fault, and removing them would cause an outage (Envoy calls
+// this panic mode). Each then serves until its replacement is ready, and heal returns why the
+// check is suspect.
 //
-// One that is too slow for its check and still answers clients has more load than it
-// can take. It serves, too, until a new one does; and if most are slow, all stay:
-// to replace them would cost what is short already.
+// An instance that is too slow for its check but still responds to clients is overloaded. It also
+// serves until its replacement is ready. If most instances are slow, none is replaced, because
+// starting replacements would take capacity that is already short.
 //
 // A stateful instance is left running. A failed check does not tell a hung process
 // from crash recovery or a long load, and a restart would start that work over.

@@ -211,7 +211,7 @@ func (r *round) wakeFor(at time.Time, s state.Streak) {
 }
 
 // beginRestoreTest starts a due restore test of the newest backup. A test that could not
-// run is retried. After a test that found damage, drill waits for the next
+// run is retried. After a test that found damage, the next test waits for the next
 // scheduled time or a newer backup.
 func (r *round) beginRestoreTest(s subject, line state.BackupLine) bool {
 	at, then, isDue := due(s.Backup.Verify, s.Backup.Timezone, line.VerifyNext, r.Now)

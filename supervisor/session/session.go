@@ -21,7 +21,7 @@ type Order struct {
 	// directory in the container into which to extract one.
 	Read  string `json:"read,omitempty"`
 	Write string `json:"write,omitempty"`
-	// Stat is a path whose File is to be sent.
+	// Stat is a path whose File is requested.
 	Stat string `json:"stat,omitempty"`
 	// Once is a command to run in a new container. If it is set, only By is
 	// also used.

@@ -28,7 +28,7 @@ type Adoption struct {
 // IsAdopted reports whether another tool created the instance's container.
 func (i Instance) IsAdopted() bool { return i.Adopted.Name != "" }
 
-// RevisionAdopted is the revision of an adopted instance that is to be replaced
+// RevisionAdopted is the revision of an adopted instance that will be replaced
 // with a managed container. Until then the instance has the revision of the
 // active definition, so that it is not replaced automatically.
 const RevisionAdopted = "adopted"

@@ -211,7 +211,7 @@ func (c Cluster) storageIn(i Instance, mounts []Mount) (all []Storage) {
 }
 
 // runsAlone reports whether an instance is the only one that its service is meant
-// to have. A new instance that starts beside an older one does not count yet: the
+// to have. A new instance that starts alongside an older one does not count yet: the
 // older one must keep serving until the new one is ready.
 func (c Cluster) runsAlone(i Instance) bool {
 	if scale, _ := c.Scales.Get(i.Service); scale.Desired > 1 {
