@@ -30,56 +30,45 @@ const (
 // lead places due orders until ctx is canceled, which happens when leadership
 // is lost.
 func (k *Certifier) lead(ctx context.Context) error {
-	var orders sync.WaitGroup
-	defer orders.Wait()
-	done := make(chan string)
+	type result struct {
+		key string
+		ok  bool
+	}
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	done := make(chan result)
 	busy := map[string]bool{}
-	var paused <-chan time.Time
-	start := func(key string, f func() bool) {
+	start := func(key string, call func() bool) {
+		if busy[key] || len(busy) >= maxOrders {
+			return
+		}
 		busy[key] = true
-		orders.Go(func() {
-			ended := key
-			if !f() {
-				ended = "-" + key
-			}
+		calls.Go(func() {
+			r := result{key, call()}
 			select {
-			case done <- ended:
+			case done <- r:
 			case <-ctx.Done():
 			}
 		})
 	}
+
+	var paused <-chan time.Time
 	for {
 		c, changed := k.cluster.Current()
 		wait := orderInterval
 		if c.Spec.TLS != nil && paused == nil {
-			now := k.cluster.Now()
-			due, next := plan.Certificates(c, now)
-			for _, o := range due {
-				if !busy[o.Name] && len(busy) < maxOrders {
-					start(o.Name, func() bool { return k.order(ctx, *c.Spec.TLS, o) })
-				}
-			}
-			for cert := range c.Certificates.Values() {
-				key := "look " + cert.Name
-				if cert.CA == c.Spec.TLS.CA && now.Sub(cert.Looked) >= renewalInterval && now.Before(cert.RenewAt) && !busy[key] && len(busy) < maxOrders {
-					start(key, func() bool { return k.askRenewal(ctx, *c.Spec.TLS, cert) })
-				}
-			}
-			if !next.IsZero() {
-				wait = min(wait, max(next.Sub(now), 0)+time.Millisecond)
-			}
+			wait = k.startDue(ctx, c, start)
 		}
 		t := time.NewTimer(wait)
 		select {
 		case <-ctx.Done():
 			t.Stop()
 			return ctx.Err()
-		case key := <-done:
-			failed, ok := strings.CutPrefix(key, "-")
-			if ok {
+		case r := <-done:
+			if !r.ok {
 				paused = time.After(orderRetryDelay)
 			}
-			delete(busy, failed)
+			delete(busy, r.key)
 		case <-paused:
 			paused = nil
 		case <-changed:
@@ -87,6 +76,24 @@ func (k *Certifier) lead(ctx context.Context) error {
 		}
 		t.Stop()
 	}
+}
+
+// startDue passes the due orders and renewal queries to start, and returns the time until the next check.
+func (k *Certifier) startDue(ctx context.Context, c state.Cluster, start func(key string, call func() bool)) time.Duration {
+	now := k.cluster.Now()
+	due, next := plan.Certificates(c, now)
+	for _, o := range due {
+		start(o.Name, func() bool { return k.order(ctx, *c.Spec.TLS, o) })
+	}
+	for cert := range c.Certificates.Values() {
+		if cert.CA == c.Spec.TLS.CA && now.Sub(cert.Looked) >= renewalInterval && now.Before(cert.RenewAt) {
+			start("look "+cert.Name, func() bool { return k.askRenewal(ctx, *c.Spec.TLS, cert) })
+		}
+	}
+	if next.IsZero() {
+		return orderInterval
+	}
+	return min(orderInterval, max(next.Sub(now), 0)+time.Millisecond)
 }
 
 var errNotDue = errors.New("it is no longer due")
