@@ -78,50 +78,64 @@ func writeSynced(path string, data []byte) error {
 	return errors.Join(err, f.Close())
 }
 
+// columnWriter splits frames into the lines of packedHour.Columns.
+type columnWriter struct {
+	frames int
+	lines  map[string][]string
+	// last maps each column to its latest value, and at is the latest time in milliseconds.
+	last map[string]string
+	at   int64
+}
+
+func (w *columnWriter) add(frame autoscale.Frame) error {
+	text, err := json.Marshal(frame)
+	if err != nil {
+		return err
+	}
+	var fields map[string]json.RawMessage
+	if err := json.Unmarshal(text, &fields); err != nil {
+		return err
+	}
+	for name := range fields {
+		if _, known := w.lines[name]; !known {
+			w.lines[name], w.last[name] = slices.Repeat([]string{""}, w.frames), absentField
+		}
+	}
+	for name := range w.lines {
+		value := absentField
+		if field, ok := fields[name]; ok {
+			value = string(field)
+		}
+		if name == timeField && frame.At.Truncate(time.Millisecond).Equal(frame.At) {
+			value = strconv.FormatInt(frame.At.UnixMilli()-w.at, 10)
+			w.at = frame.At.UnixMilli()
+		}
+		line := value
+		if value == w.last[name] {
+			line = ""
+		}
+		w.lines[name], w.last[name] = append(w.lines[name], line), value
+	}
+	w.frames++
+	return nil
+}
+
 func pack(all []entry) ([]byte, error) {
 	h := packedHour{Columns: map[string]string{}}
-	columns := map[string][]string{}
-	last := map[string]string{}
-	var at int64
+	columns := columnWriter{lines: map[string][]string{}, last: map[string]string{}}
 	for _, e := range all {
 		for _, frame := range e.Frames {
-			text, err := json.Marshal(frame)
-			if err != nil {
+			if err := columns.add(frame); err != nil {
 				return nil, err
 			}
-			var fields map[string]json.RawMessage
-			if err := json.Unmarshal(text, &fields); err != nil {
-				return nil, err
-			}
-			for name := range fields {
-				if _, known := columns[name]; !known {
-					columns[name], last[name] = slices.Repeat([]string{""}, h.Frames), absentField
-				}
-			}
-			for name := range columns {
-				value := absentField
-				if field, ok := fields[name]; ok {
-					value = string(field)
-				}
-				if name == timeField && frame.At.Truncate(time.Millisecond).Equal(frame.At) {
-					value = strconv.FormatInt(frame.At.UnixMilli()-at, 10)
-					at = frame.At.UnixMilli()
-				}
-				if value == last[name] {
-					columns[name] = append(columns[name], "")
-					continue
-				}
-				columns[name] = append(columns[name], value)
-				last[name] = value
-			}
-			h.Frames++
 		}
 		if e.Record != nil {
 			e.Frames = nil
-			h.Records = append(h.Records, packedRecord{e, h.Frames})
+			h.Records = append(h.Records, packedRecord{e, columns.frames})
 		}
 	}
-	for name, lines := range columns {
+	h.Frames = columns.frames
+	for name, lines := range columns.lines {
 		h.Columns[name] = strings.Join(lines, "\n")
 	}
 	var out bytes.Buffer

@@ -305,53 +305,70 @@ func (t *Tape) Read(service string, from, to time.Time, f func(autoscale.Record)
 		return rest, err
 	}
 	dir := t.serviceDir(service)
-	var window []autoscale.Frame
-	done := false
+	r := tapeReader{from: from, to: to, yield: f}
 	for _, h := range hoursOf(dir) {
 		// The previous hour has the frames that the first decisions were based
 		// on.
-		if done || h+2*hour <= from.Unix() || h > to.Unix() {
+		if r.done || h+2*hour <= from.Unix() || h > to.Unix() {
 			continue
 		}
-		err := entries(filepath.Join(dir, strconv.FormatInt(h, 10)), func(e entry) {
-			if done {
-				return
-			}
-			if len(window) > 3*autoscale.MaxFrames {
-				window = slices.Clone(window[len(window)-autoscale.MaxFrames:])
-			}
-			for _, frame := range e.Frames {
-				if !frame.At.After(to) {
-					window = append(window, frame)
-				}
-			}
-			if e.Record == nil || e.Record.Input.Now.After(to) {
-				return
-			}
-			r := *e.Record
-			if e.Whole {
-				window = slices.Clone(r.Input.Frames)
-			}
-			e.Count = max(e.Count, len(r.Input.Frames))
-			if e.Count > len(window) {
-				// The first of its frames have expired or were lost.
-				return
-			}
-			r.Input.Frames = slices.Clip(window[len(window)-e.Count:])
-			rest = r.Input
-			if !r.Input.Now.Before(from) {
-				done = !f(r)
-			}
-		})
-		if err != nil {
-			return rest, fmt.Errorf("read the decisions about %s: %w", service, err)
+		if err := entries(filepath.Join(dir, strconv.FormatInt(h, 10)), r.add); err != nil {
+			return r.last, fmt.Errorf("read the decisions about %s: %w", service, err)
 		}
 	}
-	if n := len(rest.Frames); n > 0 && len(window) > 0 {
-		if newest := window[len(window)-1].At; newest.After(rest.Now) {
-			rest.Now = newest
-		}
-		rest.Frames = slices.Clip(window[max(0, len(window)-n):])
+	return r.latestInput(), nil
+}
+
+// tapeReader restores the complete inputs of decisions from consecutive entries.
+type tapeReader struct {
+	from, to time.Time
+	yield    func(autoscale.Record) bool
+	// window holds the recent frames, and last the input of the latest decision.
+	window []autoscale.Frame
+	last   autoscale.Input
+	done   bool
+}
+
+func (r *tapeReader) add(e entry) {
+	if r.done {
+		return
 	}
-	return rest, nil
+	if len(r.window) > 3*autoscale.MaxFrames {
+		r.window = slices.Clone(r.window[len(r.window)-autoscale.MaxFrames:])
+	}
+	for _, frame := range e.Frames {
+		if !frame.At.After(r.to) {
+			r.window = append(r.window, frame)
+		}
+	}
+	if e.Record == nil || e.Record.Input.Now.After(r.to) {
+		return
+	}
+	record := *e.Record
+	if e.Whole {
+		r.window = slices.Clone(record.Input.Frames)
+	}
+	count := max(e.Count, len(record.Input.Frames))
+	if count > len(r.window) {
+		// The first of its frames have expired or were lost.
+		return
+	}
+	record.Input.Frames = slices.Clip(r.window[len(r.window)-count:])
+	r.last = record.Input
+	if !record.Input.Now.Before(r.from) {
+		r.done = !r.yield(record)
+	}
+}
+
+// latestInput returns the input of the latest decision, updated with the frames that followed it.
+func (r *tapeReader) latestInput() autoscale.Input {
+	in := r.last
+	if len(in.Frames) == 0 || len(r.window) == 0 {
+		return in
+	}
+	if newest := r.window[len(r.window)-1].At; newest.After(in.Now) {
+		in.Now = newest
+	}
+	in.Frames = slices.Clip(r.window[max(0, len(r.window)-len(in.Frames)):])
+	return in
 }
