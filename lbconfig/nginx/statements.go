@@ -59,20 +59,29 @@ func (w walker) walk(file string, blocks []string, depth int) bool {
 		case !plain || word != ";":
 			words = append(words, word)
 		default:
-			here := slices.Equal(blocks, w.path)
-			if len(words) == 2 && words[0] == "include" && (here || len(blocks) == 0) {
-				for _, included := range matches(w.root, words[1]) {
-					if !w.walk(included, blocks, depth-1) {
-						return false
-					}
-				}
-			} else if here && len(words) > 0 && !w.yield(words) {
+			if !w.directive(words, blocks, depth) {
 				return false
 			}
 			words = nil
 		}
 	}
 	return true
+}
+
+// directive yields a directive that ends with a semicolon, or follows it if it is an include.
+// It returns false if iteration should stop.
+func (w walker) directive(words statement, blocks []string, depth int) bool {
+	here := slices.Equal(blocks, w.path)
+	isInclude := len(words) == 2 && words[0] == "include"
+	if isInclude && (here || len(blocks) == 0) {
+		for _, included := range matches(w.root, words[1]) {
+			if !w.walk(included, blocks, depth-1) {
+				return false
+			}
+		}
+		return true
+	}
+	return !here || len(words) == 0 || w.yield(words)
 }
 
 // matches returns the files that an include pattern matches. Relative paths are
