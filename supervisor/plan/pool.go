@@ -70,6 +70,13 @@ func (d PoolDecision) cause() string {
 
 // completePoolInput adds the hosts and the instances as the other passes have left them.
 func (r *round) completePoolInput() {
+	r.addPoolMachines()
+	r.addPoolWork()
+	r.pool.deploying = r.pool.deploying || deployingOutsidePreviews(r.Cluster)
+}
+
+// addPoolMachines adds the capacity of the hosts, and sorts the machines by phase.
+func (r *round) addPoolMachines() {
 	in, c := r.pool, r.Cluster
 	all, occupants := r.settledRooms(), r.occupants()
 	in.rooms, in.template, in.total = maps.Clone(all), newMachineRoom(c), c.Machines.Len()
@@ -93,6 +100,11 @@ func (r *round) completePoolInput() {
 			in.draining = append(in.draining, poolMachine{Machine: m, room: room})
 		}
 	}
+}
+
+// addPoolWork adds the services that wait for capacity, and the scheduled jobs that ran recently.
+func (r *round) addPoolWork() {
+	in, c := r.pool, r.Cluster
 	for _, name := range sortedNames(r.blocked) {
 		// Missing replicas are part of the demand already.
 		s := r.blocked[name]
@@ -109,14 +121,22 @@ func (r *round) completePoolInput() {
 			in.jobs = append(in.jobs, s)
 		}
 	}
+}
+
+// deployingOutsidePreviews reports whether a project that does not expire has a rollout or a restart in progress.
+func deployingOutsidePreviews(c state.Cluster) bool {
 	permanent, _ := projectNames(c)
 	for _, project := range permanent {
-		ro := c.In(project).Rollout
-		in.deploying = in.deploying || ro.Active() && !ro.Stalled
+		if ro := c.In(project).Rollout; ro.Active() && !ro.Stalled {
+			return true
+		}
 	}
 	for scale := range c.Scales.Values() {
-		in.deploying = in.deploying || scale.Restarting() && !c.InPreview(scale.Service)
+		if scale.Restarting() && !c.InPreview(scale.Service) {
+			return true
+		}
 	}
+	return false
 }
 
 // replacesOrAdds reports whether a blocked instance is needed in addition to its service's desired count.

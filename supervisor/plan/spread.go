@@ -20,24 +20,9 @@ func (r *round) spread(s state.Service, want int) {
 	if s.HasHome() || s.Global || r.Cluster.Hosts.Len() < 2 || r.adopted(s.Name) || r.follows(s) != "" {
 		return
 	}
-	serving := map[string]int{}
-	var starting []state.Instance
-	active := 0
-	for i := range r.Cluster.Replicas(s.Name) {
-		if i.Active() && r.unwanted(s, i) != "" {
-			return
-		}
-		switch {
-		case i.Phase == state.Ready:
-			serving[i.Host]++
-			active++
-			if r.Now.Sub(i.PhaseAt) < settledFor {
-				return
-			}
-		case i.Active():
-			starting = append(starting, i)
-			active++
-		}
+	serving, starting, active, settled := r.distribution(s)
+	if !settled {
+		return
 	}
 	most := r.most(s, serving)
 	if most.ID == "" {
@@ -65,6 +50,25 @@ func (r *round) spread(s state.Service, want int) {
 	if serving[to]+2 <= serving[most.Host] || secondZone {
 		r.moving[most.ID] = fmt.Sprintf("its host %s has %d of %s and %s has %d", most.Host, serving[most.Host], s.Name, to, serving[to])
 	}
+}
+
+// distribution returns a service's ready instances by host, its starting instances, and the number of both.
+// settled is false, and the other results are empty, if an instance is unwanted or became ready recently.
+func (r *round) distribution(s state.Service) (serving map[string]int, starting []state.Instance, active int, settled bool) {
+	serving = map[string]int{}
+	for i := range r.Cluster.Replicas(s.Name) {
+		switch {
+		case i.Active() && r.unwanted(s, i) != "", i.Phase == state.Ready && r.Now.Sub(i.PhaseAt) < settledFor:
+			return nil, nil, 0, false
+		case i.Phase == state.Ready:
+			serving[i.Host]++
+			active++
+		case i.Active():
+			starting = append(starting, i)
+			active++
+		}
+	}
+	return serving, starting, active, true
 }
 
 // most returns the youngest serving instance on the host with the most
