@@ -126,47 +126,58 @@ func (v *Archiver) wanted(c state.Cluster) map[string]func(context.Context) {
 		all["receivers"] = v.runReceivers
 	}
 	for name, s := range c.Services() {
-		a, archived := c.Archives.Get(name)
-		if !archived && s.Backup == nil {
-			continue
-		}
-		settings := c.For(name).Spec.ContinuousOf(name)
-		standby, _ := c.StandbyOf(name)
-		if standby.Host == v.Host && standby.Phase == state.Ready && len(a.Chains) > 0 && c.Supports(state.StageFormat) {
-			all["standby "+standby.Container] = (&slotKeeper{Archiver: v, service: name, container: standby.Container}).runStandby
-		}
-		if settings == nil && !a.Server.Installed {
-			continue
-		}
-		i, ok := primary(c, name)
-		if !ok || i.Host != v.Host {
-			continue
-		}
-		all["server "+i.Container] = (&slotKeeper{Archiver: v, service: name, container: i.Container}).run
-		for _, h := range slices.Backward(a.Chains) {
-			if h.Open() && settings != nil {
-				// A backup that started before the chain was continued would be rejected at its end.
-				key := fmt.Sprint("base ", h.ID, " ", i.Container, " ", h.LastTimeline().ID)
-				all[key] = func(ctx context.Context) { v.takeBases(ctx, name, i.Container, h.ID) }
-				break
-			}
-		}
+		v.addServerWork(all, c, name, s)
 	}
 	for a := range c.Archives.Values() {
-		if expire, chains := prunable(c, a, v.Host, now); len(expire)+len(chains) > 0 {
-			all["prune "+a.Service] = func(ctx context.Context) { v.prune(ctx, a.Service) }
-		}
-		for _, h := range a.Chains {
-			if !v.spools(c, a.Service, h) {
-				continue
-			}
-			all["receivers"] = v.runReceivers
-			for _, to := range slices.DeleteFunc(slices.Clone(h.Copies), func(c state.ChainCopy) bool { return c.Complete }) {
-				all["upload "+h.ID+" "+to.Target] = (&uploader{Archiver: v, service: a.Service, chain: h.ID, copy: to, timeline: h.LastTimeline().ID}).run
-			}
-		}
+		v.addArchiveWork(all, c, a, now)
 	}
 	return all
+}
+
+// addServerWork adds the work for a service's primary or standby, if it runs on this host.
+func (v *Archiver) addServerWork(all map[string]func(context.Context), c state.Cluster, name string, s state.Service) {
+	a, archived := c.Archives.Get(name)
+	if !archived && s.Backup == nil {
+		return
+	}
+	settings := c.For(name).Spec.ContinuousOf(name)
+	standby, _ := c.StandbyOf(name)
+	if standby.Host == v.Host && standby.Phase == state.Ready && len(a.Chains) > 0 && c.Supports(state.StageFormat) {
+		all["standby "+standby.Container] = (&slotKeeper{Archiver: v, service: name, container: standby.Container}).runStandby
+	}
+	if settings == nil && !a.Server.Installed {
+		return
+	}
+	i, ok := primary(c, name)
+	if !ok || i.Host != v.Host {
+		return
+	}
+	all["server "+i.Container] = (&slotKeeper{Archiver: v, service: name, container: i.Container}).run
+	for _, h := range slices.Backward(a.Chains) {
+		if h.Open() && settings != nil {
+			// A backup that started before the chain was returnd would be rejected at its end.
+			key := fmt.Sprint("base ", h.ID, " ", i.Container, " ", h.LastTimeline().ID)
+			all[key] = func(ctx context.Context) { v.takeBases(ctx, name, i.Container, h.ID) }
+			break
+		}
+	}
+}
+
+// addArchiveWork adds the pruning, receiving and uploading that this host does for an archive.
+func (v *Archiver) addArchiveWork(all map[string]func(context.Context), c state.Cluster, a state.Archive, now time.Time) {
+	if expire, chains := prunable(c, a, v.Host, now); len(expire)+len(chains) > 0 {
+		all["prune "+a.Service] = func(ctx context.Context) { v.prune(ctx, a.Service) }
+	}
+	for _, h := range a.Chains {
+		if !v.spools(c, a.Service, h) {
+			continue
+		}
+		all["receivers"] = v.runReceivers
+		for _, to := range slices.DeleteFunc(slices.Clone(h.Copies), func(c state.ChainCopy) bool { return c.Complete }) {
+			u := &uploader{Archiver: v, service: a.Service, chain: h.ID, copy: to, timeline: h.LastTimeline().ID}
+			all["upload "+h.ID+" "+to.Target] = u.run
+		}
+	}
 }
 
 // pause waits for a duration, or until wake returns true for a new state. wake may be nil.
