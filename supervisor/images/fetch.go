@@ -52,51 +52,70 @@ var errUnusable = errors.New("cannot use the copy")
 // needs no registry and ensures that all hosts run the same image, and falls
 // back to the registry.
 func (f *Fetcher) Fetch(ctx context.Context, ref string) error {
-	silent := ""
-	var foreign []string
-	var unusable error
-	if f.Peers != nil {
-		c, _ := f.Cluster.Current()
-		self, _ := c.Hosts.Get(f.Host)
-		for _, h := range permanentFirst(c) {
-			if h.Name == f.Host || h.IsLost() || h.Peer == "" {
-				continue
-			}
-			if self.Platform != "" && h.Platform != "" && h.Platform != self.Platform {
-				foreign = append(foreign, h.Name+" is "+h.Platform)
-				continue
-			}
-			err := f.copy(ctx, h, ref)
-			if err == nil {
-				f.Log.InfoContext(ctx, "copied an image from another host", "image", ref, "host", h.Name)
-				return nil
-			}
-			if ctx.Err() != nil {
-				return ctx.Err()
-			}
-			if _, answered := errors.AsType[*exchange.RemoteError](err); answered {
-				// Usually the host just does not have the image.
-				continue
-			}
-			f.Log.WarnContext(ctx, "cannot copy an image from another host", "image", ref, "host", h.Name, "err", err)
-			if errors.Is(err, errUnusable) {
-				unusable = err
-			} else {
-				silent = h.Name
-			}
-		}
+	failed, copied, err := f.copyFromAnyHost(ctx, ref)
+	if copied || err != nil {
+		return err
 	}
-	err := f.Pull(ctx, ref)
-	if err != nil && unusable != nil {
-		err = fmt.Errorf("%w (%v)", err, unusable)
+	if err = f.Pull(ctx, ref); err == nil {
+		return nil
 	}
-	if err != nil && len(foreign) > 0 {
-		err = fmt.Errorf("%w (images are not copied between platforms, and %s; push a multi-platform image to a registry)", err, strings.Join(foreign, ", "))
+	if failed.unusable != nil {
+		err = fmt.Errorf("%w (%v)", err, failed.unusable)
 	}
-	if err != nil && silent != "" && ctx.Err() == nil {
-		return fmt.Errorf("%w: %s: %w", ErrSilent, silent, err)
+	if len(failed.foreign) > 0 {
+		err = fmt.Errorf("%w (images are not copied between platforms, and %s; push a multi-platform image to a registry)",
+			err, strings.Join(failed.foreign, ", "))
+	}
+	if failed.silent != "" && ctx.Err() == nil {
+		return fmt.Errorf("%w: %s: %w", ErrSilent, failed.silent, err)
 	}
 	return err
+}
+
+// copyFailures holds the reasons why no host supplied an image.
+type copyFailures struct {
+	// silent is the last host that did not respond, and foreign describes the hosts of other platforms.
+	silent  string
+	foreign []string
+	// unusable is the last error of a copy that Docker could not use.
+	unusable error
+}
+
+// copyFromAnyHost tries the other hosts in turn. It returns an error only if ctx is done.
+func (f *Fetcher) copyFromAnyHost(ctx context.Context, ref string) (failed copyFailures, copied bool, err error) {
+	if f.Peers == nil {
+		return failed, false, nil
+	}
+	c, _ := f.Cluster.Current()
+	self, _ := c.Hosts.Get(f.Host)
+	for _, h := range permanentFirst(c) {
+		if h.Name == f.Host || h.IsLost() || h.Peer == "" {
+			continue
+		}
+		if self.Platform != "" && h.Platform != "" && h.Platform != self.Platform {
+			failed.foreign = append(failed.foreign, h.Name+" is "+h.Platform)
+			continue
+		}
+		err := f.copy(ctx, h, ref)
+		if err == nil {
+			f.Log.InfoContext(ctx, "copied an image from another host", "image", ref, "host", h.Name)
+			return failed, true, nil
+		}
+		if ctx.Err() != nil {
+			return failed, false, ctx.Err()
+		}
+		if _, responded := errors.AsType[*exchange.RemoteError](err); responded {
+			// Usually the host just does not have the image.
+			continue
+		}
+		f.Log.WarnContext(ctx, "cannot copy an image from another host", "image", ref, "host", h.Name, "err", err)
+		if errors.Is(err, errUnusable) {
+			failed.unusable = err
+		} else {
+			failed.silent = h.Name
+		}
+	}
+	return failed, false, nil
 }
 
 // permanentFirst returns all hosts. Pool hosts come last, because they may be deleted during a copy.
