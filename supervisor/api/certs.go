@@ -116,6 +116,8 @@ func CertsOf(c state.Cluster, now time.Time) Certs { return view{Cluster: c, now
 // one-sentence detail. ok is false if no hostname uses TLS. problems maps a
 // hostname to the reason why it is not served with the certificate in the
 // state.
+//
+// Deprecated: The daemon no longer calls this function. Use the problems in Status.
 func CertsHealth(c state.Cluster, now time.Time, problems map[string]string) (status, detail string, ok bool) {
 	return symptoms.CertsHealth(c, now, problems)
 }

@@ -19,14 +19,16 @@ type Watcher func(ctx context.Context, changed func(spec *state.Spec, warnings [
 type InputWatcher func(ctx context.Context, changed func(spec *state.Spec, inputs map[string]string, warnings []string, err error)) error
 
 // Watch converts the file's changes to edits until ctx is canceled.
+//
+// Deprecated: Use WatchInputs.
 func Watch(ctx context.Context, watch Watcher, file File, edits chan<- Edit, log *slog.Logger) error {
 	return WatchInputs(ctx, func(ctx context.Context, changed func(*state.Spec, map[string]string, []string, error)) error {
 		return watch(ctx, func(spec *state.Spec, warnings []string, err error) { changed(spec, nil, warnings, err) })
 	}, file, edits, log)
 }
 
-// WatchInputs is like Watch. Its edits carry their inputs, which lets Sync tell an
-// operator's change from an upgrade of the daemon.
+// WatchInputs converts the file's changes to edits until ctx is canceled. The edits carry their
+// inputs, which lets Sync distinguish an operator's change from an upgrade of the daemon.
 func WatchInputs(ctx context.Context, watch InputWatcher, file File, edits chan<- Edit, log *slog.Logger) error {
 	err := watch(ctx, func(spec *state.Spec, inputs map[string]string, warnings []string, err error) {
 		e := Edit{Spec: spec, Inputs: inputs, Warnings: warnings, Err: err}

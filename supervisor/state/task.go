@@ -262,6 +262,8 @@ func (cmd BeginTask) checkPrune(revision uint64) error {
 }
 
 // Place describes the destination of a restore.
+//
+// Deprecated: The daemon no longer uses this text. Use Task.To.
 func (t Task) Place() string {
 	if t.To == "" {
 		return "the place of " + t.Service + "'s database"

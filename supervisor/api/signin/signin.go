@@ -46,6 +46,8 @@ type Grant struct {
 }
 
 // Code returns a new code with a zero Grant, and its expiry time.
+//
+// Deprecated: Use CodeFor.
 func (d *Desk) Code(now time.Time) (code string, expires time.Time) { return d.CodeFor(Grant{}, now) }
 
 // CodeFor returns a new code for a grant, and its expiry time.
@@ -70,6 +72,8 @@ func (d *Desk) Redeem(code string, now time.Time) (key string, expires time.Time
 }
 
 // Valid reports whether key was issued by d and has not expired.
+//
+// Deprecated: Use Lookup.
 func (d *Desk) Valid(key string, now time.Time) bool {
 	_, _, ok := d.Lookup(key, now)
 	return ok

@@ -54,6 +54,8 @@ func defaultPace() pace {
 //
 // Watch returns only when ctx is done, with its error. If the kernel provides
 // no events, Watch polls twice a second.
+//
+// Deprecated: Use SpecsWithMore.
 func Watch(ctx context.Context, file compose.File, onChange func(*compose.Project, error)) error {
 	return watchWith(ctx, file, nil, onChange)
 }

@@ -28,12 +28,15 @@ func ID(ctx context.Context, host, image string) (id string, err error) {
 }
 
 // Save writes an image of the Docker engine at host, as docker save does.
+//
+// Deprecated: Use SaveFor.
 func Save(ctx context.Context, host, image string, to io.Writer) error {
 	return SaveFor(ctx, host, image, "", to)
 }
 
-// SaveFor is like Save, but prefers the image's variant for a platform such as
-// "linux/amd64". If there is none, or Docker is too old to select one, Docker chooses.
+// SaveFor writes an image of the Docker engine at host, as docker save does. It prefers the image's
+// variant for a platform such as "linux/amd64". If there is none, or Docker is too old to select
+// one, Docker chooses.
 func SaveFor(ctx context.Context, host, image, platform string, to io.Writer) (err error) {
 	api, err := engine.NewClient(host)
 	if err != nil {

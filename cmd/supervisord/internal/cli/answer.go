@@ -63,7 +63,7 @@ func AboutService(ctx context.Context, client *api.Client, name string, err erro
 	for _, s := range answer.Services {
 		names = append(names, state.Unqualify(client.Project(), s.Name))
 	}
-	near := Nearest(state.Unqualify(client.Project(), name), names)
+	near := nearest(state.Unqualify(client.Project(), name), names)
 	if near == "" {
 		return err
 	}

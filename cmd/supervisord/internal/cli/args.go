@@ -57,7 +57,7 @@ func Subcommand(cmd *cobra.Command, args []string) error {
 		}
 	}
 	hint := cmd.CommandPath() + " --help lists the commands"
-	if near := Nearest(args[0], names); near != "" {
+	if near := nearest(args[0], names); near != "" {
 		hint = "did you mean " + near + "?"
 	}
 	return &usageError{err: fmt.Errorf("unknown command %q", args[0]), hint: hint}
@@ -79,7 +79,7 @@ func WrongFlag(cmd *cobra.Command, err error) error {
 	}
 	var names []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
-	if near := Nearest(name, names); near != "" {
+	if near := nearest(name, names); near != "" {
 		wrong.hint = "did you mean --" + near + "?"
 	}
 	return wrong

@@ -2,8 +2,8 @@ package cli
 
 import "strings"
 
-// Nearest returns the name most similar to word, or "" if none is close.
-func Nearest(word string, names []string) string {
+// nearest returns the name most similar to word, or "" if none is close.
+func nearest(word string, names []string) string {
 	word = strings.ToLower(word)
 	best, least := "", min(len(word), 1+max(1, len(word)/3))
 	for _, name := range names {

@@ -8,7 +8,7 @@ func TestNearest(t *testing.T) {
 		"sttus": "status", "statsu": "status", "STATUS": "status", "dep": "deploy", "bakcend": "backend",
 		"backend-1": "backend", "frobnicate": "", "nginx": "", "bd": "db", "": "",
 	} {
-		if got := Nearest(word, names); got != want {
+		if got := nearest(word, names); got != want {
 			t.Errorf("%q: %q, want %q", word, got, want)
 		}
 	}
