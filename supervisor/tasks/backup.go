@@ -17,40 +17,40 @@ import (
 // backup takes a task's backup. If the daemon restarted after completing the
 // backup but before reporting it, backup reports the existing one. Otherwise it
 // first removes the leftovers of interrupted backups.
-func (k *Runner) backup(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) error {
+func (r *Runner) backup(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) error {
 	b := c.Spec.BackupOf(w.task.Service)
 	if b == nil {
 		return notBacked(w.task.Service)
 	}
-	if err := k.awaitWake(ctx, w, w.task.Service); err != nil {
+	if err := r.awaitWake(ctx, w, w.task.Service); err != nil {
 		return err
 	}
-	targets := k.stores().uploadTargets(c, w.task.Service, b.To)
+	targets := r.stores().uploadTargets(c, w.task.Service, b.To)
 	p := place(c, w.task.Service)
-	signer, err := k.Signer(ctx)
+	signer, err := r.Signer(ctx)
 	if err != nil {
 		// The backup's checksums are still recorded in the state.
-		k.Log.WarnContext(ctx, "the backup is not signed", "backup", w.task.Backup, "err", err)
+		r.Log.WarnContext(ctx, "the backup is not signed", "backup", w.task.Backup, "err", err)
 	}
 	if m, copies, ok := taken(ctx, targets, p, w.task.Backup); ok {
 		cmd.Record, err = record(c, m, signer, copies)
 		return err
 	}
-	if err := k.witness().Claim(ctx, w.task.Service, w.task.Backup); err != nil {
+	if err := r.witness().Claim(ctx, w.task.Service, w.task.Backup); err != nil {
 		return err
 	}
-	k.sweep(ctx, c, w.task.Service, targets)
+	r.sweep(ctx, c, w.task.Service, targets)
 	// The claim and the sweep may have found another copy of the state.
-	latest, _ := k.Cluster.Current()
+	latest, _ := r.Cluster.Current()
 	job := backup.Job{
 		Place: p, ID: w.task.Backup, Recipients: b.EncryptTo, Targets: targets,
-		Signer: signer, LowPriority: b.LowPriority, Hold: true, Now: k.Cluster.Now, Progress: w.progress,
+		Signer: signer, LowPriority: b.LowPriority, Hold: true, Now: r.Cluster.Now, Progress: w.progress,
 		Stall: c.Spec.Backup.StallTimeout, Labels: historyLabels(latest),
 	}
 	if b.SwapsStorage() {
-		return storageKind{swapper{k.hostTools}}.take(ctx, w, job, cmd)
+		return storageKind{swapper{r.hostTools}}.take(ctx, w, job, cmd)
 	}
-	return dumpKind{k.hostTools}.take(ctx, c, w, job, cmd)
+	return dumpKind{r.hostTools}.take(ctx, c, w, job, cmd)
 }
 
 // describeBackup sets the record and the detail of a completed backup.
@@ -73,25 +73,25 @@ func describeBackup(c state.Cluster, m backup.Manifest, signer backup.Signer, co
 	return nil
 }
 
-func (k *Runner) witness() witness.Witness {
-	return witness.Witness{Host: k.Host, Machine: k.Machine, Cluster: k.Cluster, Target: k.Target, Signer: k.Signer, Log: k.Log}
+func (r *Runner) witness() witness.Witness {
+	return witness.Witness{Host: r.Host, Machine: r.Machine, Cluster: r.Cluster, Target: r.Target, Signer: r.Signer, Log: r.Log}
 }
 
 // sweep removes the incomplete backups of a service from the targets.
-func (k *Runner) sweep(ctx context.Context, c state.Cluster, service string, targets []backup.Target) {
+func (r *Runner) sweep(ctx context.Context, c state.Cluster, service string, targets []backup.Target) {
 	for _, t := range targets {
 		// The state that contains this task also has all earlier backups.
-		swept, err := k.witness().Sweep(ctx, service, t, place(c, service), func(id string) bool {
+		swept, err := r.witness().Sweep(ctx, service, t, place(c, service), func(id string) bool {
 			// A stalled target may have completed its copy after it was abandoned.
-			r, known := c.Backups.Get(state.BackupKey(service, id))
-			return known && r.Missing[t.String()] == ""
+			stored, known := c.Backups.Get(state.BackupKey(service, id))
+			return known && stored.Missing[t.String()] == ""
 		})
 		if err != nil {
 			// The backup itself will report any problem with the target.
-			k.Log.WarnContext(ctx, "cannot remove incomplete backups", "err", err)
+			r.Log.WarnContext(ctx, "cannot remove incomplete backups", "err", err)
 		}
 		if len(swept) > 0 {
-			k.Log.InfoContext(ctx, "removed incomplete backups", "target", t.String(), "backups", swept)
+			r.Log.InfoContext(ctx, "removed incomplete backups", "target", t.String(), "backups", swept)
 		}
 	}
 }
@@ -157,8 +157,8 @@ func record(c state.Cluster, m backup.Manifest, signer backup.Signer, copies []b
 }
 
 // prune removes backups from all targets that have them.
-func (k *Runner) prune(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) error {
-	unchecked, err := k.witness().Check(ctx, w.task.Service, k.stores().targets(c, w.task.Service, k.prunedTargets(c, w.task)))
+func (r *Runner) prune(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) error {
+	unchecked, err := r.witness().Check(ctx, w.task.Service, r.stores().targets(c, w.task.Service, r.prunedTargets(c, w.task)))
 	if errors.Is(err, witness.ErrUnreconciled) {
 		cmd.Detail = "nothing was removed: " + err.Error()
 		return nil
@@ -166,17 +166,17 @@ func (k *Runner) prune(ctx context.Context, c state.Cluster, w *work, cmd *state
 	if err != nil {
 		return err
 	}
-	if err := (resticFormat{k.hostTools}).prune(ctx, c, w.task, unchecked); err != nil {
+	if err := (resticFormat{r.hostTools}).prune(ctx, c, w.task, unchecked); err != nil {
 		return err
 	}
 	var errs []error
 	for _, id := range w.task.Backups {
-		r, ok := c.Backups.Get(state.BackupKey(w.task.Service, id))
+		stored, ok := c.Backups.Get(state.BackupKey(w.task.Service, id))
 		if !ok {
 			cmd.Removed = append(cmd.Removed, id)
 			continue
 		}
-		gone, err := k.removeOne(ctx, c, r, unchecked)
+		gone, err := r.removeOne(ctx, c, stored, unchecked)
 		if err != nil {
 			errs = append(errs, err)
 			if len(gone) > 0 {
@@ -188,35 +188,35 @@ func (k *Runner) prune(ctx context.Context, c state.Cluster, w *work, cmd *state
 			continue
 		}
 		cmd.Removed = append(cmd.Removed, id)
-		w.progress.Stored.Add(r.Size)
+		w.progress.Stored.Add(stored.Size)
 	}
 	return errors.Join(errs...)
 }
 
 // prunedTargets returns the names of the targets that a prune removes backups from, and of the
 // service's other targets.
-func (k *Runner) prunedTargets(c state.Cluster, t state.Task) (names []string) {
+func (r *Runner) prunedTargets(c state.Cluster, t state.Task) (names []string) {
 	if b := c.Spec.BackupOf(t.Service); b != nil {
 		names = slices.Clone(b.To)
 	}
 	for _, id := range t.Backups {
-		r, _ := c.Backups.Get(state.BackupKey(t.Service, id))
-		names = append(names, r.Copies...)
+		stored, _ := c.Backups.Get(state.BackupKey(t.Service, id))
+		names = append(names, stored.Copies...)
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
 }
 
 // removeOne removes a backup and returns the targets that it was removed from.
-func (k *Runner) removeOne(ctx context.Context, c state.Cluster, r state.BackupRecord, unchecked map[string]error) (gone []string, err error) {
-	for _, t := range k.stores().reachable(c, r) {
+func (r *Runner) removeOne(ctx context.Context, c state.Cluster, stored state.BackupRecord, unchecked map[string]error) (gone []string, err error) {
+	for _, t := range r.stores().reachable(c, stored) {
 		failed := unchecked[t.String()]
 		if failed == nil {
-			failed = backup.Remove(ctx, t, place(c, r.Service), r.ID)
+			failed = backup.Remove(ctx, t, place(c, stored.Service), stored.ID)
 		}
 		if errors.Is(failed, backup.ErrDamaged) {
 			// The backup can no longer be identified as ours, so leave it.
-			k.Log.WarnContext(ctx, "a damaged backup was removed from the list but its files were not deleted", "backup", r.ID, "target", t.String(), "err", failed)
+			r.Log.WarnContext(ctx, "a damaged backup was removed from the list but its files were not deleted", "backup", stored.ID, "target", t.String(), "err", failed)
 			failed = nil
 		}
 		if failed == nil {

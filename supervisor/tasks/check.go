@@ -11,7 +11,7 @@ import (
 // checkRestore checks that a backup can be restored once a revision is active. It
 // reads, decrypts and decompresses the backup the way a restore does, and changes
 // nothing. One intact copy is enough.
-func (k *Runner) checkRestore(ctx context.Context, c state.Cluster, w *work, revision uint64, cmd *state.FinishTask) error {
+func (r *Runner) checkRestore(ctx context.Context, c state.Cluster, w *work, revision uint64, cmd *state.FinishTask) error {
 	release, ok := c.Releases.Get(state.ReleaseKey(revision))
 	if !ok {
 		return fmt.Errorf("revision %d does not exist", revision)
@@ -24,7 +24,7 @@ func (k *Runner) checkRestore(ctx context.Context, c state.Cluster, w *work, rev
 	if db, ok := release.Spec.ExternalDatabase(service); ok && db.Engine == "redis" {
 		return fmt.Errorf("%s is an external Redis server, which cannot be restored in place", service)
 	}
-	all, record, _, err := k.archives(ctx, c, w)
+	all, record, _, err := r.archives(ctx, c, w)
 	if err != nil {
 		return err
 	}
@@ -34,7 +34,7 @@ func (k *Runner) checkRestore(ctx context.Context, c state.Cluster, w *work, rev
 	w.progress.Enter("verify")
 	var errs []error
 	for _, a := range all {
-		err := k.verify(ctx, w, a)
+		err := r.verify(ctx, w, a)
 		if err == nil {
 			cmd.Detail = fmt.Sprintf("%s is intact in %s", a.manifest.ID, a.target)
 			return nil

@@ -19,12 +19,12 @@ import (
 )
 
 // store implements storageFormat.
-func (k commandFormat) store(ctx context.Context, c state.Cluster, w *work, job backup.Job, _ []state.Mount) (m backup.Manifest, copies []backup.Copy, remark string, err error) {
-	container, err := serving(c, k.Host, w.task.Service)
+func (f commandFormat) store(ctx context.Context, c state.Cluster, w *work, job backup.Job, _ []state.Mount) (m backup.Manifest, copies []backup.Copy, remark string, err error) {
+	container, err := serving(c, f.Host, w.task.Service)
 	if err != nil {
 		return m, nil, "", err
 	}
-	job.Dumper = commandDumper{k, container, c.Spec.Services[w.task.Service]}
+	job.Dumper = commandDumper{f, container, c.Spec.Services[w.task.Service]}
 	m, copies, err = job.Run(ctx)
 	return m, copies, "", err
 }
@@ -73,12 +73,12 @@ func rejectsData(err error) bool {
 }
 
 // runCommand runs the command that an x-backup key specifies.
-func (k commandFormat) runCommand(ctx context.Context, container string, s state.Service, key string, c dump.Command) error {
+func (f commandFormat) runCommand(ctx context.Context, container string, s state.Service, key string, c dump.Command) error {
 	var output excerpt.TailWriter
 	if c.Stderr = &output; c.Stdout == nil {
 		c.Stdout = &output
 	}
-	code, err := k.runWatched(ctx, container, c)
+	code, err := f.runWatched(ctx, container, c)
 	if err == nil && code != 0 {
 		err = &commandError{key, code, redact.Output(output.String(), slices.Concat(s.Container.Environment, c.Argv))}
 	}
@@ -87,40 +87,40 @@ func (k commandFormat) runCommand(ctx context.Context, container string, s state
 
 // extract runs the restore command in a temporary container of the service that has the given
 // empty storage. In a restore test, it also runs the check command there.
-func (k commandFormat) extract(ctx context.Context, w *work, r restoration, a archive, storage []state.Mount) error {
+func (f commandFormat) extract(ctx context.Context, w *work, r restoration, a archive, storage []state.Mount) error {
 	s, check := r.service, w.task.Kind == state.TaskDrill
 	w.progress.Enter("start")
-	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: scratchName("restore"), Spec: s.Container, Storage: storage})
+	id, err := f.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: scratchName("restore"), Spec: s.Container, Storage: storage})
 	if err != nil {
 		return serverError{err}
 	}
-	defer k.removeScratch(ctx, id)
-	if err := k.awaitServer(ctx, s, id); err != nil {
+	defer f.removeScratch(ctx, id)
+	if err := f.awaitServer(ctx, s, id); err != nil {
 		return err
 	}
 	w.progress.Enter("restore")
 	err = a.read(ctx, func(plain io.Reader) error {
-		return k.runCommand(ctx, id, s, "restore", dump.Command{Argv: s.Backup.Storage.Restore, Stdin: plain})
+		return f.runCommand(ctx, id, s, "restore", dump.Command{Argv: s.Backup.Storage.Restore, Stdin: plain})
 	})
 	if argv := s.Backup.Storage.Check; err == nil && check && len(argv) > 0 {
 		w.progress.Enter("check")
-		err = k.runCommand(ctx, id, s, "check", dump.Command{Argv: argv, Stdin: strings.NewReader("")})
+		err = f.runCommand(ctx, id, s, "check", dump.Command{Argv: argv, Stdin: strings.NewReader("")})
 	}
-	if err != nil && !gone(err) && k.hasExited(ctx, id) {
-		err = serverError{fmt.Errorf("the temporary server stopped%s: %w", k.scratchLog(ctx, id), err)}
+	if err != nil && !gone(err) && f.hasExited(ctx, id) {
+		err = serverError{fmt.Errorf("the temporary server stopped%s: %w", f.scratchLog(ctx, id), err)}
 	}
 	if err != nil {
 		return err
 	}
 	w.progress.Enter("stop")
-	return k.Data.End(ctx, id)
+	return f.Data.End(ctx, id)
 }
 
 // hasExited reports whether a scratch container exits within a second.
-func (k commandFormat) hasExited(ctx context.Context, id string) bool {
+func (f commandFormat) hasExited(ctx context.Context, id string) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	_, err := k.storage.Wait(ctx, id)
+	_, err := f.storage.Wait(ctx, id)
 	return err == nil
 }
 
@@ -141,10 +141,10 @@ func (l listening) Ready(ctx context.Context) error {
 
 // awaitServer waits until the ready command succeeds. Without one, it waits until the server
 // listens on a TCP port.
-func (k commandFormat) awaitServer(ctx context.Context, s state.Service, id string) error {
+func (f commandFormat) awaitServer(ctx context.Context, s state.Service, id string) error {
 	argv := s.Backup.Storage.Ready
 	if len(argv) == 0 {
-		if err := k.awaitScratch(ctx, listening{k.Containers, id}, id); err != nil {
+		if err := f.awaitScratch(ctx, listening{f.Containers, id}, id); err != nil {
 			return fmt.Errorf("%w; if the server listens on no TCP port or its image has no shell, set x-backup.ready", err)
 		}
 		return nil
@@ -152,12 +152,12 @@ func (k commandFormat) awaitServer(ctx context.Context, s state.Service, id stri
 	ctx, cancel := context.WithTimeout(ctx, scratchReady)
 	defer cancel()
 	for {
-		err := k.runCommand(ctx, id, s, "ready", dump.Command{Argv: argv, Stdin: strings.NewReader("")})
+		err := f.runCommand(ctx, id, s, "ready", dump.Command{Argv: argv, Stdin: strings.NewReader("")})
 		if err == nil {
 			return nil
 		}
 		if errors.Is(err, ErrNotRunning) || ctxtime.Sleep(ctx, readyEach) != nil {
-			return serverError{fmt.Errorf("the temporary server did not become ready%s: %w", k.scratchLog(context.WithoutCancel(ctx), id), err)}
+			return serverError{fmt.Errorf("the temporary server did not become ready%s: %w", f.scratchLog(context.WithoutCancel(ctx), id), err)}
 		}
 	}
 }

@@ -18,7 +18,7 @@ func notBacked(name string) error {
 // liveDatabase returns the tools for a live database. They run in the service's
 // container or, for an external database, on this host.
 // o specifies whether the database is a copy.
-func (k *hostTools) liveDatabase(c state.Cluster, name string, o dump.Options) (dump.Engine, error) {
+func (h *hostTools) liveDatabase(c state.Cluster, name string, o dump.Options) (dump.Engine, error) {
 	if db, ok := c.Spec.ExternalDatabase(name); ok {
 		return dump.NewOutside(dump.Options{
 			Engine: db.Backup.Engine, Database: db.Backup.Database, LowPriority: db.Backup.LowPriority,
@@ -26,15 +26,15 @@ func (k *hostTools) liveDatabase(c state.Cluster, name string, o dump.Options) (
 		}, dump.Outside{Address: db.Address, User: db.Login.User, File: db.Login.Credentials})
 	}
 	// The state in which the task was seen may be stale.
-	latest := k.current(name)
-	container, err := serving(latest, k.Host, name)
+	latest := h.current(name)
+	container, err := serving(latest, h.Host, name)
 	if err != nil {
 		return nil, err
 	}
 	s := latest.Spec.Services[name]
 	// The backup key may be from plan.RestoreView.
 	s.Backup = cmp.Or(s.Backup, c.Spec.BackupOf(name))
-	return k.database(s, container, o)
+	return h.database(s, container, o)
 }
 
 // scratchOf returns the definition of the containers for restore tests. That is

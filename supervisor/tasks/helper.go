@@ -69,32 +69,32 @@ type helper struct {
 }
 
 // withHelper calls do with a helper container, and then removes the container.
-func (k *hostTools) withHelper(ctx context.Context, task, image string, mounts []state.Mount, do func(helper) error) error {
-	if k.storage == nil {
+func (h *hostTools) withHelper(ctx context.Context, task, image string, mounts []state.Mount, do func(helper) error) error {
+	if h.storage == nil {
 		return errNoStorage
 	}
-	id, err := k.storage.StartHelper(ctx, task, image, mounts)
+	id, err := h.storage.StartHelper(ctx, task, image, mounts)
 	if err != nil {
 		return serverError{err}
 	}
-	defer k.removeScratch(ctx, id)
-	return do(helper{tools: k, id: id})
+	defer h.removeScratch(ctx, id)
+	return do(helper{tools: h, id: id})
 }
 
 // removeScratch removes a scratch container whose work is done. A failure does not undo that
 // work, and the container is removed when the daemon restarts.
-func (k *hostTools) removeScratch(ctx context.Context, id string) {
+func (h *hostTools) removeScratch(ctx context.Context, id string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 	defer cancel()
-	if err := k.Containers.RemoveScratch(ctx, id); err != nil {
-		k.Log.WarnContext(ctx, "cannot remove a temporary container", "err", err)
+	if err := h.Containers.RemoveScratch(ctx, id); err != nil {
+		h.Log.WarnContext(ctx, "cannot remove a temporary container", "err", err)
 	}
 }
 
 // tool runs one request in a helper container of its own.
-func (k *hostTools) tool(ctx context.Context, task string, mounts []state.Mount, r volumetool.Request) (result volumetool.Result, err error) {
-	err = k.withHelper(ctx, task, "", mounts, func(h helper) (err error) {
-		result, err = h.tool(ctx, r, nil, nil)
+func (h *hostTools) tool(ctx context.Context, task string, mounts []state.Mount, r volumetool.Request) (result volumetool.Result, err error) {
+	err = h.withHelper(ctx, task, "", mounts, func(started helper) (err error) {
+		result, err = started.tool(ctx, r, nil, nil)
 		return err
 	})
 	return result, err
@@ -119,14 +119,14 @@ func (h helper) tool(ctx context.Context, r volumetool.Request, in io.Reader, ou
 }
 
 // quietLimit returns how long a command may neither read nor write.
-func (k *hostTools) quietLimit() time.Duration {
-	c, _ := k.Cluster.Current()
+func (h *hostTools) quietLimit() time.Duration {
+	c, _ := h.Cluster.Current()
 	return 6 * cmp.Or(c.Spec.Backup.StallTimeout, 5*time.Minute)
 }
 
 // runWatched runs a command in a container, and gives up if it stalls.
-func (k *hostTools) runWatched(ctx context.Context, id string, c dump.Command) (exitCode int, err error) {
-	limit := k.quietLimit()
+func (h *hostTools) runWatched(ctx context.Context, id string, c dump.Command) (exitCode int, err error) {
+	limit := h.quietLimit()
 	stalled := fmt.Errorf("%s %w: no progress for %s", c.Argv[0], dump.ErrStalled, limit)
 	ctx, stall := ctxtime.WithStall(ctx, limit, stalled)
 	defer stall.Stop()
@@ -135,7 +135,7 @@ func (k *hostTools) runWatched(ctx context.Context, id string, c dump.Command) (
 	}
 	c.Stdout = io.MultiWriter(cmp.Or[io.Writer](c.Stdout, io.Discard), stall)
 	c.Stderr = io.MultiWriter(cmp.Or[io.Writer](c.Stderr, io.Discard), stall)
-	if exitCode, err = k.Containers.Run(ctx, id, c); err != nil && ctx.Err() != nil {
+	if exitCode, err = h.Containers.Run(ctx, id, c); err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
 	return exitCode, err

@@ -30,14 +30,14 @@ type walKind struct{ swapper }
 type storageKind struct{ swapper }
 
 // kindOf returns the kind of the backup that a task uses.
-func (k *hostTools) kindOf(c state.Cluster, t state.Task) kind {
+func (h *hostTools) kindOf(c state.Cluster, t state.Task) kind {
 	switch {
 	case replays(t.Backup):
-		return walKind{swapper{k}}
+		return walKind{swapper{h}}
 	case restoresStorage(c, t):
-		return storageKind{swapper{k}}
+		return storageKind{swapper{h}}
 	}
-	return dumpKind{k}
+	return dumpKind{h}
 }
 
 // storageFormat is one engine of storageKind.
@@ -77,9 +77,9 @@ type hostTools struct {
 }
 
 // current returns the current state in the view of a service's project.
-func (k *hostTools) current(service string) state.Cluster {
-	c, _ := k.Cluster.Current()
+func (h *hostTools) current(service string) state.Cluster {
+	c, _ := h.Cluster.Current()
 	return c.For(service)
 }
 
-func (k *hostTools) stores() stores { return storesOf(*k.Options) }
+func (h *hostTools) stores() stores { return storesOf(*h.Options) }

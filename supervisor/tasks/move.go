@@ -67,34 +67,34 @@ type mover struct{ *hostTools }
 
 // move copies a service's data from the host that stores it. The service is
 // stopped once only its most recent writes are missing.
-func (k mover) move(ctx context.Context, w *work, cmd *state.FinishTask) error {
-	spec, _, err := k.reserveData(ctx, w)
+func (m mover) move(ctx context.Context, w *work, cmd *state.FinishTask) error {
+	spec, _, err := m.reserveData(ctx, w)
 	if err != nil {
 		return err
 	}
-	c := k.current(w.task.Service)
+	c := m.current(w.task.Service)
 	var have []byte
 	if _, vacant := state.Vacated(c, w.task.Service); !vacant {
 		var last time.Duration
-		if have, last, err = k.copyAhead(ctx, w, spec); err != nil {
+		if have, last, err = m.copyAhead(ctx, w, spec); err != nil {
 			return err
 		}
-		k.announceMove(ctx, w, last)
+		m.announceMove(ctx, w, last)
 	}
 	w.progress.Enter("stop")
-	if err := k.vacate(ctx, w.task); err != nil {
+	if err := m.vacate(ctx, w.task); err != nil {
 		return err
 	}
 	w.progress.Enter("copy")
-	if err := k.repeatCopy(ctx, w, spec, have, false); err != nil {
+	if err := m.repeatCopy(ctx, w, spec, have, false); err != nil {
 		return err
 	}
 	cmd.Detail = fmt.Sprintf("%d bytes; %s keeps the old copy in %s", w.progress.Dumped.Load(), w.task.Source, places(sourceSpec(c.Spec, w.task), w.task.Service))
 	if with := w.task.Transfer.With; len(with) > 0 {
 		cmd.Detail += "; " + strings.Join(with, ", ") + " moved too"
 	}
-	for _, m := range w.task.Transfer.Joined {
-		cmd.Detail += fmt.Sprintf("; the files of %s from %s are in %s", m.Place(), w.task.Source, w.task.CopyOf(m).Place())
+	for _, mount := range w.task.Transfer.Joined {
+		cmd.Detail += fmt.Sprintf("; the files of %s from %s are in %s", mount.Place(), w.task.Source, w.task.CopyOf(mount).Place())
 	}
 	return nil
 }
@@ -102,18 +102,18 @@ func (k mover) move(ctx context.Context, w *work, cmd *state.FinishTask) error {
 // copyAhead copies the data while the service is running. It returns an index
 // of the copied data and the duration of the last pass, which estimates the
 // time that the final copy will take.
-func (k mover) copyAhead(ctx context.Context, w *work, spec state.Spec) (have []byte, took time.Duration, err error) {
+func (m mover) copyAhead(ctx context.Context, w *work, spec state.Spec) (have []byte, took time.Duration, err error) {
 	w.progress.Enter("copy")
-	if k.Links != nil {
-		k.Links(ctx)
+	if m.Links != nil {
+		m.Links(ctx)
 	}
 	for n := 1; ; n++ {
 		began, before := time.Now(), took
-		if err := k.repeatCopy(ctx, w, spec, have, true); err != nil {
+		if err := m.repeatCopy(ctx, w, spec, have, true); err != nil {
 			return nil, 0, err
 		}
 		took = time.Since(began)
-		if have, err = k.Data.Sum(ctx, w.task.ID, spec, w.task.Service); err != nil {
+		if have, err = m.Data.Sum(ctx, w.task.ID, spec, w.task.Service); err != nil {
 			return nil, 0, err
 		}
 		if took <= shortCopy || n == maxPrecopies || n > 1 && took > before*3/4 {
@@ -124,9 +124,9 @@ func (k mover) copyAhead(ctx context.Context, w *work, spec state.Spec) (have []
 
 // announceMove records an event with the service's expected downtime: the
 // duration of the last copy plus the time that its instance last took to start.
-func (k mover) announceMove(ctx context.Context, w *work, last time.Duration) {
+func (m mover) announceMove(ctx context.Context, w *work, last time.Duration) {
 	t := w.task
-	c, _ := k.Cluster.Current()
+	c, _ := m.Cluster.Current()
 	start := time.Duration(0)
 	for i := range c.Of(t.Service) {
 		if i.Phase == state.Ready {
@@ -135,17 +135,17 @@ func (k mover) announceMove(ctx context.Context, w *work, last time.Duration) {
 	}
 	e := state.Event{Kind: state.EventDataStops, Service: t.Service, Host: t.Host, From: t.Source, Duration: (last + start).Round(time.Second) + time.Second}
 	w.away.Store(int64(e.Duration))
-	if err := k.Cluster.Propose(ctx, state.Note{Event: e}); err != nil {
-		k.Log.WarnContext(ctx, "cannot report that a service is stopping", "service", t.Service, "err", err)
+	if err := m.Cluster.Propose(ctx, state.Note{Event: e}); err != nil {
+		m.Log.WarnContext(ctx, "cannot report that a service is stopping", "service", t.Service, "err", err)
 	}
 }
 
 // moveReturned waits until the service is serving again and records an event
 // with its downtime.
-func (k mover) moveReturned(ctx context.Context, t state.Task) {
+func (m mover) moveReturned(ctx context.Context, t state.Task) {
 	for {
-		c, changed := k.Cluster.Current()
-		if home, _ := c.Homes.Get(t.Service); home.Host != k.Host || c.For(t.Service).Spec.Services[t.Service].Once() {
+		c, changed := m.Cluster.Current()
+		if home, _ := c.Homes.Get(t.Service); home.Host != m.Host || c.For(t.Service).Spec.Services[t.Service].Once() {
 			return
 		}
 		for i := range c.Of(t.Service) {
@@ -159,8 +159,8 @@ func (k mover) moveReturned(ctx context.Context, t state.Task) {
 				}
 			}
 			e := state.Event{Kind: state.EventDataServes, Service: t.Service, Instance: i.Name, Host: t.Host, Duration: i.PhaseAt.Sub(stopped)}
-			if err := k.Cluster.Propose(ctx, state.Note{Event: e}); err != nil {
-				k.Log.WarnContext(ctx, "cannot report that a service is back", "service", t.Service, "err", err)
+			if err := m.Cluster.Propose(ctx, state.Note{Event: e}); err != nil {
+				m.Log.WarnContext(ctx, "cannot report that a service is back", "service", t.Service, "err", err)
 			}
 			return
 		}
@@ -174,18 +174,18 @@ func (k mover) moveReturned(ctx context.Context, t state.Task) {
 
 // repeatCopy retries the copy until the data has arrived completely. have is
 // the index of the data already on this host, or nil if unknown.
-func (k mover) repeatCopy(ctx context.Context, w *work, spec state.Spec, have []byte, ahead bool) (err error) {
+func (m mover) repeatCopy(ctx context.Context, w *work, spec state.Spec, have []byte, ahead bool) (err error) {
 	for attempt := 1; ; attempt++ {
 		if have == nil {
-			if have, err = k.Data.Sum(ctx, w.task.ID, spec, w.task.Service); err != nil {
+			if have, err = m.Data.Sum(ctx, w.task.ID, spec, w.task.Service); err != nil {
 				return err
 			}
 		}
-		cut, err := k.copyData(ctx, w, spec, have, ahead)
+		cut, err := m.copyData(ctx, w, spec, have, ahead)
 		if err == nil || !cut || attempt == copyAttempts || ctx.Err() != nil {
 			return err
 		}
-		k.Log.WarnContext(ctx, "the data transfer was incomplete, retrying", "service", w.task.Service, "attempt", attempt, "err", err)
+		m.Log.WarnContext(ctx, "the data transfer was incomplete, retrying", "service", w.task.Service, "attempt", attempt, "err", err)
 		have = nil
 		select {
 		case <-ctx.Done():
@@ -221,17 +221,17 @@ func serviceSpec(spec state.Spec, service string) state.Spec {
 // reserveData checks that this host has no data for the service, and writes a
 // note that any data from now on belongs to the task. again reports that the
 // note already existed, which means that the daemon was killed during the task.
-func (k mover) reserveData(ctx context.Context, w *work) (spec state.Spec, again bool, err error) {
+func (m mover) reserveData(ctx context.Context, w *work) (spec state.Spec, again bool, err error) {
 	t := w.task
-	k.removeScratches(ctx, t.ID)
-	note := filepath.Join(k.Notes, t.ID+noteSuffix)
+	m.removeScratches(ctx, t.ID)
+	note := filepath.Join(m.Notes, t.ID+noteSuffix)
 	if spec, err := readNote(note); !errors.Is(err, os.ErrNotExist) {
 		return spec, true, err
 	}
 	w.progress.Enter("prepare")
-	c := k.current(t.Service)
-	spec = k.recoverySpec(c, t)
-	if err := k.prepareEmpty(ctx, t, spec); err != nil {
+	c := m.current(t.Service)
+	spec = m.recoverySpec(c, t)
+	if err := m.prepareEmpty(ctx, t, spec); err != nil {
 		return spec, false, err
 	}
 	if err := writeNote(note, spec); err != nil {
@@ -242,10 +242,10 @@ func (k mover) reserveData(ctx context.Context, w *work) (spec state.Spec, again
 
 // prepareEmpty creates the storage of a service on this host, and fails if it
 // already contains data.
-func (k mover) prepareEmpty(ctx context.Context, t state.Task, spec state.Spec) error {
-	used, err := k.Data.Prepare(ctx, t.ID, spec, t.Service)
+func (m mover) prepareEmpty(ctx context.Context, t state.Task, spec state.Spec) error {
+	used, err := m.Data.Prepare(ctx, t.ID, spec, t.Service)
 	if err == nil && used != "" {
-		err = fmt.Errorf("%s already has data in %s, which was left unchanged: move or remove it, then try again", k.Host, used)
+		err = fmt.Errorf("%s already has data in %s, which was left unchanged: move or remove it, then try again", m.Host, used)
 	}
 	return err
 }
@@ -295,9 +295,9 @@ func readNote(path string) (spec state.Spec, err error) {
 
 // vacate stops the services of a move and waits until none of their instances remain. A job
 // that is running finishes first, so that the others are not down in the meantime.
-func (k mover) vacate(ctx context.Context, t state.Task) error {
+func (m mover) vacate(ctx context.Context, t state.Task) error {
 	for {
-		c, changed := k.Cluster.Current()
+		c, changed := m.Cluster.Current()
 		_, vacant := state.Vacated(c, t.Service)
 		left := c.Remaining(t)
 		if vacant && len(left) == 0 {
@@ -305,7 +305,7 @@ func (k mover) vacate(ctx context.Context, t state.Task) error {
 		}
 		running := func(i state.Instance) bool { return i.Role == state.RoleJob && i.Active() }
 		if !vacant && !slices.ContainsFunc(left, running) {
-			if err := k.Cluster.Propose(ctx, state.VacateService{Task: t.ID, Service: t.Service}); err != nil {
+			if err := m.Cluster.Propose(ctx, state.VacateService{Task: t.ID, Service: t.Service}); err != nil {
 				return err
 			}
 		}
@@ -341,14 +341,14 @@ const maxIndexSize = 10 << 20
 // copyData loads the data that the other host has and this host lacks. cut
 // reports that the transfer was incomplete, as opposed to a local write
 // failure.
-func (k mover) copyData(ctx context.Context, w *work, spec state.Spec, have []byte, ahead bool) (cut bool, err error) {
+func (m mover) copyData(ctx context.Context, w *work, spec state.Spec, have []byte, ahead bool) (cut bool, err error) {
 	t := w.task
-	c, _ := k.Cluster.Current()
+	c, _ := m.Cluster.Current()
 	if len(have) > maxIndexSize {
 		have = nil
 	}
 	h, ok := c.Hosts.Get(t.Source)
-	if !ok || h.Peer == "" || k.Peers == nil {
+	if !ok || h.Peer == "" || m.Peers == nil {
 		return false, fmt.Errorf("host %s cannot be reached from here", t.Source)
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -357,11 +357,11 @@ func (k mover) copyData(ctx context.Context, w *work, spec state.Spec, have []by
 	sent := make(chan error, 1)
 	go func() {
 		order := exchange.DataOrder{Task: t.ID, Service: t.Service, Revision: spec.Services[t.Service].Hash, Have: have, Ahead: ahead}
-		err := k.Peers.Data(ctx, h.Peer, order, to)
+		err := m.Peers.Data(ctx, h.Peer, order, to)
 		// A truncated stream must not look complete.
 		sent <- errors.Join(err, to.CloseWithError(err))
 	}()
-	loaded := k.Data.Load(ctx, t.ID, spec, t.Service, counted{from, w.progress})
+	loaded := m.Data.Load(ctx, t.ID, spec, t.Service, counted{from, w.progress})
 	if loaded == nil {
 		// Only the rest of the stream shows whether the transfer was complete.
 		_, loaded = io.Copy(io.Discard, from)

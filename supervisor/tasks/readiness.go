@@ -34,10 +34,10 @@ type readiness struct {
 
 // RecoveryFailures maps each service that this host could not recover, if the
 // service's host were lost now, to the reason.
-func (k *Runner) RecoveryFailures() map[string]string {
-	k.readiness.mu.Lock()
-	defer k.readiness.mu.Unlock()
-	return maps.Clone(k.readiness.failures)
+func (r *Runner) RecoveryFailures() map[string]string {
+	r.readiness.mu.Lock()
+	defer r.readiness.mu.Unlock()
+	return maps.Clone(r.readiness.failures)
 }
 
 // standbyCheck is the last result of one check. The check is repeated when it is due
@@ -73,16 +73,16 @@ type standby struct{ image, backup standbyCheck }
 
 // watchReadiness keeps this host ready to recover the stateful services of other
 // hosts, until ctx is canceled.
-func (k *Runner) watchReadiness(ctx context.Context) {
+func (r *Runner) watchReadiness(ctx context.Context) {
 	checks := map[string]standby{}
 	for ctx.Err() == nil {
-		c, changed := k.Cluster.Current()
+		c, changed := r.Cluster.Current()
 		// A rollout fetches its own images and may still be rolled back.
-		if k.Cluster.Settled() && (!c.Rollout.Active() || c.Rollout.Stalled) {
-			checks = k.checkReadiness(ctx, c, checks)
+		if r.Cluster.Settled() && (!c.Rollout.Active() || c.Rollout.Stalled) {
+			checks = r.checkReadiness(ctx, c, checks)
 		}
 		var due <-chan time.Time
-		if len(checks) > 0 || !k.Cluster.Settled() {
+		if len(checks) > 0 || !r.Cluster.Settled() {
 			due = time.After(readinessRetry)
 		}
 		select {
@@ -94,9 +94,9 @@ func (k *Runner) watchReadiness(ctx context.Context) {
 }
 
 // checkReadiness runs the checks that are due and publishes the failures.
-func (k *Runner) checkReadiness(ctx context.Context, c state.Cluster, last map[string]standby) map[string]standby {
+func (r *Runner) checkReadiness(ctx context.Context, c state.Cluster, last map[string]standby) map[string]standby {
 	checks, failures := map[string]standby{}, map[string]string{}
-	self, _ := c.Hosts.Get(k.Host)
+	self, _ := c.Hosts.Get(r.Host)
 	for home := range c.Homes.Values() {
 		c := c.For(home.Service)
 		// A preview's data has no backup, and its images are not worth the space on every host.
@@ -104,47 +104,47 @@ func (k *Runner) checkReadiness(ctx context.Context, c state.Cluster, last map[s
 			continue
 		}
 		s := c.Spec.Services[home.Service]
-		if _, excluded := s.Placement.Against(self); excluded || !s.HasHome() || home.Host == k.Host || c.InPool(k.Host) {
+		if _, excluded := s.Placement.Against(self); excluded || !s.HasHome() || home.Host == r.Host || c.InPool(r.Host) {
 			continue
 		}
 		check := last[s.Name]
 		image := s.Container.Source()
 		check.image.run(ctx, image, fetchTimeout, maxFetchRetry, func(ctx context.Context) error {
-			if err := k.FetchImage(ctx, image); err != nil {
+			if err := r.FetchImage(ctx, image); err != nil {
 				return fmt.Errorf("get image %s: %w", s.Container.Image, err)
 			}
 			return nil
 		})
 		var newest state.BackupRecord
-		if all := c.RecoveryBackups(s.Name, k.Host); len(all) > 0 {
+		if all := c.RecoveryBackups(s.Name, r.Host); len(all) > 0 {
 			newest = all[0]
 		}
 		check.backup.run(ctx, fmt.Sprint(newest.ID, c.Spec.Backup), probeTimeout, readinessRetry, func(ctx context.Context) error {
-			return k.probeBackup(ctx, c, newest)
+			return r.probeBackup(ctx, c, newest)
 		})
 		if err := errors.Join(check.backup.err, check.image.err); err != nil {
 			failures[s.Name] = errorSummary(err)
 		}
 		checks[s.Name] = check
 	}
-	k.readiness.mu.Lock()
-	defer k.readiness.mu.Unlock()
-	k.readiness.failures = failures
+	r.readiness.mu.Lock()
+	defer r.readiness.mu.Unlock()
+	r.readiness.failures = failures
 	return checks
 }
 
 // probeBackup checks that this host can open and decrypt a copy of a backup. It
 // reads only the start of the archive; restore tests read all of it.
-func (k *Runner) probeBackup(ctx context.Context, c state.Cluster, r state.BackupRecord) error {
+func (r *Runner) probeBackup(ctx context.Context, c state.Cluster, stored state.BackupRecord) error {
 	// An operator may keep the private key off the hosts. Spec.ExposureOf reports that.
-	if r.ID == "" || r.Encrypted && c.Spec.Backup.Identity == "" {
+	if stored.ID == "" || stored.Encrypted && c.Spec.Backup.Identity == "" {
 		return nil
 	}
-	if replays(r.ID) {
-		return walKind{swapper{k.hostTools}}.probe(ctx, c, r)
+	if replays(stored.ID) {
+		return walKind{swapper{r.hostTools}}.probe(ctx, c, stored)
 	}
-	w := &work{task: state.Task{Kind: state.TaskDrill, Service: r.Service, Backup: r.ID}, progress: &backup.Progress{}}
-	all, _, _, err := k.archives(ctx, c, w)
+	w := &work{task: state.Task{Kind: state.TaskDrill, Service: stored.Service, Backup: stored.ID}, progress: &backup.Progress{}}
+	all, _, _, err := r.archives(ctx, c, w)
 	for _, a := range all {
 		if err = backup.Probe(ctx, a.target, a.place, a.manifest, a.keys); err == nil {
 			break

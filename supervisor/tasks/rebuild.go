@@ -19,12 +19,12 @@ import (
 const maxFallbacks = 9
 
 // rebuild recovers a service from its newest data in the backups of another cluster.
-func (k *Runner) rebuild(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) error {
+func (r *Runner) rebuild(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) error {
 	w.progress.Enter("prepare")
-	if err := k.awaitProject(ctx, c.Spec.Revision); err != nil {
+	if err := r.awaitProject(ctx, c.Spec.Revision); err != nil {
 		return err
 	}
-	stores := catalog{stores: k.stores(), settings: c.Spec.Backup, signedBy: w.task.SignedBy}
+	stores := catalog{stores: r.stores(), settings: c.Spec.Backup, signedBy: w.task.SignedBy}
 	stored, err := locate(ctx, stores, c.Spec, w.task)
 	if err != nil {
 		return err
@@ -40,7 +40,7 @@ func (k *Runner) rebuild(ctx context.Context, c state.Cluster, w *work, cmd *sta
 	}
 	replay := func() error {
 		t.Backup, t.Backups = state.Point{Service: t.Service}.ID(), nil
-		return k.kindOf(c, *t).recover(ctx, c, chosen, cmd)
+		return r.kindOf(c, *t).recover(ctx, c, chosen, cmd)
 	}
 	if backups := newerThanArchive(stored); len(backups) == 0 {
 		err = replay()
@@ -50,7 +50,7 @@ func (k *Runner) rebuild(ctx context.Context, c state.Cluster, w *work, cmd *sta
 			return fmt.Errorf("%w%s", err, orEmpty(*t))
 		}
 		t.Backup, t.Backups = backups[0], backups[1:n]
-		err = k.kindOf(c, *t).recover(ctx, c, chosen, cmd)
+		err = r.kindOf(c, *t).recover(ctx, c, chosen, cmd)
 		if err != nil && isBackupFault(err) && !stored.ContinuousUntil.IsZero() {
 			stored.Problems = append(stored.Problems, fmt.Sprintf("skipped %s: %s", t.Backup, errorSummary(err)))
 			err = replay()
@@ -78,10 +78,10 @@ func orEmpty(t state.Task) string {
 const projectTimeout = 2 * time.Minute
 
 // awaitProject waits for the credentials and keys that arrive with the revision.
-func (k *Runner) awaitProject(ctx context.Context, revision uint64) error {
-	for began := time.Now(); k.HasProject != nil && !k.HasProject(revision); {
+func (r *Runner) awaitProject(ctx context.Context, revision uint64) error {
+	for began := time.Now(); r.HasProject != nil && !r.HasProject(revision); {
 		if time.Since(began) > projectTimeout {
-			return fmt.Errorf("host %s has not written the files of revision %d; see supervisord status", k.Host, revision)
+			return fmt.Errorf("host %s has not written the files of revision %d; see supervisord status", r.Host, revision)
 		}
 		if err := ctxtime.Sleep(ctx, 100*time.Millisecond); err != nil {
 			return err

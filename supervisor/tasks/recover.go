@@ -34,36 +34,36 @@ func newestFirst(c state.Cluster, service, host string) (first string, older []s
 
 // recover restores a backup as the service's data on this host. Until the
 // restore is complete, only a container without a network uses the data.
-func (k *Runner) recover(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) error {
+func (r *Runner) recover(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) error {
 	if w.task.Empty {
-		return mover{k.hostTools}.startEmpty(ctx, w, cmd)
+		return mover{r.hostTools}.startEmpty(ctx, w, cmd)
 	}
 	if w.task.From != "" {
-		return k.rebuild(ctx, c, w, cmd)
+		return r.rebuild(ctx, c, w, cmd)
 	}
-	return k.kindOf(c, w.task).recover(ctx, c, w, cmd)
+	return r.kindOf(c, w.task).recover(ctx, c, w, cmd)
 }
 
 // reserveForBackup is reserveEmpty, but fails before any storage is created if this host
 // cannot read backups at all.
-func (k mover) reserveForBackup(ctx context.Context, w *work) (state.Spec, error) {
+func (m mover) reserveForBackup(ctx context.Context, w *work) (state.Spec, error) {
 	t := w.task
-	if _, err := k.copiesOf(ctx, w, t.Backup); err != nil && (len(t.Backups) == 0 || !errors.Is(err, backup.ErrDamaged)) {
+	if _, err := m.copiesOf(ctx, w, t.Backup); err != nil && (len(t.Backups) == 0 || !errors.Is(err, backup.ErrDamaged)) {
 		return state.Spec{}, err
 	}
-	return k.reserveEmpty(ctx, w)
+	return m.reserveEmpty(ctx, w)
 }
 
 // reserveEmpty reserves empty storage for a recovery.
-func (k mover) reserveEmpty(ctx context.Context, w *work) (state.Spec, error) {
-	spec, again, err := k.reserveData(ctx, w)
+func (m mover) reserveEmpty(ctx context.Context, w *work) (state.Spec, error) {
+	spec, again, err := m.reserveData(ctx, w)
 	if err != nil || !again {
 		return spec, err
 	}
 	// The daemon was interrupted at an unknown point of the restore.
-	left, err := k.Data.Clear(ctx, spec, w.task.Service)
+	left, err := m.Data.Clear(ctx, spec, w.task.Service)
 	if err == nil && len(left) > 0 {
-		err = fmt.Errorf("the daemon stopped during the restore: empty %s on %s, then try again", strings.Join(left, ", "), k.Host)
+		err = fmt.Errorf("the daemon stopped during the restore: empty %s on %s, then try again", strings.Join(left, ", "), m.Host)
 	}
 	return spec, err
 }
@@ -82,9 +82,9 @@ func checkReserved(spec state.Spec, service string, needed, reserved []state.Mou
 
 // fillDatabase runs the part of a recovery that writes to the reserved storage. fill gets the
 // service with all of its mounts, and must stop its server before it returns.
-func (k mover) fillDatabase(ctx context.Context, w *work, reserved state.Spec, fill func(state.Service) error) error {
+func (m mover) fillDatabase(ctx context.Context, w *work, reserved state.Spec, fill func(state.Service) error) error {
 	name := w.task.Service
-	c := k.current(name)
+	c := m.current(name)
 	s := c.Spec.Services[name]
 	if s.Hash != reserved.Services[name].Hash {
 		return fmt.Errorf("the definition of %s has changed during the recovery; try again", name)
@@ -95,9 +95,9 @@ func (k mover) fillDatabase(ctx context.Context, w *work, reserved state.Spec, f
 	// This data is authoritative from now on, so it must survive a power loss.
 	unix.Sync()
 	w.progress.Enter("check")
-	c = k.current(name)
+	c = m.current(name)
 	data := c.Spec.DatabaseStorage(name)
-	if at := slices.IndexFunc(data, func(m state.Mount) bool { return !hasSource(s.Container.Mounts, m) }); at >= 0 {
+	if at := slices.IndexFunc(data, func(mount state.Mount) bool { return !hasSource(s.Container.Mounts, mount) }); at >= 0 {
 		return fmt.Errorf("a deploy has given %s %s during the recovery; try again", name, data[at].Place())
 	} else if len(data) == 0 {
 		return nil
@@ -106,7 +106,7 @@ func (k mover) fillDatabase(ctx context.Context, w *work, reserved state.Spec, f
 	own := serviceSpec(c.Spec, name)
 	s.Container.Mounts = slices.Concat(data, reserved.DataOf(name))
 	own.Services[name] = s
-	used, err := k.Data.Prepare(ctx, w.task.ID, own, name)
+	used, err := m.Data.Prepare(ctx, w.task.ID, own, name)
 	if err == nil && used == "" {
 		err = fmt.Errorf("the restored database is not in %s: mount a volume where the server stores its data", places(own, name))
 	}
@@ -115,19 +115,19 @@ func (k mover) fillDatabase(ctx context.Context, w *work, reserved state.Spec, f
 
 // startEmpty creates empty storage for a service. It writes no note, because a
 // failure leaves nothing to clear.
-func (k mover) startEmpty(ctx context.Context, w *work, cmd *state.FinishTask) error {
+func (m mover) startEmpty(ctx context.Context, w *work, cmd *state.FinishTask) error {
 	t := w.task
 	w.progress.Enter("prepare")
-	k.removeScratches(ctx, t.ID)
-	c := k.current(t.Service)
+	m.removeScratches(ctx, t.ID)
+	c := m.current(t.Service)
 	spec := serviceSpec(c.Spec, t.Service)
 	s := spec.Services[t.Service]
 	// Storage that another service has already brought to this host need not be empty.
-	s.Container.Mounts = slices.DeleteFunc(slices.Clone(s.Container.Mounts), func(m state.Mount) bool {
-		return c.SharerOf(t.Service, m, k.Host) != "" || slices.Contains(s.SharedMounts, m.Source)
+	s.Container.Mounts = slices.DeleteFunc(slices.Clone(s.Container.Mounts), func(mount state.Mount) bool {
+		return c.SharerOf(t.Service, mount, m.Host) != "" || slices.Contains(s.SharedMounts, mount.Source)
 	})
 	spec.Services[t.Service] = s
-	if err := k.prepareEmpty(ctx, t, spec); err != nil {
+	if err := m.prepareEmpty(ctx, t, spec); err != nil {
 		return err
 	}
 	if cmd.Detail = "empty storage"; len(spec.DataOf(t.Service)) == 0 && len(c.Spec.DataOf(t.Service)) > 0 {
@@ -137,15 +137,15 @@ func (k mover) startEmpty(ctx context.Context, w *work, cmd *state.FinishTask) e
 }
 
 // copiesOf returns the copies of a backup that this host can read.
-func (k *hostTools) copiesOf(ctx context.Context, w *work, id string) ([]archive, error) {
-	c := k.current(w.task.Service)
+func (h *hostTools) copiesOf(ctx context.Context, w *work, id string) ([]archive, error) {
+	c := h.current(w.task.Service)
 	b := c.Spec.Services[w.task.Service].Backup
 	if b == nil {
 		return nil, notBacked(w.task.Service)
 	}
 	attempt := &work{task: w.task, progress: w.progress}
 	attempt.task.Backup = id
-	all, r, _, err := k.archives(ctx, c, attempt)
+	all, r, _, err := h.archives(ctx, c, attempt)
 	if err != nil {
 		return nil, err
 	}

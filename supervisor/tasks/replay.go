@@ -14,8 +14,8 @@ import (
 
 // Target opens a backup target on this host, with its stall limit. expectedSize is the size
 // of the next archive, or 0 if it is unknown. If the target cannot be opened, its methods fail.
-func (k *Runner) Target(s state.BackupSettings, name string, expectedSize int64) backup.Target {
-	return storesOf(k.Options).limited(s, name, expectedSize)
+func (r *Runner) Target(s state.BackupSettings, name string, expectedSize int64) backup.Target {
+	return storesOf(r.Options).limited(s, name, expectedSize)
 }
 
 func (s stores) limited(settings state.BackupSettings, name string, expectedSize int64) backup.Target {

@@ -46,11 +46,11 @@ func (i resticIndex) Dump(_ context.Context, to io.Writer) (backup.Content, erro
 
 // resticKey returns the name and password of the repository for a set of age recipients. Each set
 // has its own repository, because the password is readable by whoever can decrypt one index.
-func (k resticFormat) resticKey(ctx context.Context, service string, recipients []string) (resticIndex, error) {
-	if k.Secret == nil {
+func (f resticFormat) resticKey(ctx context.Context, service string, recipients []string) (resticIndex, error) {
+	if f.Secret == nil {
 		return resticIndex{}, errors.New("this host has no cluster key to derive restic's password from")
 	}
-	secret, err := k.Secret(ctx, fmt.Sprintf("restic repository of %s for %s", service, slices.Sorted(slices.Values(recipients))))
+	secret, err := f.Secret(ctx, fmt.Sprintf("restic repository of %s for %s", service, slices.Sorted(slices.Values(recipients))))
 	if err != nil {
 		return resticIndex{}, fmt.Errorf("derive restic's password: %w", err)
 	}
@@ -60,8 +60,8 @@ func (k resticFormat) resticKey(ctx context.Context, service string, recipients 
 
 // store stores the files in each target's repository, and then writes the index to the
 // targets for which that has succeeded.
-func (k resticFormat) store(ctx context.Context, c state.Cluster, w *work, job backup.Job, places []state.Mount) (m backup.Manifest, copies []backup.Copy, remark string, err error) {
-	index, err := k.resticKey(ctx, job.Service, job.Recipients)
+func (f resticFormat) store(ctx context.Context, c state.Cluster, w *work, job backup.Job, places []state.Mount) (m backup.Manifest, copies []backup.Copy, remark string, err error) {
+	index, err := f.resticKey(ctx, job.Service, job.Recipients)
 	if err != nil {
 		return m, nil, "", err
 	}
@@ -78,7 +78,7 @@ func (k resticFormat) store(ctx context.Context, c state.Cluster, w *work, job b
 	for n, target := range job.Targets {
 		at.target = target.String()
 		err := withinReserve(ctx, at.target, func(ctx context.Context) error {
-			return k.withRepository(ctx, w.task, at, func(r repository) error {
+			return f.withRepository(ctx, w.task, at, func(r repository) error {
 				s, err := r.backup(ctx, w.task, trees)
 				if err == nil {
 					// restic reports only the total number of files.
@@ -100,7 +100,7 @@ func (k resticFormat) store(ctx context.Context, c state.Cluster, w *work, job b
 var repositoryName = regexp.MustCompile(`^restic-[0-9a-f]+$`)
 
 // withSnapshot calls do with the repository and the snapshot of an archive's target.
-func (k resticFormat) withSnapshot(ctx context.Context, w *work, a archive, mounts []state.Mount, do func(r repository, snapshot string) error) error {
+func (f resticFormat) withSnapshot(ctx context.Context, w *work, a archive, mounts []state.Mount, do func(r repository, snapshot string) error) error {
 	var index resticIndex
 	if err := a.read(ctx, func(plain io.Reader) error { return json.NewDecoder(io.LimitReader(plain, 1<<20)).Decode(&index) }); err != nil {
 		return err
@@ -112,7 +112,7 @@ func (k resticFormat) withSnapshot(ctx context.Context, w *work, a archive, moun
 	if err := at.exists(ctx, a.target); err != nil {
 		return err
 	}
-	return k.withRepository(ctx, w.task, at, func(r repository) error {
+	return f.withRepository(ctx, w.task, at, func(r repository) error {
 		all, err := r.snapshots(ctx)
 		if err != nil {
 			return err
@@ -126,7 +126,7 @@ func (k resticFormat) withSnapshot(ctx context.Context, w *work, a archive, moun
 }
 
 // extract restores the selected trees of a snapshot into empty storage and verifies them.
-func (k resticFormat) extract(ctx context.Context, w *work, r restoration, a archive, storage []state.Mount) error {
+func (f resticFormat) extract(ctx context.Context, w *work, r restoration, a archive, storage []state.Mount) error {
 	into := r.byTable(storage)
 	if len(into) == 0 {
 		return nil
@@ -138,7 +138,7 @@ func (k resticFormat) extract(ctx context.Context, w *work, r restoration, a arc
 		mounts, args = append(mounts, helperMount(into[n], resticRestore+tree, false)), append(args, "--include="+tree)
 	}
 	w.progress.Enter("restore")
-	err := k.withSnapshot(ctx, w, a, mounts, func(r repository, snapshot string) error {
+	err := f.withSnapshot(ctx, w, a, mounts, func(r repository, snapshot string) error {
 		var help bytes.Buffer
 		if err := r.run(ctx, &help, "restore", "--help"); err != nil {
 			return err
@@ -151,24 +151,24 @@ func (k resticFormat) extract(ctx context.Context, w *work, r restoration, a arc
 	if err != nil {
 		return err
 	}
-	_, err = k.onTrees(ctx, w.task.ID, volumetool.OpSync, mounts)
+	_, err = f.onTrees(ctx, w.task.ID, volumetool.OpSync, mounts)
 	return err
 }
 
 // readDump writes the plain dump of a backup. For restic, that is a tar archive of the snapshot.
-func (k *hostTools) readDump(ctx context.Context, w *work, a archive, to io.Writer) error {
+func (h *hostTools) readDump(ctx context.Context, w *work, a archive, to io.Writer) error {
 	if a.manifest.Content.Engine != state.EngineRestic {
 		return a.read(ctx, func(plain io.Reader) error { _, err := io.Copy(to, plain); return err })
 	}
-	return resticFormat{k}.withSnapshot(ctx, w, a, nil, func(r repository, snapshot string) error {
+	return resticFormat{h}.withSnapshot(ctx, w, a, nil, func(r repository, snapshot string) error {
 		return r.read(ctx, to, "dump", "--archive=tar", snapshot, resticData)
 	})
 }
 
 // verify reads a copy of a backup in full.
-func (k *hostTools) verify(ctx context.Context, w *work, a archive) error {
+func (h *hostTools) verify(ctx context.Context, w *work, a archive) error {
 	if a.manifest.Content.Engine == state.EngineRestic {
-		return k.readDump(ctx, w, a, io.Discard)
+		return h.readDump(ctx, w, a, io.Discard)
 	}
 	return backup.Verify(ctx, a.target, a.place, a.manifest, a.keys, w.progress)
 }
@@ -176,7 +176,7 @@ func (k *hostTools) verify(ctx context.Context, w *work, a archive) error {
 // prune removes the snapshots of the backups that a prune task names, and those of backups
 // that were interrupted. It runs before their manifests are removed, so that it can be repeated.
 // It skips the targets that the witness could not check.
-func (k resticFormat) prune(ctx context.Context, c state.Cluster, t state.Task, unchecked map[string]error) error {
+func (f resticFormat) prune(ctx context.Context, c state.Cluster, t state.Task, unchecked map[string]error) error {
 	done := map[[2]string]bool{}
 	var errs []error
 	for _, id := range t.Backups {
@@ -184,14 +184,14 @@ func (k resticFormat) prune(ctx context.Context, c state.Cluster, t state.Task, 
 		if record.Engine != state.EngineRestic {
 			continue
 		}
-		for _, target := range k.stores().reachable(c, record) {
+		for _, target := range f.stores().reachable(c, record) {
 			if unchecked[target.String()] != nil {
 				continue
 			}
 			at := repositoryAt{target: target.String(), place: place(c, t.Service)}
 			m, err := backup.ReadManifest(ctx, target, at.place, id)
 			if err == nil {
-				at.key, err = k.resticKey(ctx, t.Service, m.Recipients)
+				at.key, err = f.resticKey(ctx, t.Service, m.Recipients)
 			}
 			if err == nil {
 				err = at.exists(ctx, target)
@@ -201,7 +201,7 @@ func (k resticFormat) prune(ctx context.Context, c state.Cluster, t state.Task, 
 			}
 			if key := [2]string{at.target, at.key.Repository}; err == nil && !done[key] {
 				done[key] = true
-				err = k.withRepository(ctx, t, at, func(r repository) error { return r.forget(ctx, c, target, t) })
+				err = f.withRepository(ctx, t, at, func(r repository) error { return r.forget(ctx, c, target, t) })
 			}
 			errs = append(errs, err)
 		}

@@ -63,8 +63,8 @@ func (at repositoryAt) exists(ctx context.Context, target backup.Source) error {
 }
 
 // withRepository calls do with a container that runs restic on a repository.
-func (k resticFormat) withRepository(ctx context.Context, t state.Task, at repositoryAt, do func(repository) error) error {
-	c, _ := k.Cluster.Current()
+func (f resticFormat) withRepository(ctx context.Context, t state.Task, at repositoryAt, do func(repository) error) error {
+	c, _ := f.Cluster.Current()
 	// The container gets the repository's secrets, so its image must be from the same project.
 	owner := t.Service
 	if t.From == "" {
@@ -80,18 +80,18 @@ func (k resticFormat) withRepository(ctx context.Context, t state.Task, at repos
 	remote := strings.HasPrefix(at.target, "s3://")
 	cache := state.Mount{Type: "volume", Target: "/cache"}
 	// Restores and their tests read everything from the target, so that a cache hides no damage.
-	if remote && !at.readOnly && k.Cache != "" {
-		if err := os.MkdirAll(k.Cache, 0o700); err != nil {
+	if remote && !at.readOnly && f.Cache != "" {
+		if err := os.MkdirAll(f.Cache, 0o700); err != nil {
 			return fmt.Errorf("create restic's cache: %w", err)
 		}
-		cache.Type, cache.Source = "bind", k.Cache
+		cache.Type, cache.Source = "bind", f.Cache
 		r.program = append(r.program, "--cleanup-cache")
 	}
 	mounts := append(slices.Clone(at.mounts), state.Mount{Type: "volume", Target: "/scratch"}, cache)
 	dir := at.dir()
 	if remote {
-		mounts = append(mounts, r.useHostNetwork(k.Getenv)...)
-		if err := r.useBucket(c.BackupSettingsOf(owner), k.Getenv, at.target, dir); err != nil {
+		mounts = append(mounts, r.useHostNetwork(f.Getenv)...)
+		if err := r.useBucket(c.BackupSettingsOf(owner), f.Getenv, at.target, dir); err != nil {
 			// A missing credentials file must not look like a missing backup.
 			return errors.New(err.Error())
 		}
@@ -104,7 +104,7 @@ func (k resticFormat) withRepository(ctx context.Context, t state.Task, at repos
 		r.env = append(r.env, "RESTIC_REPOSITORY=/repository")
 		mounts = append(mounts, state.Mount{Type: "bind", Source: dir, Target: "/repository", ReadOnly: at.readOnly})
 	}
-	return k.withHelper(ctx, t.ID, cmp.Or(b.Storage.ResticImage, defaultResticImage), mounts, func(h helper) error {
+	return f.withHelper(ctx, t.ID, cmp.Or(b.Storage.ResticImage, defaultResticImage), mounts, func(h helper) error {
 		r.helper = h
 		return do(r)
 	})

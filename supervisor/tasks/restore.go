@@ -34,8 +34,8 @@ func (a archive) read(ctx context.Context, f func(io.Reader) error) error {
 
 // archives returns the usable copies of a task's backup. bad maps the target of
 // each unusable copy to the reason. It returns an error if no copy is usable.
-func (k *hostTools) archives(ctx context.Context, c state.Cluster, w *work) (all []archive, r state.BackupRecord, bad map[string]string, err error) {
-	stores := k.stores()
+func (h *hostTools) archives(ctx context.Context, c state.Cluster, w *work) (all []archive, r state.BackupRecord, bad map[string]string, err error) {
+	stores := h.stores()
 	if w.task.From != "" {
 		settings := c.BackupSettingsOf(w.task.Service)
 		a, r, err := foreign(ctx, w, func(name string) backup.Source { return stores.target(settings, name) })
@@ -77,7 +77,7 @@ func (k *hostTools) archives(ctx context.Context, c state.Cluster, w *work) (all
 	case len(all) > 0:
 		return all, r, bad, nil
 	case len(errs) == 0:
-		return nil, r, bad, fmt.Errorf("backup %s is stored only on host %s and cannot be read from host %s", r.ID, r.Host, k.Host)
+		return nil, r, bad, fmt.Errorf("backup %s is stored only on host %s and cannot be read from host %s", r.ID, r.Host, h.Host)
 	case !away && !errors.Is(errors.Join(errs...), backup.ErrDamaged):
 		return nil, r, bad, fmt.Errorf("%w: %w", backup.ErrDamaged, errors.Join(errs...))
 	}
@@ -161,19 +161,19 @@ func serial(t state.Task) string { return t.ID[strings.LastIndex(t.ID, ".")+1:] 
 
 // restore restores a backup to the task's destination. It never runs twice:
 // after an interruption, an operator must check the data.
-func (k *Runner) restore(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) error {
+func (r *Runner) restore(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) error {
 	if !replays(w.task.Backup) {
 		if revision, ok := state.ParseRestoreCheck(w.task.To); ok {
-			return k.checkRestore(ctx, c, w, revision, cmd)
+			return r.checkRestore(ctx, c, w, revision, cmd)
 		}
 		if path, ok := strings.CutPrefix(w.task.To, "file:"); ok {
-			return k.restoreFile(ctx, c, w, path, cmd)
+			return r.restoreFile(ctx, c, w, path, cmd)
 		}
 	}
-	if r, recorded := c.FindBackup(w.task.Backup); recorded && w.task.From == "" {
-		c = plan.RestoreView(c, r, restoredService(w.task))
+	if stored, recorded := c.FindBackup(w.task.Backup); recorded && w.task.From == "" {
+		c = plan.RestoreView(c, stored, restoredService(w.task))
 	}
-	return k.kindOf(c, w.task).restore(ctx, c, w, cmd)
+	return r.kindOf(c, w.task).restore(ctx, c, w, cmd)
 }
 
 // restoredService returns the service whose data a restore task writes.
@@ -198,8 +198,8 @@ func checkEngine(r state.BackupRecord, b state.Backup, service string) error {
 
 // restoreFile writes a backup's dump to a file on this host. The file must not
 // exist yet.
-func (k *Runner) restoreFile(ctx context.Context, c state.Cluster, w *work, path string, cmd *state.FinishTask) (err error) {
-	all, _, _, err := k.archives(ctx, c, w)
+func (r *Runner) restoreFile(ctx context.Context, c state.Cluster, w *work, path string, cmd *state.FinishTask) (err error) {
+	all, _, _, err := r.archives(ctx, c, w)
 	if err != nil {
 		return err
 	}
@@ -225,7 +225,7 @@ func (k *Runner) restoreFile(ctx context.Context, c state.Cluster, w *work, path
 		}
 	}()
 	w.progress.Enter("restore")
-	if err := k.readDump(ctx, w, all[0], f); err != nil {
+	if err := r.readDump(ctx, w, all[0], f); err != nil {
 		return err
 	}
 	if err := f.Sync(); err != nil {
@@ -237,7 +237,7 @@ func (k *Runner) restoreFile(ctx context.Context, c state.Cluster, w *work, path
 		return err
 	}
 	size, err := f.Seek(0, io.SeekCurrent)
-	cmd.Detail = fmt.Sprintf("%d bytes written to %s on host %s", size, path, k.Host)
+	cmd.Detail = fmt.Sprintf("%d bytes written to %s on host %s", size, path, r.Host)
 	return errors.Join(err, f.Close(), os.Remove(partial))
 }
 

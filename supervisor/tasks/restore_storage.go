@@ -157,13 +157,13 @@ type damage struct{ error }
 func (d damage) Unwrap() []error { return []error{d.error, backup.ErrDamaged} }
 
 // onTrees runs an operation on volumes and directories.
-func (k *hostTools) onTrees(ctx context.Context, task string, op volumetool.Op, storage []state.Mount) (volumetool.Result, error) {
+func (h *hostTools) onTrees(ctx context.Context, task string, op volumetool.Op, storage []state.Mount) (volumetool.Result, error) {
 	r := volumetool.Request{Op: op}
 	var mounts []state.Mount
 	for n, m := range storage {
 		r.Roots, mounts = append(r.Roots, volumetool.Root{Name: m.Target, Dir: helperDir(n)}), append(mounts, helperMount(m, helperDir(n), false))
 	}
-	return k.tool(ctx, task, mounts, r)
+	return h.tool(ctx, task, mounts, r)
 }
 
 // restoresStorage reports whether a task uses a backup of the files, restic or command engine.
@@ -295,15 +295,15 @@ func (k storageKind) checkWritten(ctx context.Context, w *work, storage []state.
 
 // recoverySpec returns serviceSpec without the storage that a recovery leaves alone, because
 // another service has brought it to this host.
-func (k mover) recoverySpec(c state.Cluster, t state.Task) state.Spec {
+func (m mover) recoverySpec(c state.Cluster, t state.Task) state.Spec {
 	spec := serviceSpec(c.Spec, t.Service)
 	s := spec.Services[t.Service]
 	if t.Kind != state.TaskRecover {
 		return transferSpec(c.Spec, t, t.CopyOf)
 	}
-	data, filled := c.Spec.DataOf(t.Service), plan.RecoveredStorage(c, t.Service, k.Host)
-	s.Container.Mounts = slices.DeleteFunc(slices.Clone(s.Container.Mounts), func(m state.Mount) bool {
-		return hasSource(data, m) && !hasSource(filled, m)
+	data, filled := c.Spec.DataOf(t.Service), plan.RecoveredStorage(c, t.Service, m.Host)
+	s.Container.Mounts = slices.DeleteFunc(slices.Clone(s.Container.Mounts), func(mount state.Mount) bool {
+		return hasSource(data, mount) && !hasSource(filled, mount)
 	})
 	spec.Services[t.Service] = s
 	return spec

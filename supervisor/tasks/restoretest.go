@@ -20,8 +20,8 @@ type trial func(ctx context.Context, s state.Service, w *work, a archive) (detai
 // testCopies runs a restore test: it restores the first intact copy of a backup with
 // try, which compares the result with what was dumped. It verifies the other
 // copies by reading them in full.
-func (k *hostTools) testCopies(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask, try trial) error {
-	all, r, bad, err := k.archives(ctx, c, w)
+func (h *hostTools) testCopies(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask, try trial) error {
+	all, r, bad, err := h.archives(ctx, c, w)
 	if err != nil {
 		cmd.Damaged = errors.Is(err, backup.ErrDamaged)
 		return err
@@ -30,22 +30,22 @@ func (k *hostTools) testCopies(ctx context.Context, c state.Cluster, w *work, cm
 	if err != nil {
 		return err
 	}
-	begun := k.Cluster.Now()
+	begun := h.Cluster.Now()
 	restored := ""
 	for _, a := range all {
 		if restored != "" {
 			w.progress.Enter("check")
-			if err := k.verify(ctx, w, a); gone(err) {
+			if err := h.verify(ctx, w, a); gone(err) {
 				bad[a.target.String()] = errorSummary(err)
 			}
 			continue
 		}
-		k.removeScratches(ctx, w.task.ID)
+		h.removeScratches(ctx, w.task.ID)
 		detail, err := try(ctx, s, w, a)
 		switch {
 		case err == nil:
 			restored = fmt.Sprintf("%s, from %s", detail, a.target)
-			cmd.Seconds = k.Cluster.Now().Sub(begun).Seconds()
+			cmd.Seconds = h.Cluster.Now().Sub(begun).Seconds()
 		case gone(err) && !isServerError(err):
 			bad[a.target.String()] = errorSummary(err)
 		default:
@@ -108,22 +108,22 @@ exit $stage
 
 // awaitScratch waits until the real server of a new database responds, as
 // opposed to the temporary server that initializes it.
-func (k *hostTools) awaitScratch(ctx context.Context, db interface{ Ready(context.Context) error }, id string) error {
+func (h *hostTools) awaitScratch(ctx context.Context, db interface{ Ready(context.Context) error }, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, scratchStart)
 	defer cancel()
 	var steadySince time.Time
 	log, logged, checked := "", time.Now(), time.Now()
 	for {
-		err := k.scratchServes(ctx, db, id, &steadySince)
+		err := h.scratchServes(ctx, db, id, &steadySince)
 		if err == nil {
 			return nil
 		}
 		if errors.Is(err, ErrNotRunning) {
-			return serverError{fmt.Errorf("the temporary container exited before its database was ready%s: %w", k.scratchLog(ctx, id), err)}
+			return serverError{fmt.Errorf("the temporary container exited before its database was ready%s: %w", h.scratchLog(ctx, id), err)}
 		}
 		if time.Since(checked) >= logEach {
 			checked = time.Now()
-			if now := k.scratchLog(ctx, id); now != log {
+			if now := h.scratchLog(ctx, id); now != log {
 				log, logged = now, checked
 			}
 		}
@@ -143,10 +143,10 @@ var errInitializing = errors.New("the image is still initializing the database")
 
 // scratchServes returns nil if the final server accepts commands. listening holds the
 // time since which a server that may be the final one has been seen.
-func (k *hostTools) scratchServes(ctx context.Context, db interface{ Ready(context.Context) error }, id string, listening *time.Time) error {
+func (h *hostTools) scratchServes(ctx context.Context, db interface{ Ready(context.Context) error }, id string, listening *time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, scratchReady)
 	defer cancel()
-	stage, err := k.Containers.Run(ctx, id, dump.Command{Argv: []string{"sh", "-c", serverStage}})
+	stage, err := h.Containers.Run(ctx, id, dump.Command{Argv: []string{"sh", "-c", serverStage}})
 	if err != nil {
 		return err
 	}
@@ -170,8 +170,8 @@ type scratchLogger interface {
 
 // scratchLog returns the end of a scratch container's log as a clause for an error
 // message, or "" if there is none.
-func (k *hostTools) scratchLog(ctx context.Context, id string) string {
-	logger, ok := k.Containers.(scratchLogger)
+func (h *hostTools) scratchLog(ctx context.Context, id string) string {
+	logger, ok := h.Containers.(scratchLogger)
 	if !ok {
 		return ""
 	}

@@ -140,29 +140,29 @@ const (
 
 // Run runs tasks until ctx is canceled, and then waits for all of them to
 // return.
-func (k *Runner) Run(ctx context.Context) error {
+func (r *Runner) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	if k.FetchImage != nil {
-		wg.Go(func() { k.watchReadiness(ctx) })
+	if r.FetchImage != nil {
+		wg.Go(func() { r.watchReadiness(ctx) })
 	}
-	if k.Signer != nil {
-		wg.Go(func() { k.witness().Watch(ctx) })
+	if r.Signer != nil {
+		wg.Go(func() { r.witness().Watch(ctx) })
 	}
-	if k.storage != nil {
-		wg.Go(func() { k.settleSwaps(ctx) })
+	if r.storage != nil {
+		wg.Go(func() { r.settleSwaps(ctx) })
 	}
 	for {
-		c, changed := k.Cluster.Current()
-		if k.Cluster.Settled() {
-			if !k.swept.Load() {
+		c, changed := r.Cluster.Current()
+		if r.Cluster.Settled() {
+			if !r.swept.Load() {
 				// This host's tasks are restarted below, with new containers.
-				k.swept.Store(k.removeScratches(ctx, ""))
+				r.swept.Store(r.removeScratches(ctx, ""))
 			}
-			if k.Data != nil {
-				k.settleMoves(ctx, c)
+			if r.Data != nil {
+				r.settleMoves(ctx, c)
 			}
-			k.begin(ctx, c, &wg)
+			r.begin(ctx, c, &wg)
 		}
 		select {
 		case <-ctx.Done():
@@ -177,71 +177,71 @@ func storesOf(o Options) stores { return stores{o.Host, o.Getenv} }
 
 // begin starts this host's tasks that are not running yet, and cancels running
 // tasks that are no longer assigned to it.
-func (k *Runner) begin(ctx context.Context, c state.Cluster, wg *sync.WaitGroup) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (r *Runner) begin(ctx context.Context, c state.Cluster, wg *sync.WaitGroup) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	wanted := map[string]bool{}
 	for t := range c.Tasks.Values() {
-		if t.Host != k.Host {
+		if t.Host != r.Host {
 			continue
 		}
 		wanted[t.ID] = true
-		if k.working[t.ID] != nil || k.reported[t.ID] {
+		if r.working[t.ID] != nil || r.reported[t.ID] {
 			continue
 		}
 		whileWanted, cancel := context.WithCancel(ctx)
-		w := &work{task: t, progress: &backup.Progress{}, begun: k.Cluster.Now(), cancel: cancel}
-		k.working[t.ID] = w
+		w := &work{task: t, progress: &backup.Progress{}, begun: r.Cluster.Now(), cancel: cancel}
+		r.working[t.ID] = w
 		wg.Go(func() {
 			defer cancel()
-			defer k.frugal.begin()()
-			cmd, ended := k.do(whileWanted, c, w)
+			defer r.frugal.begin()()
+			cmd, ended := r.do(whileWanted, c, w)
 			if !ended && ctx.Err() == nil && t.Kind == state.TaskDrill {
 				// The engine may finish starting a container after the task was canceled.
-				k.removeScratches(ctx, t.ID)
+				r.removeScratches(ctx, t.ID)
 			}
 			// Committing the result removes the task from the state, and this
 			// host may see the removal before the proposal returns.
-			reported := ended && k.report(ctx, c, w, cmd)
+			reported := ended && r.report(ctx, c, w, cmd)
 			if reported && t.Kind == state.TaskMove {
-				wg.Go(func() { mover{k.hostTools}.moveReturned(ctx, t) })
+				wg.Go(func() { mover{r.hostTools}.moveReturned(ctx, t) })
 			}
-			k.mu.Lock()
-			defer k.mu.Unlock()
-			delete(k.working, t.ID)
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			delete(r.working, t.ID)
 			if reported {
-				k.reported[t.ID] = true
+				r.reported[t.ID] = true
 			}
 		})
 	}
-	for id, w := range k.working {
+	for id, w := range r.working {
 		if !wanted[id] {
 			w.cancel()
 		}
 	}
-	for id := range k.reported {
+	for id := range r.reported {
 		if !wanted[id] {
-			delete(k.reported, id)
+			delete(r.reported, id)
 		}
 	}
 }
 
 // started reports whether this host has begun to work on a task.
-func (k *Runner) started(id string) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.working[id] != nil || k.reported[id]
+func (r *Runner) started(id string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.working[id] != nil || r.reported[id]
 }
 
 // Progress returns the progress of this host's tasks.
-func (k *Runner) Progress() []exchange.TaskProgress {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (r *Runner) Progress() []exchange.TaskProgress {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	out := []exchange.TaskProgress{}
-	for _, w := range k.working {
+	for _, w := range r.working {
 		out = append(out, exchange.TaskProgress{
-			ID: w.task.ID, Kind: string(w.task.Kind), Service: w.task.Service, Host: k.Host, Backup: w.task.Backup,
-			Phase: w.progress.Phase(), Dumped: w.progress.Dumped.Load(), Stored: w.progress.Stored.Load(), Seconds: k.Cluster.Now().Sub(w.begun).Seconds(),
+			ID: w.task.ID, Kind: string(w.task.Kind), Service: w.task.Service, Host: r.Host, Backup: w.task.Backup,
+			Phase: w.progress.Phase(), Dumped: w.progress.Dumped.Load(), Stored: w.progress.Stored.Load(), Seconds: r.Cluster.Now().Sub(w.begun).Seconds(),
 			AwaySeconds: time.Duration(w.away.Load()).Seconds(),
 		})
 	}
@@ -251,26 +251,26 @@ func (k *Runner) Progress() []exchange.TaskProgress {
 // do runs a task and returns its result. If ctx is canceled, there is no result
 // to report: either the task is no longer wanted, or the daemon runs it again
 // after a restart.
-func (k *Runner) do(ctx context.Context, c state.Cluster, w *work) (cmd state.FinishTask, ended bool) {
+func (r *Runner) do(ctx context.Context, c state.Cluster, w *work) (cmd state.FinishTask, ended bool) {
 	t := w.task
 	c = c.For(t.Service)
-	log := k.Log.With("task", t.ID, "kind", t.Kind, "service", t.Service)
+	log := r.Log.With("task", t.ID, "kind", t.Kind, "service", t.Service)
 	log.InfoContext(ctx, "task started", "backup", t.Backup)
 	cmd = state.FinishTask{ID: t.ID, Service: t.Service}
 	var err error
 	switch t.Kind {
 	case state.TaskBackup:
-		err = k.backup(ctx, c, w, &cmd)
+		err = r.backup(ctx, c, w, &cmd)
 	case state.TaskDrill:
-		err = k.kindOf(c, t).test(ctx, c, w, &cmd)
+		err = r.kindOf(c, t).test(ctx, c, w, &cmd)
 	case state.TaskRestore:
-		err = k.restore(ctx, c, w, &cmd)
+		err = r.restore(ctx, c, w, &cmd)
 	case state.TaskPrune:
-		err = k.prune(ctx, c, w, &cmd)
+		err = r.prune(ctx, c, w, &cmd)
 	case state.TaskMove:
-		err = mover{k.hostTools}.move(ctx, w, &cmd)
+		err = mover{r.hostTools}.move(ctx, w, &cmd)
 	case state.TaskRecover:
-		err = k.recover(ctx, c, w, &cmd)
+		err = r.recover(ctx, c, w, &cmd)
 	default:
 		err = fmt.Errorf("this version does not support tasks of kind %q", t.Kind)
 	}
@@ -292,32 +292,32 @@ func (k *Runner) do(ctx context.Context, c state.Cluster, w *work) (cmd state.Fi
 func errorSummary(err error) string { return excerpt.Error(err, 800) }
 
 // report commits a task's result, retrying as long as necessary.
-func (k *Runner) report(ctx context.Context, c state.Cluster, w *work, cmd state.FinishTask) (done bool) {
+func (r *Runner) report(ctx context.Context, c state.Cluster, w *work, cmd state.FinishTask) (done bool) {
 	for {
-		refused := k.Cluster.Propose(ctx, cmd)
+		refused := r.Cluster.Propose(ctx, cmd)
 		err := refused
 		if errors.Is(err, state.ErrRefused) {
 			err = nil
 		}
 		if err == nil && w.task.Kind == state.TaskRestore {
-			if err := os.Remove(filepath.Join(k.Notes, w.task.ID)); err != nil && !errors.Is(err, os.ErrNotExist) {
-				k.Log.WarnContext(ctx, "cannot remove a restore record", "err", err)
+			if err := os.Remove(filepath.Join(r.Notes, w.task.ID)); err != nil && !errors.Is(err, os.ErrNotExist) {
+				r.Log.WarnContext(ctx, "cannot remove a restore record", "err", err)
 			}
 		}
 		if refused == nil {
-			k.release(ctx, c, cmd.Record)
+			r.release(ctx, c, cmd.Record)
 			return true
 		}
 		if err == nil {
 			// An earlier attempt may have been committed, even if this host's state does not show it
 			// yet. If none was, the backup is still held, and the next sweep removes it.
-			now, _ := k.Cluster.Current()
+			now, _ := r.Cluster.Current()
 			if _, known := now.FindBackup(w.task.Backup); known {
-				k.release(ctx, c, cmd.Record)
+				r.release(ctx, c, cmd.Record)
 			}
 			return true
 		}
-		k.Log.WarnContext(ctx, "cannot report a task's result, retrying", "task", w.task.ID, "err", err)
+		r.Log.WarnContext(ctx, "cannot report a task's result, retrying", "task", w.task.ID, "err", err)
 		select {
 		case <-ctx.Done():
 			return false
@@ -330,33 +330,33 @@ func (k *Runner) report(ctx context.Context, c state.Cluster, w *work, cmd state
 // the hold exists, the next backup removes the held backup, which would
 // otherwise remain forever if this host stopped before reporting it and was
 // then lost.
-func (k *Runner) release(ctx context.Context, c state.Cluster, r *state.BackupRecord) {
-	if r == nil {
+func (r *Runner) release(ctx context.Context, c state.Cluster, stored *state.BackupRecord) {
+	if stored == nil {
 		return
 	}
-	for _, t := range k.stores().targets(c, r.Service, r.Copies) {
-		if err := backup.Release(ctx, t, place(c, r.Service), r.ID); err != nil {
-			k.Log.WarnContext(ctx, "a backup record remains until the next backup", "backup", r.ID, "target", t.String(), "err", err)
+	for _, t := range r.stores().targets(c, stored.Service, stored.Copies) {
+		if err := backup.Release(ctx, t, place(c, stored.Service), stored.ID); err != nil {
+			r.Log.WarnContext(ctx, "a backup record remains until the next backup", "backup", stored.ID, "target", t.String(), "err", err)
 		}
 	}
 }
 
 // removeScratches removes the scratch containers and temporary volumes of a task, or
 // of all tasks if task is "".
-func (k *hostTools) removeScratches(ctx context.Context, task string) bool {
-	all, err := k.Containers.Scratches(ctx)
+func (h *hostTools) removeScratches(ctx context.Context, task string) bool {
+	all, err := h.Containers.Scratches(ctx)
 	if err == nil {
 		for id, of := range all {
 			if task == "" || of == task {
-				err = errors.Join(err, k.Containers.RemoveScratch(ctx, id))
+				err = errors.Join(err, h.Containers.RemoveScratch(ctx, id))
 			}
 		}
 	}
-	if err == nil && k.storage != nil {
-		err = k.storage.RemoveTemporary(ctx, task)
+	if err == nil && h.storage != nil {
+		err = h.storage.RemoveTemporary(ctx, task)
 	}
 	if err != nil && ctx.Err() == nil {
-		k.Log.WarnContext(ctx, "cannot remove the containers of interrupted restore tests, retrying", "err", err)
+		h.Log.WarnContext(ctx, "cannot remove the containers of interrupted restore tests, retrying", "err", err)
 	}
 	return err == nil
 }
@@ -377,7 +377,7 @@ func (e execer) Exec(ctx context.Context, c dump.Command) (int, error) {
 
 // database returns the dump engine for a service's database in a container. o
 // specifies whether the database is new.
-func (k *hostTools) database(s state.Service, container string, o dump.Options) (dump.Engine, error) {
+func (h *hostTools) database(s state.Service, container string, o dump.Options) (dump.Engine, error) {
 	if s.Backup == nil {
 		return nil, notBacked(s.Name)
 	}
@@ -386,7 +386,7 @@ func (k *hostTools) database(s state.Service, container string, o dump.Options) 
 	if s.Database != nil {
 		o.Port = s.Database.Port
 	}
-	return k.newEngine(o, execer{k.Containers, container})
+	return h.newEngine(o, execer{h.Containers, container})
 }
 
 // serving returns the container of a service's ready instance on a host.

@@ -50,7 +50,7 @@ type swapPlace struct {
 // swapSuffix is the file name suffix of swap notes.
 const swapSuffix = ".swap"
 
-func (k swapper) swapNotePath(task string) string { return filepath.Join(k.Notes, task+swapSuffix) }
+func (sw swapper) swapNotePath(task string) string { return filepath.Join(sw.Notes, task+swapSuffix) }
 
 func readSwapNote(name string) (note swapNote, err error) {
 	text, err := os.ReadFile(name)
@@ -63,10 +63,10 @@ func readSwapNote(name string) (note swapNote, err error) {
 	return note, nil
 }
 
-func (k swapper) saveSwapNote(task string, note swapNote) error {
+func (sw swapper) saveSwapNote(task string, note swapNote) error {
 	text, err := json.Marshal(note)
 	if err == nil {
-		err = writeDurably(k.swapNotePath(task), text)
+		err = writeDurably(sw.swapNotePath(task), text)
 	}
 	if err != nil {
 		return fmt.Errorf("record the progress of the restore: %w", err)
@@ -87,7 +87,7 @@ func liveMounts(places []swapPlace) (all []state.Mount) {
 }
 
 // swapTool runs an operation on the given places.
-func (k swapper) swapTool(ctx context.Context, task string, op volumetool.Op, places ...swapPlace) (volumetool.Result, error) {
+func (sw swapper) swapTool(ctx context.Context, task string, op volumetool.Op, places ...swapPlace) (volumetool.Result, error) {
 	r := volumetool.Request{Op: op}
 	var mounts []state.Mount
 	for _, p := range places {
@@ -97,34 +97,34 @@ func (k swapper) swapTool(ctx context.Context, task string, op volumetool.Op, pl
 		}
 		r.Swaps, mounts = append(r.Swaps, p.Swap), append(mounts, p.Mounts...)
 	}
-	if k.storage == nil {
+	if sw.storage == nil {
 		return volumetool.Result{}, errNoStorage
 	}
-	id, err := k.storage.StartSwapHelper(ctx, task, mounts)
+	id, err := sw.storage.StartSwapHelper(ctx, task, mounts)
 	if err != nil {
 		return volumetool.Result{}, serverError{err}
 	}
-	defer k.removeScratch(ctx, id)
-	return helper{tools: k.hostTools, id: id}.tool(ctx, r, nil, nil)
+	defer sw.removeScratch(ctx, id)
+	return helper{tools: sw.hostTools, id: id}.tool(ctx, r, nil, nil)
 }
 
 // swapIn replaces storage of a service with what fill writes. fill gets empty storage with the
 // same targets. It is called again if the daemon restarts before it has returned.
-func (k swapper) swapIn(ctx context.Context, w *work, service string, places []state.Mount, fill fillFunc) (detail string, err error) {
-	return k.swapPlaces(ctx, w, service, places, fill, false)
+func (sw swapper) swapIn(ctx context.Context, w *work, service string, places []state.Mount, fill fillFunc) (detail string, err error) {
+	return sw.swapPlaces(ctx, w, service, places, fill, false)
 }
 
 // swapPlaces is swapIn. If onlyFilled is set, it leaves the places alone that fill leaves empty.
-func (k swapper) swapPlaces(ctx context.Context, w *work, service string, places []state.Mount, fill fillFunc, onlyFilled bool) (string, error) {
-	if detail, resumed, err := k.resumeSwap(ctx, w); resumed {
+func (sw swapper) swapPlaces(ctx context.Context, w *work, service string, places []state.Mount, fill fillFunc, onlyFilled bool) (string, error) {
+	if detail, resumed, err := sw.resumeSwap(ctx, w); resumed {
 		return detail, err
 	}
 	t := w.task
 	w.progress.Enter("prepare")
-	if err := k.checkSwap(ctx, service, places); err != nil {
+	if err := sw.checkSwap(ctx, service, places); err != nil {
 		return "", err
 	}
-	note, err := k.stage(ctx, t, places)
+	note, err := sw.stage(ctx, t, places)
 	if err != nil {
 		return "", err
 	}
@@ -136,7 +136,7 @@ func (k swapper) swapPlaces(ctx context.Context, w *work, service string, places
 		return "", err
 	}
 	w.progress.Enter("sync")
-	settled, err := k.swapTool(ctx, t.ID, volumetool.OpSettle, note.Places...)
+	settled, err := sw.swapTool(ctx, t.ID, volumetool.OpSettle, note.Places...)
 	if err != nil {
 		return "", err
 	}
@@ -147,20 +147,20 @@ func (k swapper) swapPlaces(ctx context.Context, w *work, service string, places
 		return "", errors.New("the restore wrote nothing to the service's volumes, so nothing was changed")
 	}
 	// A deploy may have changed the service's mounts in the meantime.
-	if err := k.checkSwap(ctx, service, places); err != nil {
+	if err := sw.checkSwap(ctx, service, places); err != nil {
 		return "", err
 	}
 	note.Filled = true
-	if err := k.saveSwapNote(t.ID, note); err != nil {
+	if err := sw.saveSwapNote(t.ID, note); err != nil {
 		return "", err
 	}
-	return k.completeSwap(ctx, w, note)
+	return sw.completeSwap(ctx, w, note)
 }
 
 // resumeSwap completes a swap whose data was staged before the daemon restarted. Otherwise it
 // removes what an earlier attempt has left.
-func (k swapper) resumeSwap(ctx context.Context, w *work) (detail string, resumed bool, err error) {
-	note, err := readSwapNote(k.swapNotePath(w.task.ID))
+func (sw swapper) resumeSwap(ctx context.Context, w *work) (detail string, resumed bool, err error) {
+	note, err := readSwapNote(sw.swapNotePath(w.task.ID))
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		return "", false, nil
@@ -169,19 +169,19 @@ func (k swapper) resumeSwap(ctx context.Context, w *work) (detail string, resume
 	case note.Filled && len(note.Places) == 0:
 		return note.Detail, true, nil
 	case note.Filled:
-		detail, err = k.completeSwap(ctx, w, note)
+		detail, err = sw.completeSwap(ctx, w, note)
 		return detail, true, err
 	}
-	err = k.discardSwap(ctx, w.task.ID, note)
+	err = sw.discardSwap(ctx, w.task.ID, note)
 	return "", err != nil, err
 }
 
 // checkSwap returns an error if the places cannot be replaced for the service.
-func (k swapper) checkSwap(ctx context.Context, service string, places []state.Mount) error {
-	if k.storage == nil {
+func (sw swapper) checkSwap(ctx context.Context, service string, places []state.Mount) error {
+	if sw.storage == nil {
 		return errNoStorage
 	}
-	c, _ := k.Cluster.Current()
+	c, _ := sw.Cluster.Current()
 	if len(places) == 0 {
 		return fmt.Errorf("%s has no volume or directory to restore into", service)
 	}
@@ -190,23 +190,23 @@ func (k swapper) checkSwap(ctx context.Context, service string, places []state.M
 			return fmt.Errorf("%s mounts only a subpath of %s, which cannot be replaced on its own", service, m.Place())
 		}
 	}
-	if err := k.checkMounted(service, places); err != nil {
+	if err := sw.checkMounted(service, places); err != nil {
 		return err
 	}
-	if err := plan.CanSwap(c, k.Host, places); err != nil {
+	if err := plan.CanSwap(c, sw.Host, places); err != nil {
 		return err
 	}
-	_, err := k.checkUnused(ctx, places, false)
+	_, err := sw.checkUnused(ctx, places, false)
 	return err
 }
 
 // checkMounted returns an error unless the service gets its data from the places on this host.
 // A deploy can change that during a restore. So can a move or a failover, if the backup belongs
 // to another service.
-func (k swapper) checkMounted(service string, places []state.Mount) error {
-	c := k.current(service)
+func (sw swapper) checkMounted(service string, places []state.Mount) error {
+	c := sw.current(service)
 	s := c.Spec.Services[service]
-	if home := c.HomeOf(s); home != "" && home != k.Host {
+	if home := c.HomeOf(s); home != "" && home != sw.Host {
 		return fmt.Errorf("the data of %s has moved to %s; run the restore again", service, home)
 	}
 	for _, m := range places {
@@ -218,8 +218,8 @@ func (k swapper) checkMounted(service string, places []state.Mount) error {
 }
 
 // checkUnused fails if a container can write to the places, and names those that only read.
-func (k swapper) checkUnused(ctx context.Context, places []state.Mount, instances bool) (readers []string, err error) {
-	writers, readers, err := k.storage.Users(ctx, places, instances)
+func (sw swapper) checkUnused(ctx context.Context, places []state.Mount, instances bool) (readers []string, err error) {
+	writers, readers, err := sw.storage.Users(ctx, places, instances)
 	if err == nil && len(writers) > 0 {
 		err = fmt.Errorf("container %s is using the data, so nothing was changed: stop it and try again", writers[0])
 	}
@@ -227,20 +227,20 @@ func (k swapper) checkUnused(ctx context.Context, places []state.Mount, instance
 }
 
 // completeSwap stops the services and swaps the storage.
-func (k swapper) completeSwap(ctx context.Context, w *work, note swapNote) (string, error) {
+func (sw swapper) completeSwap(ctx context.Context, w *work, note swapNote) (string, error) {
 	t, places := w.task, note.swapping()
 	var remarks []string
 	// The marker shows that a swap may have started. From then on only its outcome ends the task.
-	started := k.swapNotePath(t.ID) + ".started"
+	started := sw.swapNotePath(t.ID) + ".started"
 	if _, err := os.Stat(started); errors.Is(err, os.ErrNotExist) {
 		w.progress.Enter("stop")
-		if err := k.vacateStorage(ctx, t, liveMounts(places)); err != nil {
+		if err := sw.vacateStorage(ctx, t, liveMounts(places)); err != nil {
 			return "", err
 		}
-		if err := k.checkMounted(restoredService(t), liveMounts(places)); err != nil {
+		if err := sw.checkMounted(restoredService(t), liveMounts(places)); err != nil {
 			return "", err
 		}
-		readers, err := k.checkUnused(ctx, liveMounts(places), true)
+		readers, err := sw.checkUnused(ctx, liveMounts(places), true)
 		if err != nil {
 			return "", err
 		}
@@ -252,7 +252,7 @@ func (k swapper) completeSwap(ctx context.Context, w *work, note swapNote) (stri
 		}
 	}
 	w.progress.Enter("swap")
-	result, err := k.exchange(ctx, t, places)
+	result, err := sw.exchange(ctx, t, places)
 	if err != nil {
 		return "", err
 	}
@@ -269,7 +269,7 @@ func (k swapper) completeSwap(ctx context.Context, w *work, note swapNote) (stri
 		note.Detail += "; the previous data is kept in " + strings.Join(previous, ", ")
 	}
 	detail := note.Detail + noted(append(remarks, result.Notes...))
-	if err := k.confirmSwap(ctx, t, places); err != nil {
+	if err := sw.confirmSwap(ctx, t, places); err != nil {
 		return "", fmt.Errorf("the storage was replaced (%s), but its check failed: %w", detail, err)
 	}
 	return detail, nil
@@ -277,8 +277,8 @@ func (k swapper) completeSwap(ctx context.Context, w *work, note swapNote) (stri
 
 // confirmSwap checks that a container that mounts the places as the service does gets the
 // restored data. A swap within a live directory has already gone through such a mount.
-func (k swapper) confirmSwap(ctx context.Context, t state.Task, places []swapPlace) error {
-	if err := k.checkMounted(restoredService(t), liveMounts(places)); err != nil {
+func (sw swapper) confirmSwap(ctx context.Context, t state.Task, places []swapPlace) error {
+	if err := sw.checkMounted(restoredService(t), liveMounts(places)); err != nil {
 		return err
 	}
 	var own []swapPlace
@@ -292,7 +292,7 @@ func (k swapper) confirmSwap(ctx context.Context, t state.Task, places []swapPla
 	if len(own) == 0 {
 		return nil
 	}
-	_, err := k.swapTool(ctx, t.ID, volumetool.OpConfirm, own...)
+	_, err := sw.swapTool(ctx, t.ID, volumetool.OpConfirm, own...)
 	return err
 }
 
@@ -300,22 +300,22 @@ func (k swapper) confirmSwap(ctx context.Context, t state.Task, places []swapPla
 const swapRetryDelay = 5 * time.Second
 
 // exchange repeats the swap until the storage is known to be entirely new or entirely old.
-func (k swapper) exchange(ctx context.Context, t state.Task, places []swapPlace) (result volumetool.Result, err error) {
+func (sw swapper) exchange(ctx context.Context, t state.Task, places []swapPlace) (result volumetool.Result, err error) {
 	for {
 		for _, p := range places {
 			if err == nil && p.Swap.Absent && p.Live.Type == "volume" {
-				err = k.createLive(ctx, t.Service, p.Live.Source)
+				err = sw.createLive(ctx, t.Service, p.Live.Source)
 			}
 		}
 		if err == nil {
-			result, err = k.swapTool(ctx, t.ID, volumetool.OpSwap, places...)
+			result, err = sw.swapTool(ctx, t.ID, volumetool.OpSwap, places...)
 		}
 		if err == nil || errors.Is(err, volumetool.ErrNotSwapped) {
 			return result, err
 		}
-		k.Log.WarnContext(ctx, "cannot complete the switch to the restored data, retrying", "task", t.ID, "err", err)
+		sw.Log.WarnContext(ctx, "cannot complete the switch to the restored data, retrying", "task", t.ID, "err", err)
 		// A helper whose connection was lost may still be at work.
-		for removed := false; !removed; removed = k.removeScratches(ctx, t.ID) {
+		for removed := false; !removed; removed = sw.removeScratches(ctx, t.ID) {
 			if err = ctxtime.Sleep(ctx, swapRetryDelay); err != nil {
 				return result, err
 			}
@@ -329,17 +329,17 @@ const stopAllowance = 10 * time.Minute
 
 // vacateStorage lets running jobs finish, stops the services that mount the storage, and waits
 // until none of their instances remain.
-func (k swapper) vacateStorage(ctx context.Context, t state.Task, storage []state.Mount) error {
+func (sw swapper) vacateStorage(ctx context.Context, t state.Task, storage []state.Mount) error {
 	began := time.Now()
 	for {
-		c, changed := k.Cluster.Current()
+		c, changed := sw.Cluster.Current()
 		now, _ := c.Tasks.Get(t.Service)
-		left := plan.Occupants(c, k.Host, storage)
+		left := plan.Occupants(c, sw.Host, storage)
 		if job := slices.IndexFunc(left, func(i state.Instance) bool { return i.Role == state.RoleJob && i.Active() }); job >= 0 {
 			left = left[job : job+1]
 		} else if !now.Swapping() {
 			// After any other error, the outcome shows in the state.
-			err := k.Cluster.Propose(ctx, state.VacateStorage{Task: t.ID, Service: t.Service, Storage: storage})
+			err := sw.Cluster.Propose(ctx, state.VacateStorage{Task: t.ID, Service: t.Service, Storage: storage})
 			if errors.Is(err, state.ErrRefused) || err != nil && time.Since(began) > stopAllowance {
 				return err
 			}

@@ -15,16 +15,16 @@ import (
 )
 
 // discardSwap removes the staged storage that holds no previous data, and then the note.
-func (k swapper) discardSwap(ctx context.Context, task string, note swapNote) error {
-	if !k.removeScratches(ctx, task) {
+func (sw swapper) discardSwap(ctx context.Context, task string, note swapNote) error {
+	if !sw.removeScratches(ctx, task) {
 		return errors.New("cannot remove the containers of an interrupted restore")
 	}
 	for _, p := range note.Places {
-		if err := k.discardPlace(ctx, task, p); err != nil {
+		if err := sw.discardPlace(ctx, task, p); err != nil {
 			return fmt.Errorf("remove the temporary copy in %s: %w", p.Staged.Place(), err)
 		}
 	}
-	for _, name := range []string{k.swapNotePath(task) + ".started", k.swapNotePath(task)} {
+	for _, name := range []string{sw.swapNotePath(task) + ".started", sw.swapNotePath(task)} {
 		if err := os.Remove(name); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
@@ -32,9 +32,9 @@ func (k swapper) discardSwap(ctx context.Context, task string, note swapNote) er
 	return nil
 }
 
-func (k swapper) discardPlace(ctx context.Context, task string, p swapPlace) error {
+func (sw swapper) discardPlace(ctx context.Context, task string, p swapPlace) error {
 	if len(p.Mounts) > 0 {
-		result, err := k.swapTool(ctx, task, volumetool.OpDiscard, p)
+		result, err := sw.swapTool(ctx, task, volumetool.OpDiscard, p)
 		// Docker reports a missing directory only as text. It took the staged data with it.
 		vanished := isServerError(err) && strings.Contains(err.Error(), "does not exist") && (p.Swap.Inside || p.Swap.Create)
 		if err != nil && !vanished || err == nil && result.Swaps[0].Kept {
@@ -44,7 +44,7 @@ func (k swapper) discardPlace(ctx context.Context, task string, p swapPlace) err
 	if p.Staged.Type != "volume" {
 		return nil
 	}
-	return k.storage.RemoveVolume(ctx, p.Staged.Source)
+	return sw.storage.RemoveVolume(ctx, p.Staged.Source)
 }
 
 // swapCleanupRetry is the interval between attempts to clean up after a swap.
@@ -52,13 +52,13 @@ const swapCleanupRetry = time.Minute
 
 // settleSwaps cleans up after the swaps whose tasks have ended, until ctx is canceled. It is
 // separate from the Runner's loop because deleting a large tree takes long.
-func (k *Runner) settleSwaps(ctx context.Context) {
+func (r *Runner) settleSwaps(ctx context.Context) {
 	for ctx.Err() == nil {
-		c, changed := k.Cluster.Current()
+		c, changed := r.Cluster.Current()
 		var retry <-chan time.Time
-		if !k.Cluster.Settled() || !k.swept.Load() {
+		if !r.Cluster.Settled() || !r.swept.Load() {
 			retry = time.After(lookInterval)
-		} else if pending, failed := k.discardEnded(ctx, c); failed {
+		} else if pending, failed := r.discardEnded(ctx, c); failed {
 			changed, retry = nil, time.After(swapCleanupRetry)
 		} else if pending {
 			retry = time.After(lookInterval)
@@ -71,23 +71,23 @@ func (k *Runner) settleSwaps(ctx context.Context) {
 	}
 }
 
-func (k *Runner) discardEnded(ctx context.Context, c state.Cluster) (pending, failed bool) {
-	notes, _ := filepath.Glob(filepath.Join(k.Notes, "*"+swapSuffix)) // The pattern is valid.
+func (r *Runner) discardEnded(ctx context.Context, c state.Cluster) (pending, failed bool) {
+	notes, _ := filepath.Glob(filepath.Join(r.Notes, "*"+swapSuffix)) // The pattern is valid.
 	for _, name := range notes {
 		id := strings.TrimSuffix(filepath.Base(name), swapSuffix)
 		// A task that started after c was read has a later serial number than c.Index.
 		t, _ := c.Tasks.Get(strings.TrimSuffix(id, path.Ext(id)))
-		if t.ID == id || k.started(id) || begunAfter(state.Task{ID: id}, c.Index) {
+		if t.ID == id || r.started(id) || begunAfter(state.Task{ID: id}, c.Index) {
 			pending = true
 			continue
 		}
 		note, err := readSwapNote(name)
 		if err == nil {
-			err = swapper{k.hostTools}.discardSwap(ctx, id, note)
+			err = swapper{r.hostTools}.discardSwap(ctx, id, note)
 		}
 		if err != nil && ctx.Err() == nil {
 			failed = true
-			k.Log.WarnContext(ctx, "cannot clean up after a restore, retrying", "task", id, "err", err)
+			r.Log.WarnContext(ctx, "cannot clean up after a restore, retrying", "task", id, "err", err)
 		}
 	}
 	return pending, failed

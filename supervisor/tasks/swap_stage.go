@@ -124,11 +124,11 @@ func (s stager) inside() {
 
 // stage creates empty storage for the places. Each step is recorded before it is taken, so that
 // discardSwap finds all of it.
-func (k swapper) stage(ctx context.Context, t state.Task, places []state.Mount) (note swapNote, err error) {
+func (sw swapper) stage(ctx context.Context, t state.Task, places []state.Mount) (note swapNote, err error) {
 	note.Places = make([]swapPlace, 0, len(places))
 	for n, m := range places {
 		note.Places = append(note.Places, swapPlace{Live: m, Swap: volumetool.Swap{Tag: t.Began.UTC().Format("20060102-150405")}})
-		s := stager{k, t.ID, t.Service, &note.Places[n], helperDir(n), func() error { return k.saveSwapNote(t.ID, note) }}
+		s := stager{sw, t.ID, t.Service, &note.Places[n], helperDir(n), func() error { return sw.saveSwapNote(t.ID, note) }}
 		if m.Type == "volume" {
 			err = s.volume(ctx)
 		} else {
@@ -145,15 +145,15 @@ func (k swapper) stage(ctx context.Context, t state.Task, places []state.Mount) 
 }
 
 // createLive creates a missing volume as the compose file defines it.
-func (k swapper) createLive(ctx context.Context, service, name string) error {
-	if _, exists, err := k.storage.VolumePath(ctx, name); err != nil || exists {
+func (sw swapper) createLive(ctx context.Context, service, name string) error {
+	if _, exists, err := sw.storage.VolumePath(ctx, name); err != nil || exists {
 		return err
 	}
-	return k.storage.CreateVolume(ctx, k.declaredVolume(service, name), "")
+	return sw.storage.CreateVolume(ctx, sw.declaredVolume(service, name), "")
 }
 
-func (k swapper) declaredVolume(service, name string) state.Volume {
-	c := k.current(service)
+func (sw swapper) declaredVolume(service, name string) state.Volume {
+	c := sw.current(service)
 	for _, v := range c.Spec.Volumes {
 		if v.Name == name {
 			return v.OwnedBy(c.Scope())

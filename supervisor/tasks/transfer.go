@@ -36,48 +36,48 @@ func sourceSpec(spec state.Spec, t state.Task) state.Spec {
 
 // settleMoves removes data that failed tasks brought to this host. It leaves
 // the data of running tasks alone.
-func (k *Runner) settleMoves(ctx context.Context, c state.Cluster) {
-	notes, err := filepath.Glob(filepath.Join(k.Notes, "*"+noteSuffix))
+func (r *Runner) settleMoves(ctx context.Context, c state.Cluster) {
+	notes, err := filepath.Glob(filepath.Join(r.Notes, "*"+noteSuffix))
 	if err != nil {
-		k.Log.WarnContext(ctx, "cannot list task records", "err", err)
+		r.Log.WarnContext(ctx, "cannot list task records", "err", err)
 	}
 	for _, note := range notes {
 		id := strings.TrimSuffix(filepath.Base(note), noteSuffix)
 		service := strings.TrimSuffix(id, filepath.Ext(id))
 		home, _ := c.Homes.Get(service)
-		r, ended := c.TaskResultOf(id)
+		result, ended := c.TaskResultOf(id)
 		// A later task that has started owns the storage, whatever an old note says.
 		t, moving := c.MoveOf(service)
 		if !moving {
 			t, _ = c.Tasks.Get(service)
 		}
-		if t.ID == id || t.Kind.Relocates() && k.started(t.ID) {
+		if t.ID == id || t.Kind.Relocates() && r.started(t.ID) {
 			continue
 		}
-		switch failed := ended && r.Error != "" && home.Host != k.Host; {
+		switch failed := ended && result.Error != "" && home.Host != r.Host; {
 		case !failed:
-		case c.HoldOnCopy(r.Task) != "":
+		case c.HoldOnCopy(result.Task) != "":
 			// Without its note, the copy stays until an operator removes it.
-			k.Log.WarnContext(ctx, "keeping a partial copy of data, because the original is not available", "task", id, "source", r.Source)
+			r.Log.WarnContext(ctx, "keeping a partial copy of data, because the original is not available", "task", id, "source", result.Source)
 		default:
-			if err := (mover{k.hostTools}).clearPartial(ctx, c, r.Task, note); err != nil {
-				k.Log.WarnContext(ctx, "cannot remove a partial copy of data yet", "task", id, "err", err)
+			if err := (mover{r.hostTools}).clearPartial(ctx, c, result.Task, note); err != nil {
+				r.Log.WarnContext(ctx, "cannot remove a partial copy of data yet", "task", id, "err", err)
 				continue
 			}
 		}
 		if err := os.Remove(note); err != nil {
-			k.Log.WarnContext(ctx, "cannot remove a task record", "task", id, "err", err)
+			r.Log.WarnContext(ctx, "cannot remove a task record", "task", id, "err", err)
 		}
 	}
 }
 
 // clearPartial empties the volumes that a failed task has filled.
-func (k mover) clearPartial(ctx context.Context, c state.Cluster, t state.Task, note string) error {
-	if source, _ := c.Hosts.Get(t.Source); t.Kind == state.TaskMove && k.Peers != nil {
+func (m mover) clearPartial(ctx context.Context, c state.Cluster, t state.Task, note string) error {
+	if source, _ := c.Hosts.Get(t.Source); t.Kind == state.TaskMove && m.Peers != nil {
 		// A move fails sooner than the leader notices that its source is lost.
 		short, cancel := context.WithTimeout(ctx, progressTimeout)
 		defer cancel()
-		if _, err := k.Peers.Tasks(short, source.Peer); err != nil {
+		if _, err := m.Peers.Tasks(short, source.Peer); err != nil {
 			return fmt.Errorf("host %s, which has the original, does not respond: %w", t.Source, err)
 		}
 	}
@@ -85,9 +85,9 @@ func (k mover) clearPartial(ctx context.Context, c state.Cluster, t state.Task, 
 	if err != nil {
 		return err
 	}
-	left, err := k.Data.Clear(ctx, spec, t.Service)
+	left, err := m.Data.Clear(ctx, spec, t.Service)
 	if err == nil {
-		k.Log.InfoContext(ctx, "removed a partial copy of data", "task", t.ID, "left", left)
+		m.Log.InfoContext(ctx, "removed a partial copy of data", "task", t.ID, "left", left)
 	}
 	return err
 }

@@ -12,12 +12,12 @@ const wakeAllowance = 5 * time.Minute
 
 // awaitWake waits until a service that the task has woken is ready. It returns immediately if the
 // service is not waking.
-func (k *hostTools) awaitWake(ctx context.Context, w *work, service string) error {
-	s, _ := k.current(service).Service(service)
+func (h *hostTools) awaitWake(ctx context.Context, w *work, service string) error {
+	s, _ := h.current(service).Service(service)
 	limit := wakeAllowance + s.StartTimeout()
 	late := time.After(limit)
 	for {
-		c, changed := k.Cluster.Current()
+		c, changed := h.Cluster.Current()
 		if !c.Waking(service) {
 			return nil
 		}
