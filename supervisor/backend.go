@@ -79,9 +79,11 @@ func (s *Supervisor) Local() api.Local {
 		lastRound = s.replica.Now().Add(-time.Since(lastRound))
 	}
 	return api.Local{
-		Host: s.options.Host, Version: s.options.Version, StartedAt: n.started, Facts: round.Facts, Stalled: own.Stalled, Receivers: n.notifier.Receivers(),
+		Host: s.options.Host, Version: s.options.Version, StartedAt: n.started, Facts: round.Facts,
+		Stalled: own.Stalled, Receivers: n.notifier.Receivers(),
 		Raft: s.raft(), Decisions: round.Decisions, Pending: round.Pending, Verdicts: round.Verdicts, LastRound: lastRound,
-		Samples: round.Samples, Machine: own.Machine, Skew: round.Skew, Memory: round.Memory, FullAt: round.FullAt, Connected: n.cluster.Connected(), Members: membersOf(s.store),
+		Samples: round.Samples, Machine: own.Machine, Skew: round.Skew, Memory: round.Memory, FullAt: round.FullAt,
+		Connected: n.cluster.Connected(), Members: membersOf(s.store),
 		Links: linksOf(n.network), Names: own.Names, Metrics: own.Metrics, Traffic: n.observer.Totals(), Databases: round.Databases,
 		Pool: round.Pool,
 	}
@@ -154,8 +156,11 @@ func (s *Supervisor) caches() balance.Caches {
 
 // instances returns access to this host's instances.
 func (s *Supervisor) instances() instances.Local {
-	return instances.Local{Cluster: s.replica, Use: s.node.observer.Points, Tail: engineLogs(s.engine), Saved: s.logs, Nginx: s.balance.Logs, Serve: engine.Sessions{Engine: s.engine}.Serve,
-		RunOnce: s.runOnce, Propose: s.node.cluster.Propose, Log: s.options.Log.With("part", "instances")}
+	return instances.Local{
+		Cluster: s.replica, Use: s.node.observer.Points, Tail: engineLogs(s.engine), Saved: s.logs,
+		Nginx: s.balance.Logs, Serve: engine.Sessions{Engine: s.engine}.Serve, RunOnce: s.runOnce,
+		Propose: s.node.cluster.Propose, Log: s.options.Log.With("part", "instances"),
+	}
 }
 
 func (s *Supervisor) runOnce(ctx context.Context, o instances.OneOff, in <-chan session.Frame, out *session.Writer) (int, error) {

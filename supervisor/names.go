@@ -35,7 +35,10 @@ func (n *Node) namedContainers() (all []names.Local, listed bool) {
 	for _, c := range n.agent.Containers() {
 		// A container without a PID was restarted and may have other addresses.
 		if c.Running && c.PID != 0 {
-			all = append(all, names.Local{Instance: c.Instance, Container: c.ID, Service: c.Service, PID: c.PID, Addresses: parseAddresses(c.IPs), Balanced: c.Balanced})
+			all = append(all, names.Local{
+				Instance: c.Instance, Container: c.ID, Service: c.Service, PID: c.PID,
+				Addresses: parseAddresses(c.IPs), Balanced: c.Balanced,
+			})
 		}
 	}
 	return all, listed

@@ -146,7 +146,8 @@ func (o Options) Socket() string { return filepath.Join(o.RunDir, SocketName) }
 
 func (o Options) listeners(r *replica.Replica) listen.Options {
 	l := listen.Options{
-		Socket: o.Socket(), Address: o.Listen, TLSCert: o.TLSCert, TLSKey: o.TLSKey, Token: o.Token, Names: o.AllowHosts, Challenge: o.Nginx.Challenge, Now: r.Now, Log: o.Log,
+		Socket: o.Socket(), Address: o.Listen, TLSCert: o.TLSCert, TLSKey: o.TLSKey, Token: o.Token,
+		Names: o.AllowHosts, Challenge: o.Nginx.Challenge, Now: r.Now, Log: o.Log,
 		CombinedMetrics: o.CombinedMetrics, SocketGroup: o.SocketGroup, RequireToken: o.RequireToken,
 	}
 	if o.Listen != "" && !strings.HasPrefix(o.Listen, "localhost:") && loopback(o.Listen) != nil {

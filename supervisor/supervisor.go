@@ -184,7 +184,12 @@ func (s *Supervisor) openEngine(ctx context.Context, cluster string) error {
 		return fmt.Errorf("project-subnets: %w", err)
 	}
 	subnets.Avoid = s.hostAddresses
-	s.engine, err = engine.Dial(ctx, engine.Options{Host: s.options.Docker, Cluster: cluster, Obtain: obtain(fetch), Adopted: agent.AdoptedOn(s.replica, s.options.Host), Records: storageRecords{s.replica, s.options.Host}, Source: s.project.copies.Source, Subnets: subnets, Log: log})
+	s.engine, err = engine.Dial(ctx, engine.Options{
+		Host: s.options.Docker, Cluster: cluster, Obtain: obtain(fetch), Subnets: subnets, Log: log,
+		Adopted: agent.AdoptedOn(s.replica, s.options.Host),
+		Records: storageRecords{s.replica, s.options.Host},
+		Source:  s.project.copies.Source,
+	})
 	if err != nil {
 		return fmt.Errorf("container engine: %w", err)
 	}
@@ -251,8 +256,15 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 		Engine: s.engine, HasFiles: s.engine.HasFiles, Balance: s.balance,
 		Prober: prober{p, routes}, Sampler: s.sampler, Access: responses.Read, Connections: s.connections, InFlight: traffic.InFlight,
 		File: specsync.NewDiskFile(o.Config, o.StateDir), Others: s.engine,
-		Certs:     &certs.CertifierOptions{Keys: s.keys, NginxDir: o.Nginx.Dir, ListenTLS: o.Nginx.ListenTLS, Challenges: s.listeners.Challenge, Pages: s.publicPage()},
-		Tasks:     &tasks.Options{Containers: databaseContainers{s.engine}, Data: engine.NewData(s.engine, own.Image), Getenv: o.Getenv, Notes: filepath.Join(o.StateDir, "tasks"), Cache: filepath.Join(o.StateDir, "cache"), Machine: witness.Fingerprint(), HasProject: s.project.host.Follows},
+		Certs: &certs.CertifierOptions{
+			Keys: s.keys, NginxDir: o.Nginx.Dir, ListenTLS: o.Nginx.ListenTLS,
+			Challenges: s.listeners.Challenge, Pages: s.publicPage(),
+		},
+		Tasks: &tasks.Options{
+			Containers: databaseContainers{s.engine}, Data: engine.NewData(s.engine, own.Image), Getenv: o.Getenv,
+			Notes: filepath.Join(o.StateDir, "tasks"), Cache: filepath.Join(o.StateDir, "cache"),
+			Machine: witness.Fingerprint(), HasProject: s.project.host.Follows,
+		},
 		Databases: &databases.Options{Containers: databaseContainers{s.engine}},
 		Runtime:   metricCommands{s.engine},
 		Journal:   s.history.Decisions,
@@ -323,7 +335,8 @@ func (s *Supervisor) Run(ctx context.Context) error {
 	// The node has the loops that the simulation also runs. The rest needs a real host.
 	parts := append(s.node.loops(edits),
 		func(ctx context.Context) error {
-			return specsync.WatchInputs(ctx, watch.SpecsWithMore(s.file, s.project.host.Paths), specsync.NewDiskFile(s.options.Config, s.options.StateDir), edits, log)
+			file := specsync.NewDiskFile(s.options.Config, s.options.StateDir)
+			return specsync.WatchInputs(ctx, watch.SpecsWithMore(s.file, s.project.host.Paths), file, edits, log)
 		},
 		func(ctx context.Context) error { return s.project.copies.Run(ctx, s.node.cluster.Settled) },
 		func(ctx context.Context) error { return s.listeners.Serve(ctx, s.backend()) },
