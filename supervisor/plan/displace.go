@@ -50,12 +50,62 @@ func (r *round) displace(s state.Service, predecessors ...state.Instance) bool {
 	room.take(s.Name, s)
 	for _, i := range predecessors {
 		if i.Host == d.host {
-			room.Memory += memoryOf(r.Cluster, i)
+			room.Memory += r.withSidecars(definitionOf(r.Cluster, i)).Container.Resources.Memory()
 		}
 	}
 	r.reclaiming[s.Name]++
 	r.Pending[s.Name] = "waiting for instances on " + d.host + " to stop, because side projects have its memory"
 	return true
+}
+
+// Displaced returns the services of permanent side projects that would lose an instance to a spec: to its
+// first new instances, to larger replacements of instances that are stopped first, and to added replicas.
+func Displaced(c state.Cluster, next state.Spec) (services []string) {
+	r, _ := firstPlacements(c, next, true)
+	for _, name := range sortedNames(next.Services) {
+		if s := r.withSidecars(next.Services[name]); !s.Once() && s.SidecarOf() == "" {
+			r.tryLargerReplacements(s)
+			r.tryAddedReplicas(s)
+		}
+	}
+	for _, step := range r.Steps {
+		if drain, ok := step.Command.(state.Drain); ok {
+			i, _ := c.Instances.Get(drain.ID)
+			services = append(services, i.Service)
+		}
+	}
+	slices.Sort(services)
+	return slices.Compact(services)
+}
+
+// tryLargerReplacements displaces for the instances of a service that are stopped before they are replaced.
+func (r *round) tryLargerReplacements(s state.Service) {
+	if !s.Stateful && !s.Update.StopFirst && !r.hasStatefulSidecar(s) {
+		return
+	}
+	for i := range r.Cluster.Replicas(s.Name) {
+		if i.Active() && i.Revision != s.Hash && !r.fitsWithout(s, i.Host, []state.Instance{i}) {
+			r.displace(s, i)
+		}
+	}
+}
+
+// tryAddedReplicas finds memory for the instances that a service lacks.
+func (r *round) tryAddedReplicas(s state.Service) {
+	missing := s.Replicas
+	if scale, known := r.Cluster.Scales.Get(s.Name); known {
+		missing = scale.Wanted()
+	}
+	for _, room := range r.free {
+		missing -= room.Instances[s.Name]
+	}
+	for ; missing > 0 && !s.Global; missing-- {
+		if host, _ := r.chooseHost(s, ""); host != "" {
+			r.free[host].take(s.Name, s)
+		} else if !r.displace(s) {
+			return
+		}
+	}
 }
 
 // surgeCanWait reports whether a service has all the instances that it needs, and one of them is still
@@ -70,12 +120,21 @@ func (r *round) surgeCanWait(s state.Service) bool {
 // chooseDisplacement returns the least harmful displacement, or the zero value if none is needed or helps.
 func (r *round) chooseDisplacement(s state.Service, predecessors []state.Instance) (best displacement) {
 	c := r.Cluster
-	if c.Scope() != "" || c.Projects.Len() == 0 || poolCouldTake(c, s) || r.claimFor(s).host != "" {
+	if c.Scope() != "" || c.Projects.Len() == 0 || r.awaitsPool(s) {
 		return best
 	}
-	for _, host := range r.candidateHosts(s) {
+	hosts := r.candidateHosts(s)
+	if s.Global && len(predecessors) > 0 {
+		hosts = []string{predecessors[0].Host}
+	}
+	if group := c.Spec.StorageGroupOf(s.Name); len(group) > 1 && r.requiredHost(s) == "" {
+		s.Placement.Constraints = c.Spec.PlacementOf(group).Constraints
+	}
+	for _, host := range hosts {
 		gone := slices.DeleteFunc(c.OnHost(host), func(i state.Instance) bool {
-			leaving := (i.Phase == state.Draining || i.Phase == state.Failed) && !i.Parking
+			// A sidecar is drained only after its owner is gone.
+			_, hasOwner := c.Instances.Get(i.Owner)
+			leaving := (i.Phase == state.Draining || i.Phase == state.Failed) && !i.Parking || i.Owner != "" && !hasOwner
 			replaced := slices.ContainsFunc(predecessors, func(p state.Instance) bool { return p.ID == i.ID })
 			// The memory of previews is available already.
 			return !leaving && !replaced || c.InPreview(i.Service)
@@ -93,6 +152,12 @@ func (r *round) chooseDisplacement(s state.Service, predecessors []state.Instanc
 		}
 	}
 	return best
+}
+
+// awaitsPool reports whether the host pool is expected to provide the memory for an instance of a service.
+func (r *round) awaitsPool(s state.Service) bool {
+	failing := r.Now.Before(r.Cluster.Pool.Retry) || r.Cluster.Pool.ProviderError != ""
+	return !failing && (poolCouldTake(r.Cluster, s) || r.claimFor(s).host != "")
 }
 
 // victimsOn returns the instances that must leave a host, in addition to gone, before it can take an

@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,7 +15,7 @@ const groupFormat = stateformat.Stages
 // chooseHost is Rooms.Choose on the home of a service's storage group. The first instance of a
 // group chooses that home, so it takes a host that suits all members.
 func (r *round) chooseHost(s state.Service, avoid string) (host, why string) {
-	if home := cmp.Or(r.Cluster.HostFor(s), r.sidecarHome(s)); home != "" || len(s.Container.Mounts) == 0 {
+	if home := r.requiredHost(s); home != "" || len(s.Container.Mounts) == 0 {
 		return r.free.Choose(s, home, avoid)
 	}
 	group := r.Cluster.Spec.StorageGroupOf(s.Name)
@@ -53,7 +52,7 @@ func (r *round) follows(s state.Service) string {
 	key := s.Name + " " + s.Hash
 	home, known := r.followed[key]
 	if !known {
-		home = cmp.Or(r.Cluster.HostFor(s), r.sidecarHome(s))
+		home = r.requiredHost(s)
 		r.followed[key] = home
 	}
 	return home

@@ -197,7 +197,7 @@ func (p *round) evictParkedOn(s state.Service, hosts ...string) (host string) {
 		}
 		roomy := *p.free[name]
 		roomy.Memory, roomy.shares = need, shares{}
-		if held >= need && roomy.lacks(s, p.Cluster.HostFor(s)) == "" && (best == "" || n < least) {
+		if held >= need && roomy.lacks(s, p.requiredHost(s)) == "" && (best == "" || n < least) {
 			best, least = name, n
 		}
 	}

@@ -210,12 +210,17 @@ func (r *round) retireOutdated(s state.Service) {
 		if why == "" || !i.Active() || settled(i) && !s.Stateful || r.standsIn(s, i) {
 			continue
 		}
-		if unfit := r.replaceable(s, i); settled(i) && unfit != "" {
+		unfit, displaces := r.replaceable(s, i)
+		if settled(i) && unfit != "" {
 			r.Pending[s.Name] = unfit
 			continue
 		}
 		if r.mustFinishStarting(i) {
 			r.Pending[s.Name] = fmt.Sprintf("waiting for %s to become ready before replacing it", i.Name)
+			continue
+		}
+		if settled(i) && displaces {
+			r.displaceFor(s, i)
 			continue
 		}
 		r.do(state.Drain{ID: i.ID, Why: why}, "outdated")

@@ -254,7 +254,7 @@ func (r *round) stopFirst(s state.Service, want int) {
 		return
 	}
 	var outdated []state.Instance
-	missing := want
+	missing, displacing := want, map[string]bool{}
 	for i := range r.Cluster.Replicas(s.Name) {
 		if i.Phase != state.Ready {
 			continue
@@ -263,15 +263,20 @@ func (r *round) stopFirst(s state.Service, want int) {
 		if r.unwanted(s, i) == "" {
 			continue
 		}
-		if why := r.replaceable(s, i); why != "" {
+		why, displaces := r.replaceable(s, i)
+		if why != "" {
 			r.pend(s.Name, why)
 			continue
 		}
-		outdated = append(outdated, i)
+		outdated, displacing[i.ID] = append(outdated, i), displaces
 	}
 	n := min(len(outdated), r.parallelism(s)-max(0, missing))
 	slices.SortFunc(outdated, func(a, b state.Instance) int { return cmp.Compare(a.Slot, b.Slot) })
 	for _, i := range outdated[:max(0, n)] {
+		if displacing[i.ID] {
+			r.displaceFor(s, i)
+			continue
+		}
 		r.do(state.Drain{ID: i.ID, Why: r.unwanted(s, i)}, "outdated")
 	}
 }

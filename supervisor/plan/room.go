@@ -132,7 +132,12 @@ func (r *round) floor(s state.Service) int {
 // instances, and all its parked ones, were gone.
 func (r *round) fitsWithout(s state.Service, host string, gone []state.Instance) bool {
 	room := r.roomWithout(host, gone)
-	return room != nil && room.lacks(s, r.Cluster.HostFor(s)) == ""
+	return room != nil && room.lacks(s, r.requiredHost(s)) == ""
+}
+
+// requiredHost returns the host with the storage of a service or of its sidecars, or "".
+func (r *round) requiredHost(s state.Service) string {
+	return cmp.Or(r.Cluster.HostFor(s), r.sidecarHome(s))
 }
 
 func (r *round) roomWithout(host string, gone []state.Instance) *Room {
@@ -183,52 +188,54 @@ func (r *round) fitsInTheEnd(s state.Service) bool {
 }
 
 // replaceable returns "" if an instance that is stopped first can be replaced afterward, and
-// otherwise the reason to leave it running.
-func (r *round) replaceable(s state.Service, i state.Instance) string {
+// otherwise the reason to leave it running. If displaces is set, the caller must call displaceFor before it
+// stops the instance. Displacing any earlier would free memory that side projects take again.
+func (r *round) replaceable(s state.Service, i state.Instance) (unfit string, displaces bool) {
 	host, why := r.choose(s)
 	s = r.withSidecars(s)
 	if r.reclaimGrowth(s, i, host) {
-		return r.Pending[s.Name]
+		return r.Pending[s.Name], false
 	}
 	// Unlike a permanent host, a machine is drained without an operator who accepts the loss of an instance.
 	waits := r.Cluster.InPool(i.Host) && !s.Global && r.free.hasEngine(i.Host)
 	if i.Revision == s.Hash && !waits || i.IsAdopted() || r.Cluster.Rollout.Back || host != "" && !s.Global || r.fitsWithout(s, i.Host, []state.Instance{i}) {
-		return ""
+		return "", false
 	}
 	if h, _ := r.Cluster.Hosts.Get(i.Host); s.Global && !s.Eligible(h) {
-		return ""
+		return "", false
 	}
-	if r.displace(s, i) {
-		return r.Pending[s.Name]
+	if r.chooseDisplacement(s, []state.Instance{i}).host != "" {
+		return "", true
 	}
 	if s.Global {
 		why = i.Host + " " + r.roomWithout(i.Host, []state.Instance{i}).lacks(s, "")
 	}
 	r.blocked[s.Name] = s
-	return fmt.Sprintf("%s keeps running, because its replacement would not fit: %s", i.Name, why)
+	return fmt.Sprintf("%s keeps running, because its replacement would not fit: %s", i.Name, why), false
 }
+
+// displaceFor frees the memory for the replacement of an instance that is stopped first.
+func (r *round) displaceFor(s state.Service, i state.Instance) { r.displace(r.withSidecars(s), i) }
 
 // Short maps each service for which a spec cannot be rolled out to the reason:
 // there is no capacity for the first instance of its new definition, and neither the
 // rollout, the host pool nor a side project can make room for it.
 func Short(c state.Cluster, next state.Spec) map[string]string {
-	short, _ := firstPlacements(c, next)
+	_, short := firstPlacements(c, next, true)
 	return short
 }
 
-// Displaced returns the services of permanent side projects that would lose an instance to the first
-// new instances of a spec.
-func Displaced(c state.Cluster, next state.Spec) []string {
-	_, displaced := firstPlacements(c, next)
-	slices.Sort(displaced)
-	return slices.Compact(displaced)
+// ShortForCanary is Short for a canary, for which no side project is displaced.
+func ShortForCanary(c state.Cluster, next state.Spec) map[string]string {
+	_, short := firstPlacements(c, next, false)
+	return short
 }
 
-// firstPlacements tries to place the first new instance of each service of a spec; see Short and Displaced.
-func firstPlacements(c state.Cluster, next state.Spec) (short map[string]string, displaced []string) {
+// firstPlacements tries to place the first new instance of each service of a spec; see Short.
+func firstPlacements(c state.Cluster, next state.Spec, displace bool) (r *round, short map[string]string) {
 	short = map[string]string{}
 	// Parked instances would be removed to make room.
-	r := newRound(View{Now: c.Time, Cluster: withoutParked(c)})
+	r = newRound(View{Now: c.Time, Cluster: withoutParked(c)})
 	r.free = RoomsOf(r.Cluster)
 	r.Cluster = asReleased(r.Cluster, next)
 	r.free.markPool(r.Cluster)
@@ -250,18 +257,12 @@ func firstPlacements(c state.Cluster, next state.Spec) (short map[string]string,
 		switch {
 		case host != "":
 			r.free[host].take(name, s)
-		case len(r.roomVictims(s)) > 0, poolCouldTake(r.Cluster, s), r.claimFor(s).host != "":
-		case !r.displace(s):
+		case len(r.roomVictims(s)) > 0, displace && r.displace(s), poolCouldTake(r.Cluster, s), r.claimFor(s).host != "":
+		default:
 			short[name] = why
 		}
 	}
-	for _, step := range r.Steps {
-		if drain, ok := step.Command.(state.Drain); ok {
-			i, _ := c.Instances.Get(drain.ID)
-			displaced = append(displaced, i.Service)
-		}
-	}
-	return short, displaced
+	return r, short
 }
 
 // asReleased returns the cluster with next as its spec and with the counts that next sets.

@@ -133,7 +133,7 @@ func (r *Releases) Deploy(ctx context.Context, d exchange.Deploy) (done exchange
 	if err := r.ensureImages(ctx, c, c.WithStorage(spec)); err != nil {
 		return done, err
 	}
-	if err := checkCapacity(c, spec); err != nil {
+	if err := checkCapacity(c, spec, d); err != nil {
 		return done, err
 	}
 	done.Revision, err = r.start(ctx, c, spec, d)
@@ -181,8 +181,12 @@ func (r *Releases) resume(ctx context.Context, c state.Cluster, d exchange.Deplo
 }
 
 // checkCapacity returns an error if a service's first new instance fits on no host.
-func checkCapacity(c state.Cluster, spec state.Spec) error {
-	short := plan.Short(c, c.WithStorage(spec))
+func checkCapacity(c state.Cluster, spec state.Spec, d exchange.Deploy) error {
+	find := plan.Short
+	if d.Canary > 0 {
+		find = plan.ShortForCanary
+	}
+	short := find(c, c.WithStorage(spec))
 	if len(short) == 0 {
 		return nil
 	}

@@ -50,7 +50,7 @@ func (r *Releases) Preview(ctx context.Context, c state.Cluster, d exchange.Depl
 	if err := checkGroups(c, spec); err != nil {
 		return spec, nil, err
 	}
-	return spec, warnings, checkCapacity(c, spec)
+	return spec, warnings, checkCapacity(c, spec, d)
 }
 
 // withoutFetch resolves only the names of images that this host has.
