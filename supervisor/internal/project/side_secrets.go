@@ -27,9 +27,10 @@ func (s Side) checkSecrets(c state.Cluster, spec state.Spec, b *state.Bundle) (w
 	if checkout.ShareSecrets || s.own.side.Restricted && !hasDeployed(checkout.ID, main) {
 		return nil, nil
 	}
-	production, held := secretsOf(main), secretsOf(c.Spec.Inputs)
+	anyValue := func(string) bool { return true }
+	production, held := secretsOf(main, usedAsSecret(c.Main().Spec)), secretsOf(c.Spec.Inputs, anyValue)
 	var added, kept []string
-	for secret, names := range secretsOf(spec.Inputs) {
+	for secret, names := range secretsOf(spec.Inputs, anyValue) {
 		switch {
 		case production[secret] == nil:
 		case held[secret] == nil:
@@ -65,45 +66,81 @@ func hasDeployed(checkout string, in *state.Inputs) bool {
 	})
 }
 
+// secretName is a name under which every value counts as a secret, unless it is a plain word, a path or the like.
+const secretName = "secret"
+
 // secretsOf maps each secret in a revision's inputs to the names of the variables and files that have it.
-// Values in the compose file itself do not count, because all projects are meant to share that file.
-func secretsOf(in *state.Inputs) map[string][]string {
+// isSecret reports whether a variable's value counts regardless of the variable's name. Values in the compose
+// file itself do not count, because all projects are meant to share that file.
+func secretsOf(in *state.Inputs, isSecret func(value string) bool) map[string][]string {
 	secrets := map[string][]string{}
 	if in == nil {
 		return secrets
 	}
-	variable := func(name, value string) {
-		// A reference to another variable is not a secret.
-		for _, secret := range redact.Credentials(name, value) {
-			if !strings.Contains(secret, "${") && !strings.Contains(secret, "%24%7B") {
+	add := func(name string, found ...string) {
+		for _, secret := range found {
+			// Windows changes how a file starts and how its lines end.
+			secret = strings.TrimSpace(strings.ReplaceAll(strings.TrimPrefix(secret, "\ufeff"), "\r\n", "\n"))
+			if secret != "" {
 				secrets[secret] = append(secrets[secret], name)
 			}
 		}
 	}
-	for _, v := range in.Variables {
-		variable(v.Name, v.Value)
+	credentials := func(name, value string) []string {
+		if isSecret(value) {
+			name = secretName
+		}
+		return redact.Credentials(name, value)
 	}
+	for _, v := range in.Variables {
+		add(v.Name, credentials(v.Name, v.Value)...)
+	}
+	isReference := func(value string) bool { return strings.Contains(value, "${") }
 	for _, f := range in.Files {
-		if f.Kind == state.InputEnv {
+		if isEnvFile(f) {
 			for name, value := range compose.EnvFileValues(f.Data) {
-				variable(name, value)
+				add(name, slices.DeleteFunc(credentials(name, value), isReference)...)
 			}
-		} else if content := string(bytes.TrimSpace(f.Data)); content != "" && isSecretFile(f) {
-			secrets[content] = append(secrets[content], f.Name)
+		}
+		if isSecretFile(f) {
+			add(f.Name, append(redact.Credentials(secretName, string(f.Data)), string(f.Data))...)
 		}
 	}
 	return secrets
 }
 
+// usedAsSecret returns a function that reports whether a spec's containers get a value as a password or a secret.
+func usedAsSecret(spec state.Spec) func(value string) bool {
+	var used []string
+	for _, s := range spec.Services {
+		for _, pair := range s.Container.Environment {
+			name, value, _ := strings.Cut(pair, "=")
+			used = append(used, redact.Credentials(name, value)...)
+		}
+		for _, f := range s.Container.Files {
+			if strings.HasPrefix(f.Path, "/run/secrets/") {
+				used = append(used, f.Text)
+			}
+		}
+	}
+	return func(value string) bool { return slices.Contains(used, value) }
+}
+
+func isMounted(f state.InputFile) bool {
+	return f.Kind == state.InputMount || f.Kind == state.InputConfig || f.Kind == state.InputSeed
+}
+
+// isEnvFile reports whether a file has variables, for supervisord or for the application to read.
+func isEnvFile(f state.InputFile) bool {
+	named := filepath.Ext(f.Name) == ".env" || strings.HasPrefix(filepath.Base(f.Name), ".env.")
+	return f.Kind == state.InputEnv || named && (isMounted(f) || f.Kind == state.InputSecret)
+}
+
 // isSecretFile reports whether the entire content of a file is a secret.
 func isSecretFile(f state.InputFile) bool {
-	switch f.Kind {
-	case state.InputSecret, state.InputKey:
-		return true
-	case state.InputMount, state.InputConfig:
-		return filepath.Ext(f.Name) == ".key" || bytes.Contains(f.Data, []byte("PRIVATE KEY-----"))
-	}
-	return false
+	named := filepath.Ext(f.Name) == ".key" && !bytes.Contains(f.Data, []byte(" PUBLIC KEY"))
+	privateKey := named || bytes.Contains(f.Data, []byte("PRIVATE KEY-----"))
+	return f.Kind == state.InputSecret || f.Kind == state.InputKey || isMounted(f) && privateKey
 }
 
 // copiedEnvFiles warns about the env files that equal the main project's, which may have secrets under

@@ -140,7 +140,7 @@ func (k *collector) secrets(given ...string) Secrets {
 // add adds a secret, also in the forms that it has in URLs and quoted strings.
 func (k *collector) add(value string) {
 	value = strings.TrimSpace(value)
-	if len(value) < minSecret || ordinary.MatchString(value) || isAddress(value) || len(k.values) >= maxSecrets {
+	if isOrdinary(value) || len(k.values) >= maxSecrets {
 		return
 	}
 	if strings.Contains(value, "\n") {
@@ -152,6 +152,11 @@ func (k *collector) add(value string) {
 	}
 	quoted := strconv.Quote(value)
 	k.values[value], k.values[url.QueryEscape(value)], k.values[quoted[1:len(quoted)-1]] = true, true, true
+}
+
+// isOrdinary reports whether a value also occurs in text that is not secret.
+func isOrdinary(value string) bool {
+	return len(value) < minSecret || ordinary.MatchString(value) || isAddress(value)
 }
 
 // isAddress reports whether a value is an IP address, with or without a port or a prefix length.
@@ -192,17 +197,26 @@ func namesSecret(name string) bool {
 
 // passwords adds the passwords within a URL or another connection string. It reports whether a URL had one.
 func (k *collector) passwords(value string) bool {
+	passwords, inURL := passwordsIn(value)
+	for _, password := range passwords {
+		k.add(password)
+	}
+	return inURL
+}
+
+// passwordsIn returns the passwords within a URL or another connection string, and whether a URL had one.
+func passwordsIn(value string) (passwords []string, inURL bool) {
 	spans := urlSecrets(value)
 	for _, span := range spans {
-		k.add(value[span[0]:span[1]])
+		passwords = append(passwords, value[span[0]:span[1]])
 		if decoded, err := url.PathUnescape(value[span[0]:span[1]]); err == nil {
-			k.add(decoded)
+			passwords = append(passwords, decoded)
 		}
 	}
 	for _, m := range inlinePassword.FindAllStringSubmatch(value, -1) {
-		k.add(m[1] + m[2])
+		passwords = append(passwords, m[1]+m[2])
 	}
-	return len(spans) > 0
+	return passwords, len(spans) > 0
 }
 
 // generated returns a value's long runs of both letters and digits.
