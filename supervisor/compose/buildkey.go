@@ -181,7 +181,7 @@ func (k buildKey) secrets(v *value) bool {
 			if path = k.buildPath(file); !filepath.IsAbs(path) {
 				path = filepath.Join(k.dir, path)
 			}
-			k.out.Secrets[id] = path
+			k.out.Secrets[id] = k.actualPath(path)
 		case variable == nil:
 			return false
 		default:

@@ -17,6 +17,7 @@ import (
 // compose's syntax. Problems and warnings never quote the file, because it
 // holds passwords.
 func (r *report) parseEnvFile(name string, data []byte, vars map[string]string, format string, lookup func(string) (string, bool)) {
+	name = r.actualPath(name)
 	data, err := textfile.Decode(data)
 	if err != nil {
 		r.errs = append(r.errs, &Error{File: name, Line: 1, Col: 1, Problem: err.Error(), Want: wantUTF8})

@@ -59,6 +59,14 @@ func (r *report) readDotEnv(f *files, opts Gathering) variables {
 	return env
 }
 
+// actualPath returns the path of the file that is read for a path in the project.
+func (r *report) actualPath(name string) string {
+	if r.dotEnv != "" && filepath.Clean(name) == filepath.Join(r.dir, ".env") {
+		return r.dotEnv
+	}
+	return name
+}
+
 // substitutedFS is a file system in which one name refers to another file.
 type substitutedFS struct {
 	fs.FS

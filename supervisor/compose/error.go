@@ -73,7 +73,9 @@ type report struct {
 	usage usage
 	// home is the home directory in the process environment. It may be empty.
 	home string
-	side Side
+	// dotEnv is as in Options.
+	dotEnv string
+	side   Side
 }
 
 // at reports a problem with the value v.

@@ -155,7 +155,7 @@ func newParser(file string, data []byte, g Gathering) (*parser, error) {
 	}
 	r := &report{
 		file: file, lines: lineCount(data), dir: filepath.Clean(g.Dir), usage: usage{gathering: true}, side: g.Side,
-		files: &files{fs: g.FS, seen: map[string]bool{}, cannotWrite: g.CannotWrite},
+		files: &files{fs: g.FS, seen: map[string]bool{}, cannotWrite: g.CannotWrite}, dotEnv: g.DotEnv,
 	}
 	p := &parser{report: r, text: data, options: g, identify: g.Identify}
 	if p.identify == nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -48,6 +49,10 @@ func (f *deployFlags) registerProjectOptions(c *cobra.Command) {
 func (f *deployFlags) findEnvFile() (err error) {
 	if f.envFile == "" {
 		return nil
+	}
+	if info, err := os.Stat(f.envFile); err == nil && !info.Mode().IsRegular() {
+		// The file is read several times, which a pipe does not allow.
+		return cli.Usage(fmt.Errorf("--env-file: %s must be a regular file", f.envFile))
 	}
 	if _, err = compose.ReadFile(f.envFile); err == nil {
 		f.envFile, err = filepath.Abs(f.envFile)
