@@ -45,10 +45,12 @@ func (g *GC) Run(ctx context.Context) error {
 	again := time.NewTicker(retryDelay)
 	defer again.Stop()
 	var seen []string
+	var projectChanges uint64
 	for {
 		c, changed := g.cluster.Current()
-		if !slices.Equal(c.Retired, seen) {
-			seen = c.Retired
+		// A preview that is created and removed again retires images that are listed already.
+		if !slices.Equal(c.Retired, seen) || c.ProjectChanges != projectChanges {
+			seen, projectChanges = c.Retired, c.ProjectChanges
 			g.clean(ctx, c)
 		}
 		select {
@@ -71,6 +73,10 @@ func (g *GC) clean(ctx context.Context, c state.Cluster) {
 	}
 	for _, image := range images {
 		if g.done[image] {
+			continue
+		}
+		// Removals are slow, and a preview that is created again may have the same build.
+		if now, _ := g.cluster.Current(); !slices.Contains(unused(now), image) {
 			continue
 		}
 		err := g.remove(ctx, image)
