@@ -60,7 +60,7 @@ func TestClocks(t *testing.T) {
 				jump.inject(&scene{T: t, Fleet: s.Fleet, dir: s.dir}, h)
 			})
 			if !ok {
-				t.Fatal("the rest needs it")
+				t.Fatal("the remaining steps depend on the step that failed")
 			}
 		}
 	}

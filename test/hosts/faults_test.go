@@ -303,7 +303,7 @@ func TestFaults(t *testing.T) {
 			f.inject(&scene{T: t, Fleet: s.Fleet, dir: s.dir}, s.Hosts[n%len(s.Hosts)])
 		})
 		if !ok {
-			t.Fatal("the rest needs it")
+			t.Fatal("the remaining steps depend on the step that failed")
 		}
 	}
 }

@@ -53,7 +53,7 @@ func TestHosts(t *testing.T) {
 			t.Logf("took %s", time.Since(begin).Round(100*time.Millisecond))
 		})
 		if !ok {
-			t.Fatal("the rest needs it")
+			t.Fatal("the remaining steps depend on the step that failed")
 		}
 	}
 }

@@ -84,7 +84,7 @@ func TestStacks(t *testing.T) {
 			works(s)
 		})
 		if !ok {
-			t.Fatal("the rest needs it")
+			t.Fatal("the remaining steps depend on the step that failed")
 		}
 	}
 }

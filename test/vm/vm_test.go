@@ -94,7 +94,7 @@ func TestVM(t *testing.T) {
 			t.Logf("took %s", time.Since(begin).Round(time.Second))
 		})
 		if !ok {
-			t.Fatalf("the rest needs it; the daemon says:\n%s", machine.Journal(context.WithoutCancel(t.Context()), 60))
+			t.Fatalf("a step failed; the daemon's log:\n%s", machine.Journal(context.WithoutCancel(t.Context()), 60))
 		}
 	}
 }
