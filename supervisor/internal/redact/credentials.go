@@ -17,7 +17,7 @@ var (
 	urlOrigin = regexp.MustCompile(`^[\w+.-]+://[^/?]*`)
 )
 
-// Credentials returns the passwords, keys and tokens in a variable. Unlike OfVariables, it ignores values that
+// Credentials returns the passwords, keys and tokens in a variable. Unlike Of, it ignores values that
 // only look random, such as a commit hash, so it suits decisions that reject something. It returns no parts of
 // a key, because different keys have lines in common.
 func Credentials(name, value string) []string {

@@ -39,15 +39,6 @@ func OfProject(c state.Cluster, project string) Secrets {
 	return k.secrets()
 }
 
-// OfVariables returns the secrets among the values of variables, by name.
-func OfVariables(variables map[string]string) Secrets {
-	k := newCollector()
-	for _, name := range slices.Sorted(maps.Keys(variables)) {
-		k.variable(name, variables[name])
-	}
-	return k.secrets()
-}
-
 // Cache returns the result of Of, and computes it only when the revisions change. The
 // zero value is ready to use. A Cache is safe for concurrent use.
 type Cache struct {
