@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/rig"
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 // Production's file runs as staging, with the same bucket, and as a preview with another password.
@@ -63,4 +64,45 @@ func TestBackupsOfSideProjects(t *testing.T) {
 	a.eventually("the receiver and its tunnel are removed", a.helpers)
 	wantRows("100")
 	a.runs(0, "100 rows", "backup", "verify", id)
+}
+
+// The preview has another name for the volume, and no x-backup.
+func TestFilesOfMainProjectAreRestoredIntoPreview(t *testing.T) {
+	testenv.Full(t)
+	t.Parallel()
+	build(t)
+	d := startDepot(t, toolImage(t), `services:
+  album:
+    image: IMAGE
+    command: [tail, -f, /dev/null]
+    stop_grace_period: 1s
+    volumes: ["photos:/photos"]
+    x-backup: {engine: files, TARGETS}
+volumes: {photos: {}}
+`, 1)
+	d.in("album", "echo saved >/photos/one; chown 70:71 /photos/one")
+	id, production := d.backUp("album", "1 file"), d.container("album")
+	d.in("album", "echo later >/photos/one")
+
+	preview := fmt.Sprint("pr-", rand.Uint32())
+	file := strings.NewReplacer("photos:", "pictures:").Replace(d.text)
+	d.deploys(file, 0, "a preview has no backups", "--project", preview, "--expire", "1h")
+	d.in(preview+".album", "echo own >/photos/two")
+	d.runs(0, "the previous data is kept", "backup", "restore", id, "--to", "service:"+preview+".album", "--yes")
+	d.eventually("the preview runs again", func() string {
+		if d.container(preview+".album") == "" {
+			return "not yet"
+		}
+		return ""
+	})
+	d.has(preview+".album", "cat /photos/*; stat -c %u:%g /photos/one", "saved\n70:71")
+
+	d.runs(0, "", "projects", "remove", preview, "--yes")
+	if left := d.docker("volume", "ls", "-q", "--filter", "name="+preview); left != "" {
+		t.Errorf("the preview has left the volumes %q", left)
+	}
+	d.tidy()
+	if d.has("album", "cat /photos/*", "later"); d.container("album") != production {
+		t.Error("the main project's instance was replaced")
+	}
 }

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/certs/certstest"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -172,4 +173,54 @@ func TestShortLivedCertificatesUnderLoad(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+// dnsHook sets a challenge's record on the CA's name server, whose management URL is its first argument.
+const dnsHook = `[ "$2" = cleanup ] || curl -fsS --noproxy '*' -d "{\"host\": \"$3.\", \"value\": \"$4\"}" "$1/set-txt"`
+
+func TestWildcardCertificateCoversPreviews(t *testing.T) {
+	testenv.Full(t)
+	t.Parallel()
+	testenv.Tool(t, "curl")
+	p := certstest.Start(t, certstest.Options{HTTPPort: 1})
+	l := newCheckout(t, map[string]string{"ca.pem": p.Roots, "docker-compose.prod.yml": frontFile + `    image: IMAGE
+    x-deploy: {ready_within: 10m}
+    x-ingress: {hosts: ["${SITE}"], port: 4000, tls: auto, hsts: 1h, drain: 1s, health: {path: /admin/monitoring/health}}
+x-supervisor:
+  tls:
+    email: ops@example.com
+    ca: ${CA}
+    staging: ${CA}
+    ca_root: ca.pem
+    dns: {exec: [/bin/sh, "${HOOK}", "${NAMES}"], wait: 1s, wildcards: ["*.preview.example.com"]}
+`})
+	l.save(l.dir, "hook.sh", dnsHook)
+	l.environ = append(l.environ, "CA="+p.Directory, "NAMES="+p.Names(), "HOOK="+filepath.Join(l.dir, "hook.sh"))
+	l.startDaemon()
+	trust := p.Trust()
+	deploy := func(host, certificate string, args ...string) {
+		t.Helper()
+		l.save(l.dir, ".env", "SITE="+host)
+		l.succeeds("https://"+host, append([]string{"up"}, args...)...)
+		l.eventually(host+" is served with "+certificate, func() string {
+			if _, leaf, err := l.get(host, trust); err != nil {
+				return err.Error()
+			} else if leaf.DNSNames[0] != certificate {
+				return "it has " + leaf.DNSNames[0]
+			}
+			return ""
+		})
+	}
+	deploy("www.example.com", "www.example.com")
+	const wildcard = "*.preview.example.com"
+	for n := range 2 {
+		// Parallel tests share Docker, so the name must be unique.
+		name := fmt.Sprintf("pr%d-%s", n, strings.ReplaceAll(l.address, ".", "-"))
+		deploy(name+".preview.example.com", wildcard, "--project", name, "--expire", "1h")
+		l.succeeds(wildcard, "certs", "--project", name)
+		l.succeeds(name, "projects", "remove", name, "--yes")
+	}
+	if got := p.Orders(); got != 2 {
+		t.Errorf("the CA got %d orders, want one for the main project's site and one for the wildcard", got)
+	}
 }
