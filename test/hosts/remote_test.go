@@ -111,9 +111,19 @@ func TestDeployOverSSH(t *testing.T) {
 	l.write("staging.yml", strings.Replace(fmt.Sprintf(remoteFile, l.repository), "prod", "staging", 1))
 	l.expect(4, "runs a file with x-context: prod", url, "up", "-f", "staging.yml")
 
+	checkPreviewOverSSH(l, url)
 	followReadme(l, l.Hosts[1])
 	joinAfterStart(l, l.Hosts[1])
 	l.awaitInstances(l.Hosts, "code-2")
+}
+
+// checkPreviewOverSSH builds a preview from the main project's directory, and removes it.
+func checkPreviewOverSSH(l *laptop, url string) {
+	l.Helper()
+	l.write("preview.yml", "x-context: prod\nservices: {web: {image: "+l.repository+":1, build: ., x-deploy: {ready_within: 10m}}}")
+	l.expect(0, "pr-1.web", url, "--project", "pr-1", "up", "-f", "preview.yml", "--build", "--expire", "1h")
+	l.expect(0, "pr-1.web", url, "--project", "pr-1", "status")
+	l.expect(0, "pr-1 is removed", url, "projects", "remove", "pr-1", "--yes")
 }
 
 // TestRemoteCluster deploys to a cluster through a context, over connections that break,
