@@ -139,16 +139,18 @@ func rank(first bool) int {
 	return 0
 }
 
-// renewalReserve reserves 1/renewalReserve of a certificate's lifetime for its
-// renewal.
-const renewalReserve = 10
+// renewalReserve returns the end of a certificate's lifetime that is reserved for its renewal: a tenth,
+// but at least the minute that an order and a reload may take, unless that exceeds a third.
+func renewalReserve(lifetime time.Duration) time.Duration {
+	return max(lifetime/10, min(time.Minute, lifetime/3))
+}
 
 // Renewal returns when to renew a certificate, given the time that the CA
 // suggests, which is zero if it suggests none. A CA may suggest any time up to
-// expiry (RFC 9773, section 4.2), but the last tenth of the lifetime is
+// expiry (RFC 9773, section 4.2), but the end of the lifetime is
 // reserved for the renewal itself. A suggestion after expiry is ignored.
 func Renewal(cert state.Certificate, wanted time.Time) time.Time {
-	latest := cert.NotAfter.Add(-cert.NotAfter.Sub(cert.NotBefore) / renewalReserve)
+	latest := cert.NotAfter.Add(-renewalReserve(cert.NotAfter.Sub(cert.NotBefore)))
 	switch {
 	case wanted.IsZero() || wanted.After(cert.NotAfter):
 		return cert.RenewAt.UTC()

@@ -183,3 +183,14 @@ func TestFailingNamesDoNotExhaustCertificateOrders(t *testing.T) {
 		t.Errorf("%d orders in 30 hours, at most 10 may be in 24", orders)
 	}
 }
+
+func TestShortLivedCertificateHasTimeForItsRenewal(t *testing.T) {
+	for lifetime, want := range map[time.Duration]time.Duration{
+		2 * time.Minute: 40 * time.Second, 5 * time.Minute: time.Minute, time.Hour: 6 * time.Minute,
+	} {
+		cert := state.Certificate{NotBefore: epoch, NotAfter: epoch.Add(lifetime)}
+		if got := cert.NotAfter.Sub(plan.Renewal(cert, cert.NotAfter)); got != want {
+			t.Errorf("a certificate for %s is renewed %s before it expires, want %s", lifetime, got, want)
+		}
+	}
+}

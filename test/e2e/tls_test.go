@@ -79,13 +79,13 @@ func TestShortLivedCertificatesUnderLoad(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The CA may suggest a renewal as late as the last tenth of the lifetime, and on a busy machine
-	// an order and a reload take several seconds.
+	// This leaves at least 40 seconds for the order and the reload, which are slow on a busy machine.
 	p := certstest.Start(t, certstest.Options{HTTPPort: n, Life: 2 * time.Minute, NonceReject: 5})
 	s.secure(image, p, "www.example.com")
 	trust := p.Trust()
+	var first *x509.Certificate
 	s.eventually("wait for the first certificate", func() string {
-		if _, _, err := s.get("www.example.com", trust); err != nil {
+		if _, first, err = s.get("www.example.com", trust); err != nil {
 			return err.Error()
 		}
 		return ""
@@ -119,9 +119,15 @@ func TestShortLivedCertificatesUnderLoad(t *testing.T) {
 		})
 	}
 	s.event(state.EventCertRenewed, "www.example.com")
-	// Keep going until nginx serves the new certificate, and a late renewal's predecessor has expired.
+	// Continue until nginx serves the new certificate, and its old workers have exited.
+	s.eventually("wait for the new certificate", func() string {
+		if _, leaf, err := s.get("www.example.com", trust); err != nil || leaf.Equal(first) {
+			return fmt.Sprint("it is not served: ", err)
+		}
+		return ""
+	})
 	select {
-	case <-time.After(15 * time.Second):
+	case <-time.After(5 * time.Second):
 	case <-s.ctx.Done():
 	}
 	stop()
