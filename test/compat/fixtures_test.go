@@ -58,6 +58,7 @@ func fixtures() []fixture {
 		{9, "b9557ea4", 6, 3, true, "b35f22125f1a4320"},
 		{10, "2fcc2d82", 6, 3, true, "5e2ccb92fded3ec2"},
 		{11, "c0065568", 6, 3, true, "5fceee3c97aa4750"},
+		{12, "3bfe161c", 6, 3, true, "28fcbb982ea1e481"},
 	}
 }
 
@@ -162,7 +163,27 @@ func TestStoredStateOpens(t *testing.T) {
 		if f.format > 1 {
 			o.checkCertificate(t)
 		}
+		if f.format >= 12 {
+			o.checkSideProjects(t)
+		}
 	})
+}
+
+// checkSideProjects checks a project that is in the snapshot and the log, and a preview that is only in the log.
+func (o *opened) checkSideProjects(t *testing.T) {
+	t.Helper()
+	var got []string
+	for name, p := range o.Projects.All() {
+		secret, _ := p.Spec.Inputs.File("key.txt")
+		got = append(got, fmt.Sprintln(name, p.Releases.Len(), p.Expire, p.Idle, o.Working(name+".web"), string(secret.Data)))
+	}
+	for token := range o.Access.Tokens.Values() {
+		got = append(got, fmt.Sprintln(token.Name, token.Projects))
+	}
+	want := []string{"pr-1 1 72h0m0s 1h0m0s 1 key-of-pr-1\n", "staging 2 0s 0s 1 key-of-staging\n", "previews pr-*\n"}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("side projects and their token (-want +read):\n%s", diff)
+	}
 }
 
 func (o *opened) checkCertificate(t *testing.T) {
