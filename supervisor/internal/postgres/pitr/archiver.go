@@ -155,7 +155,7 @@ func (v *Archiver) addServerWork(all map[string]func(context.Context), c state.C
 	all["server "+i.Container] = (&slotKeeper{Archiver: v, service: name, container: i.Container}).run
 	for _, h := range slices.Backward(a.Chains) {
 		if h.Open() && settings != nil {
-			// A backup that started before the chain was returnd would be rejected at its end.
+			// A backup that started before the chain was continued would be rejected at its end.
 			key := fmt.Sprint("base ", h.ID, " ", i.Container, " ", h.LastTimeline().ID)
 			all[key] = func(ctx context.Context) { v.takeBases(ctx, name, i.Container, h.ID) }
 			break
