@@ -29,8 +29,9 @@ const timeout = 10 * time.Minute
 
 // Tab is one tab of a browser.
 type Tab struct {
-	t   testing.TB
-	ctx context.Context
+	t     testing.TB
+	ctx   context.Context
+	close context.CancelFunc
 
 	mu sync.Mutex
 	// complaints holds the console's errors, except those that contain one of expected.
@@ -61,7 +62,7 @@ func (b *Tab) NewTab(url string) *Tab {
 func newTab(ctx context.Context, t testing.TB, url string, options ...chromedp.ContextOption) *Tab {
 	t.Helper()
 	ctx, closeTab := chromedp.NewContext(ctx, options...)
-	b := &Tab{t: t, ctx: ctx}
+	b := &Tab{t: t, ctx: ctx, close: closeTab}
 	messages := chromedp.Console(ctx)
 	var reader sync.WaitGroup
 	reader.Go(func() {
@@ -83,6 +84,9 @@ func newTab(ctx context.Context, t testing.TB, url string, options ...chromedp.C
 	b.Go(url)
 	return b
 }
+
+// Close closes the tab before the test ends. Its console errors so far still fail the test.
+func (b *Tab) Close() { b.close() }
 
 func (b *Tab) record(m chromedp.ConsoleMessage) {
 	text := fmt.Sprintf("%s (%s:%d)", m.Text, m.URL, m.Line+1)

@@ -236,6 +236,8 @@ func (s *site) shown(all []string) {
 		}
 	})
 	tab := browsertest.Open(s.t, "http://"+s.API+"/")
+	// A tab that stays open would report errors when the test restarts the daemon.
+	defer tab.Close()
 	lacking("the page shows them", func() func(key, subject string) bool {
 		page := browsertest.Call[string](tab, `() => document.body.outerHTML`)
 		// Each problem in the web UI links to its runbook. Informational
