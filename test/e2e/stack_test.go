@@ -156,7 +156,7 @@ func TestRealisticComposeFilesRun(t *testing.T) {
 }
 
 // removeImages removes the images that a test built.
-func removeImages(t *testing.T, pattern string) {
+func removeImages(t testing.TB, pattern string) {
 	ctx := context.WithoutCancel(t.Context())
 	out, err := rig.Docker(ctx, "images", "--format", "{{.Repository}}:{{.Tag}}", "--filter", "reference="+pattern)
 	if err == nil && out != "" {

@@ -216,7 +216,12 @@ func (m *storageModel) rename() {
 }
 
 func (m *storageModel) removeAndAdd() {
-	_, image := build(m.t)
+	// The daemon removes this image ten revisions later, so it must not have the name that other tests use.
+	_, shared := build(m.t)
+	repository := "localhost:1/" + m.project()
+	image := fmt.Sprint(repository, ":", m.version)
+	m.docker("tag", shared, image)
+	m.t.Cleanup(func() { removeImages(m.t, repository) })
 	m.run(fmt.Sprintf("name: %s\nservices:\n  idle: {image: %s, deploy: {replicas: 0}}\n", m.project(), image), 0, nil, "deploy", "-f", "-")
 	m.deploy()
 }
