@@ -205,6 +205,22 @@ func (h *dataHost) missingStorage(l agent.Launch) error {
 	return nil
 }
 
+// canStart fails a launch that was in progress when a recorded directory went missing. Docker checks again at
+// the start that a mounted directory exists, and no launch survives the restart in which a host loses a disk.
+func (d *dataModel) canStart(container string) error {
+	defer d.lock()()
+	k, tracked := d.containers[container]
+	if !tracked {
+		return nil
+	}
+	for _, s := range k.launch.Storage {
+		if s.Type == "bind" && !k.host.exists(s.Mount()) {
+			return fmt.Errorf("bind source path does not exist: %s", s.Source)
+		}
+	}
+	return nil
+}
+
 // lacksRecorded reports whether recorded storage that overlaps with m is missing.
 func (h *dataHost) lacksRecorded(m state.Mount) bool {
 	return slices.ContainsFunc(h.model.cluster.ExpectedStorage(h.name), func(s state.Storage) bool {

@@ -70,7 +70,8 @@ func attachData(w *world) hooks {
 			p.Tasks = &tasks.Options{Containers: noScratches{}, Data: moveData{host}, Notes: filepath.Join(notes, h.name)}
 		},
 		assembled: d.assembled, commit: d.commit, deed: d.deed, tick: d.tick, unsettled: d.unsettled, obstacle: d.obstacle,
-		end: d.noteEvents,
+		canStart: d.canStart,
+		end:      d.noteEvents,
 	}
 }
 

@@ -37,9 +37,10 @@ type hooks struct {
 	// it returns run as part of the daemon.
 	parts     func(h *simHost, p *Parts)
 	assembled func(h *simHost, n *Node) []func(context.Context) error
-	// behave and deed are called with the engine locked.
-	behave func(h *simHost, l agent.Launch, b *agenttest.Behaviour)
-	deed   func(h *simHost, d agenttest.Deed)
+	// behave, canStart and deed are called with the engine locked.
+	behave   func(h *simHost, l agent.Launch, b *agenttest.Behaviour)
+	canStart func(container string) error
+	deed     func(h *simHost, d agenttest.Deed)
 	// commit is called once for each accepted command, with the checker locked.
 	commit func(before, after state.Cluster, cmd state.Command)
 	// tick is called every second.

@@ -103,6 +103,7 @@ func newSimHost(s *sim, n int, name string) *simHost {
 	if w := s.cfg.world; w != nil {
 		o.Behave = func(l agent.Launch) agenttest.Behaviour { return w.behave(h, l) }
 		o.Watch = func(d agenttest.Deed) { s.check.deed(h, d); w.deed(h, d) }
+		o.CanStart = w.canStart
 	}
 	h.engine = agenttest.New(o)
 	h.balance = agenttest.NewBalancer(agenttest.BalancerOptions{

@@ -156,6 +156,17 @@ func (w *world) deed(h *simHost, d agenttest.Deed) {
 	}
 }
 
+func (w *world) canStart(container string) error {
+	for _, hooks := range w.hooks {
+		if hooks.canStart != nil {
+			if err := hooks.canStart(container); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // follow updates a container's box, and reports whether the container has a flaw.
 func (w *world) follow(d agenttest.Deed) (flawed bool) {
 	w.guard.Lock()

@@ -166,6 +166,11 @@ func (e *Engine) start(id string) error {
 	if e.foreignPorts[k.Address] {
 		return fmt.Errorf("start %s: %s: %w", k.Name, k.Address, agent.ErrPortTaken)
 	}
+	if e.o.CanStart != nil {
+		if err := e.o.CanStart(id); err != nil {
+			return fmt.Errorf("start %s: %w", k.Name, err)
+		}
+	}
 	e.begin(k, ByLaunch)
 	return nil
 }

@@ -47,6 +47,9 @@ type Options struct {
 	// Adopted returns the foreign containers that the cluster has adopted, by
 	// ID. It is called with the engine locked, and may be nil.
 	Adopted func() map[string]agent.Adopted
+	// CanStart returns an error if a container must fail to start, as it does if a mounted
+	// directory has vanished since its creation. It is called with the engine locked, and may be nil.
+	CanStart func(id string) error
 	// Watch is called for each action with the container's previous state. The
 	// engine is locked, so Watch must not call it. It may be nil.
 	Watch func(Deed)
