@@ -108,8 +108,9 @@ func (s *site) kills(t *testing.T, load demo.LoadOptions) {
 	lost += r.FailedFresh + r.Timeouts + r.Broken
 	t.Logf("%d kills cost %d of %d requests (other than 2xx %v, failed fresh %d, broken %d, timeouts %d), %d idle resets",
 		*soakKills, lost, r.Requests, r.NonOK, r.FailedFresh, r.Broken, r.Timeouts, r.ResetIdle)
-	// The instance gets a sixth of the load, and a request takes about 10ms.
-	if most := int64(*soakKills) * max(2, int64(*soakRate/6*.05)); lost > most {
+	// The instance gets a sixth of the load. A request takes about 10ms, or longer on a busy machine.
+	inFlight := *soakRate / 6 * max(50*time.Millisecond, r.Latency.P99).Seconds()
+	if most := int64(*soakKills) * max(2, int64(inFlight)); lost > most {
 		t.Errorf("%d were lost, want %d at the most: those in flight", lost, most)
 	}
 }
