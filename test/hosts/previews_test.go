@@ -93,15 +93,7 @@ func TestPreviews(t *testing.T) {
 				// Stable addresses would double the number of containers to start.
 				variables += " MODE=dnsrr"
 			}
-			for end := time.Now().Add(projectWait); ; time.Sleep(time.Second) {
-				// With two of three hosts, a busy machine causes moments without a leader. The host
-				// is full until earlier previews have fallen asleep.
-				out, err := up(n, variables, "--idle 10s")
-				temporary := strings.Contains(fmt.Sprint(err), "exit status 6") || strings.Contains(fmt.Sprint(out, err), "no capacity")
-				if err == nil || !temporary || time.Now().After(end) {
-					return err
-				}
-			}
+			return retryTemporary(func() (string, error) { return up(n, variables, "--idle 10s") })
 		})
 	}
 	s.must(deploys.Wait())
@@ -117,7 +109,9 @@ func TestPreviews(t *testing.T) {
 	t.Logf("a sleeping preview responded after %s s", s.visit(leader, "pr-1", "/", "-o", "/dev/null", "-w", "%{time_total}"))
 
 	for n := 0; n <= *previewCount; n++ {
-		s.exec(leader, "supervisord", "projects", "remove", fmt.Sprint("pr-", n), "--yes", "--detach")
+		s.must(retryTemporary(func() (string, error) {
+			return leader.Exec(s.Context(), "supervisord", "projects", "remove", fmt.Sprint("pr-", n), "--yes", "--detach")
+		}))
 	}
 	if out := s.exec(leader, "supervisord", "projects"); strings.Count(out, absent.Name) <= *previewCount {
 		t.Errorf("not every removal waits for %s:\n%s", absent.Name, out)
@@ -125,6 +119,19 @@ func TestPreviews(t *testing.T) {
 	s.must(absent.PowerOn(s.Context()))
 	s.awaitNoTrace("pr-")
 	s.eventually("production is healthy, and nothing else runs", projectWait, s.healthy(s.Hosts...))
+}
+
+// retryTemporary repeats a command while there is no leader, which a busy machine causes with two of three
+// hosts, and while the host is full because earlier previews have yet to fall asleep.
+func retryTemporary(command func() (string, error)) error {
+	for end := time.Now().Add(projectWait); ; time.Sleep(time.Second) {
+		out, err := command()
+		text := fmt.Sprint(out, err)
+		temporary := strings.Contains(text, "exit status 6") || strings.Contains(text, "no capacity")
+		if err == nil || !temporary || time.Now().After(end) {
+			return err
+		}
+	}
 }
 
 // duringProductionRollout calls f while production rolls out revision 2, which must succeed and lose no request.
