@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"pgregory.net/rapid"
+
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -157,6 +159,50 @@ func TestChangesOfKeep(t *testing.T) {
 			p.wants(c.want)
 		})
 	}
+}
+
+// Whatever the order of changes, a backup is held while a keep of the last day retains it.
+func TestEveryKeepAppliesForAnotherDay(t *testing.T) {
+	policies := []*state.Backup{
+		keepLast(1),
+		keepLast(5),
+		{Engine: "postgres", Keep: backup.Retention{Daily: 7}},
+		{Engine: "postgres", Keep: backup.Retention{Daily: 7}, Timezone: "Asia/Tokyo"},
+		{Engine: "postgres", Keep: backup.Retention{Last: 2, Daily: 2}, Timezone: "America/Denver"},
+	}
+	base := newPruned(t, state.Format)
+	for range 12 {
+		base.wait(5 * time.Hour)
+		base.backUp(0)
+	}
+	rapid.Check(t, func(rt *rapid.T) {
+		start := *base.log
+		p := &pruned{log: &start, t: t}
+		lastRetained := map[string]time.Time{}
+		for _, policy := range rapid.SliceOfN(rapid.SampledFrom(policies), 6, 6).Draw(rt, "policies") {
+			p.deploy(policy)
+			p.finish()
+			p.wait(rapid.SampledFrom([]time.Duration{0, 13 * time.Hour, 25 * time.Hour}).Draw(rt, "wait"))
+			expired := map[string]bool{}
+			for _, e := range p.Expired("db", p.now) {
+				expired[e.ID] = true
+				if since := p.now.Sub(lastRetained[e.ID]); e.Hold == due && since < 24*time.Hour {
+					rt.Fatalf("%s is removed %s after a keep retained it", e.ID, since)
+				}
+			}
+			for b := range p.BackupsOf("db") {
+				if !expired[b.ID] {
+					lastRetained[b.ID] = p.now
+				}
+			}
+		}
+		p.wait(24 * time.Hour)
+		for _, e := range p.Expired("db", p.now) {
+			if e.Hold != due {
+				rt.Fatalf("%s has the hold %q a day after the last change", e.ID, e.Hold)
+			}
+		}
+	})
 }
 
 func TestShorterKeepWaitsForOlderHosts(t *testing.T) {

@@ -25,10 +25,12 @@ func (s Spec) retentionOf(service string) (r Retention) {
 	return r
 }
 
-// widened returns r with counts and a window that are at least as large as other's.
+// widened returns r, extended to retain every backup that other retains.
 func (r Retention) widened(other Retention) Retention {
 	a, b, all := r.Keep, other.Keep, backup.Retention{}
-	if r.Keep = all; a != all && b != all {
+	// No count in r's time zone selects the backups of another zone's days.
+	sameDays := r.Timezone == other.Timezone || b.Daily+b.Weekly+b.Monthly == 0
+	if r.Keep = all; a != all && b != all && sameDays {
 		r.Keep = backup.Retention{
 			Last: max(a.Last, b.Last), Daily: max(a.Daily, b.Daily), Weekly: max(a.Weekly, b.Weekly), Monthly: max(a.Monthly, b.Monthly),
 		}
@@ -40,11 +42,7 @@ func (r Retention) widened(other Retention) Retention {
 }
 
 // covers reports whether r retains every backup that other retains.
-func (r Retention) covers(other Retention) bool {
-	byCalendar := other.Keep.Daily+other.Keep.Weekly+other.Keep.Monthly > 0
-	sameDays := r.Timezone == other.Timezone || !byCalendar || r.Keep == backup.Retention{}
-	return sameDays && r.widened(other) == r
-}
+func (r Retention) covers(other Retention) bool { return r.widened(other) == r }
 
 // Pruning records what delays the deletion of a service's backups. It requires stateformat.Stages.
 type Pruning struct {
@@ -82,7 +80,8 @@ func (c Cluster) stored(service string) (backups, bases bool) {
 }
 
 // followRetention starts the wait for each service whose retention is shorter than in the old
-// spec, and cancels the wait if the change was reverted.
+// spec, and cancels the wait if the change was reverted. A revert can itself shorten the retention:
+// {daily: 7} and {last: 5} each retain backups that the other drops.
 func (ch *change) followRetention(old Spec) {
 	if !ch.Supports(StageFormat) {
 		return
@@ -98,12 +97,13 @@ func (ch *change) followRetention(old Spec) {
 		}
 		p, _ := ch.Pruning.Get(name)
 		_, waiting := waitEnd(p.Shortened, ch.now)
+		reverted := waiting && is.covers(p.Former)
 		switch {
-		case waiting && is.covers(p.Former):
+		case reverted && is.covers(was):
 			p.Former, p.Shortened = Retention{}, time.Time{}
 		case is.covers(was):
 			continue
-		case waiting:
+		case waiting && !reverted:
 			p.Former, p.Shortened = p.Former.widened(was), ch.now
 		default:
 			p.Former, p.Shortened = was, ch.now
