@@ -31,6 +31,12 @@ type Image struct {
 // imageLabel identifies demo images.
 const imageLabel = "com.supervisord.demo=backend"
 
+// newImageName returns a unique name. If the image goes missing, the loopback registry keeps Docker
+// from pulling a stranger's image of that name.
+func newImageName() string {
+	return "localhost/supervisord-demo-backend:" + strings.ToLower(rand.Text()[:12])
+}
+
 // module is the module path required in Source's go.mod.
 const module = "github.com/supervisord/supervisord"
 
@@ -63,7 +69,7 @@ func (i Image) Build(ctx context.Context) (name string, err error) {
 	if err := os.WriteFile(filepath.Join(dir, "Dockerfile"), recipe, 0o644); err != nil {
 		return "", fmt.Errorf("build the backend: %w", err)
 	}
-	name = "supervisord-demo-backend:" + strings.ToLower(rand.Text()[:12])
+	name = newImageName()
 	if _, err := i.run(ctx, "", i.docker(), "build", "--quiet", "--label", imageLabel, "--tag", name, dir); err != nil {
 		return "", fmt.Errorf("build the backend's image: %w", err)
 	}
@@ -81,7 +87,7 @@ func (i Image) Import(ctx context.Context) (name string, err error) {
 	if err := errors.Join(selfimage.Write(archive, selfimage.Self, "/supervisord"), archive.Close()); err != nil {
 		return "", fmt.Errorf("create the backend's image: %w", err)
 	}
-	name = "supervisord-demo-backend:" + strings.ToLower(rand.Text()[:12])
+	name = newImageName()
 	args := []string{"import"}
 	for _, change := range []string{`ENTRYPOINT ["/supervisord", "demo", "backend"]`, "USER 10001:10001", "EXPOSE 4000", "LABEL " + imageLabel} {
 		args = append(args, "--change", change)
