@@ -142,11 +142,12 @@ func (s *scene) exec(h *hosts.Host, argv ...string) string {
 func (s *scene) eventually(what string, within time.Duration, is func() string) time.Duration {
 	s.Helper()
 	begin, why := time.Now(), ""
+	// Polling slows down, because each docker exec takes CPU from the hosts that it waits for.
 	for time.Since(begin) < within {
 		if why = is(); why == "" {
 			return time.Since(begin)
 		}
-		time.Sleep(100 * time.Millisecond)
+		time.Sleep(min(100*time.Millisecond+time.Since(begin)/10, time.Second))
 	}
 	for _, h := range s.Hosts {
 		s.Logf("%s:\n%s", h.Name, h.Journal(context.WithoutCancel(s.Context()), 40))
