@@ -78,7 +78,7 @@ func Race() bool {
 // Makefile's, so that the build cache is shared, and include -race if the test
 // binary has it.
 func BuildFlags() []string {
-	flags := []string{"-trimpath", "-buildvcs=false"}
+	flags := []string{"-trimpath", "-buildvcs=false", "-ldflags=-s -w"}
 	if Race() {
 		flags = append(flags, "-race")
 	}
