@@ -13,8 +13,9 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 	"testing"
+
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 // All images share one layer that is built from this machine's packages, and one
@@ -155,14 +156,7 @@ func once(t testing.TB, tag string, build func()) {
 	if exists() {
 		return
 	}
-	lock, err := os.OpenFile(filepath.Join(os.TempDir(), "supervisord-dbtest.lock"), os.O_CREATE|os.O_RDONLY, 0o644)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer lock.Close()
-	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
-		t.Fatal(err)
-	}
+	defer testenv.Lock(t, "dbtest")()
 	if !exists() {
 		build()
 	}

@@ -1,14 +1,12 @@
 package certstest
 
 import (
-	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
 
-	"golang.org/x/sys/unix"
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 // version is the Pebble version that the tests use.
@@ -30,31 +28,16 @@ func program(t testing.TB, name string) string {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	unlock, err := lock(filepath.Join(dir, "lock"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer unlock()
+	defer testenv.Lock(t, "pebble")()
 	if _, err := os.Stat(path); err == nil {
 		return path
 	}
 	cmd := exec.CommandContext(t.Context(), "go", "install", "github.com/letsencrypt/pebble/v2/cmd/"+name+"@"+version)
 	cmd.Dir = dir // outside any module
-	cmd.Env = append(os.Environ(), "GOBIN="+dir, "GOFLAGS=")
+	// With the settings of all other builds, the standard library is in the build cache.
+	cmd.Env = append(os.Environ(), "GOBIN="+dir, "GOFLAGS=-trimpath", "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("build %s: %v: %s", name, err, out)
 	}
 	return path
-}
-
-// lock prevents the tests of several packages from building concurrently.
-func lock(path string) (unlock func(), err error) {
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o644)
-	if err != nil {
-		return nil, err
-	}
-	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX); err != nil {
-		return nil, errors.Join(fmt.Errorf("lock %s: %w", path, err), f.Close())
-	}
-	return func() { _ = f.Close() }, nil
 }

@@ -90,15 +90,18 @@ func Cached(t testing.TB, commit, name string, create func(path string)) string 
 	}
 	dir := filepath.Join(cache, "supervisord-releases", commit+"-"+runtime.Version()+"-"+runtime.GOARCH)
 	path := filepath.Join(dir, name)
-	if _, err := os.Stat(path); err == nil {
+	if exists(t, path) {
 		return path
-	} else if !errors.Is(err, fs.ErrNotExist) {
-		t.Fatal(err)
+	}
+	// Concurrent builds would each compile the packages that the releases have in common.
+	defer testenv.Lock(t, "releases")()
+	if exists(t, path) {
+		return path
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	// Tests in other processes may create the same file.
+	// An interrupted build must leave no file at path.
 	partial, err := os.MkdirTemp(dir, "partial-")
 	if err != nil {
 		t.Fatal(err)
@@ -109,6 +112,15 @@ func Cached(t testing.TB, commit, name string, create func(path string)) string 
 		t.Fatal(err)
 	}
 	return path
+}
+
+func exists(t testing.TB, path string) bool {
+	t.Helper()
+	_, err := os.Stat(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		t.Fatal(err)
+	}
+	return err == nil
 }
 
 // Run runs a command in dir without cgo, and returns its standard output.
