@@ -209,7 +209,7 @@ func (t *tally) count() {
 			}
 		}
 	}
-	for id, counts := range t.report.Traffic {
+	for id, counts := range served.Instances(t.report.Traffic) {
 		if i, ok := t.cluster.Instances.Get(id); ok {
 			t.answered(t.instance(i), counts)
 			if service := t.services[i.Service]; service != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/served"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -27,18 +28,19 @@ const (
 // clientsStale is the maximum age of a host's latest report.
 const clientsStale = 5 * time.Second
 
-// clients holds the recent traffic of each instance, as seen by nginx on all
+// clients holds the recent traffic of each instance and service, as seen by nginx on all
 // hosts. The zero value has no reports.
 type clients struct {
 	// heard maps host name to the reports in the window, preceded by the last
 	// report before the window.
 	heard map[string][]heard
-	// latency holds the response times of all hosts' reports.
-	latency window
-	expired time.Time
-	// served maps service name to the IDs of its instances that were ready
+	// instances and services hold the response times of all hosts' reports, by
+	// instance ID and by service name.
+	instances, services window
+	expired             time.Time
+	// members maps service name to the IDs of its instances that were ready
 	// within the window.
-	served map[string]map[string]bool
+	members map[string]map[string]bool
 }
 
 // heard is a report and its arrival time. The maps Traffic and InFlight are
@@ -50,7 +52,7 @@ type heard struct {
 	traffic, inFlight []row
 }
 
-// row is one instance's entry in a report.
+// row is one instance's or service's entry in a report.
 type row struct {
 	of               *series
 	requests, errors float32
@@ -70,8 +72,7 @@ func (k *clients) add(now time.Time, r exchange.Report) {
 		*k, all = clients{heard: map[string][]heard{}}, nil
 	}
 	h := heard{at: now, Report: r, traffic: make([]row, 0, len(r.Traffic))}
-	for id, counts := range r.Traffic {
-		s := k.latency.of(id, now)
+	record := func(s *series, counts accesslog.Counts) {
 		h.traffic = append(h.traffic, row{s, float32(counts.Sent()), float32(counts.Errors)})
 		// A host's first report covers an unknown time.
 		if len(all) > 0 {
@@ -79,8 +80,14 @@ func (k *clients) add(now time.Time, r exchange.Report) {
 			s.add(now, counts)
 		}
 	}
+	for id, counts := range served.Instances(r.Traffic) {
+		record(k.instances.of(id, now), counts)
+	}
+	for name, counts := range served.DecodeTotals(r.Traffic) {
+		record(k.services.of(name, now), counts)
+	}
 	for id, n := range r.InFlight {
-		h.inFlight = append(h.inFlight, row{of: k.latency.of(id, now), requests: float32(n)})
+		h.inFlight = append(h.inFlight, row{of: k.instances.of(id, now), requests: float32(n)})
 	}
 	h.Samples = nil
 	if r.Traffic != nil {
@@ -100,7 +107,8 @@ func (k *clients) add(now time.Time, r exchange.Report) {
 // silent for long, whose rows must not outlive their series.
 func (k *clients) expire(now time.Time) {
 	k.expired = now
-	k.latency.expire(now.Add(-clientsWindow))
+	k.instances.expire(now.Add(-clientsWindow))
+	k.services.expire(now.Add(-clientsWindow))
 	maps.DeleteFunc(k.heard, func(_ string, all []heard) bool { return now.Sub(all[len(all)-1].at) > seriesLife/2 })
 }
 
@@ -146,10 +154,10 @@ func (f *requestStats) into(use *autoscale.Use) {
 	use[autoscale.LatencyP99] = f.counts.Waited(.99).Seconds()
 }
 
-// look returns the metrics of all instances, keyed by instance ID.
-func (k *clients) look(now time.Time) map[string]requestStats {
+// look returns the metrics of all instances by ID, and the services' totals by name.
+func (k *clients) look(now time.Time) (instances, services map[string]requestStats) {
 	k.expire(now)
-	t := newTally(k.latency)
+	t := newTally(k.instances, k.services)
 	own := map[string]float64{}
 	for _, all := range k.heard {
 		newest := &all[len(all)-1]
@@ -158,25 +166,19 @@ func (k *clients) look(now time.Time) map[string]requestStats {
 			maps.Copy(own, newest.Own)
 		}
 	}
-	by := make(map[string]requestStats, len(k.latency))
-	for id, s := range k.latency {
-		if f := t.stats[s.index]; t.seen[s.index] {
-			f.counts = s.sum()
-			by[id] = f
-		}
-	}
+	by := t.results(k.instances)
 	for id, x := range own {
 		f := by[id]
 		f.own = &x
 		by[id] = f
 	}
-	for service, ids := range k.served {
+	for service, ids := range k.members {
 		maps.DeleteFunc(ids, func(id string, _ bool) bool { _, seen := by[id]; return !seen })
 		if len(ids) == 0 {
-			delete(k.served, service)
+			delete(k.members, service)
 		}
 	}
-	return by
+	return by, t.results(k.services)
 }
 
 // recent returns the shortest suffix of all that spans recentWindow, or all if
@@ -192,23 +194,23 @@ func recent(all []heard) []heard {
 // ofService sums the metrics of a service's instances. Requests to an instance
 // that was just removed still count, because their clients are still there.
 func (k *clients) ofService(by map[string]requestStats, c state.Cluster, service string) (sum requestStats) {
-	if k.served == nil {
-		k.served = map[string]map[string]bool{}
+	if k.members == nil {
+		k.members = map[string]map[string]bool{}
 	}
-	served := map[string]bool{}
+	members := map[string]bool{}
 	for i := range c.Replicas(service) {
 		if i.Phase == state.Ready {
 			sum.add(by[i.ID])
-			served[i.ID] = true
+			members[i.ID] = true
 		}
 	}
-	for id := range k.served[service] {
-		if f := by[id]; !served[id] {
+	for id := range k.members[service] {
+		if f := by[id]; !members[id] {
 			sum.add(requestStats{requests: f.requests, recent: f.recent, variance: f.variance})
-			served[id] = true
+			members[id] = true
 		}
 	}
-	k.served[service] = served
+	k.members[service] = members
 	return sum
 }
 

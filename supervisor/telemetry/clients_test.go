@@ -48,7 +48,8 @@ func TestRequestMetricsAreMergedAcrossHosts(t *testing.T) {
 	}
 	frame := func() autoscale.Frame {
 		f := autoscale.Frame{At: now}
-		k.complete(&f, k.look(now), c, c.Spec.Services["web"], "")
+		instances, _ := k.look(now)
+		k.complete(&f, instances, c, c.Spec.Services["web"], "")
 		return f
 	}
 	if f := frame(); !f.Blind {
@@ -109,7 +110,8 @@ func TestRequestsPerSecond(t *testing.T) {
 			}
 			k.add(now, r)
 		}
-		if f := k.look(now)["web"]; math.Abs(f.rate()-tc.want) > 1e-9 {
+		instances, _ := k.look(now)
+		if f := instances["web"]; math.Abs(f.rate()-tc.want) > 1e-9 {
 			t.Errorf("%s: %v, want %v", tc.name, f.rate(), tc.want)
 		}
 	}
@@ -124,7 +126,8 @@ func TestRequestRateIncludesBacklog(t *testing.T) {
 		now = now.Add(time.Second)
 		k.add(now, exchange.Report{Host: "a", Traffic: map[string]accesslog.Counts{"web-1.2": counted(20, time.Second)}, InFlight: map[string]int{"web-1.2": 60 * second}})
 	}
-	if f := k.look(now)["web-1.2"]; math.Abs(f.requests-80) > 1e-9 {
+	instances, _ := k.look(now)
+	if f := instances["web-1.2"]; math.Abs(f.requests-80) > 1e-9 {
 		t.Errorf("%v requests/s arrive, want 80", f.requests)
 	}
 }

@@ -32,8 +32,10 @@ type Collector struct {
 	facts   map[string]problems.Facts
 	// noEngine maps each host whose Docker is unreachable to the reason.
 	noEngine map[string]string
-	traffic  traffic
-	demand   clients
+	// traffic is the evidence for passive health checks and canaries.
+	traffic traffic
+	// demand holds the request rates for scaling and alerts. Only it retains the services' totals.
+	demand clients
 	// frames holds the frames of entire services that this leader built. parts
 	// holds the earlier frames that the hosts recalled, by host and service.
 	// inherited holds the previous leader's frames. past holds those frames,
@@ -215,7 +217,7 @@ func (k *Collector) gather(c state.Cluster) (late time.Time) {
 		k.framedAt[name] = now
 		k.frames.Keep(name, s.Autoscale.Span())
 		if seen == nil {
-			seen = k.demand.look(now)
+			seen, _ = k.demand.look(now)
 		}
 		f := autoscale.Gather(now, *s.Autoscale, members(c, name, ""), k.latest)
 		k.demand.complete(&f, seen, c, s, "")
@@ -353,23 +355,25 @@ func (k *Collector) hostUse(c state.Cluster) map[string]plan.HostUse {
 }
 
 // Samples returns the latest sample of each instance in the cluster, including
-// its request metrics. The entries under served.Key hold the services' traffic.
+// its request metrics. Further entries hold the services' traffic; see served.RatesOf.
 func (k *Collector) Samples() map[string]autoscale.Sample {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	all := maps.Clone(k.latest)
-	for id, f := range k.demand.look(k.now()) {
+	instances, services := k.demand.look(k.now())
+	for id, f := range instances {
 		if s, ok := all[id]; ok {
 			f.into(&s.Use)
 			s.Errors = f.errors
 			all[id] = s
-		} else if _, ok := served.Service(id); ok {
-			s = autoscale.Sample{Instance: id, At: k.now(), Errors: served.FailureRate(f.requests, f.errors, f.counts)}
-			f.into(&s.Use)
-			// The rate must cover the same window as the errors.
-			s.Use[autoscale.Requests] = f.requests
-			all[id] = s
 		}
+	}
+	for name, f := range services {
+		s := autoscale.Sample{At: k.now(), Errors: served.FailureRate(f.requests, f.errors, f.counts)}
+		f.into(&s.Use)
+		// The rate must cover the same window as the errors.
+		s.Use[autoscale.Requests] = f.requests
+		served.EncodeSample(all, name, s)
 	}
 	return all
 }

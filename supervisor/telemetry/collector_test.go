@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -150,5 +151,28 @@ func TestALostHostStaysLostAfterAnElectionUntilItReports(t *testing.T) {
 	k.Report(exchange.Report{Host: "b", At: now})
 	if !returns() {
 		t.Error("it reported and is still lost")
+	}
+}
+
+// Hosts of other versions send and expect a service's totals under the key "service NAME".
+func TestServiceTotalsKeepTheirWireKey(t *testing.T) {
+	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	k := NewCollector(func() time.Time { return now })
+	for range 3 {
+		now = now.Add(time.Second)
+		k.Report(exchange.Report{
+			Host: "b", At: now, Samples: []autoscale.Sample{{Instance: "web-1.1", At: now}},
+			Traffic: map[string]accesslog.Counts{"web-1.1": {Requests: 7}, "service web": {Requests: 20, Errors: 2}},
+		})
+	}
+	samples := k.Measured().Samples
+	if s := samples["service web"]; s.Instance != "service web" || s.Use[autoscale.Requests] != 20 || s.Errors != 2 {
+		t.Errorf("the service has %+v, want 20 requests and 2 errors per second", s)
+	}
+	if len(samples) != 2 || samples["web-1.1"].Use[autoscale.Requests] != 7 {
+		t.Errorf("got %+v, want the service and an instance with 7 requests per second", samples)
+	}
+	if v, _ := k.View(state.New()); len(v.Traffic) != 1 || v.Traffic["web-1.1"].Requests != 21 {
+		t.Errorf("the planner gets %+v, want only the instance", v.Traffic)
 	}
 }

@@ -35,7 +35,7 @@ type Options struct {
 	// measured are omitted from the samples and named in the error.
 	Measure func(ctx context.Context, now time.Time) ([]autoscale.Sample, error)
 	// Access returns what nginx has logged since the last call, keyed by
-	// address, and by served.Key for the responses to a service's clients. It is nil if
+	// address, with the services' totals (see served.EncodeTotals). It is nil if
 	// there is no access log.
 	Access func() (map[string]accesslog.Counts, error)
 	// InFlight counts the requests for which this host's nginx awaits a
@@ -260,7 +260,7 @@ func (o *Observer) countInFlight(ctx context.Context, c state.Cluster) map[strin
 }
 
 // traffic returns the requests that nginx has logged since the last call, keyed
-// by instance ID and by served.Key. It returns nil if the traffic is unknown.
+// by instance ID, with the services' totals. It returns nil if the traffic is unknown.
 func (o *Observer) traffic(ctx context.Context, c state.Cluster) map[string]accesslog.Counts {
 	if o.Access == nil {
 		return nil
@@ -284,11 +284,11 @@ func (o *Observer) traffic(ctx context.Context, c state.Cluster) map[string]acce
 		}
 		seen[i.ID] = trimmed(counts)
 	}
-	for key, counts := range at {
-		if _, ok := served.Service(key); ok {
-			seen[key] = trimmed(counts)
-		}
+	services := served.DecodeTotals(at)
+	for name, counts := range services {
+		services[name] = trimmed(counts)
 	}
+	served.EncodeTotals(seen, services)
 	return seen
 }
 
@@ -314,7 +314,7 @@ func (o *Observer) frame(now time.Time, c state.Cluster, latest map[string]autos
 		o.framedAt[name] = now
 		o.history.Keep(name, s.Autoscale.Span())
 		if seen == nil {
-			seen = o.clients.look(now)
+			seen, _ = o.clients.look(now)
 		}
 		f := autoscale.Gather(now, *s.Autoscale, members(c, name, o.Host), latest)
 		o.clients.complete(&f, seen, c, s, o.Host)

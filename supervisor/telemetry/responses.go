@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
+	"github.com/supervisord/supervisord/supervisor/internal/served"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -73,7 +74,7 @@ func (p *responses) read(c state.Cluster, hosts map[string]plan.HostUse) map[ser
 	}
 	sums, ofInstance := map[serviceDefinition]*plan.Second{}, map[string]*plan.Second{}
 	for _, traffic := range p.unread {
-		for id, counts := range traffic {
+		for id, counts := range served.Instances(traffic) {
 			sum, known := ofInstance[id]
 			if !known {
 				i, ok := c.Instances.Get(id)

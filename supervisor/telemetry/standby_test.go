@@ -111,11 +111,11 @@ func TestUnreadReportsAreDropped(t *testing.T) {
 		now = now.Add(time.Second)
 		report("a", "web")
 	}
-	if len(k.latency) != 1 || len(k.latency["web"].slots) > 5 || len(k.heard) != 1 {
-		t.Errorf("%d series, %d slots, %d hosts", len(k.latency), len(k.latency["web"].slots), len(k.heard))
+	if len(k.instances) != 1 || len(k.instances["web"].slots) > 5 || len(k.heard) != 1 {
+		t.Errorf("%d series, %d slots, %d hosts", len(k.instances), len(k.instances["web"].slots), len(k.heard))
 	}
 	report("b", "web")
-	if got := k.look(now); len(got) != 1 || got["web"].requests != 1 {
+	if got, _ := k.look(now); len(got) != 1 || got["web"].requests != 1 {
 		t.Errorf("after a silent host has returned: %+v", got)
 	}
 }

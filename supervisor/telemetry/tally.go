@@ -10,13 +10,27 @@ type tally struct {
 	arrived []float64
 }
 
-func newTally(w window) tally {
+func newTally(windows ...window) tally {
 	n := 0
-	for _, s := range w {
-		s.index = n
-		n++
+	for _, w := range windows {
+		for _, s := range w {
+			s.index = n
+			n++
+		}
 	}
 	return tally{stats: make([]requestStats, n), seen: make([]bool, n), arrived: make([]float64, n)}
+}
+
+// results returns the metrics of the series in w that any report mentions.
+func (t tally) results(w window) map[string]requestStats {
+	all := make(map[string]requestStats, len(w))
+	for key, s := range w {
+		if f := t.stats[s.index]; t.seen[s.index] {
+			f.counts = s.sum()
+			all[key] = f
+		}
+	}
+	return all
 }
 
 // of returns the metrics of a row's instance.

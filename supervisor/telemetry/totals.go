@@ -15,12 +15,12 @@ import (
 // with their side project.
 type totals struct {
 	mu sync.Mutex
-	by map[string]accesslog.Counts
+	by served.Totals
 	// created maps the services of side projects to the time at which the project was created.
 	created map[string]time.Time
 }
 
-// add records the traffic since the last call. seen is keyed by instance ID.
+// add records the traffic since the last call. seen is a report's traffic.
 func (t *totals) add(c state.Cluster, seen map[string]accesslog.Counts) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -34,7 +34,7 @@ func (t *totals) add(c state.Cluster, seen map[string]accesslog.Counts) {
 		return
 	}
 	if t.by == nil {
-		t.by, t.created = map[string]accesslog.Counts{}, map[string]time.Time{}
+		t.by, t.created = served.Totals{}, map[string]time.Time{}
 	}
 	for name, counts := range served.ByService(c, seen) {
 		sum := t.by[name]

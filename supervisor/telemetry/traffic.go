@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
+	"github.com/supervisord/supervisord/supervisor/internal/served"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -19,8 +20,6 @@ type traffic struct {
 	// canary is the ID of the canary that trials belongs to.
 	canary uint64
 	trials map[string]plan.Trial
-	// tried is the number of recent reports already added to trials.
-	tried int
 }
 
 // seen is one host's report.
@@ -45,12 +44,12 @@ func (t *traffic) add(at time.Time, by map[string]accesslog.Counts) {
 func (t *traffic) look(c state.Cluster, now time.Time) (map[string]accesslog.Counts, map[string]plan.Trial) {
 	t.updateTrials(c)
 	for _, r := range t.recent {
-		for id, counts := range r.by {
+		for id, counts := range served.Instances(r.by) {
 			counts.Buckets, counts.Fine, counts.Abandoned = nil, nil, nil
 			t.window.of(id, r.at).add(r.at, counts)
 		}
 	}
-	t.recent, t.tried = nil, 0
+	t.recent = nil
 	t.window.expire(now.Add(-plan.TrafficWindow))
 	sums := make(map[string]accesslog.Counts, len(t.window))
 	for id, s := range t.window {
@@ -65,10 +64,8 @@ func (t *traffic) look(c state.Cluster, now time.Time) (map[string]accesslog.Cou
 	return sums, trials
 }
 
-// updateTrials adds the reports received since the last call to the canary's trials.
+// updateTrials adds the recent reports to the canary's trials.
 func (t *traffic) updateTrials(c state.Cluster) {
-	fresh := t.recent[t.tried:]
-	t.tried = len(t.recent)
 	if !c.Canary.Active() {
 		t.canary, t.trials = 0, nil
 		return
@@ -82,7 +79,7 @@ func (t *traffic) updateTrials(c state.Cluster) {
 			continue
 		}
 		trial := t.trials[name]
-		for _, r := range fresh {
+		for _, r := range t.recent {
 			for i := range c.Of(name) {
 				counts := r.by[i.ID]
 				if r.at.Before(warm) {

@@ -15,12 +15,12 @@ const slotWidth = 400 * time.Millisecond
 // seriesLife is how long a series is retained after it was last requested.
 const seriesLife = time.Minute
 
-// window maps instance ID to its recent traffic. A report is summed with the
-// other hosts' reports once, so that the cost of reading does not depend on the
+// window maps instance ID or service name to recent traffic. A report is summed with
+// the other hosts' reports once, so that the cost of reading does not depend on the
 // number of hosts. The zero value is empty.
 type window map[string]*series
 
-// series is the recent traffic of one instance.
+// series is the recent traffic of one instance or service.
 type series struct {
 	// slots is sorted by time.
 	slots []slot

@@ -30,7 +30,7 @@ type Counter struct {
 }
 
 // Read returns what nginx has logged since the last call: the attempts by address, and
-// the responses to clients by the [Key] of their service.
+// the responses to clients as [EncodeTotals] adds them.
 func (k *Counter) Read() (map[string]accesslog.Counts, error) {
 	var owners map[string]string
 	responses := map[string]*accesslog.Counts{}
@@ -56,9 +56,11 @@ func (k *Counter) Read() (map[string]accesslog.Counts, error) {
 		count(responses[service], status, last)
 	})
 	if all != nil {
+		totals := make(Totals, len(responses))
 		for service, counts := range responses {
-			all[Key(service)] = *counts
+			totals[service] = *counts
 		}
+		EncodeTotals(all, totals)
 	}
 	return all, err
 }

@@ -7,13 +7,12 @@
 // describe clients. Scaling, passive health checks and the judgment of releases use only
 // the instances' traffic.
 //
-// A service's counts travel in the same maps as the counts and samples of instances,
-// under the key that [Key] returns.
+// In reports and rounds, the services' entries share a map with the instances' entries.
+// Only wire.go has that encoding.
 package served
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
@@ -32,32 +31,28 @@ const (
 	ColumnUp = "up"
 )
 
-// keyPrefix contains a space, which no instance ID and no address does.
-const keyPrefix = "service "
+// Totals maps service name to the responses that the service's clients got.
+type Totals map[string]accesslog.Counts
 
-// Key returns the key of a service in a map that is keyed by instance ID or address.
-func Key(service string) string { return keyPrefix + service }
-
-// Service returns the service that a key stands for. It returns false for other keys.
-func Service(key string) (string, bool) { return strings.CutPrefix(key, keyPrefix) }
+func (t Totals) add(service string, counts accesslog.Counts) {
+	counts.Clients = nil
+	sum := t[service]
+	sum.Absorb(counts)
+	t[service] = sum
+}
 
 // ByService returns the responses in a host's report by service. If the report has no
 // entry for a service, the traffic of the service's instances is used instead.
-func ByService(c state.Cluster, traffic map[string]accesslog.Counts) map[string]accesslog.Counts {
-	all := map[string]accesslog.Counts{}
-	for key, counts := range traffic {
-		name, ok := Service(key)
-		if !ok {
-			i, known := c.Instances.Get(key)
-			if _, counted := traffic[Key(i.Service)]; !known || counted {
-				continue
-			}
-			name = i.Service
+func ByService(c state.Cluster, traffic map[string]accesslog.Counts) Totals {
+	all, reported := Totals{}, DecodeTotals(traffic)
+	for service, counts := range reported {
+		all.add(service, counts)
+	}
+	for id, counts := range Instances(traffic) {
+		i, known := c.Instances.Get(id)
+		if _, counted := reported[i.Service]; known && !counted {
+			all.add(i.Service, counts)
 		}
-		counts.Clients = nil
-		sum := all[name]
-		sum.Absorb(counts)
-		all[name] = sum
 	}
 	return all
 }
@@ -73,7 +68,7 @@ type Rates struct {
 // RatesOf returns a service's current traffic. While hosts of an earlier version are in
 // the cluster, only the instances' traffic is complete.
 func RatesOf(c state.Cluster, samples map[string]autoscale.Sample, service string) (r Rates) {
-	if s, ok := samples[Key(service)]; ok && c.Supports(stateformat.Sealed) {
+	if s, ok := decodeSample(samples, service); ok && c.Supports(stateformat.Sealed) {
 		return Rates{Requests: s.Use[autoscale.Requests], Errors: s.Errors, P95: s.Use[autoscale.LatencyP95]}
 	}
 	for i := range c.Of(service) {

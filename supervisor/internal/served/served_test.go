@@ -62,10 +62,8 @@ func TestEachRequestCountsOnceForItsService(t *testing.T) {
 				}
 			}
 			var got []string
-			for key, c := range all {
-				if service, ok := served.Service(key); ok {
-					got = append(got, fmt.Sprintf("%s: %d sent, %d errors, %v, %d timed", service, c.Sent(), c.Errors, c.Classes, c.Timed()))
-				}
+			for service, c := range served.DecodeTotals(all) {
+				got = append(got, fmt.Sprintf("%s: %d sent, %d errors, %v, %d timed", service, c.Sent(), c.Errors, c.Classes, c.Timed()))
 			}
 			if strings.Join(got, "; ") != tc.want {
 				t.Errorf("got %q, want %q", got, tc.want)
@@ -79,7 +77,10 @@ func TestByServiceCountsNothingTwice(t *testing.T) {
 	if got := served.ByService(cluster(), traffic); len(got) != 1 || got["web"].Requests != 7 {
 		t.Errorf("from instances: %+v", got)
 	}
-	traffic[served.Key("web")] = accesslog.Counts{Requests: 20}
+	served.EncodeTotals(traffic, served.Totals{"web": {Requests: 20}})
+	if traffic["service web"].Requests != 20 {
+		t.Errorf("other versions cannot find the totals in %+v", traffic)
+	}
 	if got := served.ByService(cluster(), traffic); len(got) != 1 || got["web"].Requests != 20 {
 		t.Errorf("with the service's own entry: %+v", got)
 	}
