@@ -294,18 +294,10 @@ func (n *Node) assembleAgentHelpers(p Parts) {
 		n.certs = certs.NewCertifier(o)
 		n.addLoop(n.certs.Run)
 	}
+	n.assembleNetwork(p)
 	n.assembleNames(p)
 	n.assembleTunnels(p)
 	n.assemblePairs(p)
-	if p.Network != nil {
-		o := *p.Network
-		o.Balanced = n.balanced
-		o.Host, o.Cluster, o.Prepare, o.Log = host, n.cluster, p.Engine.Prepare, part("network")
-		o.Containers = n.tunnelTargets
-		o.Tunneled = func(c state.Cluster) []state.Instance { return tunnel.Served(wantedTunnels(c), host) }
-		n.network = network.New(o)
-		n.addLoop(n.network.Run)
-	}
 	if p.Tasks != nil {
 		o := *p.Tasks
 		o.Host, o.Cluster, o.Peers, o.Log = host, n.cluster, p.Peers, part("tasks")

@@ -7,6 +7,8 @@ import (
 
 	"github.com/supervisord/supervisord/supervisor/engine/relays"
 	"github.com/supervisord/supervisord/supervisor/internal/names"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/tunnel"
+	"github.com/supervisord/supervisord/supervisor/network"
 	"github.com/supervisord/supervisord/supervisor/sample"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -17,15 +19,31 @@ func (s *Supervisor) namesOptions(e *relays.Engine) *names.Options {
 	return &names.Options{Engine: e.Balancers(dir), File: filepath.Join(dir, "redirects.json"), Ports: sample.Listening, Inbound: sample.Inbound}
 }
 
-// assembleNames creates the component that balances service names. Its functions use the
-// agent and the network, which are created later.
+// assembleNetwork creates the component that manages the relays.
+func (n *Node) assembleNetwork(p Parts) {
+	if p.Network == nil {
+		return
+	}
+	o := *p.Network
+	o.Host, o.Cluster, o.Prepare, o.Log = p.Self.Name, n.cluster, p.Engine.Prepare, p.Logger.With("part", "network")
+	o.Containers = n.tunnelTargets
+	o.Tunneled = func(c state.Cluster) []state.Instance { return tunnel.Served(wantedTunnels(c), p.Self.Name) }
+	o.Balanced = n.balanced
+	n.network = network.New(o)
+	n.addLoop(n.network.Run)
+}
+
+// assembleNames creates the component that balances service names. It must follow assembleNetwork.
+//
+// The network waits for load balancers in Node.balanced. In the other direction, names only
+// reads relayStatus, so the two components cannot deadlock.
 func (n *Node) assembleNames(p Parts) {
 	if p.names == nil {
 		return
 	}
 	o := *p.names
 	o.Host, o.Cluster, o.Prepare, o.Log = p.Self.Name, n.cluster, p.Engine.Prepare, p.Logger.With("part", "names")
-	o.Containers, o.Proxy, o.Relays = n.namedContainers, n.proxy, n.relayAddresses
+	o.Containers, o.Relays = n.namedContainers, relayStatus{n.network}
 	n.names = names.New(o)
 	n.addLoop(n.names.Run)
 }
@@ -44,19 +62,27 @@ func (n *Node) namedContainers() (all []names.Local, listed bool) {
 	return all, listed
 }
 
-func (n *Node) proxy(ctx context.Context, service string) (names.Proxy, bool) {
-	if n.network == nil {
+// relayStatus adapts the network, which may be nil, for package names.
+type relayStatus struct{ network *network.Network }
+
+// Proxy implements names.Relays.
+func (r relayStatus) Proxy(ctx context.Context, service string) (names.Proxy, bool) {
+	if r.network == nil {
 		return names.Proxy{}, false
 	}
-	p, ok := n.network.Proxy(ctx, service)
-	return names.Proxy{Addresses: parseAddresses(p.Addresses), Ports: p.Ports, Instances: p.Instances, Reachable: p.Reachable, Named: !p.Unnamed}, ok
+	p, ok := r.network.Proxy(ctx, service)
+	return names.Proxy{
+		Addresses: parseAddresses(p.Addresses), Ports: p.Ports,
+		Instances: p.Instances, Reachable: p.Reachable, Named: !p.Unnamed,
+	}, ok
 }
 
-func (n *Node) relayAddresses() (all []netip.Addr) {
-	if n.network == nil {
+// Addresses implements names.Relays.
+func (r relayStatus) Addresses() (all []netip.Addr) {
+	if r.network == nil {
 		return nil
 	}
-	for _, k := range n.network.Relays() {
+	for _, k := range r.network.Relays() {
 		all = append(all, parseAddresses(k.Addresses)...)
 	}
 	return all

@@ -107,7 +107,7 @@ func (n *Names) inUse(ctx context.Context, i state.Instance) bool {
 	if slices.ContainsFunc(all, func(s snapshot) bool { return isTarget(s.config, l) }) {
 		return true
 	}
-	from := append(addressesOf(all...), n.Relays()...)
+	from := append(addressesOf(all...), n.Relays.Addresses()...)
 	if !l.Balanced {
 		// Clients connected directly until they were redirected.
 		from = append(from, v.clientAddresses(i.Service)...)
@@ -140,7 +140,8 @@ func (n *Names) Connections() (map[string]int, error) {
 		if s, _ := v.Service(l.Service); !s.ScalesOnConnections() {
 			continue
 		}
-		open, err := n.Inbound(l.PID, slices.Concat(addressesOf(n.snapshots(l.Service)...), n.Relays(), v.clientAddresses(l.Service)))
+		from := slices.Concat(addressesOf(n.snapshots(l.Service)...), n.Relays.Addresses(), v.clientAddresses(l.Service))
+		open, err := n.Inbound(l.PID, from)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, fmt.Errorf("count the connections of %s: %w", l.Instance, err)
 		}

@@ -45,6 +45,15 @@ type Engine interface {
 	Redirect(ctx context.Context, container string, all []vip.Redirect) error
 }
 
+// Relays provides the status of this host's local proxies and gateway. Their manager calls
+// [Names.Await] before it starts a proxy, so these methods must never wait for a relay to start.
+type Relays interface {
+	// Proxy returns a service's local proxy, or false if this host needs none.
+	Proxy(ctx context.Context, service string) (Proxy, bool)
+	// Addresses returns the addresses of all relays.
+	Addresses() []netip.Addr
+}
+
 // Balancer describes a load balancer.
 type Balancer struct {
 	// Definition is the hash of the settings that cannot change while it runs.
@@ -84,6 +93,7 @@ type Options struct {
 	Host    string
 	Cluster Cluster
 	Engine  Engine
+	Relays  Relays
 	// Prepare creates the networks of a spec.
 	Prepare func(ctx context.Context, spec state.Spec) error
 	// Containers returns false until Docker has listed the containers.
@@ -93,10 +103,6 @@ type Options struct {
 	// Inbound counts the connections that a process's container has accepted from the given
 	// addresses.
 	Inbound func(pid int, from []netip.Addr) (int, error)
-	// Proxy returns a service's local proxy, or false if this host needs none.
-	Proxy func(ctx context.Context, service string) (Proxy, bool)
-	// Relays returns the addresses of this host's local proxies and gateway.
-	Relays func() []netip.Addr
 	// File stores the addresses that clients may have resolved.
 	File string
 	Log  *slog.Logger

@@ -100,6 +100,11 @@ func newHost(t *testing.T) *host {
 	return h
 }
 
+type noRelays struct{}
+
+func (noRelays) Proxy(context.Context, string) (Proxy, bool) { return Proxy{}, false }
+func (noRelays) Addresses() []netip.Addr                     { return nil }
+
 // restart replaces the daemon.
 func (h *host) restart(file string) {
 	h.Names = New(Options{
@@ -108,8 +113,7 @@ func (h *host) restart(file string) {
 		Containers: func() ([]Local, bool) { return h.containers, !h.unlisted },
 		Ports:      h.listening,
 		Inbound:    func(int, []netip.Addr) (int, error) { h.inbound = max(0, h.inbound-1); return h.inbound, nil },
-		Proxy:      func(context.Context, string) (Proxy, bool) { return Proxy{}, false },
-		Relays:     func() []netip.Addr { return nil },
+		Relays:     noRelays{},
 	})
 }
 

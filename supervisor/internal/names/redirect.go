@@ -131,7 +131,7 @@ func (n *Names) holders(ctx context.Context, v view, balancers []snapshot) (all 
 		}
 	}
 	for _, s := range balancers {
-		p, _ := n.Proxy(ctx, s.Service)
+		p, _ := n.Relays.Proxy(ctx, s.Service)
 		if p.Named {
 			all = append(all, holder{s.Service, p.Addresses, p.Ports})
 		}

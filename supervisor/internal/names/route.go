@@ -123,7 +123,7 @@ func (n *Names) members(ctx context.Context, v view, service string) (all []memb
 			all = append(all, member{target: l.Addresses, ports: n.portsOf(l, changing), rank: r})
 		}
 	}
-	if p, ok := n.Proxy(ctx, service); ok {
+	if p, ok := n.Relays.Proxy(ctx, service); ok {
 		m := member{target: p.Addresses, ports: p.Ports, remote: max(1, p.Reachable)}
 		if p.Reachable == 0 {
 			m.rank, m.expected = holding, p.Instances > 0
