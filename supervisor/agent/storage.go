@@ -16,12 +16,8 @@ type MissingStorageError struct {
 }
 
 func (e *MissingStorageError) Error() string {
-	what := "no longer exists"
-	if e.Fault == state.StorageEmpty {
-		what = "is empty"
-	}
 	return fmt.Sprintf("%s, which held the data of %s, %s; restore it, or run supervisord volumes forget %s to start without that data",
-		e.Storage.Mount().Place(), e.Storage.Service, what, e.Storage.Source)
+		e.Storage.Mount().Place(), e.Storage.Service, e.Fault.Phrase(), e.Storage.Source)
 }
 
 // needsRecord reports whether the state lacks facts about a container's storage.

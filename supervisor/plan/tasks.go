@@ -110,9 +110,10 @@ func backupHost(c state.Cluster, service string) (string, error) {
 	}
 	host := ServingHost(c, service)
 	if s, missing := missingStorage(c, service); host == "" && missing {
-		fault := "does not exist"
-		if s.Missing == state.StorageEmpty {
-			fault = "is empty"
+		fault := s.Missing.Phrase()
+		if s.Missing != state.StorageEmpty {
+			// Match the error of a backup that finds the loss itself.
+			fault = "does not exist"
 		}
 		return "", unavailable("%s of %s %s on %s, so there is nothing to back up", s.Mount().Place(), service, fault, s.Host)
 	}

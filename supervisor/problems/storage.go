@@ -50,17 +50,13 @@ func (v View) storage() (all []Problem) {
 			continue
 		}
 		reported[s.Service] = true
-		what := "no longer exists"
-		if s.Missing == state.StorageEmpty {
-			what = "is empty"
-		}
 		hint := fmt.Sprintf("restore the files, or start without them and restore a backup: supervisord volumes forget %s --host %s", s.Source, s.Host)
 		if p, _ := v.Cluster.Pairs.Get(s.Service); p.Switch.Phase == state.SwitchPromoting {
 			hint = cancelHint(v.Cluster, p)
 		}
 		all = append(all, Problem{
 			Key: StorageMissing, Severity: state.SeverityError, Subject: "service " + s.Service,
-			Summary: fmt.Sprintf("%s cannot start: its %s on %s %s", s.Service, s.Mount().Place(), s.Host, what),
+			Summary: fmt.Sprintf("%s cannot start: its %s on %s %s", s.Service, s.Mount().Place(), s.Host, s.Missing.Phrase()),
 			Hint:    hint,
 		})
 	}

@@ -54,6 +54,14 @@ const (
 	StorageEmpty StorageFault = "empty"
 )
 
+// Phrase returns the words that follow the name of the storage in a message, such as "is empty".
+func (f StorageFault) Phrase() string {
+	if f == StorageEmpty {
+		return "is empty"
+	}
+	return "no longer exists"
+}
+
 // Key returns the record's key in Cluster.Storage.
 func (s Storage) Key() string {
 	return strings.Join([]string{s.Service, s.Host, s.Target, s.Source, s.Subpath}, "|")
