@@ -37,6 +37,12 @@ type formatted interface {
 	format() int
 }
 
+// formatOf finds these commands with a type assertion, which would fail silently.
+var _ = []formatted{
+	AddAPIToken{}, AddToken{}, Admit{}, AdvancePair{}, BeginTask{}, ClearAlert{}, Drain{}, Fail{}, FinishRollout{},
+	FinishTask{}, InProject{}, Park{}, Place{}, RaiseAlert{}, RegisterHost{}, ReportHealth{}, SetSpec{}, StartCanary{},
+}
+
 // ErrOlderHosts is wrapped by the error for a command that cannot be proposed
 // yet.
 var ErrOlderHosts = errors.New("some hosts run a version that does not support this")
