@@ -134,7 +134,7 @@ func (r *round) chooseDisplacement(s state.Service, predecessors []state.Instanc
 		gone := slices.DeleteFunc(c.OnHost(host), func(i state.Instance) bool {
 			// A sidecar is drained only after its owner is gone.
 			_, hasOwner := c.Instances.Get(i.Owner)
-			leaving := (i.Phase == state.Draining || i.Phase == state.Failed) && !i.Parking || i.Owner != "" && !hasOwner
+			leaving := isLeaving(i) || i.Owner != "" && !hasOwner
 			replaced := slices.ContainsFunc(predecessors, func(p state.Instance) bool { return p.ID == i.ID })
 			// The memory of previews is available already.
 			return !leaving && !replaced || c.InPreview(i.Service)
@@ -184,7 +184,7 @@ func (r *round) victimsOn(host string, s state.Service, gone []state.Instance) [
 }
 
 // displaceable returns the instances on a host that the main project may displace, least valuable first.
-// A service's last instance is the most valuable. Jobs and instances with data are never displaced.
+// A service's last instance is the most valuable. Jobs and stateful instances are never displaced.
 func (r *round) displaceable(host string) (victims []victim) {
 	c := r.Cluster
 	candidates := slices.DeleteFunc(c.OnHost(host), func(i state.Instance) bool {

@@ -220,7 +220,7 @@ func (r *round) retireOutdated(s state.Service) {
 			continue
 		}
 		if settled(i) && displaces {
-			r.displaceFor(s, i)
+			r.displace(r.withSidecars(s), i)
 			continue
 		}
 		r.do(state.Drain{ID: i.ID, Why: why}, "outdated")

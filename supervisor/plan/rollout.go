@@ -274,7 +274,7 @@ func (r *round) stopFirst(s state.Service, want int) {
 	slices.SortFunc(outdated, func(a, b state.Instance) int { return cmp.Compare(a.Slot, b.Slot) })
 	for _, i := range outdated[:max(0, n)] {
 		if displacing[i.ID] {
-			r.displaceFor(s, i)
+			r.displace(r.withSidecars(s), i)
 			continue
 		}
 		r.do(state.Drain{ID: i.ID, Why: r.unwanted(s, i)}, "outdated")

@@ -55,14 +55,17 @@ func (r *round) drainForRoom(s state.Service) (host string) {
 // instances are gone, or "" if there is none.
 func (r *round) roomComing(s state.Service) string {
 	for _, host := range r.candidateHosts(s) {
-		leaving := slices.DeleteFunc(r.Cluster.OnHost(host), func(i state.Instance) bool {
-			return i.Phase != state.Draining && i.Phase != state.Failed || i.Parking
-		})
+		leaving := slices.DeleteFunc(r.Cluster.OnHost(host), func(i state.Instance) bool { return !isLeaving(i) })
 		if len(leaving) > 0 && r.fitsWithout(s, host, leaving) {
 			return host
 		}
 	}
 	return ""
+}
+
+// isLeaving reports whether an instance is about to free its memory. A parked instance retains it.
+func isLeaving(i state.Instance) bool {
+	return (i.Phase == state.Draining || i.Phase == state.Failed) && !i.Parking
 }
 
 // candidateHosts returns the hosts that the next instance of a service may go to, given room.
@@ -188,7 +191,7 @@ func (r *round) fitsInTheEnd(s state.Service) bool {
 }
 
 // replaceable returns "" if an instance that is stopped first can be replaced afterward, and
-// otherwise the reason to leave it running. If displaces is set, the caller must call displaceFor before it
+// otherwise the reason to leave it running. If displaces is set, the caller must call displace before it
 // stops the instance. Displacing any earlier would free memory that side projects take again.
 func (r *round) replaceable(s state.Service, i state.Instance) (unfit string, displaces bool) {
 	host, why := r.choose(s)
@@ -213,9 +216,6 @@ func (r *round) replaceable(s state.Service, i state.Instance) (unfit string, di
 	r.blocked[s.Name] = s
 	return fmt.Sprintf("%s keeps running, because its replacement would not fit: %s", i.Name, why), false
 }
-
-// displaceFor frees the memory for the replacement of an instance that is stopped first.
-func (r *round) displaceFor(s state.Service, i state.Instance) { r.displace(r.withSidecars(s), i) }
 
 // Short maps each service for which a spec cannot be rolled out to the reason:
 // there is no capacity for the first instance of its new definition, and neither the
