@@ -54,12 +54,7 @@ type secrets struct{ url, token, key string }
 // redact redacts the secrets from an error, because responses and libraries may
 // echo them.
 func (s secrets) redact(err error) error {
-	text := err.Error()
-	for _, secret := range append([]string{s.url, s.token, s.key}, partsOf(s.url)...) {
-		if len(secret) > 3 {
-			text = strings.ReplaceAll(text, secret, redact.Mark)
-		}
-	}
+	text := redact.Values(err.Error(), append([]string{s.url, s.token, s.key}, partsOf(s.url)...))
 	if text == err.Error() {
 		return err
 	}

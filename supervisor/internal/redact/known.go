@@ -166,7 +166,10 @@ func (k *collector) variable(name, value string) {
 		return
 	}
 	k.seen[[2]string{name, value}] = true
-	inURL := k.passwords(value)
+	passwords, inURL := passwordsIn(value)
+	for _, password := range passwords {
+		k.add(password)
+	}
 	runs := generated(value)
 	if namesSecret(name) || !inURL && !strings.ContainsAny(value, " \n") && len(runs) > 0 {
 		k.add(value)
@@ -184,15 +187,6 @@ func (k *collector) variable(name, value string) {
 // namesSecret reports whether the name of a variable indicates a secret.
 func namesSecret(name string) bool {
 	return secretName.MatchString(name) && !settingName.MatchString(name)
-}
-
-// passwords adds the passwords within a URL or another connection string. It reports whether a URL had one.
-func (k *collector) passwords(value string) bool {
-	passwords, inURL := passwordsIn(value)
-	for _, password := range passwords {
-		k.add(password)
-	}
-	return inURL
 }
 
 // passwordsIn returns the passwords within a URL or another connection string, and whether a URL had one.

@@ -30,11 +30,25 @@ func Output(output string, settings []string) string {
 	for _, setting := range settings {
 		found = append(found, credentialVariable.FindAllStringSubmatch(setting, 1)...)
 	}
-	// One credential may be part of a longer one.
-	slices.SortFunc(found, func(a, b []string) int { return len(b[1]) - len(a[1]) })
+	var credentials []string
 	for _, match := range found {
-		output = strings.ReplaceAll(output, match[1], Mark)
+		credentials = append(credentials, match[1])
 	}
+	output = Values(output, credentials)
 	output = printedPassword.ReplaceAllString(withoutURLPasswords(output), "$1 "+Mark)
 	return excerpt.Tail(excerpt.Line(output), maxOutput)
+}
+
+// Values replaces the given secrets in text, even if they are ordinary words. It ignores
+// secrets of fewer than four bytes.
+func Values(text string, secrets []string) string {
+	const minLength = 4
+	// One secret may be part of a longer one.
+	longestFirst := func(a, b string) int { return len(b) - len(a) }
+	for _, secret := range slices.SortedFunc(slices.Values(secrets), longestFirst) {
+		if len(secret) >= minLength {
+			text = strings.ReplaceAll(text, secret, Mark)
+		}
+	}
+	return text
 }
