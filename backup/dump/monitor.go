@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/supervisord/supervisord/internal/excerpt"
 )
 
 // Activity describes how busy a database server is.
@@ -181,7 +183,7 @@ func failed(lines []string, mark string) error {
 		if err != nil {
 			return fmt.Errorf("parse exit code %q: %w", code, err)
 		}
-		return &ToolError{Code: n, Words: words[:min(len(words), maxStderr)]}
+		return &ToolError{Code: n, Words: excerpt.Head(words, maxStderr)}
 	}
 	return nil
 }

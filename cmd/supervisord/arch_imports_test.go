@@ -36,7 +36,7 @@ func mayImport() map[string][]string {
 		"supervisor/wording":       {"supervisor/state"},
 		"supervisor/problems":      {"autoscale", "supervisor/capacity", "supervisor/internal/served", "supervisor/state"},
 		"supervisor/sample":        {"autoscale", "lbconfig/accesslog", "lbconfig/logfile", "supervisor/exchange"},
-		"supervisor/compose":       {"autoscale", "backup", "backup/sink", "internal/textfile", "lbconfig", "supervisor/compose/values", "supervisor/plan", "supervisor/problems", "supervisor/state"},
+		"supervisor/compose":       {"internal/excerpt", "autoscale", "backup", "backup/sink", "internal/textfile", "lbconfig", "supervisor/compose/values", "supervisor/plan", "supervisor/problems", "supervisor/state"},
 		"supervisor/compose/watch": {"supervisor/compose", "supervisor/state"},
 		"supervisor/compose/draft": {"internal/textfile", "supervisor/compose", "supervisor/compose/internal/proxyconf", "supervisor/state"},
 
@@ -94,7 +94,7 @@ func mayImport() map[string][]string {
 
 		"supervisor/internal/project":           {"supervisor/compose", "supervisor/exchange", "supervisor/internal/redact", "supervisor/seal", "supervisor/state"},
 		"internal/helper/lease":                 {"internal/ctxtime"},
-		"supervisor/internal/postgres/admin":    {"backup/dump", "supervisor/state"},
+		"supervisor/internal/postgres/admin":    {"internal/excerpt", "backup/dump", "supervisor/state"},
 		"supervisor/internal/postgres/failover": {"supervisor/internal/postgres/admin", "supervisor/state"},
 		"supervisor/internal/postgres/standby":  {"internal/excerpt", "backup/dump", "internal/ctxtime", "internal/helper/lease", "supervisor/internal/postgres/admin", "supervisor/internal/postgres/failover", "supervisor/internal/sidecar", "supervisor/internal/postgres/tunnel", "supervisor/state"},
 
@@ -145,7 +145,7 @@ func mayImport() map[string][]string {
 			"supervisor/internal/volumes", "supervisor/specsync", "supervisor/state", "supervisor/statuspage", "supervisor/tasks", "supervisor/telemetry",
 		},
 		"cmd/supervisord": {"cmd/supervisord/internal/commands"},
-		"cmd/supervisord/internal/commands": {"supervisor/wording",
+		"cmd/supervisord/internal/commands": {"internal/excerpt", "supervisor/wording",
 			"internal/textfile", "internal/helper/volumetool", "internal/ctxtime", "cmd/supervisord/internal/cli", "cmd/supervisord/internal/console", "cmd/supervisord/internal/firewall",
 			"cmd/supervisord/internal/preview", "cmd/supervisord/internal/progress", "cmd/supervisord/internal/ratefile",
 			"cmd/supervisord/internal/remote", "internal/imagestream",

@@ -20,6 +20,17 @@ func Printable(text string, replacement rune) string {
 	}, text)
 }
 
+// WithoutControls replaces ASCII control characters other than the line feed. Unlike
+// Printable, it retains invisible characters that belong to prose, such as a no-break space.
+func WithoutControls(text string, replacement rune) string {
+	return strings.Map(func(r rune) rune {
+		if r < ' ' && r != '\n' || r == 0x7f {
+			return replacement
+		}
+		return r
+	}, text)
+}
+
 // Line returns text as one printable line with single spaces.
 func Line(text string) string {
 	return strings.Join(strings.Fields(Printable(valid(text), ' ')), " ")
@@ -45,6 +56,24 @@ func Tail(text string, limit int) string {
 		return ""
 	}
 	return Ellipsis + strings.ToValidUTF8(text[len(text)-limit+len(Ellipsis):], "")
+}
+
+// HeadRunes returns the first n runes of text, followed by an ellipsis if there are more.
+func HeadRunes(text string, n int) string {
+	runes := []rune(text)
+	if len(runes) > n {
+		return string(runes[:n]) + Ellipsis
+	}
+	return string(runes)
+}
+
+// TailRunes returns the last n runes of text, preceded by an ellipsis if there are more.
+func TailRunes(text string, n int) string {
+	runes := []rune(text)
+	if len(runes) > n {
+		return Ellipsis + string(runes[len(runes)-n:])
+	}
+	return string(runes)
 }
 
 // Error returns the start of an error's message as one line of at most limit bytes.

@@ -14,6 +14,11 @@ func TestExcerpts(t *testing.T) {
 		{Head("ääää", 8), "ääää"},
 		{Head("aäää", 5), "a…"},
 		{Tail("äääz", 5), "…z"},
+		{HeadRunes("äöü", 3), "äöü"},
+		{HeadRunes("äöü", 2), "äö…"},
+		{TailRunes("äöü", 3), "äöü"},
+		{TailRunes("äöü", 2), "…öü"},
+		{WithoutControls("a\r\n\x1b\x7f\u00a0b", '?'), "a?\n??\u00a0b"},
 		{Error(errors.New("one\ntwo three"), 10), "one two…"},
 	} {
 		if c.got != c.want {

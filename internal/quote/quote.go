@@ -36,20 +36,12 @@ func Output(text string) string {
 		}
 		text = html.UnescapeString(title[1])
 	}
-	line := []rune(unmarked(text))
-	if len(line) > maxRunes {
-		return Open + string(line[:maxRunes]) + Ellipsis + Close
-	}
-	return Open + string(line) + Close
+	return Open + excerpt.HeadRunes(unmarked(text), maxRunes) + Close
 }
 
 // Tail is like Output, but returns up to limit runes from the end.
 func Tail(text string, limit int) string {
-	line := []rune(unmarked(text))
-	if len(line) > limit {
-		return Open + Ellipsis + string(line[len(line)-limit:]) + Close
-	}
-	return Open + string(line) + Close
+	return Open + excerpt.TailRunes(unmarked(text), limit) + Close
 }
 
 // unmarked returns text as one printable line that cannot close its quotation.

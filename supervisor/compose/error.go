@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/supervisord/supervisord/internal/excerpt"
 )
 
 // Error is a problem in an operator's file. It quotes no value that may be a secret.
@@ -253,15 +255,8 @@ func (r *report) sortedWarnings() []Warning {
 // clean makes s a single line of printable text, because parts of a message may
 // come from the file.
 func clean(s string) string {
-	return strings.Map(func(c rune) rune {
-		if c == '\n' || c == '\t' {
-			return ' '
-		}
-		if c < ' ' || c == 0x7f {
-			return '\uFFFD'
-		}
-		return c
-	}, strings.TrimSpace(s))
+	line := strings.NewReplacer("\n", " ", "\t", " ").Replace(strings.TrimSpace(s))
+	return excerpt.WithoutControls(line, '\uFFFD')
 }
 
 // quote quotes a scalar for a problem message, truncating it if it is long.
@@ -272,8 +267,6 @@ func quote(s string) string { return quoted(s, 60) }
 func quotePath(s string) string { return quoted(s, 250) }
 
 func quoted(s string, most int) string {
-	if runes := []rune(s); len(runes) > most {
-		s = string(runes[:most]) + "…"
-	}
+	s = excerpt.HeadRunes(s, most)
 	return `"` + strings.NewReplacer(`"`, `\"`, `\`, `\\`).Replace(s) + `"`
 }

@@ -134,11 +134,6 @@ func (m message) text(most int) string {
 // clean removes control characters from text and truncates it to at most the
 // given number of bytes. Parts of the text come from program output.
 func clean(text string, most int) string {
-	text = strings.Map(func(r rune) rune {
-		if r < ' ' && r != '\n' || r == 0x7f {
-			return ' '
-		}
-		return r
-	}, strings.ToValidUTF8(text, "?"))
+	text = excerpt.WithoutControls(strings.ToValidUTF8(text, "?"), ' ')
 	return excerpt.Head(text, most)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/progress"
+	"github.com/supervisord/supervisord/internal/excerpt"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -106,8 +107,8 @@ func backupRows(all []api.Backup, now time.Time) [][]console.Cell {
 		switch {
 		case b.Damaged != "":
 			verified = console.Cell{Text: "failed: " + b.Damaged, As: console.Bad}
-			if runes := []rune(verified.Text); len(runes) > maxFailureWidth {
-				verified.Text = string(runes[:maxFailureWidth-1]) + "…"
+			if len([]rune(verified.Text)) > maxFailureWidth {
+				verified.Text = excerpt.HeadRunes(verified.Text, maxFailureWidth-1)
 			}
 		case b.Restorable:
 			verified = console.Cell{Text: fmt.Sprintf("yes, in %.1fs", b.DrillSeconds), As: console.Good}

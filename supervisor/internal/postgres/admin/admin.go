@@ -8,10 +8,10 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/supervisord/supervisord/backup/dump"
+	"github.com/supervisord/supervisord/internal/excerpt"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -115,42 +115,24 @@ func (d dumpClient) query(ctx context.Context, sql string) (string, error) {
 
 func (dumpClient) close() {}
 
+// maxOutput is the number of bytes retained from the end of a command's output.
+const maxOutput = 1000
+
 // Output runs a command in a container and returns the end of its output.
 func Output(ctx context.Context, containers Containers, container string, c dump.Command) (string, error) {
-	var stdout lastBytes
+	var stdout excerpt.TailWriter
 	c.Stdout = &stdout
 	err := run(ctx, containers, container, c)
-	return strings.TrimSpace(stdout.String()), err
+	return strings.TrimSpace(excerpt.Tail(stdout.String(), maxOutput)), err
 }
 
 // run runs a command in a container. If it fails, the error has its error output.
 func run(ctx context.Context, containers Containers, container string, c dump.Command) error {
-	var stderr lastBytes
+	var stderr excerpt.TailWriter
 	c.Stderr = &stderr
 	code, err := containers.Run(ctx, container, c)
 	if err == nil && code != 0 {
-		err = fmt.Errorf("exit code %d: %s", code, strings.TrimSpace(stderr.String()))
+		err = fmt.Errorf("exit code %d: %s", code, strings.TrimSpace(excerpt.Tail(stderr.String(), maxOutput)))
 	}
 	return err
-}
-
-// lastBytes retains the end of what is written to it.
-type lastBytes struct {
-	mu   sync.Mutex
-	text []byte
-}
-
-func (l *lastBytes) Write(p []byte) (int, error) {
-	const most = 1000
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.text = append(l.text, p...)
-	l.text = l.text[max(0, len(l.text)-most):]
-	return len(p), nil
-}
-
-func (l *lastBytes) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return string(l.text)
 }
