@@ -2,14 +2,13 @@ package supervisor
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"path/filepath"
-	"strings"
 
 	"github.com/supervisord/supervisord/supervisor/engine"
 	"github.com/supervisord/supervisord/supervisor/engine/relays"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/standby"
+	"github.com/supervisord/supervisord/supervisor/internal/tempname"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -37,7 +36,7 @@ type pairEngine struct{ databaseContainers }
 
 // StartHelper implements standby.Engine.
 func (e pairEngine) StartHelper(ctx context.Context, owner string, spec state.Container) (id string, err error) {
-	name := "svd-" + owner + "-" + strings.ToLower(rand.Text()[:10])
+	name := tempname.New(owner)
 	return e.Engine.StartScratch(ctx, engine.Scratch{Task: owner, Name: name, Spec: spec, Keep: true})
 }
 

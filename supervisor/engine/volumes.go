@@ -3,13 +3,11 @@ package engine
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
@@ -19,6 +17,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/helper/volumetool"
 	"github.com/supervisord/supervisord/supervisor/engine/internal/helper"
+	"github.com/supervisord/supervisord/supervisor/internal/tempname"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -97,7 +96,7 @@ func helperHostname() (string, error) {
 func (e *Engine) createHelper(ctx context.Context, h helper.Spec) (id string, err error) {
 	short, cancel := e.withTimeout(ctx)
 	defer cancel()
-	h.Name = "svd-data-" + strings.ToLower(rand.Text()[:10])
+	h.Name = tempname.New("data")
 	if h.Config, err = maskImageLabels(short, e, h.Config); err != nil {
 		return "", err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/supervisord/supervisord/internal/excerpt"
 	"github.com/supervisord/supervisord/internal/quote"
 	"github.com/supervisord/supervisord/supervisor/internal/redact"
+	"github.com/supervisord/supervisord/supervisor/internal/tempname"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -90,7 +91,7 @@ func (f commandFormat) runCommand(ctx context.Context, container string, s state
 func (f commandFormat) extract(ctx context.Context, w *work, r restoration, a archive, storage []state.Mount) error {
 	s, check := r.service, w.task.Kind == state.TaskDrill
 	w.progress.Enter("start")
-	id, err := f.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: scratchName("restore"), Spec: s.Container, Storage: storage})
+	id, err := f.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: tempname.New("restore"), Spec: s.Container, Storage: storage})
 	if err != nil {
 		return serverError{err}
 	}
@@ -172,7 +173,7 @@ func (k storageKind) checkFiles(ctx context.Context, w *work, s state.Service, s
 	w.progress.Enter("check")
 	spec := s.Container
 	spec.Entrypoint, spec.Command = argv, []string{}
-	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: scratchName("drill"), Spec: spec, Storage: storage})
+	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: tempname.New("drill"), Spec: spec, Storage: storage})
 	if err != nil {
 		return serverError{err}
 	}

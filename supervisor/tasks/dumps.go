@@ -14,6 +14,7 @@ import (
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
+	"github.com/supervisord/supervisord/supervisor/internal/tempname"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -42,7 +43,7 @@ func (k dumpKind) test(ctx context.Context, c state.Cluster, w *work, cmd *state
 // container.
 func (k dumpKind) tryRestore(ctx context.Context, s state.Service, w *work, a archive) (detail string, err error) {
 	w.progress.Enter("start")
-	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: scratchName("drill"), Spec: s.Container})
+	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: tempname.New("drill"), Spec: s.Container})
 	if err != nil {
 		return "", serverError{err}
 	}
@@ -271,7 +272,7 @@ type recovered struct {
 // container of the service.
 func (k dumpKind) fillData(ctx context.Context, w *work, s state.Service) (got recovered, err error) {
 	w.progress.Enter("start")
-	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: scratchName("recover"), Spec: s.Container, Keep: true})
+	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: tempname.New("recover"), Spec: s.Container, Keep: true})
 	if err != nil {
 		return got, err
 	}

@@ -3,12 +3,10 @@ package tasks
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/backup"
@@ -51,11 +49,6 @@ type volumes interface {
 func storageOf(d Data) storage {
 	s, _ := d.(storage)
 	return s
-}
-
-// scratchName returns a new name for a task's temporary container or volume.
-func scratchName(purpose string) string {
-	return "svd-" + purpose + "-" + strings.ToLower(rand.Text()[:10])
 }
 
 var errNoStorage = errors.New("this host cannot back up or restore volumes")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/pitr"
+	"github.com/supervisord/supervisord/supervisor/internal/tempname"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -107,7 +108,7 @@ func (k walKind) recover(ctx context.Context, c state.Cluster, w *work, cmd *sta
 // replay runs a replay in a temporary container of a service, with the storage that s
 // selects, and shuts the server down cleanly.
 func (k walKind) replay(ctx context.Context, c state.Cluster, w *work, r *pitr.Replay, service state.Service, s Scratch) (detail string, err error) {
-	s.Task, s.Name, s.Spec = w.task.ID, scratchName("replay"), service.Container
+	s.Task, s.Name, s.Spec = w.task.ID, tempname.New("replay"), service.Container
 	container := &replayContainer{tools: k.hostTools, scratch: s}
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)

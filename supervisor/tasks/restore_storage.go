@@ -13,6 +13,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/internal/helper/volumetool"
+	"github.com/supervisord/supervisord/supervisor/internal/tempname"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -266,7 +267,7 @@ func (k storageKind) tryRestore(ctx context.Context, s state.Service, w *work, a
 	}
 	var storage []state.Mount
 	for _, m := range r.places {
-		v := state.Volume{Name: scratchName("drill")}
+		v := state.Volume{Name: tempname.New("drill")}
 		if err := k.storage.CreateVolume(ctx, v, w.task.ID); err != nil {
 			return "", serverError{err}
 		}
