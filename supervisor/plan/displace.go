@@ -58,10 +58,14 @@ func (r *round) displace(s state.Service, predecessors ...state.Instance) bool {
 	return true
 }
 
-// Displaced returns the services of permanent side projects that would lose an instance to a spec: to its
-// first new instances, to larger replacements of instances that are stopped first, and to added replicas.
-func Displaced(c state.Cluster, next state.Spec) (services []string) {
-	r, _ := firstPlacements(c, next, true)
+// Fit returns the result of [Short], and the services of permanent side projects that would lose an instance
+// to a spec: to its first new instances, to larger replacements of instances that are stopped first, and to
+// added replicas.
+func Fit(c state.Cluster, next state.Spec) (short map[string]string, displaced []string) {
+	if c.Projects.Len() == 0 {
+		return Short(c, next), nil
+	}
+	r, short := firstPlacements(c, next, true)
 	for _, name := range sortedNames(next.Services) {
 		if s := r.withSidecars(next.Services[name]); !s.Once() && s.SidecarOf() == "" {
 			r.tryLargerReplacements(s)
@@ -71,11 +75,11 @@ func Displaced(c state.Cluster, next state.Spec) (services []string) {
 	for _, step := range r.Steps {
 		if drain, ok := step.Command.(state.Drain); ok {
 			i, _ := c.Instances.Get(drain.ID)
-			services = append(services, i.Service)
+			displaced = append(displaced, i.Service)
 		}
 	}
-	slices.Sort(services)
-	return slices.Compact(services)
+	slices.Sort(displaced)
+	return short, slices.Compact(displaced)
 }
 
 // tryLargerReplacements displaces for the instances of a service that are stopped before they are replaced.

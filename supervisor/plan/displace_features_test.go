@@ -120,7 +120,7 @@ func TestDisplacedCoversLargerAndAdditionalInstances(t *testing.T) {
 		"the same replicas": {poolService("web", 1, 2), poolService("web", 1, 2), nil},
 	} {
 		w := withStaging(t, test.now, poolService("web", 3, 2))
-		if got := plan.Displaced(w.Cluster, sideSpec("", test.next)); !slices.Equal(got, test.want) {
+		if _, got := plan.Fit(w.Cluster, sideSpec("", test.next)); !slices.Equal(got, test.want) {
 			t.Errorf("%s: displaces %v, want %v", name, got, test.want)
 		}
 	}

@@ -54,7 +54,7 @@ func TestLostHostDisplacesForAllReplacementsTogether(t *testing.T) {
 func TestSideProjectStaysIfDisplacementWouldNotHelp(t *testing.T) {
 	w := withStaging(t, poolService("web", 1, 1), statefulService("db", 5), poolService("web", 1, 2))
 	next := sideSpec("", poolService("web", 1, 1), poolService("api", 1, 3))
-	if short, displaced := plan.Short(w.Cluster, next), plan.Displaced(w.Cluster, next); len(short) != 1 || len(displaced) != 0 {
+	if short, displaced := plan.Fit(w.Cluster, next); len(short) != 1 || len(displaced) != 0 {
 		t.Errorf("the release is short of %v and displaces %v, want it to lack only api", short, displaced)
 	}
 	w.deployMain(poolService("web", 1, 1), poolService("api", 1, 3))
@@ -69,7 +69,7 @@ func TestRolloutDisplacesOnlyIfItCannotMakeRoom(t *testing.T) {
 		s.Update.Delay = time.Minute
 		w := withStaging(t, s, poolService("web", 4-replicas, 2))
 		next := sideSpec("", revised(s))
-		if short, displaced := plan.Short(w.Cluster, next), plan.Displaced(w.Cluster, next); len(short) > 0 || !slices.Equal(displaced, want) {
+		if short, displaced := plan.Fit(w.Cluster, next); len(short) > 0 || !slices.Equal(displaced, want) {
 			t.Errorf("%d replicas: the release is short of %v and displaces %v, want %v", replicas, short, displaced, want)
 		}
 		for w.deployMain(revised(s)); w.Rollout.Active(); w.run(1) {

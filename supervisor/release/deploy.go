@@ -115,8 +115,9 @@ func (r *Releases) Deploy(ctx context.Context, d exchange.Deploy) (done exchange
 	if paused(c) && d.Text == "" && len(d.Images) == 0 && d.Project == nil && !d.Pull && d.Canary == 0 {
 		return exchange.Deployment{Revision: c.Spec.Revision}, r.resume(ctx, c, d)
 	}
-	spec, warnings, err := r.prepare(ctx, c, d)
-	done = exchange.Deployment{Revision: c.Spec.Revision, Warnings: warnings}
+	p, err := r.prepare(ctx, c, d)
+	spec := p.spec
+	done = exchange.Deployment{Revision: c.Spec.Revision, Warnings: p.warnings}
 	switch {
 	case err != nil:
 		return done, err
@@ -133,7 +134,7 @@ func (r *Releases) Deploy(ctx context.Context, d exchange.Deploy) (done exchange
 	if err := r.ensureImages(ctx, c, c.WithStorage(spec)); err != nil {
 		return done, err
 	}
-	if err := checkCapacity(c, spec, d); err != nil {
+	if err := checkCapacity(p.short); err != nil {
 		return done, err
 	}
 	done.Revision, err = r.start(ctx, c, spec, d)
@@ -181,12 +182,7 @@ func (r *Releases) resume(ctx context.Context, c state.Cluster, d exchange.Deplo
 }
 
 // checkCapacity returns an error if a service's first new instance fits on no host.
-func checkCapacity(c state.Cluster, spec state.Spec, d exchange.Deploy) error {
-	find := plan.Short
-	if d.Canary > 0 {
-		find = plan.ShortForCanary
-	}
-	short := find(c, c.WithStorage(spec))
+func checkCapacity(short map[string]string) error {
 	if len(short) == 0 {
 		return nil
 	}

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/supervisord/supervisord/lbconfig"
-	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -165,11 +164,7 @@ func plainTag(image string) string {
 }
 
 // displacementWarnings announces the instances of side projects that a release stops to get their memory.
-func displacementWarnings(c state.Cluster, spec state.Spec) []string {
-	if c.Projects.Len() == 0 {
-		return nil
-	}
-	displaced := plan.Displaced(c, c.WithStorage(spec))
+func displacementWarnings(displaced []string) []string {
 	if len(displaced) == 0 {
 		return nil
 	}

@@ -8,12 +8,39 @@ import (
 	"strings"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
+// prepared is a spec with the findings of prepare.
+type prepared struct {
+	spec     state.Spec
+	warnings []string
+	// short maps each service whose first new instance fits on no host to the reason.
+	short map[string]string
+}
+
 // prepare returns the spec that a deploy commits on top of c, and all of its warnings. Deploy and
 // Preview both use it, so they report the same.
-func (r *Releases) prepare(ctx context.Context, c state.Cluster, d exchange.Deploy) (state.Spec, []string, error) {
+func (r *Releases) prepare(ctx context.Context, c state.Cluster, d exchange.Deploy) (p prepared, err error) {
+	p.spec, p.warnings, err = r.pinnedSpec(ctx, c, d)
+	if err != nil || changesNothing(c, p.spec, d) {
+		return p, err
+	}
+	if d.Canary > 0 {
+		p.short = plan.ShortForCanary(c, c.WithStorage(p.spec))
+	} else {
+		short, displaced := plan.Fit(c, c.WithStorage(p.spec))
+		p.short, p.warnings = short, append(p.warnings, displacementWarnings(displaced)...)
+	}
+	if !d.NoVersionCheck {
+		err = r.CheckVersions(ctx, c, p.spec)
+	}
+	return p, err
+}
+
+// pinnedSpec returns a deploy's spec with pinned images, and the warnings about it.
+func (r *Releases) pinnedSpec(ctx context.Context, c state.Cluster, d exchange.Deploy) (state.Spec, []string, error) {
 	var notes []string
 	d.Images, notes = r.withSharedImages(ctx, c, d)
 	spec, warnings, err := r.specOf(ctx, c, d)
@@ -48,15 +75,6 @@ func (r *Releases) prepare(ctx context.Context, c state.Cluster, d exchange.Depl
 	differences, err := r.compareMounts(ctx, c, spec, d.Project)
 	warnings = slices.Concat(warnings, r.discardedVolumes(ctx, spec), rebuildWarnings(spec, d), differences,
 		state.PasswordWarnings(c.Spec, spec))
-	if err != nil || changesNothing(c, spec, d) {
-		return spec, warnings, err
-	}
-	if d.Canary == 0 {
-		warnings = append(warnings, displacementWarnings(c, spec)...)
-	}
-	if !d.NoVersionCheck {
-		err = r.CheckVersions(ctx, c, spec)
-	}
 	return spec, warnings, err
 }
 

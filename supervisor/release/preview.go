@@ -37,7 +37,8 @@ func (r *Releases) Preview(ctx context.Context, c state.Cluster, d exchange.Depl
 		}
 		return state.Pin{}, nil
 	}
-	spec, warnings, err := dry.prepare(ctx, c, d)
+	p, err := dry.prepare(ctx, c, d)
+	spec, warnings := p.spec, p.warnings
 	if err != nil {
 		return spec, nil, err
 	}
@@ -50,7 +51,7 @@ func (r *Releases) Preview(ctx context.Context, c state.Cluster, d exchange.Depl
 	if err := checkGroups(c, spec); err != nil {
 		return spec, nil, err
 	}
-	return spec, warnings, checkCapacity(c, spec, d)
+	return spec, warnings, checkCapacity(p.short)
 }
 
 // withoutFetch resolves only the names of images that this host has.
