@@ -106,12 +106,12 @@ func (w *Watch) track(c *Changes, v View, p Problem, hold time.Duration) {
 	a.Project, a.Muted = p.Project, v.isPreview(p.Project)
 	old, raised := v.Cluster.Alerts.Get(id)
 	_, recorded := v.Cluster.Onsets.Get(id)
-	switch lasted := v.Now.Sub(a.Since); {
-	case !raised && lasted >= hold:
+	switch age := v.Now.Sub(a.Since); {
+	case !raised && age >= hold:
 		c.Raised, c.commands = append(c.Raised, a), append(c.commands, state.RaiseAlert{Alert: a})
 		w.updated[id] = v.Now
 	case !current:
-	case !raised && !recorded && lasted >= recordAfter:
+	case !raised && !recorded && age >= recordAfter:
 		c.commands = append(c.commands, state.RecordOnset{ID: id, Since: a.Since})
 	case raised && (!old.Severity.AtLeast(a.Severity) || described(old) != described(a) && v.Now.Sub(w.updated[id]) >= updateEvery):
 		c.commands = append(c.commands, state.UpdateAlert{Alert: a})

@@ -196,12 +196,12 @@ func (o *outage) deleteArchive(text string) {
 }
 
 // settled cleans up as a running daemon would, and checks the volumes that remain.
-func (o *outage) settled(k *Runner, h *dirHost, want map[string]string) {
+func (o *outage) settled(runner *Runner, h *dirHost, want map[string]string) {
 	o.Helper()
 	c, _ := o.Current()
-	k.begin(o.Context(), c, &sync.WaitGroup{})
-	k.discardEnded(o.Context(), c)
-	notes, err := fs.Glob(os.DirFS(k.Notes), "*")
+	runner.begin(o.Context(), c, &sync.WaitGroup{})
+	runner.discardEnded(o.Context(), c)
+	notes, err := fs.Glob(os.DirFS(runner.Notes), "*")
 	if got := h.texts(); !maps.Equal(got, want) || len(notes) > 0 || err != nil {
 		o.Errorf("volumes %q, want %q; notes %q (%v)", got, want, notes, err)
 	}

@@ -175,24 +175,24 @@ func (o *outage) newHost(name string) (*Runner, *textDatabase) {
 }
 
 // order runs a host's Runner until the ordered task has a result.
-func (o *outage) order(k *Runner, order exchange.TaskOrder) state.TaskResult {
+func (o *outage) order(runner *Runner, order exchange.TaskOrder) state.TaskResult {
 	o.Helper()
-	task, err := Orders{Runner: k}.BeginTask(o.Context(), order)
+	task, err := Orders{Runner: runner}.BeginTask(o.Context(), order)
 	o.check(err)
-	return o.finish(k, task.ID)
+	return o.finish(runner, task.ID)
 }
 
-func (o *outage) finish(k *Runner, task string) (result state.TaskResult) {
+func (o *outage) finish(runner *Runner, task string) (result state.TaskResult) {
 	ctx, cancel := context.WithCancel(o.Context())
 	var daemon sync.WaitGroup
-	daemon.Go(func() { _ = k.Run(ctx) })
+	daemon.Go(func() { _ = runner.Run(ctx) })
 	c := o.until(o.T, func(c state.Cluster) (done bool) {
 		result, done = c.TaskResultOf(task)
 		return done
 	})
 	cancel()
 	daemon.Wait()
-	k.settleMoves(o.Context(), c)
+	runner.settleMoves(o.Context(), c)
 	return result
 }
 
