@@ -81,6 +81,8 @@ func (n *Notifier) Ready() error { return n.sendState("READY=1") }
 // Reloading reports that the configuration is being reloaded. A call to Ready
 // must follow. No timestamp is sent, because units of Type=notify do not
 // require one.
+//
+// Deprecated: The daemon stays ready during a reload. Use [Notifier.Status] to report progress.
 func (n *Notifier) Reloading() error { return n.sendState("RELOADING=1") }
 
 // Stopping reports that the daemon is shutting down intentionally.
