@@ -12,6 +12,7 @@ import (
 
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/internal/symptoms"
+	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -152,7 +153,7 @@ func (v view) cert(h state.SecureHost) Cert {
 	if !h.Ordered() {
 		// Any order or planned renewal is left from an earlier tls: auto.
 		if !has {
-			out.Waits = "import a certificate: supervisord certs import " + h.Name
+			out.Waits = "import a certificate: " + problems.ImportCommand(h.Name)
 		}
 		return out
 	}

@@ -2,6 +2,7 @@ package problems
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -53,7 +54,7 @@ func (v View) certificates() (all []Problem) {
 		case h.Ordered() && p.Project != "" && v.Cluster.Spec.TLS == nil:
 			p.Hint = "set x-supervisor.tls in the main project, or import a certificate for " + h.Wildcard()
 		case !h.Ordered():
-			p.Hint = "supervisord certs import " + h.Name
+			p.Hint = ImportCommand(h.Name)
 		case o.Failures > 0:
 			p.Summary += fmt.Sprintf(": %s failed: %s", o.Challenge, o.Error)
 			p.Hint = "run supervisord certs to see the next attempt"
@@ -83,4 +84,12 @@ func (v View) certifiedNames() (all []state.SecureHost) {
 		}
 	}
 	return all
+}
+
+// ImportCommand returns the shell command that imports a certificate for a domain.
+func ImportCommand(domain string) string {
+	if strings.HasPrefix(domain, "*") {
+		domain = "'" + domain + "'"
+	}
+	return "supervisord certs import " + domain + " --cert FILE --key FILE"
 }

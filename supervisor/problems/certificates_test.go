@@ -14,7 +14,7 @@ func TestCertificateProblemsFollowTheMode(t *testing.T) {
 		www, wildcard = "www.example.com", "*.example.com"
 		auto, manual  = lbconfig.TLSAuto, lbconfig.TLSManual
 		expiring      = "the certificate for www.example.com expires on 2026-01-06"
-		importHint    = " | supervisord certs import www.example.com"
+		importHint    = " | supervisord certs import www.example.com --cert FILE --key FILE"
 	)
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	imported := func(name string, daysLeft int) state.Certificate {
@@ -37,7 +37,7 @@ func TestCertificateProblemsFollowTheMode(t *testing.T) {
 		"unlisted wildcard":        {manual, www, imported(wildcard, 60), 0, ""},
 		"unlisted wildcard is old": {manual, www, imported(wildcard, 5), 0, expiring + importHint},
 		"listed wildcard is old": {manual, www + " " + wildcard, imported(wildcard, 5), 0,
-			"the certificate for *.example.com expires on 2026-01-06 | supervisord certs import *.example.com"},
+			"the certificate for *.example.com expires on 2026-01-06 | supervisord certs import '*.example.com' --cert FILE --key FILE"},
 	} {
 		c := state.New()
 		c.Spec.Services = map[string]state.Service{"web": {Ingress: &lbconfig.Ingress{Hosts: strings.Fields(tc.hosts), TLS: tc.mode}}}
