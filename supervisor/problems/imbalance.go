@@ -42,11 +42,15 @@ func memory(v View, name string) (all []Problem) {
 		if n := len(found.Leaks); n > 1 {
 			others = fmt.Sprintf(" (%d of its instances are affected)", n)
 		}
+		remedy := "the instance is replaced before it runs out of memory"
+		if v.definition(name).HasHome() {
+			remedy = "run supervisord restart " + name + " at a quiet time, because an instance with data is not replaced"
+		}
 		all = append(all, Problem{
 			Key: Leak, Severity: state.SeverityWarning, Subject: subject,
 			Summary: fmt.Sprintf("the memory of %s grows over time regardless of load%s: it uses %.0f%% of its limit and will reach the limit in about %s",
 				worst.Name, others, 100*worst.Use, state.Brief(worst.Left().Round(10*time.Minute))),
-			Hint: "look for a memory leak in the application; until it is fixed, the instance is replaced before it runs out of memory",
+			Hint: "look for a memory leak in the application; until it is fixed, " + remedy,
 		})
 	}
 	return all
