@@ -40,6 +40,13 @@ func books(linkPrefix string) []book {
 	return all
 }
 
+// introduction returns the paragraph below the title, which applies to every runbook.
+func introduction() []span {
+	_, text, _ := strings.Cut(docs.Runbooks, "\n\n")
+	text, _, _ = strings.Cut(text, "\n\n")
+	return spans(text, "")
+}
+
 var listMarker = regexp.MustCompile(`(?:^|\n)(?:-|\d+\.) `)
 
 func parts(text, linkPrefix string) []part {

@@ -40,6 +40,7 @@ func Register(mux *http.ServeMux) {
 // works if a proxy serves the daemon under a path prefix.
 type view struct {
 	Title, Root string
+	Intro       []span
 	Books       []book
 	Alone       bool
 }
@@ -58,6 +59,7 @@ pre { padding: .75rem; border: 1px solid #8886; border-radius: .3rem; overflow-x
 </style>
 {{if .Alone}}<p><a href="{{.Root}}">All runbooks</a></p>{{end}}
 {{if ne (len .Books) 1}}<h1>{{.Title}}</h1>{{end}}
+<p>{{template "text" .Intro}}</p>
 {{if not .Alone}}<nav>{{range .Books}}<a href="#{{.Name}}">{{.Name}}</a> {{end}}</nav>{{end}}
 {{range .Books}}
 <section id="{{.Name}}">
@@ -78,6 +80,7 @@ pre { padding: .75rem; border: 1px solid #8886; border-radius: .3rem; overflow-x
 {{- end}}{{end}}`))
 
 func show(w http.ResponseWriter, status int, v view) {
+	v.Intro = introduction()
 	h := w.Header()
 	h.Set("Content-Type", "text/html; charset=utf-8")
 	h.Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'")

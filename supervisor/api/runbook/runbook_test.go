@@ -33,6 +33,8 @@ func TestRunbooksArePages(t *testing.T) {
 		{"/runbooks/host_disk", http.StatusOK, []string{"<h1>host_disk</h1>", "<pre>df -h\ndocker system df", `<a href="../runbooks">`}},
 		{"/runbooks/imbalance", http.StatusOK, []string{"<ul><li>Clients are bound to their instance, by <code>balance: ip_hash</code> or"}},
 		{"/runbooks", http.StatusOK, []string{`<nav><a href="#host_lost">`, `see <a href="#no_leader">no_leader</a>`}},
+		{"/runbooks", http.StatusOK, []string{"add <code>--project NAME</code>"}},
+		{"/runbooks/service_down", http.StatusOK, []string{"add <code>--project NAME</code>"}},
 		{"/runbooks/raft", http.StatusOK, []string{`see <a href="no_leader">no_leader</a>`}},
 		{"/runbooks/path_mtu", http.StatusOK, []string{"<pre>ping -M do"}},
 		{"/runbooks/name_down", http.StatusOK, []string{"stable address (see <code>docs/service-discovery.md</code>)"}},
