@@ -35,9 +35,10 @@ func alertRules(e cli.Env) *cobra.Command {
 		Short: "Print alerting rules for Prometheus",
 		Long: `Print alerting rules for Prometheus.
 
-One rule covers every problem that supervisord detects. The others detect what
-it cannot report itself: a host or daemon that is down. Each alert links to a
-runbook served by the daemon.`,
+One rule covers the errors and warnings of the cluster and the main project, and
+another covers side projects except previews. The others detect what the daemon
+cannot report itself, such as a host that is down. Each alert links to a runbook
+served by the daemon.`,
 		Args: cli.Want(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if page != "" {
@@ -79,12 +80,12 @@ func scrapeConfig(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "scrape-config",
 		Short: "Print a scrape configuration for Prometheus",
-		Long: `Print a Prometheus scrape configuration for the hosts in this cluster.
+		Long: `Print a Prometheus scrape configuration for this cluster's permanent hosts.
 
-Both host and cluster metrics are scraped from every host, so that alerts keep
-working if a host is lost. The port and the use of TLS are taken from this host.
-If Prometheus runs elsewhere, the daemons must listen on an address it can reach
-(run --listen).`,
+Both host and cluster metrics are scraped from every permanent host, so that
+alerts keep working if a host is lost. The port and the use of TLS are taken from
+this host. If Prometheus runs elsewhere, the daemons must listen on an address it
+can reach (run --listen).`,
 		Args: cli.Want(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.WithClient(func(client *api.Client) error {
@@ -95,7 +96,7 @@ If Prometheus runs elsewhere, the daemons must listen on an address it can reach
 				// A static target would be down once its machine is deleted.
 				status.Hosts = permanentHosts(status.Hosts)
 				if onLoopback(status.URL) && !loopbackOnly(status.Hosts) {
-					fmt.Fprintf(e.Err, "supervisord: warning: %s listens only on %s; set SUPERVISORD_LISTEN to its address on each host\n", status.Host, status.URL)
+					fmt.Fprintf(e.Err, "supervisord: warning: %s listens only on %s; set SUPERVISORD_LISTEN to its address on each permanent host\n", status.Host, status.URL)
 				}
 				_, err = io.WriteString(e.Out, s.of(status).config(status.Hosts))
 				return err

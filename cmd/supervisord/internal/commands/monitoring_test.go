@@ -85,3 +85,42 @@ func TestPrometheusAcceptsTheFiles(t *testing.T) {
 	check("config", "prometheus.yml", scrape{port: 9370, tls: true, ca: ca, credentials: ca}.config(hosts))
 	check("config", "alone.yml", scrape{port: 9370}.config([]api.Host{{Name: "web1", Address: "127.0.0.1"}}))
 }
+
+func TestPrometheusAlertsOnSideProjectsExceptPreviews(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs promtool")
+	}
+	const cases = `rule_files: [rules.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - series: supervisord_project_problem{host="a",project="blog",preview="false",key="leak",subject="web",severity="warning"}
+        values: 1 1 1
+      - series: supervisord_project_problem{host="b",project="blog",preview="false",key="leak",subject="web",severity="warning"}
+        values: 1 1 1
+      - series: supervisord_project_problem{project="blog",preview="false",key="backup_untested",severity="info"}
+        values: 1 1 1
+      - series: supervisord_project_problem{project="pr-1",preview="true",key="service_down",severity="error"}
+        values: 1 1 1
+    alert_rule_test:
+      - {eval_time: 2m, alertname: SupervisordProblem}
+      - eval_time: 2m
+        alertname: SupervisordProjectProblem
+        exp_alerts:
+          - exp_labels: {project: blog, key: leak, subject: web, severity: warning}
+            exp_annotations:
+              summary: "web in project blog: leak"
+              description: Run supervisord status --project blog on any host to see the cause and the next step.
+              runbook_url: http://127.0.0.1/runbooks/leak
+`
+	cmd := exec.CommandContext(t.Context(), testenv.Tool(t, "promtool"), "test", "rules", "cases.yml")
+	cmd.Dir = t.TempDir()
+	for name, text := range map[string]string{"rules.yml": rulesFor("http://127.0.0.1"), "cases.yml": cases} {
+		if err := os.WriteFile(filepath.Join(cmd.Dir, name), []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("promtool test rules: %v\n%s", err, out)
+	}
+}

@@ -11,6 +11,16 @@ groups:
           summary: "{{ $labels.subject }}: {{ $labels.key }}"
           description: "Run supervisord status on any host to see the cause and the next step."
           runbook_url: "DAEMON/runbooks/{{ $labels.key }}"
+      # As with the built-in alerts, previews send no notifications.
+      - alert: SupervisordProjectProblem
+        expr: max by (project, key, subject, severity) (supervisord_project_problem{preview="false", severity=~"error|warning"}) > 0
+        for: 1m
+        labels:
+          severity: "{{ $labels.severity }}"
+        annotations:
+          summary: "{{ $labels.subject }} in project {{ $labels.project }}: {{ $labels.key }}"
+          description: "Run supervisord status --project {{ $labels.project }} on any host to see the cause and the next step."
+          runbook_url: "DAEMON/runbooks/{{ $labels.key }}"
       - alert: SupervisordHostDown
         expr: up{job="supervisord"} == 0
         for: 1m
@@ -45,5 +55,5 @@ groups:
           severity: warning
         annotations:
           summary: "Prometheus is not receiving cluster metrics"
-          description: "Scrape /metrics/cluster on every host: supervisord monitoring scrape-config."
+          description: "Scrape /metrics/cluster on every permanent host: supervisord monitoring scrape-config."
           runbook_url: "DAEMON/runbooks/not_scraped"
