@@ -33,12 +33,14 @@ func Recover(e cli.Env) *cobra.Command {
 		Short: "Recover the cluster from this host after losing most hosts permanently",
 		Long: `recover makes this host the only voter in its cluster, using its local state.
 Use it when so many hosts are permanently lost that the rest cannot elect a
-leader. Choose the host with the longest Raft log: without --yes, recover prints
-the last entry.
+leader. Stop the daemon on every surviving host first. Without --yes, recover
+prints the last entry of the Raft log. Choose the host with the highest term
+and, among those, the highest entry.
 
-Stop the daemon first. Lost hosts must never return with their old state: delete
-their state directory, remove them with "supervisord hosts remove", and join
-them again.`,
+All other hosts then count as lost, even if they survived. They must never
+return with their old state: remove them with "supervisord hosts remove", delete
+their state directory, and join them again. If a survivor has data, first read
+"Most hosts are lost" in docs/disaster-recovery.md.`,
 		Args: cli.Want(),
 	}
 	cli.Settings(c.Flags(), func(fs *pflag.FlagSet) {
@@ -58,7 +60,7 @@ them again.`,
 			}); err != nil {
 				return err
 			}
-			return cli.Usage(errors.New("nothing was changed: pass --yes to continue with this host alone and discard changes that only the lost hosts had"))
+			return cli.Usage(errors.New("nothing was changed: pass --yes to continue with this host alone and discard changes that only the other hosts had"))
 		}
 		r, err := membership.Recover(cmd.Context(), o, replica.New())
 		if err != nil {
@@ -72,6 +74,10 @@ them again.`,
 func printRecovered(s console.Screen, r membership.Recovered) {
 	s.Printf("%s is now the only voter, with its Raft log up to entry %d.\n", r.Host, r.Index)
 	s.Printf("Start the daemon: systemctl start supervisord\n")
+	if len(r.Lost) > 0 {
+		s.Printf("All other hosts now count as lost, even if they survived.\n")
+		s.Printf("To keep a survivor's data, first read \"Most hosts are lost\" in docs/disaster-recovery.md.\n")
+	}
 	for _, name := range r.Lost {
 		s.Printf("Then: supervisord hosts remove %s\n", name)
 	}
