@@ -167,3 +167,25 @@ func qualified(project string, s state.Service) state.Service {
 	}
 	return s
 }
+
+// HostPaths returns the sorted host paths that a side project's containers, nginx and backups would use.
+func HostPaths(spec state.Spec) []string {
+	paths := []string{spec.Backup.Identity, spec.Backup.S3Credentials}
+	for _, v := range spec.Volumes {
+		paths = append(paths, v.Options["device"])
+	}
+	for _, s := range spec.Services {
+		for _, m := range s.Container.Mounts {
+			if m.Type == "bind" && m.Copy.ID == "" {
+				paths = append(paths, m.Source)
+			}
+		}
+		if s.Ingress != nil {
+			for _, served := range s.Ingress.Own.Files {
+				paths = append(paths, served.Dir)
+			}
+		}
+	}
+	slices.Sort(paths)
+	return slices.DeleteFunc(paths, func(path string) bool { return !strings.HasPrefix(path, "/") })
+}

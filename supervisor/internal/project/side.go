@@ -58,7 +58,7 @@ func (s Side) Resolve(ctx context.Context, c state.Cluster, text []byte, b *stat
 		}
 		warnings = append(warnings, notes...)
 	}
-	if err := fence.checkSpec(spec); err != nil {
+	if err := fence.check(compose.HostPaths(spec)); err != nil {
 		return spec, warnings, err
 	}
 	notes, err := s.checkSecrets(c, spec, b)

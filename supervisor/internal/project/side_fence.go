@@ -86,28 +86,6 @@ func (f fence) explain(supplied view, consulted []string) error {
 	return f.check(slices.DeleteFunc(consulted, func(path string) bool { return supplied[path] != nil }))
 }
 
-// checkSpec checks the host paths that containers, nginx and backups would use.
-func (f fence) checkSpec(spec state.Spec) error {
-	paths := []string{spec.Backup.Identity, spec.Backup.S3Credentials}
-	for _, m := range bindMounts(spec) {
-		if m.Copy.ID == "" {
-			paths = append(paths, m.Source)
-		}
-	}
-	for _, v := range spec.Volumes {
-		paths = append(paths, v.Options["device"])
-	}
-	for _, s := range spec.Services {
-		if s.Ingress != nil {
-			for _, served := range s.Ingress.Own.Files {
-				paths = append(paths, served.Dir)
-			}
-		}
-	}
-	slices.Sort(paths)
-	return f.check(paths)
-}
-
 // fencedView is a view that has only the visible files of the host.
 type fencedView struct {
 	files   view

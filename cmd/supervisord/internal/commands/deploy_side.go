@@ -23,9 +23,9 @@ import (
 func (f *deployFlags) registerProjectOptions(c *cobra.Command) {
 	c.Flags().Var(&f.expire, "expire", "with --project, remove the project and its data this long after its last deploy, such as 3d")
 	c.Flags().Var(&f.idle, "idle", "with --project, put the project to sleep after this long without requests, or 0 for never")
-	c.Flags().StringVar(&f.envFile, "env-file", "", "with --project, read `FILE` in place of .env")
+	c.Flags().StringVar(&f.envFile, "env-file", "", envFileUsage)
 	c.Flags().BoolVar(&f.shareSecrets, "share-secrets", false, "with --project, allow passwords and keys that the main project also has")
-	c.PreRunE = func(cmd *cobra.Command, _ []string) error {
+	c.PreRunE = func(cmd *cobra.Command, _ []string) (err error) {
 		side := f.To.Project() != ""
 		if !side && f.projectOptions() != (state.ProjectOptions{}) {
 			return cli.Usage(errors.New("--expire and --idle require --project"))
@@ -41,26 +41,29 @@ func (f *deployFlags) registerProjectOptions(c *cobra.Command) {
 				return cli.Usage(fmt.Errorf("--%s applies only to the main project, and cannot be combined with --project", name))
 			}
 		}
-		return f.findEnvFile()
+		f.envFile, err = findEnvFile(f.envFile)
+		return err
 	}
 }
 
-// findEnvFile makes the path of --env-file absolute. Unlike .env, the file must exist.
-func (f *deployFlags) findEnvFile() (err error) {
-	if f.envFile == "" {
-		return nil
+const envFileUsage = "with --project, read `FILE` in place of .env"
+
+// findEnvFile returns the absolute path of --env-file, if it is set. Unlike .env, the file must exist.
+func findEnvFile(name string) (path string, err error) {
+	if name == "" {
+		return "", nil
 	}
-	if info, err := os.Stat(f.envFile); err == nil && !info.Mode().IsRegular() {
+	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() {
 		// The file is read several times, which a pipe does not allow.
-		return cli.Usage(fmt.Errorf("--env-file: %s must be a regular file", f.envFile))
+		return "", cli.Usage(fmt.Errorf("--env-file: %s must be a regular file", name))
 	}
-	if _, err = compose.ReadFile(f.envFile); err == nil {
-		f.envFile, err = filepath.Abs(f.envFile)
+	if _, err = compose.ReadFile(name); err == nil {
+		path, err = filepath.Abs(name)
 	}
 	if err != nil {
-		return cli.Usage(fmt.Errorf("--env-file: %w", err))
+		return "", cli.Usage(fmt.Errorf("--env-file: %w", err))
 	}
-	return nil
+	return path, nil
 }
 
 func (f *deployFlags) projectOptions() state.ProjectOptions {
@@ -109,8 +112,7 @@ func (f *deployFlags) checkNotMainFiles(b state.Bundle) error {
 	if f.To.Project() == "" {
 		return nil
 	}
-	config, _ := f.Lookup(cli.Variable("config"))
-	mainDir := filepath.Dir(cmp.Or(config, systemd.DefaultConfig))
+	mainDir := mainDirectory(f.Env)
 	paths := []string{b.Checkout.Dir}
 	for _, file := range b.Files {
 		if file.Name == ".env" && f.envFile != "" {
@@ -127,6 +129,12 @@ func (f *deployFlags) checkNotMainFiles(b state.Bundle) error {
 		}
 	}
 	return nil
+}
+
+// mainDirectory returns the main project's directory on a host.
+func mainDirectory(e cli.Env) string {
+	config, _ := e.Lookup(cli.Variable("config"))
+	return filepath.Dir(cmp.Or(config, systemd.DefaultConfig))
 }
 
 // isInside reports whether an absolute path, or the target of its symbolic links, is dir or below dir.

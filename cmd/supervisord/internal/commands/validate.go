@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strconv"
 
@@ -66,6 +67,7 @@ also reported.`,
 	p := cli.NewPrinter(e, c)
 	files := composeFiles(c)
 	preview := c.Flags().Bool("preview", false, "with --project, validate the file for a project that expires")
+	envFile := c.Flags().String("env-file", "", envFileUsage)
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		args, err := files(args)
 		if err != nil {
@@ -74,31 +76,78 @@ also reported.`,
 		if *preview && e.To.Project() == "" {
 			return cli.Usage(errors.New("--preview requires --project"))
 		}
+		if *envFile != "" && e.To.Project() == "" {
+			return cli.Usage(errors.New("--env-file requires --project"))
+		}
 		options := composeOptions(e, args[1:])
+		if options.DotEnv, err = findEnvFile(*envFile); err != nil {
+			return err
+		}
 		options.CannotWrite, options.WarnUnstored = installedService(cmd.Context()).cannotWrite, true
 		options.Side.Preview = *preview
 		project, err := loadProject(cmd.Context(), e.In, args[0], options)
+		if err == nil && options.Side.Name != "" {
+			err = checkSidePaths(mainDirectory(e), args[0], project, options)
+		}
 		v, err := validationOf(args[0], project, err)
 		if err != nil {
 			return err
 		}
-		if !p.JSON {
-			printFileProblems(e, v)
-		}
-		if p.JSON || v.Valid {
-			if err := p.Print(v, func(s console.Screen) { printValid(s, v) }); err != nil {
-				return err
-			}
-		}
-		switch {
-		case v.Valid:
-			return nil
-		case p.JSON:
-			return cli.Usage(cli.ErrReported)
-		}
-		return cli.Invalid(fmt.Errorf("%s is invalid: %s", v.File, console.Counted(len(v.Errors), "problem")))
+		return reportValidation(e, p, v)
 	}
 	return c
+}
+
+// reportValidation prints the result, and returns an error if the file is invalid.
+func reportValidation(e cli.Env, p *cli.Printer, v validation) error {
+	if !p.JSON {
+		printFileProblems(e, v)
+	}
+	if p.JSON || v.Valid {
+		if err := p.Print(v, func(s console.Screen) { printValid(s, v) }); err != nil {
+			return err
+		}
+	}
+	switch {
+	case v.Valid:
+		return nil
+	case p.JSON:
+		return cli.Usage(cli.ErrReported)
+	}
+	return cli.Invalid(fmt.Errorf("%s is invalid: %s", v.File, console.Counted(len(v.Errors), "problem")))
+}
+
+// checkSidePaths reports the paths of a side project that a deploy would reject because they are in mainDir.
+func checkSidePaths(mainDir, file string, project *compose.Project, o compose.Options) error {
+	dir, err := filepath.Abs(filepath.Dir(file))
+	if err != nil {
+		return fmt.Errorf("find the project directory: %w", err)
+	}
+	if file == "-" {
+		file = stdinName
+	}
+	paths := append(compose.HostPaths(project.Spec), dir)
+	for _, path := range project.Files {
+		if o.DotEnv != "" && path == filepath.Join(dir, ".env") {
+			path = o.DotEnv
+		}
+		if exists(path) {
+			paths = append(paths, path)
+		}
+	}
+	slices.Sort(paths)
+	ownDir := filepath.Join(mainDir, ".projects", o.Side.Name)
+	var errs []error
+	for _, path := range slices.Compact(paths) {
+		if path = filepath.Clean(path); isInside(mainDir, path) && !isInside(ownDir, path) {
+			errs = append(errs, &compose.Error{
+				File: file, Line: 1, Col: 1,
+				Problem: fmt.Sprintf("%s belongs to the main project, so project %s cannot use it", path, o.Side.Name),
+				Want:    "the project's own files, in a directory outside " + mainDir,
+			})
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // validationOf separates problems in the file, which are part of the result,
