@@ -132,8 +132,8 @@ func test(e cli.Env) *cobra.Command {
 		Use:   "test [RECEIVER]",
 		Short: "Send a test notification to one or all receivers",
 		Long: `Send a test notification from this host to one receiver, or to every receiver in
-x-supervisor.notify. Any host can become the sender and needs the receivers'
-secret files, so run this command on each host.`,
+x-supervisor.notify. Any permanent host can become the sender and needs the
+receivers' secret files, so run this command on each permanent host.`,
 		Args: cli.AtMostOne("RECEIVER"),
 	}
 	p := cli.NewPrinter(e, c)

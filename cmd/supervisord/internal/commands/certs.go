@@ -101,9 +101,9 @@ func rehearse(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "rehearse [DOMAIN…]",
 		Short: "Test certificate orders against the CA's staging directory",
-		Long: `rehearse orders test certificates from the CA's staging directory on each host,
-for all domains or only those specified. It changes nothing and does not count
-against the CA's rate limits. It fails if any order fails.`,
+		Long: `rehearse orders test certificates from the CA's staging directory on each
+permanent host, for all domains or only those specified. It changes nothing and
+does not count against the CA's rate limits. It fails if any order fails.`,
 		Args:              cobra.ArbitraryArgs,
 		ValidArgsFunction: cli.EveryName(e, domains),
 	}
