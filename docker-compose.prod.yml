@@ -13,10 +13,11 @@
 # (Mode 644 inside a directory with mode 700: on the host only root can read the
 # files, while the container's unprivileged user can read the one mounted into it.)
 #
-# Backups are encrypted with age. Create a key, copy it to every host, and keep one
-# more copy somewhere else:
-#   age-keygen -o /etc/supervisord/age.key
-#   echo "BACKUP_PUBLIC_KEY=$(age-keygen -y /etc/supervisord/age.key)" >> .env
+# Backups are encrypted with age. Create a key, and keep a copy away from the hosts:
+#   age-keygen -o age.key
+#   echo "BACKUP_PUBLIC_KEY=$(age-keygen -y age.key)" >> .env
+# Save the bucket's credentials as s3.key, in the format of ~/.aws/credentials and with
+# mode 600. Keep both files out of version control and images.
 
 # Networks and volumes are named after the project: this file's directory,
 # COMPOSE_PROJECT_NAME, or the name key (not supported by docker-compose v1).
@@ -51,13 +52,13 @@ x-supervisor:
   #   - name: billing
   #     engine: mysql
   #     address: "db.internal:3306"
-  #     backup: # the x-backup keys plus login settings; the credentials file stays on the hosts
-  #       {user: backup, database: billing, credentials_file: /etc/supervisord/billing.cnf, verify_image: "mysql:8", to: ["s3://bucket/prefix"], schedule: "0 3 * * *", verify: weekly}
+  #     backup: # the x-backup keys plus login settings
+  #       {user: backup, database: billing, credentials_file: ./billing.cnf, verify_image: "mysql:8", to: ["s3://bucket/prefix"], schedule: "0 3 * * *", verify: weekly}
   # Backups in a bucket survive the loss of a host. Set your store's endpoint here and
-  # your bucket in x-backup.to. These files are not replicated: put them on every host.
+  # your bucket in x-backup.to. A deploy sends both key files to every host.
   backup:
-    s3: {endpoint: "https://s3.example.com", region: eu-1, credentials_file: /etc/supervisord/s3}
-    age_identity_file: /etc/supervisord/age.key
+    s3: {endpoint: "https://s3.example.com", region: eu-1, credentials_file: ./s3.key}
+    age_identity_file: ./age.key
 
 services:
   backend:

@@ -189,6 +189,8 @@ func TestExampleOfTheRepository(t *testing.T) {
 	}
 	write(t, filepath.Join(dir, name), string(data))
 	write(t, filepath.Join(dir, ".env"), exampleKey+"\n")
+	write(t, filepath.Join(dir, "s3.key"), "x")
+	write(t, filepath.Join(dir, "age.key"), "x")
 	_, err = Load(t.Context(), filepath.Join(dir, name), Options{})
 	if err == nil {
 		t.Error("taken without its secrets")
@@ -204,6 +206,9 @@ func TestExampleOfTheRepository(t *testing.T) {
 	}
 	if len(p.Warnings) > 0 {
 		t.Errorf("warnings: %v", p.Warnings)
+	}
+	if b := p.Spec.Backup; filepath.Dir(b.Identity) != dir || filepath.Dir(b.S3Credentials) != dir {
+		t.Errorf("a deploy would not send the key files: %+v", b)
 	}
 	backend := p.Spec.Services["backend"]
 	if backend.Autoscale == nil || backend.Ingress == nil || backend.Stateful {

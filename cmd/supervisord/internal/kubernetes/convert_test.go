@@ -101,6 +101,7 @@ func TestTheExampleFileConverts(t *testing.T) {
 		t.Fatal(err)
 	}
 	files := map[string]string{".env": "BACKUP_PUBLIC_KEY=age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p", "secrets/postgres_password": "", "secrets/redis.conf": ""}
+	files["s3.key"], files["age.key"] = "", ""
 	if all := decode(t, Convert(parse(t, string(text), files), options(false))); all["Deployment/backend"] == nil || all["StatefulSet/postgres"] == nil {
 		t.Errorf("got %v", slices.Sorted(maps.Keys(all)))
 	}
