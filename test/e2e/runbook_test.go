@@ -1,51 +1,27 @@
 package e2e_test
 
 import (
-	"regexp"
-	"slices"
-	"strings"
 	"testing"
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
-	"github.com/supervisord/supervisord/docs"
+	"github.com/supervisord/supervisord/test/internal/script"
 )
 
 // runbookReader follows the commands of one runbook in order.
 type runbookReader struct {
+	*script.Runbook
 	site storageSite
-	left []string
 }
 
-var runbookCommand = regexp.MustCompile("(?m)(?:^|`)supervisord ([^`\n]+)")
-
 func (s storageSite) openRunbook(key string) *runbookReader {
-	_, section, _ := strings.Cut(docs.Runbooks, "\n## "+key+"\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	r := &runbookReader{site: s}
-	for _, found := range runbookCommand.FindAllStringSubmatch(section, -1) {
-		r.left = append(r.left, found[1])
-	}
-	return r
+	return &runbookReader{script.OpenRunbook(s.t, key), s}
 }
 
 // next runs the next command, confirms any prompt, and expects success and the given output.
 // placeholders holds pairs of a placeholder and its value.
 func (r *runbookReader) next(output string, placeholders ...string) {
 	r.site.t.Helper()
-	if len(r.left) == 0 {
-		r.site.t.Fatal("the runbook has no more commands")
-	}
-	command := strings.NewReplacer(placeholders...).Replace(r.left[0])
-	r.left = r.left[1:]
-	r.site.run("yes\n", 0, []string{output}, strings.Fields(command)...)
-}
-
-// finish checks that only the given commands have not been run.
-func (r *runbookReader) finish(skipped ...string) {
-	r.site.t.Helper()
-	if !slices.Equal(r.left, skipped) {
-		r.site.t.Errorf("the runbook's remaining commands are %q, want %q", r.left, skipped)
-	}
+	r.site.run("yes\n", 0, []string{output}, r.Next(placeholders...)...)
 }
 
 func TestDatabaseRunbooks(t *testing.T) {
@@ -78,7 +54,7 @@ func TestDatabaseRunbooks(t *testing.T) {
 	s.container("dumped")
 	book.next("restore", "ID", backupIDs["dumped"])
 	s.wantRows("dumped", 1)
-	book.finish()
+	book.Finish()
 
 	before := s.container("dumped")
 	book = s.openRunbook("database_down")
@@ -90,5 +66,5 @@ func TestDatabaseRunbooks(t *testing.T) {
 	}
 	s.wantRows("dumped", 1)
 	// A switch needs a second host; TestFailover runs it.
-	book.finish("data switch SERVICE")
+	book.Finish("data switch SERVICE")
 }

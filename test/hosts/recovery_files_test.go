@@ -10,6 +10,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/test/internal/hosts"
+	"github.com/supervisord/supervisord/test/internal/script"
 )
 
 // filesSite has uploads that two instances and a worker share, and a directory.
@@ -31,7 +32,7 @@ services:
 `
 
 // TestFilesRecovery restores files under the daemon's systemd sandbox, then kills their host and
-// recovers the services that share them with one command.
+// recovers the services that share them by following the host_lost runbook.
 func TestFilesRecovery(t *testing.T) {
 	testenv.Full(t)
 	s := bootWith(t, 3, false)
@@ -68,10 +69,7 @@ func TestFilesRecovery(t *testing.T) {
 	}
 
 	s.must(first.Kill(s.Context()))
-	if out := s.awaitOutput(second, "supervisord data recover --from h1", "supervisord", "status"); strings.Contains(out, "--empty") {
-		t.Errorf("status prints\n%s", out)
-	}
-	out := s.exec(second, "supervisord", "data", "recover", "--from", "h1", "--yes")
+	out := s.followHostLost(second, first)
 	for _, h := range s.Hosts[1:] {
 		if strings.Contains(out, "backend is ready on "+h.Name) && strings.Contains(out, "worker is ready on "+h.Name) {
 			if got := s.exec(h, "sh", "-ec", list); got != want {
@@ -81,4 +79,24 @@ func TestFilesRecovery(t *testing.T) {
 		}
 	}
 	t.Errorf("the services are not together:\n%s", out)
+}
+
+// followHostLost runs the commands of the host_lost runbook on h, and returns the output of the recovery.
+func (s *scene) followHostLost(h, lost *hosts.Host) string {
+	book := script.OpenRunbook(s.T, "host_lost")
+	next := func() []string { return append([]string{"supervisord"}, book.Next("HOST", lost.Name)...) }
+	listHosts := next()
+	s.awaitOutput(h, "lost", listHosts...)
+	if out := s.awaitOutput(h, "supervisord data recover --from "+lost.Name, next()...); strings.Contains(out, "--empty") {
+		s.Errorf("status prints\n%s", out)
+	}
+	// The site has no standby.
+	book.Skip("data switch SERVICE --force")
+	recovery := s.exec(h, append(next(), "--yes")...)
+	s.exec(h, next()...)
+	book.Finish()
+	s.eventually("the lost host is removed", recoveryWait, func() string {
+		return regexp.MustCompile(`(?m)^` + lost.Name + `\b.*`).FindString(s.exec(h, listHosts...))
+	})
+	return recovery
 }
