@@ -50,15 +50,29 @@ func (v View) storage() (all []Problem) {
 			continue
 		}
 		reported[s.Service] = true
-		hint := fmt.Sprintf("restore the files, or start without them and restore a backup: supervisord volumes forget %s --host %s", s.Source, s.Host)
-		if p, _ := v.Cluster.Pairs.Get(s.Service); p.Switch.Phase == state.SwitchPromoting {
-			hint = cancelHint(v.Cluster, p)
-		}
 		all = append(all, Problem{
 			Key: StorageMissing, Severity: state.SeverityError, Subject: "service " + s.Service,
 			Summary: fmt.Sprintf("%s cannot start: its %s on %s %s", s.Service, s.Mount().Place(), s.Host, s.Missing.Phrase()),
-			Hint:    hint,
+			Hint:    v.missingStorageHint(s),
 		})
 	}
 	return all
+}
+
+func (v View) missingStorageHint(s state.Storage) string {
+	if p, _ := v.Cluster.Pairs.Get(s.Service); p.Switch.Phase == state.SwitchPromoting {
+		return cancelHint(v.Cluster, p)
+	}
+	spec := v.Cluster.For(s.Service).Spec
+	// The backup may belong to another service that shares the storage.
+	for _, service := range spec.BackedUp() {
+		if slices.ContainsFunc(spec.BackedUpStorage(service), func(m state.Mount) bool { return m.Contains(s.Mount()) }) {
+			return fmt.Sprintf("bring the files back, or restore a backup of %s: supervisord backup restore ID", service)
+		}
+	}
+	forget := fmt.Sprintf("supervisord volumes forget %s --host %s", s.Source, s.Host)
+	if b := spec.BackupOf(s.Service); b != nil && !b.SwapsStorage() {
+		return "bring the files back, or start without them and then restore a backup: " + forget
+	}
+	return "bring the files back, or start without them: " + forget
 }
