@@ -271,12 +271,6 @@ func drainPrimary(p *pairScene, primary, standby, third *hosts.Host) {
 	p.awaitWrites(primary)
 }
 
-func (p *pairScene) deployText(h *hosts.Host, text string) {
-	p.Helper()
-	p.must(h.Write(p.Context(), "/etc/supervisord/next.yml", text))
-	p.exec(h, "supervisord", "deploy", "-f", "/etc/supervisord/next.yml")
-}
-
 const waitsForStandby = "grep synchronous_standby_names /var/lib/docker/volumes/*_db/_data/postgresql.auto.conf"
 
 func restartAndStop(p *pairScene, primary, standby, third *hosts.Host) {

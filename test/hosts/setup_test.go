@@ -138,6 +138,12 @@ func (s *scene) exec(h *hosts.Host, argv ...string) string {
 	return out
 }
 
+func (s *scene) deployText(h *hosts.Host, text string) {
+	s.Helper()
+	s.must(h.Write(s.Context(), "/etc/supervisord/next.yml", text))
+	s.exec(h, "supervisord", "deploy", "-f", "/etc/supervisord/next.yml")
+}
+
 // eventually waits until is returns "", and returns how long that took.
 func (s *scene) eventually(what string, within time.Duration, is func() string) time.Duration {
 	s.Helper()
