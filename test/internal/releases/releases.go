@@ -17,7 +17,7 @@ import (
 const (
 	// Latest is the release that the API and upgrade tests compare with. Advance it
 	// after each release, and keep the previous value in Compatible.
-	Latest = "3bfe161c"
+	Latest = "6b328138"
 	// Format8 is the last release with state format 8, before releases recorded their stages and
 	// backups had ledgers.
 	Format8 = "f2c5d376"
@@ -30,6 +30,8 @@ const (
 	Format10 = "2fcc2d82"
 	// Format11 is the last release with state format 11, before the host pool and side projects.
 	Format11 = "c0065568"
+	// firstFormat12 is the first release with the host pool and side projects.
+	firstFormat12 = "3bfe161c"
 	// Baseline is the first release with a compatibility promise.
 	Baseline = "c7aaaa7"
 	// Oldest is the oldest release with certificates and backups.
@@ -42,7 +44,7 @@ func Compatible() []string {
 	if !testenv.IsFull() {
 		return []string{Baseline, Latest}
 	}
-	return []string{Baseline, Format7, Format8, Format9, Format10, Format11, Latest}
+	return []string{Baseline, Format7, Format8, Format9, Format10, Format11, firstFormat12, Latest}
 }
 
 // Root returns the root directory of the checkout.
