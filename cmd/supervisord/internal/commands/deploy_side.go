@@ -112,7 +112,7 @@ func (f *deployFlags) checkNotMainFiles(b state.Bundle) error {
 	if f.To.Project() == "" {
 		return nil
 	}
-	mainDir := mainDirectory(f.Env)
+	mainDir := filepath.Dir(mainComposeFile(f.Env))
 	paths := []string{b.Checkout.Dir}
 	for _, file := range b.Files {
 		if file.Name == ".env" && f.envFile != "" {
@@ -131,10 +131,10 @@ func (f *deployFlags) checkNotMainFiles(b state.Bundle) error {
 	return nil
 }
 
-// mainDirectory returns the main project's directory on a host.
-func mainDirectory(e cli.Env) string {
+// mainComposeFile returns the path of the main project's compose file on a host.
+func mainComposeFile(e cli.Env) string {
 	config, _ := e.Lookup(cli.Variable("config"))
-	return filepath.Dir(cmp.Or(config, systemd.DefaultConfig))
+	return cmp.Or(config, systemd.DefaultConfig)
 }
 
 // isInside reports whether an absolute path, or the target of its symbolic links, is dir or below dir.

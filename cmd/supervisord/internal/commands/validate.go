@@ -87,7 +87,7 @@ also reported.`,
 		options.Side.Preview = *preview
 		project, err := loadProject(cmd.Context(), e.In, args[0], options)
 		if err == nil && options.Side.Name != "" {
-			err = checkSidePaths(mainDirectory(e), args[0], project, options)
+			err = checkSidePaths(mainComposeFile(e), args[0], project, options)
 		}
 		v, err := validationOf(args[0], project, err)
 		if err != nil {
@@ -117,8 +117,10 @@ func reportValidation(e cli.Env, p *cli.Printer, v validation) error {
 	return cli.Invalid(fmt.Errorf("%s is invalid: %s", v.File, console.Counted(len(v.Errors), "problem")))
 }
 
-// checkSidePaths reports the paths of a side project that a deploy would reject because they are in mainDir.
-func checkSidePaths(mainDir, file string, project *compose.Project, o compose.Options) error {
+// checkSidePaths reports the paths of a side project that a deploy would reject because they are in the
+// directory of mainFile. If mainFile does not exist, as on a laptop, the hosts may use another directory,
+// so the paths are only added to the project's warnings.
+func checkSidePaths(mainFile, file string, project *compose.Project, o compose.Options) error {
 	dir, err := filepath.Abs(filepath.Dir(file))
 	if err != nil {
 		return fmt.Errorf("find the project directory: %w", err)
@@ -136,10 +138,18 @@ func checkSidePaths(mainDir, file string, project *compose.Project, o compose.Op
 		}
 	}
 	slices.Sort(paths)
+	mainDir := filepath.Dir(mainFile)
 	ownDir := filepath.Join(mainDir, ".projects", o.Side.Name)
 	var errs []error
 	for _, path := range slices.Compact(paths) {
-		if path = filepath.Clean(path); isInside(mainDir, path) && !isInside(ownDir, path) {
+		switch path = filepath.Clean(path); {
+		case !isInside(mainDir, path), isInside(ownDir, path):
+		case !exists(mainFile):
+			project.Warnings = append(project.Warnings, compose.Warning{
+				File: file, Line: 1, Col: 1,
+				Text: fmt.Sprintf("a deploy rejects %s if the main project is in %s on the hosts", path, mainDir),
+			})
+		default:
 			errs = append(errs, &compose.Error{
 				File: file, Line: 1, Col: 1,
 				Problem: fmt.Sprintf("%s belongs to the main project, so project %s cannot use it", path, o.Side.Name),
