@@ -450,6 +450,10 @@ func (w *world) checkStop(b *box) {
 
 // noteExit records the successful run of a job.
 func (w *world) noteExit(b *box) {
+	if isRemoved(w.latest, b.definition.Name) {
+		// A new project with this name must run the job again.
+		return
+	}
 	if b.definition.Once() && !b.stopping && b.behavior.ExitCode == 0 && time.Since(b.startedAt) >= b.behavior.EndsAfter {
 		w.completed[b.definition.Name] = completedRun{placementFacts: w.placed[b.instance], hash: b.definition.Hash, ended: time.Now()}
 	}
