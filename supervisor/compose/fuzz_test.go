@@ -33,7 +33,7 @@ func FuzzParse(f *testing.F) {
 			if e.File != name {
 				text = dotenv
 			}
-			if lines := bytes.Count(text, []byte("\n")) + 1; e.Line < 1 || e.Line > lines || e.Col < 1 {
+			if lines := len(lineEnd.FindAll(text, -1)) + 1; e.Line < 1 || e.Line > lines || e.Col < 1 {
 				t.Errorf("%v: the file has %d lines", e, lines)
 			}
 			if e.Problem == "" || bytes.ContainsAny([]byte(e.Error()), "\n\r\x00") {

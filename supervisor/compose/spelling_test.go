@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 	"time"
 	"unicode/utf16"
 
@@ -122,6 +123,24 @@ func TestSimilarExtensionsDrawAWarning(t *testing.T) {
 		}
 		if got := fmt.Sprint(p.Warnings); want == "" && got != "[]" || want != "" && !strings.Contains(got, `did you mean "`+want+`"?`) {
 			t.Errorf("%s: got %s", key, got)
+		}
+	}
+}
+
+func TestErrorsDoNotDependOnLineEnds(t *testing.T) {
+	for _, line := range []string{"\timage: web", "    image: w\x01b", "    image: w\xffb", "```", "    imgae: web"} {
+		errorWith := func(end string) string {
+			text := strings.Join([]string{"name: acme", "", "services:", "  web:", line, ""}, end)
+			_, err := Parse(t.Context(), name, []byte(text), Options{Dir: "/srv/acme", FS: fstest.MapFS{}})
+			if err == nil {
+				t.Fatalf("%q is accepted", text)
+			}
+			return err.Error()
+		}
+		for _, end := range []string{"\r\n", "\r"} {
+			if got, want := errorWith(end), errorWith("\n"); got != want {
+				t.Errorf("with the line end %q: %s, want %s", end, got, want)
+			}
 		}
 	}
 }

@@ -48,13 +48,14 @@ func readable(file string, data []byte) *Error {
 	if textfile.UTF16(data) != nil {
 		return &Error{File: file, Line: 1, Col: 1, Problem: "the file is in UTF-16", Want: wantUTF8 + "; convert it with iconv -f utf-16 -t utf-8"}
 	}
+	data = withLineFeeds(data)
 	line, col := 1, 1
 	for i := 0; i < len(data); {
 		c, size := utf8.DecodeRune(data[i:])
 		switch {
 		case c == utf8.RuneError && size == 1:
 			return &Error{File: file, Line: line, Col: col, Problem: "not UTF-8", Want: "a text file in UTF-8"}
-		case c < ' ' && c != '\t' && c != '\n' && c != '\r', c == 0x7f:
+		case c < ' ' && c != '\t' && c != '\n', c == 0x7f:
 			return &Error{File: file, Line: line, Col: col,
 				Problem: "control character " + strconv.QuoteRune(c), Want: "a text file"}
 		}
@@ -64,6 +65,11 @@ func readable(file string, data []byte) *Error {
 		i += size
 	}
 	return nil
+}
+
+// withLineFeeds converts the other line ends of YAML, CRLF and CR, to LF.
+func withLineFeeds(data []byte) []byte {
+	return bytes.ReplaceAll(bytes.ReplaceAll(data, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n"))
 }
 
 var (
@@ -105,7 +111,7 @@ func syntaxError(file string, data []byte, err error) *Error {
 // line with a mistake that comes from an editor or from pasting.
 func explainSyntax(e *Error, data []byte) {
 	n := 0
-	for line := range bytes.Lines(data) {
+	for line := range bytes.Lines(withLineFeeds(data)) {
 		if n++; n < e.Line-1 || n > e.Line+1 || len(bytes.TrimSpace(line)) == 0 {
 			continue
 		}
