@@ -44,7 +44,7 @@ func TestTheBackendBecomesAnImageThatServes(t *testing.T) {
 	if got := docker(t, "image", "inspect", "-f", "{{json .Config.Labels}} {{.Config.User}}", name); !strings.Contains(got, `"com.supervisord.demo":"backend"`) || strings.HasSuffix(got, " ") {
 		t.Errorf("labels and user: %s", got)
 	}
-	container := docker(t, "run", "-d", "--name", strings.ReplaceAll(name, ":", "-"), "-e", "INSTANCE=demo-1", "-p", "127.0.0.1::4000", name)
+	container := docker(t, "run", "-d", "--name", strings.ReplaceAll(filepath.Base(name), ":", "-"), "-e", "INSTANCE=demo-1", "-p", "127.0.0.1::4000", name)
 	t.Cleanup(func() { docker(t, "rm", "-f", container) })
 	address := docker(t, "port", container, "4000/tcp")
 	deadline := time.Now().Add(30 * time.Second)
