@@ -174,6 +174,7 @@ func mayImport() map[string][]string {
 		"internal/rig":              {"supervisor/api", "internal/ctxtime", "internal/demo", "internal/freeport"},
 		"internal/ctxtime":          nil,
 		"internal/freeport":         nil,
+		"internal/wait":             nil,
 		"internal/textfile":         nil,
 
 		"internal/imagestream":     nil,
