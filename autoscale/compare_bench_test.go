@@ -113,7 +113,7 @@ func (d *decider) Count(l autoscaletest.Look) int {
 // The load rises tenfold. Utilization is relative to the host and never nears
 // the threshold.
 func TestScaleOutWithoutCPULimit(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	step := autoscaletest.Loads(0)[0].For(20)
 	for _, tc := range []struct {
 		threads, cores float64
@@ -138,7 +138,7 @@ func TestScaleOutWithoutCPULimit(t *testing.T) {
 // quarter more instance-hours, since HPA neither considers memory nor keeps
 // headroom for slow starts.
 func TestHardCases(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	for _, c := range autoscaletest.HardCases(0) {
 		t.Run(c.Name, func(t *testing.T) {
 			c.Load = c.Load[:40*60]

@@ -135,7 +135,7 @@ func (p webApp) run(t *testing.T, d disturbance, seconds int) (webApp, Decision)
 }
 
 func TestDisturbancesLeaveNoTrace(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	const ends, judged = 300, 900
 	differ := func(a, b Decision) bool { return max(a.To-b.To, b.To-a.To) > 1 }
 	for seed := range uint64(*disturbanceRuns) {

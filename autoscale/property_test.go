@@ -9,6 +9,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
+
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 func genBand(t *rapid.T) Band {
@@ -379,7 +381,7 @@ func TestScaleInNeverExceedsUpperThreshold(t *testing.T) {
 			}
 		}
 	})
-	if shrunk == 0 && !testing.Short() {
+	if shrunk == 0 && !testenv.IsQuick() {
 		t.Error("no input shrank")
 	}
 }

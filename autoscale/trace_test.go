@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale/autoscaletest"
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 // TestTraces runs recorded request rates through the loop. The traces are not
@@ -13,9 +14,7 @@ import (
 // the columns timestamp_seconds,requests_per_second.
 func TestTraces(t *testing.T) {
 	dir := os.Getenv("SUPERVISORD_TRACES")
-	if dir == "" {
-		t.Skip("needs request traces: set SUPERVISORD_TRACES to their directory")
-	}
+	testenv.OnRequest(t, dir != "", "make test-traces")
 	loads, err := autoscaletest.ReadLoads(dir)
 	if err != nil {
 		t.Fatal(err)

@@ -165,7 +165,7 @@ func TestRestoreLoadsNothingFromDamagedArchive(t *testing.T) {
 
 // Decompression stops at the recorded dump size.
 func TestDecompressionBombIsRejected(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	dir := t.TempDir()
 	m := take(t, dir, make([]byte, 512<<20), nil)
 	if m.Size > 1<<20 {

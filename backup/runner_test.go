@@ -22,6 +22,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/sink"
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 // dumper writes text and then returns err.
@@ -239,7 +240,7 @@ func TestFailedBackupLeavesNoFiles(t *testing.T) {
 func TestBackupToFullDisk(t *testing.T) {
 	small := t.TempDir()
 	if err := syscall.Mount("tmpfs", small, "tmpfs", 0, "size=1m"); err != nil {
-		t.Skipf("needs to mount a small disk: %v", err)
+		testenv.Missing(t, "the right to mount a small disk: "+err.Error())
 	}
 	defer func() {
 		if err := syscall.Unmount(small, 0); err != nil {

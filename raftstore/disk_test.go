@@ -10,14 +10,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/raftstore"
 )
 
 // smallDisk mounts a file system of the given size.
 func smallDisk(t *testing.T, size string) string {
 	t.Helper()
-	if os.Geteuid() != 0 || testing.Short() {
-		t.Skip("mounts a file system: needs root")
+	testenv.CI(t)
+	if os.Geteuid() != 0 {
+		testenv.Missing(t, "root, to mount a file system")
 	}
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size="+size); err != nil {

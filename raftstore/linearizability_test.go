@@ -207,7 +207,7 @@ func disturb(t *testing.T, all targets, seed uint64, atLeast int, chaos func(dic
 // and writes while servers are partitioned, crash and restart. To reproduce a
 // failure, rerun the subtest for its seed.
 func TestReadsAndWritesAreLinearizable(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			machines := make([]*registers, 5)

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/raftstore"
 )
 
@@ -247,9 +248,7 @@ func writeForever(dir string) error {
 }
 
 func TestWhatWasAcknowledgedSurvivesKill9(t *testing.T) {
-	if testing.Short() {
-		t.Skip("kills processes for some seconds")
-	}
+	testenv.CI(t)
 	dir := t.TempDir()
 	acked := -1
 	for round := range 8 {

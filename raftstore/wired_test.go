@@ -221,9 +221,7 @@ func (c *wired) voting(n int) {
 // leadership while their votes move. Meanwhile, leaders change and snapshots
 // are taken and sent.
 func TestOverTheRealPortReadsAndWritesAreLinearizable(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs some seconds")
-	}
+	testenv.CI(t)
 	machines := make([]*registers, 5)
 	c := newWired(t, 5, func(i int) raftstore.Machine {
 		machines[i] = &registers{}
@@ -321,7 +319,7 @@ func TestAutopilotReplacesLostVoter(t *testing.T) {
 // A leader without a majority appends entries that are later truncated from its
 // log.
 func TestRestartAfterLogTruncation(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	machines := make([]*registers, 3)
 	c := newWired(t, 3, func(i int) raftstore.Machine {
 		machines[i] = &registers{}

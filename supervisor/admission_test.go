@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/raftstore/pki"
 	"github.com/supervisord/supervisord/raftstore/wire"
 	"github.com/supervisord/supervisord/supervisor/membership"
@@ -18,9 +19,7 @@ import (
 // An attacker uses a stolen token of a two-host cluster.
 func TestATokenIsWorthOneCertificateThatCanBeRevoked(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("takes real time")
-	}
+	testenv.CI(t)
 	a, b := newTestHost(t, "a"), newTestHost(t, "b")
 	to, token := opened(t, a)
 	join := func(dir, host, token string) error {

@@ -20,6 +20,7 @@ import (
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
 	"github.com/supervisord/supervisord/backup/sink"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/tasks"
 )
@@ -249,9 +250,7 @@ func nextRound(n int) soakRound {
 }
 
 func TestScheduledBackupsOutliveTheirLeaders(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs a real database, and takes real time")
-	}
+	testenv.CI(t)
 	s := newShop(t, 60_000)
 	var hosts []*testHost
 	for _, name := range []string{"a", "b", "c"} {

@@ -21,6 +21,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/nginx"
 	"github.com/supervisord/supervisord/supervisor/certs"
@@ -46,9 +47,7 @@ type edge struct {
 // edges returns three hosts on different addresses with the same two ports.
 func edges(t *testing.T) (all []*edge, port int) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("needs a real nginx and Pebble")
-	}
+	testenv.CI(t)
 	_, plain, _ := net.SplitHostPort(certstest.FreeAddress(t))
 	_, secure, _ := net.SplitHostPort(certstest.FreeAddress(t))
 	for n, name := range []string{"a", "b", "c"} {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/engine"
 	"github.com/supervisord/supervisord/supervisor/engine/enginetest"
@@ -51,9 +52,7 @@ func (l *ledger) Propose(_ context.Context, cmds ...state.Command) error {
 // restarts it from the backup.
 func TestLostDatabaseIsRecoveredFromBackup(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("needs a real container engine and a real database")
-	}
+	testenv.CI(t)
 	l := &ledger{c: state.New(), changed: make(chan struct{})}
 	cluster, volume := enginetest.Name("cluster"), enginetest.Name("data")
 	e, err := engine.Dial(t.Context(), engine.Options{Cluster: cluster, Log: slog.New(slog.DiscardHandler)})

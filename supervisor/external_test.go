@@ -19,6 +19,7 @@ import (
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
 	"github.com/supervisord/supervisord/backup/sink"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/engine"
 	"github.com/supervisord/supervisord/supervisor/engine/enginetest"
 	"github.com/supervisord/supervisord/supervisor/exchange"
@@ -87,9 +88,7 @@ func (s *shop) forge(t *testing.T, h *testHost, id string) string {
 }
 
 func TestExternalDatabaseBackupAndRestore(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs a real database and a real container engine")
-	}
+	testenv.CI(t)
 	s := newShop(t, 20_000)
 	containers, err := engine.Dial(t.Context(), engine.Options{Cluster: enginetest.Name("cluster"), Log: slog.New(slog.DiscardHandler)})
 	if err != nil {

@@ -238,9 +238,7 @@ func leading(t *testing.T, hosts []*testHost) (leader *testHost, others []*testH
 
 func TestThreeHostsFormAClusterAndOneMayDie(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("takes real time")
-	}
+	testenv.CI(t)
 	hosts := form(t)
 	leader, others := leading(t, hosts)
 
@@ -283,9 +281,7 @@ func TestThreeHostsFormAClusterAndOneMayDie(t *testing.T) {
 // fall back on.
 func TestTheFirstHostReturnsAfterALongAbsence(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("takes real time")
-	}
+	testenv.CI(t)
 	hosts := form(t)
 	first, server := hosts[0], hosts[0].store.ID()
 	first.stop()
@@ -308,9 +304,7 @@ func TestTheFirstHostReturnsAfterALongAbsence(t *testing.T) {
 
 func TestRemovedHostStopsAndCannotRejoin(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("takes real time")
-	}
+	testenv.CI(t)
 	hosts := form(t)
 	leader, others := leading(t, hosts)
 	// The leader is the host being removed, so it transfers the leadership
@@ -341,9 +335,7 @@ func TestRemovedHostStopsAndCannotRejoin(t *testing.T) {
 
 func TestRecoverSingleHostAfterQuorumLoss(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("takes real time")
-	}
+	testenv.CI(t)
 	hosts := form(t)
 	propose(t, hosts[2], state.DrainHost{Name: "b"})
 	eventually(t, "a has it", func() string {

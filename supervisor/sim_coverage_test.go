@@ -1,12 +1,14 @@
 package supervisor
 
 import (
+	"fmt"
 	"maps"
 	"os"
 	"regexp"
 	"slices"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/plan"
 )
 
@@ -75,9 +77,8 @@ func checkCoverage(t *testing.T, s *survey) {
 			t.Errorf("%s is listed as unreached, but is no command kind or pass", name)
 		}
 	}
-	if s.runs < coverageRuns || *simSeed >= 0 || *simFirst != 1 || *simFeature != "" {
-		t.Skipf("coverage needs the first %d seeds", coverageRuns)
-	}
+	complete := s.runs >= coverageRuns && *simSeed < 0 && *simFirst == 1 && *simFeature == ""
+	testenv.OnRequest(t, complete, fmt.Sprintf("-sim.runs=%d", coverageRuns))
 	for _, name := range names {
 		t.Logf("%4d seeds reach %s", s.reached[name], name)
 		if s.reached[name] == 0 && excused[name] == "" {

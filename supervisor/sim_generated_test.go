@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 // The generated simulation draws a project, hosts, operator actions and faults from each seed,
@@ -65,7 +67,7 @@ func seedsToRun(byDefault int) (seeds []int) {
 	if *simSeed >= 0 {
 		return slices.Repeat([]int{*simSeed}, max(1, *simRuns))
 	}
-	if testing.Short() {
+	if testenv.IsQuick() {
 		byDefault /= 4
 	}
 	for n := range cmp.Or(*simRuns, byDefault) {

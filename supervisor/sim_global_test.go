@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -13,7 +14,7 @@ import (
 // powered off and finally removed.
 func TestSimGlobal(t *testing.T) {
 	runs, first := max(*simRuns, 6), 1
-	if testing.Short() {
+	if testenv.IsQuick() {
 		runs = 2
 	}
 	if *simSeed >= 0 {

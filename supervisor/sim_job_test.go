@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/agent/agenttest"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -15,7 +16,7 @@ import (
 // job must complete exactly once, followed by its dependents.
 func TestSimJobs(t *testing.T) {
 	runs, first := 20, 1
-	if testing.Short() {
+	if testenv.IsQuick() {
 		runs = 4
 	}
 	if *simSeed >= 0 {

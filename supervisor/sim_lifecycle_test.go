@@ -17,7 +17,7 @@ import (
 // and databases that start slowly. It ends with a rollback and a crash of everything,
 // from which the cluster must recover without another release.
 func TestSimLifecycle(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	simulateSeeds(t, simConfig{hosts: 1, finale: (*chaos).rollBackAndCrash, disturb: func(x *chaos) []disturbance {
 		return append(lifecycle(x, 3),
 			disturbance{3, x.editBad},

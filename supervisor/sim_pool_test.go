@@ -27,16 +27,14 @@ const (
 // TestSimPool takes a cluster with a host pool through a peak, with failing provider calls, lost pool
 // hosts, elections and releases. The invariants of TestSimGenerated apply too.
 func TestSimPool(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	defer debug.SetGCPercent(debug.SetGCPercent(800))
 	seeds := seedsToRun(40)
 	if *simSeed < 0 {
 		// A run takes as long as many runs of the other simulations.
 		seeds = seeds[:len(seeds)/10]
 	}
-	if len(seeds) == 0 {
-		t.Skip("it plays one seed for every 10 of -sim.runs")
-	}
+	testenv.OnRequest(t, len(seeds) > 0, "-sim.runs=10")
 	for _, seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()

@@ -302,7 +302,7 @@ func (d *dataModel) checkVolumeOwner(k *dataContainer) {
 
 // TestSimProjects plays fixed scenarios with side projects, and checks that each gets as far as intended.
 func TestSimProjects(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	project := composeKeys{"volumes.data": "{}", "services.files.volumes": "[data:/data]"}
 	addService(project, "files", "files:1")
 	addService(project, "web", "web:1")

@@ -13,7 +13,7 @@ import (
 // TestSimSidecars releases a service and its sidecar, separately and together, while hosts are
 // drained, partitioned and powered off.
 func TestSimSidecars(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	runs, first := max(*simRuns, 2), 1
 	if *simSeed >= 0 {
 		runs, first = 1, *simSeed

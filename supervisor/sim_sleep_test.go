@@ -251,7 +251,7 @@ func (m *sleepModel) keepsAwake(d *demand) bool {
 
 // TestSimSleep checks that services and projects do fall asleep, and wake for the expected reasons.
 func TestSimSleep(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	t.Parallel()
 	const long = 2 * simIdle
 	sc := scenario{hosts: slices.Repeat([]hostSize{roomyHost()}, 3), project: sleepers(), steps: []step{

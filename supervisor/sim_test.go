@@ -51,13 +51,13 @@ func TestSimPlanned(t *testing.T) {
 // TestSimCluster runs clusters of three and five hosts with all kinds of
 // faults, including network and host failures.
 func TestSimCluster(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	simulateSeeds(t, simConfig{hosts: 3, disturb: clustered})
 }
 
 // TestSimClusterPlanned is TestSimPlanned for three hosts.
 func TestSimClusterPlanned(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	simulateSeeds(t, simConfig{hosts: 3, disturb: clusteredPlan, planned: true})
 }
 
@@ -65,7 +65,7 @@ func simulateSeeds(t *testing.T, cfg simConfig) {
 	runs, first := *simRuns, 1
 	if runs == 0 {
 		runs = defaultSimRuns
-		if testing.Short() {
+		if testenv.IsQuick() {
 			runs /= 8
 		}
 	}

@@ -63,9 +63,7 @@ func TestUnitQuotesWhatItIsGiven(t *testing.T) {
 // known to exist.
 func installed(t *testing.T) string {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("needs a real systemd-analyze")
-	}
+	testenv.CI(t)
 	testenv.Tool(t, "systemd-analyze")
 	self, err := os.Executable()
 	if err != nil {

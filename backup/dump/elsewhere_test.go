@@ -14,6 +14,7 @@ import (
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump"
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 // A restore onto an empty server reproduces what was dumped from another
@@ -174,7 +175,7 @@ func TestRealDumpsAsTextRestore(t *testing.T) {
 			var text string
 			if name == "postgres" {
 				if !restricts(k.db) {
-					t.Skip(`this psql has no \restrict`)
+					testenv.Inapplicable(t, `this psql has no \restrict`)
 				}
 				k.db.Must("CREATE TABLE t AS SELECT n, E'\\\\restrict x\n' AS v FROM generate_series(1, 30) n", "psql", "-d", "shop")
 				text = k.db.Must("", "pg_dump", "--quote-all-identifiers", "shop")
@@ -299,7 +300,7 @@ func TestANewerClientRestoresIntoAnOlderServer(t *testing.T) {
 	k := postgres(t)
 	k.fill()
 	if k.db.Must("", "psql", "-At", "-d", "shop", "-c", "SELECT count(*) FROM pg_settings WHERE name = 'transaction_timeout'") != "0" {
-		t.Skip("this server knows the setting")
+		testenv.Inapplicable(t, "this server supports the setting")
 	}
 	dir, err := os.MkdirTemp("/tmp", "new-")
 	if err != nil {
@@ -340,9 +341,7 @@ exit 1
 // server.
 func TestPostgresOfAnotherRelease(t *testing.T) {
 	address := os.Getenv("TEST_OTHER_POSTGRES")
-	if address == "" {
-		t.Skip("TEST_OTHER_POSTGRES names no server")
-	}
+	testenv.OnRequest(t, address != "", "make test-databases")
 	own := dbtest.Postgres(t)
 	host, port, _ := strings.Cut(address, ":")
 	there := []string{"PGHOST=" + host, "PGPORT=" + port, "PGUSER=postgres", "PGPASSWORD=geheim", "POSTGRES_DB=shop"}

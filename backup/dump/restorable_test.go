@@ -17,6 +17,7 @@ import (
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump"
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 // taken is a dump with its content.
@@ -203,7 +204,7 @@ func TestPlainSQLRestoresWithoutSed(t *testing.T) {
 	t.Parallel()
 	db := dbtest.Postgres(t)
 	if !restricts(db) {
-		t.Skip(`this psql has no \restrict`)
+		testenv.Inapplicable(t, `this psql has no \restrict`)
 	}
 	psql(db, "shop", "CREATE TABLE t AS SELECT 1 AS n")
 	env := withoutZstd(t, db.Env)

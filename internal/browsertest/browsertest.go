@@ -41,9 +41,7 @@ type Tab struct {
 // Open starts a browser with a new profile, and opens url at the width of a laptop.
 func Open(t testing.TB, url string, more ...chromedp.ExecAllocatorOption) *Tab {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("needs a real browser (chromium)")
-	}
+	testenv.CI(t)
 	options := append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.ExecPath(testenv.Tool(t, "chromium")), chromedp.NoSandbox, chromedp.DisableGPU, chromedp.Flag("disable-dev-shm-usage", true),
 		chromedp.Flag("hide-scrollbars", true), chromedp.WSURLReadTimeout(timeout))

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 func docker(t *testing.T, args ...string) string {
@@ -23,9 +25,7 @@ func docker(t *testing.T, args ...string) string {
 }
 
 func TestTheBackendBecomesAnImageThatServes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs a real container engine")
-	}
+	testenv.CI(t)
 	var image Image // The test runs inside the checkout.
 	name, err := image.Build(t.Context())
 	if err != nil {
@@ -86,9 +86,7 @@ func TestImageBuildFailsOutsideCheckout(t *testing.T) {
 }
 
 func TestImageBuildErrorIncludesToolOutput(t *testing.T) {
-	if testing.Short() {
-		t.Skip("compiles the backend")
-	}
+	testenv.CI(t)
 	fake := filepath.Join(t.TempDir(), "docker")
 	if err := os.WriteFile(fake, []byte("#!/bin/sh\necho no engine here >&2\nexit 3\n"), 0o755); err != nil {
 		t.Fatal(err)

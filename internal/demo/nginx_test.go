@@ -14,13 +14,13 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 func nginx(t *testing.T) *PrivateNginx {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("needs a real nginx")
-	}
+	testenv.CI(t)
 	return &PrivateNginx{Dir: t.TempDir()}
 }
 

@@ -1,8 +1,8 @@
 // Package testenv tells tests which tier they run in and which tools they can use.
 //
-// There are three tiers. "make unit" passes -short and needs only Go. "make test"
-// adds the tests that use a real engine, nginx and databases. "make test-full" adds
-// the slow scenarios.
+// A test without a mark is quick and needs only Go. Any other test starts with a call of [MainJob], [CI]
+// or [Full]. [TierVariable] selects the tier; without it, "go test" runs [TierCI], or [TierUnit] with -short.
+// Tests are skipped only through this package.
 package testenv
 
 import (
@@ -13,38 +13,18 @@ import (
 	"testing"
 )
 
-// IsFull reports whether the slow scenarios of "make test-full" are enabled.
-func IsFull() bool { return os.Getenv("SUPERVISORD_TEST_FULL") == "1" }
-
-// Full skips the test unless SUPERVISORD_TEST_FULL=1, which "make test-full" sets.
-func Full(t testing.TB) {
-	t.Helper()
-	if !IsFull() {
-		t.Skip("slow scenario: run make test-full, or set SUPERVISORD_TEST_FULL=1")
-	}
-}
-
-// Long skips a test that takes several seconds under "make unit", which is meant to end within a minute.
-func Long(t testing.TB) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("takes several seconds: run make test, or omit -short")
-	}
-}
-
-// Missing stops a test that lacks a prerequisite, which what describes. The test
-// fails in CI and under "make test", where a skip would hide lost coverage.
-// Otherwise, and always with -short, it is skipped.
+// Missing stops a test that lacks a prerequisite, which what describes. The test fails in CI and if the
+// tier is named, because a skip would hide lost coverage. Otherwise, and always in [TierUnit], it is skipped.
 func Missing(t testing.TB, what string) {
 	t.Helper()
-	if required(os.Getenv, testing.Short()) {
-		t.Fatalf("missing %s: run .ci/install test", what)
+	if required(os.Getenv, currentTier()) {
+		t.Fatalf("missing %s: run .ci/install %s as root", what, currentTier())
 	}
 	t.Skipf("missing %s", what)
 }
 
-func required(getenv func(string) string, short bool) bool {
-	return !short && (getenv("CI") != "" || getenv("SUPERVISORD_TEST_STRICT") == "1")
+func required(getenv func(string) string, tier Tier) bool {
+	return tier != TierUnit && (getenv("CI") != "" || getenv(TierVariable) != "" || getenv("SUPERVISORD_TEST_STRICT") == "1")
 }
 
 // Tool returns the path of an executable in PATH, /usr/sbin or /sbin. If there is

@@ -223,7 +223,7 @@ func TestUnchangedFilesAreNotWrittenAgain(t *testing.T) {
 }
 
 func TestOldWorkersThatNeverStop(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
 		if _, err := f.applier().Apply(t.Context(), config(1, "a=a.x")); err != nil {

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/lbconfig"
 )
 
@@ -124,7 +125,7 @@ func TestProxyProtocol(t *testing.T) {
 func TestIPv6(t *testing.T) {
 	t.Parallel()
 	if l, err := net.Listen("tcp6", "[::1]:0"); err != nil {
-		t.Skip("needs IPv6")
+		testenv.Inapplicable(t, "this host has no IPv6")
 	} else if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -35,7 +35,7 @@ func (d dieAt) Handle(context.Context, slog.Record) error {
 // TestKilledAtEachStep runs Apply in a process that dies at its nth step, for
 // each n. The next Apply must reach the correct result.
 func TestKilledAtEachStep(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	if dir := os.Getenv("APPLY_AND_DIE_IN"); dir != "" {
 		n, err := strconv.Atoi(os.Getenv("APPLY_AND_DIE_AT"))
 		if err != nil {

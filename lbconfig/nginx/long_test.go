@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/nginx"
 )
@@ -415,7 +416,7 @@ func TestTheLuaModuleIsRemoved(t *testing.T) {
 func TestWorkersThatCannotReadTheList(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
-		t.Skip("needs root, to run workers as another user")
+		testenv.Missing(t, "root, to run workers as another user")
 	}
 	p := startNginx(t, func(base string) string { return strings.Replace(base, "user root;", "user nobody nogroup;", 1) })
 	a := p.applier(withLua)

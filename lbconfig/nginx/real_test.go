@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/nginx"
 )
@@ -47,9 +48,7 @@ func bothWays(t *testing.T, f func(t *testing.T, p *private)) {
 // startNginx runs nginx with the base file until the test ends.
 func startNginx(t testing.TB, change ...func(base string) string) *private {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("needs a real nginx")
-	}
+	testenv.CI(t)
 	p := &private{TB: t, dir: t.TempDir(), public: freeAddress(t), status: freeAddress(t)}
 	for _, dir := range []string{"cache", "temp", "supervisord.d"} {
 		if err := os.Mkdir(filepath.Join(p.dir, dir), 0o755); err != nil {

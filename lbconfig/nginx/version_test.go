@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/nginx"
 )
@@ -84,7 +85,7 @@ func TestRunningNginxReportsVersion(t *testing.T) {
 	if got, err := (nginx.Host{Status: "127.0.0.1:1"}).Version(t.Context()); err == nil {
 		t.Errorf("%q is the version of no nginx", got)
 	}
-	if testing.Short() {
+	if testenv.IsQuick() {
 		return
 	}
 	p := startNginx(t)

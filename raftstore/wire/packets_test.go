@@ -60,7 +60,7 @@ func segmentOf(t *testing.T, c *net.TCPConn) (size int) {
 }
 
 func TestANetworkThatDropsLargePackets(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	// This is an MTU of 1280 minus the IPv6 and TCP headers.
 	const inTunnel = 1220
 	for _, tc := range []struct {

@@ -348,7 +348,7 @@ func TestDialErrorsAreNetworkErrors(t *testing.T) {
 }
 
 func TestStalledHandshakesDoNotLockOutPeers(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	ca := authority(t)
 	a, b := serve(t, identity(t, ca, "a", time.Now())), serve(t, identity(t, ca, "b", time.Now()))
 	closed := 0

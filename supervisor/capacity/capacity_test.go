@@ -48,7 +48,7 @@ func TestTighterThresholdsTakeFewerInstances(t *testing.T) {
 }
 
 func TestABoundThatIsTooLowMakesWorkLate(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	l := wave(10*time.Second, 2)
 	low := policy(.8, .5)
 	low.Max = 5
@@ -88,7 +88,7 @@ func TestSlowStartsMakeWorkLate(t *testing.T) {
 // The load is tenfold for ten minutes of every half hour, and instances take a
 // minute to start.
 func TestParkingTradesMemoryForLateWork(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	l := Load{Step: time.Second, TimeToServe: time.Minute}
 	for n := range 2 * 3600 {
 		m := Moment{CPU: 1, Requests: 50, Instances: 2}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/certs"
 	"github.com/supervisord/supervisord/supervisor/certs/certstest"
 )
@@ -159,9 +160,7 @@ const hookOf = "SUPERVISORD_TEST_NAMES"
 
 func TestHook(t *testing.T) {
 	names := os.Getenv(hookOf)
-	if names == "" {
-		t.Skip("it is run by the CA's client")
-	}
+	testenv.OnRequest(t, names != "", "the ACME client runs it as a hook")
 	args := os.Args[len(os.Args)-3:]
 	value := args[2]
 	if args[0] == "cleanup" {
@@ -259,9 +258,7 @@ func (z *zone) serve(t *testing.T) string {
 }
 
 func TestWildcardCertificateWithRFC2136(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs Pebble")
-	}
+	testenv.CI(t)
 	z := &zone{txt: map[string][]string{}}
 	server := z.serve(t)
 	p := certstest.Start(t, certstest.Options{HTTPPort: 1, DNS: server})

@@ -52,7 +52,7 @@ func allocated(f func()) uint64 {
 const webService = "services:\n  web:\n    image: acme/web:1\n"
 
 func TestLimitsRejectBeforeExpanding(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	const expands, size = "beyond the limit of 8 MiB", "exceeds the size limit of 1 MiB"
 	long := strings.Repeat("x", 400_000)
 	many := func(keys string) string { return numberedLines(1000, "  s#: {image: a, "+keys+"}\n") }

@@ -154,7 +154,7 @@ func problemsIn(t testing.TB, err error) []*Error {
 
 // Parsing the same input twice gives identical output, regardless of map order.
 func TestParseIsDeterministic(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	for _, file := range append(archives(t, "good"), archives(t, "bad")...) {
 		data, opts := archive(t, file)
 		first, firstErr := Parse(t.Context(), name, data, opts)
@@ -230,9 +230,7 @@ func TestExampleOfTheRepository(t *testing.T) {
 
 // Docker compose accepts the same file, including our keys.
 func TestExampleIsTakenByDockerCompose(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs a real docker-compose")
-	}
+	testenv.CI(t)
 	tool := testenv.Tool(t, "docker-compose")
 	cmd := exec.CommandContext(t.Context(), tool, "-f", filepath.Join("..", "..", name), "config", "--quiet")
 	cmd.Env = append(os.Environ(), exampleKey)

@@ -10,6 +10,8 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/cli"
 	"github.com/rogpeppe/go-internal/txtar"
+
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 var corpus = flag.String("files", "", "a file with the paths of compose files, one a line, to compare with docker compose's loader")
@@ -39,9 +41,7 @@ func TestGoodFilesAreTakenByDockerCompose(t *testing.T) {
 // Nearly all files that docker compose's loader accepts are accepted here. The
 // third-party files are not in this repository; pass them with -files.
 func TestThirdPartyComposeFiles(t *testing.T) {
-	if *corpus == "" {
-		t.Skip("no -files")
-	}
+	testenv.OnRequest(t, *corpus != "", "make test-compose-files")
 	list, err := os.ReadFile(*corpus)
 	if err != nil {
 		t.Fatal(err)

@@ -18,6 +18,7 @@ import (
 	"github.com/docker/docker/api/types/image"
 	"github.com/rogpeppe/go-internal/txtar"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/compose"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -27,9 +28,7 @@ import (
 // compose package's valid files. Docker must not reject anything that passes
 // validation.
 func TestTheEngineTakesWhatIsAccepted(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs a real container engine")
-	}
+	testenv.CI(t)
 	files, err := filepath.Glob("../compose/testdata/good/*.txtar")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no files: %v", err)
@@ -70,9 +69,7 @@ func TestTheEngineTakesWhatIsAccepted(t *testing.T) {
 // validation and that Docker also checks. Docker checks some values only at
 // start.
 func TestTheEngineTakesEveryForm(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs a real container engine")
-	}
+	testenv.CI(t)
 	atStart := []string{"cpu_quota", "device_cgroup_rules", "devices", "hostname", "ipc", "logging", "sysctls", "tmpfs", "ulimits", "user", "uts"}
 	lines, err := os.ReadFile("../compose/testdata/forms.txt")
 	if err != nil {

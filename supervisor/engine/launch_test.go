@@ -17,6 +17,7 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/engine"
 	"github.com/supervisord/supervisord/supervisor/engine/enginetest"
@@ -316,7 +317,7 @@ func TestCanceledLaunchCleansUp(t *testing.T) {
 			defer cancel()
 			_, err := e.Engine.Launch(ctx, l)
 			if err == nil {
-				t.Skip("it was faster than the context")
+				testenv.Inapplicable(t, "the launch finished before the cancellation")
 			}
 			if !errors.Is(err, context.DeadlineExceeded) {
 				t.Errorf("got %v", err)

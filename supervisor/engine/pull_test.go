@@ -10,13 +10,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/engine"
 )
 
 func TestOnlyStalledPullTimesOut(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for the stall limit")
-	}
+	testenv.CI(t)
 	t.Parallel()
 	const limit = 3 * time.Second
 	// The containerd image store repeats its last line while a download is stalled.

@@ -24,9 +24,7 @@ echo "front ", $_SERVER["HTTP_HOST"], " ", $_SERVER["HTTP_X_LONG"] ?? "", str_re
 )
 
 func TestGatewayChecks(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs php-fpm and uWSGI")
-	}
+	testenv.CI(t)
 	root := t.TempDir()
 	testenv.WriteFiles(t, root, map[string]string{"index.php": phpChecked, "up.php": `<?php echo "up", $_SERVER["PATH_INFO"];`, "broken.php": "<?php syntax error"})
 	php, python := testenv.PHP(t, "php_flag[display_errors] = off"), testenv.UWSGI(t, wsgiChecked)

@@ -75,9 +75,7 @@ func TestKilledWriter(t *testing.T) {
 			fmt.Println("wrote", n)
 		}
 	}
-	if testing.Short() {
-		t.Skip("kills many processes")
-	}
+	testenv.CI(t)
 	path := filepath.Join(t.TempDir(), "log")
 	next := 0
 	kills := 20

@@ -68,7 +68,7 @@ func raiseAll(t *testing.T, c *replicated, summaries ...string) {
 }
 
 func TestBurstWithFailuresIsDeliveredExactlyOnce(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	for _, kind := range []state.ReceiverType{state.ReceiverPagerDuty, state.ReceiverWebhook} {
 		t.Run(string(kind), func(t *testing.T) {
 			t.Parallel()
@@ -104,7 +104,7 @@ func TestBurstWithFailuresIsDeliveredExactlyOnce(t *testing.T) {
 }
 
 func TestRetryWaitsAsRequestedAndKeepsItsID(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	t.Parallel()
 	to := newScripted(t, func(n int, _ string, h http.Header) int {
 		if n > 0 {

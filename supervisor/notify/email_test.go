@@ -147,7 +147,7 @@ func TestMail(t *testing.T) {
 }
 
 func TestDeferredRecipientGetsTheMessageLater(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -156,7 +156,7 @@ func kindsOf(t *testing.T, bodies []string) (kinds []string) {
 // TestInFlightNotificationSurvivesLeaderChange changes the leader while a
 // receiver is slow to respond.
 func TestInFlightNotificationSurvivesLeaderChange(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	to := newSink(t)
 	to.entered, to.goOn = make(chan struct{}), make(chan struct{})
 	c := shared(t, state.Receiver{Type: state.ReceiverWebhook, URL: to.URL})
@@ -183,7 +183,7 @@ func TestInFlightNotificationSurvivesLeaderChange(t *testing.T) {
 }
 
 func TestFailingReceiverIsRetriedAndSecretRedacted(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	to := newSink(t)
 	to.answer(http.StatusForbidden)
 	c := shared(t, state.Receiver{Type: state.ReceiverSlack, URLFile: secretFile(t, to.URL+"/T0-secret")})
@@ -265,7 +265,7 @@ func TestSecretFilePermissions(t *testing.T) {
 }
 
 func TestTheHeartbeatStopsWhenTheDaemonIsStuck(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	to := newSink(t)
 	c := &replicated{changed: make(chan struct{})}
 	c.c.Spec.Notify = state.Notify{HeartbeatFile: secretFile(t, to.URL+"/beat"), HeartbeatEvery: time.Second}
@@ -313,7 +313,7 @@ func TestFailingAlertmanagerStaysFailingBetweenRefreshes(t *testing.T) {
 }
 
 func TestFormerLeaderHasNoFailingReceiver(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	to := newSink(t)
 	to.status, to.entered, to.goOn = http.StatusServiceUnavailable, make(chan struct{}), make(chan struct{})
 	defer close(to.goOn)

@@ -347,7 +347,7 @@ func simulate(t testing.TB, seed uint64, broken float64) (outcome state.ReleaseS
 }
 
 func TestSimulatedReleases(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	for _, tc := range []struct {
 		broken      float64
 		runs        int

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale/autoscaletest"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/capacity"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -54,9 +55,7 @@ func TestEstimatePool(t *testing.T) {
 func TestPoolTraces(t *testing.T) {
 	const peak, fixedHours, tightHours = 24, 8 * 24, 6 * 24
 	dir := os.Getenv("SUPERVISORD_TRACES")
-	if dir == "" {
-		t.Skip("needs request traces: set SUPERVISORD_TRACES to their directory")
-	}
+	testenv.OnRequest(t, dir != "", "make test-traces")
 	loads, err := autoscaletest.ReadLoads(dir)
 	if err != nil {
 		t.Fatal(err)

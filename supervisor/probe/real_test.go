@@ -51,7 +51,7 @@ func account(t *testing.T, names ...string) (dir string, as *syscall.Credential)
 		}
 		return dir, &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
 	}
-	t.Skip("needs an unprivileged account, as nobody")
+	testenv.Missing(t, "an unprivileged account")
 	return "", nil
 }
 
@@ -142,9 +142,7 @@ func port(t *testing.T, address string) string {
 }
 
 func TestRealPostgres(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs a real PostgreSQL")
-	}
+	testenv.CI(t)
 	server := program(t, "/usr/lib/postgresql/*/bin/postgres", "/usr/local/bin/postgres")
 	dir, as := account(t, "postgres")
 	data := filepath.Join(dir, "data")
@@ -180,9 +178,7 @@ func TestRealPostgres(t *testing.T) {
 // max_connect_errors does not count loopback clients, so the test needs another
 // local address.
 func TestRealMariaDBDoesNotBlockItsChecker(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs a real MariaDB")
-	}
+	testenv.CI(t)
 	server := program(t, "/usr/sbin/mariadbd", "/usr/sbin/mysqld")
 	installer := program(t, "/usr/bin/mariadb-install-db", "/usr/bin/mysql_install_db")
 	ip := outsideIP(t)
@@ -233,7 +229,7 @@ func outsideIP(t *testing.T) string {
 			return n.IP.String()
 		}
 	}
-	t.Skip("needs an IPv4 address that is not the loopback's")
+	testenv.Inapplicable(t, "this host has no IPv4 address other than loopback")
 	return ""
 }
 
@@ -250,9 +246,7 @@ func hangUpAfterGreeting(t *testing.T, address string) {
 }
 
 func TestRealRedis(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs a real Redis")
-	}
+	testenv.CI(t)
 	server := program(t, "/usr/bin/redis-server", "/usr/bin/valkey-server", "/usr/local/bin/redis-server")
 	for _, tc := range []struct {
 		name  string

@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/nftables"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/relay"
 )
 
@@ -128,10 +129,10 @@ func newForwarded(t *testing.T) forwarded {
 		defer stop()
 		err := relay.Run(ctx, relay.Options{Dir: dir, Identity: os.Getenv("PROXY_IDENTITY"), Log: slog.Default()})
 		slog.Info("the proxy has exited", "err", err)
-		t.SkipNow()
+		testenv.Inapplicable(t, "this process is the proxy")
 	}
 	if os.Getuid() != 0 {
-		t.Skip("network namespaces require root")
+		testenv.Missing(t, "root, to create network namespaces")
 	}
 	f := forwarded{world: newWorld(t), dir: t.TempDir()}
 	f.proxy, f.namespace = isolatedProxy(f.world, f.dir)

@@ -49,7 +49,7 @@ func throughRelays(t *testing.T) (near, far *net.TCPConn) {
 
 // Both ends pause, so every hop has a closed window in both directions.
 func TestPausedReadersKeepTheirConnection(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	t.Parallel()
 	near, far := throughRelays(t)
 	const size, pause = 64 << 20, 25 * time.Second
@@ -72,7 +72,7 @@ func TestPausedReadersKeepTheirConnection(t *testing.T) {
 
 // The response fits into the kernel's buffers, so the relays are done while the client still pauses.
 func TestPausedReaderGetsTheEndOfAResponse(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	t.Parallel()
 	near, far := throughRelays(t)
 	const size, pause = 512 << 10, 25 * time.Second
@@ -89,7 +89,7 @@ func TestPausedReaderGetsTheEndOfAResponse(t *testing.T) {
 }
 
 func TestDeadPeerOfABusyConnectionIsDetected(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	t.Parallel()
 	near, far := throughRelays(t)
 	// The socket drops all packets, and without keepalive it sends none.

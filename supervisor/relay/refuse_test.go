@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/relay"
 )
 
@@ -68,7 +69,7 @@ func echo(t *testing.T) (port string, err error) {
 
 func TestNewConnectionsAreRefusedAndOpenOnesGoOn(t *testing.T) {
 	if os.Getuid() != 0 {
-		t.Skip("only root makes network namespaces")
+		testenv.Missing(t, "root, to create network namespaces")
 	}
 	port := ""
 	answers := func(c net.Conn) error {

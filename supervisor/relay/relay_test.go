@@ -187,7 +187,7 @@ func gatewayAt(ip string, port int) relay.Options {
 }
 
 func TestAServiceOfAnotherHostIsReachedAtItsOwnPorts(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	w := newWorld(t)
 	port, second, gate := w.free(), w.free(), w.free()
 	w.service("db", "127.0.7.2", port)
@@ -400,7 +400,7 @@ func TestConnectionsAreSpreadAndFindTheNextInstance(t *testing.T) {
 // TestClientsWaitForAServiceThatReturns holds a connection while the local
 // instance is replaced.
 func TestClientsWaitForAServiceThatReturns(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	w := newWorld(t)
 	port := w.free()
 	stop := w.service("old", "127.0.7.2", port)

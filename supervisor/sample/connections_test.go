@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 const tcpTable = `  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode
@@ -105,7 +107,7 @@ func TestRealSockets(t *testing.T) {
 func realSockets(t *testing.T, network, listen string, all sockets) {
 	l, err := net.Listen(network, listen)
 	if err != nil && network == "tcp6" {
-		t.Skip("this host has no IPv6:", err)
+		testenv.Inapplicable(t, "this host has no IPv6: "+err.Error())
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"testing"
 	"time"
+
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 // TestInFlight counts the requests waiting at a server that responds on
@@ -42,7 +44,7 @@ func TestInFlight(t *testing.T) {
 		for range 200 {
 			all, err := InFlight(false)
 			if err != nil {
-				t.Skip("the kernel does not tell:", err)
+				testenv.Inapplicable(t, "the kernel does not report requests in flight: "+err.Error())
 			}
 			if got = all[address]; got == want {
 				return

@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -236,9 +237,7 @@ var writeTakeoverLog = flag.Bool("write-takeover-log", false, "write testdata/v1
 
 // TestWriteTheLogOfTakeovers writes the recorded log of the adoption commands.
 func TestWriteTheLogOfTakeovers(t *testing.T) {
-	if !*writeTakeoverLog {
-		t.Skip("it is written once: -write-takeover-log")
-	}
+	testenv.OnRequest(t, *writeTakeoverLog, "-write-takeover-log")
 	var written bytes.Buffer
 	l := &log{Cluster: state.New(), now: epoch}
 	commit := func(cmds ...state.Command) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -90,9 +91,7 @@ func TestAcknowledgeDrop(t *testing.T) {
 var writeDropLog = flag.Bool("write-drop-log", false, "write testdata/v6-drops, which must never change again")
 
 func TestWriteDropLog(t *testing.T) {
-	if !*writeDropLog {
-		t.Skip("the fixture is written once, with -write-drop-log")
-	}
+	testenv.OnRequest(t, *writeDropLog, "-write-drop-log")
 	var written bytes.Buffer
 	l := &log{Cluster: state.New(), now: epoch}
 	commit := func(cmds ...state.Command) {

@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"pgregory.net/rapid"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -243,9 +244,7 @@ func TestALockHasOneOwner(t *testing.T) {
 }
 
 func TestCertificateCommandsKeepTheirForm(t *testing.T) {
-	if !*writeOldLog {
-		t.Skip("the log is written once")
-	}
+	testenv.OnRequest(t, *writeOldLog, "-write-old-log")
 	var out bytes.Buffer
 	c, now := state.New(), epoch
 	end := epoch.Add(90 * 24 * time.Hour)

@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -333,9 +334,7 @@ func TestHoldsOnBaseBackups(t *testing.T) {
 var writePruningLog = flag.Bool("write-pruning-log", false, "write testdata/v9-pruning, which must never change again")
 
 func TestWritePruningLog(t *testing.T) {
-	if !*writePruningLog {
-		t.Skip("the fixture is written once, with -write-pruning-log")
-	}
+	testenv.OnRequest(t, *writePruningLog, "-write-pruning-log")
 	p := newPruned(t, 9)
 	p.backUp(2)
 	p.release(4)

@@ -7,12 +7,14 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 func TestWriterIsStoppedAtReserve(t *testing.T) {
 	disk := t.TempDir()
 	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=1m"); err != nil {
-		t.Skipf("needs to mount a small disk: %v", err)
+		testenv.Missing(t, "the right to mount a small disk: "+err.Error())
 	}
 	defer func() {
 		if err := syscall.Unmount(disk, 0); err != nil {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/test/internal/releases"
 )
 
@@ -25,9 +26,7 @@ type apidiff struct {
 
 func newAPIDiff(t *testing.T) apidiff {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("builds apidiff and an earlier release")
-	}
+	testenv.CI(t)
 	path := releases.Run(t, releases.Root(t), "go", "tool", "-modfile=test/compat/apidiff.mod", "-n", "apidiff")
 	return apidiff{t, strings.TrimSpace(path)}
 }

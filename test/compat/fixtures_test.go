@@ -22,6 +22,7 @@ import (
 	"github.com/supervisord/supervisord/backup/dump"
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
 	"github.com/supervisord/supervisord/backup/sink"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/raftstore"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/exchange"
@@ -232,9 +233,7 @@ func TestStoredBackupsOpen(t *testing.T) {
 }
 
 func TestStoredBackupsRestore(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs real databases")
-	}
+	testenv.CI(t)
 	servers := map[string]*dbtest.DB{"postgres": dbtest.Postgres(t), "mysql": dbtest.MariaDB(t), "redis": dbtest.Redis(t)}
 	restored := 0
 	for _, f := range fixtures() {
@@ -266,7 +265,7 @@ func (noEvents) Current() (state.Cluster, <-chan struct{}) { return state.New(),
 func TestStoredHistoryOpens(t *testing.T) {
 	eachFixture(t, func(t *testing.T, f fixture) {
 		if !f.history {
-			t.Skip("this release's history was not a released format")
+			testenv.Inapplicable(t, "this release's history was not a released format")
 		}
 		o := f.open(t)
 		recorder := history.NewRecorder(history.RecorderOptions{Dir: filepath.Join(o.stateDir(), "history"), Host: "demo", Cluster: noEvents{}})

@@ -27,9 +27,7 @@ const absent = "none"
 
 func scenarios(t *testing.T) []string {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("needs a real Docker engine and nginx")
-	}
+	testenv.CI(t)
 	names, err := filepath.Glob("testdata/*.txtar")
 	if err != nil || len(names) == 0 {
 		t.Fatalf("no scenarios: %v", err)

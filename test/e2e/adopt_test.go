@@ -187,6 +187,7 @@ func (p *project) copied(from, to string) {
 }
 
 func TestAdoptionOfComposeProjectUnderLoad(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	p := composed(t)
 	_, image := build(t)
@@ -276,6 +277,7 @@ func (p *project) migratedFirst() {
 }
 
 func TestAdoptionUndoRestoresContainers(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	p := composed(t)
 	before := p.containers()

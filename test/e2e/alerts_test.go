@@ -18,6 +18,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -157,6 +158,7 @@ func kindsOf(t *testing.T, messages []string) (kinds []string) {
 
 // nginx hangs, and the daemon is killed during the outage.
 func TestAlertIsSentOnceThoughLeaderIsKilled(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	box := &inbox{got: map[string][]string{}}
 	hooks := box.webhooks(t)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -81,6 +82,7 @@ func (s *site) viewPages() (stop func() pageViews) {
 
 // Each build of the application serves only its own script.
 func TestPagesKeepTheirAssets(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	binary, _ := build(t)
 	image := buildApp(t)

@@ -46,6 +46,7 @@ func startGallery(t *testing.T, rename *strings.Replacer) *depot {
 
 // TestSharedFilesAreRestored restores in place while the daemon is killed, and beside the original.
 func TestSharedFilesAreRestored(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	d := startGallery(t, strings.NewReplacer())
 	d.in("gallery", fillGallery)

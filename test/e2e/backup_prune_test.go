@@ -56,6 +56,7 @@ func (v *vault) backUpWhenIdle(code int, output string) {
 }
 
 func TestShorterKeepWaitsUntilPruned(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	v := startPostgresVault(t, func(*http.Request) bool { return false })
 	v.runs(0, "", "deploy", "-f", v.withKeep("keep: {last: 2}", "keep: {last: 4}, verify: never"))

@@ -17,6 +17,7 @@ import (
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
@@ -89,6 +90,7 @@ func (v *vault) awaitBackups(what string, ok func(api.Backups) bool) (all api.Ba
 }
 
 func TestBackupRetentionAfterDataLossAndStalledStore(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	var stalled atomic.Bool
 	v := startPostgresVault(t, func(r *http.Request) bool {

@@ -64,6 +64,7 @@ func (d *depot) entries(service string) int {
 // TestSQLiteUnderWrites backs up a database that is being written, and checks each backup with
 // tar and sqlite3 alone. It then loses the volume and restores it.
 func TestSQLiteUnderWrites(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	d := startLedger(t, "tally")
 	rounds := 2

@@ -15,6 +15,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
 	"github.com/supervisord/supervisord/internal/rig"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -229,6 +230,7 @@ func (v *vault) cluster() string {
 // all three containerized databases, in a directory and a bucket, and then
 // deploys with backups.
 func TestBackupsOfRealDatabases(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	v := startVault(t, ", before_deploy: true, encrypt_to: [KEY]")
 	v.fill(3000)

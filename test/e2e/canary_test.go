@@ -12,6 +12,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/demo"
 	"github.com/supervisord/supervisord/internal/rig"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -43,6 +44,7 @@ func (s *site) from(n int) map[string]int {
 
 // Try a healthy canary and a failing one under load.
 func TestCanaryPromotionAndFailure(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	s := startNamed(t, "tried", four)
 	s.ready(4)
@@ -130,6 +132,7 @@ func errString(err error) string {
 
 // The instance keeps passing its health check.
 func TestAnInstanceThatFailsOnlyForClientsIsReplaced(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	s := startNamed(t, "erring", four)
 	before := s.ready(4)
@@ -152,6 +155,7 @@ func TestAnInstanceThatFailsOnlyForClientsIsReplaced(t *testing.T) {
 
 // TestNewLimitsNeedNoNewContainers changes limits under load.
 func TestNewLimitsNeedNoNewContainers(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	s := startNamed(t, "resized", four)
 	before := s.ready(4)
@@ -170,6 +174,7 @@ func TestNewLimitsNeedNoNewContainers(t *testing.T) {
 // Inspect nginx's configuration while one instance is warm and the other is
 // not.
 func TestSlowStartOfNewInstance(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	keys := `    deploy: {replicas: 1, resources: {limits: {cpus: "0.2", memory: 64M}}}
 `

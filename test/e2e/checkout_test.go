@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/specsync"
 )
 
@@ -57,6 +58,7 @@ services:
 `
 
 func TestDevelopmentValuesDoNotReachProduction(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	l := newCheckout(t, map[string]string{
 		"docker-compose.prod.yml": frontFile + "    image: IMAGE\n    environment: [DB_PASSWORD]\n",
@@ -87,6 +89,7 @@ func TestDevelopmentValuesDoNotReachProduction(t *testing.T) {
 }
 
 func TestDirectoryTravelsWithRevision(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	const file = frontFile + "    image: IMAGE\n    volumes: [./conf.d:/conf.d:ro]\n"
 	l := newCheckout(t, map[string]string{
@@ -109,6 +112,7 @@ func TestDirectoryTravelsWithRevision(t *testing.T) {
 }
 
 func TestUpKeepsTheLastBuild(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	l := newCheckout(t, map[string]string{
 		"docker-compose.prod.yml": frontFile + "    image: localhost:1/PROJECT\n    build: .\n    environment: [COLOR]\n",

@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/supervisord/supervisord/internal/rig"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -28,6 +29,7 @@ import (
 // clients spoof their identity. The test covers both ways of updating nginx's
 // upstreams. One client or URL must never harm another.
 func TestClientsAreIsolatedFromFailures(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	binary, _ := build(t)
 	image := buildApp(t)

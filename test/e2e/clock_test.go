@@ -42,7 +42,7 @@ func buildWithClock(t testing.TB) (binary string) {
 		}
 	})
 	if errors.Is(shifted.err, errors.ErrUnsupported) {
-		t.Skip(shifted.err)
+		testenv.Inapplicable(t, shifted.err.Error())
 	}
 	if shifted.err != nil {
 		t.Fatal(shifted.err)

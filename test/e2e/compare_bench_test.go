@@ -13,6 +13,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/demo"
 	"github.com/supervisord/supervisord/internal/rig"
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 // BenchmarkRollingUpdate replaces six instances of one image one after the
@@ -158,11 +159,11 @@ func swarm(b *testing.B, release string) fleet {
 	b.Cleanup(cancel)
 	state, err := rig.Docker(ctx, "info", "--format", "{{.Swarm.LocalNodeState}}")
 	if err != nil || state != "inactive" {
-		b.Skipf("needs an engine that is in no swarm: it is %q, %v", state, err)
+		testenv.Inapplicable(b, fmt.Sprintf("the engine must be in no swarm: its state is %q, %v", state, err))
 	}
 	address, port := loopback(b), loopback(b)
 	if _, err := rig.Docker(ctx, "swarm", "init", "--advertise-addr", "127.0.0.1", "--listen-addr", address); err != nil {
-		b.Skipf("the engine cannot be a swarm: %v", err)
+		testenv.Inapplicable(b, "the engine cannot be a swarm: "+err.Error())
 	}
 	b.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)

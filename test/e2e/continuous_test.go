@@ -16,6 +16,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
 	"github.com/supervisord/supervisord/internal/rig"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -174,6 +175,7 @@ func (a *archived) helpers() string {
 // TestPointInTimeRecovery restores a database to just before a DROP TABLE, twice in a row,
 // and then turns continuous backup off.
 func TestPointInTimeRecovery(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	a := newArchived(t, "ledger").start(t, "continuous: true, verify: never")
 	a.sql("CREATE TABLE t (n int)")

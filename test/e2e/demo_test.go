@@ -8,11 +8,14 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 // The demo's verdict depends on the machine's speed, so the test interrupts the demo once
 // it serves requests. make demo runs it to the end.
 func TestDemoNeedsNoCheckoutOrGo(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	binary, _ := build(t)
 	tools := t.TempDir()

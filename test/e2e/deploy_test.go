@@ -76,6 +76,7 @@ func replicated() (n int, keys string) {
 // TestDeploysUnderLoad runs healthy, failing and interrupted releases, and
 // checks that no request is lost.
 func TestDeploysUnderLoad(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	n, keys := replicated()
 	s := startNamed(t, "deployed", keys)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/demo"
 	"github.com/supervisord/supervisord/internal/rig"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -29,6 +30,7 @@ func fixed(n int) string {
 
 // This test is not parallel, because it scales by CPU usage and needs CPU to spare.
 func TestScaleOutAndScaleInLoseNoRequests(t *testing.T) {
+	testenv.CI(t)
 	s := start(t, scaled)
 	s.ready(1)
 	load, end := s.load(demo.LoadOptions{Open: true, Rate: 5, Fresh: 0.5, Methods: []demo.Method{{Name: "GET", Weight: 3}, {Name: "POST", Weight: 1}}})
@@ -55,6 +57,7 @@ func TestScaleOutAndScaleInLoseNoRequests(t *testing.T) {
 }
 
 func TestStoppingKillingAndUpgradingTheDaemonChangesNothingThatRuns(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	s := startNamed(t, "survivor", fixed(3))
 	before := s.ready(3)
@@ -114,6 +117,7 @@ func TestStoppingKillingAndUpgradingTheDaemonChangesNothingThatRuns(t *testing.T
 }
 
 func TestComposeEditIsAppliedAndInvalidEditIsRejected(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	s := startNamed(t, "edited", fixed(1))
 	s.ready(1)
@@ -152,6 +156,7 @@ func TestComposeEditIsAppliedAndInvalidEditIsRejected(t *testing.T) {
 }
 
 func TestFailedInstanceIsReplacedWithReason(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	s := startNamed(t, "failing", fixed(2))
 	first := s.ready(2)
@@ -201,6 +206,7 @@ func (s *site) stranger(image string) (name, id string) {
 }
 
 func TestForeignContainersAndPortsAreLeftAlone(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	s := startNamed(t, "neighbor", fixed(1))
 	s.ready(1)
@@ -242,6 +248,7 @@ func TestForeignContainersAndPortsAreLeftAlone(t *testing.T) {
 }
 
 func TestARigThatIsClosedLeavesNothingEvenOfADeadDaemon(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	s := start(t, fixed(1))
 	s.ready(1)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/api/apitest"
 	"github.com/supervisord/supervisord/supervisor/exchange"
@@ -52,6 +53,7 @@ func (s *site) writeHistory(span, step time.Duration, use func(ago time.Duration
 // Before and after an edit of the scaling settings, the real binary shows what
 // they would have done over the last day.
 func TestScalingPreviewUsesRecordedLoad(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	binary, image := build(t)
 	s := newSite(t, binary, "1s")

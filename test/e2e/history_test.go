@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/demo"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/api/series"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -15,6 +16,7 @@ import (
 // Samples and decisions recorded under real load survive a kill of the daemon,
 // and replaying the decisions gives the same results.
 func TestTheHistoryOutlivesAKill(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	s := start(t, scaled)
 	s.ready(1)

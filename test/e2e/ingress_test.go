@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/certs/certstest"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -56,6 +57,7 @@ volumes:
 
 // Exercise every feature of x-ingress through nginx.
 func TestIngressFeatures(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	binary, _ := build(t)
 	s := &sites{newSite(t, binary, "1s"), ""}

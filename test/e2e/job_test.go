@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -25,6 +26,7 @@ func (s *site) migrated(image, environment, script string) string {
 // TestAJobRunsBeforeTheApp covers a migration that succeeds, one that fails,
 // and a daemon that is killed during one.
 func TestAJobRunsBeforeTheApp(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	n, keys := replicated()
 	s := start(t, keys)

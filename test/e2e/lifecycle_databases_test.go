@@ -10,6 +10,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
 	"github.com/supervisord/supervisord/internal/rig"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -55,6 +56,7 @@ func (s *site) outlastsTimeout(i state.Instance, release func()) {
 }
 
 func TestSlowPostgresInitAndRecoveryAreNotInterrupted(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	binary, image := build(t)
 	s := runs(t, binary, "services:\n"+scriptService("bystander", image, untilSignaled))
@@ -97,6 +99,7 @@ func TestSlowPostgresInitAndRecoveryAreNotInterrupted(t *testing.T) {
 }
 
 func TestRedisGetsTimeToSaveAndLoad(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	binary, _ := build(t)
 	image := dbtest.RedisImage(t)
@@ -158,6 +161,7 @@ services:
 }
 
 func TestMigrationWaitsForBackup(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	binary, _ := build(t)
 	image := dbtest.PostgresImage(t)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/demo"
 	"github.com/supervisord/supervisord/internal/rig"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -127,6 +128,7 @@ func (s *site) onContainer(verb string, i state.Instance, args ...string) string
 }
 
 func TestRollbackKeepsWorkerSupervised(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	binary, image := build(t)
 	file := func(version, other string) string {
@@ -155,6 +157,7 @@ func TestRollbackKeepsWorkerSupervised(t *testing.T) {
 }
 
 func TestWorkerThatExitsStaysDownAndIsReported(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	binary, image := build(t)
 	file := func(script, longRunning string) string {
@@ -187,6 +190,7 @@ func TestWorkerThatExitsStaysDownAndIsReported(t *testing.T) {
 }
 
 func TestRemovedServiceStopsWithItsOwnGracePeriod(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	binary, image := build(t)
 	kept := "services:\n" + scriptService("keeper", image, untilSignaled)
@@ -209,6 +213,7 @@ func TestRemovedServiceStopsWithItsOwnGracePeriod(t *testing.T) {
 }
 
 func TestHungScheduledJobIsReported(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	binary, image := build(t)
 	s := runs(t, binary, "services:\n"+
@@ -235,6 +240,7 @@ func TestHungScheduledJobIsReported(t *testing.T) {
 }
 
 func TestDrainTimeStartsWhenNginxConfirms(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	binary, image := build(t)
 	s := newSite(t, binary, "1m")

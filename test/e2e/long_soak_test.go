@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/demo"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/certs/certstest"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -39,9 +40,8 @@ const (
 //
 //	make soak DURATION=30m
 func TestLongRequestsSurviveScalingAndDeploys(t *testing.T) {
-	if *soakDuration == 0 {
-		t.Skip("it is told no time: -soak.duration")
-	}
+	testenv.Full(t)
+	testenv.OnRequest(t, *soakDuration > 0, "-soak.duration")
 	binary, image := build(t)
 	s := newSite(t, binary, "1s")
 	p := s.authority()

@@ -257,6 +257,7 @@ func (p *proxied) openSocket(proxy string) (check func()) {
 }
 
 func TestServiceNameIsStableAndBalanced(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	p := newProxied(t, "vip")
 	const quick = "deploy: {replicas: %d, update_config: {monitor: 100ms, parallelism: 3}}"

@@ -10,12 +10,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/compose"
 )
 
 // A project with its own nginx runs as new --from writes it. A file of the
 // maximum size then deploys.
 func TestConvertedProjectRuns(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	p := newProxied(t, "new")
 	original := fmt.Sprintf(`services:

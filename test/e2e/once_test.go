@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -89,6 +90,7 @@ volumes: {data: }
 }
 
 func TestRunOnce(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	s := startOnceSite(t)
 	if s.service().Stateful {

@@ -29,6 +29,7 @@ const tools = `    volumes: ["/bin:/bin:ro", "/lib:/lib:ro", "/lib64:/lib64:ro",
 // TestAServiceIsRestartedStoppedAndStarted covers the equivalents of docker
 // compose restart, stop and start.
 func TestAServiceIsRestartedStoppedAndStarted(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	s := startNamed(t, "operated", "    deploy: {replicas: 3}\n")
 	before := names(s.ready(3))
@@ -118,6 +119,7 @@ func (s *site) in(stdin io.Reader, args ...string) (out string, code int) {
 }
 
 func TestExecAndCopyInInstances(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	s := start(t, tools)
 	// Other tests may have taken the first names.

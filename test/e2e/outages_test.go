@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/browsertest"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -110,6 +111,7 @@ func (s *site) raised() []string {
 
 // Many kinds of outages happen concurrently and are then resolved.
 func TestAlertsForServiceOutagesAreSentOnce(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	box := &inbox{got: map[string][]string{}}
 	binary, image := build(t)

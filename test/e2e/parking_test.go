@@ -11,6 +11,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/demo"
 	"github.com/supervisord/supervisord/internal/rig"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -51,6 +52,7 @@ func (s *site) lateResumptions() (late int) {
 }
 
 func TestParkedInstancesServeAgainAndLoseNothing(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	s := startNamed(t, "parked", parking)
 	s.ready(1)

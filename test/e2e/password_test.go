@@ -13,6 +13,7 @@ import (
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
 	"github.com/supervisord/supervisord/internal/demo"
 	"github.com/supervisord/supervisord/internal/rig"
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 // buildAppWithPsql returns an image with the test application and PostgreSQL's client.
@@ -32,6 +33,7 @@ func buildAppWithPsql(t *testing.T) string {
 
 // The statements come from the manual, so that the documented recipe is the tested one.
 func TestPasswordRotation(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	build(t)
 	page, err := os.ReadFile("../../docs/passwords.md")

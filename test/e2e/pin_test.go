@@ -9,11 +9,13 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/internal/rig"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // Move a tag while a service runs, and remove the image of a rollback target.
 func TestARevisionKeepsItsImages(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	binary, base := build(t)
 	name := "supervisord-rig-moving-" + strconv.Itoa(os.Getpid()) + ":latest"

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/specsync"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -100,6 +101,7 @@ func (l *laptop) awaitHealthy(revision uint64) {
 }
 
 func TestProjectTravelsWithRevision(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	binary, image := build(t)
 	l := &laptop{storageSite: storageSite{newSite(t, binary, "1s")}, dir: t.TempDir(), environ: []string{"TOKEN=shell-m4rker"}}

@@ -17,6 +17,7 @@ import (
 )
 
 func TestPreviewWithProjectToken(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	l := newCheckout(t, map[string]string{
 		"docker-compose.prod.yml": frontFile + "    image: localhost:1/PROJECT\n    build: .\n",

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -123,6 +124,7 @@ func (s storefront) leftovers(volume string) []string {
 }
 
 func TestSideProjectRunsAlongsideTheMainProject(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	main, staging := newStorefronts(t)
 	main.succeeds("revision 1", "up")
@@ -173,6 +175,7 @@ func TestSideProjectRunsAlongsideTheMainProject(t *testing.T) {
 }
 
 func TestPreviewSleepsWithoutContainersAndExpires(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	main, preview := newStorefronts(t)
 	preview.cli("revision 1", "up", "--expire", "1d")

@@ -9,6 +9,7 @@ import (
 )
 
 func TestPublicAddressFollowsTheHostsLabel(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	dns := testenv.StartNameServer(t, "127.0.0.1", "www A 198.51.100.7")
 	binary, image := build(t)

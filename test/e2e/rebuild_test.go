@@ -10,11 +10,13 @@ import (
 	"filippo.io/age"
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/test/internal/releases"
 )
 
 // TestRebuild brings back a project of which only the files and a release's backups are left.
 func TestRebuild(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	binary, _ := build(t)
 	tools, laptop := toolImage(t), t.TempDir()

@@ -6,12 +6,14 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/internal/demo"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/test/internal/script"
 )
 
 // The host has memory for three instances, and the load needs four.
 func TestRolloutAndRollbackFinishWithFullMemory(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	g := newGated(t, "crowded")
 	g.launch("services:\n  idle: {image: \"" + g.image + "\", restart: always, deploy: {replicas: 0}}\n")
@@ -53,6 +55,7 @@ func TestRolloutAndRollbackFinishWithFullMemory(t *testing.T) {
 
 // The scheduler continues after SIGTERM until the test lets it exit.
 func TestStopFirstNeverOverlaps(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	g := newGated(t, "scheduler")
 	file := func(version string) string {
@@ -93,6 +96,7 @@ func TestStopFirstNeverOverlaps(t *testing.T) {
 
 // A new version crashes at startup until the test opens its gate.
 func TestPausedReleaseKeepsGoodRevisionUntilResumed(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	g := newGated(t, "halted")
 	const keys = byLoad + "    deploy: {update_config: {monitor: 1s, failure_action: pause}}\n"

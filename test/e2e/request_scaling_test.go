@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/demo"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -18,6 +19,7 @@ import (
 // The application mostly waits and uses almost no CPU, so only request metrics
 // reveal its load.
 func TestAServiceThatOnlyWaitsScalesByItsRequests(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	binary, image := build(t)
 	for _, tc := range []struct{ threshold, says string }{
@@ -66,6 +68,7 @@ func TestAServiceThatOnlyWaitsScalesByItsRequests(t *testing.T) {
 // The workers receive no requests. They scale on the queue length reported by a
 // command run in one of them.
 func TestWorkersScaleByTheirQueue(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	binary, image := build(t)
 	s := newSite(t, binary, "1s")
@@ -116,6 +119,7 @@ services:
 
 // TestQueuedRequestsAreShown sends seven long requests to two workers.
 func TestQueuedRequestsAreShown(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	binary, _ := build(t)
 	s := newSite(t, binary, "1s")

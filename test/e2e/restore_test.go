@@ -80,6 +80,7 @@ func (s migratedSite) has(want string) {
 }
 
 func TestRollbackWithDataAfterHotfix(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	s := startMigratedSite(t, dbtest.PostgresImage(t))
 	// The bad release starts with an edit, so its rollout takes the backup.

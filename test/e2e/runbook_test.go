@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/test/internal/script"
 )
 
@@ -25,6 +26,7 @@ func (r *runbookReader) next(output string, placeholders ...string) {
 }
 
 func TestDatabaseRunbooks(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	image := dbtest.PostgresImage(t)
 	s := startStorageSite(t, func(project string) string {

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/internal/openapitest"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -89,6 +90,7 @@ type leaky struct {
 
 // Everything that can fail does, and no secret appears anywhere.
 func TestSecretsStaySecret(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	l := startLeaky(t)
 	l.failEverything()

@@ -57,9 +57,6 @@ func TestMain(m *testing.M) {
 
 func build(t testing.TB) (binary, image string) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("needs a real Docker engine and nginx")
-	}
 	built.Do(func() {
 		args := append([]string{"build"}, testenv.BuildFlags()...)
 		out, err := exec.CommandContext(t.Context(), "go", append(args, "-o", built.binary, "github.com/supervisord/supervisord/cmd/supervisord")...).CombinedOutput()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/demo"
 	"github.com/supervisord/supervisord/internal/rig"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -26,9 +27,8 @@ var (
 //
 //	go test ./test/e2e -run TestSoak -soak.scales=50 -soak.deploys=20 -soak.kills=10 -v -timeout 30m
 func TestSoak(t *testing.T) {
-	if *soakScales+*soakDeploys+*soakKills == 0 {
-		t.Skip("it is told to do nothing: -soak.scales, -soak.deploys, -soak.kills")
-	}
+	testenv.Full(t)
+	testenv.OnRequest(t, *soakScales+*soakDeploys+*soakKills > 0, "-soak.scales, -soak.deploys or -soak.kills")
 	binary, image := build(t)
 	s := startWith(t, binary, image, rolling, "1s")
 	s.ready(6)

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/internal/rig"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/engine/registrytest"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -71,6 +72,7 @@ const builtOnly = `services:
 
 // Deploy the stacks one after another, as up does.
 func TestRealisticComposeFilesRun(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	binary, image := build(t)
 	s := newSite(t, binary, "1s")
@@ -170,6 +172,7 @@ func removeImages(t testing.TB, pattern string) {
 // TestAPrivateRegistry checks that pulls use the credentials from docker login
 // and report progress.
 func TestAPrivateRegistry(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	binary, image := build(t)
 	r := registrytest.New(t)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
 	"github.com/supervisord/supervisord/internal/rig"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -133,6 +134,7 @@ func postgresService(name, image, version, keys string) string {
 }
 
 func TestImageVolumeSurvivesDeployAndRollback(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	image := dbtest.PostgresImage(t)
 	file := func(project, version string) string {
@@ -181,6 +183,7 @@ volumes: {db: {}}
 }
 
 func TestStorageChangeIsRejectedUnlessConfirmed(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	image := dbtest.PostgresImage(t)
 	file := func(project, service string) string {
@@ -219,6 +222,7 @@ func TestStorageChangeIsRejectedUnlessConfirmed(t *testing.T) {
 }
 
 func TestServiceWaitsForMissingStorage(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	image := dbtest.PostgresImage(t)
 	s := startStorageSite(t, func(project string) string {
@@ -265,6 +269,7 @@ func TestServiceWaitsForMissingStorage(t *testing.T) {
 
 // An image of another vendor stores its data elsewhere, and would start empty.
 func TestImageWithAnotherDataVolumeIsRolledBack(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	image := dbtest.PostgresImage(t)
 	s := startStorageSite(t, func(project string) string {

@@ -16,6 +16,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/test/internal/releases"
 )
@@ -82,9 +83,8 @@ const (
 
 // TestRecordStoredBackups runs a release and archives the backups that it wrote.
 func TestRecordStoredBackups(t *testing.T) {
-	if *recordBackups == "" {
-		t.Skip("writes a fixture: set -record.backups")
-	}
+	testenv.CI(t)
+	testenv.OnRequest(t, *recordBackups != "", "-record.backups")
 	archive := filepath.Join(releases.Root(t), "test/e2e/testdata", "backups-"+*recordBackups+".tar.gz")
 	if _, err := os.Stat(archive); !errors.Is(err, fs.ErrNotExist) {
 		t.Fatalf("%s exists, and fixtures are never replaced", archive)
@@ -132,6 +132,7 @@ func TestRecordStoredBackups(t *testing.T) {
 // TestReleasedBackupsRestore restores the WAL archive, the files and the command's output that
 // each fixture has.
 func TestReleasedBackupsRestore(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	// Each sum starts the archive's SHA-256. Add a fixture instead of changing one.
 	for commit, sum := range map[string]string{"f2c5d376": "84293b415b476c2c"} {
@@ -154,7 +155,7 @@ func TestReleasedBackupsRestore(t *testing.T) {
 			restore("stored-command", about.Command)
 			d.has("stored-command", "cat /data/note", "dumped")
 			if version := d.in("stored-db", "cat $PGDATA/PG_VERSION"); version != "15" {
-				t.Skipf("the WAL archive needs PostgreSQL 15, not %s", version)
+				testenv.Inapplicable(t, "the WAL archive needs PostgreSQL 15, not "+version)
 			}
 			for at, want := range map[string]string{about.Between: "first", "latest": "first\nsecond"} {
 				restore("stored-db", "", "--at", at)

@@ -10,11 +10,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
 // nginx generates the response while a service has no instance.
 func TestResponsesOfNginxCountForTheirService(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	binary, image := build(t)
 	s := newSite(t, binary, "1s")

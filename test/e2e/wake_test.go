@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/rig"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/test/internal/sleeptest"
@@ -45,6 +46,7 @@ func startSleepingSites(t testing.TB, services ...string) *site {
 }
 
 func TestSleepLosesNoRequests(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	var services []string
 	for n := range min(4, 1+*sleepCycles/50) {

@@ -16,6 +16,7 @@ import (
 	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/internal/demo"
 	"github.com/supervisord/supervisord/internal/rig"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -127,9 +128,8 @@ func (s *site) visitShop(total time.Duration) {
 // TestScreenshots takes a screenshot of every view on a laptop and on a phone, while all is
 // well and during an outage. make screenshots runs it.
 func TestScreenshots(t *testing.T) {
-	if *screenshotDir == "" {
-		t.Skip("needs -screenshots DIR")
-	}
+	testenv.Full(t)
+	testenv.OnRequest(t, *screenshotDir != "", "-screenshots")
 	if err := os.MkdirAll(*screenshotDir, 0o755); err != nil {
 		t.Fatal(err)
 	}

@@ -86,6 +86,7 @@ func (s *site) breakService(name string) {
 // The load generator sets the rate, and the backend the latency and the fraction of
 // errors. The open page must follow them without a reload.
 func TestWebUIFollowsTheLoad(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	binary, image := build(t)
 	s := newSite(t, binary, "1s")

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 // balancedStack has a client on the first host, and a backend with the given placement.
@@ -23,6 +25,7 @@ const balancedStack = `services:
 // TestBalancedNames checks that the address of a name on one host leads to the instances on
 // all hosts, wherever they move.
 func TestBalancedNames(t *testing.T) {
+	testenv.Full(t)
 	s := bootWith(t, 2, false)
 	s.install()
 	first := s.Hosts[0]

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/test/internal/hosts"
 )
@@ -32,9 +33,8 @@ const clocksJump = runtime.GOARCH == "amd64"
 // shop, while customers buy and an operator runs commands. Afterward the
 // cluster must recover, and no confirmed sale, backup or deploy may be lost.
 func TestChaos(t *testing.T) {
-	if *chaosFor == 0 {
-		t.Skip("-chaos.duration says for how long")
-	}
+	testenv.Full(t)
+	testenv.OnRequest(t, *chaosFor > 0, "-chaos.duration")
 	t.Logf("-chaos.seed=%d", *chaosSeed)
 	begin := start
 	if clocksJump {

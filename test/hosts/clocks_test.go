@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/test/internal/clocktest"
 	"github.com/supervisord/supervisord/test/internal/hosts"
@@ -27,7 +28,7 @@ func startWithClocks(t *testing.T) *scene {
 	const link = "-s -w -X main.version=v0.0.1"
 	flags, err := clocktest.Flags(s.dir, link)
 	if errors.Is(err, errors.ErrUnsupported) {
-		t.Skip(err)
+		testenv.Inapplicable(t, err.Error())
 	}
 	s.must(err)
 	s.onAll(func(ctx context.Context, h *hosts.Host) error {
@@ -45,9 +46,7 @@ func setClock(ahead time.Duration) string {
 // TestClocks makes the clocks of the leader and of another host jump while
 // requests are served.
 func TestClocks(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes long")
-	}
+	testenv.Full(t)
 	s := startWithClocks(t)
 	form(s)
 	leader := s.leader()

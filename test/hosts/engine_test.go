@@ -8,15 +8,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/engine/enginetest"
 )
 
 // TestEngine runs the tests of the packages that use Docker on a test host, and
 // thus against the Docker version of its suite.
 func TestEngine(t *testing.T) {
-	if testing.Short() {
-		t.Skip("this machine's engine does for every change")
-	}
+	testenv.Full(t)
 	s := boot(t, 1)
 	h := s.Hosts[0]
 	server := s.build(module+"supervisor/engine/enginetest/server", "server", "")

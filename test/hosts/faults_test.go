@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/test/internal/hosts"
 )
 
@@ -293,9 +294,7 @@ func quietVoter(s *scene, h *hosts.Host) {
 
 // TestFaults injects every fault, rotating through the hosts.
 func TestFaults(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes long")
-	}
+	testenv.Full(t)
 	s := start(t)
 	form(s)
 	for n, f := range faults {

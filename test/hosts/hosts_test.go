@@ -10,14 +10,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/test/internal/hosts"
 )
 
-// TestHosts runs a cluster of three real hosts through its life cycle. With
-// -short it runs only the parts that are fast enough for every change.
+// TestHosts runs a cluster of three real hosts through its life cycle. Before the
+// full tier, it runs only the parts that are fast enough for every change.
 func TestHosts(t *testing.T) {
+	testenv.CI(t)
 	s := start(t)
 	for _, part := range []struct {
 		name string
@@ -44,7 +46,7 @@ func TestHosts(t *testing.T) {
 		{"a quorum is lost for good", true, recoverAlone},
 		{"a lost host joins anew, from the package", true, joinPackaged},
 	} {
-		if part.long && testing.Short() {
+		if part.long && !testenv.IsFull() {
 			continue
 		}
 		ok := t.Run(part.name, func(t *testing.T) {
@@ -74,7 +76,7 @@ var suite = flag.String("hosts.suite", hosts.Bookworm, "Debian's `suite` on the 
 // boot boots hosts without the daemon. They are removed when the test ends.
 func boot(t *testing.T, n int) *scene {
 	t.Helper()
-	return bootWith(t, n, !testing.Short())
+	return bootWith(t, n, testenv.IsFull())
 }
 
 // bootWith is boot with forFaults as in hosts.Start.
@@ -106,9 +108,7 @@ systemctl restart docker; docker info | grep io.containerd.snapshotter`
 
 // TestShop runs an application with databases on three dedicated hosts.
 func TestShop(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes long")
-	}
+	testenv.Full(t)
 	s := start(t)
 	form(s)
 	sell(s)
@@ -116,9 +116,7 @@ func TestShop(t *testing.T) {
 
 // TestLinks measures the overhead of connections between hosts.
 func TestLinks(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes long")
-	}
+	testenv.Full(t)
 	s := start(t)
 	form(s)
 	measure(s)

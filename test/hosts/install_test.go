@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/test/internal/hosts"
 )
 
@@ -17,7 +18,7 @@ func release(s *scene, h *hosts.Host) string {
 	s.Helper()
 	deb := os.Getenv("SUPERVISORD_DEB")
 	if deb == "" {
-		s.Skip("SUPERVISORD_DEB names no package: make test-hosts builds it")
+		testenv.Missing(s.T, "the package in SUPERVISORD_DEB, which make deb builds")
 	}
 	const dir = "/root/release"
 	s.exec(h, "mkdir", "-p", dir)
@@ -29,9 +30,7 @@ func release(s *scene, h *hosts.Host) string {
 // TestInstall goes from hosts with only Docker and nginx to an application on
 // two of them, using the commands that install.sh and supervisord print.
 func TestInstall(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it needs the package")
-	}
+	testenv.Full(t)
 	s := boot(t, 2)
 	s.loadBackend()
 	first, second := s.Hosts[0], s.Hosts[1]

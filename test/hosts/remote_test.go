@@ -75,6 +75,7 @@ docker inspect -f '{{.Config.Env}}' $1; for file in /code.txt /run/secrets/key; 
 // host, as a user other than root, and then deploys a change of one line. A second host
 // follows the README, and then joins the first.
 func TestDeployOverSSH(t *testing.T) {
+	testenv.CI(t)
 	l := newProject(bootWith(t, 2, false))
 	first := l.Hosts[:1]
 	const url = "--url=ssh://deploy@h1"

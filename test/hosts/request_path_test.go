@@ -7,15 +7,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/test/internal/hosts"
 )
 
 // TestRequestPath checks that requests avoid Docker's userland proxy with the installed
 // unit and nginx's unprivileged workers.
 func TestRequestPath(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes long")
-	}
+	testenv.Full(t)
 	s := bootWith(t, 2, false)
 	s.install()
 	first, second := s.Hosts[0], s.Hosts[1]
@@ -71,9 +70,7 @@ func (s *scene) bypassesProxy(through *hosts.Host) func() string {
 // TestDrainWaitsForRequestsFromOtherHosts holds a request that the kernel has forwarded to an
 // application that exits as soon as it is signaled.
 func TestDrainWaitsForRequestsFromOtherHosts(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes long")
-	}
+	testenv.Full(t)
 	s := bootWith(t, 2, false)
 	s.install()
 	first, second := s.Hosts[0], s.Hosts[1]

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/test/internal/hosts"
 )
 
@@ -67,9 +68,7 @@ volumes: {rows: {}}
 
 // TestStacks runs realistic compose files on three hosts.
 func TestStacks(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes long")
-	}
+	testenv.Full(t)
 	s := start(t)
 	form(s)
 	s.images()

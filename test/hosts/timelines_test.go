@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/test/internal/hosts"
 )
@@ -16,9 +17,7 @@ import (
 // TestRestoreAcrossFailover switches a database, kills the new primary's host, and then restores
 // a time after both from the base backup that was taken before them.
 func TestRestoreAcrossFailover(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs a real database")
-	}
+	testenv.CI(t)
 	p := &pairScene{scene: bootWith(t, 3, false)}
 	const standbyKey = "    x-database: {standby: true}\n"
 	withoutBackup, _, _ := strings.Cut(continuousSite, "    x-backup:")

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 var (
@@ -51,9 +53,8 @@ func yearDeck() (deck []yearKind) {
 //
 // It continues after a failed step if the cluster recovers. A signal ends it after the current step.
 func TestYear(t *testing.T) {
-	if *yearSteps == 0 {
-		t.Skip("-year.steps sets the number of steps")
-	}
+	testenv.Full(t)
+	testenv.OnRequest(t, *yearSteps > 0, "-year.steps")
 	deck := yearDeck()
 	if len(deck) == 0 {
 		t.Fatalf("no kind of step matches %q", *yearKinds)

@@ -7,15 +7,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/test/internal/releases"
 )
 
 // TestUpgradeKeepsMountedDirectories deploys with this version's client before and after the daemon is
 // upgraded from a release that stores no directories.
 func TestUpgradeKeepsMountedDirectories(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs Docker and nginx")
-	}
+	testenv.CI(t)
 	t.Parallel()
 	current, old := currentBinary(t), releases.Binary(t, releases.Format9)
 	s, laptop := newStack(t, old), t.TempDir()

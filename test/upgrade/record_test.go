@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/test/internal/releases"
 )
 
@@ -23,9 +24,8 @@ var (
 // TestRecordFixture runs a release and archives what it stored, together with what its
 // commands reported.
 func TestRecordFixture(t *testing.T) {
-	if *recordCommit == "" || *recordName == "" {
-		t.Skip("writes a fixture: set -record.commit and -record.name")
-	}
+	testenv.CI(t)
+	testenv.OnRequest(t, *recordCommit != "" && *recordName != "", "-record.commit and -record.name")
 	archive := filepath.Join(releases.Root(t), "test/compat/testdata", *recordName+".tar.gz")
 	if _, err := os.Stat(archive); !errors.Is(err, fs.ErrNotExist) {
 		t.Fatalf("%s exists, and fixtures are never replaced", archive)

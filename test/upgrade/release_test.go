@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/test/internal/releases"
 	"github.com/supervisord/supervisord/test/internal/script"
@@ -22,9 +23,7 @@ type releasing struct {
 
 // startRelease returns when the migration of v2 runs and two instances of v1 serve.
 func startRelease(t *testing.T) releasing {
-	if testing.Short() {
-		t.Skip("needs Docker and nginx")
-	}
+	testenv.CI(t)
 	t.Parallel()
 	currentBinary(t)
 	control := script.New(t)
@@ -134,6 +133,7 @@ func (r releasing) wantDrainsAfterMigration() {
 }
 
 func TestUpgradeDuringMigration(t *testing.T) {
+	testenv.CI(t)
 	r := startRelease(t)
 	before := r.containers("web", "migrate")
 	endLoad := r.load()
@@ -148,6 +148,7 @@ func TestUpgradeDuringMigration(t *testing.T) {
 
 // At the upgrade, one instance has been replaced and the second replacement is starting.
 func TestUpgradeDuringReplacement(t *testing.T) {
+	testenv.CI(t)
 	r := startRelease(t)
 	endLoad := r.load()
 	r.control.Open("migrate-v2")

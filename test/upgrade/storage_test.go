@@ -6,14 +6,13 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/test/internal/releases"
 )
 
 // The earlier release did not record the volume, and would have deleted it.
 func TestUpgradeKeepsAnonymousVolume(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs Docker and nginx")
-	}
+	testenv.CI(t)
 	t.Parallel()
 	current := currentBinary(t)
 	s := newStack(t, releases.Binary(t, releases.Baseline))

@@ -17,9 +17,15 @@ import (
 	"github.com/supervisord/supervisord/test/internal/releases"
 )
 
-func TestUpgradeFromLatestRelease(t *testing.T) { testUpgrade(t, releases.Latest, "") }
+func TestUpgradeFromLatestRelease(t *testing.T) {
+	testenv.CI(t)
+	testUpgrade(t, releases.Latest, "")
+}
 
-func TestUpgradeFromBaselineRelease(t *testing.T) { testUpgrade(t, releases.Baseline, "") }
+func TestUpgradeFromBaselineRelease(t *testing.T) {
+	testenv.CI(t)
+	testUpgrade(t, releases.Baseline, "")
+}
 
 func TestUpgradeFromFormat8Release(t *testing.T) {
 	testenv.Full(t)
@@ -39,9 +45,7 @@ func TestUpgradeFromOldestRelease(t *testing.T) {
 }
 
 func testUpgrade(t *testing.T, release, topLevelKeys string) {
-	if testing.Short() {
-		t.Skip("needs Docker, nginx and PostgreSQL")
-	}
+	testenv.CI(t)
 	t.Parallel()
 	const db = "postgres"
 	current := currentBinary(t)

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/test/internal/hosts"
@@ -56,10 +57,9 @@ type life struct {
 // Debian's Docker and nginx packages. No step fails for being slow; the only
 // timeout is the test's own.
 func TestVM(t *testing.T) {
+	testenv.Full(t)
 	l := &life{T: t, deb: os.Getenv("SUPERVISORD_DEB")}
-	if l.deb == "" {
-		t.Skip("SUPERVISORD_DEB names no package: make test-vm builds it")
-	}
+	testenv.OnRequest(t, l.deb != "", "make test-vm")
 	l.next = later(t, l.deb)
 	backend := backend(t)
 	begin := time.Now()

@@ -42,9 +42,7 @@ const Password = "it's a $ecret"
 
 func skip(t testing.TB) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("needs a real database")
-	}
+	testenv.CI(t)
 }
 
 // Program returns the path of a program, or skips the test if it is not
@@ -88,7 +86,7 @@ func newDB(t testing.TB, accounts ...string) *DB {
 		}
 		return db
 	}
-	t.Skip("needs an account that is not root")
+	testenv.Missing(t, "an account that is not root")
 	return nil
 }
 
@@ -248,7 +246,7 @@ func MySQL(t testing.TB) *DB {
 	t.Helper()
 	skip(t)
 	if _, err := os.Stat("/usr/sbin/mariadbd"); err == nil {
-		t.Skip("this machine has MariaDB; make test-databases runs MySQL")
+		testenv.Inapplicable(t, "this machine has MariaDB; make test-databases runs MySQL")
 	}
 	server := Program(t, "/usr/sbin/mysqld")
 	db := newDB(t, "mysql")

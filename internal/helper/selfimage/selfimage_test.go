@@ -8,12 +8,12 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 func TestDynamicallyLinkedProgramRunsInContainer(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs a container engine")
-	}
+	testenv.CI(t)
 	if loader, err := interpreter("/bin/bash"); loader == "" {
 		t.Fatalf("bash is not dynamically linked (error %v)", err)
 	}

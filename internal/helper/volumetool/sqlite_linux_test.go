@@ -19,7 +19,7 @@ import (
 // TestCapturesOfSQLiteUnderWritesAreIntact stops a writer at arbitrary points of its transactions
 // and checkpoints.
 func TestCapturesOfSQLiteUnderWritesAreIntact(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	sqlite, dir := testenv.Tool(t, "sqlite3"), t.TempDir()
 	query := func(dir, sql string) string {
 		t.Helper()

@@ -28,9 +28,7 @@ import (
 // test fast.
 func startNginxProxy(t *testing.T, address string) (url string) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("needs nginx")
-	}
+	testenv.CI(t)
 	binary := testenv.Tool(t, "nginx")
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -16,9 +16,7 @@ const version = "v2.10.1"
 // necessary.
 func program(t testing.TB, name string) string {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("needs Pebble")
-	}
+	testenv.CI(t)
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		t.Fatal(err)

@@ -28,6 +28,7 @@ import (
 	"github.com/docker/docker/api/types/volume"
 	"github.com/docker/docker/client"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/engine"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -59,9 +60,7 @@ const timeout = time.Minute
 // mode.
 func (k *Kit) New(t testing.TB) *Env {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("needs a real container engine")
-	}
+	testenv.CI(t)
 	docker, err := client.NewClientWithOpts(client.FromEnv, client.WithAPIVersionNegotiation())
 	if err != nil {
 		t.Fatal(err)

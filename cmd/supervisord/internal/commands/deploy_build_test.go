@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/engine"
 )
 
@@ -28,9 +29,7 @@ func TestBuildGivesImagesUniqueNames(t *testing.T) {
 
 // This test builds with real Docker.
 func TestBuildReadsTheContextAndLeavesOutWhatIsIgnored(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs a real engine")
-	}
+	testenv.CI(t)
 	dir := t.TempDir()
 	files := map[string]string{
 		"compose.yml":       "services: {web: {image: supervisord-test-built:1, build: {context: src, dockerfile: my.Dockerfile, args: {WHO: web}}}}",

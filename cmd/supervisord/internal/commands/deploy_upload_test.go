@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/internal/imagestream"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/api/apitest"
 )
@@ -45,9 +46,7 @@ func (h *forgetfulHost) ReceiveImage(_ context.Context, name string, from io.Rea
 
 // This test builds with real Docker.
 func TestUploadChecksThePlatformAndFallsBackToAllLayers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs a real engine")
-	}
+	testenv.CI(t)
 	const repository = "supervisord-test-uploaded"
 	t.Cleanup(func() {
 		const remove = `docker images --format '{{.Repository}}:{{.Tag}}' "$1" | xargs -r docker rmi`

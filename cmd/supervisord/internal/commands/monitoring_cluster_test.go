@@ -50,9 +50,7 @@ func TestScrapeConfigFollowsTheListener(t *testing.T) {
 
 // A real Prometheus scrapes two hosts with the generated configuration.
 func TestPrometheusScrapesACluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs Prometheus")
-	}
+	testenv.CI(t)
 	tool := testenv.Tool(t, "prometheus")
 	hosts := []api.Host{{Name: "alpha", Address: "127.0.0.1"}, {Name: "beta", Address: "127.0.0.2"}}
 	port := 0

@@ -55,9 +55,7 @@ func TestEveryAlertHasARunbook(t *testing.T) {
 // promtool checks the rules, each dashboard query as a rule, and the scrape
 // configuration.
 func TestPrometheusAcceptsTheFiles(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs promtool")
-	}
+	testenv.CI(t)
 	tool := testenv.Tool(t, "promtool")
 	check := func(kind, name, text string) {
 		t.Helper()
@@ -87,9 +85,7 @@ func TestPrometheusAcceptsTheFiles(t *testing.T) {
 }
 
 func TestPrometheusAlertsOnSideProjectsExceptPreviews(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs promtool")
-	}
+	testenv.CI(t)
 	const cases = `rule_files: [rules.yml]
 tests:
   - interval: 1m

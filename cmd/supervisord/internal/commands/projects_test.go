@@ -12,6 +12,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/compose"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -68,9 +69,7 @@ func TestProjectCommandsLeaveOlderDaemonAlone(t *testing.T) {
 }
 
 func TestSideBuildSetsOnlyItsUniqueTag(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs a real engine")
-	}
+	testenv.CI(t)
 	file := filepath.Join(t.TempDir(), "compose.yml")
 	text := `services:
   Web_:

@@ -28,7 +28,7 @@ func (*hostList) Close() error { return nil }
 
 // A partitioned host keeps responding with the state in which it lost the cluster.
 func TestReleaseIsFollowedFromAnotherHostAfterAPartition(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	host := func(connected bool, release state.ReleaseState) string {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "application/json")

@@ -356,7 +356,7 @@ func simulate(seed uint64, mutate mutation) *world {
 // No server acknowledges a commit that was sent after its successor was promoted, no acknowledged row is
 // lost, and writes resume without an operator when the faults end.
 func TestSimFailover(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	steps := map[state.PairStep]int{}
 	for seed := *first; seed < *first+uint64(*runs); seed++ {
 		w := simulate(seed, nil)
@@ -380,7 +380,7 @@ func TestSimFailover(t *testing.T) {
 
 // The simulation must find a violation if any one rule is broken.
 func TestSimCatchesBrokenRules(t *testing.T) {
-	testenv.Long(t)
+	testenv.CI(t)
 	const lost, twice = "lacks acknowledged row", "after its successor"
 	for name, c := range map[string]struct {
 		// start is a seed that has found the violation, which shortens the search.
