@@ -152,10 +152,9 @@ func (c Cluster) InPreview(name string) bool {
 // scopes returns "" and the sorted names of the side projects.
 func (c *Cluster) scopes() []string {
 	names := []string{""}
-	c.Projects.tree.walk("", func(name string, _ any) bool {
-		names = append(names, name)
-		return true
-	})
+	for row := c.Projects.tree.seek(""); row.next(); {
+		names = append(names, row.key)
+	}
 	if !slices.Contains(names, c.view.scope()) {
 		names = append(names, c.view.scope())
 	}

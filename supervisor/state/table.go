@@ -1,13 +1,9 @@
 package state
 
 import (
-	"encoding/json"
-	"fmt"
 	"iter"
 	"reflect"
 	"time"
-
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
 )
 
 // Table is an immutable sorted map. Put and Delete return a new table that
@@ -16,16 +12,24 @@ import (
 // empty and ready to use.
 type Table[T any] struct{ tree tree }
 
+// Every package that uses Cluster compiles each method of Table for each of its 35 value types, and
+// again in two wrappers. A method therefore only converts types and leaves the work to tree. The
+// iterators are inlined, or the variables that a loop uses would move to the heap.
+
 // Len returns the number of keys.
 func (t Table[T]) Len() int { return t.tree.len() }
 
 // Get returns the value of a key and reports whether it exists.
+//
+//go:noinline
 func (t Table[T]) Get(key string) (T, bool) {
 	value, ok := t.tree.get(key).(T)
 	return value, ok
 }
 
 // Put returns a table in which key has the value.
+//
+//go:noinline
 func (t Table[T]) Put(key string, value T) Table[T] { return Table[T]{t.tree.put(key, value)} }
 
 // Delete returns a table without the key.
@@ -37,18 +41,19 @@ func (t Table[T]) All() iter.Seq2[string, T] { return t.Prefix("") }
 // Prefix iterates over the keys that start with prefix, in key order.
 func (t Table[T]) Prefix(prefix string) iter.Seq2[string, T] {
 	return func(yield func(string, T) bool) {
-		t.tree.walk(prefix, func(k string, v any) bool {
-			value, _ := v.(T)
-			return yield(k, value)
-		})
+		for c := t.tree.seek(prefix); c.next(); {
+			if value, _ := c.value.(T); !yield(c.key, value) {
+				return
+			}
+		}
 	}
 }
 
 // Values iterates over the values in key order.
 func (t Table[T]) Values() iter.Seq[T] {
 	return func(yield func(T) bool) {
-		for _, v := range t.All() {
-			if !yield(v) {
+		for c := t.tree.seek(""); c.next(); {
+			if value, _ := c.value.(T); !yield(value) {
 				return
 			}
 		}
@@ -56,13 +61,23 @@ func (t Table[T]) Values() iter.Seq[T] {
 }
 
 // First returns the smallest key and its value.
+//
+//go:noinline
 func (t Table[T]) First() (string, T, bool) {
-	for k, v := range t.All() {
-		return k, v, true
-	}
-	var zero T
-	return "", zero, false
+	e := t.tree.first()
+	value, ok := e.value.(T)
+	return e.key, value, ok
 }
+
+// MarshalJSON writes the rows in key order.
+//
+//go:noinline
+func (t Table[T]) MarshalJSON() ([]byte, error) { return t.tree.marshal((*T)(nil)) }
+
+// UnmarshalJSON reads what MarshalJSON wrote.
+//
+//go:noinline
+func (t *Table[T]) UnmarshalJSON(data []byte) error { return t.tree.unmarshal(data, (*T)(nil)) }
 
 // convert returns a table with the same keys and converted values.
 func convert[A, B any](t Table[A], value func(A) B) Table[B] {
@@ -126,82 +141,6 @@ func (s shift) move(v reflect.Value) reflect.Value {
 		}
 	}
 	return out
-}
-
-type row[T any] struct {
-	Key   string `json:"k"`
-	Value T      `json:"v"`
-}
-
-// MarshalJSON writes the rows in key order.
-func (t Table[T]) MarshalJSON() ([]byte, error) {
-	rows := make([]row[T], 0, t.Len())
-	for k, v := range t.All() {
-		rows = append(rows, row[T]{k, v})
-	}
-	return json.Marshal(rows)
-}
-
-// UnmarshalJSON reads what MarshalJSON wrote.
-func (t *Table[T]) UnmarshalJSON(data []byte) error {
-	var rows []row[T]
-	if err := json.Unmarshal(data, &rows); err != nil {
-		return fmt.Errorf("read table: %w", err)
-	}
-	t.tree = buildTree(func(put func(string, any)) {
-		for _, r := range rows {
-			put(r.Key, r.Value)
-		}
-	})
-	return nil
-}
-
-// tree implements Table. It is not generic, because every package that uses a
-// Table would otherwise recompile the tree for each value type.
-type tree struct{ of *iradix.Tree[any] }
-
-// buildTree builds a tree from the entries that fill puts.
-func buildTree(fill func(put func(key string, value any))) tree {
-	txn := iradix.New[any]().Txn()
-	fill(func(key string, value any) { txn.Insert([]byte(key), value) })
-	return tree{txn.Commit()}
-}
-
-func (t tree) len() int {
-	if t.of == nil {
-		return 0
-	}
-	return t.of.Len()
-}
-
-// get returns nil if the key does not exist.
-func (t tree) get(key string) any {
-	if t.of == nil {
-		return nil
-	}
-	value, _ := t.of.Get([]byte(key))
-	return value
-}
-
-func (t tree) put(key string, value any) tree {
-	if t.of == nil {
-		t.of = iradix.New[any]()
-	}
-	t.of, _, _ = t.of.Insert([]byte(key), value)
-	return t
-}
-
-func (t tree) delete(key string) tree {
-	if t.of != nil {
-		t.of, _, _ = t.of.Delete([]byte(key))
-	}
-	return t
-}
-
-func (t tree) walk(prefix string, yield func(key string, value any) bool) {
-	if t.of != nil {
-		t.of.Root().WalkPrefix([]byte(prefix), func(k []byte, v any) bool { return !yield(string(k), v) })
-	}
 }
 
 // filter returns a table with the rows for which keep is true.
