@@ -247,7 +247,7 @@ func (r *round) neverRestoreTested(service string) bool {
 
 func newestBackup(c state.Cluster, service string) (newest state.BackupRecord, ok bool) {
 	for b := range c.BackupsOf(service) {
-		if !ok || b.Began.After(newest.Began) {
+		if !ok || !b.Began.Before(newest.Began) {
 			newest, ok = b, true
 		}
 	}

@@ -125,6 +125,16 @@ type BackupRecord struct {
 // known damage.
 func (r BackupRecord) Restorable() bool { return !r.Verified.IsZero() && r.Damaged == "" }
 
+// originalBegan returns when the backup started according to the clock at that time. Setting the
+// cluster time back lowers Began, so that later backups still sort as newer, but the ID has the
+// original time. Either may be the true one: the clock was ahead then, or has been behind since.
+func (r BackupRecord) originalBegan() time.Time {
+	if at := BackupTime(r.ID); at.Sub(r.Began) > MaxSkew {
+		return at
+	}
+	return r.Began
+}
+
 // without returns the record updated for a target that no longer has the
 // backup.
 func (r BackupRecord) without(target, why string) BackupRecord {

@@ -33,6 +33,7 @@ func (c Cluster) ExpiredBackups(service string, now time.Time) (all []Expiry) {
 		whole := len(b.Missing) == 0 && b.Damaged == ""
 		candidates = append(candidates, backup.Kept{ID: b.ID, At: b.Began, Restorable: b.Restorable(), Whole: whole, HasData: b.HasData()})
 	}
+	original := c.withOriginalTimes(service, candidates, now)
 	dropped := func(r Retention) (ids []string) {
 		zone, err := time.LoadLocation(r.Timezone)
 		if err != nil {
@@ -40,8 +41,14 @@ func (c Cluster) ExpiredBackups(service string, now time.Time) (all []Expiry) {
 			return nil
 		}
 		_, drop := backup.Retain(candidates, r.Keep, zone)
+		var history []backup.Kept
+		if original != nil && r.Keep.Daily+r.Keep.Weekly+r.Keep.Monthly > 0 {
+			history, _ = backup.Retain(original, r.Keep, zone)
+		}
 		for _, k := range drop {
-			ids = append(ids, k.ID)
+			if !slices.ContainsFunc(history, func(kept backup.Kept) bool { return kept.ID == k.ID }) {
+				ids = append(ids, k.ID)
+			}
 		}
 		return ids
 	}
@@ -57,6 +64,33 @@ func (c Cluster) ExpiredBackups(service string, now time.Time) (all []Expiry) {
 		all = append(all, e)
 	}
 	return all
+}
+
+// withOriginalTimes returns the candidates with the times that they had before the cluster time
+// was set back, or nil if none has changed. Retention applies to both sets of times, because
+// setting the time back moves the backups of many days to one instant.
+//
+// Backups from a single day in the future have no history to lose, and indicate a clock that was
+// briefly ahead. They retain their corrected time, or they would stay until that day.
+func (c Cluster) withOriginalTimes(service string, candidates []backup.Kept, now time.Time) []backup.Kept {
+	var future []time.Time
+	for b := range c.BackupsOf(service) {
+		if at := b.originalBegan(); at.After(now) {
+			future = append(future, at)
+		}
+	}
+	wasAhead := len(future) > 0 && future[len(future)-1].Sub(future[0]) < 24*time.Hour
+	original, changed := slices.Clone(candidates), false
+	for n, k := range candidates {
+		b, _ := c.Backups.Get(BackupKey(service, k.ID))
+		if at := b.originalBegan(); !at.Equal(k.At) && !(wasAhead && at.After(now)) {
+			original[n].At, changed = at, true
+		}
+	}
+	if !changed {
+		return nil
+	}
+	return original
 }
 
 // expire returns the backups that the active retention drops, with the holds that backups and
