@@ -32,6 +32,9 @@ func (r *round) endStrandedTasks() {
 			r.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: "its host " + t.Host + " is lost"}, "host lost")
 		} else if p := r.project(); p.Removing() && (p.Removal.Volumes || !t.Swapping()) {
 			r.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: "its project is being removed"}, "project removed")
+		} else if why := t.Overtaken(r.Cluster); why != "" {
+			// This is committed no later than the release's first step.
+			r.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: why}, "a release has overtaken it")
 		} else if t.Kind.Relocates() {
 			if why := t.Obstacle(r.Cluster); why != "" {
 				r.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: why}, "its data cannot move to another host")

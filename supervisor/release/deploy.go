@@ -150,7 +150,9 @@ func (r *Releases) start(ctx context.Context, c state.Cluster, spec state.Spec, 
 	d.NoBackup = d.NoBackup || c.Rebuild.Active()
 	later := !d.NoBackup && plan.Migrating(c) && c.Supports(state.StageFormat) && d.Confirm == nil && d.Canary == 0
 	if !d.NoBackup && !later {
-		if err := r.BackUp(ctx, c, r.author(d)); err != nil {
+		// Another deploy makes the backup fail. The commit then reports the conflict, or finds that
+		// the same spec is already active.
+		if err := r.BackUp(ctx, c, r.author(d)); err != nil && r.current().Spec.Revision <= c.Spec.Revision {
 			return c.Spec.Revision, err
 		}
 	}

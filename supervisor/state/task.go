@@ -64,6 +64,17 @@ type Task struct {
 	Transfer Transfer `json:"transfer,omitzero"`
 }
 
+// Overtaken returns the reason why a backup for a revision can no longer capture the data from
+// before that revision, or "" if it can. A release may change the data as soon as it is committed,
+// unless it waits for the backup.
+func (t Task) Overtaken(c Cluster) string {
+	c = c.For(t.Service)
+	if t.Kind != TaskBackup || t.Before == 0 || t.Before > c.Spec.Revision || slices.Contains(c.Rollout.Backups, t.Service) {
+		return ""
+	}
+	return fmt.Sprintf("revision %d became active before its backup was complete", t.Before)
+}
+
 // RestoreOptions selects what to restore and how to verify it first. It
 // requires stateformat.Operations.
 type RestoreOptions struct {

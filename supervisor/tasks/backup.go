@@ -22,6 +22,10 @@ func (r *Runner) backup(ctx context.Context, c state.Cluster, w *work, cmd *stat
 	if b == nil {
 		return notBacked(w.task.Service)
 	}
+	// The task may have been ordered from a host that had not applied the revision yet.
+	if why := w.task.Overtaken(c); why != "" {
+		return errors.New(why)
+	}
 	if err := r.awaitWake(ctx, w, w.task.Service); err != nil {
 		return err
 	}

@@ -42,6 +42,9 @@ func (b Orders) BeginTask(ctx context.Context, o exchange.TaskOrder) (state.Task
 	if err != nil {
 		return state.Task{}, orderError(err)
 	}
+	if active := c.For(service).Spec.Revision; o.Before != 0 && o.Before <= active {
+		return state.Task{}, conflict("revision %d is already active", active)
+	}
 	cmd := state.BeginTask{Kind: o.Kind, Service: service, Host: host, Backup: o.Backup, To: o.To, RestoreOptions: o.RestoreOptions, By: o.By, Before: o.Before}
 	if o.Kind.Relocates() {
 		// The destination is already the task's host.
