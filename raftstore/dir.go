@@ -11,10 +11,7 @@ import (
 	"syscall"
 
 	"github.com/hashicorp/raft"
-	wal "github.com/hashicorp/raft-wal"
-	walfs "github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/metadb"
-	"github.com/hashicorp/raft-wal/segment"
 )
 
 // Files in a data directory. The Raft library stores the snapshots in
@@ -64,8 +61,7 @@ func openDirectory(c Config, rc *raft.Config) (d *directory, err error) {
 		return d, err
 	}
 	d.meta = &metadb.BoltMetaDB{}
-	w, err := wal.Open(filepath.Join(c.Dir, logDir), wal.WithSegmentSize(segmentSize), wal.WithMetaStore(d.meta), wal.WithLogger(rc.Logger),
-		wal.WithSegmentFiler(segment.NewFiler(filepath.Join(c.Dir, logDir), privateFS{walfs.New()})))
+	w, err := openLog(filepath.Join(c.Dir, logDir), d.meta, rc.Logger)
 	if err != nil {
 		return d, fmt.Errorf("the Raft log cannot be read (restore the directory, or start over with an empty one): %w", err)
 	}
