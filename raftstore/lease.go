@@ -100,7 +100,10 @@ func (l *lease) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raf
 	case time.Since(a.at) > l.usual*factor:
 		return err
 	default:
-		*response = raft.AppendEntriesResponse{RPCHeader: args.RPCHeader, Term: args.Term, Success: true}
+		// The library reuses both structures, and decodes later responses into this one. If it shared
+		// the request's ID and Addr, later heartbeats would name the follower as the leader.
+		header := raft.RPCHeader{ProtocolVersion: args.ProtocolVersion}
+		*response = raft.AppendEntriesResponse{RPCHeader: header, Term: args.Term, Success: true}
 	}
 	return nil
 }
