@@ -37,6 +37,9 @@ type Config struct {
 	// HTTP2On enables HTTP/2 with the separate directive of nginx 1.25.1 and
 	// later. Earlier versions support only a parameter of "listen".
 	HTTP2On bool
+	// DefaultKeepalive is set if nginx reuses connections to every upstream by
+	// default, as 1.29.7 and later do.
+	DefaultKeepalive bool
 	// Supplement holds the settings that nginx's main file lacks.
 	Supplement Supplement
 	// Challenge is the loopback address of the server for ACME challenges under

@@ -98,6 +98,8 @@ type siteView struct {
 	GRPC bool
 	// CGI is nil unless the instances speak FastCGI or uwsgi.
 	CGI *cgiView
+	// SingleUse is set if nginx would reuse connections that the instances close.
+	SingleUse bool
 	// Buffer is Ingress.BufferResponses.
 	Buffer bool
 	// BufferDownloads is set if the headers of each response decide whether it is buffered.
@@ -153,6 +155,7 @@ func viewOf(site Site, l listeners, c Config) siteView {
 		Part:               ingress.Part,
 		GRPC:               ingress.Protocol == ProtocolGRPC,
 		CGI:                viewOfCGI(ingress),
+		SingleUse:          c.DefaultKeepalive && ingress.Protocol == ProtocolFastCGI,
 		Buffer:             ingress.BufferResponses,
 		Closed:             site.Closed,
 	}

@@ -76,6 +76,8 @@ func (a *Applier) withVersionFeatures(cfg lbconfig.Config) lbconfig.Config {
 	if cfg.KeepIdle = 0; a.supportsVersion(1, 27, 4) {
 		cfg.KeepIdle = keepIdle
 	}
+	// This depends only on the running nginx, because every version accepts the directive.
+	cfg.DefaultKeepalive = a.version.atLeast(1, 29, 7)
 	return cfg
 }
 
