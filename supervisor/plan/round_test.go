@@ -287,9 +287,14 @@ func TestRoundsKeepTheServiceUp(t *testing.T) {
 
 // calms checks that rounds at a fixed time converge. A step that the next round
 // undoes would repeat forever.
+//
+// A pass sees the steps of later passes only in the next round, so a chain of
+// consequences can take one round per pass. For example, "replicas" acts on a
+// release, "health" then fails an instance, "rollout" rolls back, and "stages"
+// records the rollback's progress.
 func (w *world) calms(t *rapid.T, said []string) {
 	all := [][]string{said}
-	for range 3 {
+	for range plan.Passes() {
 		before := w.Index
 		all = append(all, w.round())
 		if w.Index == before {
