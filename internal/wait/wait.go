@@ -109,14 +109,14 @@ func Receive[T any](t TB, what string, c <-chan T, options ...Option) (value T) 
 	return value
 }
 
-// Poll runs check until it returns nil. At the limit, or if ctx ends, Poll
-// returns an error that wraps the last state.
-func Poll(ctx context.Context, what string, check Check, options ...Option) error {
+// Poll runs check until it returns nil. At the limit, it returns an error that
+// wraps the last state. If parent ends first, the error also wraps parent's.
+func Poll(parent context.Context, what string, check Check, options ...Option) error {
 	p := poller{settings: settings{Limit, 10 * time.Millisecond, 250 * time.Millisecond}, start: time.Now()}
 	for _, set := range options {
 		set(&p.settings)
 	}
-	ctx, cancel := context.WithTimeout(ctx, p.limit)
+	ctx, cancel := context.WithTimeout(parent, p.limit)
 	defer cancel()
 	result := make(chan error, 1)
 	go func() {
@@ -139,7 +139,10 @@ func Poll(ctx context.Context, what string, check Check, options ...Option) erro
 		runtime.Goexit() // The check called t.Fatal, which must end the caller too.
 	}
 	if err != nil {
-		return fmt.Errorf("gave up after %s waiting for %s: %w", time.Since(p.start).Round(time.Millisecond), what, err)
+		if ended := parent.Err(); ended != nil && !errors.Is(err, ended) {
+			err = fmt.Errorf("%w (%w)", err, ended)
+		}
+		return fmt.Errorf("%s: gave up waiting after %s: %w", what, time.Since(p.start).Round(time.Millisecond), err)
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ func TestWaitEndsOnTimeWithLastState(t *testing.T) {
 			return next(ctx)
 		}
 	}
-	const gaveUp = "gave up after %s waiting for replicas: "
+	const gaveUp = "replicas: gave up waiting after %s: "
 	for name, c := range map[string]struct {
 		check   wait.Check
 		options []wait.Option
@@ -110,7 +110,7 @@ func TestPollEndsWithItsContext(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		err := wait.Poll(ctx, "a server", wait.Reason(func() string { return "down" }))
-		if want := "gave up after 1s waiting for a server: down"; err == nil || err.Error() != want {
+		if want := "a server: gave up waiting after 1s: down (context deadline exceeded)"; !errors.Is(err, ctx.Err()) || err.Error() != want {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	})
@@ -146,7 +146,7 @@ func TestReceive(t *testing.T) {
 			t.Errorf("received %d, want 7", got)
 		}
 		got := failure(t, func(t wait.TB) { wait.Receive(t, "a number", c) })
-		if want := "gave up after 1m55s waiting for a number: nothing was received"; got != want {
+		if want := "a number: gave up waiting after 1m55s: nothing was received"; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	})
