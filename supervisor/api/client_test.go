@@ -7,10 +7,10 @@ import (
 	"net/http"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/api/apitest"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -31,7 +31,7 @@ func onSocket(t *testing.T, b *apitest.Backend) *api.Client {
 	go func() { done <- api.Serve(ctx, l, h, quiet()) }()
 	t.Cleanup(func() {
 		cancel()
-		if err := <-done; err != nil {
+		if err := wait.Receive(t, "Serve returns", done); err != nil {
 			t.Errorf("serve: %v", err)
 		}
 	})
@@ -159,6 +159,11 @@ func TestClientRejectsInvalidAddress(t *testing.T) {
 			t.Errorf("%q is taken", u)
 		}
 	}
+	for _, u := range []string{"http://127.0.0.1:9370", "https://host", "http://[::1]:9370/ops/"} {
+		if _, err := api.NewClient(api.Target{URL: u}); err != nil {
+			t.Errorf("%q is rejected: %v", u, err)
+		}
+	}
 }
 
 func TestServeStopsDespiteOpenStream(t *testing.T) {
@@ -174,7 +179,7 @@ func TestServeStopsDespiteOpenStream(t *testing.T) {
 	heard := listen(t, "http://"+l.Addr().String()+"/v1/events/stream")
 	heard.readUntil("retry")
 	cancel()
-	if err := <-done; err != nil {
+	if err := wait.Receive(t, "Serve returns", done); err != nil {
 		t.Error(err)
 	}
 }
@@ -187,7 +192,7 @@ func TestServeReturnsListenerError(t *testing.T) {
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
 	defer cancel()
 	if err := api.Serve(ctx, l, http.NotFoundHandler(), quiet()); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("%v", err)

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/api/apitest"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -64,13 +66,11 @@ func TestFollowedLogsStartInOrderAndRepeatNothing(t *testing.T) {
 	want := ask(h, http.MethodGet, "/v1/logs/backend", "").Body.String()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	out := &waiter{want: "same time\n", times: 1, found: make(chan struct{})}
-	later := &waiter{want: "fresh\n", times: 1, found: make(chan struct{})}
-	out.then(later)
+	out := &testenv.Log{}
 	c := client(t, api.Target{URL: serve(t, h).URL})
 	done := make(chan error, 1)
 	go func() { done <- c.Logs(ctx, "backend", api.LogsQuery{Follow: true}, out) }()
-	<-out.found
+	awaitText(t, out, "same time\n", 1)
 	say(b, 4, "2026-03-01T12:01:10Z fresh")
 	cluster, _ := b.Current()
 	for i := range cluster.Of("backend") {
@@ -78,12 +78,12 @@ func TestFollowedLogsStartInOrderAndRepeatNothing(t *testing.T) {
 			b.Must(state.Observe{ID: i.ID, Phase: state.Ready, Container: "c4", Address: "10.0.0.1:4003"})
 		}
 	}
-	<-later.found
+	awaitText(t, out, "fresh\n", 1)
 	cancel()
-	if err := <-done; !errors.Is(err, context.Canceled) {
+	if err := wait.Receive(t, "the stream ends", done); !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
-	if want += "backend-4 | fresh\n"; out.text() != want {
-		t.Errorf("got\n%s\nwant\n%s", out.text(), want)
+	if want += "backend-4 | fresh\n"; out.String() != want {
+		t.Errorf("got\n%s\nwant\n%s", out.String(), want)
 	}
 }

@@ -1,14 +1,15 @@
 package api_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"strings"
-	"sync"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/api/apitest"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -57,18 +58,18 @@ func TestLogsReportStreamError(t *testing.T) {
 		b.FailLogs(errors.New("the engine is gone"))
 		stopping := make(chan struct{})
 		s := serve(t, handler(b, func(o *api.Options) { o.Stopping = stopping }))
-		out := &waiter{want: "the engine is gone\n", times: 1, found: make(chan struct{})}
+		out := &testenv.Log{}
 		done := make(chan error, 1)
 		go func() {
 			done <- client(t, api.Target{URL: s.URL}).Logs(t.Context(), "postgres", api.LogsQuery{Follow: query != ""}, out)
 		}()
-		<-out.found
+		awaitText(t, out, "the engine is gone\n", 1)
 		close(stopping)
-		if err := <-done; err != nil {
+		if err := wait.Receive(t, "the stream ends", done); err != nil {
 			t.Error(err)
 		}
-		if want := "supervisord | the log stream of postgres-1 ended: the engine is gone\n"; out.text() != want {
-			t.Errorf("%q: got %q, want %q", query, out.text(), want)
+		if want := "supervisord | the log stream of postgres-1 ended: the engine is gone\n"; out.String() != want {
+			t.Errorf("%q: got %q, want %q", query, out.String(), want)
 		}
 	}
 }
@@ -83,44 +84,13 @@ func TestNginxLogsReportErrorOncePerHost(t *testing.T) {
 	}
 }
 
-// waiter is a writer that signals when a string has been written a given number
-// of times.
-type waiter struct {
-	want  string
-	times int
-	found chan struct{}
-
-	mu   sync.Mutex
-	got  bytes.Buffer
-	told bool
-	next *waiter
-}
-
-// then forwards subsequent writes to next as well.
-func (w *waiter) then(next *waiter) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.next = next
-}
-
-func (w *waiter) Write(p []byte) (int, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.got.Write(p)
-	if !w.told && strings.Count(w.got.String(), w.want) >= w.times {
-		w.told = true
-		close(w.found)
-	}
-	if w.next != nil {
-		return w.next.Write(p)
-	}
-	return len(p), nil
-}
-
-func (w *waiter) text() string {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.got.String()
+// awaitText waits until out has a text the given number of times.
+func awaitText(t *testing.T, out *testenv.Log, text string, times int) {
+	t.Helper()
+	wait.Until(t, fmt.Sprintf("%q is logged %d times", text, times), func(context.Context) error {
+		got := out.String()
+		return wait.Expect(strings.Count(got, text) >= times, "got\n%s", got)
+	})
 }
 
 func TestFollowedLogsTakeInInstancesThatComeLater(t *testing.T) {
@@ -128,15 +98,13 @@ func TestFollowedLogsTakeInInstancesThatComeLater(t *testing.T) {
 	s := serve(t, handler(b))
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	// Wait for the last line of each of the three existing instances.
-	out := &waiter{want: "/x 500", times: 3, found: make(chan struct{})}
+	out := &testenv.Log{}
 	done := make(chan error, 1)
 	c := client(t, api.Target{URL: s.URL})
 	go func() { done <- c.Logs(ctx, "backend", api.LogsQuery{Follow: true}, out) }()
 
-	<-out.found
-	later := &waiter{want: "backend-4 | fresh\n", times: 1, found: make(chan struct{})}
-	out.then(later)
+	// Wait for the last line of each of the three existing instances.
+	awaitText(t, out, "/x 500", 3)
 	cluster, _ := b.Current()
 	for i := range cluster.Of("backend") {
 		if i.Slot == 4 {
@@ -144,9 +112,9 @@ func TestFollowedLogsTakeInInstancesThatComeLater(t *testing.T) {
 			b.Must(state.Observe{ID: i.ID, Phase: state.Ready, Container: "c4", Address: "10.0.0.1:4003"})
 		}
 	}
-	<-later.found
+	awaitText(t, out, "backend-4 | fresh\n", 1)
 	cancel()
-	if err := <-done; !errors.Is(err, context.Canceled) {
+	if err := wait.Receive(t, "the stream ends", done); !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
 }
