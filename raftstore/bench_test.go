@@ -22,7 +22,7 @@ func processorTime(b *testing.B) time.Duration {
 // two followers.
 func BenchmarkThreeServersAtRest(b *testing.B) {
 	const span = 10 * time.Second
-	c := newWired(b, 3, func(int) raftstore.Machine { return &registers{} })
+	c := newWired(b, 3, raftstore.LAN(), func(int) raftstore.Machine { return &registers{} })
 	c.voting(3)
 	time.Sleep(2 * time.Second)
 	for b.Loop() {

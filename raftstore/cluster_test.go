@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/raftstore"
 	"github.com/supervisord/supervisord/raftstore/rafttest"
 )
@@ -41,44 +42,37 @@ func bubbleOf(t *testing.T, n int, machine func(i int) raftstore.Machine, f func
 // attempts that may also have been committed.
 func commit(t *testing.T, c *rafttest.Cluster, data string) (unknown int) {
 	t.Helper()
-	for end := time.Now().Add(time.Minute); time.Now().Before(end); {
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	wait.Until(t, "commit "+data, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+		defer cancel()
 		_, _, err := c.Store(c.Leader(time.Minute)).Propose(ctx, []byte(data))
-		cancel()
 		switch {
-		case err == nil:
-			return unknown
 		case errors.Is(err, raftstore.ErrLeadershipLost), errors.Is(err, context.DeadlineExceeded):
 			unknown++
-		case !errors.Is(err, raftstore.ErrNotLeader):
-			t.Fatal(err)
+		case err != nil && !errors.Is(err, raftstore.ErrNotLeader):
+			return wait.Stop(err)
 		}
-		time.Sleep(50 * time.Millisecond)
-	}
-	t.Fatalf("%q was not committed within a minute", data)
-	return 0
+		return err
+	}, wait.Within(time.Minute), wait.Every(50*time.Millisecond))
+	return unknown
 }
 
 // converge waits until all running machines have the same content, and returns
 // it.
 func converge(t *testing.T, c *rafttest.Cluster, j journals) string {
 	t.Helper()
-	for end := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+	last := ""
+	wait.Until(t, "the servers hold the same log", func(context.Context) error {
 		texts := map[string]bool{}
-		last := ""
 		for i := range c.Len() {
 			if c.Store(i) != nil {
 				last = j[i].text()
 				texts[last] = true
 			}
 		}
-		if len(texts) == 1 {
-			return last
-		}
-		if time.Now().After(end) {
-			t.Fatalf("the servers hold different logs: %v", texts)
-		}
-	}
+		return wait.Expect(len(texts) == 1, "they hold %v", texts)
+	}, wait.Within(time.Minute), wait.Every(50*time.Millisecond))
+	return last
 }
 
 func TestALeaderThatDiesIsReplacedAndNothingAcknowledgedIsLost(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/raftstore"
 )
 
@@ -69,7 +70,7 @@ func TestFullDiskIsReportedAndLosesNoEntries(t *testing.T) {
 			break
 		}
 	}
-	if err := <-watched; !errors.Is(err, raftstore.ErrDiskFull) || !strings.Contains(err.Error(), dir) {
+	if err := wait.Receive(t, "the watch ends", watched); !errors.Is(err, raftstore.ErrDiskFull) || !strings.Contains(err.Error(), dir) {
 		t.Errorf("the watch says %v, want that the disk of %s is full", err, dir)
 	}
 	// The server may still start an election, which it cannot record.

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/raftstore"
 )
 
@@ -125,12 +126,13 @@ func TestSingleServerBootstrapCommitAndResume(t *testing.T) {
 	if err := s.Bootstrap(t.Context()); !errors.Is(err, raftstore.ErrHasState) {
 		t.Errorf("begin again: %v, want ErrHasState", err)
 	}
-	st := s.Stats()
 	// The library marks an entry as applied shortly after the machine applies
 	// it.
-	for end := time.Now().Add(5 * time.Second); st.Applied < 2 && time.Now().Before(end); st = s.Stats() {
-		time.Sleep(time.Millisecond)
-	}
+	var st raftstore.Stats
+	wait.Until(t, "two entries are applied", func(context.Context) error {
+		st = s.Stats()
+		return wait.Expect(st.Applied >= 2, "stats %+v", st)
+	})
 	if !st.IsLeader || st.Leader != id || st.Term == 0 || st.Applied < 2 || st.Commit < st.Applied {
 		t.Errorf("stats %+v", st)
 	}

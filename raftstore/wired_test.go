@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/raftstore"
 	"github.com/supervisord/supervisord/raftstore/pki"
 	"github.com/supervisord/supervisord/raftstore/wire"
@@ -23,6 +24,7 @@ import (
 type wired struct {
 	t       testing.TB
 	ca      pki.Authority
+	timing  raftstore.Timing
 	machine func(i int) raftstore.Machine
 	servers []*wiredServer
 
@@ -40,14 +42,15 @@ type wiredServer struct {
 }
 
 // newWired starts n servers. The first bootstraps and leads the cluster, the
-// others follow, and autopilot assigns the votes.
-func newWired(t testing.TB, n int, machine func(i int) raftstore.Machine) *wired {
+// others follow, and autopilot assigns the votes. A test that is not about
+// elections uses the WAN timing, with which a busy machine keeps its leader.
+func newWired(t testing.TB, n int, timing raftstore.Timing, machine func(i int) raftstore.Machine) *wired {
 	t.Helper()
 	ca, err := pki.NewAuthority("test", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &wired{t: t, ca: ca, machine: machine, cuts: map[[2]string]bool{}}
+	c := &wired{t: t, ca: ca, timing: timing, machine: machine, cuts: map[[2]string]bool{}}
 	t.Cleanup(func() {
 		for i := range c.servers {
 			c.crash(i)
@@ -106,7 +109,7 @@ func (c *wired) start(i int) *raftstore.Store {
 	}
 	s.machine = c.machine(i)
 	store, err := raftstore.Open(c.t.Context(), raftstore.Config{
-		Dir: s.dir, ID: s.id, Transport: s.wire.Transport(), Logger: quiet(), SnapshotEvery: 200,
+		Dir: s.dir, ID: s.id, Timing: c.timing, Transport: s.wire.Transport(), Logger: quiet(), SnapshotEvery: 200,
 	}, s.machine)
 	if err != nil {
 		c.t.Fatal(err)
@@ -188,33 +191,31 @@ func (c *wired) standing(_ context.Context, ids []string) map[string]raftstore.S
 // leader waits for a leader other than the given server.
 func (c *wired) leader(not int) int {
 	c.t.Helper()
-	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+	leader := -1
+	wait.Until(c.t, "elect a leader", wait.True(func() bool {
 		for i, s := range c.servers {
 			if i != not && s.store != nil && s.store.Stats().IsLeader {
-				return i
+				leader = i
+				return true
 			}
 		}
-	}
-	c.t.Fatal("nobody leads for a minute")
-	return -1
+		return false
+	}), wait.Every(5*time.Millisecond))
+	return leader
 }
 
 // voting waits until there are n voters.
 func (c *wired) voting(n int) {
 	c.t.Helper()
-	voters := 0
-	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		voters = 0
+	wait.Until(c.t, fmt.Sprint(n, " servers vote"), func(context.Context) error {
+		voters := 0
 		for _, m := range c.servers[c.leader(-1)].store.Members() {
 			if m.Voter {
 				voters++
 			}
 		}
-		if voters == n {
-			return
-		}
-	}
-	c.t.Fatalf("%d servers vote after a minute, want %d", voters, n)
+		return wait.Expect(voters == n, "%d vote", voters)
+	})
 }
 
 // Servers with on-disk logs are partitioned, restarted and asked to transfer
@@ -223,7 +224,7 @@ func (c *wired) voting(n int) {
 func TestOverTheRealPortReadsAndWritesAreLinearizable(t *testing.T) {
 	testenv.CI(t)
 	machines := make([]*registers, 5)
-	c := newWired(t, 5, func(i int) raftstore.Machine {
+	c := newWired(t, 5, raftstore.LAN(), func(i int) raftstore.Machine {
 		machines[i] = &registers{}
 		return machines[i]
 	})
@@ -271,21 +272,17 @@ func TestOverTheRealPortReadsAndWritesAreLinearizable(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, m := range machines {
-		for end := time.Now().Add(10 * time.Second); ; time.Sleep(20 * time.Millisecond) {
+		wait.Until(t, fmt.Sprint("server ", i, " catches up"), func(context.Context) error {
 			want, got := machines[c.leader(-1)].all(), m.all()
-			if want == got {
-				break
-			}
-			if time.Now().After(end) {
-				t.Fatalf("server %d has %s, the leader %s", i, got, want)
-			}
-		}
+			return wait.Expect(want == got, "it has %s, the leader %s", got, want)
+		})
 	}
 }
 
 // A nonvoter takes over the vote of a lost server.
 func TestAutopilotReplacesLostVoter(t *testing.T) {
-	c := newWired(t, 4, func(int) raftstore.Machine { return &registers{} })
+	t.Parallel()
+	c := newWired(t, 4, raftstore.WAN(), func(int) raftstore.Machine { return &registers{} })
 	c.voting(3)
 	lead := c.leader(-1)
 	votes := map[string]bool{}
@@ -302,18 +299,13 @@ func TestAutopilotReplacesLostVoter(t *testing.T) {
 		}
 	}
 	c.crash(gone)
-	for end := time.Now().Add(30 * time.Second); ; time.Sleep(20 * time.Millisecond) {
+	wait.Until(t, "replace the voter "+c.servers[gone].id, func(context.Context) error {
 		now := map[string]bool{}
 		for _, m := range c.servers[c.leader(-1)].store.Members() {
 			now[m.ID] = m.Voter
 		}
-		if now[c.servers[spare].id] && !now[c.servers[gone].id] {
-			return
-		}
-		if time.Now().After(end) {
-			t.Fatalf("the votes are %v, %s is gone", now, c.servers[gone].id)
-		}
-	}
+		return wait.Expect(now[c.servers[spare].id] && !now[c.servers[gone].id], "the votes are %v", now)
+	})
 }
 
 // A leader without a majority appends entries that are later truncated from its
@@ -321,7 +313,7 @@ func TestAutopilotReplacesLostVoter(t *testing.T) {
 func TestRestartAfterLogTruncation(t *testing.T) {
 	testenv.CI(t)
 	machines := make([]*registers, 3)
-	c := newWired(t, 3, func(i int) raftstore.Machine {
+	c := newWired(t, 3, raftstore.WAN(), func(i int) raftstore.Machine {
 		machines[i] = &registers{}
 		return machines[i]
 	})
@@ -341,11 +333,10 @@ func TestRestartAfterLogTruncation(t *testing.T) {
 	want := "map[a:1 b:3]"
 	follows := func() {
 		t.Helper()
-		for end := time.Now().Add(20 * time.Second); machines[old].all() != want; time.Sleep(20 * time.Millisecond) {
-			if time.Now().After(end) {
-				t.Fatalf("it has %s, want %s", machines[old].all(), want)
-			}
-		}
+		wait.Until(t, "the old leader follows", func(context.Context) error {
+			got := machines[old].all()
+			return wait.Expect(got == want, "it has %s, want %s", got, want)
+		})
 	}
 	follows()
 	c.crash(old)
@@ -354,7 +345,7 @@ func TestRestartAfterLogTruncation(t *testing.T) {
 }
 
 func BenchmarkCommitOverTheWire1KiB(b *testing.B) {
-	c := newWired(b, 3, func(int) raftstore.Machine { return &registers{} })
+	c := newWired(b, 3, raftstore.LAN(), func(int) raftstore.Machine { return &registers{} })
 	c.voting(3)
 	s := c.servers[c.leader(-1)].store
 	data := make([]byte, 1024)
@@ -405,7 +396,7 @@ func benchmarkChange(b *testing.B, end func(c *wired, leader int)) {
 		b.StopTimer()
 		// Use a new cluster each time, because servers extend their timeouts
 		// after many elections.
-		c := newWired(b, 3, func(int) raftstore.Machine { return &registers{} })
+		c := newWired(b, 3, raftstore.LAN(), func(int) raftstore.Machine { return &registers{} })
 		c.voting(3)
 		old := c.leader(-1)
 		b.StartTimer()
@@ -427,8 +418,9 @@ func benchmarkChange(b *testing.B, end func(c *wired, leader int)) {
 
 // Recover a single server after the others are permanently lost.
 func TestRecoverSingleServerFromLog(t *testing.T) {
+	t.Parallel()
 	machines := make([]*registers, 3)
-	c := newWired(t, 3, func(i int) raftstore.Machine {
+	c := newWired(t, 3, raftstore.WAN(), func(i int) raftstore.Machine {
 		machines[i] = &registers{}
 		return machines[i]
 	})

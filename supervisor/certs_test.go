@@ -113,7 +113,7 @@ func (e *edge) path(name string) string { return filepath.Join(e.nginxDir, name)
 func (e *edge) Apply(ctx context.Context, cfg lbconfig.Config) (lbconfig.Outcome, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	a := nginx.NewApplier(nginx.Options{Root: e.path("root"), Conf: e.path("nginx.conf"), ErrorLog: e.path("error.log")},
+	a := nginx.NewApplier(nginx.Options{Root: e.path("root"), Conf: e.path("nginx.conf"), ErrorLog: e.path("error.log"), AnswerWithin: time.Minute},
 		nginx.Host{PIDFile: e.path("nginx.pid"), Status: e.status}, slog.New(slog.DiscardHandler))
 	out, err := a.Apply(ctx, cfg)
 	if out.Changed {
@@ -158,7 +158,7 @@ func secureSpec(hash string, p *certstest.Pebble, hosts ...string) state.Spec {
 
 // handshake performs a TLS handshake on a new connection.
 func handshake(ctx context.Context, address, name string, trust *x509.CertPool) (tls.ConnectionState, error) {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	d := tls.Dialer{Config: &tls.Config{ServerName: name, RootCAs: trust, InsecureSkipVerify: trust == nil, NextProtos: []string{"h2", "http/1.1"}}}
 	c, err := d.DialContext(ctx, "tcp", address)

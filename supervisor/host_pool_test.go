@@ -10,6 +10,7 @@ import (
 )
 
 func TestProbeFindsNonvoterThatOutlivedARestore(t *testing.T) {
+	t.Parallel()
 	check := func(err error) {
 		t.Helper()
 		if err != nil {

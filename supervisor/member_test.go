@@ -13,6 +13,7 @@ import (
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/raftstore"
 	"github.com/supervisord/supervisord/raftstore/pki"
 	"github.com/supervisord/supervisord/raftstore/wire"
@@ -71,7 +72,9 @@ func (h *testHost) start() {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	h.store, err = raftstore.Open(h.t.Context(), raftstore.Config{Dir: h.dir, Transport: h.wire.Transport(), Logger: log}, r)
+	// With the WAN timing, a busy machine causes no elections.
+	config := raftstore.Config{Dir: h.dir, Timing: raftstore.WAN(), Transport: h.wire.Transport(), Logger: log}
+	h.store, err = raftstore.Open(h.t.Context(), config, r)
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -159,14 +162,7 @@ func (noSamples) Sample(context.Context, time.Time, []sample.Target) ([]autoscal
 // eventually waits in real time until is returns "".
 func eventually(t *testing.T, what string, is func() string) {
 	t.Helper()
-	const patience = 3 * time.Minute
-	why := ""
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		if why = is(); why == "" {
-			return
-		}
-	}
-	t.Fatalf("%s: still %s", what, why)
+	wait.Until(t, what, wait.Reason(is))
 }
 
 func (h *testHost) sees(voters, servers int) string {
@@ -316,7 +312,7 @@ func TestRemovedHostStopsAndCannotRejoin(t *testing.T) {
 		if !errors.Is(err, membership.ErrLeft) {
 			t.Fatalf("the removed host ended with %v, want ErrLeft", err)
 		}
-	case <-time.After(3 * time.Minute):
+	case <-time.After(wait.Limit):
 		t.Fatal("the removed host goes on")
 	}
 	leader.stop()

@@ -97,13 +97,16 @@ func (x *chaos) lastEdit(h *simHost) {
 			f.plainImage = "plain:last"
 		}
 		x.edit(h, f.good())
-		for range 100 {
-			if l := x.leader(); l != nil {
-				if c, _ := l.process.Load().node.cluster.Current(); c.Spec.Services["web"].Container.Image == "web:last" {
-					return
-				}
+		applied := x.holdsWithin(10*time.Second, 100*time.Millisecond, func() bool {
+			l := x.leader()
+			if l == nil {
+				return false
 			}
-			time.Sleep(100 * time.Millisecond)
+			c, _ := l.process.Load().node.cluster.Current()
+			return c.Spec.Services["web"].Container.Image == "web:last"
+		})
+		if applied {
+			return
 		}
 	}
 }
@@ -184,16 +187,16 @@ func (e editOf) String() string {
 // inStep waits until a host's compose file matches the cluster's or is invalid,
 // so that the next edit is based on it.
 func (x *chaos) inStep(h *simHost) {
-	for range 1000 {
-		if l := x.leader(); l != nil && h.process.Load() != nil {
-			c, _ := l.process.Load().node.cluster.Current()
-			s, err := simSpecFile{h}.Synced()
-			if f := h.current(); err == nil && s.Revision == c.Spec.Revision && (f.text == c.Spec.Source || f.wrong != nil) {
-				return
-			}
+	x.holdsWithin(100*time.Second, 100*time.Millisecond, func() bool {
+		l := x.leader()
+		if l == nil || h.process.Load() == nil {
+			return false
 		}
-		time.Sleep(100 * time.Millisecond)
-	}
+		c, _ := l.process.Load().node.cluster.Current()
+		s, err := simSpecFile{h}.Synced()
+		f := h.current()
+		return err == nil && s.Revision == c.Spec.Revision && (f.text == c.Spec.Source || f.wrong != nil)
+	})
 }
 
 // editor returns a host that has a compose file to edit.

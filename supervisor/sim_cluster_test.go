@@ -127,12 +127,7 @@ func (x *chaos) calmHosts() {
 			h.start()
 		}
 	}
-	for range 100 {
-		if x.leader() != nil {
-			break
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
+	x.holdsWithin(10*time.Second, 100*time.Millisecond, func() bool { return x.leader() != nil })
 	for _, h := range x.hosts {
 		x.drain(h, true)
 	}

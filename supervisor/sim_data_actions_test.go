@@ -34,12 +34,11 @@ func (d *dataModel) begin(o exchange.TaskOrder) (t state.Task, err error) {
 
 // await reports whether the state meets a condition within a time.
 func (d *dataModel) await(limit time.Duration, met func(state.Cluster) bool) bool {
-	for end := time.Now().Add(limit); time.Now().Before(end) && !d.w.over(); time.Sleep(250 * time.Millisecond) {
-		if met(d.w.state()) {
-			return true
-		}
-	}
-	return false
+	over := false
+	return d.w.holdsWithin(limit, 250*time.Millisecond, func() bool {
+		over = d.w.over()
+		return over || met(d.w.state())
+	}) && !over
 }
 
 // complete runs a task and reports whether it has succeeded.

@@ -1,11 +1,14 @@
 package supervisor
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/agent/agenttest"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -99,12 +102,25 @@ func (s *sim) even() string {
 
 // eventually waits until is returns "".
 func (s *sim) eventually(what string, within time.Duration, is func() string) {
-	why := ""
-	for end := time.Now().Add(within); time.Now().Before(end) && !s.broken(); time.Sleep(100 * time.Millisecond) {
-		if why = is(); why == "" {
-			s.tracef("%s", what)
-			return
+	err := s.poll(what, within, 100*time.Millisecond, func(ctx context.Context) error {
+		if s.broken() {
+			return wait.Stop(errors.New("an invariant is violated"))
 		}
+		return wait.Reason(is)(ctx)
+	})
+	if err != nil {
+		s.violated("6 liveness: %v", err)
+		return
 	}
-	s.violated("6 liveness: %s: after %s still %s", what, within, why)
+	s.tracef("%s", what)
+}
+
+// poll runs check at a fixed interval of virtual time until it succeeds.
+func (s *sim) poll(what string, limit, every time.Duration, check wait.Check) error {
+	return wait.Poll(s.t.Context(), what, check, wait.Within(limit), wait.Every(every))
+}
+
+// holdsWithin reports whether a condition comes to hold within the limit.
+func (s *sim) holdsWithin(limit, every time.Duration, holds func() bool) bool {
+	return s.poll("", limit, every, wait.True(holds)) == nil
 }

@@ -1,6 +1,8 @@
 package supervisor
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -8,6 +10,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/agent/agenttest"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -63,12 +66,10 @@ func simulateJobs(t *testing.T, seed uint64) {
 
 // jobDone waits until a spec's job has completed and its dependent is serving.
 func (s *sim) jobDone(spec state.Spec) string {
-	why := ""
-	for end := time.Now().Add(settleTimeout); time.Now().Before(end); time.Sleep(time.Second) {
+	err := s.poll("the job completes", settleTimeout, time.Second, func(context.Context) error {
 		l := s.leader()
 		if l == nil {
-			why = "nobody leads"
-			continue
+			return errors.New("nobody leads")
 		}
 		c, _ := l.process.Load().node.cluster.Current()
 		run, _ := c.Jobs.Get("job")
@@ -78,12 +79,13 @@ func (s *sim) jobDone(spec state.Spec) string {
 				ready++
 			}
 		}
-		if c.Spec.Source == spec.Source && run.State == state.JobCompleted && ready == 1 {
-			return ""
-		}
-		why = fmt.Sprintf("the job is %q, %d instances wait for it no more", run.State, ready)
+		return wait.Expect(c.Spec.Source == spec.Source && run.State == state.JobCompleted && ready == 1,
+			"the job is %q, %d instances wait for it no more", run.State, ready)
+	})
+	if err != nil {
+		return err.Error()
 	}
-	return why
+	return ""
 }
 
 // startsOf returns the number of containers started for a definition on all

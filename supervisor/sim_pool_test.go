@@ -132,11 +132,11 @@ func (k *simCloud) actions() map[string]func(step) {
 		"cloud-fails": func(st step) { w.disturb(st.lasts, failAt(st.n), failAt(0)) },
 		// st.service is the kind of the command to wait for.
 		"kill-leader-after": func(st step) {
-			reached := false
 			w.locked(func() { delete(w.reached, st.service) })
-			for end := time.Now().Add(2 * time.Minute); !reached && time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+			w.holdsWithin(2*time.Minute, 50*time.Millisecond, func() (reached bool) {
 				w.locked(func() { reached = w.reached[st.service] })
-			}
+				return reached
+			})
 			w.actions["kill-leader"](st)
 		},
 		"lose-machine":       onJoined(func(name string) { w.disturb(time.Second, func() { k.powerOff(name) }, w.harm) }),
@@ -154,12 +154,10 @@ func (k *simCloud) actions() map[string]func(step) {
 // await fails an invariant unless done holds within the time for a lost host to be deleted.
 func (k *simCloud) await(invariant string, done func(state.Cluster) bool) {
 	const limit = state.LostMachineAfter + promptly
-	for end := time.Now().Add(limit); !k.w.over() && !done(k.w.state()); time.Sleep(time.Second) {
-		if c := k.w.state(); time.Now().After(end) {
-			k.w.fail(invariant, "after %s, the provider has %v, and the state %+v with %+v",
-				limit, k.names(), slices.Collect(c.Machines.Values()), c.Pool)
-			return
-		}
+	if !k.w.holdsWithin(limit, time.Second, func() bool { return k.w.over() || done(k.w.state()) }) {
+		c := k.w.state()
+		k.w.fail(invariant, "after %s, the provider has %v, and the state %+v with %+v",
+			limit, k.names(), slices.Collect(c.Machines.Values()), c.Pool)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/raftstore"
 	"github.com/supervisord/supervisord/supervisor/compose"
 	"github.com/supervisord/supervisord/supervisor/plan"
@@ -191,11 +192,8 @@ func (w *world) over() bool {
 
 // await waits for a condition that the cluster must reach before it gets any work.
 func (w *world) await(limit time.Duration, done func() bool) {
-	for end := time.Now().Add(limit); !done(); time.Sleep(200 * time.Millisecond) {
-		if time.Now().After(end) {
-			w.fail("cluster-starts", "the cluster has not started within %s", limit)
-			return
-		}
+	if !w.holdsWithin(limit, 200*time.Millisecond, done) {
+		w.fail("cluster-starts", "the cluster has not started within %s", limit)
 	}
 }
 
@@ -203,18 +201,14 @@ func (w *world) await(limit time.Duration, done func() bool) {
 func (w *world) awaitSettled() {
 	const stays, limit = 4 * time.Second, 90 * time.Minute
 	began := time.Now()
-	for !w.over() {
-		time.Sleep(time.Second)
+	err := w.poll("the cluster settles", limit, time.Second, func(context.Context) error {
 		w.guard.Lock()
 		why, last := w.busyWith, w.busyAt
 		w.guard.Unlock()
-		if time.Since(laterOf(last, began)) > stays {
-			return
-		}
-		if time.Since(began) > limit {
-			w.fail("settles", "after %s: %s", limit, why)
-			return
-		}
+		return wait.Expect(w.over() || time.Since(laterOf(last, began)) > stays, "%s", why)
+	})
+	if err != nil {
+		w.fail("settles", "%v", err)
 	}
 }
 

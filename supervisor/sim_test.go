@@ -1,6 +1,8 @@
 package supervisor
 
 import (
+	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -10,6 +12,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 )
 
 // The simulation runs entire clusters in virtual time, with the real Raft log,
@@ -126,21 +129,20 @@ func simulate(t *testing.T, cfg simConfig) {
 func (s *sim) settle(when string) {
 	const stays = 20 * time.Second
 	var well time.Time
-	why := ""
-	for end := time.Now().Add(settleTimeout); time.Now().Before(end); time.Sleep(time.Second) {
+	err := s.poll(when, settleTimeout, time.Second, func(context.Context) error {
 		if s.broken() {
-			return
+			return nil
 		}
-		if why = s.unsettled(); why != "" {
+		if why := s.unsettled(); why != "" {
 			well = time.Time{}
-			continue
+			return errors.New(why)
 		}
 		if well.IsZero() {
 			well = time.Now()
 		}
-		if time.Since(well) >= stays {
-			return
-		}
+		return wait.Expect(time.Since(well) >= stays, "settled for only %s", time.Since(well))
+	})
+	if err != nil {
+		s.violated("6 liveness: %v", err)
 	}
-	s.violated("6 liveness: %s, %s is over and still %s", when, settleTimeout, why)
 }

@@ -171,7 +171,7 @@ func mayImport() map[string][]string {
 		// observe it through the API.
 		"internal/demo":             {"internal/helper/selfimage", "lbconfig"},
 		"internal/helper/selfimage": nil,
-		"internal/rig":              {"supervisor/api", "internal/ctxtime", "internal/demo", "internal/freeport"},
+		"internal/rig":              {"supervisor/api", "internal/demo", "internal/freeport", "internal/wait"},
 		"internal/ctxtime":          nil,
 		"internal/freeport":         nil,
 		"internal/wait":             nil,

@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/supervisord/supervisord/internal/wait"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -254,7 +256,7 @@ func inFlight(t *testing.T, c *http.Client, url string) (body *io.PipeWriter, an
 		}
 		answered <- err
 	}()
-	<-reading
+	wait.Receive(t, "the handler reads the body", reading)
 	return body, answered
 }
 
@@ -263,29 +265,29 @@ func TestStopDrainsRequestsInFlight(t *testing.T) {
 	c := client(t)
 	body, answered := inFlight(t, c, b.url+"/?ms=1")
 	b.stop()
-	for {
-		status, closed, err := get(t.Context(), c, b.url+"/admin/monitoring/health")
+	wait.Until(t, "the stop takes effect", func(ctx context.Context) error {
+		status, closed, err := get(ctx, c, b.url+"/admin/monitoring/health")
 		if err != nil {
 			t.Fatalf("health while stopping: %v", err)
 		}
 		if status == 200 {
-			continue // The stop has not taken effect yet.
+			return errors.New("it is healthy")
 		}
 		if status != 503 || !closed {
 			t.Errorf("health while stopping: %d, connection closed %t", status, closed)
 		}
-		break
-	}
+		return nil
+	})
 	if status, closed, err := get(t.Context(), c, b.url+"/?ms=1"); status != 200 || !closed || err != nil {
 		t.Errorf("a request while stopping: %d, connection closed %t, %v", status, closed, err)
 	}
 	if err := body.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := <-answered; err != nil {
+	if err := wait.Receive(t, "the response", answered); err != nil {
 		t.Errorf("the request in flight: %v", err)
 	}
-	if err := <-b.ended; err != nil {
+	if err := wait.Receive(t, "the server stops", b.ended); err != nil {
 		t.Errorf("ends with %v", err)
 	}
 	if _, _, err := get(t.Context(), c, b.url+"/"); !errors.Is(err, syscall.ECONNREFUSED) {
@@ -297,11 +299,11 @@ func TestDrainTimesOutOnStuckRequest(t *testing.T) {
 	b := startBackend(t, options{instance: "backend-1", stopGrace: 10 * time.Millisecond})
 	body, answered := inFlight(t, client(t), b.url+"/")
 	b.stop()
-	if err := <-b.ended; !errors.Is(err, context.DeadlineExceeded) {
+	if err := wait.Receive(t, "the server stops", b.ended); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("ends with %v, want the grace to be over", err)
 	}
 	_ = body.CloseWithError(errors.New("the test ends"))
-	if err := <-answered; err == nil {
+	if err := wait.Receive(t, "the response", answered); err == nil {
 		t.Error("the endless request got a good answer")
 	}
 }
@@ -312,7 +314,7 @@ func TestCrashEndsWithAnError(t *testing.T) {
 	if err == nil {
 		_ = res.Body.Close()
 	}
-	if err := <-b.ended; !errors.Is(err, errCrash) {
+	if err := wait.Receive(t, "the server stops", b.ended); !errors.Is(err, errCrash) {
 		t.Errorf("ends with %v", err)
 	}
 }

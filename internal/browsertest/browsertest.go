@@ -5,6 +5,7 @@ package browsertest
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 )
 
 // The widths of a laptop and of a phone.
@@ -23,9 +25,6 @@ const (
 	Laptop = 1440
 	Phone  = 390
 )
-
-// timeout is the limit for one wait. Only a failing test reaches it.
-const timeout = 10 * time.Minute
 
 // Tab is one tab of a browser.
 type Tab struct {
@@ -44,7 +43,7 @@ func Open(t testing.TB, url string, more ...chromedp.ExecAllocatorOption) *Tab {
 	testenv.CI(t)
 	options := append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.ExecPath(testenv.Tool(t, "chromium")), chromedp.NoSandbox, chromedp.DisableGPU, chromedp.Flag("disable-dev-shm-usage", true),
-		chromedp.Flag("hide-scrollbars", true), chromedp.WSURLReadTimeout(timeout))
+		chromedp.Flag("hide-scrollbars", true), chromedp.WSURLReadTimeout(wait.Limit))
 	// The browser must outlive the test's context, so that its last messages can be read.
 	ctx, stop := chromedp.NewExecAllocator(context.WithoutCancel(t.Context()), slices.Concat(options, isolated(t, url), more)...)
 	t.Cleanup(stop)
@@ -114,7 +113,7 @@ func (b *Tab) TakeComplaints() (all []string) {
 
 func run[T any](b *Tab, action chromedp.Action[T]) T {
 	b.t.Helper()
-	ctx, cancel := context.WithTimeout(b.ctx, timeout)
+	ctx, cancel := context.WithTimeout(b.ctx, wait.Limit)
 	defer cancel()
 	result, err := chromedp.Run(ctx, action)
 	if err != nil {
@@ -158,39 +157,32 @@ func (b *Tab) Loads(act func()) {
 	b.t.Helper()
 	Call[bool](b, `() => window.replaced = true`)
 	act()
-	ctx, cancel := context.WithTimeout(b.ctx, timeout)
-	defer cancel()
-	for ; ; time.Sleep(50 * time.Millisecond) {
+	err := wait.Poll(b.ctx, "load another document", func(ctx context.Context) error {
 		// The evaluation fails while the browser is between two documents.
 		loaded, err := chromedp.Run(ctx, chromedp.Evaluate[bool](`!window.replaced && document.readyState === "complete"`))
-		if loaded {
-			return
-		}
-		if ctx.Err() != nil {
-			b.t.Fatalf("no other document was loaded: %v", err)
-		}
+		return wait.Expect(loaded, "it is not loaded: %v", err)
+	}, wait.Every(50*time.Millisecond))
+	if err != nil {
+		b.t.Fatal(err)
 	}
 }
 
 // Until waits until check returns "". Otherwise check describes what is missing.
 func (b *Tab) Until(check func() string) {
 	b.t.Helper()
-	end := time.Now().Add(timeout)
-	if t, ok := b.t.(*testing.T); ok {
-		// Fail in time to show the page and to clean up.
-		if deadline, ok := t.Deadline(); ok && deadline.Add(-30*time.Second).Before(end) {
-			end = deadline.Add(-30 * time.Second)
-		}
-	}
-	for wait := 50 * time.Millisecond; ; wait = min(wait+25*time.Millisecond, 400*time.Millisecond) {
+	err := wait.Poll(b.ctx, "the page", func(context.Context) error {
 		missing := check()
 		if missing == "" {
-			return
+			return nil
 		}
-		if complaints := b.TakeComplaints(); len(complaints) > 0 || time.Now().After(end) {
-			b.t.Fatalf("%s\nconsole: %q\npage: %s", missing, complaints, b.Text("body"))
+		if complaints := b.TakeComplaints(); len(complaints) > 0 {
+			return wait.Stop(fmt.Errorf("%s\nconsole: %q", missing, complaints))
 		}
-		time.Sleep(wait)
+		return errors.New(missing)
+	}, wait.Backoff(50*time.Millisecond, 400*time.Millisecond))
+	if err != nil {
+		b.t.Error(err) // Report it first, because reading the page can fail too.
+		b.t.Fatalf("page: %s", b.Text("body"))
 	}
 }
 

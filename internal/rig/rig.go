@@ -20,9 +20,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/internal/demo"
 	"github.com/supervisord/supervisord/internal/freeport"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
@@ -131,21 +131,15 @@ func (r *Rig) Start(ctx context.Context) error {
 	}
 	r.daemon, r.ended = cmd, make(chan error, 1)
 	go func(ended chan<- error) { ended <- cmd.Wait() }(r.ended)
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		if r.well(ctx) {
-			return nil
-		}
+	return wait.Poll(ctx, "start the daemon", func(ctx context.Context) error {
 		select {
-		case <-ctx.Done():
-			return fmt.Errorf("wait for the daemon: %w", ctx.Err())
 		case err := <-r.ended:
 			r.daemon = nil
-			return fmt.Errorf("the daemon ended at its start: %w", err)
-		case <-tick.C:
+			return wait.Stop(fmt.Errorf("the daemon ended at its start: %w", err))
+		default:
+			return wait.Expect(r.well(ctx), "it is not healthy")
 		}
-	}
+	}, wait.Every(20*time.Millisecond))
 }
 
 // well reports whether the daemon is healthy, and records its cluster ID.
@@ -225,13 +219,9 @@ func (r *Rig) Close(ctx context.Context) error {
 // removeAll removes the rig's containers, networks and volumes. It retries, because Docker
 // may still be carrying out the stopped daemon's last requests.
 func (r *Rig) removeAll(ctx context.Context) error {
-	const attempts = 20
-	for n := 1; ; n++ {
-		err := errors.Join(r.removeBalancers(ctx), r.removeSidecars(ctx), clear(ctx, r.cluster))
-		if err == nil || n == attempts || ctxtime.Sleep(ctx, time.Second) != nil {
-			return err
-		}
-	}
+	return wait.Poll(ctx, "remove the cluster's containers", func(ctx context.Context) error {
+		return errors.Join(r.removeBalancers(ctx), r.removeSidecars(ctx), clear(ctx, r.cluster))
+	}, wait.Every(time.Second))
 }
 
 // removeBalancers removes the load balancers of service names, which keep the networks in use.

@@ -1,7 +1,9 @@
 package testenv
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"os/exec"
@@ -9,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/supervisord/supervisord/internal/wait"
 )
 
 // PHP runs php-fpm until the test ends and returns its address. settings are
@@ -65,15 +69,16 @@ func serve(t testing.TB, address, program string, args ...string) {
 		_ = cmd.Process.Signal(syscall.SIGINT) // fails if it has exited
 		<-exited
 	})
-	for {
-		if conn, err := net.Dial("tcp", address); err == nil {
-			_ = conn.Close()
-			return
+	wait.Until(t, program+" listens", func(context.Context) error {
+		conn, err := net.Dial("tcp", address)
+		if err == nil {
+			return conn.Close()
 		}
 		select {
 		case <-exited:
-			t.Fatalf("%s exited: %s", program, output.String())
-		case <-time.After(10 * time.Millisecond):
+			return wait.Stop(fmt.Errorf("it exited: %s", &output))
+		default:
+			return fmt.Errorf("%w: %s", err, &output)
 		}
-	}
+	})
 }

@@ -8,7 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/supervisord/supervisord/internal/wait"
 )
 
 // NameServer is a BIND server that is authoritative for the zone example.test and
@@ -52,15 +53,11 @@ func StartNameServer(t testing.TB, ip string, records ...string) NameServer {
 	s := NameServer{Address: net.JoinHostPort(ip, port), KeyFile: filepath.Join(dir, "key")}
 	serve(t, s.Address, Tool(t, "named"), "-g", "-4", "-n", "1", "-c", filepath.Join(dir, "named.conf"))
 	// The server listens before it has loaded the zone.
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
-		ips, err := s.lookup(t.Context(), "ns.example.test")
-		if len(ips) > 0 {
-			return s
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("named does not serve its zone: %v", err)
-		}
-	}
+	wait.Until(t, "named serves its zone", func(ctx context.Context) error {
+		ips, err := s.lookup(ctx, "ns.example.test")
+		return wait.Expect(len(ips) > 0, "no address: %v", err)
+	})
+	return s
 }
 
 // Lookup returns the addresses of a domain, sorted and separated by spaces.

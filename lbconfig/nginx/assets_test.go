@@ -1,6 +1,7 @@
 package nginx_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 )
@@ -291,13 +293,12 @@ func TestRetriedAssetsCountOnce(t *testing.T) {
 		f.expect(p, "GET /new.js", "200 new", 2)
 		f.expect(p, "GET /none.js", "404 own page", 2)
 		var text []byte
-		for end := time.Now().Add(time.Minute); strings.Count(string(text), "\n") < 40 && time.Now().Before(end); {
-			time.Sleep(50 * time.Millisecond)
-			var err error
+		wait.Until(p, "40 lines in the access log", func(context.Context) (err error) {
 			if text, err = os.ReadFile(p.path("access.log")); err != nil {
-				t.Fatal(err)
+				return wait.Stop(err)
 			}
-		}
+			return wait.Expect(strings.Count(string(text), "\n") >= 40, "it has\n%s", text)
+		})
 		var counts accesslog.Counts
 		for line := range strings.Lines(string(text)) {
 			for attempt := range accesslog.Parse([]byte(line)) {

@@ -1,6 +1,7 @@
 package nginx_test
 
 import (
+	"context"
 	"io"
 	"net/http"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/lbconfig"
 )
 
@@ -85,14 +87,14 @@ func checkBuffering(t *testing.T, url, host string, want bool) {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	wait, finished := 300*time.Millisecond, false
+	limit := 300 * time.Millisecond
 	if want {
-		wait = time.Minute
+		limit = wait.Limit
 	}
-	for start := time.Now(); !finished && time.Since(start) < wait; time.Sleep(10 * time.Millisecond) {
+	finished := wait.Poll(t.Context(), "the instance finishes", func(context.Context) error {
 		_, err := os.Stat(sent)
-		finished = err == nil
-	}
+		return err
+	}, wait.Within(limit)) == nil
 	if n, err := io.Copy(io.Discard, resp.Body); finished != want || n != downloadSize {
 		t.Errorf("buffered: %t, want %t; %s with %d bytes: %v", finished, want, resp.Status, n, err)
 	}

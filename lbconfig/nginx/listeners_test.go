@@ -46,7 +46,7 @@ func TestPublicAddressesThatAreTaken(t *testing.T) {
 	t.Parallel()
 	p := startNginx(t)
 	a, s := p.applier(func(o *nginx.Options) { o.AnswerWithin = 3 * time.Second }), site("a", backend(t, "ok"))
-	if _, err := a.Apply(t.Context(), p.config(s)); err != nil {
+	if _, err := p.applier().Apply(t.Context(), p.config(s)); err != nil {
 		t.Fatal(err)
 	}
 	_, number, _ := net.SplitHostPort(p.public)

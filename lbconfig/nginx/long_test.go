@@ -2,6 +2,7 @@ package nginx_test
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/nginx"
 )
@@ -173,13 +175,7 @@ func TestWorkerShutdownTimeout(t *testing.T) {
 	serve(stays)
 	ask := p.webSocket("a.test")
 	serve(stays, "127.0.0.9:1")
-	deadline := time.Now().Add(time.Minute)
-	for ask() == nil {
-		if time.Now().After(deadline) {
-			t.Fatal("the WebSocket lives on")
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
+	wait.Until(t, "the WebSocket closes", wait.True(func() bool { return ask() != nil }))
 }
 
 // shares sends n requests and counts the responses by body.
@@ -347,13 +343,10 @@ func TestLastGoodInstanceListKeepsServing(t *testing.T) {
 	for _, pid := range p.workers() {
 		kill(t, pid)
 	}
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
-		if a, err := p.try("GET /", "Host: a.test"); err == nil && a.body == "new" {
-			break
-		} else if time.Now().After(deadline) {
-			t.Fatalf("after its workers were killed: %v %v", a.body, err)
-		}
-	}
+	wait.Until(t, "nginx replaces its killed workers", func(context.Context) error {
+		a, err := p.try("GET /", "Host: a.test")
+		return wait.Expect(err == nil && a.body == "new", "got %q, %v", a.body, err)
+	})
 	p.stop()
 	p.start()
 	serves("after a restart without the daemon")

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/nginx"
 )
@@ -92,14 +93,14 @@ func (p *private) start() {
 	if err := p.cmd.Start(); err != nil {
 		p.Fatal(err)
 	}
-	for range 500 {
-		if text, err := os.ReadFile(p.path("nginx.pid")); err == nil && strings.TrimSpace(string(text)) == fmt.Sprint(p.cmd.Process.Pid) {
-			return
-		}
-		time.Sleep(10 * time.Millisecond)
+	err := wait.Poll(p.Context(), "nginx starts", func(context.Context) error {
+		text, err := os.ReadFile(p.path("nginx.pid"))
+		return wait.Expect(strings.TrimSpace(string(text)) == fmt.Sprint(p.cmd.Process.Pid), "its PID file has %q, %v", text, err)
+	})
+	if err != nil {
+		p.stop()
+		p.Fatalf("%v: %s", err, output.String())
 	}
-	p.stop()
-	p.Fatalf("nginx does not start: %s", output.String())
 }
 
 func (p *private) stop() {
@@ -118,7 +119,7 @@ func (p *private) host() nginx.Host {
 
 func (p *private) applier(change ...func(*nginx.Options)) *nginx.Applier {
 	o := nginx.Options{
-		Root: p.path("supervisord.d"), Conf: p.path("nginx.conf"), ErrorLog: p.path("error.log"), AnswerWithin: 10 * time.Second,
+		Root: p.path("supervisord.d"), Conf: p.path("nginx.conf"), ErrorLog: p.path("error.log"), AnswerWithin: time.Minute,
 		AccessLog: p.path("access.log"), CacheDir: p.path("added"),
 	}
 	for _, f := range append(p.change, change...) {

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/nginx"
 )
@@ -118,13 +119,10 @@ func TestWorkersDoNotPileUp(t *testing.T) {
 	}
 	// Expect two workers, the cache manager and, for the first minute, the
 	// cache loader.
-	for range 500 {
-		if children() == 4 {
-			return
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	t.Errorf("nginx has %d processes", children())
+	wait.Until(t, "the old workers exit", func(context.Context) error {
+		n := children()
+		return wait.Expect(n == 4, "nginx has %d processes", n)
+	})
 }
 
 func TestNginxRestarts(t *testing.T) {
@@ -301,7 +299,7 @@ func (l local) Signal(_ context.Context, signal string) error {
 func TestContained(t *testing.T) {
 	t.Parallel()
 	p := startNginx(t)
-	a := nginx.NewApplier(nginx.Options{Root: p.path("supervisord.d"), Conf: p.path("nginx.conf")},
+	a := nginx.NewApplier(nginx.Options{Root: p.path("supervisord.d"), Conf: p.path("nginx.conf"), AnswerWithin: time.Minute},
 		nginx.Contained{Container: local{p.cmd.Process.Pid}, Status: p.status}, discard())
 	out, err := a.Apply(t.Context(), p.config(site("a", backend(t, "ok"))))
 	serves := p.do("GET http://" + p.status + "/generation").body

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/lbconfig/nginx"
@@ -81,10 +82,8 @@ func (s *sleepers) activity(service string) lbconfig.SiteActivity {
 
 func (s *sleepers) until(what string, done func() bool) {
 	s.Helper()
-	for end := time.Now().Add(time.Minute); !done() && !s.Failed(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			s.Errorf("timed out waiting for %s", what)
-		}
+	if err := wait.Poll(s.Context(), what, wait.True(func() bool { return done() || s.Failed() }), wait.Every(5*time.Millisecond)); err != nil {
+		s.Error(err)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/lbconfig"
 )
 
@@ -55,11 +56,12 @@ func httpStream(w http.ResponseWriter, r *http.Request) {
 	}
 	fmt.Fprintln(w, "first")
 	_ = http.NewResponseController(w).Flush()
-	for r.Context().Err() == nil {
-		if _, err := os.Stat(r.FormValue("gate")); err == nil {
-			break
-		}
-		time.Sleep(2 * time.Millisecond)
+	err := wait.Poll(r.Context(), "the gate opens", func(context.Context) error {
+		_, err := os.Stat(r.FormValue("gate"))
+		return err
+	}, wait.Every(2*time.Millisecond))
+	if err != nil {
+		fmt.Fprintln(w, err)
 	}
 	fmt.Fprintln(w, "last")
 }

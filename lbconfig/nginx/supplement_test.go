@@ -1,6 +1,7 @@
 package nginx_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"os"
@@ -8,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/lbconfig/nginx"
@@ -80,16 +82,10 @@ func testCustomMainFile(t *testing.T, p *private) {
 		t.Errorf("%d answers were purged, %v", n, err)
 	}
 	// nginx flushes its logs once a second.
-	a, b := 0, 0
-	for range 600 {
-		if a, b = p.attempts(plain.Servers[0].Address), p.attempts(logging.Servers[0].Address); a == 4 && b == 3 {
-			break
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
-	if a != 4 || b != 3 {
-		t.Errorf("%d and %d requests are counted, want 4 and 3", a, b)
-	}
+	wait.Until(t, "4 and 3 requests are counted", func(context.Context) error {
+		a, b := p.attempts(plain.Servers[0].Address), p.attempts(logging.Servers[0].Address)
+		return wait.Expect(a == 4 && b == 3, "%d and %d are", a, b)
+	})
 	// The operator switches to our main file, which nginx must accept with the
 	// existing site files.
 	p.stop()

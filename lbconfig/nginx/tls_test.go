@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/lbconfig"
 )
 
@@ -157,7 +158,7 @@ func TestTLS(t *testing.T) {
 	t.Run("a CA is answered whatever name it asks for", func(t *testing.T) {
 		for _, host := range []string{"www.shop.test", "plain.test", "not-yet.test"} {
 			a := p.do("GET /.well-known/acme-challenge/token", "Host: "+host)
-			if got := <-asked; a.body != "authorized" || got != host+"/.well-known/acme-challenge/token" {
+			if got := wait.Receive(t, "the challenge request", asked); a.body != "authorized" || got != host+"/.well-known/acme-challenge/token" {
 				t.Errorf("%s: %d %q, asked was %q", host, a.StatusCode, a.body, got)
 			}
 		}

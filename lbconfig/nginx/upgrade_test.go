@@ -1,11 +1,12 @@
 package nginx_test
 
 import (
+	"context"
 	"os"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/lbconfig/nginx"
 )
 
@@ -45,12 +46,8 @@ func TestDroppedForwardedForIsLogged(t *testing.T) {
 	// Stopping nginx flushes its logs.
 	p.stop()
 	p.start()
-	var text []byte
-	var err error
-	for end := time.Now().Add(time.Minute); strings.Count(string(text), "\n") < 2 && err == nil && time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		text, err = os.ReadFile(nginx.ForwardedLog(p.path("access.log")))
-	}
-	if string(text) != "127.0.0.1\n127.0.0.1\n" || err != nil {
-		t.Errorf("logged %q, %v; want the two untrusted requests with the header", text, err)
-	}
+	wait.Until(t, "only the two untrusted requests with the header are logged", func(context.Context) error {
+		text, err := os.ReadFile(nginx.ForwardedLog(p.path("access.log")))
+		return wait.Expect(string(text) == "127.0.0.1\n127.0.0.1\n", "logged %q, %v", text, err)
+	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/raftstore"
 )
 
@@ -209,15 +210,17 @@ func (c *Cluster) connect() {
 // Leader waits for a leader that can reach a quorum, and returns its index.
 func (c *Cluster) Leader(within time.Duration) int {
 	c.t.Helper()
-	for end := time.Now().Add(within); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+	leader := -1
+	wait.Until(c.t, "elect a leader", wait.Reason(func() string {
 		for i, s := range c.servers {
 			if s.store != nil && c.reaches(i) && s.store.Stats().IsLeader {
-				return i
+				leader = i
+				return ""
 			}
 		}
-	}
-	c.t.Fatalf("no leader within %s", within)
-	return -1
+		return "no leader reaches a quorum"
+	}), wait.Within(within), wait.Every(10*time.Millisecond))
+	return leader
 }
 
 // reaches reports whether a server can reach a majority.

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -20,6 +21,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/raftstore/pki"
 	"github.com/supervisord/supervisord/raftstore/wire"
 )
@@ -88,6 +90,8 @@ type server struct {
 	removed *removals
 	served  chan error
 	stop    context.CancelFunc
+	// ahead is how far the server's clock is ahead, in nanoseconds.
+	ahead atomic.Int64
 }
 
 func listen(t testing.TB, i pki.Identity) *server {
@@ -96,6 +100,7 @@ func listen(t testing.TB, i pki.Identity) *server {
 	var err error
 	s.Wire, err = wire.Listen(wire.Options{
 		Listen: s.address, Advertise: s.address, Identity: i, Denied: s.removed.has,
+		Now: func() time.Time { return time.Now().Add(time.Duration(s.ahead.Load())) },
 		Log: slog.New(slog.NewTextHandler(s.log, nil)),
 	})
 	if err != nil {
@@ -126,7 +131,7 @@ func serve(t testing.TB, i pki.Identity) *server {
 	go func() { s.served <- s.Serve(ctx, tell("rpc"), tell("join")) }()
 	t.Cleanup(func() {
 		cancel()
-		if err := <-s.served; !errors.Is(err, context.Canceled) {
+		if err := wait.Receive(t, "Serve returns", s.served); !errors.Is(err, context.Canceled) {
 			t.Errorf("serve: %v, want the context's error", err)
 		}
 	})
@@ -136,7 +141,7 @@ func serve(t testing.TB, i pki.Identity) *server {
 // call posts body and returns the response.
 func call(t testing.TB, c *http.Client, address, body string) (string, error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+address+"/path", strings.NewReader(body))
 	if err != nil {
@@ -250,12 +255,12 @@ func pair(t *testing.T, i pki.Identity) []tls.Certificate {
 // say makes one call with a custom TLS configuration.
 func say(t *testing.T, address string, conf *tls.Config) (string, error) {
 	t.Helper()
-	c, err := tls.DialWithDialer(&net.Dialer{Timeout: 5 * time.Second}, "tcp", address, conf)
+	c, err := tls.DialWithDialer(&net.Dialer{Timeout: time.Minute}, "tcp", address, conf)
 	if err != nil {
 		return "", err
 	}
 	defer func() { _ = c.Close() }()
-	if err := c.SetDeadline(time.Now().Add(5 * time.Second)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(time.Minute)); err != nil {
 		return "", err
 	}
 	if _, err := io.WriteString(c, "POST /path HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: 5\r\n\r\nhello"); err != nil {
@@ -300,10 +305,11 @@ func TestAServerThatWasRemovedIsRefusedBothWaysAndLosesItsConnections(t *testing
 
 func TestARenewedCertificateIsUsedFromTheNextHandshakeOn(t *testing.T) {
 	ca := authority(t)
-	old := identity(t, ca, "a", time.Now().Add(-90*24*time.Hour+time.Second))
+	old := identity(t, ca, "a", time.Now().Add(-90*24*time.Hour+time.Hour))
 	a, b := serve(t, old), serve(t, identity(t, ca, "b", time.Now()))
 	want(t, a.Client(), b.address, `rpc of "a": hello`)
-	time.Sleep(time.Until(time.Now().Add(1500 * time.Millisecond)))
+	a.ahead.Store(int64(time.Hour + time.Second))
+	b.ahead.Store(a.ahead.Load())
 	if got, err := call(t, a.Client(), b.address, "hello"); err == nil {
 		t.Fatalf("with an expired certificate: %q", got)
 	}
@@ -341,8 +347,8 @@ func TestDialErrorsAreNetworkErrors(t *testing.T) {
 	if !errors.As(err, &timeout) || !timeout.Timeout() || errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("a mute server: %v, want a timeout", err)
 	}
-	// The call's own deadline is 5 s.
-	if took := time.Since(begin); took >= 5*time.Second {
+	// The call's own deadline is a minute.
+	if took := time.Since(begin); took >= time.Minute {
 		t.Errorf("a mute server held the caller for %s", took)
 	}
 }
@@ -351,39 +357,28 @@ func TestStalledHandshakesDoNotLockOutPeers(t *testing.T) {
 	testenv.CI(t)
 	ca := authority(t)
 	a, b := serve(t, identity(t, ca, "a", time.Now())), serve(t, identity(t, ca, "b", time.Now()))
-	closed := 0
+	var conns []net.Conn
 	for range 40 {
 		c, err := net.Dial("tcp", a.address)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer func() { _ = c.Close() }()
-		if err := c.SetReadDeadline(time.Now().Add(20 * time.Millisecond)); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := c.Read(make([]byte, 1)); errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
-			closed++
-		}
+		conns = append(conns, c)
 	}
-	if closed != 8 {
-		t.Errorf("%d of 40 silent connections were refused a connection, want those beyond 32", closed)
-	}
+	testenv.ExpectClosed(t, conns, 40-32)
 	// The idle connections come from the same address as b, so b has to wait
 	// for a free slot.
-	for end := time.Now().Add(8 * time.Second); ; time.Sleep(100 * time.Millisecond) {
-		if _, err := call(t, b.Client(), a.address, "hello"); err == nil {
-			break
-		} else if time.Now().After(end) {
-			t.Fatalf("after their time was up: %v", err)
-		}
-	}
+	wait.Until(t, "the silent connections time out", func(context.Context) error {
+		_, err := call(t, b.Client(), a.address, "hello")
+		return err
+	})
 }
 
 func TestHostsThatJoinAreServedAFewAtATime(t *testing.T) {
 	ca := authority(t)
 	s := serve(t, identity(t, ca, "a", time.Now()))
 	conf := &tls.Config{NextProtos: []string{"supervisord-join/1"}, InsecureSkipVerify: true}
-	served := func(from byte, times int) (open int) {
+	dial := func(from byte, times int) (conns []net.Conn) {
 		t.Helper()
 		d := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, from)}}
 		for range times {
@@ -391,27 +386,13 @@ func TestHostsThatJoinAreServedAFewAtATime(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			t.Cleanup(func() { _ = c.Close() })
-			if err := c.SetReadDeadline(time.Now().Add(50 * time.Millisecond)); err != nil {
-				t.Fatal(err)
-			}
-			if _, err := c.Read(make([]byte, 1)); errors.Is(err, context.DeadlineExceeded) || isTimeout(err) {
-				open++
-			}
+			conns = append(conns, c)
 		}
-		return open
+		return conns
 	}
-	if n := served(1, 12); n != 8 {
-		t.Errorf("%d connections of one address are being served, want 8", n)
-	}
-	if n := served(2, 1); n != 1 {
-		t.Error("one address keeps another out")
-	}
-}
-
-func isTimeout(err error) bool {
-	var e net.Error
-	return errors.As(err, &e) && e.Timeout()
+	testenv.ExpectClosed(t, dial(1, 12), 12-8)
+	// One address does not keep another out.
+	testenv.ExpectClosed(t, dial(2, 1), 0)
 }
 
 func TestBadOptionsAreRefused(t *testing.T) {

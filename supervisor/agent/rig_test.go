@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/agent/agenttest"
@@ -255,11 +256,8 @@ func (r *rig) routed(address string) bool {
 // until waits until is returns true.
 func (r *rig) until(limit time.Duration, what string, is func() bool) {
 	r.t.Helper()
-	for end := time.Now().Add(limit); !is(); {
-		if time.Now().After(end) {
-			r.t.Fatalf("not within %s: %s\n%s", limit, what, r.dump())
-		}
-		time.Sleep(time.Millisecond)
+	if err := wait.Poll(r.t.Context(), what, wait.True(is), wait.Within(limit), wait.Every(time.Millisecond)); err != nil {
+		r.t.Fatalf("%v\n%s", err, r.dump())
 	}
 }
 

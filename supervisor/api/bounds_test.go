@@ -2,13 +2,13 @@ package api_test
 
 import (
 	"context"
-	"errors"
 	"net"
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/api/apitest"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -69,7 +69,7 @@ func served(t *testing.T, h http.Handler) (address string) {
 	go func() { ended <- api.Serve(ctx, api.Bounded(l), h, quiet()) }()
 	t.Cleanup(func() {
 		cancel()
-		if err := <-ended; err != nil {
+		if err := wait.Receive(t, "Serve returns", ended); err != nil {
 			t.Error(err)
 		}
 	})
@@ -78,24 +78,15 @@ func served(t *testing.T, h http.Handler) (address string) {
 
 func TestConnectionLimitIsPerAddress(t *testing.T) {
 	to := served(t, handler(apitest.Example(), overTCP))
-	refused := 0
+	var conns []net.Conn
 	for range 70 {
 		c, err := net.Dial("tcp", to)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer c.Close()
-		if err := c.SetReadDeadline(time.Now().Add(20 * time.Millisecond)); err != nil {
-			t.Fatal(err)
-		}
-		var timeout net.Error
-		if _, err := c.Read(make([]byte, 1)); !errors.As(err, &timeout) || !timeout.Timeout() {
-			refused++
-		}
+		conns = append(conns, c)
 	}
-	if refused != 6 {
-		t.Errorf("%d of 70 connections were closed, want those beyond 64", refused)
-	}
+	testenv.ExpectClosed(t, conns, 70-64)
 	dialer := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
 	other := &http.Client{Transport: &http.Transport{DialContext: dialer.DialContext, DisableKeepAlives: true}}
 	response, err := other.Get("http://" + to + "/v1/status")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/balance"
 	"github.com/supervisord/supervisord/supervisor/exchange"
@@ -141,7 +142,7 @@ func TestLogsOfNginxAreFollowed(t *testing.T) {
 	write(t, b.AccessLog, request(4, "/cart/4", 200, ""))
 	sees("/cart/4")
 	cancel()
-	if err := <-done; !errors.Is(err, context.Canceled) {
+	if err := wait.Receive(t, "the reader stops", done); !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
 }

@@ -26,6 +26,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/certs"
 )
 
@@ -341,7 +342,7 @@ func TestCertificateChallengeWaitsForResponse(t *testing.T) {
 	if err := s.Put(t.Context(), "acme/ca/challenge_tokens/a.json", []byte(`{"token":"tok","keyAuthorization":"tok.print"}`)); err != nil {
 		t.Fatal(err)
 	}
-	if w := <-asked; w.Code != http.StatusOK || w.Body.String() != "tok.print" {
+	if w := wait.Receive(t, "the response to the challenge", asked); w.Code != http.StatusOK || w.Body.String() != "tok.print" {
 		t.Errorf("answered with %d %q", w.Code, w.Body)
 	}
 	if w := ask(http.MethodPost, path); w.Code != http.StatusNotFound {

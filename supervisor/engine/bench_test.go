@@ -1,12 +1,15 @@
 package engine_test
 
 import (
+	"context"
 	"net"
 	"testing"
 	"time"
 
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/network"
+
+	"github.com/supervisord/supervisord/internal/wait"
 )
 
 // BenchmarkLaunch measures create, start and inspect of a container with a
@@ -35,14 +38,13 @@ func BenchmarkLaunchToServing(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		for {
+		wait.Until(b, "the server listens", func(context.Context) error {
 			conn, err := net.Dial("tcp", c.Address)
-			if err == nil {
-				conn.Close()
-				break
+			if err != nil {
+				return err
 			}
-			time.Sleep(time.Millisecond)
-		}
+			return conn.Close()
+		}, wait.Every(time.Millisecond))
 		b.StopTimer()
 		if err := e.Remove(b.Context(), c.ID); err != nil {
 			b.Fatal(err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -47,7 +48,7 @@ func TestSideContainerInheritsNoReservedLabel(t *testing.T) {
 	}
 	want := labels(l)
 	want[labelRelay] = ""
-	if got := (<-created).Labels; !maps.Equal(got, want) {
+	if got := wait.Receive(t, "a container is created", created).Labels; !maps.Equal(got, want) {
 		t.Errorf("got labels %v, want %v", got, want)
 	}
 }

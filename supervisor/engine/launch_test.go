@@ -18,6 +18,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/engine"
 	"github.com/supervisord/supervisord/supervisor/engine/enginetest"
@@ -27,29 +28,25 @@ import (
 // get retries until the server responds and returns the body.
 func get(t *testing.T, address string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
 	transport := &http.Transport{DisableKeepAlives: true}
 	defer transport.CloseIdleConnections()
-	for {
+	var body []byte
+	wait.Until(t, address+" responds", func(ctx context.Context) error {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address, nil)
 		if err != nil {
-			t.Fatal(err)
+			return wait.Stop(err)
 		}
 		resp, err := transport.RoundTrip(req)
-		if err == nil {
-			body, err := io.ReadAll(resp.Body)
-			resp.Body.Close()
-			if err != nil {
-				t.Fatal(err)
-			}
-			return strings.TrimSpace(string(body))
+		if err != nil {
+			return err
 		}
-		if ctx.Err() != nil {
-			t.Fatal(err)
+		defer resp.Body.Close()
+		if body, err = io.ReadAll(resp.Body); err != nil {
+			return wait.Stop(err)
 		}
-		time.Sleep(5 * time.Millisecond)
-	}
+		return nil
+	})
+	return strings.TrimSpace(string(body))
 }
 
 // named returns the names of all containers, ours or not, that contain text.

@@ -1,11 +1,13 @@
 package engine_test
 
 import (
+	"context"
 	"net/http"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/engine/enginetest"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -25,13 +27,7 @@ func answers(address string, within time.Duration) bool {
 // if a process is starting in the container at that moment.
 func pause(t *testing.T, e *enginetest.Env, id string) {
 	t.Helper()
-	var err error
-	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-		if err = e.Pause(t.Context(), id); err == nil {
-			return
-		}
-	}
-	t.Fatal(err)
+	wait.Until(t, "pause "+id, func(ctx context.Context) error { return e.Pause(ctx, id) })
 }
 
 func TestPauseAndUnpause(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/engine"
 	"github.com/supervisord/supervisord/supervisor/session"
 )
@@ -73,11 +74,11 @@ func TestASessionOnATerminal(t *testing.T) {
 		code, err := engine.Sessions{Engine: e}.Serve(context.WithoutCancel(t.Context()), "c0ffee", o, in, session.NewWriter(&out, nil))
 		ended <- end{code, err}
 	}()
-	if size := <-sizes; size != "80x40" {
+	if size := wait.Receive(t, "a resize", sizes); size != "80x40" {
 		t.Errorf("the first size is %s", size)
 	}
 	in <- session.Frame{Kind: session.FrameResize, Data: []byte(`{"width":132,"height":50}`)}
-	if size := <-sizes; size != "132x50" {
+	if size := wait.Receive(t, "a resize", sizes); size != "132x50" {
 		t.Errorf("the next size is %s", size)
 	}
 	in <- session.Frame{Kind: session.FrameSignal, Data: []byte{byte(syscall.SIGTERM)}}
@@ -87,7 +88,7 @@ func TestASessionOnATerminal(t *testing.T) {
 	}
 	in <- session.Frame{Kind: session.FrameInput, Data: []byte("ls\r")}
 	in <- session.Frame{Kind: session.FrameInputEnd}
-	if got := <-ended; got.err != nil || got.code != 7 {
+	if got := wait.Receive(t, "the session ends", ended); got.err != nil || got.code != 7 {
 		t.Errorf("exit code %d, %v", got.code, got.err)
 	}
 	if f, err := session.ReadFrame(&out); err != nil || string(f.Data) != "ls\r" {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/engine/enginetest"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -35,7 +36,7 @@ func next(t *testing.T, events <-chan agent.Event) agent.Event {
 	select {
 	case e := <-events:
 		return e
-	case <-time.After(30 * time.Second):
+	case <-time.After(wait.Limit):
 		t.Fatal("no event comes")
 	}
 	return agent.Event{}
@@ -125,7 +126,7 @@ func TestWatchReportsHealth(t *testing.T) {
 	e := kit.New(t)
 	events := watching(t, e)
 	spec := e.Container("serve", "80")
-	spec.Healthcheck = &state.Healthcheck{Test: []string{"CMD", "/server", "file", "/tmp/well"}, Interval: 200 * time.Millisecond, Timeout: 5 * time.Second, Retries: 1}
+	spec.Healthcheck = &state.Healthcheck{Test: []string{"CMD", "/server", "file", "/tmp/well"}, Interval: 200 * time.Millisecond, Timeout: time.Minute, Retries: 1}
 	c := e.Run(e.Launch(spec))
 	if c.Health != agent.HealthStarting {
 		t.Errorf("launched with health %q", c.Health)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/history"
 	"github.com/supervisord/supervisord/supervisor/internal/symptoms"
@@ -78,7 +79,7 @@ func BenchmarkLeader(b *testing.B) {
 			f := newFleet(b, s)
 			l := newLeader(f, lead.Options{Journal: history.NewTape(b.TempDir())})
 			defer l.start(b)()
-			l.warmUp(f)
+			l.warmUp(b, f)
 			var cpu time.Duration
 			var sent int
 			for b.Loop() {
@@ -97,10 +98,8 @@ func BenchmarkLeader(b *testing.B) {
 }
 
 // warmUp fills the leader's frames and traffic windows.
-func (l leader) warmUp(f *fleet) {
-	for l.LastRound().IsZero() {
-		time.Sleep(time.Millisecond)
-	}
+func (l leader) warmUp(tb testing.TB, f *fleet) {
+	wait.Until(tb, "the first round", wait.True(func() bool { return !l.LastRound().IsZero() }))
 	l.collector.Recalled(hostName(0), f.memory(f.policy().Span(), 1))
 	for range plan.TrafficWindow / time.Second {
 		f.pass(time.Second)
@@ -108,11 +107,21 @@ func (l leader) warmUp(f *fleet) {
 			l.collector.Report(r)
 		}
 	}
-	for since := time.Now(); l.LastRound().Before(since); time.Sleep(10 * time.Millisecond) {
-		l.Wake()
-	}
+	l.awaitRound(tb, 10*time.Millisecond)
 	time.Sleep(time.Second)
 	runtime.GC()
+}
+
+// awaitRound wakes the leader at an interval until it has completed another round.
+func (l leader) awaitRound(tb testing.TB, every time.Duration) {
+	since := time.Now()
+	wait.Until(tb, "another round", wait.True(func() bool {
+		if !l.LastRound().Before(since) {
+			return true
+		}
+		l.Wake()
+		return false
+	}), wait.Every(every))
 }
 
 // calls returns each host's report and fetch of the current second.

@@ -17,6 +17,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/lead"
 	"github.com/supervisord/supervisord/supervisor/peer"
@@ -161,7 +162,7 @@ func BenchmarkElection(b *testing.B) {
 					l := successor(b, f, previous)
 					runtime.GC()
 					before, stop := cpuTime(b), l.start(b)
-					frames = l.awaitRecall(f)
+					frames = l.awaitRecall(b, f)
 					cpu += cpuTime(b) - before
 					stop()
 				}
@@ -175,17 +176,16 @@ func BenchmarkElection(b *testing.B) {
 
 // awaitRecall waits for a round that has the last frame of all responding
 // hosts, and returns the number of frames.
-func (l leader) awaitRecall(f *fleet) int {
+func (l leader) awaitRecall(tb testing.TB, f *fleet) int {
 	want := (f.hosts - 1) * max(1, f.instances/f.services/f.hosts)
-	for ; ; time.Sleep(250 * time.Millisecond) {
+	var all []autoscale.Frame
+	wait.Until(tb, "a frame with the samples of all hosts", wait.True(func() bool {
 		if l.LastRound().IsZero() {
-			continue
+			return false
 		}
-		if all := l.history(f, "web000"); len(all) > 0 && all[len(all)-1].Counted == want && f.Now().Sub(all[len(all)-1].At) < 3*time.Second {
-			for since := time.Now(); l.LastRound().Before(since); time.Sleep(50 * time.Millisecond) {
-				l.Wake()
-			}
-			return len(all)
-		}
-	}
+		all = l.history(f, "web000")
+		return len(all) > 0 && all[len(all)-1].Counted == want && f.Now().Sub(all[len(all)-1].At) < 3*time.Second
+	}), wait.Every(250*time.Millisecond))
+	l.awaitRound(tb, 50*time.Millisecond)
+	return len(all)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -59,7 +60,7 @@ func TestImageCheckOfSideProjectDelaysNoOtherStep(t *testing.T) {
 	close(checked)
 	side.group.Wait()
 	want := state.InProject{Project: "pr-1", Command: state.PauseRollout{Revision: 2, Why: "failed; the image of pr-1 is gone"}}
-	if first := <-got; first != want || len(got) > 0 {
+	if first := wait.Receive(t, "a result", got); first != want || len(got) > 0 {
 		t.Errorf("committed %+v and %d more, want only %+v", first, len(got), want)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/raftstore/pki"
 )
 
@@ -80,7 +81,7 @@ func TestChallengePortLimitsConnections(t *testing.T) {
 		}
 		defer c.Close()
 		if n < maxChallengeConns {
-			first = <-accepted
+			first = wait.Receive(t, "a connection is accepted", accepted)
 			defer first.Close()
 		}
 	}
@@ -90,5 +91,5 @@ func TestChallengePortLimitsConnections(t *testing.T) {
 	case <-time.After(100 * time.Millisecond):
 	}
 	first.Close()
-	(<-accepted).Close() // The waiting connection gets the free slot.
+	wait.Receive(t, "a connection is accepted", accepted).Close() // The waiting connection gets the free slot.
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/raftstore/pki"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/api/apitest"
@@ -34,7 +35,7 @@ func TestAPICertificateIsVerifiedWithCAFile(t *testing.T) {
 	go func() { served <- l.Serve(ctx, apitest.New().API()) }()
 	defer func() {
 		cancel()
-		if err := <-served; err != nil {
+		if err := wait.Receive(t, "Serve returns", served); err != nil {
 			t.Error(err)
 		}
 		_ = l.Close()

@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/raftstore/pki"
 	"github.com/supervisord/supervisord/supervisor/network"
 	"github.com/supervisord/supervisord/supervisor/relay"
@@ -193,13 +194,10 @@ func world(t *testing.T) (*cluster, map[string]host) {
 
 func (h host) eventually(want string) {
 	h.engine.t.Helper()
-	for range 200 {
-		if h.engine.runs() == want {
-			return
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
-	h.engine.t.Fatalf("relays %q, want %q", h.engine.runs(), want)
+	wait.Until(h.engine.t, "the relays", func(context.Context) error {
+		got := h.engine.runs()
+		return wait.Expect(got == want, "got %q, want %q", got, want)
+	}, wait.Every(50*time.Millisecond))
 }
 
 // run runs all hosts until the returned function is called.
@@ -229,15 +227,10 @@ func TestHostRunsOnlyNeededRelays(t *testing.T) {
 	// A link of the state leads to the instance, by the address of its host.
 	// The relay may be replaced while the state settles, which removes its directory.
 	const want = `"gateway": "10.255.7.1:7947"`
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+	wait.Until(t, "the stand-in is told "+want, func(context.Context) error {
 		text, err := os.ReadFile(filepath.Join(b.engine.dir, b.engine.definition(), "config.json"))
-		if err == nil && strings.Contains(string(text), want) {
-			break
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("the stand-in is told %s, %v, want %s", text, err, want)
-		}
-	}
+		return wait.Expect(err == nil && strings.Contains(string(text), want), "it is told %s, %v", text, err)
+	})
 
 	c.put("web", "b", state.Ready)
 

@@ -89,7 +89,7 @@ func TestBurstWithFailuresIsDeliveredExactlyOnce(t *testing.T) {
 			raiseAll(t, c, all...)
 			s := host("a", c)
 			end := leads(t, s)
-			wait(t, "the last alert is sent", func() bool { return to.count("web-59") > 0 })
+			eventually(t, "the last alert is sent", func() bool { return to.count("web-59") > 0 })
 			end()
 			for _, name := range slices.Delete(all, 7, 8) {
 				if n := to.count(name); n != 1 {
@@ -117,9 +117,9 @@ func TestRetryWaitsAsRequestedAndKeepsItsID(t *testing.T) {
 	s := host("a", c)
 	raiseAll(t, c, "first")
 	end := leads(t, s)
-	wait(t, "the attempt fails", func() bool { return len(s.Receivers()) > 0 && s.Receivers()[0].Failed > 0 })
+	eventually(t, "the attempt fails", func() bool { return len(s.Receivers()) > 0 && s.Receivers()[0].Failed > 0 })
 	raiseAll(t, c, "second")
-	wait(t, "both are sent", func() bool { return to.count("second") > 0 })
+	eventually(t, "both are sent", func() bool { return to.count("second") > 0 })
 	end()
 	to.mu.Lock()
 	defer to.mu.Unlock()
@@ -140,8 +140,8 @@ func TestRejectionIsReportedUntilAMessageIsAccepted(t *testing.T) {
 	s := host("a", c)
 	raiseAll(t, c, "poison")
 	leads(t, s)
-	wait(t, "it is dropped", func() bool { return len(s.Receivers()) > 0 && s.Receivers()[0].Failed > 0 })
-	wait(t, "the sender is idle", func() (idle bool) { s.update("ops", func(st *standing) { idle = !st.busy }); return idle })
+	eventually(t, "it is dropped", func() bool { return len(s.Receivers()) > 0 && s.Receivers()[0].Failed > 0 })
+	eventually(t, "the sender is idle", func() (idle bool) { s.update("ops", func(st *standing) { idle = !st.busy }); return idle })
 	if got := s.Receivers()[0]; !strings.Contains(got.Error, "400") {
 		t.Errorf("the status is %+v", got)
 	}

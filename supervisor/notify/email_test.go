@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -135,7 +136,7 @@ func TestMail(t *testing.T) {
 				r.To = append(r.To, to+"@example.com")
 			}
 			err = mail(t.Context(), r, tc.password, roots, m)
-			session := <-done
+			session := wait.Receive(t, "the SMTP session", done)
 			if (err == nil) != (tc.err == "") || err != nil && !strings.Contains(err.Error(), tc.err) || failureOf(err).final != tc.final {
 				t.Errorf("got %v (final: %v), want %q; the server's session ended with %v", err, failureOf(err).final, tc.err, session)
 			}
@@ -182,7 +183,7 @@ func TestDeferredRecipientGetsTheMessageLater(t *testing.T) {
 	if err := c.Propose(t.Context(), down()); err != nil {
 		t.Fatal(err)
 	}
-	wait(t, "three attempts", func() bool {
+	eventually(t, "three attempts", func() bool {
 		mu.Lock()
 		defer mu.Unlock()
 		return len(sessions) == 3

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -103,13 +104,9 @@ func secretFile(t *testing.T, text string) string {
 	return path
 }
 
-func wait(t *testing.T, what string, is func() bool) {
+func eventually(t *testing.T, what string, is func() bool) {
 	t.Helper()
-	for end := time.Now().Add(3 * time.Minute); !is(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("%s: not after three minutes", what)
-		}
-	}
+	wait.Until(t, what, wait.True(is))
 }
 
 // leads runs a sender as the leader until the returned function is called.
@@ -119,7 +116,7 @@ func leads(t *testing.T, s *Sender) (end func()) {
 	go func() { done <- s.Lead(ctx) }()
 	end = sync.OnceFunc(func() {
 		cancel()
-		if err := <-done; !errors.Is(err, context.Canceled) {
+		if err := wait.Receive(t, "the sender stops", done); !errors.Is(err, context.Canceled) {
 			t.Errorf("ended with %v", err)
 		}
 	})
@@ -165,7 +162,7 @@ func TestInFlightNotificationSurvivesLeaderChange(t *testing.T) {
 	if err := c.Propose(t.Context(), down()); err != nil {
 		t.Fatal(err)
 	}
-	<-to.entered
+	wait.Receive(t, "a delivery starts", to.entered)
 	leads(t, b)
 	go endOfA()
 	time.Sleep(500 * time.Millisecond) // b tries to send and must wait
@@ -176,7 +173,7 @@ func TestInFlightNotificationSurvivesLeaderChange(t *testing.T) {
 	if err := c.Propose(t.Context(), state.ClearAlert{Key: "service_down", Subject: "service web"}); err != nil {
 		t.Fatal(err)
 	}
-	wait(t, "the end of the problem is told", func() bool { return len(to.bodies()) > 1 })
+	eventually(t, "the end of the problem is told", func() bool { return len(to.bodies()) > 1 })
 	if got := kindsOf(t, to.bodies()); !slices.Equal(got, []string{"problem_raised", "problem_cleared"}) {
 		t.Errorf("told %q", got)
 	}
@@ -193,12 +190,12 @@ func TestFailingReceiverIsRetriedAndSecretRedacted(t *testing.T) {
 		t.Fatal(err)
 	}
 	failing := func() string { return s.Receivers()[0].Error }
-	wait(t, "the failure is known", func() bool { return len(s.Receivers()) > 0 && failing() != "" })
+	eventually(t, "the failure is known", func() bool { return len(s.Receivers()) > 0 && failing() != "" })
 	if why := failing(); !strings.Contains(why, "403 Forbidden") || strings.Contains(why, to.URL) {
 		t.Errorf("it says %q", why)
 	}
 	to.answer(http.StatusOK)
-	wait(t, "it is sent", func() bool { return len(to.bodies()) == 1 && failing() == "" })
+	eventually(t, "it is sent", func() bool { return len(to.bodies()) == 1 && failing() == "" })
 	if !strings.Contains(to.bodies()[0], "web is down") {
 		t.Errorf("sent %s", to.bodies()[0])
 	}
@@ -214,7 +211,7 @@ func TestAlertmanagerRefreshHasCurrentCause(t *testing.T) {
 	if err := c.Propose(t.Context(), down()); err != nil {
 		t.Fatal(err)
 	}
-	wait(t, "it is sent", func() bool {
+	eventually(t, "it is sent", func() bool {
 		now, _ := c.Current()
 		d, _ := now.Deliveries.Get("ops")
 		return len(to.bodies()) > 0 && d.Has(now.LastEvent)
@@ -280,9 +277,9 @@ func TestTheHeartbeatStopsWhenTheDaemonIsStuck(t *testing.T) {
 		}
 	}
 	leads(t, s)
-	wait(t, "two beats", func() bool { return len(to.bodies()) >= 2 })
+	eventually(t, "two beats", func() bool { return len(to.bodies()) >= 2 })
 	close(stuck)
-	wait(t, "it is said", func() bool { return strings.Contains(s.Receivers()[0].Error, "stuck") })
+	eventually(t, "it is said", func() bool { return strings.Contains(s.Receivers()[0].Error, "stuck") })
 	beats := len(to.bodies())
 	time.Sleep(2500 * time.Millisecond)
 	if len(to.bodies()) != beats {
@@ -323,7 +320,7 @@ func TestFormerLeaderHasNoFailingReceiver(t *testing.T) {
 	if err := c.Propose(t.Context(), down()); err != nil {
 		t.Fatal(err)
 	}
-	<-to.entered
+	wait.Receive(t, "a delivery starts", to.entered)
 	if end(); s.Receivers()[0].Error != "" {
 		t.Errorf("a follower reports %+v", s.Receivers())
 	}
@@ -338,9 +335,9 @@ func TestRemovedHeartbeatStopsFailing(t *testing.T) {
 	}
 	s := host("a", c)
 	leads(t, s)
-	wait(t, "the heartbeat fails", func() bool { return len(s.Receivers()) > 0 })
+	eventually(t, "the heartbeat fails", func() bool { return len(s.Receivers()) > 0 })
 	if err := c.Propose(t.Context(), state.SetSpec{Base: 1, Spec: state.Spec{Hash: "2"}}); err != nil {
 		t.Fatal(err)
 	}
-	wait(t, "the heartbeat is forgotten", func() bool { return len(s.Receivers()) == 0 })
+	eventually(t, "the heartbeat is forgotten", func() bool { return len(s.Receivers()) == 0 })
 }

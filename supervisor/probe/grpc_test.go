@@ -50,7 +50,7 @@ func TestGRPC(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			address, asked := grpcServer(t, tc.message, tc.status)
-			_, err := New().Probe(t.Context(), Check{Kind: GRPC, Address: address, Service: "shop.Cart", Timeout: time.Minute})
+			_, err := patiently(t.Context(), Check{Kind: GRPC, Address: address, Service: "shop.Cart", Timeout: time.Minute})
 			check(t, err, tc.kind, tc.words...)
 			if want := "POST /grpc.health.v1.Health/Check application/grpc \x00\x00\x00\x00\x0b\x0a\x09shop.Cart"; *asked != want {
 				t.Errorf("asked %q, want %q", *asked, want)
@@ -62,6 +62,6 @@ func TestGRPC(t *testing.T) {
 func TestGRPCOfAnotherServer(t *testing.T) {
 	s := httptest.NewServer(http.NotFoundHandler())
 	defer s.Close()
-	_, err := New().Probe(t.Context(), Check{Kind: GRPC, Address: s.Listener.Addr().String()})
+	_, err := patiently(t.Context(), Check{Kind: GRPC, Address: s.Listener.Addr().String()})
 	check(t, err, ErrBadAnswer)
 }

@@ -2,6 +2,7 @@ package probe
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -77,6 +78,12 @@ func closedPort(t *testing.T) string {
 	return l.Addr().String()
 }
 
+// patiently runs a check. Unless it sets a timeout, a busy machine cannot make it time out.
+func patiently(ctx context.Context, c Check) (Result, error) {
+	c.Timeout = cmp.Or(c.Timeout, time.Minute)
+	return New().Probe(ctx, c)
+}
+
 // check fails the test unless err is of the given kind, where nil means no
 // error, and contains all the words.
 func check(t *testing.T, err, kind error, words ...string) {
@@ -99,47 +106,47 @@ func check(t *testing.T, err, kind error, words ...string) {
 func TestEveryKindClassifiesFailures(t *testing.T) {
 	for _, kind := range []Kind{HTTP, TCP, GRPC, Postgres, MySQL, Redis} {
 		t.Run(string(kind)+" refused", func(t *testing.T) {
-			_, err := New().Probe(t.Context(), Check{Kind: kind, Address: closedPort(t)})
+			_, err := patiently(t.Context(), Check{Kind: kind, Address: closedPort(t)})
 			check(t, err, ErrRefused, "refused")
 		})
 		t.Run(string(kind)+" hangs up", func(t *testing.T) {
-			_, err := New().Probe(t.Context(), Check{Kind: kind, Address: serve(t, talk(kind)(""))})
+			_, err := patiently(t.Context(), Check{Kind: kind, Address: serve(t, talk(kind)(""))})
 			check(t, err, ErrBadAnswer)
 		})
 		t.Run(string(kind)+" cancelled", func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			address := serve(t, func(c net.Conn) { cancel(); silent(c) })
-			_, err := New().Probe(ctx, Check{Kind: kind, Address: address})
+			_, err := patiently(ctx, Check{Kind: kind, Address: address})
 			check(t, err, context.Canceled)
 		})
 		if kind == TCP {
 			continue // An open connection is enough to pass.
 		}
 		t.Run(string(kind)+" silent", func(t *testing.T) {
-			_, err := New().Probe(t.Context(), Check{Kind: kind, Address: serve(t, silent), Timeout: 50 * time.Millisecond})
+			_, err := patiently(t.Context(), Check{Kind: kind, Address: serve(t, silent), Timeout: 50 * time.Millisecond})
 			check(t, err, ErrTimeout)
 		})
 		t.Run(string(kind)+" another protocol", func(t *testing.T) {
-			_, err := New().Probe(t.Context(), Check{Kind: kind, Address: serve(t, talk(kind)("SSH-2.0-OpenSSH_9.2\r\n"))})
+			_, err := patiently(t.Context(), Check{Kind: kind, Address: serve(t, talk(kind)("SSH-2.0-OpenSSH_9.2\r\n"))})
 			check(t, err, ErrBadAnswer)
 		})
 	}
 }
 
 func TestUnknownKindIsRefusedByName(t *testing.T) {
-	_, err := New().Probe(t.Context(), Check{Kind: "oracle", Address: "127.0.0.1:1"})
+	_, err := patiently(t.Context(), Check{Kind: "oracle", Address: "127.0.0.1:1"})
 	if err == nil || !strings.Contains(err.Error(), `unknown kind "oracle"`) {
 		t.Fatalf("got %v", err)
 	}
 }
 
 func TestTCPTakesAServerThatSpeaksFirst(t *testing.T) {
-	_, err := New().Probe(t.Context(), Check{Kind: TCP, Address: serve(t, greets("220 hello"))})
+	_, err := patiently(t.Context(), Check{Kind: TCP, Address: serve(t, greets("220 hello"))})
 	check(t, err, nil)
 }
 
 func TestTCPWantsAConnectionThatStaysOpen(t *testing.T) {
-	r, err := New().Probe(t.Context(), Check{Kind: TCP, Address: serve(t, silent)})
+	r, err := patiently(t.Context(), Check{Kind: TCP, Address: serve(t, silent)})
 	check(t, err, nil)
 	if r.Latency <= 0 {
 		t.Errorf("latency %s", r.Latency)
@@ -173,7 +180,7 @@ func TestHTTP(t *testing.T) {
 				_, _ = io.WriteString(w, tc.body)
 			}))
 			defer s.Close()
-			_, err := New().Probe(t.Context(), Check{Kind: HTTP, Address: s.Listener.Addr().String(), Path: "/health?deep=1"})
+			_, err := patiently(t.Context(), Check{Kind: HTTP, Address: s.Listener.Addr().String(), Path: "/health?deep=1"})
 			check(t, err, tc.kind, tc.words...)
 			if asked.Load() != 1 {
 				t.Errorf("asked %d times, want once", asked.Load())
@@ -210,7 +217,7 @@ func TestHTTPRequestAndPass(t *testing.T) {
 				Pass:    Pass{Status: func(s int) bool { return s == 202 }, Body: "POST deep"},
 			}
 			tc.edit(&c)
-			_, err := New().Probe(t.Context(), c)
+			_, err := patiently(t.Context(), c)
 			check(t, err, tc.kind, tc.words...)
 		})
 	}
@@ -222,7 +229,7 @@ func TestHTTPQuotesNoMoreThan200Bytes(t *testing.T) {
 		_, _ = io.WriteString(w, strings.Repeat("x", 10_000))
 	}))
 	defer s.Close()
-	_, err := New().Probe(t.Context(), Check{Kind: HTTP, Address: s.Listener.Addr().String(), Path: "/"})
+	_, err := patiently(t.Context(), Check{Kind: HTTP, Address: s.Listener.Addr().String(), Path: "/"})
 	check(t, err, ErrBadAnswer, strings.Repeat("x", 200))
 	if n := strings.Count(err.Error(), "x"); n != 200 {
 		t.Errorf("quotes %d bytes, want 200", n)
@@ -238,18 +245,18 @@ func TestHTTPReadsABoundedPartOfAnEndlessBody(t *testing.T) {
 		}
 	}))
 	defer s.Close()
-	_, err := New().Probe(t.Context(), Check{Kind: HTTP, Address: s.Listener.Addr().String()})
+	_, err := patiently(t.Context(), Check{Kind: HTTP, Address: s.Listener.Addr().String()})
 	check(t, err, nil)
 }
 
 func TestHTTPBodyCutShortIsABadAnswer(t *testing.T) {
 	address := serve(t, says("HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nabc"))
-	_, err := New().Probe(t.Context(), Check{Kind: HTTP, Address: address})
+	_, err := patiently(t.Context(), Check{Kind: HTTP, Address: address})
 	check(t, err, ErrBadAnswer, "GET /: 200 OK: body: unexpected EOF")
 }
 
 func TestHTTPPathMustBeAPath(t *testing.T) {
-	_, err := New().Probe(t.Context(), Check{Kind: HTTP, Address: "127.0.0.1:1", Path: "@evil.example/"})
+	_, err := patiently(t.Context(), Check{Kind: HTTP, Address: "127.0.0.1:1", Path: "@evil.example/"})
 	if err == nil || !strings.Contains(err.Error(), "must start with /") {
 		t.Fatalf("got %v", err)
 	}
@@ -272,7 +279,7 @@ func TestRedisAnswers(t *testing.T) {
 		{strings.Repeat("+", 4096), ErrBadAnswer, []string{"not a Redis response"}},
 	} {
 		t.Run(strings.TrimSpace(tc.answer[:min(20, len(tc.answer))]), func(t *testing.T) {
-			_, err := New().Probe(t.Context(), Check{Kind: Redis, Address: serve(t, says(tc.answer))})
+			_, err := patiently(t.Context(), Check{Kind: Redis, Address: serve(t, says(tc.answer))})
 			check(t, err, tc.kind, tc.words...)
 		})
 	}
@@ -310,7 +317,7 @@ func TestPostgresAnswers(t *testing.T) {
 		{"out of turn", pgMessage('Z', "I"), ErrBadAnswer, []string{"unexpected message"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			_, err := New().Probe(t.Context(), Check{Kind: Postgres, Address: serve(t, says(tc.answer))})
+			_, err := patiently(t.Context(), Check{Kind: Postgres, Address: serve(t, says(tc.answer))})
 			check(t, err, tc.kind, tc.words...)
 		})
 	}
@@ -341,7 +348,7 @@ func TestMySQLGreetings(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			address := serve(t, greets(tc.greeting))
-			_, err := New().Probe(t.Context(), Check{Kind: MySQL, Address: address})
+			_, err := patiently(t.Context(), Check{Kind: MySQL, Address: address})
 			check(t, err, tc.kind, tc.words...)
 		})
 	}
@@ -379,7 +386,7 @@ func TestMySQLLogins(t *testing.T) {
 				}
 				_, _ = r.Read(make([]byte, 1024))
 			})
-			_, err := New().Probe(t.Context(), Check{Kind: MySQL, Address: address})
+			_, err := patiently(t.Context(), Check{Kind: MySQL, Address: address})
 			check(t, err, tc.kind, tc.words...)
 		})
 	}

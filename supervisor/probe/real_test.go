@@ -2,6 +2,7 @@ package probe
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"net"
@@ -13,9 +14,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 )
 
 // daemon is a real database server dedicated to this test.
@@ -119,17 +120,10 @@ func (d *daemon) log(t *testing.T) []byte {
 // become waits until a check passes.
 func become(t *testing.T, c Check) {
 	t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	for {
-		_, err := New().Probe(t.Context(), c)
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("never good: %v", err)
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
+	wait.Until(t, "the check passes", func(ctx context.Context) error {
+		_, err := patiently(ctx, c)
+		return err
+	})
 }
 
 func port(t *testing.T, address string) string {
@@ -153,7 +147,7 @@ func TestRealPostgres(t *testing.T) {
 	run(t, as, dir, filepath.Join(filepath.Dir(server), "initdb"), "-D", data, "-U", "owner", "--auth=scram-sha-256", "--pwfile="+secret, "--no-sync")
 	address := closedPort(t)
 	pg := Check{Kind: Postgres, Address: address}
-	_, err := New().Probe(t.Context(), pg)
+	_, err := patiently(t.Context(), pg)
 	check(t, err, ErrRefused)
 
 	d := start(t, as, dir, syscall.SIGINT, server, "-D", data, "-p", port(t, address), "-h", "127.0.0.1",
@@ -163,7 +157,7 @@ func TestRealPostgres(t *testing.T) {
 	for range 50 {
 		// Run more checks than the server allows connections. Each must close
 		// its own.
-		if _, err := New().Probe(t.Context(), pg); err != nil {
+		if _, err := patiently(t.Context(), pg); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -171,7 +165,7 @@ func TestRealPostgres(t *testing.T) {
 		t.Errorf("checks make noise in the server's log:\n%s", said)
 	}
 	d.end()
-	_, err = New().Probe(t.Context(), pg)
+	_, err = patiently(t.Context(), pg)
 	check(t, err, ErrRefused)
 }
 
@@ -187,7 +181,7 @@ func TestRealMariaDBDoesNotBlockItsChecker(t *testing.T) {
 	run(t, as, dir, installer, "--no-defaults", "--datadir="+data, "--skip-test-db", "--auth-root-authentication-method=normal", "--innodb-log-file-size=8M")
 	p := port(t, closedPort(t))
 	db := Check{Kind: MySQL, Address: net.JoinHostPort(ip, p)}
-	_, err := New().Probe(t.Context(), db)
+	_, err := patiently(t.Context(), db)
 	check(t, err, ErrRefused)
 
 	// The server counts errors only if it resolves client names, which it does
@@ -202,7 +196,7 @@ func TestRealMariaDBDoesNotBlockItsChecker(t *testing.T) {
 		"--max-connect-errors=3", "--max-connections=10", "--innodb-buffer-pool-size=8M", "--innodb-log-file-size=8M", "--innodb-flush-log-at-trx-commit=0")
 	become(t, db)
 	for range 30 {
-		if _, err := New().Probe(t.Context(), db); err != nil {
+		if _, err := patiently(t.Context(), db); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -211,10 +205,10 @@ func TestRealMariaDBDoesNotBlockItsChecker(t *testing.T) {
 	for range 10 {
 		hangUpAfterGreeting(t, db.Address)
 	}
-	_, err = New().Probe(t.Context(), db)
+	_, err = patiently(t.Context(), db)
 	check(t, err, ErrBadAnswer, "error 1129", "blocked")
 	d.end()
-	_, err = New().Probe(t.Context(), db)
+	_, err = patiently(t.Context(), db)
 	check(t, err, ErrRefused)
 }
 
@@ -259,20 +253,20 @@ func TestRealRedis(t *testing.T) {
 			dir, as := account(t, "redis")
 			address := closedPort(t)
 			c := Check{Kind: Redis, Address: address}
-			_, err := New().Probe(t.Context(), c)
+			_, err := patiently(t.Context(), c)
 			check(t, err, ErrRefused)
 			args := append([]string{"--port", port(t, address), "--bind", "127.0.0.1", "--dir", dir, "--save", "", "--maxclients", "5"}, tc.extra...)
 			d := start(t, as, dir, syscall.SIGTERM, server, args...)
 			become(t, c)
 			for range 20 {
-				if _, err := New().Probe(t.Context(), c); err != nil {
+				if _, err := patiently(t.Context(), c); err != nil {
 					t.Fatal(err)
 				}
 			}
 			fill(t, address, 5)
 			become(t, c) // Healthy even at its limit.
 			d.end()
-			_, err = New().Probe(t.Context(), c)
+			_, err = patiently(t.Context(), c)
 			check(t, err, ErrRefused)
 		})
 	}

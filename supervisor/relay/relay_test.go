@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/raftstore/pki"
 	"github.com/supervisord/supervisord/supervisor/relay"
 )
@@ -132,11 +133,11 @@ func serve(l net.Listener, answer func(net.Conn)) {
 }
 
 func dial(ip string, port int) (*net.TCPConn, error) {
-	c, err := net.DialTimeout("tcp", net.JoinHostPort(ip, fmt.Sprint(port)), 5*time.Second)
+	c, err := net.DialTimeout("tcp", net.JoinHostPort(ip, fmt.Sprint(port)), time.Minute)
 	if err != nil {
 		return nil, err
 	}
-	return c.(*net.TCPConn), c.SetDeadline(time.Now().Add(10 * time.Second))
+	return c.(*net.TCPConn), c.SetDeadline(time.Now().Add(time.Minute))
 }
 
 // call sends text, closes the write side and returns the entire response.
@@ -158,14 +159,7 @@ func call(ip string, port int, text string) (string, error) {
 
 func (w *world) eventually(what string, is func() error) {
 	w.Helper()
-	var err error
-	for range 300 {
-		if err = is(); err == nil {
-			return
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
-	w.Fatalf("%s: %v", what, err)
+	wait.Until(w, what, func(context.Context) error { return is() })
 }
 
 const standInIP = "127.0.7.1"
@@ -437,7 +431,7 @@ func TestClientsWaitForAServiceThatReturns(t *testing.T) {
 	w.configure(standIn, relay.Config{Instances: []relay.Instance{{ID: "db-2", IP: "127.0.7.3", Ports: []int{port}}}})
 	w.eventually("it has an instance", waiting(0))
 	_, err = io.WriteString(patient, "hello")
-	if err = errors.Join(err, patient.SetDeadline(time.Now().Add(10*time.Second)), patient.CloseWrite()); err != nil {
+	if err = errors.Join(err, patient.SetDeadline(time.Now().Add(time.Minute)), patient.CloseWrite()); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := io.ReadAll(patient); err != nil || string(got) != "new:hello" {

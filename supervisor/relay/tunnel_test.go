@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/raftstore/pki"
 	"github.com/supervisord/supervisord/supervisor/relay"
 )
@@ -33,11 +34,7 @@ func throughSocket(socket, text string) string {
 
 func awaitTunnel(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(2 * time.Minute); !ok(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("timed out waiting for %s", what)
-		}
-	}
+	wait.Until(t, what, wait.True(ok))
 }
 
 func TestTunnel(t *testing.T) {

@@ -2,7 +2,9 @@ package sample
 
 import (
 	"bufio"
+	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -10,6 +12,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 )
 
 // TestInFlight counts the requests waiting at a server that responds on
@@ -40,18 +43,13 @@ func TestInFlight(t *testing.T) {
 	address := l.Addr().String()
 	count := func(want int) {
 		t.Helper()
-		got := -1
-		for range 200 {
+		wait.Until(t, fmt.Sprint(want, " requests in flight"), func(context.Context) error {
 			all, err := InFlight(false)
 			if err != nil {
 				testenv.Inapplicable(t, "the kernel does not report requests in flight: "+err.Error())
 			}
-			if got = all[address]; got == want {
-				return
-			}
-			time.Sleep(10 * time.Millisecond)
-		}
-		t.Errorf("%d are in flight, want %d", got, want)
+			return wait.Expect(all[address] == want, "there are %d", all[address])
+		})
 	}
 	var clients []net.Conn
 	for range 3 {
@@ -67,7 +65,7 @@ func TestInFlight(t *testing.T) {
 	count(0)
 	for _, conn := range clients[:2] {
 		ask(t, conn, "/slow")
-		<-arrived
+		wait.Receive(t, "a request arrives", arrived)
 	}
 	count(2)
 	release <- struct{}{}

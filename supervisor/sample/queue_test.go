@@ -1,10 +1,12 @@
 package sample
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"testing"
-	"time"
+
+	"github.com/supervisord/supervisord/internal/wait"
 )
 
 // TestListenQueue queues real connections at a server that accepts them one at
@@ -22,17 +24,12 @@ func TestListenQueue(t *testing.T) {
 			defer q.close()
 			want := func(length int) {
 				t.Helper()
-				for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+				wait.Until(t, fmt.Sprint(length, " queued connections"), func(context.Context) error {
 					if err := q.read("/proc/self/net", port, make([]byte, 64)); err != nil {
-						t.Fatal(err)
+						return wait.Stop(err)
 					}
-					if *q.length == length {
-						return
-					}
-					if time.Now().After(deadline) {
-						t.Fatalf("%d wait, want %d", *q.length, length)
-					}
-				}
+					return wait.Expect(*q.length == length, "there are %d", *q.length)
+				})
 			}
 			want(0)
 			const clients = 17

@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 
 	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/engine"
 	"github.com/supervisord/supervisord/supervisor/engine/enginetest"
@@ -29,13 +30,12 @@ func streaming(e *enginetest.Env) Source {
 // settled samples repeatedly until the container has a sample.
 func settled(t *testing.T, s *Sampler, target Target) autoscale.Sample {
 	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); time.Sleep(time.Second) {
-		if got, ok := one(t, s, time.Now(), target); ok {
-			return got
-		}
-	}
-	t.Fatal("no sample comes")
-	return autoscale.Sample{}
+	var got autoscale.Sample
+	wait.Until(t, "a sample", wait.True(func() (ok bool) {
+		got, ok = one(t, s, time.Now(), target)
+		return ok
+	}), wait.Every(time.Second))
+	return got
 }
 
 func TestABusyContainer(t *testing.T) {
@@ -56,13 +56,14 @@ func TestABusyContainer(t *testing.T) {
 			// On a busy host, the container sometimes gets less than its limit
 			// and is not throttled.
 			var got autoscale.Sample
-			for got.Use[autoscale.CPU] < .3 || got.CPUCores < .06 || got.Throttled <= 0 {
-				time.Sleep(time.Second)
+			time.Sleep(time.Second)
+			wait.Until(t, "the burner is throttled", func(context.Context) error {
 				got = settled(t, s, targetOf(c))
 				if got.Use[autoscale.CPU] > 1.7 || got.CPUCores > .34 || got.Throttled > 1 {
 					t.Fatalf("a burner at 0.2 cores: %+v", got)
 				}
-			}
+				return wait.Expect(got.Use[autoscale.CPU] >= .3 && got.CPUCores >= .06 && got.Throttled > 0, "got %+v", got)
+			}, wait.Every(time.Second))
 			if got.Use[autoscale.Memory] <= 0 || got.Use[autoscale.Memory] > 1 || got.MemoryBytes == 0 {
 				t.Errorf("got %+v", got)
 			}

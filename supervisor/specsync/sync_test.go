@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/compose"
 	"github.com/supervisord/supervisord/supervisor/compose/watch"
 	"github.com/supervisord/supervisord/supervisor/replica/replicatest"
@@ -35,14 +36,7 @@ func textOf(tag string) string { return strings.Replace(fileOf, "%s", tag, 1) }
 // eventually waits in real time until is returns "".
 func eventually(t *testing.T, what string, is func() string) {
 	t.Helper()
-	const patience = time.Minute
-	why := ""
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		if why = is(); why == "" {
-			return
-		}
-	}
-	t.Fatalf("%s: still %s", what, why)
+	wait.Until(t, what, wait.Reason(is))
 }
 
 // follows runs a host's watch and sync until the returned function is called.

@@ -3,14 +3,17 @@ package tasks
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -44,17 +47,19 @@ func (s *shared) Propose(_ context.Context, cmds ...state.Command) error {
 // until waits until the state satisfies so.
 func (s *shared) until(t *testing.T, so func(state.Cluster) bool) state.Cluster {
 	t.Helper()
-	for {
-		c, changed := s.Current()
-		if so(c) {
-			return c
+	var c state.Cluster
+	wait.Until(t, "the state", func(ctx context.Context) error {
+		var changed <-chan struct{}
+		if c, changed = s.Current(); so(c) {
+			return nil
 		}
 		select {
 		case <-changed:
-		case <-t.Context().Done():
-			t.Fatal("the test has ended")
+		case <-ctx.Done():
 		}
-	}
+		return fmt.Errorf("its tasks are %+v", slices.Collect(c.Tasks.Values()))
+	}, wait.Every(0))
+	return c
 }
 
 // disk is a service's data on one host. A full disk accepts no data.
@@ -218,9 +223,7 @@ func TestDataMoveIsAllOrNothing(t *testing.T) {
 				t.Error("it was not copied before the service stopped")
 			}
 			// The partial data is removed at the next poll.
-			for tc.target.has() != tc.has && t.Context().Err() == nil {
-				time.Sleep(time.Millisecond)
-			}
+			wait.Until(t, "the target has only complete data", wait.True(func() bool { return tc.target.has() == tc.has }))
 			cancel()
 			daemon.Wait()
 			home, _ := c.Homes.Get("db")

@@ -18,6 +18,7 @@ import (
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump"
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/plan"
@@ -128,11 +129,12 @@ func TestSleepingPreviewIsFilledFromProductionBackup(t *testing.T) {
 		cmd, _ := f.runner.do(t.Context(), asleep, w)
 		done <- cmd
 	}()
-	for w.progress.Phase() != "start" && len(done) == 0 {
-		time.Sleep(time.Millisecond)
-	}
+	wait.Until(t, "the task starts the service", func(context.Context) error {
+		phase := w.progress.Phase()
+		return wait.Expect(phase == "start" || len(done) > 0, "its phase is %q", phase)
+	}, wait.Every(time.Millisecond))
 	f.startSide("pr-12")
-	cmd := <-done
+	cmd := wait.Receive(t, "the task ends", done)
 	if f.commit(cmd); cmd.Error != "" {
 		t.Fatal(cmd.Error)
 	}

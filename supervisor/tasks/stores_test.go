@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -24,7 +25,7 @@ func TestS3Region(t *testing.T) {
 		if err := s.target(state.BackupSettings{S3Endpoint: store.URL, S3Region: c.setting}, "s3://bucket").Put(t.Context(), "x", nil); err != nil {
 			t.Fatal(err)
 		}
-		if got := <-authorization; !strings.Contains(got, "/"+c.want+"/s3/") {
+		if got := wait.Receive(t, "a request to the bucket", authorization); !strings.Contains(got, "/"+c.want+"/s3/") {
 			t.Errorf("%+v: signed as %s", c, got)
 		}
 	}

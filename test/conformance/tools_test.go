@@ -11,6 +11,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/rig"
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/engine"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -144,19 +145,8 @@ func startDaemon(ctx context.Context, r *rig.Rig, file string) error {
 	})
 }
 
-// retry calls f until it succeeds. When ctx is done, it returns the last error that the
-// cancellation did not cause.
+// retry calls f until it succeeds, or the step's time is over.
 func retry(ctx context.Context, f func() error) error {
-	last := f()
-	for delay := 100 * time.Millisecond; last != nil; delay = min(2*delay, 2*time.Second) {
-		select {
-		case <-ctx.Done():
-			return last
-		case <-time.After(delay):
-		}
-		if err := f(); err == nil || ctx.Err() == nil {
-			last = err
-		}
-	}
-	return nil
+	return wait.Poll(ctx, "retry", func(context.Context) error { return f() },
+		wait.Within(*stepTimeout), wait.Backoff(100*time.Millisecond, 2*time.Second))
 }

@@ -19,6 +19,7 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -198,7 +199,7 @@ func TestAlertIsSentOnceThoughLeaderIsKilled(t *testing.T) {
 			return fmt.Sprint(out, aboutNginx())
 		}
 		return ""
-	})
+	}, wait.Within(slowTimer))
 	box.clear()
 
 	nginx := s.nginxGroup()
@@ -219,7 +220,7 @@ func TestAlertIsSentOnceThoughLeaderIsKilled(t *testing.T) {
 				}
 			}
 			return ""
-		})
+		}, wait.Within(slowTimer))
 	}
 	told("is not responding")
 	if out, _ := s.command("", "alerts"); !strings.Contains(out, "nginx on demo is not responding") {
@@ -244,18 +245,19 @@ func TestAlertIsSentOnceThoughLeaderIsKilled(t *testing.T) {
 	if err := s.Start(s.ctx); err != nil {
 		t.Fatal(err)
 	}
+	// An alert that returned soon after it was resolved takes a minute to clear.
 	s.eventually("wait until everybody is told that it is over", func() string {
 		if len(aboutNginx()) < 2 || len(box.of("mail", "resolved after")) == 0 {
 			return fmt.Sprintf("the webhook has %q", aboutNginx())
 		}
 		return ""
-	})
+	}, wait.Within(slowTimer))
 	s.eventually("wait until the Alertmanager says so", func() string {
 		if len(box.of("am", `"status":"resolved"`)) == 0 {
 			return "it does not"
 		}
 		return ""
-	})
+	}, wait.Within(slowTimer))
 	if about := aboutNginx(); !slices.Equal(about, []string{"problem_raised nginx_down", "problem_cleared nginx_down"}) {
 		t.Errorf("told %q", about)
 	}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
@@ -80,12 +81,13 @@ x-supervisor:
 // awaitBackups waits until pg has no task and its backups satisfy ok.
 func (v *vault) awaitBackups(what string, ok func(api.Backups) bool) (all api.Backups) {
 	v.t.Helper()
+	// A restore test watches its server for a minute, and a failed task is retried after a minute.
 	v.eventually(what, func() string {
 		if all = v.backups("pg"); all.Services[0].Task != nil || !ok(all) {
 			return fmt.Sprintf("%+v", all)
 		}
 		return ""
-	})
+	}, wait.Within(slowTimer))
 	return all
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/demo"
 	"github.com/supervisord/supervisord/internal/rig"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -120,9 +121,12 @@ func BenchmarkKilled(b *testing.B) {
 				_, err := rig.Docker(s.ctx, "kill", victim.Name)
 				killed <- err
 			}()
-			for s.generation() == before {
-				time.Sleep(time.Millisecond)
-			}
+			s.eventually("nginx drops the instance", func() string {
+				if s.generation() == before {
+					return "the generation is still " + before
+				}
+				return ""
+			}, wait.Every(time.Millisecond))
 			gone := time.Now()
 			if err := <-killed; err != nil {
 				b.Fatal(err)
@@ -137,12 +141,13 @@ func BenchmarkKilled(b *testing.B) {
 func (s *site) quiet() string {
 	s.t.Helper()
 	const long = 1500 * time.Millisecond
-	g := s.generation()
-	for since := time.Now(); time.Since(since) < long; time.Sleep(50 * time.Millisecond) {
+	g, since := s.generation(), time.Now()
+	wait.Until(s.t, "the generation is stable", func(context.Context) error {
 		if now := s.generation(); now != g {
 			g, since = now, time.Now()
 		}
-	}
+		return wait.Expect(time.Since(since) >= long, "it just changed to %s", g)
+	}, wait.Every(50*time.Millisecond))
 	return g
 }
 

@@ -2,6 +2,7 @@ package e2e_test
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/http"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/docker/go-connections/nat"
 
 	"github.com/supervisord/supervisord/internal/demo"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/engine"
 )
 
@@ -75,16 +77,12 @@ func (s *site) another(b *testing.B, like string) time.Duration {
 	if err := api.ContainerStart(s.ctx, made.ID, container.StartOptions{}); err != nil {
 		b.Fatal(err)
 	}
-	for s.ctx.Err() == nil {
+	wait.Until(b, "the container responds", func(context.Context) error {
 		answer, err := http.Get("http://" + address + "/")
-		if err == nil {
-			err = answer.Body.Close()
+		if err != nil {
+			return err
 		}
-		if err == nil && answer.StatusCode == http.StatusOK {
-			return time.Since(begin)
-		}
-		time.Sleep(time.Millisecond)
-	}
-	b.Fatal(s.ctx.Err())
-	return 0
+		return errors.Join(answer.Body.Close(), wait.Expect(answer.StatusCode == http.StatusOK, "%s", answer.Status))
+	}, wait.Every(time.Millisecond))
+	return time.Since(begin)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/supervisord/supervisord/internal/demo"
 	"github.com/supervisord/supervisord/internal/rig"
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 )
 
 // BenchmarkRollingUpdate replaces six instances of one image one after the
@@ -130,20 +131,16 @@ func (f fleet) replace(b *testing.B, release string) time.Duration {
 	start := time.Now()
 	ended := make(chan error, 1)
 	go func() { ended <- f.update(release) }()
-	took := time.Duration(0)
-	for took == 0 {
-		out, err := rig.Docker(f.ctx, "ps", "--filter", f.filter, "--format", `{{.Label "release"}}`)
+	// Poll slowly, because the command takes CPU time from the fleet.
+	wait.Until(b, "six containers of "+release, func(ctx context.Context) error {
+		out, err := rig.Docker(ctx, "ps", "--filter", f.filter, "--format", `{{.Label "release"}}`)
 		if err != nil {
-			b.Fatal(err)
+			return wait.Stop(err)
 		}
 		running := strings.Fields(out)
-		if len(running) == 6 && strings.Count(out, release) == 6 {
-			took = time.Since(start)
-			break
-		}
-		// Poll slowly, because the command takes CPU time from the fleet.
-		time.Sleep(300 * time.Millisecond)
-	}
+		return wait.Expect(len(running) == 6 && strings.Count(out, release) == 6, "%q are running", running)
+	}, wait.Within(slowTimer), wait.Every(300*time.Millisecond))
+	took := time.Since(start)
 	if err := <-ended; err != nil {
 		b.Fatal(err)
 	}
@@ -199,18 +196,14 @@ func swarm(b *testing.B, release string) fleet {
 		return f
 	}
 	f.address = "127.0.0.1:" + published
-	for {
+	wait.Until(b, "the swarm responds", func(context.Context) error {
 		resp, err := http.Get("http://" + f.address + "/")
-		if err == nil {
-			resp.Body.Close()
-			return f
+		if err != nil {
+			return err
 		}
-		select {
-		case <-ctx.Done():
-			b.Fatalf("the swarm does not answer: %v", err)
-		case <-time.After(100 * time.Millisecond):
-		}
-	}
+		return resp.Body.Close()
+	})
+	return f
 }
 
 // loopback returns an unused loopback address.

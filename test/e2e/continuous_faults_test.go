@@ -16,6 +16,7 @@ import (
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
 	"github.com/supervisord/supervisord/internal/rig"
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -23,13 +24,14 @@ import (
 
 func (a *archived) awaitProblem(key problems.Key) {
 	a.t.Helper()
+	// An archive is reported as failing after 90 seconds.
 	a.eventually("the problem "+string(key), func() string {
 		s, err := a.Client.Status(a.ctx)
 		if err == nil && slices.ContainsFunc(s.Problems, func(p problems.Problem) bool { return p.Key == key }) {
 			return ""
 		}
 		return fmt.Sprint(s.Problems, err)
-	})
+	}, wait.Within(slowTimer))
 }
 
 // stored returns the sorted names of the objects with a suffix.

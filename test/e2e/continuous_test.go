@@ -17,6 +17,7 @@ import (
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
 	"github.com/supervisord/supervisord/internal/rig"
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -142,6 +143,7 @@ func (a *archived) nextSecond() string {
 
 func (a *archived) await(what string, ok func(api.ContinuousBackup) bool) (b api.ContinuousBackup) {
 	a.t.Helper()
+	// An upload takes up to 45 seconds, and a failed task is retried after a minute.
 	a.eventually(what, func() string {
 		if s := a.backups(a.db).Services[0]; s.Continuous != nil {
 			if b = *s.Continuous; s.Task == nil && ok(b) {
@@ -149,7 +151,7 @@ func (a *archived) await(what string, ok func(api.ContinuousBackup) bool) (b api
 			}
 		}
 		return fmt.Sprintf("%+v", b)
-	})
+	}, wait.Within(slowTimer))
 	return b
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/demo"
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/api/series"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -74,6 +75,7 @@ func TestTheHistoryOutlivesAKill(t *testing.T) {
 	if !scaledOut {
 		t.Error("the scale event is not on the chart")
 	}
+	// A decision that changes nothing is recorded once a minute.
 	s.eventually("wait for decisions of the new process", func() string {
 		r, err := api.Replay(s.ctx, s.Client, "backend", begin, time.Now())
 		if err != nil {
@@ -86,7 +88,7 @@ func TestTheHistoryOutlivesAKill(t *testing.T) {
 			return fmt.Sprintf("%d decisions, %d changes, the newest of %s", r.Decisions, r.Changes, r.Newest)
 		}
 		return ""
-	})
+	}, wait.Within(slowTimer))
 	past, err := api.DecidedAt(s.ctx, s.Client, "backend", time.Now())
 	if err != nil || past.Sentence == "" {
 		t.Errorf("now: %q, %v", past.Sentence, err)

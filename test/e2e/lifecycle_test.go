@@ -14,6 +14,7 @@ import (
 	"github.com/supervisord/supervisord/internal/demo"
 	"github.com/supervisord/supervisord/internal/rig"
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -82,6 +83,7 @@ func (s *site) serviceProblems(service string) []problems.Problem {
 // awaitServiceProblem waits for a problem and checks that status --check fails with it.
 func (s *site) awaitServiceProblem(service string, key problems.Key) (found problems.Problem) {
 	s.t.Helper()
+	// A scheduled run is missed a minute after it is due.
 	s.eventually(fmt.Sprintf("wait for %s of %s", key, service), func() string {
 		all := s.serviceProblems(service)
 		n := slices.IndexFunc(all, func(p problems.Problem) bool { return p.Key == key })
@@ -90,7 +92,7 @@ func (s *site) awaitServiceProblem(service string, key problems.Key) (found prob
 		}
 		found = all[n]
 		return ""
-	})
+	}, wait.Within(slowTimer))
 	if out, code := s.command("", "status", "--check"); code != 1 && code != 2 || !strings.Contains(out, service) {
 		s.t.Errorf("status --check exited with %d during %s:\n%s", code, key, out)
 	}

@@ -22,6 +22,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/demo"
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/certs/certstest"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -156,13 +157,14 @@ func (s *site) disturb(text func(release int) string) string {
 		}
 		rest()
 	}
+	// The lifetime of a certificate grows with the duration of the soak.
 	s.eventually("wait for renewals", func() string {
 		certificates[s.certificate()] = true
 		if renewals := len(certificates) - 1; renewals < rounds/2 || renewals == 0 {
 			return fmt.Sprintf("%d in %d rounds", renewals, rounds)
 		}
 		return ""
-	})
+	}, wait.Within(*soakDuration+slowTimer))
 	return fmt.Sprintf("%d scale events, %d deploys, %d kills of the daemon, %d reloads by somebody else and %d renewals",
 		rounds*soakScale, rounds, rounds, reloads, len(certificates)-1)
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/browsertest"
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -143,6 +144,7 @@ func TestAlertsForServiceOutagesAreSentOnce(t *testing.T) {
 	t.Cleanup(func() { close(clients); <-ended })
 
 	s.awaitRaised(outages())
+	// The status page is cached for a minute.
 	s.eventually("wait until the status page shows the outage", func() string {
 		status, page := s.ask("outage-status.test", "/")
 		if strings.Contains(page, "outage-") {
@@ -155,7 +157,7 @@ func TestAlertsForServiceOutagesAreSentOnce(t *testing.T) {
 			return fmt.Sprint(status, badge)
 		}
 		return ""
-	})
+	}, wait.Within(slowTimer))
 
 	if err := s.WriteCompose(without); err != nil {
 		t.Fatal(err)
@@ -166,10 +168,11 @@ func TestAlertsForServiceOutagesAreSentOnce(t *testing.T) {
 // awaitRaised waits until the problems are raised and checks that they are shown.
 func (s *site) awaitRaised(all []string) {
 	s.t.Helper()
+	// A host is reported as lost only after the time that a reboot takes.
 	s.eventually("wait until all outages are raised", func() string {
 		there := s.raised()
 		return strings.Join(slices.DeleteFunc(slices.Clone(all), func(name string) bool { return slices.Contains(there, name) }), ", ")
-	})
+	}, wait.Within(slowTimer))
 	s.shown(all)
 }
 
@@ -177,10 +180,11 @@ func (s *site) awaitRaised(all []string) {
 // notified exactly once of the start and end of each.
 func (s *site) clears(box *inbox, all []string) {
 	s.t.Helper()
+	// A crash loop ends after a calm minute, and its alert may take another minute to clear.
 	s.eventually("wait until all are cleared", func() string {
 		there := s.raised()
 		return strings.Join(slices.DeleteFunc(slices.Clone(all), func(name string) bool { return !slices.Contains(there, name) }), ", ")
-	})
+	}, wait.Within(slowTimer))
 	for _, name := range all {
 		key, subject, _ := strings.Cut(name, " ")
 		for _, kind := range []string{"problem_raised", "problem_cleared"} {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
@@ -54,7 +55,7 @@ func TestScaleOutStopsAtTheConnectionLimitOfPostgreSQL(t *testing.T) {
 			return fmt.Sprintf("%+v, %v", all, err)
 		}
 		return ""
-	})
+	}, wait.Within(slowTimer))
 	if err := s.WriteCompose(fmt.Sprintf(pooled, image, 8)); err != nil {
 		t.Fatal(err)
 	}

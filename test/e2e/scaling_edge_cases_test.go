@@ -14,6 +14,7 @@ import (
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/internal/demo"
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -176,5 +177,5 @@ func TestAFullNginxIsReported(t *testing.T) {
 		return ""
 	})
 	stop()
-	s.event(state.EventProblemCleared, "is refusing requests")
+	s.event(state.EventProblemCleared, "is refusing requests", wait.Within(slowTimer))
 }

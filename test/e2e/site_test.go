@@ -18,6 +18,7 @@ import (
 	"github.com/supervisord/supervisord/internal/demo"
 	"github.com/supervisord/supervisord/internal/rig"
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -163,7 +164,7 @@ func (s *site) file(image, environment, keys string) string {
     x-ingress:
       hosts: [_]
       port: 4000
-      health: {path: /admin/monitoring/health, every: ` + s.healthEvery + `}
+      health: {path: /admin/monitoring/health, timeout: 25s, every: ` + s.healthEvery + `}
 `
 }
 
@@ -174,21 +175,20 @@ func (s *site) write(image, keys string) {
 	}
 }
 
+// slowTimer is the limit of a wait that spans product timers of a minute or more.
+const slowTimer = 6 * time.Minute
+
 // eventually waits until f returns "". On timeout it fails with the last
 // result.
-func (s *site) eventually(what string, f func() string) {
+func (s *site) eventually(what string, f func() string, options ...wait.Option) {
 	s.t.Helper()
-	last := "never asked"
-	// Polling slows down, because parallel tests share the CPU with what they wait for.
-	for interval := 50 * time.Millisecond; ; interval = min(interval+10*time.Millisecond, 250*time.Millisecond) {
-		if last = f(); last == "" {
-			return
-		}
-		select {
-		case <-s.ctx.Done():
-			s.t.Fatalf("%s: %s", what, last)
-		case <-time.After(interval):
-		}
+	defaults := []wait.Option{wait.Backoff(50*time.Millisecond, 250*time.Millisecond)}
+	if _, benchmark := s.t.(*testing.B); benchmark {
+		// Benchmarks measure the default timers, such as the delay of a scale-in.
+		defaults = append(defaults, wait.Within(20*time.Minute))
+	}
+	if err := wait.Poll(s.ctx, what, wait.Reason(f), append(defaults, options...)...); err != nil {
+		s.t.Fatal(err)
 	}
 }
 
@@ -232,7 +232,7 @@ func (s *site) ready(n int) []api.Instance {
 }
 
 // event waits for an event whose message contains text.
-func (s *site) event(kind state.EventKind, text string) {
+func (s *site) event(kind state.EventKind, text string, options ...wait.Option) {
 	s.t.Helper()
 	s.eventually(fmt.Sprintf("wait for %s with %q", kind, text), func() string {
 		all, err := s.Client.EventsAfter(s.ctx, 0, 1000)
@@ -246,8 +246,8 @@ func (s *site) event(kind state.EventKind, text string) {
 			}
 			said = append(said, e.Message)
 		}
-		return strings.Join(said, "\n")
-	})
+		return "the events are:\n" + strings.Join(said, "\n")
+	}, options...)
 }
 
 // answers waits until nginx can route to an instance, which happens shortly
@@ -303,8 +303,13 @@ func (s *site) loadPath(path string, o demo.LoadOptions) (l *demo.Load, end func
 	var report demo.Report
 	end = func() demo.Report {
 		once.Do(func() {
-			for l.Snapshot().OK < enough && ctx.Err() == nil {
-				time.Sleep(50 * time.Millisecond)
+			// The slowest load needs over a minute for this.
+			err := wait.Poll(ctx, "enough responses", func(context.Context) error {
+				n := l.Snapshot().OK
+				return wait.Expect(n >= enough, "%d of %d", n, enough)
+			}, wait.Within(slowTimer))
+			if err != nil && ctx.Err() == nil {
+				s.t.Error(err)
 			}
 			cancel()
 			report = <-done

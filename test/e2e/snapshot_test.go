@@ -15,6 +15,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/rig"
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -164,7 +165,8 @@ func TestHostBootedFromSnapshot(t *testing.T) {
 	}
 	compare("")
 	a.runs(0, "pruning resumes", "backup", "reconcile", "--yes")
-	a.eventually("the oldest known dump is pruned", func() string { return strings.Join(a.stored(sunday+".json"), " ") })
+	// A failed check of the target is repeated after a minute.
+	a.eventually("the oldest known dump is pruned", func() string { return strings.Join(a.stored(sunday+".json"), " ") }, wait.Within(slowTimer))
 	a.check(a.Stop())
 	a.check(a.Start(a.ctx))
 	a.awaitSQL("SELECT 1", "1")
@@ -212,7 +214,7 @@ func TestUpgradeNeedsNoReconciliation(t *testing.T) {
 	first := a.backUpNow()
 	a.awaitArchived(a.nextSecond())
 	a.backUpNow()
-	a.eventually("pruning works", func() string { return strings.Join(a.stored(first+".json"), " ") })
+	a.eventually("pruning works", func() string { return strings.Join(a.stored(first+".json"), " ") }, wait.Within(slowTimer))
 	b := a.await("the status", func(api.ContinuousBackup) bool { return true })
 	if p, raised := a.unreconciled(); raised || b.BaseBackups != 1 || len(a.stored(forgotten+".json")) != 1 {
 		t.Errorf("the problem is %+v, the archive is %+v, and the dumps are %v", p, b, a.stored(".json"))

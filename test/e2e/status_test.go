@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -70,12 +71,13 @@ func TestStatusFollowsClients(t *testing.T) {
 			}
 			stop()
 			d.request("/up")
+			// The failed requests have to leave the window of the error ratio.
 			d.eventually("the problem ends", func() string {
 				if out, _ := d.command("", "status"); strings.Contains(out, "of requests to") {
 					return out
 				}
 				return ""
-			})
+			}, wait.Within(slowTimer))
 		})
 	}
 }
@@ -129,9 +131,10 @@ networks: {first: {}}
 	d.runs(0, "chatty-2 | first is leaving", "logs", "chatty-2")
 	d.must(d.WriteCompose(strings.ReplaceAll(d.text, "first", "second")))
 	d.event(state.EventReleaseHealthy, "revision 2")
+	// A network that is in use is tried again after a minute.
 	d.eventually("the old network is removed", func() string {
 		return d.docker("network", "ls", "--quiet", "--filter", "name="+d.project+"_first")
-	})
+	}, wait.Within(slowTimer))
 	d.serves(1)
 
 	d.must(d.Stop())

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/certs/certstest"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -119,7 +120,8 @@ func TestShortLivedCertificatesUnderLoad(t *testing.T) {
 			}
 		})
 	}
-	s.event(state.EventCertRenewed, "www.example.com")
+	// The renewal is due after two thirds of the lifetime.
+	s.event(state.EventCertRenewed, "www.example.com", wait.Within(slowTimer))
 	// Continue until nginx serves the new certificate, and its old workers have exited.
 	s.eventually("wait for the new certificate", func() string {
 		if _, leaf, err := s.get("www.example.com", trust); err != nil || leaf.Equal(first) {

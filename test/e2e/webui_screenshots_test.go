@@ -17,6 +17,7 @@ import (
 	"github.com/supervisord/supervisord/internal/demo"
 	"github.com/supervisord/supervisord/internal/rig"
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -140,7 +141,7 @@ func TestScreenshots(t *testing.T) {
 	s.breakService("checkout")
 	tab.Go("#/")
 	tab.Shows(`[data-row=checkout] [data-column=Errors]`, "100%")
-	s.event(state.EventProblemRaised, "checkout is down")
+	s.event(state.EventProblemRaised, "checkout is down", wait.Within(slowTimer))
 	photograph(s, tab, "outage", "checkout")
 }
 

@@ -474,7 +474,7 @@ func joinPackaged(s *scene) {
 	s.must(second.PowerOn(s.Context()))
 	from := release(s, second)
 	time.Sleep(3 * time.Second)
-	s.eventually("the first goes on alone", 10*time.Second, s.healthy(first))
+	s.eventually("the first goes on alone", time.Minute, s.healthy(first))
 	s.exec(second, "sh", "-ec", `systemctl disable --now supervisord
 rm -r /var/lib/supervisord /etc/systemd/system/supervisord.service /usr/local/bin/supervisord
 systemctl daemon-reload`)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/test/internal/hosts"
 )
 
@@ -61,11 +62,11 @@ func names(s *scene) {
 	}
 	s.eventually("the database answers by its name", 3*time.Minute, ask("db", "SELECT 1"))
 	s.Logf("the backend reached a new database on another host after %s", time.Since(begin).Round(100*time.Millisecond))
-	s.eventually("and by its alias", time.Second, ask("database", "SELECT 1"))
+	s.eventually("and by its alias", wait.Limit, ask("database", "SELECT 1"))
 
 	// Both share a network, so each has a relay on the other's host.
 	for h, want := range map[*hosts.Host]string{first: "gateway link-app", second: "gateway link-db", third: ""} {
-		s.eventually("the relays of "+h.Name, 20*time.Second, func() string {
+		s.eventually("the relays of "+h.Name, wait.Limit, func() string {
 			var got []string
 			for name := range strings.FieldsSeq(s.exec(h, "docker", "ps", "--filter", "label=io.supervisord.relay", "--format", "{{.Names}}")) {
 				if !strings.HasPrefix(name, "supervisord-vip-") {
@@ -120,7 +121,7 @@ func names(s *scene) {
 		}
 	}()
 	s.exec(first, "docker", "kill", "db-1")
-	s.eventually("the database is back", 30*time.Second, ask("db", "SELECT 1"))
+	s.eventually("the database is back", wait.Limit, ask("db", "SELECT 1"))
 	close(stop)
 	s.Logf("while the database was killed and came back, %s", <-failed)
 

@@ -3,6 +3,7 @@
 package hosts_test
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/test/internal/hosts"
 )
 
@@ -93,7 +95,7 @@ func TestPreviews(t *testing.T) {
 				// Stable addresses would double the number of containers to start.
 				variables += " MODE=dnsrr"
 			}
-			return retryTemporary(func() (string, error) { return up(n, variables, "--idle 10s") })
+			return retryTemporary(s.Context(), func() (string, error) { return up(n, variables, "--idle 10s") })
 		})
 	}
 	s.must(deploys.Wait())
@@ -109,7 +111,7 @@ func TestPreviews(t *testing.T) {
 	t.Logf("a sleeping preview responded after %s s", s.visit(leader, "pr-1", "/", "-o", "/dev/null", "-w", "%{time_total}"))
 
 	for n := 0; n <= *previewCount; n++ {
-		s.must(retryTemporary(func() (string, error) {
+		s.must(retryTemporary(s.Context(), func() (string, error) {
 			return leader.Exec(s.Context(), "supervisord", "projects", "remove", fmt.Sprint("pr-", n), "--yes", "--detach")
 		}))
 	}
@@ -123,15 +125,15 @@ func TestPreviews(t *testing.T) {
 
 // retryTemporary repeats a command while there is no leader, which a busy machine causes with two of three
 // hosts, and while the host is full because earlier previews have yet to fall asleep.
-func retryTemporary(command func() (string, error)) error {
-	for end := time.Now().Add(projectWait); ; time.Sleep(time.Second) {
+func retryTemporary(ctx context.Context, command func() (string, error)) error {
+	return wait.Poll(ctx, "the command succeeds", func(context.Context) error {
 		out, err := command()
 		text := fmt.Sprint(out, err)
-		temporary := strings.Contains(text, "exit status 6") || strings.Contains(text, "no capacity")
-		if err == nil || !temporary || time.Now().After(end) {
-			return err
+		if err != nil && !strings.Contains(text, "exit status 6") && !strings.Contains(text, "no capacity") {
+			return wait.Stop(err)
 		}
-	}
+		return err
+	}, wait.Within(projectWait), wait.Every(time.Second))
 }
 
 // duringProductionRollout calls f while production rolls out revision 2, which must succeed and lose no request.

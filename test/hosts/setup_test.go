@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/supervisord/supervisord/internal/demo"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/test/internal/hosts"
@@ -147,19 +148,17 @@ func (s *scene) deployText(h *hosts.Host, text string) {
 // eventually waits until is returns "", and returns how long that took.
 func (s *scene) eventually(what string, within time.Duration, is func() string) time.Duration {
 	s.Helper()
-	begin, why := time.Now(), ""
+	begin := time.Now()
 	// Polling slows down, because each docker exec takes CPU from the hosts that it waits for.
-	for time.Since(begin) < within {
-		if why = is(); why == "" {
-			return time.Since(begin)
+	err := wait.Poll(context.WithoutCancel(s.Context()), what, wait.Reason(is),
+		wait.Within(within), wait.Backoff(100*time.Millisecond, time.Second))
+	if err != nil {
+		for _, h := range s.Hosts {
+			s.Logf("%s:\n%s", h.Name, h.Journal(context.WithoutCancel(s.Context()), 40))
 		}
-		time.Sleep(min(100*time.Millisecond+time.Since(begin)/10, time.Second))
+		s.Fatal(err)
 	}
-	for _, h := range s.Hosts {
-		s.Logf("%s:\n%s", h.Name, h.Journal(context.WithoutCancel(s.Context()), 40))
-	}
-	s.Fatalf("%s: after %s still: %s", what, within, why)
-	return 0
+	return time.Since(begin)
 }
 
 // healthy returns a check that all given hosts see the service as fully healthy.

@@ -20,6 +20,7 @@ import (
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/test/internal/hosts"
 )
@@ -333,7 +334,7 @@ func (r *sales) move(s *scene) {
 			s.exec(first, "supervisord", "data", "move", service, "--to", to.Name)
 			s.eventually("it serves", 3*time.Minute, s.serves(first, service, 1))
 		})
-		s.eventually("the events say how long it was away", 10*time.Second, func() string {
+		s.eventually("the events say how long it was away", wait.Limit, func() string {
 			out := s.exec(first, "sh", "-c", "supervisord events | grep -E '"+service+" (stops for about|is serving on "+to.Name+")'")
 			if strings.Count(out, "\n") != 2 {
 				return out

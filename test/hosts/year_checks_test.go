@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -108,9 +109,9 @@ func (s *yearStep) read(l *ledger, after time.Time) (process string, found map[i
 	tries := -1
 	s.until("read "+l.service, func(ctx context.Context) error {
 		tries++
-		for slices.ContainsFunc(l.since(after.Add(-time.Minute)), func(w ledgerWrite) bool { return w.sent.Before(after) && w.ended.IsZero() }) {
-			time.Sleep(50 * time.Millisecond)
-		}
+		wait.Until(s, "the earlier writes end", wait.True(func() bool {
+			return !slices.ContainsFunc(l.since(after.Add(-time.Minute)), func(w ledgerWrite) bool { return w.sent.Before(after) && w.ended.IsZero() })
+		}))
 		text, err := l.request(ctx, http.MethodGet, s.Hosts[tries%len(s.Hosts)].IP, "", 30*time.Second)
 		if err == nil {
 			process, text, _ = strings.Cut(text, "\n")

@@ -20,6 +20,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/test/internal/hosts"
 )
@@ -247,15 +248,15 @@ func (s *yearStep) pick(from []*hosts.Host) *hosts.Host { return from[s.rand.Int
 // attempt runs supervisord on a host. As a script would, it tries again if the cluster has no
 // leader, or is busy with a scheduled backup.
 func attempt(ctx context.Context, h *hosts.Host, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, yearWait)
-	defer cancel()
-	for {
-		out, err := h.Exec(ctx, append([]string{"sh", "-c", `cd /root && exec supervisord "$@" 2>&1`, "sh"}, args...)...)
-		if err == nil || ctx.Err() != nil || !strings.Contains(err.Error(), "exit status 6") && !busyText.MatchString(out) {
-			return out, err
+	var out string
+	err := wait.Poll(ctx, "supervisord "+strings.Join(args, " "), func(ctx context.Context) (err error) {
+		out, err = h.Exec(ctx, append([]string{"sh", "-c", `cd /root && exec supervisord "$@" 2>&1`, "sh"}, args...)...)
+		if err != nil && !strings.Contains(err.Error(), "exit status 6") && !busyText.MatchString(out) {
+			return wait.Stop(err)
 		}
-		time.Sleep(2 * time.Second)
-	}
+		return err
+	}, wait.Within(yearWait), wait.Every(2*time.Second))
+	return out, err
 }
 
 // operate runs supervisord on a random host, and expects success.
@@ -277,20 +278,19 @@ func (s *yearStep) operateOn(h *hosts.Host, args ...string) string {
 func (s *yearStep) until(what string, is func(context.Context) error) {
 	s.Helper()
 	last := ""
-	for end := time.Now().Add(yearWait); ; time.Sleep(2 * time.Second) {
-		ctx, cancel := context.WithTimeout(s.Context(), time.Minute)
+	wait.Until(s, what, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, time.Minute)
+		defer cancel()
 		err := is(ctx)
-		if cancel(); err == nil {
-			return
-		}
-		if time.Now().After(end) {
-			s.Fatalf("%s: after %s still: %v", what, yearWait, err)
+		if err == nil {
+			return nil
 		}
 		if now := digits.ReplaceAllString(err.Error(), ""); now != last {
 			s.note("%s: %v", what, err)
 			last = now
 		}
-	}
+		return err
+	}, wait.Within(yearWait), wait.Every(2*time.Second))
 }
 
 // yearQuery repeats a request to the daemons until one of them responds.

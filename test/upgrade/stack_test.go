@@ -23,6 +23,7 @@ import (
 	"github.com/supervisord/supervisord/internal/demo"
 	"github.com/supervisord/supervisord/internal/rig"
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/certs/certstest"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -175,18 +176,7 @@ func (s *stack) start() {
 
 func (s *stack) eventually(what string, check func() error) {
 	s.t.Helper()
-	var last error
-	for s.ctx.Err() == nil {
-		err := check()
-		if err == nil {
-			return
-		}
-		if s.ctx.Err() == nil {
-			last = err
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
-	s.t.Fatalf("wait until %s: %v", what, last)
+	must(s.t, wait.Poll(s.ctx, "wait until "+what, func(context.Context) error { return check() }, wait.Every(100*time.Millisecond)))
 }
 
 // try runs a command of the installed binary.
@@ -205,14 +195,16 @@ func (s *stack) try(args ...string) (stdout string, err error) {
 // background task of the same database in progress.
 func (s *stack) run(args ...string) string {
 	s.t.Helper()
-	for {
-		out, err := s.try(args...)
-		if err == nil || args[0] == "rollback" || s.ctx.Err() != nil || !strings.Contains(err.Error(), "is in progress (") {
-			must(s.t, err)
-			return out
+	var out string
+	// The limit covers the command itself, which may be a release.
+	must(s.t, wait.Poll(s.ctx, "run "+args[0], func(context.Context) (err error) {
+		out, err = s.try(args...)
+		if err != nil && (args[0] == "rollback" || !strings.Contains(err.Error(), "is in progress (")) {
+			return wait.Stop(err)
 		}
-		time.Sleep(200 * time.Millisecond)
-	}
+		return err
+	}, wait.Within(6*time.Minute), wait.Every(200*time.Millisecond)))
+	return out
 }
 
 func (s *stack) deploy(version string) {

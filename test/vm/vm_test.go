@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/test/internal/hosts"
@@ -161,22 +162,17 @@ func (l *life) exec(argv ...string) string {
 func (l *life) eventually(what string, is func() (why string)) {
 	l.Helper()
 	begin := time.Now()
-	for said := begin; ; {
+	said := begin
+	// Everything is slow in an emulated machine.
+	wait.Until(l, what, wait.Reason(func() string {
 		why := is()
-		if why == "" {
-			l.Logf("%s after %s", what, time.Since(begin).Round(time.Second))
-			return
-		}
-		if time.Since(said) > time.Minute {
+		if why != "" && time.Since(said) > time.Minute {
 			l.Logf("%s: after %s still: %s", what, time.Since(begin).Round(time.Second), why)
 			said = time.Now()
 		}
-		select {
-		case <-l.Context().Done():
-			l.Fatalf("%s: %v: %s", what, l.Context().Err(), why)
-		case <-time.After(time.Second):
-		}
-	}
+		return why
+	}), wait.Within(30*time.Minute), wait.Every(time.Second))
+	l.Logf("%s after %s", what, time.Since(begin).Round(time.Second))
 }
 
 // get sends a request to the site from outside the machine.

@@ -3,6 +3,7 @@
 package dbtest
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -16,6 +17,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 )
 
 // DB is a running database.
@@ -137,17 +139,7 @@ func (db *DB) End(sig syscall.Signal) {
 // machine.
 func Until(t testing.TB, what string, ok func() error) {
 	t.Helper()
-	deadline := time.Now().Add(5 * time.Minute)
-	for {
-		err := ok()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: %v", what, err)
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
+	wait.Until(t, what, func(context.Context) error { return ok() }, wait.Backoff(50*time.Millisecond, time.Second))
 }
 
 // Shell runs a client with the database's environment and returns its output.

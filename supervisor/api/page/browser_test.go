@@ -1,6 +1,7 @@
 package page_test
 
 import (
+	"context"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/browsertest"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/api/apitest"
 	"github.com/supervisord/supervisord/supervisor/api/signin"
@@ -71,9 +73,11 @@ func TestBrowserTestsCatchViolations(t *testing.T) {
 		`fetch("v1/nothing")`:                                        "404",
 	} {
 		browsertest.Call[bool](tab, "() => { "+script+"; return true; }")
-		for got := ""; !strings.Contains(got, want); time.Sleep(20 * time.Millisecond) {
+		got := ""
+		wait.Until(t, "a complaint about "+want, func(context.Context) error {
 			got += strings.Join(tab.TakeComplaints(), "\n")
-		}
+			return wait.Expect(strings.Contains(got, want), "got %q", got)
+		})
 	}
 	// The browser may report one violation twice.
 	tab.Expect("Content Security Policy", "TrustedHTML")

@@ -1,11 +1,13 @@
 package page_test
 
 import (
+	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/x509"
 	"encoding/pem"
+	"fmt"
 	"math/big"
 	"net"
 	"os"
@@ -20,6 +22,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/browsertest"
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/api/apitest"
 )
 
@@ -72,17 +75,15 @@ http {
 		_ = nginx.Process.Signal(syscall.SIGTERM)
 		_ = nginx.Wait()
 	})
-	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+	wait.Until(t, "nginx listens", func(context.Context) error {
 		c, err := net.Dial("tcp", listen)
-		if err == nil {
-			_ = c.Close()
-			return "https://" + listen + "/ops/"
-		}
-		if time.Now().After(end) {
+		if err != nil {
 			text, _ := os.ReadFile(filepath.Join(dir, "error.log"))
-			t.Fatalf("nginx does not answer: %v: %s", err, text)
+			return fmt.Errorf("%w: %s", err, text)
 		}
-	}
+		return c.Close()
+	})
+	return "https://" + listen + "/ops/"
 }
 
 // certify writes a key and a self-signed certificate.

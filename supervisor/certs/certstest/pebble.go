@@ -26,6 +26,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 )
 
 // Options configures the CA.
@@ -208,18 +209,8 @@ func (p *Pebble) Resume() {
 
 func (p *Pebble) await(what string, is func(context.Context) error) {
 	p.t.Helper()
-	ctx, cancel := context.WithTimeout(p.t.Context(), 30*time.Second)
-	defer cancel()
-	for {
-		err := is(ctx)
-		if err == nil {
-			return
-		}
-		select {
-		case <-ctx.Done():
-			p.t.Fatalf("%s does not start: %v: %s", what, err, p.log)
-		case <-time.After(20 * time.Millisecond):
-		}
+	if err := wait.Poll(p.t.Context(), "start "+what, is); err != nil {
+		p.t.Fatalf("%v: %s", err, p.log)
 	}
 }
 

@@ -14,11 +14,9 @@ import (
 	"github.com/fsnotify/fsnotify"
 	"go.uber.org/goleak"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/compose"
 )
-
-// patience is the timeout for an expected call. It is not a performance bound.
-const patience = 30 * time.Second
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
@@ -77,13 +75,7 @@ func (w *watched) run(f func(context.Context) error) {
 
 func (w *watched) next() changeCall {
 	w.Helper()
-	select {
-	case c := <-w.calls:
-		return c
-	case <-time.After(patience):
-		w.Fatal("nothing was told")
-		return changeCall{}
-	}
+	return wait.Receive(w, "a change is reported", w.calls)
 }
 
 // until waits for an image and returns the calls that preceded it.
@@ -380,18 +372,18 @@ func TestWatchLooksUnderSteadyEvents(t *testing.T) {
 	w, events, _ := bench(t, file, p, silentSource{})
 	w.until("one")
 	write(t, file, web("two"))
-	for {
+	wait.Until(t, "a change is reported", func(ctx context.Context) error {
 		select {
 		case events <- fsnotify.Event{Name: file, Op: fsnotify.Write}:
 		case c := <-w.calls:
 			if c.image() != "two" {
 				t.Errorf("told %+v", c)
 			}
-			return
-		case <-time.After(patience):
-			t.Fatal("nothing was told")
+			return nil
+		case <-ctx.Done():
 		}
-	}
+		return errors.New("nothing was told")
+	}, wait.Every(0))
 }
 
 func TestTraceResolvesSymlinksLikeKernel(t *testing.T) {

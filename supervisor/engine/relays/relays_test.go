@@ -12,6 +12,7 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/internal/names"
 	"github.com/supervisord/supervisord/supervisor/internal/sidecar"
 	"github.com/supervisord/supervisord/supervisor/network"
@@ -53,7 +54,7 @@ func TestHelpersRequestAccessToTheDaemonsFilesAndAStableRoute(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, kind := range []string{"gateway", "proxy", "load balancer", "lease keeper"} {
-		request := <-created
+		request := wait.Receive(t, "a container is created", created)
 		host := request.HostConfig
 		if kind == "gateway" && host.Sysctls["net.ipv4.ip_forward"] != "0" {
 			t.Errorf("the gateway routes between the networks of projects: %v", host.Sysctls)

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/internal/hook"
 )
 
@@ -57,7 +58,7 @@ func TestCancellationKillsChildren(t *testing.T) {
 	if got, err := io.ReadAll(child); len(got) > 0 || err != nil {
 		t.Errorf("the child wrote %q, %v", got, err)
 	}
-	if err := <-ended; !errors.Is(err, context.Canceled) {
+	if err := wait.Receive(t, "the hook ends", ended); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -2,6 +2,7 @@ package project_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -10,8 +11,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/compose"
 	"github.com/supervisord/supervisord/supervisor/compose/watch"
 	"github.com/supervisord/supervisord/supervisor/exchange"
@@ -87,11 +88,12 @@ func (d directory) await(name, text string) {
 
 func eventually(t *testing.T, done func() bool, problem func() string) {
 	t.Helper()
-	for end := time.Now().Add(2 * time.Minute); !done(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal(problem())
+	wait.Until(t, "the project", func(context.Context) error {
+		if done() {
+			return nil
 		}
-	}
+		return errors.New(problem())
+	})
 }
 
 // host has the parts of a daemon that handle projects.

@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/supervisord/supervisord/internal/wait"
 )
 
 // label marks our resources. Its value is the fleet number.
@@ -252,17 +254,8 @@ func controlGroups() (flags []string, unified bool, err error) {
 // until polls is until it returns "". A nonempty result describes what is still
 // missing.
 func until(ctx context.Context, what string, within time.Duration, is func(context.Context) (why string)) error {
-	ctx, cancel := context.WithTimeout(ctx, within)
-	defer cancel()
-	why := "not looked yet"
-	for {
-		if why = is(ctx); why == "" {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("%s: after %s still: %s", what, within, why)
-		case <-time.After(100 * time.Millisecond):
-		}
-	}
+	return wait.Poll(ctx, what, func(ctx context.Context) error {
+		why := is(ctx)
+		return wait.Expect(why == "", "%s", why)
+	}, wait.Within(within), wait.Every(100*time.Millisecond))
 }

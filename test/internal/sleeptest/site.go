@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"strings"
 	"time"
+
+	"github.com/supervisord/supervisord/internal/wait"
 )
 
 // Service returns the compose file's entry for a site that sleeps after a second.
@@ -117,10 +119,7 @@ func (s Site) Asleep(ctx context.Context) bool {
 
 // AwaitSleep polls the health path until the site is asleep.
 func (s Site) AwaitSleep(ctx context.Context) error {
-	for began := time.Now(); !s.Asleep(ctx); time.Sleep(probeEvery) {
-		if ctx.Err() != nil || time.Since(began) > patience {
-			return fmt.Errorf("%s is still awake after %s", s.Service, time.Since(began))
-		}
-	}
-	return nil
+	return wait.Poll(ctx, s.Service+" falls asleep", func(ctx context.Context) error {
+		return wait.Expect(s.Asleep(ctx), "it is awake")
+	}, wait.Within(patience), wait.Every(probeEvery))
 }

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/test/internal/hosts"
 )
 
@@ -125,22 +126,22 @@ func (m *Machine) BootID(ctx context.Context) (string, error) {
 // Booted waits until the machine has booted with a boot ID other than before.
 // It fails if the machine exits or ctx is done.
 func (m *Machine) Booted(ctx context.Context, before string) error {
-	for {
-		id, err := m.BootID(ctx)
-		if err == nil && id != before {
-			// Ignore the result; the test decides whether "degraded" is
-			// acceptable.
-			_, _ = m.Exec(ctx, "systemctl", "is-system-running", "--wait")
-			return nil
-		}
+	// An emulated machine boots slowly.
+	err := wait.Poll(ctx, "boot the virtual machine", func(ctx context.Context) error {
 		select {
 		case <-m.ended:
-			return fmt.Errorf("the virtual machine ended: %s: %s", m.qemu.ProcessState, m.output.String())
-		case <-ctx.Done():
-			return fmt.Errorf("wait for the virtual machine to boot: %w; its console says:\n%s", ctx.Err(), m.Console())
-		case <-time.After(time.Second):
+			return wait.Stop(fmt.Errorf("it ended: %s: %s", m.qemu.ProcessState, m.output.String()))
+		default:
+			id, err := m.BootID(ctx)
+			return wait.Expect(err == nil && id != before, "its boot ID is %q, %v", id, err)
 		}
+	}, wait.Within(30*time.Minute), wait.Every(time.Second))
+	if err != nil {
+		return fmt.Errorf("%w; its console says:\n%s", err, m.Console())
 	}
+	// Ignore the result; the test decides whether "degraded" is acceptable.
+	_, _ = m.Exec(ctx, "systemctl", "is-system-running", "--wait")
+	return nil
 }
 
 // Console returns the tail of the machine's console output.

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/api/apitest"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -51,7 +52,7 @@ func TestAFailedDeployPrintsTheLastLogLines(t *testing.T) {
 	seen.until("revision 2 failed and was rolled back: backend-9 failed")
 	seen.until("\n")
 	go io.Copy(io.Discard, reader)
-	if code := <-done; code != 1 {
+	if code := wait.Receive(t, "the command exits", done); code != 1 {
 		t.Errorf("exit code %d, want 1", code)
 	}
 	if err := d.end(); err != nil {

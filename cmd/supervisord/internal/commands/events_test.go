@@ -2,12 +2,15 @@ package commands
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/api/apitest"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -51,7 +54,7 @@ func TestEventsAreFollowedAcrossARestart(t *testing.T) {
 	note("after")
 	seen.until("after")
 	cancel()
-	if code := <-done; code != cli.ExitOK {
+	if code := wait.Receive(t, "the command exits", done); code != cli.ExitOK {
 		t.Errorf("exit code %d", code)
 	}
 	if err := d.end(); err != nil {
@@ -75,11 +78,14 @@ type lines struct {
 func (l *lines) until(want string) {
 	l.t.Helper()
 	part := make([]byte, 4096)
-	for !strings.Contains(l.text.String(), want) {
-		n, err := l.from.Read(part)
-		l.text.Write(part[:n])
-		if err != nil {
-			l.t.Fatalf("%v before %q; read\n%s", err, want, &l.text)
+	wait.Until(l.t, "read "+strconv.Quote(want), func(context.Context) error {
+		if strings.Contains(l.text.String(), want) {
+			return nil
 		}
-	}
+		n, err := l.from.Read(part)
+		if l.text.Write(part[:n]); err != nil {
+			return wait.Stop(fmt.Errorf("%w; read\n%s", err, &l.text))
+		}
+		return fmt.Errorf("read\n%s", &l.text)
+	}, wait.Every(0))
 }

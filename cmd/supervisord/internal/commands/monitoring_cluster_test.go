@@ -18,6 +18,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/freeport"
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/api/apitest"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -119,7 +120,7 @@ func startPrometheus(t *testing.T, tool, config string) func(query string, serie
 	})
 	return func(query string, series int) {
 		t.Helper()
-		for end := time.Now().Add(5 * time.Minute); ; time.Sleep(200 * time.Millisecond) {
+		wait.Until(t, query, func(context.Context) error {
 			var result struct {
 				Status, Error string
 				Data          struct{ Result []json.RawMessage }
@@ -129,12 +130,12 @@ func startPrometheus(t *testing.T, tool, config string) func(query string, serie
 				err = json.NewDecoder(r.Body).Decode(&result)
 				r.Body.Close()
 			}
-			if result.Status == "success" && (series == anyCount || len(result.Data.Result) == series) {
-				return
+			err = wait.Expect(result.Status == "success" && (series == anyCount || len(result.Data.Result) == series),
+				"want %d series, got %s: %s %v", series, result.Data.Result, result.Error, err)
+			if result.Error != "" {
+				return wait.Stop(err)
 			}
-			if result.Error != "" || time.Now().After(end) {
-				t.Fatalf("%s: want %d series, got %s: %s %v", query, series, result.Data.Result, result.Error, err)
-			}
-		}
+			return err
+		}, wait.Every(200*time.Millisecond))
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"github.com/supervisord/supervisord/internal/wait"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -161,7 +163,7 @@ func TestLoginPromptsAreShown(t *testing.T) {
 		shown <- line
 	}()
 	reached(t, d)
-	if line := <-shown; line != "Confirm user presence\n" {
+	if line := wait.Receive(t, "the prompt", shown); line != "Confirm user presence\n" {
 		t.Errorf("shown: %q", line)
 	}
 }
