@@ -22,15 +22,28 @@ import (
 //go:embed entry.sh
 var entry string
 
-// programs returns the programs to copy into the image along with their
-// dependencies.
-func programs() []string {
-	return []string{
+// servers selects the databases of a base image.
+type servers int
+
+const (
+	allServers servers = iota
+	onlyPostgres
+)
+
+// programs returns the programs, other than PostgreSQL's, to copy into the image along
+// with their dependencies.
+func (s servers) programs() []string {
+	tools := []string{
 		"/bin/dash", "/bin/cat", "/bin/mkdir", "/bin/chown", "/bin/chmod", "/bin/cp", "/bin/rm", "/bin/sleep", "/bin/grep", "/usr/bin/head", "/usr/bin/tail",
-		"/usr/bin/seq", "/usr/bin/tr", "/usr/bin/id", "/usr/bin/zstd", "/usr/bin/stat", "/bin/sync", "/bin/touch", "/usr/bin/sort", "/usr/bin/nice", "/usr/bin/ionice", "/usr/bin/setpriv", "/usr/bin/env", "/bin/ls",
+		"/usr/bin/seq", "/usr/bin/tr", "/usr/bin/id", "/usr/bin/stat", "/bin/sync", "/bin/touch", "/usr/bin/sort", "/usr/bin/nice", "/usr/bin/ionice", "/usr/bin/setpriv", "/usr/bin/env", "/bin/ls",
 		"/bin/sed", "/bin/mv", "/bin/date", "/usr/bin/wc", "/usr/bin/stdbuf", "/usr/libexec/coreutils/libstdbuf.so",
-		"/usr/sbin/mariadbd", "/usr/bin/mariadb", "/usr/bin/mariadb-dump", "/usr/bin/redis-server", "/usr/bin/redis-cli", "/usr/bin/redis-benchmark",
 	}
+	if s == onlyPostgres {
+		return tools
+	}
+	return slices.Concat(tools, redisModules(), []string{
+		"/usr/bin/zstd", "/usr/sbin/mariadbd", "/usr/bin/mariadb", "/usr/bin/mariadb-dump", "/usr/bin/redis-server", "/usr/bin/redis-cli", "/usr/bin/redis-benchmark",
+	})
 }
 
 // ImageVariable is the environment variable that selects another database
@@ -57,7 +70,7 @@ type packer struct {
 	seen map[string]bool
 }
 
-func pack(t testing.TB, to io.Writer, pg string) (err error) {
+func pack(t testing.TB, to io.Writer, pg string, s servers) (err error) {
 	p := packer{tar.NewWriter(to), map[string]bool{}}
 	defer func() { err = errors.Join(err, p.Close()) }()
 	for name, text := range map[string]string{
@@ -82,7 +95,7 @@ func pack(t testing.TB, to io.Writer, pg string) (err error) {
 	if err != nil {
 		return err
 	}
-	for _, name := range slices.DeleteFunc(slices.Concat(programs(), redisModules(), shared, binaries), bulky) {
+	for _, name := range slices.DeleteFunc(slices.Concat(s.programs(), shared, binaries), bulky) {
 		if err := p.program(t, name); err != nil {
 			return err
 		}
@@ -90,10 +103,21 @@ func pack(t testing.TB, to io.Writer, pg string) (err error) {
 	if err := p.link("/bin/sh", "dash"); err != nil {
 		return err
 	}
-	for _, dir := range []string{"/usr/share/postgresql/" + filepath.Base(pg), "/usr/share/mysql", "/usr/share/zoneinfo/Etc", "/usr/lib/locale/C.utf8"} {
+	for _, dir := range []string{"/usr/share/postgresql/" + filepath.Base(pg), "/usr/share/zoneinfo/Etc", "/usr/lib/locale/C.utf8"} {
 		if err := p.tree(dir, dir); err != nil {
 			return err
 		}
+	}
+	if s == onlyPostgres {
+		return nil
+	}
+	return p.mariaDB(t)
+}
+
+// mariaDB adds MariaDB's shared files and an initialized data directory.
+func (p packer) mariaDB(t testing.TB) (err error) {
+	if err := p.tree("/usr/share/mysql", "/usr/share/mysql"); err != nil {
+		return err
 	}
 	seed, err := os.MkdirTemp("/tmp", "dbtest-seed-")
 	if err != nil {

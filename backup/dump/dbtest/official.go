@@ -18,7 +18,7 @@ import (
 	"github.com/supervisord/supervisord/internal/testenv"
 )
 
-// All images share one layer that is built from this machine's packages, and one
+// All images but PostgresOnlyImage share one layer that is built from this machine's packages, and one
 // entrypoint. The entrypoint honors the official images' variables, including their _FILE
 // forms, and runs /docker-entrypoint-initdb.d once. Images are cached between test runs.
 
@@ -41,6 +41,14 @@ func PostgresImage(t testing.TB) string {
 		return image
 	}
 	return derive(t, "postgres", nil, postgresConfig()...)
+}
+
+// PostgresOnlyImage is like PostgresImage, but is smaller and needs no package other than
+// postgresql. It has no zstd, so the daemon compresses its dumps.
+func PostgresOnlyImage(t testing.TB) string {
+	t.Helper()
+	testenv.MainJob(t)
+	return deriveFrom(t, baseImage(t, onlyPostgres), "postgres", nil, postgresConfig()...)
 }
 
 // postgresVariable selects an image with the layout of PostgreSQL 18, as built by .ci/databases.
@@ -91,7 +99,11 @@ func RedisImage(t testing.TB) string {
 func derive(t testing.TB, kind string, files func(packer) error, instructions ...string) string {
 	t.Helper()
 	skip(t)
-	base := baseImage(t)
+	return deriveFrom(t, baseImage(t, allServers), kind, files, instructions...)
+}
+
+func deriveFrom(t testing.TB, base, kind string, files func(packer) error, instructions ...string) string {
+	t.Helper()
 	repository := "supervisord-test/" + kind
 	if kind == "databases" {
 		repository = "supervisord-test-databases"
@@ -123,11 +135,11 @@ func derive(t testing.TB, kind string, files func(packer) error, instructions ..
 	return tag
 }
 
-func baseImage(t testing.TB) string {
+func baseImage(t testing.TB, s servers) string {
 	t.Helper()
 	pg := filepath.Dir(filepath.Dir(Program(t, "/usr/lib/postgresql/*/bin/postgres")))
-	inputs := append(redisModules(), entry)
-	for _, name := range append(programs(), pg+"/bin/postgres") {
+	inputs := []string{entry}
+	for _, name := range append(s.programs(), pg+"/bin/postgres") {
 		info, err := os.Stat(Program(t, name))
 		if err != nil {
 			t.Fatal(err)
@@ -138,7 +150,7 @@ func baseImage(t testing.TB) string {
 	once(t, tag, func() {
 		r, w := io.Pipe()
 		defer r.Close()
-		go func() { w.CloseWithError(pack(t, w, pg)) }()
+		go func() { w.CloseWithError(pack(t, w, pg, s)) }()
 		docker(t, r, "import", "-c", "ENV PATH="+pg+"/bin:/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin", "-", tag)
 	})
 	return tag
