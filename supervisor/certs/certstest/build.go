@@ -16,7 +16,6 @@ const version = "v2.10.1"
 // necessary.
 func program(t testing.TB, name string) string {
 	t.Helper()
-	testenv.CI(t)
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		t.Fatal(err)

@@ -68,9 +68,17 @@ type Pebble struct {
 	log        *testenv.Log
 }
 
-// Start starts a CA.
+// Start starts a CA, and puts the test into "make test-ci".
 func Start(t testing.TB, o Options) *Pebble {
 	t.Helper()
+	testenv.CI(t)
+	return StartInMainJob(t, o)
+}
+
+// StartInMainJob is Start for a test of "make test".
+func StartInMainJob(t testing.TB, o Options) *Pebble {
+	t.Helper()
+	testenv.MainJob(t)
 	binary := program(t, "pebble")
 	p := &Pebble{t: t, options: o, dir: t.TempDir(), address: FreeAddress(t), management: FreeAddress(t), log: &testenv.Log{}}
 	if o.DNS == "" {
