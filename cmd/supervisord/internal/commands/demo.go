@@ -19,12 +19,16 @@ import (
 	"github.com/supervisord/supervisord/internal/rig"
 )
 
-// The demo's load in requests per second. Each takes 5ms of CPU, so a backend
-// with a quarter of a core is saturated at 50.
-const (
-	demoLow  = 10
-	demoHigh = 90
-)
+// demoProbe is the service on which the demo measures the host's capacity, so it has
+// no CPU limit. It then becomes demoSecure, without a restart.
+const demoProbe = `services:
+  secure:
+    image: %s
+    x-ingress: {hosts: [` + demoHost + `], port: 4000}
+`
+
+// probeTime is the duration of that measurement.
+const probeTime = 1500 * time.Millisecond
 
 // demoCompose scales in much sooner than is sensible in production, to keep the
 // demo short.
@@ -32,7 +36,7 @@ const demoCompose = `services:
   backend:
     image: %s
     environment: {WORK_MS: "5"}
-    deploy: {replicas: 2, resources: {limits: {cpus: "0.25", memory: 64M}}}
+    deploy: {replicas: 2, resources: {limits: {cpus: "%.2f", memory: 64M}}}
     x-autoscale:
       min: 2
       max: 6
@@ -54,8 +58,9 @@ func Demo(e cli.Env) *cobra.Command {
 		Short: "Demonstrate autoscaling under real load, behind nginx",
 		Long: `demo starts a CPU-bound backend, a private nginx and a one-host cluster in a
 temporary directory, sends rising and falling load through nginx, and prints a
-summary. It needs only Docker and nginx, and pulls no image. It removes
-everything it created.`,
+summary. It first measures what the host can serve, and uses a smaller load and
+smaller instances on a slow or busy host. It needs only Docker and nginx, and
+pulls no image. It removes everything it created.`,
 		Args: cli.Want(),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runDemo(cmd.Context(), e, source) },
 	}
@@ -120,29 +125,51 @@ func runDemo(ctx context.Context, e cli.Env, source string) (err error) {
 	return play(ctx, e, r, name)
 }
 
+// measure returns the size of the demo that the host can serve through nginx.
+func measure(ctx context.Context, out io.Writer, url string) (demo.Size, error) {
+	if err := serving(ctx, url, demoHost); err != nil {
+		return demo.Size{}, err
+	}
+	capacity, err := demo.Capacity(ctx, url, demoHost, probeTime)
+	if err != nil {
+		return demo.Size{}, err
+	}
+	size := demo.SizeFor(capacity)
+	fmt.Fprintf(out, "this host serves %.0f requests per second: the load will rise to %.0f, on instances with %.2f CPUs\n", capacity, size.High, size.CPUs)
+	return size, nil
+}
+
 // play starts the daemon, raises and lowers the load, and prints the summary.
 func play(ctx context.Context, e cli.Env, r *rig.Rig, image string) error {
-	if err := r.WriteCompose(fmt.Sprintf(demoCompose+demoSecure, image, image)); err != nil {
+	if err := r.WriteCompose(fmt.Sprintf(demoProbe, image)); err != nil {
 		return err
 	}
 	fmt.Fprintf(e.Out, "starting the daemon: nginx on http://%s, API and web UI on http://%s\n", r.Public, r.API)
 	if err := r.Start(ctx); err != nil {
 		return err
 	}
-	if err := serving(ctx, "http://"+r.Public+"/"); err != nil {
+	url := "http://" + r.Public + "/"
+	size, err := measure(ctx, e.Out, url)
+	if err != nil {
+		return err
+	}
+	if err := r.WriteCompose(fmt.Sprintf(demoCompose+demoSecure, image, size.CPUs, image)); err != nil {
+		return err
+	}
+	if err := serving(ctx, url, r.Public); err != nil {
 		return err
 	}
 	if err := showTLS(ctx, e.Out, r); err != nil {
 		return err
 	}
 	load, err := demo.NewLoad(demo.LoadOptions{
-		URL: "http://" + r.Public + "/", Open: true, Rate: demoLow, Fresh: 0.5,
+		URL: url, Open: true, Rate: size.Low, Fresh: 0.5,
 		Methods: []demo.Method{{Name: "GET", Weight: 4}, {Name: "POST", Weight: 1}},
 	})
 	if err != nil {
 		return err
 	}
-	s := newShow(r, load, screenOn(e.Out))
+	s := newShow(r, load, size, screenOn(e.Out))
 	summary, err := s.run(ctx)
 	if err != nil {
 		return err
@@ -171,8 +198,8 @@ func screenOn(w io.Writer) *demo.Screen {
 	return demo.NewScreen(w, demo.ScreenOptions{})
 }
 
-// serving waits for the first successful response through nginx.
-func serving(ctx context.Context, url string) error {
+// serving waits for the first successful response of a site through nginx.
+func serving(ctx context.Context, url, host string) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	last := errors.New("no request sent yet")
@@ -181,6 +208,7 @@ func serving(ctx context.Context, url string) error {
 		if err != nil {
 			return err
 		}
+		req.Host = host
 		resp, err := http.DefaultClient.Do(req)
 		if err == nil {
 			err = resp.Body.Close()

@@ -14,6 +14,7 @@ import (
 type show struct {
 	rig    *rig.Rig
 	load   *demo.Load
+	size   demo.Size
 	screen *demo.Screen
 	start  time.Time
 	view   demo.View
@@ -24,8 +25,8 @@ type show struct {
 	seq           uint64
 }
 
-func newShow(r *rig.Rig, l *demo.Load, s *demo.Screen) *show {
-	return &show{rig: r, load: l, screen: s, view: demo.View{Above: 0.7, Below: 0.3}}
+func newShow(r *rig.Rig, l *demo.Load, size demo.Size, s *demo.Screen) *show {
+	return &show{rig: r, load: l, size: size, screen: s, view: demo.View{Above: 0.7, Below: 0.3}}
 }
 
 // run runs the phases of the demo and returns the summary.
@@ -43,7 +44,7 @@ func (s *show) run(ctx context.Context) (sum demo.Summary, err error) {
 }
 
 const (
-	calm    = 5 * time.Second
+	calm    = 3 * time.Second
 	plateau = 12 * time.Second
 	// phaseTimeout is the timeout for each phase. Anything still pending then is
 	// reported as not having happened.
@@ -51,15 +52,18 @@ const (
 )
 
 func (s *show) acts(ctx context.Context) error {
-	s.view.Phase, s.view.Rate = "a little load", demoLow
-	if err := s.until(ctx, time.Now().Add(calm), func() bool { return false }); err != nil {
+	s.view.Phase, s.view.Rate = "a little load", s.size.Low
+	settled := func() bool {
+		return s.view.Ready == s.view.Min && s.view.Desired == s.view.Min && time.Since(s.start) >= calm
+	}
+	if err := s.until(ctx, s.start.Add(phaseTimeout), settled); err != nil {
 		return err
 	}
-	s.sum.First, s.sum.Before, s.sum.After = s.view.Ready, demoLow, demoHigh
+	s.sum.First, s.sum.Before, s.sum.After = s.view.Ready, s.size.Low, s.size.High
 
-	s.view.Phase, s.view.Rate = "the load rises", demoHigh
+	s.view.Phase, s.view.Rate = "the load rises", s.size.High
 	step := time.Now()
-	if err := s.load.SetRate(demoHigh); err != nil {
+	if err := s.load.SetRate(s.size.High); err != nil {
 		return err
 	}
 	grown := func() bool {
@@ -78,9 +82,9 @@ func (s *show) acts(ctx context.Context) error {
 		s.sum.ToServing = first.First.Sub(step)
 	}
 
-	s.view.Phase, s.view.Rate = "the load falls", demoLow
+	s.view.Phase, s.view.Rate = "the load falls", s.size.Low
 	fall := time.Now()
-	if err := s.load.SetRate(demoLow); err != nil {
+	if err := s.load.SetRate(s.size.Low); err != nil {
 		return err
 	}
 	shrunk := func() bool { return s.view.Ready == s.sum.First && s.view.Draining == 0 }
