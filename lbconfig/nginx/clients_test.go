@@ -13,6 +13,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/lbconfig/nginx"
 )
 
 // aboutTheClient echoes the headers that an application may use to identify the
@@ -139,6 +140,8 @@ func TestIPv6(t *testing.T) {
 					t.Fatal(err)
 				}
 				defer l.Close()
+				// The applier falls back to IPv4 only after this timeout.
+				p.change = append(p.change, func(o *nginx.Options) { o.AnswerWithin = 10 * time.Second })
 			}
 			cfg := p.config(site("a", backend(t, "ok")))
 			cfg.Listen = []string{port}
