@@ -1,5 +1,6 @@
-# The Debian package: "make deb", or "make release". It contains the binary, the unit and the
-# example compose file. "supervisord install" then replaces nginx's main configuration.
+# The Debian package: "make deb", or "make release". It contains the binary, the unit, the manual,
+# nginx.conf and the example compose file.
+# "supervisord install" then replaces nginx's main configuration.
 name: supervisord
 arch: ${ARCH}
 platform: linux
@@ -42,6 +43,8 @@ contents:
     expand: true
   - src: docker-compose.prod.yml
     dst: /usr/share/doc/supervisord/examples/docker-compose.prod.yml
+  - src: nginx.conf
+    dst: /usr/share/doc/supervisord/nginx.conf
   - src: README.md
     dst: /usr/share/doc/supervisord/README.md
   - src: docs/*.md
