@@ -17,7 +17,7 @@ import (
 const (
 	// Latest is the release that the API and upgrade tests compare with. Advance it
 	// after each release, and keep the previous value in Compatible.
-	Latest = "6b328138"
+	Latest = "94040741"
 	// Format8 is the last release with state format 8, before releases recorded their stages and
 	// backups had ledgers.
 	Format8 = "f2c5d376"
@@ -32,6 +32,8 @@ const (
 	Format11 = "c0065568"
 	// firstFormat12 is the first release with the host pool and side projects.
 	firstFormat12 = "3bfe161c"
+	// secretsDenied is the first release that denies production's secrets to side projects.
+	secretsDenied = "6b328138"
 	// Baseline is the first release with a compatibility promise.
 	Baseline = "c7aaaa7"
 	// Oldest is the oldest release with certificates and backups.
@@ -44,7 +46,7 @@ func Compatible() []string {
 	if !testenv.IsFull() {
 		return []string{Baseline, Latest}
 	}
-	return []string{Baseline, Format7, Format8, Format9, Format10, Format11, firstFormat12, Latest}
+	return []string{Baseline, Format7, Format8, Format9, Format10, Format11, firstFormat12, secretsDenied, Latest}
 }
 
 // Root returns the root directory of the checkout.
@@ -60,9 +62,13 @@ func Root(t testing.TB) string {
 // Source extracts a commit into a temporary directory, which it returns.
 func Source(t testing.TB, commit string) string {
 	t.Helper()
-	root, git := Root(t), testenv.Tool(t, "git")
+	root := Root(t)
+	if !exists(t, filepath.Join(root, ".git")) {
+		testenv.Inapplicable(t, "the source has no git history, from which to build the release "+commit)
+	}
+	git := testenv.Tool(t, "git")
 	if exec.CommandContext(t.Context(), git, "-C", root, "cat-file", "-e", commit+"^{commit}").Run() != nil {
-		testenv.Missing(t, "commit "+commit+" in the git history (git fetch --unshallow gets it)")
+		testenv.Missing(t, "commit "+commit+" in the git history")
 	}
 	dir, archive := t.TempDir(), filepath.Join(t.TempDir(), "source.tar")
 	Run(t, root, git, "archive", "--output", archive, commit)
@@ -73,13 +79,17 @@ func Source(t testing.TB, commit string) string {
 // Binary returns the path of the supervisord binary of a commit.
 func Binary(t testing.TB, commit string) string {
 	t.Helper()
-	return Cached(t, commit, "supervisord", func(path string) { Build(t, Source(t, commit), path, commit) })
+	return Cached(t, commit, "supervisord", func(path string) {
+		// Without optimizations, the release's own packages compile in half the time.
+		Build(t, Source(t, commit), path, commit, "-gcflags=./...=-N -l -dwarf=false")
+	})
 }
 
 // Build compiles the binary from the source in dir.
-func Build(t testing.TB, dir, path, version string) {
+func Build(t testing.TB, dir, path, version string, flags ...string) {
 	t.Helper()
-	Run(t, dir, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w -X main.version="+version, "-o", path, "./cmd/supervisord")
+	args := append([]string{"build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w -X main.version=" + version, "-o", path}, flags...)
+	Run(t, dir, "go", append(args, "./cmd/supervisord")...)
 }
 
 // Cached returns the path of a file that is derived from a commit. If the cache does
