@@ -48,13 +48,22 @@ const ownSysctls = `[Service]
 ExecStartPre=/bin/sh -ec 'mountpoint -q /proc/sys/net || { mkdir -p /run/proc; mount -t proc proc /run/proc; mount --bind /run/proc/sys/net /proc/sys/net; }'
 `
 
+// noRegistries makes every request to a registry outside the test networks fail on the host, because
+// nothing listens on the discard port.
+const noRegistries = `[Service]
+Environment=HTTP_PROXY=http://127.0.0.1:9 HTTPS_PROXY=http://127.0.0.1:9 NO_PROXY=198.18.0.0/15
+`
+
 // recipeOf returns the recipe for a suite. "sid" is trixie with Docker and
 // nginx from sid, because sid's systemd does not start on a machine with cgroup
 // v1. If upgrades is set, the hosts get the packages of a newer Docker.
 func recipeOf(suite string, upgrades bool) (Recipe, error) {
 	r := Recipe{
 		Suite: suite, Packages: common, Later: []string{"ufw", "firewalld"},
-		Files: map[string]string{"etc/systemd/system/docker.service.d/sysctl.conf": ownSysctls},
+		Files: map[string]string{
+			"etc/systemd/system/docker.service.d/sysctl.conf":     ownSysctls,
+			"etc/systemd/system/docker.service.d/registries.conf": noRegistries,
+		},
 	}
 	engine := []string{"docker.io", "docker-cli", "containerd"}
 	switch suite {
@@ -190,9 +199,8 @@ func apt(ctx context.Context, root string, packages ...string) error {
 	return err
 }
 
-var errNoMirror = errors.New("this machine has no source of Debian packages in /etc/apt")
-
-// mirror returns the Debian mirror that this machine uses.
+// mirror returns the Debian mirror that this machine uses, or Debian's default if the machine runs
+// another distribution.
 func mirror() (string, error) {
 	files, err := filepath.Glob("/etc/apt/sources.list.d/*")
 	if err != nil {
@@ -216,5 +224,5 @@ func mirror() (string, error) {
 			}
 		}
 	}
-	return "", errNoMirror
+	return "http://deb.debian.org/debian", nil
 }
