@@ -7,16 +7,18 @@ RELEASE := $(shell git describe --tags --exact-match --match 'v$(NUMBER)' --dirt
 VERSION ?= $(or $(RELEASE),$(NUMBER)$(addprefix +,$(COMMIT)))
 LDFLAGS := -s -w -X main.version=$(VERSION)
 
-# All builds share these settings, and with them the build cache.
-export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
+# All builds share these settings, and with them the build cache. The binaries are stripped, and
+# compiling is an eighth faster without debug information.
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false
 export CGO_ENABLED := 0
 export GO
 
 HOSTS   := ./test/hosts
+FULL    := SUPERVISORD_TEST_TIER=full
 # The commit time orders the packages that have the same version number.
 DEBVERSION ?= $(NUMBER)+$(shell TZ=UTC git log -1 --format=%cd --date=format-local:%Y%m%d%H%M%S 2>/dev/null || echo 0)
 
-.PHONY: all build deb release publish vulncheck demo test test-full test-hosts test-vm test-databases unit lint lint-ui bench soak chaos sim docs clean
+.PHONY: all build deb deb-path release publish vulncheck demo test test-ci test-full test-hosts test-vm test-databases unit lint lint-ui bench soak chaos sim docs clean
 
 all: build
 
@@ -27,6 +29,9 @@ build:
 DEB := dist/supervisord_$(DEBVERSION)_$(shell $(GO) env GOARCH).deb
 deb:
 	GO='$(GO)' PACKAGES=deb ./.ci/release '$(VERSION)' '$(DEBVERSION)' $(shell $(GO) env GOARCH)
+
+deb-path:
+	@echo $(CURDIR)/$(DEB)
 
 # Builds the release artifacts: Debian packages, tarballs for Linux and the macOS client,
 # SBOMs and checksums. The build is reproducible.
@@ -47,42 +52,46 @@ demo: build
 	./.ci/install demo
 	./bin/supervisord demo
 
-# Every feature, with a real engine, nginx, databases and three hosts. .ci/test defines
-# the stages.
+# The three tiers of tests; see docs/testing.md. make test runs the quick tests of every package, and
+# then proves the main job with Docker, nginx, PostgreSQL and Pebble.
 test:
-	./.ci/install test
-	./.ci/test
+	@./.ci/test test
 
-# make test, plus the slow scenarios, the race detector in the end-to-end daemon, 1,000
-# simulation seeds, fuzzing and the soak tests.
+# The rest of what each change must pass: lint, the race detector, the simulation, the end-to-end
+# tests and three hosts.
+test-ci:
+	@./.ci/test ci
+
+# Every stage that has not passed on this commit yet. It takes hours, and can be interrupted.
+# PART=2/4 runs the second of four parts.
 test-full:
-	SUPERVISORD_TEST_FULL=1 ./.ci/install test
-	SUPERVISORD_TEST_FULL=1 ./.ci/test
+	@./.ci/test $(or $(PART),full)
 
 # The Debian suite for test-hosts and test-vm: bookworm, trixie or sid. With sid,
 # test-hosts takes only the engine and nginx from sid and the rest from trixie.
 SUITE ?= bookworm
 
 # Three real hosts on this machine, each with its own systemd, engine and nginx, and
-# their failures under load: about half an hour.
+# their failures under load. These tests of the full tier depend the most on the platform.
+PLATFORM_TESTS := Hosts|Faults|Clocks|Engine|Install|Shop|Links|Stacks|RequestPath|DrainWaitsForRequestsFromOtherHosts|BalancedNames|SleepAcrossHosts|DeployOverSSH|RestoreAcrossFailover
 test-hosts: deb
-	./.ci/install test
-	SUPERVISORD_DEB=$(CURDIR)/$(DEB) $(GO) test -tags hosts -v -count=1 -timeout 60m $(HOSTS) -hosts.suite=$(SUITE)
+	./.ci/install ci
+	SUPERVISORD_DEB=$(CURDIR)/$(DEB) $(FULL) $(GO) test -tags hosts -v -count=1 -timeout 3h $(HOSTS) -run '^Test($(PLATFORM_TESTS))$$' -hosts.suite=$(SUITE)
 
 # Tests the package from installation to removal in a virtual machine with its own
 # kernel and cgroup v2. Without KVM it takes ten minutes or more.
 test-vm: deb
 	./.ci/install vm
-	SUPERVISORD_DEB=$(CURDIR)/$(DEB) $(GO) test -tags hosts -v -count=1 -timeout 6h ./test/vm -vm.suite=$(SUITE)
+	SUPERVISORD_DEB=$(CURDIR)/$(DEB) $(FULL) $(GO) test -tags hosts -v -count=1 -timeout 6h ./test/vm -vm.suite=$(SUITE)
 
 # Backups of databases that Debian 12 does not have, such as MySQL: downloads about 500 MB.
 test-databases:
-	./.ci/install test
+	./.ci/install ci
 	./.ci/databases
 
 # The quick tests that need only Go.
 unit:
-	$(GO) test -vet=off -short -p 4 ./...
+	@./.ci/test unit
 
 lint: lint-ui
 	@test -z "$$(gofmt -l .)" || { echo "not gofmt-clean:"; gofmt -l .; exit 1; }
@@ -107,16 +116,16 @@ sim:
 DURATION ?= 2m
 RATE     ?= 200
 soak:
-	./.ci/install test
-	$(GO) test ./test/e2e -run '^TestLongRequestsSurviveScalingAndDeploys$$' -soak.duration=$(DURATION) -soak.rate=$(RATE) -v -count=1 -timeout 24h
+	./.ci/install ci
+	$(FULL) $(GO) test ./test/e2e -run '^TestLongRequestsSurviveScalingAndDeploys$$' -soak.duration=$(DURATION) -soak.rate=$(RATE) -v -count=1 -timeout 24h
 
 # Scales, deploys and kills instances under load.
 SCALES  ?= 10
 DEPLOYS ?= 6
 KILLS   ?= 3
 soak-deploys:
-	./.ci/install test
-	$(GO) test ./test/e2e -run '^TestSoak$$' -soak.scales=$(SCALES) -soak.deploys=$(DEPLOYS) -soak.kills=$(KILLS) -v -count=1 -timeout 60m
+	./.ci/install ci
+	$(FULL) $(GO) test ./test/e2e -run '^TestSoak$$' -soak.scales=$(SCALES) -soak.deploys=$(DEPLOYS) -soak.kills=$(KILLS) -v -count=1 -timeout 60m
 
 # Replays request traces through the autoscaler. TRACES is a directory of CSV files with
 # the columns timestamp_seconds,requests_per_second.
@@ -135,10 +144,10 @@ test-compose-files:
 STEPS ?= 200
 chaos: DURATION = 30m
 chaos:
-	./.ci/install test
-	SUPERVISORD_TEST_FULL=1 $(GO) test -tags hosts $(HOSTS) -run '^TestFailover$$' -v -count=1 -timeout 2h
-	$(GO) test -tags hosts $(HOSTS) -run '^TestChaos$$' -chaos.duration=$(DURATION) $(if $(SEED),-chaos.seed=$(SEED)) -v -count=1 -timeout 24h
-	$(GO) test -tags hosts $(HOSTS) -run '^TestYear$$' -year.steps=$(STEPS) $(if $(SEED),-year.seed=$(SEED)) -v -count=1 -timeout 24h
+	./.ci/install ci
+	$(FULL) $(GO) test -tags hosts $(HOSTS) -run '^TestFailover$$' -v -count=1 -timeout 2h
+	$(FULL) $(GO) test -tags hosts $(HOSTS) -run '^TestChaos$$' -chaos.duration=$(DURATION) $(if $(SEED),-chaos.seed=$(SEED)) -v -count=1 -timeout 24h
+	$(FULL) $(GO) test -tags hosts $(HOSTS) -run '^TestYear$$' -year.steps=$(STEPS) $(if $(SEED),-year.seed=$(SEED)) -v -count=1 -timeout 24h
 
 # The benchmarks.
 bench: build
@@ -147,7 +156,7 @@ bench: build
 
 # The daemon's CPU and memory usage with 40 containers, at rest and under load.
 bench-rest:
-	./.ci/install test
+	./.ci/install ci
 	$(GO) test ./test/e2e -run '^$$' -bench '^BenchmarkFortyContainers$$' -benchtime 1x -timeout 30m
 
 # Regenerates docs/reference and docs/man.
@@ -158,7 +167,7 @@ docs:
 SHOTS := dist/screenshots
 screenshots:
 	./.ci/install screenshots
-	$(GO) test ./test/e2e -run '^TestScreenshots$$' -screenshots=$(CURDIR)/$(SHOTS) -count=1 -timeout 30m
+	$(FULL) $(GO) test ./test/e2e -run '^TestScreenshots$$' -screenshots=$(CURDIR)/$(SHOTS) -count=1 -timeout 30m
 	pngquant --force --strip --output docs/images/web-ui.png $(SHOTS)/overview-healthy-1440-light.png
 	pngquant --force --strip --output docs/images/web-ui-outage.png $(SHOTS)/overview-outage-1440-dark.png
 	pngquant --force --strip --output docs/images/web-ui-scaling.png $(SHOTS)/scaling-healthy-1440-light.png

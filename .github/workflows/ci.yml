@@ -21,8 +21,4 @@ jobs:
         with:
           fetch-depth: 0 # The upgrade tests build earlier releases.
           persist-credentials: false
-      - uses: actions/setup-go@v6
-        with:
-          go-version: stable
-      # The tests install packages and start containers, which requires root.
-      - run: sudo -E env "PATH=$PATH" make test
+      - run: .ci/debian make test test-ci

@@ -16,10 +16,7 @@ jobs:
         with:
           fetch-depth: 0 # The upgrade tests build earlier releases.
           persist-credentials: false
-      - uses: actions/setup-go@v6
-        with:
-          go-version: stable
-      - run: sudo -E env "PATH=$PATH" make test
+      - run: .ci/debian make test test-ci
 
   release:
     needs: test

@@ -59,6 +59,20 @@ func TestDebianPackageConflictsWithSupervisor(t *testing.T) {
 	}
 }
 
+// The installation guide links to these files, from the directory that holds the manual.
+func TestDebianPackageHasTheFilesThatTheManualNeeds(t *testing.T) {
+	type file struct{ Src, Dst string }
+	var config struct{ Contents []file }
+	if err := yaml.Unmarshal(repositoryFile(t, "systemd/package/nfpm.yaml"), &config); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"nginx.conf", "README.md"} {
+		if !slices.Contains(config.Contents, file{name, "/usr/share/doc/supervisord/" + name}) {
+			t.Errorf("the package lacks %s", name)
+		}
+	}
+}
+
 // go install rejects modules with replace or exclude directives.
 func TestModuleSupportsGoInstall(t *testing.T) {
 	if directive := regexp.MustCompile(`(?m)^(replace|exclude)\b.*`).Find(repositoryFile(t, "go.mod")); directive != nil {
@@ -68,9 +82,9 @@ func TestModuleSupportsGoInstall(t *testing.T) {
 
 func TestWorkflowsOnlyRunMakeTargets(t *testing.T) {
 	makefile := string(repositoryFile(t, "Makefile"))
-	command := regexp.MustCompile(`^(?:sudo -E env "PATH=\$PATH" )?make ([a-z-]+)$`)
+	command := regexp.MustCompile(`^(?:\.ci/debian )?make ([a-z -]+)(?: PART=.*)?$`)
 	for name, want := range map[string][]string{
-		"ci.yml": {"test"}, "nightly.yml": {"test-full", "vulncheck"}, "release.yml": {"publish", "release", "test"},
+		"ci.yml": {"test", "test-ci"}, "nightly.yml": {"test-full", "vulncheck"}, "release.yml": {"publish", "release", "test", "test-ci"},
 	} {
 		var workflow struct {
 			Jobs map[string]struct{ Steps []struct{ Run string } }
@@ -81,13 +95,14 @@ func TestWorkflowsOnlyRunMakeTargets(t *testing.T) {
 		var targets []string
 		for _, job := range workflow.Jobs {
 			for _, step := range job.Steps {
-				if m := command.FindStringSubmatch(step.Run); m != nil && strings.Contains(makefile, "\n"+m[1]+":") {
-					targets = append(targets, m[1])
+				if m := command.FindStringSubmatch(step.Run); m != nil {
+					targets = append(targets, strings.Fields(m[1])...)
 				} else if step.Run != "" {
 					t.Errorf("%s runs %q, which is not a make target", name, step.Run)
 				}
 			}
 		}
+		targets = slices.DeleteFunc(targets, func(target string) bool { return !strings.Contains(makefile, "\n"+target+":") })
 		if slices.Sort(targets); !slices.Equal(targets, want) {
 			t.Errorf("%s runs the targets %v, want %v", name, targets, want)
 		}

@@ -51,7 +51,7 @@ func StandIn(t *testing.T, name string) string {
 	root := filepath.Join(unpackedPackages, name)
 	packages, err := os.ReadFile(filepath.Join(root, "packages"))
 	if err != nil {
-		testenv.Missing(t, "the packages in "+root+", which are unpacked if SUPERVISORD_TEST_FULL=1")
+		testenv.Missing(t, "the packages in "+root)
 	}
 	base := cachedImage(t, "unpacked-"+name, append(packages, importScript...), func(tag string) *exec.Cmd {
 		return exec.CommandContext(t.Context(), "bash", "-c", importScript, "import", root, tag, t.TempDir())

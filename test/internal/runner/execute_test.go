@@ -1,0 +1,115 @@
+package main
+
+import (
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/supervisord/supervisord/internal/testenv"
+)
+
+// sample has a test for each way to end. A test that calls once fails only in its first run.
+const sample = `package sample
+
+import (
+	"os"
+	"testing"
+)
+
+func once(t *testing.T, why string) {
+	if os.Mkdir(t.Name(), 0o755) == nil {
+		t.Run("part", func(t *testing.T) { t.Error(why) })
+	}
+}
+
+func TestPasses(t *testing.T)    {}
+func TestFails(t *testing.T)     { t.Error("always") }
+func TestByChance(t *testing.T)  { once(t, "gave up waiting") }
+func TestInvariant(t *testing.T) { once(t, "violated invariant: requests were lost") }
+func TestRace(t *testing.T)      { once(t, "WARNING: DATA RACE") }
+func TestNoIPv6(t *testing.T)    { t.Skip("` + testenv.SkipInapplicable + `no IPv6") }
+func TestSkipped(t *testing.T)   { t.Skip("` + testenv.SkipTier + `") }
+func TestExits(t *testing.T)     { os.Exit(3) }
+`
+
+func git(t *testing.T, dir string, args ...string) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), testenv.Tool(t, "git"), append([]string{"-c", "user.name=Test", "-c", "user.email=test@example.com"}, args...)...)
+	cmd.Dir = dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("git %s: %v: %s", args[0], err, out)
+	}
+}
+
+func TestVerdictsAndReruns(t *testing.T) {
+	testenv.CI(t)
+	for _, tc := range []struct {
+		tier                 testenv.Tier
+		tests, failed, flaky string
+	}{
+		{testenv.TierTest, "TestPasses|TestByChance", "TestByChance", ""},
+		{testenv.TierCI, "TestPasses|TestByChance|TestNoIPv6", "", "TestByChance"},
+		{testenv.TierCI, "TestFails|TestInvariant|TestRace|TestSkipped", "TestFails TestInvariant TestRace TestSkipped", ""},
+		{testenv.TierCI, "TestPasses|TestExits", "TestExits", ""},
+	} {
+		t.Chdir(t.TempDir())
+		testenv.WriteFiles(t, ".", map[string]string{"go.mod": "module m\n", "sample/sample_test.go": sample})
+		r, err := newRunner(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		var out testenv.Log
+		r.progress.out = &out
+		s := stage{name: "sample", tier: tc.tier, tests: r.catalog.where(named(tc.tests))}
+		for n := range s.tests {
+			s.tests[n].tier = tc.tier
+		}
+		o := r.execute(t.Context(), s)
+		r.rerun(t.Context(), o)
+		names := func(results []*result) string {
+			var c catalog
+			for _, result := range results {
+				c = append(c, result.test)
+			}
+			return strings.Join(c.names(), " ")
+		}
+		err = r.summarize([]*outcome{o})
+		if names(o.failed) != tc.failed || names(o.flaky) != tc.flaky || (err != nil) != (tc.failed != "") {
+			t.Errorf("%+v: failed %q, flaky %q, error %v\n%s", tc, names(o.failed), names(o.flaky), err, out.String())
+		}
+		if tc.flaky != "" && (!strings.Contains(out.String(), "TestByChance is FLAKY") || !strings.Contains(out.String(), "TestNoIPv6: no IPv6")) {
+			t.Errorf("the summary omits the flaky or the skipped test:\n%s", out.String())
+		}
+	}
+}
+
+func TestLedgerBelongsToOneUnchangedCommit(t *testing.T) {
+	dir, cache := t.TempDir(), t.TempDir()
+	stages := []stage{{name: "a"}, {name: "b"}}
+	left := func() int { return len(openLedger(t.Context(), dir, cache).left(stages)) }
+	record := func(passed bool) {
+		t.Helper()
+		if err := openLedger(t.Context(), dir, cache).record(stages[0], passed); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, step := range []struct {
+		name string
+		do   func()
+		want int
+	}{
+		{"a pass in a tarball", func() { record(true) }, 2},
+		{"the first commit", func() { git(t, dir, "init"); git(t, dir, "commit", "--allow-empty", "-m", "first") }, 2},
+		{"a pass", func() { record(true) }, 1},
+		{"a failure", func() { record(false) }, 2},
+		{"another pass", func() { record(true) }, 1},
+		{"a pass with an edit", func() { testenv.WriteFiles(t, dir, map[string]string{"file": ""}); record(true) }, 2},
+		{"the next commit", func() { git(t, dir, "add", filepath.Join(dir, "file")); git(t, dir, "commit", "-m", "next") }, 2},
+		{"the first commit again", func() { git(t, dir, "checkout", "HEAD~") }, 1},
+	} {
+		if step.do(); left() != step.want {
+			t.Fatalf("after %s, %d stages are left, want %d", step.name, left(), step.want)
+		}
+	}
+}

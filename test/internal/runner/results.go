@@ -1,0 +1,103 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/supervisord/supervisord/internal/testenv"
+)
+
+// An event is a line of test2json's output.
+type event struct {
+	Action, Test, Output string
+	Elapsed              float64
+}
+
+// A result is the outcome of a top-level test.
+type result struct {
+	test
+	// action is "pass", "fail" or "skip". It is empty if the test did not finish.
+	action  string
+	elapsed time.Duration
+	// output includes the output of the subtests.
+	output strings.Builder
+}
+
+// A transcript collects the results of one test binary.
+type transcript struct {
+	results map[string]*result
+	// other is the output that belongs to no test.
+	other strings.Builder
+	// inapplicable lists the tests and subtests that do not apply to this machine, with their reasons.
+	inapplicable []string
+}
+
+func newTranscript(tests catalog) *transcript {
+	t := &transcript{results: map[string]*result{}}
+	for _, test := range tests {
+		t.results[test.name] = &result{test: test}
+	}
+	return t
+}
+
+// read records events until their end, and calls finished for each top-level test.
+func (t *transcript) read(events io.Reader, finished func(*result)) error {
+	for decoder := json.NewDecoder(events); ; {
+		var e event
+		if err := decoder.Decode(&e); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return fmt.Errorf("read the results: %w", err)
+		}
+		top, _, isSubtest := strings.Cut(e.Test, "/")
+		switch r := t.results[top]; {
+		case r == nil:
+			t.other.WriteString(e.Output)
+		case e.Action == "output":
+			if _, why, ok := strings.Cut(e.Output, testenv.SkipInapplicable); ok {
+				t.inapplicable = append(t.inapplicable, r.pkg+"."+e.Test+": "+strings.TrimSpace(why))
+			}
+			if !strings.HasPrefix(e.Output, "=== ") {
+				r.output.WriteString(e.Output)
+			}
+		case !isSubtest && (e.Action == "pass" || e.Action == "fail" || e.Action == "skip"):
+			r.action, r.elapsed = e.Action, time.Duration(e.Elapsed*float64(time.Second))
+			finished(r)
+		}
+	}
+}
+
+// failure returns why the result fails a stage of the tier, or "" if it does not.
+func (r *result) failure(tier testenv.Tier) string {
+	switch output := r.output.String(); {
+	case r.action == "":
+		return "did not finish"
+	case r.action == "fail":
+		return "failed"
+	case r.action == "pass" || strings.Contains(output, testenv.SkipInapplicable):
+		return ""
+	case strings.Contains(output, testenv.SkipOnRequest) && tier.Includes(testenv.TierFull):
+		return "lacks its flags"
+	case r.tier != testenv.TierUnit && !strings.Contains(output, testenv.SkipOnRequest):
+		return "was skipped in its tier"
+	}
+	// A helper has found that the test is not quick, and a later tier runs the test.
+	return ""
+}
+
+// isConclusive reports whether output shows a defect that a passing rerun would not refute: a data race,
+// a crash, a falsified property or a violated invariant.
+func isConclusive(output string) bool {
+	return regexp.MustCompile(`DATA RACE|(?m:^\s*(panic|fatal error): )|\[rapid\] (failed|panic|flaky)|invariant`).MatchString(output)
+}
+
+// mayRerun reports whether a failure in a stage could have come from a busy machine.
+func (r *result) mayRerun(s stage) bool {
+	return s.tier.Includes(testenv.TierCI) && !s.cpuBound && r.action == "fail" &&
+		!strings.HasPrefix(r.name, "TestSim") && !isConclusive(r.output.String())
+}
