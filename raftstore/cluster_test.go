@@ -287,10 +287,10 @@ func TestRandomFaultsLoseNoAcknowledgedEntries(t *testing.T) {
 					}
 				}
 				if at < len(acked) {
-					t.Errorf("%q was acknowledged and is not there in order", acked[at])
+					t.Errorf("invariant: %q was acknowledged and is not there in order", acked[at])
 				}
 				if len(got) > len(acked)+unknown {
-					t.Errorf("%d entries of %d acknowledged and %d unknown", len(got), len(acked), unknown)
+					t.Errorf("invariant: %d entries of %d acknowledged and %d unknown", len(got), len(acked), unknown)
 				}
 			})
 		})

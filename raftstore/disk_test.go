@@ -87,7 +87,7 @@ func TestFullDiskIsReportedAndLosesNoEntries(t *testing.T) {
 	defer closeStore(t, s)
 	// The entry that was in flight at the end may or may not be present.
 	if got := strings.Count(j.text(), "\n") + 1; acknowledged == 0 || got < acknowledged || got > acknowledged+1 {
-		t.Errorf("%d entries are there, %d were acknowledged", got, acknowledged)
+		t.Errorf("invariant: %d entries are there, %d were acknowledged", got, acknowledged)
 	}
 	propose(t, s, "goes on")
 }

@@ -285,7 +285,7 @@ func TestWhatWasAcknowledgedSurvivesKill9(t *testing.T) {
 		closeStore(t, open(t, dir, j))
 		got := strings.Split(j.text(), "\n")
 		if len(got) <= acked {
-			t.Fatalf("round %d: %d entries were acknowledged, %d are there", round, acked+1, len(got))
+			t.Fatalf("invariant: round %d: %d entries were acknowledged, %d are there", round, acked+1, len(got))
 		}
 		for n, line := range got {
 			if line != strconv.Itoa(n) {

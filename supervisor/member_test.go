@@ -355,7 +355,7 @@ func TestRecoverSingleHostAfterQuorumLoss(t *testing.T) {
 	eventually(t, "a leads alone", func() string { return hosts[0].sees(1, 1) })
 	c, _ := hosts[0].node.cluster.Current()
 	if b, _ := c.Hosts.Get("b"); !b.Draining || c.Hosts.Len() != 3 {
-		t.Errorf("the state was lost: %+v", b)
+		t.Errorf("invariant: the state was lost: %+v", b)
 	}
 }
 

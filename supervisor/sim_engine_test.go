@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/agent/agenttest"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -18,6 +19,7 @@ import (
 // voter: its instances serve elsewhere, another host leads, and there are no
 // elections. It gets its share of instances within seconds of Docker's return.
 func TestSimHostWithoutEngine(t *testing.T) {
+	testenv.CI(t)
 	for seed := range 6 {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			t.Parallel()

@@ -13,10 +13,8 @@ import (
 // TestSimGlobal rolls out two global services while hosts are drained, partitioned,
 // powered off and finally removed.
 func TestSimGlobal(t *testing.T) {
+	testenv.CI(t)
 	runs, first := max(*simRuns, 6), 1
-	if testenv.IsQuick() {
-		runs = 2
-	}
 	if *simSeed >= 0 {
 		runs, first = 1, *simSeed
 	}

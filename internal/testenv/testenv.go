@@ -6,10 +6,12 @@
 package testenv
 
 import (
+	"cmp"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime/debug"
+	"strings"
 	"testing"
 )
 
@@ -37,6 +39,14 @@ func Tool(t testing.TB, name string) string {
 		}
 	}
 	Missing(t, name)
+	return ""
+}
+
+// DockerSocket returns the path of Docker's socket, or "" if DOCKER_HOST names no Unix socket.
+func DockerSocket() string {
+	if path, ok := strings.CutPrefix(cmp.Or(os.Getenv("DOCKER_HOST"), "unix:///var/run/docker.sock"), "unix://"); ok {
+		return path
+	}
 	return ""
 }
 

@@ -62,7 +62,7 @@ func TestReloadUnderLoad(t *testing.T) {
 				a, err := p.try("GET /", "Host: a.test")
 				if err != nil || a.StatusCode != 200 {
 					lost.Add(1)
-					t.Errorf("lost: %v %v", a.Response, err)
+					t.Errorf("invariant: lost: %v %v", a.Response, err)
 				}
 				served.Add(1)
 			}
@@ -76,7 +76,7 @@ func TestReloadUnderLoad(t *testing.T) {
 	cancel()
 	wg.Wait()
 	if served.Load() < 100 || lost.Load() > 0 {
-		t.Errorf("%d of %d requests lost", lost.Load(), served.Load())
+		t.Errorf("invariant: %d of %d requests lost", lost.Load(), served.Load())
 	}
 	log, err := os.ReadFile(p.path("error.log"))
 	if err != nil || len(log) > 0 {

@@ -265,7 +265,7 @@ func (noEvents) Current() (state.Cluster, <-chan struct{}) { return state.New(),
 func TestStoredHistoryOpens(t *testing.T) {
 	eachFixture(t, func(t *testing.T, f fixture) {
 		if !f.history {
-			testenv.Inapplicable(t, "this release's history was not a released format")
+			return // This release's history was not a released format.
 		}
 		o := f.open(t)
 		recorder := history.NewRecorder(history.RecorderOptions{Dir: filepath.Join(o.stateDir(), "history"), Host: "demo", Cluster: noEvents{}})

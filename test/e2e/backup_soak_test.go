@@ -78,7 +78,7 @@ func TestKilledBackups(t *testing.T) {
 		v.idle()
 		v.checkCopiesIntact()
 		if now := v.backups("pg").Services[0].KnownToRestore; now == nil || now.ID != known {
-			t.Fatalf("%s is known to restore, and lost: %+v", known, now)
+			t.Fatalf("invariant: %s is known to restore, and lost: %+v", known, now)
 		}
 	}
 	t.Logf("of %d: %v", *soakBackups, outcome)

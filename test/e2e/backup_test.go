@@ -167,7 +167,7 @@ func (v *vault) runs(code int, says string, args ...string) string {
 		v.t.Errorf("%v ended with %d, want %d and %q", args, got, code, says)
 	}
 	if strings.Contains(out, dbPassword) || strings.Contains(out, v.key.String()) {
-		v.t.Errorf("%v shows a secret", args)
+		v.t.Errorf("invariant: %v shows a secret", args)
 	}
 	return out
 }

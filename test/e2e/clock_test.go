@@ -147,6 +147,6 @@ func TestAClockThatJumpsHarmsNothing(t *testing.T) {
 		}
 	}
 	if _, err := os.Stat(old); err != nil {
-		t.Errorf("the history is lost: %v", err)
+		t.Errorf("invariant: the history is lost: %v", err)
 	}
 }

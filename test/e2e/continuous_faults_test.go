@@ -86,7 +86,7 @@ func TestContinuousBackupSurvivesACrash(t *testing.T) {
 	a.result(a.db, "INSERT INTO t VALUES (1000000)")
 	a.runs(0, "replayed the WAL", "backup", "restore", a.db, "--at", a.nextSecond(), "--to", "service:journal-copy", "--yes")
 	if got := a.result("journal-copy", count); got != want {
-		t.Errorf("the copy has %s of %s acknowledged rows", got, want)
+		t.Errorf("invariant: the copy has %s of %s acknowledged rows", got, want)
 	}
 	if b := a.await("the status", func(api.ContinuousBackup) bool { return true }); len(b.Windows) != 1 || b.BaseBackups != 1 {
 		t.Errorf("the crash has interrupted the archive: %+v", b)
@@ -102,7 +102,7 @@ func TestContinuousBackupSurvivesACrash(t *testing.T) {
 	a.runs(1, "not signed with this key", append(restore, "backup-key-"+strings.Repeat("A", 42)+"E")...)
 	a.runs(0, "replayed the WAL", append(restore, key)...)
 	if got := a.result(a.db, count); got != want {
-		t.Errorf("the other cluster has %s of %s acknowledged rows", got, want)
+		t.Errorf("invariant: the other cluster has %s of %s acknowledged rows", got, want)
 	}
 }
 

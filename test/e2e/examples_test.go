@@ -392,7 +392,7 @@ func (r *exampleRun) report(t *testing.T) {
 		failed, causes := failedVisits(visits)
 		t.Logf("%-14s %4d of %4d requests failed  %s", step.name, failed, len(visits), causes)
 		if failed > 0 && !step.mayFail {
-			t.Errorf("%s must lose no request", step.name)
+			t.Errorf("invariant: %s must lose no request", step.name)
 		}
 	}
 }

@@ -166,7 +166,7 @@ func (l *line) mend() {
 			if err != nil {
 				return
 			}
-			engine, err := net.Dial("unix", "/var/run/docker.sock")
+			engine, err := net.Dial("unix", testenv.DockerSocket())
 			if err != nil {
 				_ = c.Close()
 				continue

@@ -149,7 +149,7 @@ func startBare(s *site) *bare {
 	}
 	b.address = strings.TrimSpace(port)
 	b.engine.Transport = &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return (&net.Dialer{}).DialContext(ctx, "unix", "/var/run/docker.sock")
+		return (&net.Dialer{}).DialContext(ctx, "unix", testenv.DockerSocket())
 	}}
 	return b
 }

@@ -324,7 +324,7 @@ func (l *leaky) search(where, text string, forbidden ...string) {
 	l.t.Helper()
 	for _, secret := range forbidden {
 		if at := strings.Index(text, secret); at >= 0 {
-			l.t.Errorf("%s: %d times, first in %q", where, strings.Count(text, secret), text[max(0, at-150):min(len(text), at+50)])
+			l.t.Errorf("invariant: %s: %d times, first in %q", where, strings.Count(text, secret), text[max(0, at-150):min(len(text), at+50)])
 		}
 	}
 }

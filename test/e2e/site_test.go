@@ -333,7 +333,7 @@ func lossless(t *testing.T, r demo.Report) {
 		t.Errorf("only %d answers: the load tested nothing", r.OK)
 	}
 	if len(r.NonOK) > 0 || r.FailedFresh > 0 || r.Timeouts > 0 || r.Broken > 0 || r.Shed > 0 {
-		t.Errorf("requests were lost: other than 2xx %v, failed fresh %d, timeouts %d, broken %d, shed %d",
+		t.Errorf("invariant: requests were lost: other than 2xx %v, failed fresh %d, timeouts %d, broken %d, shed %d",
 			r.NonOK, r.FailedFresh, r.Timeouts, r.Broken, r.Shed)
 	}
 }

@@ -111,6 +111,6 @@ func (s *site) kills(t *testing.T, load demo.LoadOptions) {
 	// The instance gets a sixth of the load. A request takes about 10ms, or longer on a busy machine.
 	inFlight := *soakRate / 6 * max(50*time.Millisecond, r.Latency.P99).Seconds()
 	if most := int64(*soakKills) * max(2, int64(inFlight)); lost > most {
-		t.Errorf("%d were lost, want %d at the most: those in flight", lost, most)
+		t.Errorf("invariant: %d were lost, want %d at the most: those in flight", lost, most)
 	}
 }

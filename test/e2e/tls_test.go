@@ -139,7 +139,7 @@ func TestShortLivedCertificatesUnderLoad(t *testing.T) {
 	serials.Range(func(any, any) bool { certificates++; return true })
 	t.Logf("%d requests on fresh connections, %d failed, %d certificates", made.Load(), failed.Load(), certificates)
 	if failed.Load() > 0 || certificates < 2 {
-		t.Errorf("%d of %d requests failed, %d certificates were seen", failed.Load(), made.Load(), certificates)
+		t.Errorf("invariant: %d of %d requests failed, %d certificates were seen", failed.Load(), made.Load(), certificates)
 	}
 
 	t.Run("a rehearsal uses up no order", func(t *testing.T) {

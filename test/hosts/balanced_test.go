@@ -70,7 +70,7 @@ func TestBalancedNames(t *testing.T) {
 		responses := s.exec(first, "sh", "-c", "touch /tmp/stop; until [ -e /tmp/stopped ]; do sleep 0.1; done; cat /tmp/responses")
 		failed := strings.Count(responses, "failed")
 		if s.Logf("moving to %s: %d of %d requests failed", constraint, failed, len(strings.Fields(responses))); failed > 0 {
-			s.Errorf("requests failed:\n%s", first.Journal(s.Context(), 40))
+			s.Errorf("invariant: requests failed:\n%s", first.Journal(s.Context(), 40))
 		}
 	}
 

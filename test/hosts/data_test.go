@@ -115,7 +115,7 @@ func relocate(s *scene) {
 	missing, err := query(fmt.Sprintf("SELECT count(*) FROM unnest(ARRAY%s) n WHERE n NOT IN (SELECT n FROM sales)", strings.ReplaceAll(fmt.Sprint(rows), " ", ",")))
 	s.must(err)
 	if all := count(); missing != "0" || all < 50000+len(rows) || home() != "h2" {
-		s.Errorf("%s of %d rows are missing, there are %d; the data is on %s", missing, len(rows), all, home())
+		s.Errorf("invariant: %s of %d rows are missing, there are %d; the data is on %s", missing, len(rows), all, home())
 	}
 	s.Logf("%s: a client that wrote one row after the other waited %s, and 0 of %d acknowledged rows were lost", strings.TrimSpace(said), away.Round(100*time.Millisecond), len(rows))
 	s.happened(third, state.EventDataMoved)

@@ -275,7 +275,7 @@ func (p *pairScene) verify() {
 	timelines := slices.Sorted(maps.Keys(first))
 	for k := 1; k < len(timelines); k++ {
 		if old, next := timelines[k-1], timelines[k]; last[old].After(first[next]) {
-			p.Errorf("timeline %s acknowledged a row %s after timeline %s did", old, last[old].Sub(first[next]), next)
+			p.Errorf("invariant: timeline %s acknowledged a row %s after timeline %s did", old, last[old].Sub(first[next]), next)
 		}
 	}
 }

@@ -314,7 +314,7 @@ func (s *scene) lossless(reports map[string]demo.Report, through ...*hosts.Host)
 	for _, h := range through {
 		r := reports[h.Name]
 		if lost := r.Failed() - r.ResetIdle; lost > 0 || r.Requests == 0 {
-			s.Errorf("%d of %d requests through %s were lost: %v", lost, r.Requests, h.Name, r.NonOK)
+			s.Errorf("invariant: %d of %d requests through %s were lost: %v", lost, r.Requests, h.Name, r.NonOK)
 		}
 	}
 }
@@ -326,7 +326,7 @@ func (s *scene) bounded(reports map[string]demo.Report, most float64, through ..
 	for _, h := range through {
 		r := reports[h.Name]
 		if lost := r.Failed() - r.ResetIdle; float64(lost) > most*float64(r.Requests) || r.FailedFresh > 0 {
-			s.Errorf("%d of %d requests through %s were lost (%d of them on fresh connections)", lost, r.Requests, h.Name, r.FailedFresh)
+			s.Errorf("invariant: %d of %d requests through %s were lost (%d of them on fresh connections)", lost, r.Requests, h.Name, r.FailedFresh)
 		}
 	}
 }

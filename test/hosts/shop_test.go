@@ -175,7 +175,7 @@ func (r *sales) during(s *scene, what string, through []*hosts.Host, do func()) 
 	s.Logf("%s: %d requests in %s, %d failed, the slowest took %s", what, r.all, time.Since(begin).Round(time.Second), len(r.failed), r.slowest.Round(time.Millisecond))
 	if len(r.failed) > 0 && r.slowest < 50*time.Second {
 		slices.Sort(r.failed)
-		s.Errorf("%s: %d of %d requests failed:\n%s", what, len(r.failed), r.all, strings.Join(slices.Compact(r.failed), "\n"))
+		s.Errorf("invariant: %s: %d of %d requests failed:\n%s", what, len(r.failed), r.all, strings.Join(slices.Compact(r.failed), "\n"))
 	}
 }
 
@@ -409,7 +409,7 @@ func (r *sales) complete(s *scene) {
 	missing := slices.DeleteFunc(slices.Clone(r.sold), func(id int) bool { return stored[strconv.Itoa(id)] })
 	s.Logf("%d of %d confirmed sales are missing in the database", len(missing), len(r.sold))
 	if len(missing) > 0 {
-		s.Errorf("sales were lost, the first is %d", missing[0])
+		s.Errorf("invariant: sales were lost, the first is %d", missing[0])
 	}
 }
 

@@ -184,7 +184,7 @@ func (s *stack) load() (end func()) {
 		running.Wait()
 		s.t.Logf("%d requests, %d on idle connections that nginx closed", report.Requests, report.ResetIdle)
 		if lost := report.Failed() - report.ResetIdle; lost > 0 {
-			s.t.Errorf("%d of %d requests were lost: statuses %v, %d timeouts, %d broken, %d failed on new connections",
+			s.t.Errorf("invariant: %d of %d requests were lost: statuses %v, %d timeouts, %d broken, %d failed on new connections",
 				lost, report.Requests, report.NonOK, report.Timeouts, report.Broken, report.FailedFresh)
 		}
 	}

@@ -117,8 +117,8 @@ func newRunner(ctx context.Context) (r *runner, err error) {
 // stage before the next, so that an interruption loses only one.
 func (r *runner) runStages(ctx context.Context, stages []stage, last testenv.Tier) (outcomes []*outcome, err error) {
 	if last != testenv.TierUnit {
-		engine, ok := strings.CutPrefix(cmp.Or(os.Getenv("DOCKER_HOST"), "unix:///var/run/docker.sock"), "unix://")
-		if !ok {
+		engine := testenv.DockerSocket()
+		if engine == "" {
 			return nil, errors.New("the tests need Docker on this machine: unset DOCKER_HOST, or set it to a unix:// address")
 		}
 		if r.guard, err = startGuard(engine, r.progress.activities); err != nil {

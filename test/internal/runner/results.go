@@ -96,8 +96,9 @@ func isConclusive(output string) bool {
 	return regexp.MustCompile(`DATA RACE|(?m:^\s*(panic|fatal error): )|\[rapid\] (failed|panic|flaky)|invariant`).MatchString(output)
 }
 
-// mayRerun reports whether a failure in a stage could have come from a busy machine.
+// mayRerun reports whether a failure in a stage could have come from a busy machine. Tests that draw
+// random steps check only invariants.
 func (r *result) mayRerun(s stage) bool {
 	return s.tier.Includes(testenv.TierCI) && !s.cpuBound && r.action == "fail" &&
-		!strings.HasPrefix(r.name, "TestSim") && !isConclusive(r.output.String())
+		!named("TestSim.*|TestStorageModel|TestChaos|TestYear")(r.test) && !isConclusive(r.output.String())
 }

@@ -82,7 +82,8 @@ const (
 func allStages(c catalog, cores int) []stage {
 	c = c.where(func(t test) bool { return tools()[t.String()] == "" })
 	return slices.Concat([]stage{
-		{name: "unit", tier: testenv.TierUnit, tests: c.where(of(testenv.TierUnit)), binaries: cores, parallel: 2},
+		// The quick tests are short-lived and small, so collecting garbage less often saves CPU.
+		{name: "unit", tier: testenv.TierUnit, tests: c.where(of(testenv.TierUnit)), env: []string{"GOGC=400"}, binaries: cores + 1, parallel: 2},
 		{name: "main-job", tier: testenv.TierTest, tests: c.where(of(testenv.TierTest))},
 	}, ciStages(c.where(not(of(testenv.TierFull))), cores), fullStages(c, cores))
 }

@@ -41,10 +41,10 @@ func TestScripts(t *testing.T) {
 		UpdateScripts: *update,
 		Setup:         startDaemon,
 		Condition: func(name string) (bool, error) {
-			if name != "race" {
+			if name != "hurried" {
 				return false, fmt.Errorf("unknown condition %q", name)
 			}
-			return testenv.Race(), nil
+			return testenv.Race() || testenv.IsQuick(), nil
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"supervisord": cmdSupervisord,
