@@ -110,18 +110,24 @@ func TestWorkersDoNotPileUp(t *testing.T) {
 		p.serve(site("a", one))
 		p.serve(site("a", two))
 	}
-	children := func() int {
+	// Expect two workers, the cache manager and, for the first minute, the cache loader. The
+	// loader is counted apart, or an old worker could take its place.
+	wait.Until(t, "the old workers exit", func(context.Context) error {
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", p.cmd.Process.Pid))
 		if err != nil {
-			t.Fatal(err)
+			return wait.Stop(err)
 		}
-		return len(strings.Fields(string(text)))
-	}
-	// Expect two workers, the cache manager and, for the first minute, the
-	// cache loader.
-	wait.Until(t, "the old workers exit", func(context.Context) error {
-		n := children()
-		return wait.Expect(n == 4, "nginx has %d processes", n)
+		children, loaders := strings.Fields(string(text)), 0
+		for _, pid := range children {
+			title, err := os.ReadFile("/proc/" + pid + "/cmdline")
+			if err != nil {
+				return err
+			}
+			if strings.Contains(string(title), "cache loader") {
+				loaders++
+			}
+		}
+		return wait.Expect(len(children)-loaders == 3 && loaders <= 1, "nginx has %d processes, including %d cache loaders", len(children), loaders)
 	})
 }
 
