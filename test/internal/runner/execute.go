@@ -122,6 +122,10 @@ func (r *runner) executePackage(ctx context.Context, s stage, tests catalog) (o 
 		if why := result.failure(s.tier); why != "" {
 			o.failed = append(o.failed, result)
 			r.progress.printf("%sFAIL %s %s", &result.output, result.test, why)
+		} else if strings.Contains(result.output.String(), "WARNING: DATA RACE") {
+			// The race detector's report lands in the output of whichever test printed last.
+			t.other.WriteString(result.output.String())
+			err = errors.Join(err, errors.New("data race"))
 		}
 	}
 	// A check after the tests can fail, such as the one for leaked goroutines.

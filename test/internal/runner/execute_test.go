@@ -28,6 +28,7 @@ func TestFails(t *testing.T)     { t.Error("always") }
 func TestByChance(t *testing.T)  { once(t, "gave up waiting") }
 func TestInvariant(t *testing.T) { once(t, "violated invariant: requests were lost") }
 func TestRace(t *testing.T)      { once(t, "WARNING: DATA RACE") }
+func TestBystander(t *testing.T) { println("WARNING: DATA RACE") }
 func TestNoIPv6(t *testing.T)    { t.Skip("` + testenv.SkipInapplicable + `no IPv6") }
 func TestSkipped(t *testing.T)   { t.Skip("` + testenv.SkipTier + `") }
 func TestExits(t *testing.T)     { os.Exit(3) }
@@ -52,6 +53,7 @@ func TestVerdictsAndReruns(t *testing.T) {
 		{testenv.TierCI, "TestPasses|TestByChance|TestNoIPv6", "", "TestByChance"},
 		{testenv.TierCI, "TestFails|TestInvariant|TestRace|TestSkipped", "TestFails TestInvariant TestRace TestSkipped", ""},
 		{testenv.TierCI, "TestPasses|TestExits", "TestExits", ""},
+		{testenv.TierCI, "TestBystander", "", ""},
 	} {
 		t.Chdir(t.TempDir())
 		testenv.WriteFiles(t, ".", map[string]string{"go.mod": "module m\n", "sample/sample_test.go": sample})
@@ -74,8 +76,9 @@ func TestVerdictsAndReruns(t *testing.T) {
 			}
 			return strings.Join(c.names(), " ")
 		}
+		// Only the stage whose test passes its rerun succeeds.
 		err = r.summarize([]*outcome{o})
-		if names(o.failed) != tc.failed || names(o.flaky) != tc.flaky || (err != nil) != (tc.failed != "") {
+		if names(o.failed) != tc.failed || names(o.flaky) != tc.flaky || (err == nil) != (tc.flaky != "") {
 			t.Errorf("%+v: failed %q, flaky %q, error %v\n%s", tc, names(o.failed), names(o.flaky), err, out.String())
 		}
 		if tc.flaky != "" && (!strings.Contains(out.String(), "TestByChance is FLAKY") || !strings.Contains(out.String(), "TestNoIPv6: no IPv6")) {

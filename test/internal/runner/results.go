@@ -91,9 +91,10 @@ func (r *result) failure(tier testenv.Tier) string {
 }
 
 // isConclusive reports whether output shows a defect that a passing rerun would not refute: a data race,
-// a crash, a falsified property or a violated invariant.
+// a crash, a leaked goroutine, a falsified property or a violated invariant.
 func isConclusive(output string) bool {
-	return regexp.MustCompile(`DATA RACE|(?m:^\s*(panic|fatal error): )|\[rapid\] (failed|panic|flaky)|invariant`).MatchString(output)
+	return regexp.MustCompile(`DATA RACE|race detected|(?m:^\s*(panic|fatal error): )|found unexpected goroutines|` +
+		`\[rapid\] (failed|panic|flaky)|invariant`).MatchString(output)
 }
 
 // mayRerun reports whether a failure in a stage could have come from a busy machine. Tests that draw
