@@ -118,12 +118,17 @@ func measure(s *scene) {
 		s.Logf("one stream%s: %.0f MB/s direct, %.0f MB/s by name: %.0f %%", what, direct, named, 100*named/direct)
 	}
 	for _, h := range []*hosts.Host{first, second, third} {
-		out := s.exec(h, "sh", "-ec", "docker stats --no-stream --format '{{.Name}} {{.MemUsage}}' $(docker ps -q --filter label=io.supervisord.relay)")
-		for line := range strings.Lines(out) {
-			s.Logf("%s: %s", h.Name, strings.TrimSpace(line))
-			used, _, _ := strings.Cut(strings.Fields(line)[1], "MiB")
-			if mib, err := strconv.ParseFloat(used, 64); err != nil || strings.Contains(line, "link") && mib > 15 {
-				s.Errorf("a stand-in uses %q, want 15 MiB at the most", line)
+		// A container's total also has the shared pages of the binary that it was the first to read.
+		const private = `docker inspect -f '{{.Name}} {{.State.Pid}}' $(docker ps -q --filter label=io.supervisord.relay) |
+while read -r name pid; do echo "$name $(grep RssAnon /proc/$pid/status)"; done`
+		for line := range strings.Lines(s.exec(h, "sh", "-ec", private)) {
+			var name string
+			var kib int
+			_, err := fmt.Sscanf(line, "%s RssAnon: %d kB", &name, &kib)
+			s.must(err)
+			s.Logf("%s: %s has %d KiB of private memory", h.Name, name, kib)
+			if strings.Contains(name, "link") && kib > 15<<10 {
+				s.Errorf("%s uses %d KiB, want at most 15 MiB", name, kib)
 			}
 		}
 	}
@@ -146,7 +151,7 @@ func measure(s *scene) {
 	if failed > 0 {
 		s.Errorf("%d connections failed", failed)
 	}
-	s.deploy(first, file)
+	s.deploy(first, file, "--replace-project", "supervisord")
 	s.eventually("all is well", 3*time.Minute, s.healthy(s.Hosts...))
 }
 

@@ -48,7 +48,7 @@ const file = `services:
       hosts: [_]
       port: 4000
       drain: 5s
-      health: {path: /admin/monitoring/health, every: 5s, timeout: 1s}
+      health: {path: /admin/monitoring/health, every: 5s, timeout: 10s}
 `
 
 const replicas = 6

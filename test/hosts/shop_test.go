@@ -387,9 +387,10 @@ func (r *sales) loseData(s *scene) {
 }
 
 // deploy deploys a compose file and returns when the release is healthy.
-func (s *scene) deploy(on *hosts.Host, text string) {
+func (s *scene) deploy(on *hosts.Host, text string, flags ...string) {
 	s.Helper()
-	if out, err := on.Feed(s.Context(), strings.NewReader(text), "supervisord", "deploy", "-f", "-", "--no-backup"); err != nil {
+	argv := append([]string{"supervisord", "deploy", "-f", "-", "--no-backup"}, flags...)
+	if out, err := on.Feed(s.Context(), strings.NewReader(text), argv...); err != nil {
 		s.Fatalf("%s: %v", out, err)
 	}
 }
