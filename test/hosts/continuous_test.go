@@ -65,13 +65,8 @@ func TestContinuousBackup(t *testing.T) {
 func (s *scene) startPostgres(site string) {
 	first, image, archive := s.Hosts[0], dbtest.PostgresImage(s.T), filepath.Join(s.dir, "postgres.tar")
 	s.command("docker", "save", "-o", archive, image)
-	s.onAll(func(ctx context.Context, h *hosts.Host) error {
-		// Longer Raft timeouts keep a busy machine from causing elections.
-		if err := h.Write(ctx, "/etc/systemd/system/supervisord.service.d/wan.conf", "[Service]\nEnvironment=SUPERVISORD_WAN=true\n"); err != nil {
-			return err
-		}
-		return h.Load(ctx, archive)
-	})
+	s.relaxRaft()
+	s.onAll(func(ctx context.Context, h *hosts.Host) error { return h.Load(ctx, archive) })
 	s.installDaemon()
 	s.serveBucket()
 	for _, h := range s.Hosts {

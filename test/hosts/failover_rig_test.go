@@ -72,10 +72,7 @@ func startPair(t *testing.T) *pairScene {
 		}
 	})
 	p := &pairScene{scene: &scene{T: t, Fleet: fleet, dir: t.TempDir()}}
-	// Longer Raft timeouts keep a busy machine from causing elections.
-	p.onAll(func(ctx context.Context, h *hosts.Host) error {
-		return h.Write(ctx, "/etc/systemd/system/supervisord.service.d/wan.conf", "[Service]\nEnvironment=SUPERVISORD_WAN=true\n")
-	})
+	p.relaxRaft()
 	p.installDaemon()
 	postgres, archive := dbtest.PostgresImage(t), filepath.Join(p.dir, "postgres.tar")
 	p.command("docker", "save", "-o", archive, postgres)

@@ -3,8 +3,6 @@
 package hosts_test
 
 import (
-	"context"
-	"flag"
 	"fmt"
 	"strings"
 	"testing"
@@ -58,52 +56,6 @@ func TestHosts(t *testing.T) {
 			t.Fatal("the remaining steps depend on the step that failed")
 		}
 	}
-}
-
-// start boots three hosts with the daemon. They are removed when the test ends.
-func start(t *testing.T) *scene {
-	t.Helper()
-	s := boot(t, 3)
-	s.install()
-	return s
-}
-
-// suite is the Debian suite of the hosts.
-var containerd = flag.Bool("hosts.containerd", false, "use Docker's containerd image store, which needs trixie or sid")
-
-var suite = flag.String("hosts.suite", hosts.Bookworm, "Debian's `suite` on the hosts: bookworm, trixie, or sid for the newest engine and nginx on trixie")
-
-// boot boots hosts without the daemon. They are removed when the test ends.
-func boot(t *testing.T, n int) *scene {
-	t.Helper()
-	return bootWith(t, n, testenv.IsFull())
-}
-
-// bootWith is boot with forFaults as in hosts.Start.
-func bootWith(t *testing.T, n int, forFaults bool) *scene {
-	t.Helper()
-	begin := time.Now()
-	fleet, err := hosts.Start(t.Context(), n, *suite, forFaults)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := fleet.Close(context.WithoutCancel(t.Context())); err != nil {
-			t.Error(err)
-		}
-	})
-	t.Logf("%d hosts are up after %s", n, time.Since(begin).Round(time.Second))
-	s := &scene{T: t, Fleet: fleet, dir: t.TempDir()}
-	if *containerd {
-		s.onAll(func(ctx context.Context, h *hosts.Host) error {
-			const enable = `echo '{"features": {"containerd-snapshotter": true}}' >/etc/docker/daemon.json
-systemctl restart docker; docker info | grep io.containerd.snapshotter`
-			_, err := h.Exec(ctx, "sh", "-ec", enable)
-			return err
-		})
-	}
-	t.Logf("they have %s", s.exec(s.Hosts[0], "sh", "-c", `systemctl --version | head -n 1; docker version -f 'engine {{.Server.Version}}'; nginx -v 2>&1; runc --version | head -n 1`))
-	return s
 }
 
 // TestShop runs an application with databases on three dedicated hosts.

@@ -3,7 +3,6 @@
 package hosts_test
 
 import (
-	"context"
 	"regexp"
 	"strings"
 	"testing"
@@ -36,10 +35,7 @@ services:
 func TestFilesRecovery(t *testing.T) {
 	testenv.Full(t)
 	s := bootWith(t, 3, false)
-	// Longer Raft timeouts keep a busy machine from causing elections.
-	s.onAll(func(ctx context.Context, h *hosts.Host) error {
-		return h.Write(ctx, "/etc/systemd/system/supervisord.service.d/wan.conf", "[Service]\nEnvironment=SUPERVISORD_WAN=true\n")
-	})
+	s.relaxRaft()
 	s.install()
 	s.serveBucket()
 	first, second := s.Hosts[0], s.Hosts[1]

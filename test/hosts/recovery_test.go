@@ -79,10 +79,7 @@ const (
 func TestRecovery(t *testing.T) {
 	testenv.Full(t)
 	s := bootWith(t, 3, false)
-	// Longer Raft timeouts keep a busy machine from causing elections.
-	s.onAll(func(ctx context.Context, h *hosts.Host) error {
-		return h.Write(ctx, "/etc/systemd/system/supervisord.service.d/wan.conf", "[Service]\nEnvironment=SUPERVISORD_WAN=true\n")
-	})
+	s.relaxRaft()
 	s.install()
 	s.serveBucket()
 	for _, step := range []struct {

@@ -116,12 +116,8 @@ func (s *scene) formWith(binary string) {
 	s.Helper()
 	s.loadBackend()
 	s.serveBucket()
+	s.relaxRaft()
 	s.onAll(func(ctx context.Context, h *hosts.Host) error {
-		// Longer Raft timeouts keep a busy machine from causing elections.
-		const wan = "[Service]\nEnvironment=SUPERVISORD_WAN=true\n"
-		if err := h.Write(ctx, "/etc/systemd/system/supervisord.service.d/wan.conf", wan); err != nil {
-			return err
-		}
 		if err := h.Copy(ctx, binary, "/root/supervisord", "755"); err != nil {
 			return err
 		}
