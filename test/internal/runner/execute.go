@@ -26,6 +26,8 @@ const hangLimit = time.Hour
 type outcome struct {
 	stage
 	elapsed time.Duration
+	// passes counts the tests that passed their first run.
+	passes int
 	// failed holds the tests that failed, and flaky those that passed their rerun.
 	failed, flaky []*result
 	// errs holds the failures that belong to no test.
@@ -80,7 +82,7 @@ func (r *runner) execute(ctx context.Context, s stage) *outcome {
 			mu.Lock()
 			defer mu.Unlock()
 			o.failed, o.errs = append(o.failed, part.failed...), append(o.errs, part.errs...)
-			o.inapplicable = append(o.inapplicable, part.inapplicable...)
+			o.passes, o.inapplicable = o.passes+part.passes, append(o.inapplicable, part.inapplicable...)
 		})
 	}
 	wg.Wait()
@@ -119,6 +121,9 @@ func (r *runner) executePackage(ctx context.Context, s stage, tests catalog) (o 
 	for _, name := range tests.names() {
 		result := t.results[name]
 		log.WriteString(result.output.String())
+		if result.action == "pass" {
+			o.passes++
+		}
 		if why := result.failure(s.tier); why != "" {
 			o.failed = append(o.failed, result)
 			r.progress.printf("%sFAIL %s %s", &result.output, result.test, why)

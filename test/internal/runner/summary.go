@@ -10,6 +10,7 @@ import (
 // summarize prints the outcomes, and returns an error if a stage has failed.
 func (r *runner) summarize(outcomes []*outcome) error {
 	var failed, inapplicable []string
+	var passes, failures int
 	r.progress.printf("== summary")
 	for _, o := range outcomes {
 		verdict := "ok"
@@ -27,6 +28,7 @@ func (r *runner) summarize(outcomes []*outcome) error {
 		for _, t := range o.flaky {
 			r.progress.printf("     %s is FLAKY: it failed, and then passed alone", t.test)
 		}
+		passes, failures = passes+o.passes+len(o.flaky), failures+len(o.failed)+len(o.errs)
 		inapplicable = append(inapplicable, o.inapplicable...)
 	}
 	r.progress.printf("%-45s %5.0f s", "total", time.Since(r.progress.start).Seconds())
@@ -34,6 +36,7 @@ func (r *runner) summarize(outcomes []*outcome) error {
 	for _, line := range slices.Compact(inapplicable) {
 		r.progress.printf("skipped %s", line)
 	}
+	r.progress.printf("%d passed, %d failed", passes, failures)
 	if len(failed) > 0 {
 		return fmt.Errorf("the logs are in bin/tests/logs; run the failed stages again with .ci/test %s", strings.Join(failed, " "))
 	}
