@@ -89,7 +89,7 @@ func TestAlertsForDatabaseOutagesAreSentOnce(t *testing.T) {
 		}
 		return strings.TrimSpace(out)
 	}
-	const name = "supervisord-test-outage"
+	const name = "127.0.0.1:1/supervisord-test-outage"
 	docker("tag", dbtest.Image(t), name+":1")
 	t.Cleanup(func() { _, _ = rig.Docker(context.WithoutCancel(v.ctx), "rmi", name+":1") })
 	if err := v.WriteCompose(strings.NewReplacer("IMAGE", name+":1", "DIR", v.Dir, "HOOKS", box.webhooks(t)).Replace(strained)); err != nil {

@@ -18,7 +18,7 @@ func TestARevisionKeepsItsImages(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
 	binary, base := build(t)
-	name := "supervisord-rig-moving-" + strconv.Itoa(os.Getpid()) + ":latest"
+	name := "127.0.0.1:1/supervisord-rig-moving-" + strconv.Itoa(os.Getpid()) + ":latest"
 	t.Cleanup(func() {
 		ctx := context.WithoutCancel(t.Context())
 		if out, _ := rig.Docker(ctx, "images", "-q", "--filter", "reference="+strings.TrimSuffix(name, ":latest")); out != "" {
