@@ -174,6 +174,6 @@ func relocate(s *scene) {
 	if out := s.exec(second, "docker", "volume", "ls", "-q"); !strings.Contains(out, "books") {
 		s.Errorf("its volumes are %s", out)
 	}
-	s.must(first.Write(s.Context(), "/etc/supervisord/docker-compose.prod.yml", file))
+	s.deploy(first, file, "--replace-project", "supervisord")
 	s.eventually("all is well", 3*time.Minute, s.healthy(s.Hosts...))
 }

@@ -338,7 +338,10 @@ func deploys(s *scene) {
 	s.exec(other, "docker", "tag", image, built)
 	s.exec(other, "supervisord", "deploy", "--image", "backend="+built)
 	for _, h := range s.Hosts {
-		s.exec(h, "docker", "image", "inspect", built)
+		// The revision pins the image with a unique tag.
+		if tags := s.exec(h, "docker", "images", "--format", "{{.Repository}}:{{.Tag}}"); !strings.Contains(tags, built+"-") {
+			s.Errorf("%s lacks the image %s:\n%s", h.Name, built, tags)
+		}
 	}
 	s.eventually("all is well", 3*time.Minute, s.healthy(s.Hosts...))
 	ended := make(chan error, 1)

@@ -125,6 +125,6 @@ func names(s *scene) {
 	close(stop)
 	s.Logf("while the database was killed and came back, %s", <-failed)
 
-	s.must(first.Write(s.Context(), "/etc/supervisord/docker-compose.prod.yml", file))
+	s.deploy(first, file, "--replace-project", "supervisord")
 	s.eventually("all is well, and no relay is left", 3*time.Minute, s.healthy(s.Hosts...))
 }
