@@ -415,7 +415,8 @@ func recoverAlone(s *scene) {
 	s.exec(alone, "systemctl", "start", "supervisord")
 	s.eventually("it goes on alone", 3*time.Minute, s.healthy(alone))
 	for _, h := range s.Hosts[1:] {
-		s.exec(alone, "supervisord", "hosts", "remove", h.Name)
+		// The hosts have the volumes of the removed databases and their clients.
+		s.exec(alone, "supervisord", "hosts", "remove", h.Name, "--abandon-data")
 	}
 	if out := s.exec(alone, "curl", "-s", "-o", "/dev/null", "-w", "%{http_code}", "http://127.0.0.1/"); out != "200" {
 		s.Errorf("alone it answers %s", out)
