@@ -99,7 +99,9 @@ func names(s *scene) {
 	s.must(first.KillDaemon(s.Context()))
 	s.must(second.KillDaemon(s.Context()))
 	if why := <-ended; why != "" {
-		s.Errorf("a query across the end of both daemons: %s", why)
+		s.Errorf("invariant: a query across the end of both daemons: %s", why)
+		s.Logf("the database's log:\n%s", s.exec(first, "sh", "-c", "docker logs --tail 30 db-1 2>&1"))
+		s.Logf("%s:\n%s\n%s:\n%s", first.Name, first.Journal(s.Context(), 40), second.Name, second.Journal(s.Context(), 40))
 	}
 	s.eventually("new connections work", 5*time.Second, ask("db", "SELECT 1"))
 
