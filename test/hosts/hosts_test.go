@@ -442,6 +442,7 @@ systemctl daemon-reload`)
 		s.Errorf("the unit is %s, want the package's", out)
 	}
 	backUp(s, second)
+	s.eventually("the proxies of the removed database are gone", 3*time.Minute, s.healthy(first, second))
 	// Upgrading the package restarts the daemon, and removing it stops the
 	// daemon. The containers keep running.
 	before := s.exec(second, "docker", "ps", "-q")
