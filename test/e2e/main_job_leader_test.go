@@ -88,7 +88,7 @@ func startThree(t *testing.T) map[string]*site {
 	// The hosts share the project's network, which only one of them may create.
 	a.ready(1)
 	enter("b", "join", invitation.Address, "--token", invitation.Token)
-	second, err := a.Client.CreateToken(a.ctx, 0)
+	second, err := api.Admissions{Client: a.Client}.CreateToken(a.ctx, api.CreateToken{})
 	if err != nil {
 		t.Fatal(err)
 	}
