@@ -167,9 +167,14 @@ func (r *runner) runBatch(ctx context.Context, stages []stage) []*outcome {
 	return slices.DeleteFunc(outcomes, func(o *outcome) bool { return o == nil })
 }
 
+// offenses prints and returns what the guard has rejected since the last call.
 func (r *runner) offenses() []error {
 	if r.guard == nil {
 		return nil
 	}
-	return r.guard.take()
+	offenses := r.guard.take()
+	for _, err := range offenses {
+		r.progress.printf("FAIL %v", err)
+	}
+	return offenses
 }
