@@ -197,7 +197,7 @@ func TestStorageChangeIsRejectedUnlessConfirmed(t *testing.T) {
 	s.run(file(other, "db"), exitRejected, both, "deploy", "-f", "-")
 	s.run(file(other, "db"), exitRejected, []string{"with --change-storage db"}, "deploy", "-f", "-", "--replace-project", old)
 	foreign := filepath.Join(t.TempDir(), "compose.yml")
-	if err := os.WriteFile(foreign, []byte("name: blog\nservices:\n  wiki: {image: wiki:1}\n"), 0o600); err != nil {
+	if err := os.WriteFile(foreign, []byte("name: blog\nservices:\n  wiki: {image: 127.0.0.1:1/wiki:1}\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	s.run("", exitRejected, []string{"would remove db", "--replace-project " + old}, "up", "-f", foreign)
