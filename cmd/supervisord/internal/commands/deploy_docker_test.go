@@ -28,7 +28,7 @@ func TestBuildsUseTheActiveDockerContext(t *testing.T) {
 		}
 	}
 	for variable, want := range map[string]string{
-		"DOCKER_HOST=": rootless, "DOCKER_HOST=unix://" + dir + "/other.sock": "", "DOCKER_CONTEXT=default": "",
+		"UNRELATED=1": rootless, "DOCKER_HOST=unix://" + dir + "/other.sock": "", "DOCKER_CONTEXT=default": "",
 		"DOCKER_CONTEXT=far": "an error", "DOCKER_CONTEXT=mistyped": "an error", "DOCKER_HOST=ssh://far.invalid": "an error",
 	} {
 		got, err := localDocker(t.Context(), cli.Env{Environ: []string{config, variable}, Err: io.Discard})
