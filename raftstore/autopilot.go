@@ -90,7 +90,7 @@ func (s *Store) Autopilot(ctx context.Context, w VoterPolicy) error {
 		w.MaxVoters = defaultVoters
 	}
 	return s.WhileLeader(ctx, func(ctx context.Context) error {
-		t := &delegate{store: s, VoterPolicy: w, failed: make(chan string, 1)}
+		t := &delegate{store: s, reachable: s.lease.reachable, VoterPolicy: w, failed: make(chan string, 1)}
 		pilot := autopilot.New(guarded{s.raft, s}, t,
 			autopilot.WithPromoter(promoter{t}),
 			autopilot.WithUpdateInterval(w.Stable/5),
@@ -107,6 +107,8 @@ func (s *Store) Autopilot(ctx context.Context, w VoterPolicy) error {
 type delegate struct {
 	VoterPolicy
 	store *Store
+	// reachable reports whether a follower responds to the leader's heartbeats.
+	reachable func(id string) bool
 	// failed buffers one server that autopilot considers dead. Autopilot
 	// reports any others again later.
 	failed chan string
@@ -257,7 +259,11 @@ func (promoter) FilterFailedServerRemovals(_ *autopilot.Config, _ *autopilot.Sta
 // CalculatePromotionsAndDemotions implements autopilot.Promoter.
 func (p promoter) CalculatePromotionsAndDemotions(_ *autopilot.Config, s *autopilot.State) autopilot.RaftChanges {
 	var changes autopilot.RaftChanges
-	promote, demote := voting(candidates(s, time.Now(), p.Stable), p.MaxVoters)
+	all := candidates(s, time.Now(), p.Stable)
+	for i, c := range all {
+		all[i].unreachable = !c.leader && !p.reachable(c.id)
+	}
+	promote, demote := voting(all, p.MaxVoters)
 	for _, id := range promote {
 		changes.Promotions = append(changes.Promotions, raft.ServerID(id))
 	}

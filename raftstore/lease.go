@@ -138,6 +138,12 @@ func (l *lease) answered(id raft.ServerID) time.Time {
 	return l.heard[id]
 }
 
+// reachable reports whether a server has responded within the lease, and no request has failed since.
+func (l *lease) reachable(id string) bool {
+	at := l.answered(raft.ServerID(id))
+	return time.Since(at) <= l.usual*time.Duration(l.factor.Load()) && at.After(l.lastFailure(raft.ServerID(id)))
+}
+
 // ask sends a heartbeat unless one is already in flight to that server.
 func (l *lease) ask(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest) (*answer, <-chan struct{}) {
 	l.mu.Lock()

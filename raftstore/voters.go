@@ -13,6 +13,9 @@ type candidate struct {
 	// well is set if the server responds and is caught up. stable and lost are
 	// set once it has been well, or not well, for a while.
 	well, stable, lost bool
+	// unreachable is set if the server does not respond to the leader's heartbeats now. The fields
+	// above can be seconds old, and a server that is only slow or behind still counts toward the quorum.
+	unreachable bool
 	// left is set if an operator removed the server and it only remains to be
 	// dropped from the configuration.
 	left bool
@@ -52,9 +55,13 @@ func voting(all []candidate, most int) (promote, demote []string) {
 	} else if voters > target {
 		return nil, surplus(all, voters-target)
 	}
-	for n := range min(len(lost), len(spares)) {
-		demote = append(demote, lost[n].id)
-		promote = append(promote, spares[n].id)
+	for _, c := range lost {
+		// Autopilot demotes before it promotes, and a demotion takes effect before it is committed. If the
+		// remaining voters have no quorum, the demoted server cannot restore it.
+		if len(promote) < len(spares) && quorumWithout(all, c.id, func(c candidate) bool { return !c.unreachable }) {
+			demote = append(demote, c.id)
+			promote = append(promote, spares[len(promote)].id)
+		}
 	}
 	spares = spares[len(promote):]
 	// Correct an even number first, then add pairs.
@@ -68,12 +75,16 @@ func voting(all []candidate, most int) (promote, demote []string) {
 // odd returns the largest odd number up to n, and at least 1.
 func odd(n int) int { return max(1, n-1+n%2) }
 
-// surplus returns n voters to demote, unhealthy ones first.
+// surplus returns n voters to demote: first unreachable ones, then unhealthy ones.
 func surplus(all []candidate, n int) []string {
 	var out []string
-	for _, well := range []bool{false, true} {
+	for _, group := range []func(candidate) bool{
+		func(c candidate) bool { return c.unreachable },
+		func(c candidate) bool { return !c.unreachable && !c.well },
+		func(c candidate) bool { return !c.unreachable && c.well },
+	} {
 		for _, c := range all {
-			if len(out) < n && c.voter && !c.leader && !c.left && c.well == well {
+			if len(out) < n && c.voter && !c.leader && !c.left && group(c) {
 				out = append(out, c.id)
 			}
 		}
@@ -84,15 +95,20 @@ func surplus(all []candidate, n int) []string {
 // removable reports whether a majority of the remaining voters would be healthy
 // after removing a server.
 func removable(all []candidate, id string) bool {
-	voters, well := 0, 0
+	return quorumWithout(all, id, func(c candidate) bool { return c.well && !c.left })
+}
+
+// quorumWithout reports whether counts is true for a majority of the voters other than id.
+func quorumWithout(all []candidate, id string, counts func(candidate) bool) bool {
+	voters, counted := 0, 0
 	for _, c := range all {
 		if !c.voter || c.id == id {
 			continue
 		}
 		voters++
-		if c.well && !c.left {
-			well++
+		if counts(c) {
+			counted++
 		}
 	}
-	return 2*well > voters
+	return 2*counted > voters
 }

@@ -15,8 +15,8 @@ import (
 
 // servers parses candidates; "a:VL" is a voter that is the leader. The marks
 // are V for voter, L for leader, s for stable, w for well but not yet stable, x
-// for lost and g for left. A server without s, w or x has just become
-// unreachable.
+// for lost, u for unreachable by the leader and g for left. A server without s,
+// w or x has just become unhealthy.
 func servers(text string) []candidate {
 	var all []candidate
 	for word := range strings.FieldsSeq(text) {
@@ -24,6 +24,7 @@ func servers(text string) []candidate {
 		has := func(m string) bool { return strings.Contains(marks, m) }
 		all = append(all, candidate{
 			id: id, voter: has("V"), leader: has("L"), well: has("s") || has("w"), stable: has("s"), lost: has("x"), left: has("g"),
+			unreachable: has("u"),
 		})
 	}
 	return all
@@ -46,6 +47,9 @@ func TestVoterSelection(t *testing.T) {
 		{"a voter that has just gone silent keeps it", "a:VLs b:Vs c:V d:s", ""},
 		{"a lost voter keeps it while nobody could take it", "a:VLs b:Vs c:Vx d:w", ""},
 		{"two are lost, one can be replaced", "a:VLs b:Vs c:Vs d:Vx e:Vx f:s", "+f -d"},
+		{"one is slow and one is dead: the quorum needs the slow one", "a:VLs b:Vx c:Vxu d:s", "+d -c"},
+		{"one is slow and one has just died", "a:VLs b:Vx c:Vsu d:s", ""},
+		{"too many: first those that are unreachable", "a:VLs b:V c:Vsu d:Vs", "-c"},
 		{"the leader keeps it whatever is said of it", "a:VLx b:Vs c:Vs d:s", ""},
 		{"too many: first those that are not well", "a:VLs b:Vs c:V d:Vs", "-c"},
 		{"too many, all well: by name, never the leader", "a:VLs b:Vs c:Vs d:Vs", "-b"},
@@ -174,7 +178,7 @@ func TestServersThatNeverVoteAreNotPromotedOrCounted(t *testing.T) {
 		}
 		s.Servers["a"].State = autopilot.RaftLeader
 		policy := VoterPolicy{Servers: func() map[string]ServerInfo { return known }, Stable: time.Second, MaxVoters: 5}
-		p := promoter{&delegate{VoterPolicy: policy}}
+		p := promoter{&delegate{VoterPolicy: policy, reachable: func(string) bool { return true }}}
 		for id, nodeType := range p.GetNodeTypes(nil, s) {
 			s.Servers[id].Server.NodeType = nodeType
 		}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -57,7 +56,7 @@ func newWired(t testing.TB, n int, timing raftstore.Timing, machine func(i int) 
 		}
 	})
 	for i := range n {
-		s := &wiredServer{id: fmt.Sprint("s", i), address: freePort(t), dir: filepath.Join(t.TempDir(), "state")}
+		s := &wiredServer{id: fmt.Sprint("s", i), address: testenv.FreeAddress(t), dir: filepath.Join(t.TempDir(), "state")}
 		key, request, err := pki.NewRequest()
 		if err != nil {
 			t.Fatal(err)
@@ -83,16 +82,6 @@ func newWired(t testing.TB, n int, timing raftstore.Timing, machine func(i int) 
 		}
 	}
 	return c
-}
-
-func freePort(t testing.TB) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = l.Close() }()
-	return l.Addr().String()
 }
 
 // start opens a server and runs its autopilot.
@@ -183,7 +172,11 @@ func (c *wired) standing(_ context.Context, ids []string) map[string]raftstore.S
 			continue
 		}
 		st := s.store.Stats()
-		all[s.id] = raftstore.ServerStats{LastContact: max(st.LastContact, 0), LastTerm: st.LastTerm, LastIndex: st.LastIndex}
+		// The rig's short Stable must not make a server unhealthy between two heartbeats.
+		if st.LastContact < c.timing.Heartbeat {
+			st.LastContact = 0
+		}
+		all[s.id] = raftstore.ServerStats{LastContact: st.LastContact, LastTerm: st.LastTerm, LastIndex: st.LastIndex}
 	}
 	return all
 }
