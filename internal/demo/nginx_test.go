@@ -24,21 +24,11 @@ func nginx(t *testing.T) *PrivateNginx {
 	return &PrivateNginx{Dir: t.TempDir()}
 }
 
-func freePort(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
-}
-
 // serving adds a server to nginx's root, reloads, and waits until it responds.
 // Requests for /slow never get a response.
 func serving(t *testing.T, n *PrivateNginx) (url string) {
 	t.Helper()
-	address := freePort(t)
+	address := testenv.FreeAddress(t)
 	hole, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -72,16 +72,6 @@ func (r *removals) has(p wire.Peer) bool {
 }
 
 // freeAddress returns an unused address.
-func freeAddress(t testing.TB) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = l.Close() }()
-	return l.Addr().String()
-}
-
 // server is a Wire whose handlers echo the caller's ID.
 type server struct {
 	*wire.Wire
@@ -96,7 +86,7 @@ type server struct {
 
 func listen(t testing.TB, i pki.Identity) *server {
 	t.Helper()
-	s := &server{address: freeAddress(t), log: &testenv.Log{}, removed: &removals{}}
+	s := &server{address: testenv.FreeAddress(t), log: &testenv.Log{}, removed: &removals{}}
 	var err error
 	s.Wire, err = wire.Listen(wire.Options{
 		Listen: s.address, Advertise: s.address, Identity: i, Denied: s.removed.has,
@@ -331,7 +321,7 @@ func TestARenewedCertificateIsUsedFromTheNextHandshakeOn(t *testing.T) {
 func TestDialErrorsAreNetworkErrors(t *testing.T) {
 	ca := authority(t)
 	a := serve(t, identity(t, ca, "a", time.Now()))
-	_, err := call(t, a.Client(), freeAddress(t), "hello")
+	_, err := call(t, a.Client(), testenv.FreeAddress(t), "hello")
 	if !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("nobody there: %v, want ECONNREFUSED", err)
 	}
