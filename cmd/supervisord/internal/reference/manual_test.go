@@ -124,13 +124,17 @@ func TestDocsLocalAnchorsExist(t *testing.T) {
 	}
 }
 
-// TestDocsREADMELinksEveryPage keeps pages from becoming unreachable.
-func TestDocsREADMELinksEveryPage(t *testing.T) {
+// TestDocsIndexLinksEveryPage keeps pages from becoming unreachable.
+func TestDocsIndexLinksEveryPage(t *testing.T) {
+	const index = "docs/README.md"
 	pages := documents(t)
+	if !strings.Contains(pages[filepath.Join(root, "README.md")], "]("+index+")") {
+		t.Errorf("README.md has no link to %s", index)
+	}
 	for file := range pages {
-		name := strings.TrimPrefix(file, root+"/")
-		if strings.HasPrefix(name, "docs/") && !strings.Contains(pages[filepath.Join(root, "README.md")], "]("+name) {
-			t.Errorf("README.md has no link to %s", name)
+		name, inDocs := strings.CutPrefix(file, root+"/docs/")
+		if inDocs && name != "README.md" && !strings.Contains(pages[filepath.Join(root, index)], "]("+name) {
+			t.Errorf("%s has no link to %s", index, name)
 		}
 	}
 }
