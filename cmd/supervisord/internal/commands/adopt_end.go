@@ -22,6 +22,7 @@ func finish(e cli.Env) *cobra.Command {
 compose file. The new instance starts first. The adopted container is then taken
 out of nginx, drained, stopped and removed. A stateful service is stopped first,
 and its new instance uses the same volumes. This cannot be undone.`,
+		Example:           "  supervisord adopt finish backend",
 		Args:              cobra.ArbitraryArgs,
 		ValidArgsFunction: cli.EveryName(e, cli.Services),
 	}
@@ -72,6 +73,7 @@ and with their original restart policy. First make sure that clients can reach
 them another way. Regular instances of the same services keep serving through
 nginx, but no new instances are started; --own removes them too. supervisord
 then waits for "adopt" or "adopt --ignore".`,
+		Example:           "  supervisord adopt undo backend",
 		Args:              cobra.ArbitraryArgs,
 		ValidArgsFunction: cli.EveryName(e, cli.Services),
 	}

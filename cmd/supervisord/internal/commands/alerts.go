@@ -23,7 +23,8 @@ func Alerts(e cli.Env) *cobra.Command {
 lasted long enough to be reported. Configure when alerts are raised in
 x-supervisor.alerts, and who is notified in x-supervisor.notify. "supervisord
 status" also shows problems that are not alerts yet.`,
-		Args: cli.Want(),
+		Example: "  supervisord alerts",
+		Args:    cli.Want(),
 	}
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, _ []string) (api.Alerts, error) {
 		return api.GetAlerts(ctx, client)
@@ -118,10 +119,11 @@ host_disk. Problems that remain when the silence ends are reported then.`,
 // Notify returns the notify command.
 func Notify(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "notify",
-		Short: "Test notifications",
-		Args:  cli.Subcommand,
-		RunE:  e.NeedsSubcommand,
+		Use:     "notify",
+		Short:   "Test notifications",
+		Example: "  supervisord notify test",
+		Args:    cli.Subcommand,
+		RunE:    e.NeedsSubcommand,
 	}
 	c.AddCommand(test(e))
 	return c
@@ -134,6 +136,8 @@ func test(e cli.Env) *cobra.Command {
 		Long: `Send a test notification from this host to one receiver, or to every receiver in
 x-supervisor.notify. Any permanent host can become the sender and needs the
 receivers' secret files, so run this command on each permanent host.`,
+		Example: `  supervisord notify test
+  supervisord notify test ops`,
 		Args: cli.AtMostOne("RECEIVER"),
 	}
 	p := cli.NewPrinter(e, c)

@@ -20,8 +20,10 @@ func apiTokenCommand(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "api-token",
 		Short: "Create, list and revoke API tokens",
-		Args:  cli.Subcommand,
-		RunE:  e.NeedsSubcommand,
+		Example: `  supervisord api-token create ci --role deploy
+  supervisord api-token revoke ci`,
+		Args: cli.Subcommand,
+		RunE: e.NeedsSubcommand,
 	}
 	c.AddCommand(createAPIToken(e), listAPITokens(e), revokeAPIToken(e))
 	return c
@@ -75,9 +77,10 @@ give no access to the hosts.`,
 
 func listAPITokens(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "list",
-		Short: "List API tokens without their secrets",
-		Args:  cli.Want(),
+		Use:     "list",
+		Short:   "List API tokens without their secrets",
+		Example: "  supervisord api-token list",
+		Args:    cli.Want(),
 	}
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, _ []string) (api.AccessTokens, error) {
 		return api.Access{Client: client}.Tokens(ctx)
@@ -102,7 +105,8 @@ func revokeAPIToken(e cli.Env) *cobra.Command {
 		Short: "Revoke an API token on all hosts",
 		Long: `Revoke an API token on all hosts. This also closes the token's open streams and
 ends the browser sessions that it signed in.`,
-		Args: cli.Want("NAME"),
+		Example: "  supervisord api-token revoke ci",
+		Args:    cli.Want("NAME"),
 	}
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, args []string) (api.AccessTokens, error) {
 		name = args[0]
@@ -115,7 +119,9 @@ func whoamiCommand(e cli.Env) *cobra.Command {
 		Use:   "whoami",
 		Short: "Show your identity and role",
 		Long:  "Show the identity and role under which the daemon serves you. The command fails if\nthe daemon rejects your token.",
-		Args:  cli.Want(),
+		Example: `  supervisord whoami
+  supervisord whoami --context prod`,
+		Args: cli.Want(),
 	}
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, _ []string) (api.Identity, error) {
 		id, err := api.Access{Client: client}.WhoAmI(ctx)

@@ -16,9 +16,12 @@ import (
 func Backup(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "backup",
-		Short: "Take, list, verify and restore database backups",
-		Args:  cli.Subcommand,
-		RunE:  e.NeedsSubcommand,
+		Short: "Take, list, verify and restore backups of databases and volumes",
+		Example: `  supervisord backup list
+  supervisord backup now db
+  supervisord backup restore db-20261126-030000-123`,
+		Args: cli.Subcommand,
+		RunE: e.NeedsSubcommand,
 	}
 	c.AddCommand(now(e), list(e), verify(e), restore(e), key(e), acknowledgeDrop(e), prune(e), reconcileBackups(e))
 	return c
@@ -55,6 +58,7 @@ func now(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use:               "now SERVICE",
 		Short:             "Take a backup now and wait for the result",
+		Example:           "  supervisord backup now db",
 		Args:              cli.Want("SERVICE"),
 		ValidArgsFunction: cli.Names(e, cli.Services),
 	}
@@ -76,6 +80,8 @@ checksums.
 
 With --at, name a service instead of a backup. The test checks the service's
 continuous backup for gaps, and replays it up to that time.`,
+		Example: `  supervisord backup verify db-20261126-030000-123
+  supervisord backup verify db --at latest`,
 		Args:              cli.Want("ID"),
 		ValidArgsFunction: cli.Names(e, ids),
 	}

@@ -18,6 +18,7 @@ func acknowledgeDrop(e cli.Env) *cobra.Command {
 size since the previous backup, supervisord reports a problem and stops pruning
 the service's backups. If the data was lost by accident, restore it first. Then
 acknowledge the smaller backup to resume pruning.`,
+		Example:           "  supervisord backup acknowledge db-20261126-030000-123",
 		Args:              cli.Want("ID"),
 		ValidArgsFunction: cli.Names(e, ids),
 	}

@@ -35,6 +35,8 @@ a backup that keep retains, so to free more space, deploy a shorter keep first.
 
 prune fails while a drop in rows is not acknowledged, the host with the data is
 lost, the data is moving, or the backups are not reconciled.`,
+		Example: `  supervisord backup prune db --dry-run
+  supervisord backup prune db`,
 		Args:              cli.Want("SERVICE"),
 		ValidArgsFunction: cli.Names(e, cli.Services),
 	}

@@ -26,7 +26,8 @@ you delete them. Never run it on a clone that has production's targets.
 
 A host pool also creates and deletes no machines after a host was restored or
 cloned. This command resumes the pool.`,
-		Args: cobra.NoArgs,
+		Example: "  supervisord backup reconcile",
+		Args:    cobra.NoArgs,
 	}
 	cli.Answer(e, c, func(ctx context.Context, client *api.Client, _ []string) (api.Reconciliation, error) {
 		if !yes {

@@ -83,6 +83,8 @@ func restore(e cli.Env) *cobra.Command {
 	c.Flags().StringVar(&use.Service, "service", "", "service to restore to, if the cluster has no record of the backup")
 	c.Flags().StringVar(&use.SignedBy, "signed-by", "", "key that the backup must be signed with, as printed by backup key")
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
+	cli.GroupFlags(c, "Flags for backups that the cluster has no record of", "service", "signed-by", "trust")
+	cli.GroupFlags(c, "Output and waiting flags", "detach", "json", "timeout", "ready-timeout")
 	return c
 }
 
@@ -121,7 +123,8 @@ func key(e cli.Env) *cobra.Command {
 		Long: `Print the public key that the newest backup is signed with. Store it separately
 from the hosts and the backups. If the cluster's state is lost, backup restore
 --trust --signed-by KEY accepts only backups that this cluster created.`,
-		Args: cobra.NoArgs,
+		Example: "  supervisord backup key",
+		Args:    cobra.NoArgs,
 	}
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, _ []string) (signingKey, error) {
 		all, err := client.Backups(ctx, "")

@@ -15,10 +15,11 @@ import (
 // Cache returns the cache command.
 func Cache(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "cache",
-		Short: "Purge cached responses from nginx",
-		Args:  cli.Subcommand,
-		RunE:  e.NeedsSubcommand,
+		Use:     "cache",
+		Short:   "Purge cached responses from nginx",
+		Example: "  supervisord cache purge backend",
+		Args:    cli.Subcommand,
+		RunE:    e.NeedsSubcommand,
 	}
 	c.AddCommand(purge(e))
 	return c
@@ -33,6 +34,8 @@ PATH, all of the service's responses are purged. PATH matches that path with any
 query string or, if it ends with a slash, everything under it. Browser caches
 are not affected. A response that is in flight during the purge may still be
 cached.`,
+		Example: `  supervisord cache purge backend
+  supervisord cache purge backend /assets/`,
 		Args:              serviceAndPath,
 		ValidArgsFunction: cli.Names(e, cli.Services),
 	}

@@ -20,9 +20,10 @@ import (
 // Canary returns the canary command.
 func Canary(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "canary",
-		Short: "Show the canary and how it compares with the active revision",
-		Args:  cli.Want(),
+		Use:     "canary",
+		Short:   "Show the canary and how it compares with the active revision",
+		Example: "  supervisord canary",
+		Args:    cli.Want(),
 	}
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, _ []string) (api.Canary, error) {
 		return client.Canary(ctx)
@@ -55,7 +56,8 @@ func Promote(e cli.Env) *cobra.Command {
 		Short: "Roll out the canary and wait for the result",
 		Long: `promote rolls out the canary to all instances, like deploy. If the canary has
 served too few requests to be compared, promoting it requires --force.`,
-		Args: cli.Want(),
+		Example: "  supervisord promote",
+		Args:    cli.Want(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.WithClient(func(client *api.Client) error {
 				begun, err := client.Promote(cmd.Context(), api.EndCanary{By: "a promotion by " + e.User(), Force: force})
@@ -74,9 +76,10 @@ served too few requests to be compared, promoting it requires --force.`,
 // Abort returns the abort command.
 func Abort(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "abort",
-		Short: "Remove the canary",
-		Args:  cli.Want(),
+		Use:     "abort",
+		Short:   "Remove the canary",
+		Example: "  supervisord abort",
+		Args:    cli.Want(),
 	}
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, _ []string) (api.Canary, error) {
 		return client.Abort(ctx, api.EndCanary{By: e.User()})

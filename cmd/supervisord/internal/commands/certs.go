@@ -21,6 +21,8 @@ func Certs(e cli.Env) *cobra.Command {
 		Short: "List, renew and import TLS certificates, or test the CA",
 		Long: `certs lists the domains that use TLS, their certificates, and the result of the
 latest orders.`,
+		Example: `  supervisord certs
+  supervisord certs renew www.example.com`,
 		Args: cli.Subcommand,
 	}
 	c.AddCommand(renew(e), importOwn(e), rehearse(e))
@@ -46,6 +48,7 @@ func renew(e cli.Env) *cobra.Command {
 		Long: `renew orders a certificate for a domain immediately instead of waiting for the
 next attempt. The daily order limit still applies. Run "certs" or "events -f" to
 see the result.`,
+		Example:           "  supervisord certs renew www.example.com",
 		Args:              cli.Want("DOMAIN"),
 		ValidArgsFunction: cli.Names(e, domains),
 	}
@@ -71,6 +74,7 @@ must cover the domain, be currently valid, and have a complete chain. Put the
 leaf certificate first in the file, followed by the chain. With tls: manual,
 you renew the certificate yourself, and "certs" warns before it expires. With
 tls: auto, an ordered certificate replaces it after two thirds of its lifetime.`,
+		Example:           "  supervisord certs import www.example.com --cert chain.pem --key key.pem",
 		Args:              cli.Want("DOMAIN"),
 		ValidArgsFunction: cli.Names(e, domains),
 	}
@@ -104,6 +108,8 @@ func rehearse(e cli.Env) *cobra.Command {
 		Long: `rehearse orders test certificates from the CA's staging directory on each
 permanent host, for all domains or only those specified. It changes nothing and
 does not count against the CA's rate limits. It fails if any order fails.`,
+		Example: `  supervisord certs rehearse
+  supervisord certs rehearse www.example.com`,
 		Args:              cobra.ArbitraryArgs,
 		ValidArgsFunction: cli.EveryName(e, domains),
 	}

@@ -24,6 +24,8 @@ with --context, with SUPERVISORD_CONTEXT, or with x-context in the compose file.
 Commands use the first host that responds and has a leader.
 
 Contexts are stored in ~/.config/supervisord/contexts.json.`,
+		Example: `  supervisord context
+  supervisord context create prod ssh://deploy@web1 ssh://deploy@web2`,
 		Args: cli.Subcommand,
 	}
 	p := cli.NewPrinter(e, c)
@@ -88,9 +90,10 @@ Later commands skip a host that belongs to another cluster.`,
 
 func removeContext(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "remove NAME",
-		Short: "Remove a context from this machine",
-		Args:  cli.Want("NAME"),
+		Use:     "remove NAME",
+		Short:   "Remove a context from this machine",
+		Example: "  supervisord context remove prod",
+		Args:    cli.Want("NAME"),
 	}
 	p := cli.NewPrinter(e, c)
 	c.RunE = func(_ *cobra.Command, args []string) error {

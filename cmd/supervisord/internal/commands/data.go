@@ -19,9 +19,12 @@ import (
 func Data(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "data",
-		Short: "Move or recover a service's data to another host",
-		Args:  cli.Subcommand,
-		RunE:  e.NeedsSubcommand,
+		Short: "Move or recover a service's data, or switch a database to its standby",
+		Example: `  supervisord data move db --to web2
+  supervisord data switch db
+  supervisord data recover --from web1`,
+		Args: cli.Subcommand,
+		RunE: e.NeedsSubcommand,
 	}
 	c.AddCommand(move(e), switchData(e), recoverData(e))
 	return c

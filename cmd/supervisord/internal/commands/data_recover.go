@@ -70,6 +70,7 @@ later, its old data is kept but not used.`,
 	c.Flags().BoolVar(&f.empty, "empty", false, "start without data: the named service, or with --from the services that have no backup")
 	c.Flags().BoolVar(&f.trust, "trust", false, "also use old backups whose checksums the cluster has not recorded")
 	c.Flags().BoolVarP(&f.yes, "yes", "y", false, "skip the confirmation prompt")
+	cli.GroupFlags(c, "Output and waiting flags", "detach", "json", "timeout", "ready-timeout")
 	return c
 }
 

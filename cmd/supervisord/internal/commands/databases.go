@@ -21,7 +21,8 @@ func Databases(e cli.Env) *cobra.Command {
 		Long: `databases shows the load on each database and which clients hold its
 connections. It covers services in the compose file and external databases that
 are backed up. Databases are polled every 15s with the account used for backups.`,
-		Args: cli.Want(),
+		Example: "  supervisord databases",
+		Args:    cli.Want(),
 	}
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, _ []string) (api.Databases, error) {
 		return api.Data{Client: client}.Databases(ctx)

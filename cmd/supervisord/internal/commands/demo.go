@@ -61,8 +61,9 @@ temporary directory, sends rising and falling load through nginx, and prints a
 summary. It first measures what the host can serve, and uses a smaller load and
 smaller instances on a slow or busy host. It needs only Docker and nginx, and
 pulls no image. It removes everything it created.`,
-		Args: cli.Want(),
-		RunE: func(cmd *cobra.Command, _ []string) error { return runDemo(cmd.Context(), e, source) },
+		Example: "  supervisord demo",
+		Args:    cli.Want(),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return runDemo(cmd.Context(), e, source) },
 	}
 	c.Flags().StringVar(&source, "source", "", "compile examples/backend from this checkout instead of using the built-in backend")
 	c.AddCommand(&cobra.Command{

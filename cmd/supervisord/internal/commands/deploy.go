@@ -20,49 +20,21 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-const deployHelp = `deploy activates a compose file (-f), or the active file with different images
-(--image), and waits until every service is ready. It first checks that the file
-is valid, that every host has or can pull the images, and that the cluster has
-enough capacity. Without -f, --image or --pull, it uses docker-compose.prod.yml.
+const deployHelp = `deploy activates a compose file with its variables and files (-f), or the active
+file with different images (--image), and waits until every service is ready. It
+first checks the file, the images and the cluster's capacity. Without -f,
+--image or --pull, it uses docker-compose.prod.yml.
 
-With -f, the entire project is deployed: variables, .env, env files, secrets,
-configs, and small files and directories that are mounted read-only. They are
-read as docker compose reads them, from the file's directory and your
-environment. A file that is not there is taken from the cluster. --image alone
-changes only images.
+By default, a new instance starts before the old one stops. Autoscaled instance
+counts are preserved. If new instances fail, or clients get significantly worse
+responses, the cluster rolls back to the last healthy revision and the exit code
+is 1. After --canary, run "supervisord promote" or "supervisord abort".
 
-If your copy of a variable or file would replace a value that was last set on a
-host, or bring back a value that someone else has replaced, the deploy is
-rejected. Update or remove your copy, or confirm it with --overwrite NAME.
+--build builds the images of all services with a build key on this machine. With
+--url or --context, it also uploads the layers that the host lacks.
 
-Instances are replaced according to deploy.update_config. By default, a new
-instance starts before the old one stops. Autoscaled instance counts are
-preserved. If new instances fail, or clients get significantly worse responses,
-the cluster automatically rolls back to the last healthy revision and the exit
-code is 1. Editing the compose file on a host starts the same rollout.
-
-A release that is paused after a failure stays paused. Once you have removed the
-cause, continue it with --resume, or deploy the same file again.
-
-With --image, services that share the service's image, such as a migration or a
-worker, get the new tag too. With --pull or pull_policy: always, tags are pulled
-again.
-
-A file that points a stateful service at different storage is rejected unless
-you confirm it with --change-storage SERVICE. A file from another project
-requires --project NAME to run alongside the main project, or --replace-project.
-
-With --canary 10%, new instances run alongside the current ones and receive that
-percentage of requests. If their error rate or latency is worse, they are
-removed. Run "supervisord promote" to roll out the canary, or "supervisord
-abort" to remove it.
-
-With --build, the images of all services with a build key are first built on
-this machine. Each build gets a unique tag so that you can roll back to it, and
-a service keeps its last build until you build it again. With --url or
---context, the images are built for the host's platform, and the layers that the
-host lacks are uploaded. --upload does the same for images that you have already
-built and name with --image. Other hosts copy them from that host.`
+See docs/deploys.md for rollouts, paused releases, canaries and images, and
+docs/compose.md for variables and files.`
 
 // deployFlags are the flags of deploy.
 type deployFlags struct {
@@ -133,6 +105,10 @@ func Deploy(e cli.Env) *cobra.Command {
 	f.registerProjectOptions(c)
 	f.confirm.register(c)
 	f.Register(c)
+	cli.GroupFlags(c, "Image flags", "image", "only", "pull", "build", "no-cache", "upload")
+	cli.GroupFlags(c, "Side project flags", "env-file", "expire", "idle", "share-secrets")
+	cli.GroupFlags(c, "Flags that override safety checks", "change-storage", "no-backup", "no-version-check", "overwrite", "replace-project")
+	cli.GroupFlags(c, "Output and waiting flags", "detach", "json", "timeout")
 	return c
 }
 

@@ -28,6 +28,8 @@ start everything again.
 
 A host pool scales in to its min, which your provider continues to bill. To
 delete all of its machines, remove x-supervisor.host_pool and deploy.`,
+		Example: `  supervisord down
+  supervisord down --project staging --yes`,
 		Args: cli.Want(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.WithClient(func(client *api.Client) error { return down(cmd.Context(), client, w, yes) })

@@ -62,6 +62,7 @@ sequence number. -f follows new events and reconnects if the daemon restarts.
 	c.Flags().StringSliceVar(&x.filter.Instances, "instance", nil, "show only the events of these instances")
 	c.Flags().StringSliceVar(&x.filter.Kinds, "kind", nil, "show only these kinds of events, such as instance_failed")
 	c.Flags().StringVar(&x.severity, "severity", "", "minimum severity: info, warning or error")
+	cli.GroupFlags(c, "Filter flags", "service", "instance", "host", "kind", "severity", "since", "until")
 	return c
 }
 

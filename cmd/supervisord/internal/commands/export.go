@@ -18,10 +18,11 @@ import (
 // Export returns the export command.
 func Export(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "export",
-		Short: "Convert a compose file for another platform",
-		Args:  cli.Subcommand,
-		RunE:  e.NeedsSubcommand,
+		Use:     "export",
+		Short:   "Convert a compose file for another platform",
+		Example: "  supervisord export kubernetes > manifests.yml",
+		Args:    cli.Subcommand,
+		RunE:    e.NeedsSubcommand,
 	}
 	c.AddCommand(exportKubernetes(e))
 	return c
@@ -43,6 +44,8 @@ error, and as comments at the top of the manifests.
 The output has no secret values unless you pass --include-secrets. Environment
 variables, the values of ${VARIABLES} and the contents of secrets and inline
 configs all count as secret. Use --public for variables that are not.`,
+		Example: `  supervisord export kubernetes > manifests.yml
+  supervisord export kubernetes docker-compose.prod.yml --public TAG`,
 		Args: cobra.ArbitraryArgs,
 	}
 	f := c.Flags()

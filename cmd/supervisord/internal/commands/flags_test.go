@@ -10,7 +10,7 @@ import (
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 )
 
-// everyCommand calls f with each runnable command.
+// everyCommand calls f with each command and help topic.
 func everyCommand(f func(path string, c *cobra.Command)) {
 	root := New(cli.Env{Out: io.Discard, Err: io.Discard, To: &cli.Connection{}})
 	var visit func(c *cobra.Command)
@@ -31,7 +31,7 @@ func TestEveryCommandSupportsJSON(t *testing.T) {
 		"backup", "data", "api-token", "token", "cache", "monitoring", "export", "notify",
 	}
 	everyCommand(func(path string, c *cobra.Command) {
-		if has := c.Flags().Lookup("json") != nil; has == slices.Contains(without, path) {
+		if has := c.Flags().Lookup("json") != nil; c.Runnable() && has == slices.Contains(without, path) {
 			t.Errorf("supervisord %s: --json is %t", path, has)
 		}
 	})

@@ -20,7 +20,9 @@ func Hosts(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "hosts",
 		Short: "List, drain and remove hosts",
-		Args:  cli.Subcommand,
+		Example: `  supervisord hosts
+  supervisord hosts drain web3 --wait`,
+		Args: cli.Subcommand,
 	}
 	p := cli.NewPrinter(e, c)
 	c.RunE = func(cmd *cobra.Command, _ []string) error {

@@ -19,7 +19,8 @@ func Certificates(e cli.Env) *cobra.Command {
 		Long: `List the certificates that hosts use to authenticate each other. A certificate
 marked "not joined" was issued for a join token, but its host never joined.
 Revoke it unless that host is about to join.`,
-		Args: cli.Subcommand,
+		Example: "  supervisord hosts certs",
+		Args:    cli.Subcommand,
 	}
 	c.AddCommand(revokeCertificate(e))
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, _ []string) (api.HostCertificates, error) {
@@ -51,9 +52,10 @@ func certificateState(c api.HostCertificate) console.Cell {
 func revokeCertificate(e cli.Env) *cobra.Command {
 	var serial string
 	c := &cobra.Command{
-		Use:   "revoke SERIAL",
-		Short: "Revoke a certificate, first replacing it if a host is using it",
-		Args:  cli.Want("SERIAL"),
+		Use:     "revoke SERIAL",
+		Short:   "Revoke a certificate, first replacing it if a host is using it",
+		Example: `  supervisord hosts certs revoke SERIAL   # from "supervisord hosts certs"`,
+		Args:    cli.Want("SERIAL"),
 	}
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, args []string) (api.HostCertificates, error) {
 		serial = args[0]

@@ -33,6 +33,7 @@ stay with their data, except that a database with a standby is switched to it.
 Services that read that data stay too. Run "hosts resume" to end the drain.
 
 The host pool deletes a machine once it is drained, and replaces it if needed.`,
+		Example:           "  supervisord hosts drain web3 --wait",
 		Args:              cli.Want("HOST"),
 		ValidArgsFunction: cli.Names(e, cli.Hosts),
 	}
@@ -134,6 +135,7 @@ func Resume(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use:               "resume HOST",
 		Short:             "Place instances on a drained host again",
+		Example:           "  supervisord hosts resume web3",
 		Args:              cli.Want("HOST"),
 		ValidArgsFunction: cli.Names(e, cli.Hosts),
 	}

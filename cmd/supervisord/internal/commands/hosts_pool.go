@@ -29,7 +29,8 @@ step, and succeeds only if all steps do.
 
 The machine runs no instances, but it counts toward max and your provider bills
 it. The cluster deletes it even if a step fails or you interrupt the command.`,
-		Args: cli.Want(),
+		Example: "  supervisord hosts rehearse",
+		Args:    cli.Want(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.WithClient(func(client *api.Client) error {
 				started, err := client.RehearsePool(cmd.Context())

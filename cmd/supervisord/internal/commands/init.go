@@ -26,6 +26,8 @@ func Init(e cli.Env) *cobra.Command {
 		Long: `init makes this host the first member of a cluster. It creates the cluster CA
 and this host's certificate, restarts the daemon, and prints the command to run
 on other hosts to join. Everything on this host keeps running.`,
+		Example: `  supervisord init
+  supervisord init --advertise 10.0.0.11 --token-hosts 2`,
 		Args: cli.Want(),
 	}
 	p := cli.NewPrinter(e, c)

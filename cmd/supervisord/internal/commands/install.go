@@ -64,6 +64,8 @@ the daemon's permissions. If nginx writes to paths that the unit does not allow,
 they are allowed in ` + dropIn + `.
 
 If a package installed the binary and the unit, they are not overwritten.`,
+		Example: `  supervisord install
+  supervisord install --no-nginx --now`,
 		Args: cli.Want(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if unitOnly {
@@ -87,6 +89,7 @@ If a package installed the binary and the unit, they are not overwritten.`,
 	c.Flags().BoolVar(&i.noNginx, "no-nginx", false, "do not change the nginx configuration")
 	c.Flags().BoolVar(&unitOnly, "print", false, "print the systemd unit instead of installing")
 	c.Flags().StringVar(&binary, "binary", systemd.DefaultBinary, "with --print, the path of the binary in the unit")
+	cli.GroupFlags(c, "Packaging flags", "print", "binary", "root")
 	return c
 }
 

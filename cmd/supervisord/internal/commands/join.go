@@ -42,6 +42,8 @@ file.
 
 If the daemon is running but has never had a compose file, join sets its state
 aside. A host that has run a project is rejected.`,
+		Example: `  supervisord join 10.0.0.11:7946 --token SVD1...
+  supervisord join 10.0.0.11:7946 --join-token-file token.txt`,
 		Args: cli.Want("ADDRESS"),
 	}
 	p := cli.NewPrinter(e, c)

@@ -33,7 +33,8 @@ until you run "hosts resume".
 
 The remaining permanent hosts continue to manage a host pool's machines. The last
 permanent host cannot leave.`,
-		Args: cli.Want(),
+		Example: "  supervisord leave",
+		Args:    cli.Want(),
 	}
 	cli.RegisterTimeout(c, &timeout, defaultDrainTimeout)
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, _ []string) (removed, error) {
@@ -69,6 +70,7 @@ with no data.
 
 Removing a machine of the host pool also deletes it at the provider. If that
 keeps failing, delete the machine yourself, and remove it again with --force.`,
+		Example:           "  supervisord hosts remove web3",
 		Args:              cli.Want("HOST"),
 		ValidArgsFunction: cli.Names(e, cli.Hosts),
 	}

@@ -21,8 +21,10 @@ func Monitoring(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "monitoring",
 		Short: "Print configuration for Prometheus and Grafana",
-		Args:  cli.Subcommand,
-		RunE:  e.NeedsSubcommand,
+		Example: `  supervisord monitoring scrape-config
+  supervisord monitoring rules > supervisord-rules.yml`,
+		Args: cli.Subcommand,
+		RunE: e.NeedsSubcommand,
 	}
 	c.AddCommand(scrapeConfig(e), alertRules(e), dashboard(e))
 	return c
@@ -39,7 +41,8 @@ One rule covers the errors and warnings of the cluster and the main project, and
 another covers side projects except previews. The others detect what the daemon
 cannot report itself, such as a host that is down. Each alert links to a runbook
 served by the daemon.`,
-		Args: cli.Want(),
+		Example: "  supervisord monitoring rules > supervisord-rules.yml",
+		Args:    cli.Want(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if page != "" {
 				_, err := io.WriteString(e.Out, rulesFor(page))
@@ -70,8 +73,9 @@ func dashboard(e cli.Env) *cobra.Command {
 		Short: "Print a dashboard for Grafana",
 		Long: `Print a dashboard for Grafana. Import the file into Grafana and select the data
 source that scrapes supervisord.`,
-		Args: cli.Want(),
-		RunE: func(*cobra.Command, []string) error { return console.JSON(e.Out, newBoard()) },
+		Example: "  supervisord monitoring dashboard > dashboard.json",
+		Args:    cli.Want(),
+		RunE:    func(*cobra.Command, []string) error { return console.JSON(e.Out, newBoard()) },
 	}
 }
 
@@ -86,6 +90,8 @@ Both host and cluster metrics are scraped from every permanent host, so that
 alerts keep working if a host is lost. The port and the use of TLS are taken from
 this host. If Prometheus runs elsewhere, the daemons must listen on an address it
 can reach (run --listen).`,
+		Example: `  supervisord monitoring scrape-config
+  supervisord monitoring scrape-config --credentials-file /etc/prometheus/token`,
 		Args: cli.Want(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.WithClient(func(client *api.Client) error {

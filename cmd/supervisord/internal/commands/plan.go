@@ -107,6 +107,8 @@ func Plan(e cli.Env) *cobra.Command {
 		}
 		return e.WithClient(func(client *api.Client) error { return f.run(cmd.Context(), client, project.Spec, e.QualifyAll(args)) })
 	}
+	cli.GroupFlags(c, "Load flags", "since", "requests", "per-instance")
+	cli.GroupFlags(c, "Host pool flags", "permanent-hosts", "machine-cpus", "machine-memory")
 	return c
 }
 

@@ -21,6 +21,8 @@ func projectsCommand(e cli.Env) *cobra.Command {
 		Short: "List and remove projects",
 		Long: `List the main project and the side projects. To create a side project, run
 "supervisord --project NAME up".`,
+		Example: `  supervisord projects
+  supervisord projects remove pr-12`,
 		Args: cli.Subcommand,
 	}
 	c.AddCommand(removeProjectCommand(e))

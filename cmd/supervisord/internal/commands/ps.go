@@ -17,6 +17,8 @@ func Ps(e cli.Env) *cobra.Command {
 		Use:               "ps [SERVICE...]",
 		Short:             "List instances",
 		ValidArgsFunction: cli.Names(e, cli.Services),
+		Example: `  supervisord ps
+  supervisord ps backend worker`,
 	}
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, services []string) (api.Instances, error) {
 		services = e.QualifyAll(services)

@@ -35,6 +35,7 @@ func Recommend(e cli.Env) *cobra.Command {
 limits, CPU thresholds and resource limits, each with a reason. It also reports
 when you need to add a host. Nothing is changed. Test the values with
 "supervisord plan".`,
+		Example:           "  supervisord recommend backend",
 		Args:              cli.Want("SERVICE"),
 		ValidArgsFunction: cli.Names(e, cli.Services),
 	}

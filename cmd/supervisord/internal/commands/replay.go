@@ -27,6 +27,8 @@ func Replay(e cli.Env) *cobra.Command {
 inputs and compares the results. Decisions are deterministic, so any difference
 is an error and the exit code is 1. Decisions of a version with a different
 scaling algorithm are counted, but not recomputed.`,
+		Example: `  supervisord replay backend
+  supervisord replay backend --from 3h --to 1h`,
 		Args:              cli.Want("SERVICE"),
 		ValidArgsFunction: cli.Names(e, cli.Services),
 	}

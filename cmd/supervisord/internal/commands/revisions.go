@@ -20,7 +20,9 @@ func Revisions(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "revisions",
 		Short: "List recent revisions: who deployed what, when, and the result",
-		Args:  cli.Subcommand,
+		Example: `  supervisord revisions
+  supervisord revisions diff 7 5`,
+		Args: cli.Subcommand,
 	}
 	c.AddCommand(showRevision(e), diffRevisions(e))
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, _ []string) (api.Releases, error) {
@@ -59,9 +61,10 @@ func releaseRows(all []api.Release) [][]console.Cell {
 
 func showRevision(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "show REVISION",
-		Short: "Print the compose file of a revision",
-		Args:  cli.Want("REVISION"),
+		Use:     "show REVISION",
+		Short:   "Print the compose file of a revision",
+		Example: "  supervisord revisions show 7",
+		Args:    cli.Want("REVISION"),
 	}
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, args []string) (api.Release, error) {
 		n, err := parseRevision(args[0])

@@ -27,6 +27,9 @@ and rollback names those that change.
 --with-data also restores databases from the backups taken before the release
 that replaced that revision (x-backup.before_deploy), and fails if one is missing.
 It asks for confirmation and reads each backup in full before it changes anything.`,
+		Example: `  supervisord rollback
+  supervisord rollback 7
+  supervisord rollback --with-data`,
 		Args: cli.AtMostOne("REVISION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			body := api.Rollback{By: e.User(), Confirm: confirm.confirmed(), NoVersionCheck: confirm.noVersionCheck}

@@ -45,33 +45,31 @@ func (p Program) Run(ctx context.Context) int {
 	return cli.ExitCode(err)
 }
 
-// group is a section of commands in the help.
+// group is a line of the root's help, and a section of "help commands".
 type group struct {
-	id, title string
-	commands  []*cobra.Command
+	title    string
+	commands []*cobra.Command
 }
 
+// mainGroups is the number of groups that the help sets apart at the top.
+const mainGroups = 2
+
+// groups returns the commands in the order of the help. Cobra's own groups would sort them by name.
 func groups(e cli.Env) []group {
 	hosts := Hosts(e)
 	hosts.AddCommand(Drain(e), Resume(e), Remove(e), rehearsePool(e), Certificates(e))
 	return []group{
-		{"look", "Inspect services:", []*cobra.Command{
-			Status(e), Top(e), Ps(e), Events(e), Logs(e), Why(e), Page(e),
-			Plan(e), Recommend(e), Replay(e),
-		}},
-		{"alerts", "Alerts and notifications:", []*cobra.Command{Alerts(e), Silence(e), Notify(e)}},
-		{"work", "Access instances:", []*cobra.Command{Exec(e), runOnceCommand(e), Copy(e)}},
-		{"change", "Deploy and manage services:", []*cobra.Command{
-			Up(e), Down(e), Deploy(e), Rollback(e), Revisions(e), Canary(e), Promote(e), Abort(e),
-			Restart(e), Stop(e), Start(e), Scale(e), RunJob(e), Cache(e), Adopt(e), projectsCommand(e),
-		}},
-		{"data", "Databases and certificates:", []*cobra.Command{Backup(e), Data(e), Volumes(e), Databases(e), Certs(e)}},
-		{"hosts", "Hosts:", []*cobra.Command{
-			Install(e), hosts, Init(e), Join(e), Token(e), Leave(e), Recover(e), Run(e), Relay(e), Mirror(e), volumeTool(e),
-			contextCommand(e), dialStdio(e),
-		}},
-		{"access", "Users and API tokens:", []*cobra.Command{apiTokenCommand(e), whoamiCommand(e), auditCommand(e)}},
-		{"more", "More:", []*cobra.Command{NewCompose(e), Validate(e), Monitoring(e), Export(e), Demo(e), version(e)}},
+		{"Get started", []*cobra.Command{NewCompose(e), Validate(e), Install(e), Up(e), Demo(e)}},
+		{"Every day", []*cobra.Command{Status(e), Logs(e), Deploy(e), Rollback(e), Scale(e), Why(e), Page(e)}},
+		{"Instances", []*cobra.Command{Ps(e), Exec(e), runOnceCommand(e), Copy(e)}},
+		{"Services", []*cobra.Command{Restart(e), Stop(e), Start(e), Down(e), RunJob(e), Certs(e), Cache(e), projectsCommand(e)}},
+		{"Releases", []*cobra.Command{Revisions(e), Canary(e), Promote(e), Abort(e)}},
+		{"Autoscaling", []*cobra.Command{Recommend(e), Plan(e), Replay(e)}},
+		{"Data", []*cobra.Command{Backup(e), Data(e), Volumes(e), Databases(e)}},
+		{"Monitoring", []*cobra.Command{Top(e), Events(e), Alerts(e), Silence(e), Notify(e), Monitoring(e)}},
+		{"Hosts", []*cobra.Command{hosts, Init(e), Join(e), Token(e), Leave(e), Recover(e), Run(e), Relay(e), Mirror(e), volumeTool(e)}},
+		{"Access", []*cobra.Command{contextCommand(e), apiTokenCommand(e), whoamiCommand(e), auditCommand(e), dialStdio(e)}},
+		{"More", []*cobra.Command{Adopt(e), Export(e), version(e)}},
 	}
 }
 
@@ -80,13 +78,14 @@ func New(e cli.Env) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "supervisord",
 		Short: "Run containers behind nginx on plain Docker hosts, scaled by load",
+		// Only the man page and the reference show this text. The help has topics instead.
 		Long: `supervisord runs the services in a compose file behind nginx on one or more plain
 Docker hosts, and scales them with load.
 
-Flags can also be set with the environment variables shown in brackets. The
-command line takes precedence.
+"supervisord help COMMAND" shows a command's examples and flags. The help also has
+the topics commands, flags and exit-codes.
 
-` + cli.ExitHelp,
+` + variablesHelp + "\n\n" + cli.ExitHelp,
 		Version:       e.ReadVersion().Version,
 		SilenceErrors: true,
 		SilenceUsage:  true,
@@ -111,25 +110,20 @@ command line takes precedence.
 	root.SetFlagErrorFunc(cli.WrongFlag)
 	root.SetVersionTemplate(versionLine(e.ReadVersion()))
 	e.To.Register(root.PersistentFlags())
-	for _, g := range groups(e) {
-		root.AddGroup(&cobra.Group{ID: g.id, Title: g.title})
-		for _, c := range g.commands {
-			c.GroupID = g.id
-			root.AddCommand(c)
-		}
+	all := groups(e)
+	for _, g := range all {
+		root.AddCommand(g.commands...)
 	}
-	root.SetHelpCommand(help())
-	root.SetHelpCommandGroupID("more")
-	root.SetCompletionCommandGroupID("more")
-	addCompletion(e, root)
+	addCompletion(e, root, &all[len(all)-1])
 	mergeRepeatedFiles(root)
 	cli.NameVariables(root)
+	addHelp(root, all)
 	return root
 }
 
-// addCompletion adds cobra's completion command and makes it fail for an
-// unknown shell. By default it would print its help and succeed.
-func addCompletion(e cli.Env, root *cobra.Command) {
+// addCompletion adds cobra's completion command to root and a group, and makes it fail
+// for an unknown shell. By default it would print its help and succeed.
+func addCompletion(e cli.Env, root *cobra.Command, g *group) {
 	// This fails only for a flag that is missing or already has a function.
 	_ = root.RegisterFlagCompletionFunc("project", cli.EveryName(e, cli.Projects))
 	root.InitDefaultCompletionCmd()
@@ -137,28 +131,18 @@ func addCompletion(e cli.Env, root *cobra.Command) {
 	if err != nil || completion == root {
 		return
 	}
+	g.commands = append(g.commands, completion)
 	completion.Short = "Generate shell completion for bash, zsh, fish or powershell"
 	completion.Args = cli.Subcommand
 	completion.RunE = e.NeedsSubcommand
-}
-
-// help returns a help command that fails for unknown commands.
-func help() *cobra.Command {
-	return &cobra.Command{
-		Use:   "help [COMMAND]",
-		Short: "Show help for a command",
-		// Help needs no settings.
-		PersistentPreRunE: func(*cobra.Command, []string) error { return nil },
-		RunE: func(cmd *cobra.Command, args []string) error {
-			about, rest, err := cmd.Root().Find(args)
-			if err != nil || about.HasSubCommands() && len(rest) > 0 {
-				if err := cli.Subcommand(about, rest); err != nil {
-					return err
-				}
-			}
-			about.InitDefaultHelpFlag()
-			about.InitDefaultVersionFlag()
-			return about.Help()
-		},
+	examples := map[string]string{
+		"bash":       "  supervisord completion bash > /etc/bash_completion.d/supervisord",
+		"fish":       "  supervisord completion fish > ~/.config/fish/completions/supervisord.fish",
+		"powershell": "  supervisord completion powershell | Out-String | Invoke-Expression",
+		"zsh":        `  supervisord completion zsh > "${fpath[1]}/_supervisord"`,
+	}
+	completion.Example = examples["bash"]
+	for _, shell := range completion.Commands() {
+		shell.Example = examples[shell.Name()]
 	}
 }

@@ -119,6 +119,8 @@ func Run(e cli.Env) *cobra.Command {
 		Long: `run starts the daemon, normally under systemd. On SIGTERM or SIGINT, the daemon
 exits and leaves containers and nginx running. It resumes managing them the next
 time it starts.`,
+		Example: `  supervisord run
+  supervisord run --listen 10.0.0.11:9370 --require-token`,
 		Args: cli.Want(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := f.complete(e); err != nil {
@@ -133,5 +135,10 @@ time it starts.`,
 		},
 	}
 	cli.Settings(c.Flags(), f.register)
+	cli.GroupFlags(c, "Cluster flags", "host", "address", "peer-listen", "label", "host-grace", "wan")
+	cli.GroupFlags(c, "API and web UI flags",
+		"listen", "allow-host", "require-token", "token-file", "tls-cert", "tls-key", "run-dir", "socket-group", "combined-metrics")
+	cli.GroupFlags(c, "nginx flags", "nginx", "nginx-conf", "nginx-dir", "nginx-pid", "nginx-access-log", "nginx-error-log", "nginx-reload")
+	cli.GroupFlags(c, "nginx address flags", "nginx-listen", "nginx-listen-tls", "nginx-challenge", "nginx-status")
 	return c
 }

@@ -24,6 +24,8 @@ func Scale(e cli.Env) *cobra.Command {
 autoscaling, or to deploy.replicas if it is not autoscaled. The command returns
 as soon as the cluster accepts the new count, without waiting for the instances
 to be ready.`,
+		Example: `  supervisord scale backend 4
+  supervisord scale backend auto`,
 		Args:              cli.Want("SERVICE", "N|auto"),
 		ValidArgsFunction: cli.Names(e, cli.Services),
 	}

@@ -37,6 +37,9 @@ show that service's details, instances and latest events.
 With --check, print only the health and problems of the cluster or the service.
 The exit code is 0 if it is healthy, 1 if it is degraded, 2 if it is unhealthy
 or its health is unknown, and 3 if the daemon is unreachable.`,
+		Example: `  supervisord status
+  supervisord status backend
+  supervisord status --check`,
 		Args:              cli.AtMostOne("SERVICE"),
 		ValidArgsFunction: cli.Names(e, cli.Services),
 	}

@@ -15,10 +15,11 @@ import (
 // Token returns the token command.
 func Token(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "token",
-		Short: "Create, list and revoke join tokens",
-		Args:  cli.Subcommand,
-		RunE:  e.NeedsSubcommand,
+		Use:     "token",
+		Short:   "Create, list and revoke join tokens",
+		Example: "  supervisord token create",
+		Args:    cli.Subcommand,
+		RunE:    e.NeedsSubcommand,
 	}
 	c.AddCommand(createToken(e), listTokens(e), revokeToken(e))
 	return c
@@ -33,6 +34,8 @@ func createToken(e cli.Env) *cobra.Command {
 		Long: `Create a join token and print the command to run on the new host. Anyone with
 the token can add a host to the cluster, and every host has full control of the
 cluster. Protect the token like a root password until it is used or expires.`,
+		Example: `  supervisord token create
+  supervisord token create --hosts 2 --ttl 1h`,
 		Args: cli.Want(),
 	}
 	c.Flags().DurationVar(&ttl, "ttl", 24*time.Hour, "how long the token is valid, from 1 minute to 30 days")
@@ -52,9 +55,10 @@ cluster. Protect the token like a root password until it is used or expires.`,
 
 func listTokens(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "list",
-		Short: "List join tokens without their secrets",
-		Args:  cli.Want(),
+		Use:     "list",
+		Short:   "List join tokens without their secrets",
+		Example: "  supervisord token list",
+		Args:    cli.Want(),
 	}
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, _ []string) (api.Tokens, error) {
 		return api.Admissions{Client: client}.Tokens(ctx)
@@ -78,9 +82,10 @@ func listTokens(e cli.Env) *cobra.Command {
 func revokeToken(e cli.Env) *cobra.Command {
 	var id string
 	c := &cobra.Command{
-		Use:   "revoke ID",
-		Short: "Revoke a token before it expires",
-		Args:  cli.Want("ID"),
+		Use:     "revoke ID",
+		Short:   "Revoke a token before it expires",
+		Example: `  supervisord token revoke ID   # from "supervisord token list"`,
+		Args:    cli.Want("ID"),
 	}
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, args []string) (api.Tokens, error) {
 		id = args[0]

@@ -28,6 +28,8 @@ REQUESTS and ERRORS include the responses of nginx itself, such as the 503 of a
 service that is down. IN FLIGHT counts requests that are waiting for a response;
 queued requests have not been accepted yet. P95 is the 95th percentile response
 time. --json prints the load once.`,
+		Example: `  supervisord top
+  supervisord top --every 10s`,
 		Args: cli.Want(),
 	}
 	c.Flags().DurationVar(&every, "every", every, "refresh interval")

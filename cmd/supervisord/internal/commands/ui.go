@@ -25,6 +25,8 @@ func Page(e cli.Env) *cobra.Command {
 Anyone who can reach the web UI can view it, unless the daemon runs with
 --require-token. Signing in gives the browser your role for 12 hours, or until
 the daemon restarts. The link works once and expires after 10 minutes.`,
+		Example: `  supervisord ui
+  supervisord ui --sign-out`,
 		Args: cli.Want(),
 	}
 	c.Flags().BoolVar(&signOut, "sign-out", false, "end all browser sessions on all hosts instead")

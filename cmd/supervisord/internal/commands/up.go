@@ -77,6 +77,10 @@ LOCATION is a backup target, or TARGET/CLUSTER if several clusters wrote there.`
 	restore.register(c)
 	f.Register(c)
 	c.MarkFlagsMutuallyExclusive("dry-run", "restore-from")
+	cli.GroupFlags(c, "Side project flags", "env-file", "expire", "idle", "share-secrets")
+	cli.GroupFlags(c, "Restore flags", "restore-from", "signed-by", "trust")
+	cli.GroupFlags(c, "Flags that override safety checks", "change-storage", "no-backup", "no-version-check", "overwrite", "replace-project")
+	cli.GroupFlags(c, "Output and waiting flags", "detach", "json", "timeout")
 	return c
 }
 

@@ -62,6 +62,8 @@ errors are printed as file:line:column: key: message. Additional files are
 merged into the first, as with docker compose -f FILE -f OVERRIDE. If the
 systemd service is installed, backup directories that it cannot write to are
 also reported.`,
+		Example: `  supervisord validate
+  supervisord validate docker-compose.yml docker-compose.prod.yml`,
 		Args: cobra.ArbitraryArgs,
 	}
 	p := cli.NewPrinter(e, c)

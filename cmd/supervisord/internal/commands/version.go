@@ -15,9 +15,10 @@ func versionLine(v cli.VersionInfo) string {
 
 func version(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "version",
-		Short: "Print the supervisord version",
-		Args:  cli.Want(),
+		Use:     "version",
+		Short:   "Print the supervisord version",
+		Example: "  supervisord version",
+		Args:    cli.Want(),
 	}
 	p := cli.NewPrinter(e, c)
 	c.RunE = func(*cobra.Command, []string) error {

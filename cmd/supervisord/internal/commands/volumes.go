@@ -21,7 +21,8 @@ func Volumes(e cli.Env) *cobra.Command {
 		Long: `volumes lists the storage of stateful services on all hosts: named volumes, volumes
 that an image declares, and mounted directories. Storage that no service uses is
 listed as unused; supervisord never deletes it. Sizes are up to an hour old.`,
-		Args: cli.Subcommand,
+		Example: "  supervisord volumes",
+		Args:    cli.Subcommand,
 	}
 	c.AddCommand(forgetVolume(e))
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, _ []string) (api.Volumes, error) {

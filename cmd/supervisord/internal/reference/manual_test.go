@@ -99,6 +99,8 @@ func checkMention(args []string) error {
 	if len(rest) > 0 && !strings.HasPrefix(rest[0], "-") && c.HasSubCommands() && c.ValidateArgs(rest[:1]) != nil {
 		return fmt.Errorf("%s has no subcommand %s", c.CommandPath(), rest[0])
 	}
+	// Cobra adds --version to the root command only when it runs.
+	c.InitDefaultVersionFlag()
 	for _, word := range rest {
 		if word == "--" {
 			break
