@@ -12,9 +12,6 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// onceFormat is the first format whose hosts run one-off containers.
-const onceFormat = stateformat.Names
-
 // serveOnce serves a session whose order is a one-off container.
 func (s *server) serveOnce(w http.ResponseWriter, r *http.Request, q *session.Request) {
 	c, _ := s.backend.Current()
@@ -61,7 +58,7 @@ func hostForOnce(c state.Cluster, o session.Once, local string) (string, error) 
 		return "", &Error{Status: http.StatusNotFound, Message: fmt.Sprintf("host %q is not part of the cluster", name), Hint: "run supervisord hosts"}
 	case h.IsLost():
 		return conflict("run supervisord status", "host %s is lost", name)
-	case name != local && h.Format < onceFormat:
+	case name != local && h.Format < stateformat.Names:
 		return conflict("upgrade it", "host %s runs %s, which cannot run one-off containers", name, h.Version)
 	}
 	return name, nil

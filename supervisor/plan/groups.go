@@ -9,9 +9,6 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// groupFormat is the format with which storage groups move together.
-const groupFormat = stateformat.Stages
-
 // chooseHost is Rooms.Choose on the home of a service's storage group. The first instance of a
 // group chooses that home, so it takes a host that suits all members.
 func (r *round) chooseHost(s state.Service, avoid string) (host, why string) {
@@ -115,7 +112,7 @@ func canMove(c state.Cluster, s state.Service, source state.Host, o TaskOrder) e
 			Reason: RefusalUnavailable, Message: fmt.Sprintf("%s of %s is missing on %s, so a move would start it empty", lost.Mount().Place(), lost.Service, lost.Host),
 			Hint: fmt.Sprintf("restore the files first, or give them up: supervisord volumes forget %s --host %s", lost.Source, lost.Host),
 		}
-	case !c.Supports(groupFormat) && (s.OneHost || s.Once() || len(c.Spec.StorageGroupOf(s.Name)) > 1):
+	case !c.Supports(stateformat.Stages) && (s.OneHost || s.Once() || len(c.Spec.StorageGroupOf(s.Name)) > 1):
 		return unavailable("the data of %s belongs to a job, or to several instances or services; upgrade all hosts before you move it", s.Name)
 	}
 	if err := canJoin(c, t, o.Join); err != nil {

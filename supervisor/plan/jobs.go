@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -142,7 +143,7 @@ func (r *round) clearJob(s state.Service, run state.JobRun) {
 		case i.Phase == state.Done && (run.State == "" || s.Worker() && !r.Cluster.Completed(s.Name) || h.Draining):
 			r.do(state.Drain{ID: i.ID, Why: "it belongs to a finished run"}, "an earlier run")
 		case !i.Active() || r.mustFinishRunning(i):
-		case i.Role == state.RoleJob && i.Phase == state.Assigned && h.Format < state.StageFormat && !r.startable(i):
+		case i.Role == state.RoleJob && i.Phase == state.Assigned && h.Format < stateformat.Stages && !r.startable(i):
 			// An older host neither starts such a run nor reports that.
 			r.do(state.Drain{ID: i.ID, Why: "it belongs to an earlier release"}, "an earlier run")
 		case i.Role != state.RoleJob && s.Once():
@@ -160,7 +161,7 @@ func (r *round) mustFinishRunning(i state.Instance) bool {
 		return false
 	}
 	h, _ := r.Cluster.Hosts.Get(i.Host)
-	if i.Phase == state.Assigned && h.Format < state.StageFormat {
+	if i.Phase == state.Assigned && h.Format < stateformat.Stages {
 		return false
 	}
 	s, defined := r.Cluster.Spec.Services[i.Service]

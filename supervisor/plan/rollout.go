@@ -142,7 +142,7 @@ func (r *round) unplaced(s state.Service) int {
 	}
 	scale, _ := r.Cluster.Scales.Get(s.Name)
 	active := r.count(s).active
-	if s.Autoscale == nil || active >= scale.Wanted() || active < max(1, s.Autoscale.Min) || !r.Cluster.Supports(state.StageFormat) {
+	if s.Autoscale == nil || active >= scale.Wanted() || active < max(1, s.Autoscale.Min) || !r.Cluster.Supports(stateformat.Stages) {
 		return 0
 	}
 	if host, _ := r.choose(s); host != "" || r.roomComing(s) != "" {

@@ -286,7 +286,7 @@ func (r *round) prune(s subject, line state.BackupLine) bool {
 		return false
 	}
 	cmd := state.BeginTask{Kind: state.TaskPrune, Service: s.Name, By: "schedule"}
-	if r.Cluster.Supports(state.StageFormat) {
+	if r.Cluster.Supports(stateformat.Stages) {
 		cmd.Policy = r.Cluster.Spec.Revision
 	}
 	for _, e := range r.Cluster.ExpiredBackups(s.Name, r.Now) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -389,11 +390,11 @@ func TestReleaseFromBeforeStagesFinishes(t *testing.T) {
 	}
 	for _, upgraded := range []bool{false, true} {
 		w := migrated(t, migration("v1", 1), app("v1"))
-		register(w, state.StageFormat-1)
+		register(w, stateformat.Stages-1)
 		job := w.migrate(migration("v2", 1), app("v2"))
 		w.wantStage("web", "")
 		if upgraded {
-			register(w, state.StageFormat)
+			register(w, stateformat.Stages)
 		}
 		w.wants(w.round(), awaitsMigration)
 		w.must(state.Complete{ID: job.ID})

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -29,7 +30,7 @@ func (r *round) awaitsDependencies(s state.Service) string {
 	_, repairable := r.Cluster.Fallback(s.Name)
 	undoes := ro.Back || !ro.Of(s.Name) && scale.Restarting()
 	// A recorded stage does not close again, so a missing instance must not end the wait of others.
-	missing := active < scale.Desired && (active == 0 || !r.Cluster.Supports(state.StageFormat))
+	missing := active < scale.Desired && (active == 0 || !r.Cluster.Supports(stateformat.Stages))
 	urgent := s.Once() || undoes || missing && !repairable
 	for _, name := range append(dependencies(r.Cluster.Spec, s.Name), r.undeclaredDatabases(s)...) {
 		d := r.Cluster.Spec.Services[name]

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -121,7 +122,7 @@ func (r *Releases) Deploy(ctx context.Context, d exchange.Deploy) (done exchange
 	switch {
 	case err != nil:
 		return done, err
-	case spec.Same(c.Spec) && paused(c) && d.Canary == 0 && c.Supports(state.StageFormat):
+	case spec.Same(c.Spec) && paused(c) && d.Canary == 0 && c.Supports(stateformat.Stages):
 		return done, r.resume(ctx, c, d)
 	case changesNothing(c, spec, d) && c.Scope() != "":
 		return done, r.renew(ctx, c)
@@ -148,7 +149,7 @@ func (r *Releases) start(ctx context.Context, c state.Cluster, spec state.Spec, 
 	// migration, so the rollout then takes it, unless the storage is about to change.
 	// A rebuild has nothing to back up yet.
 	d.NoBackup = d.NoBackup || c.Rebuild.Active()
-	later := !d.NoBackup && plan.Migrating(c) && c.Supports(state.StageFormat) && d.Confirm == nil && d.Canary == 0
+	later := !d.NoBackup && plan.Migrating(c) && c.Supports(stateformat.Stages) && d.Confirm == nil && d.Canary == 0
 	if !d.NoBackup && !later {
 		// Another deploy makes the backup fail. The commit then reports the conflict, or finds that
 		// the same spec is already active.

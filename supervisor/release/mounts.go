@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -46,7 +47,7 @@ func (r *Releases) compareMounts(ctx context.Context, c state.Cluster, spec stat
 		own := clientsCopy(b, in.Dir, path)
 		var lacking, differing []string
 		var alternative string
-		if isSent(b, in.Dir, path) && c.Supports(state.CheckoutFormat) {
+		if isSent(b, in.Dir, path) && c.Supports(stateformat.Checkouts) {
 			alternative = "; to replace the hosts' copies with yours, add --overwrite " + name
 		}
 		for _, host := range slices.Sorted(maps.Keys(found)) {
@@ -74,7 +75,7 @@ func (r *Releases) compareMounts(ctx context.Context, c state.Cluster, spec stat
 				"containers get the host's copy%s", name, path, strings.Join(differing, ", "), alternative))
 		}
 	}
-	if len(emptied) == 0 || !c.Supports(state.CheckoutFormat) {
+	if len(emptied) == 0 || !c.Supports(stateformat.Checkouts) {
 		return warnings, nil
 	}
 	return warnings, &exchange.Error{
@@ -119,7 +120,7 @@ func (r *Releases) survey(ctx context.Context, c state.Cluster, names []string) 
 	var warnings []string
 	found := map[string]map[string]state.Fingerprint{}
 	for h := range c.Hosts.Values() {
-		if h.IsLost() || h.Name != r.Host && h.Format < state.CheckoutFormat {
+		if h.IsLost() || h.Name != r.Host && h.Format < stateformat.Checkouts {
 			continue
 		}
 		wg.Go(func() {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -53,7 +54,7 @@ func (r *Releases) pinnedSpec(ctx context.Context, c state.Cluster, d exchange.D
 	}
 	if d.Text == "" {
 		warnings = nil
-	} else if kept, more := builds(c.Spec, spec, d.Images); len(kept)+len(more) > 0 && c.Supports(state.CheckoutFormat) {
+	} else if kept, more := builds(c.Spec, spec, d.Images); len(kept)+len(more) > 0 && c.Supports(stateformat.Checkouts) {
 		maps.Copy(kept, d.Images)
 		d.Images, notes = kept, append(notes, more...)
 		if spec, warnings, err = r.specWithBuilds(ctx, c, d, spec); err != nil {

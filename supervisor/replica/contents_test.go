@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/raftstore"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/replica"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -34,7 +35,7 @@ func (nullCipher) Open(_ string, sealed []byte, _ string) ([]byte, error) { retu
 func TestImageDeploysStoreFilesOnce(t *testing.T) {
 	// A host with format 9 needs every content in every entry.
 	for _, tc := range []struct{ format, deploys, least, most int }{
-		{9, 3, 3 << 20, 6 << 20}, {state.CheckoutFormat, 1000, 1 << 20, 5 << 20},
+		{9, 3, 3 << 20, 6 << 20}, {stateformat.Checkouts, 1000, 1 << 20, 5 << 20},
 	} {
 		r := replica.New()
 		r.UseKeys(replica.Keys{Cipher: nullCipher{}, Shared: func(context.Context) (string, error) { return "key", nil }})

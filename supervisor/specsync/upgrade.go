@@ -55,7 +55,7 @@ func (s *Sync) reinterpreted(ctx context.Context, c state.Cluster, spec state.Sp
 	}
 	s.log.WarnContext(ctx, "this version reads the unchanged compose file differently; the next deploy or edit replaces these services",
 		"services", names, "revision", c.Spec.Revision)
-	if !c.Supports(factsSince) {
+	if !c.Supports(stateformat.Facts) {
 		return nil
 	}
 	// The severity is explicit because hosts that do not know the kind must record
@@ -64,6 +64,3 @@ func (s *Sync) reinterpreted(ctx context.Context, c state.Cluster, spec state.Sp
 		Kind: state.EventSpecReinterpreted, Severity: state.SeverityWarning, Host: s.host, Revision: c.Spec.Revision, Names: names,
 	}})
 }
-
-// factsSince is a format in which events have a severity and names.
-const factsSince = stateformat.Facts

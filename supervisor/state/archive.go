@@ -7,11 +7,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/backup"
-	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
-
-// archiveFormat introduced continuous backups.
-const archiveFormat = stateformat.Sealed
 
 // Continuous is the x-backup.continuous key.
 type Continuous struct {

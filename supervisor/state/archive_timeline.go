@@ -1,6 +1,10 @@
 package state
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
+)
 
 // Timeline is a PostgreSQL timeline that a promotion has started.
 type Timeline struct {
@@ -76,7 +80,7 @@ func (h *Chain) abandonAfter(end LSN) {
 // may lack acknowledged commits. The chains then end, so that those commits can still be restored.
 func (ch *change) interruptArchive(service string, forced bool) {
 	a, archived := ch.Archives.Get(service)
-	if !archived || !ch.Supports(StageFormat) {
+	if !archived || !ch.Supports(stateformat.Stages) {
 		return
 	}
 	a.Server.Streaming, a.Chains = false, slices.Clone(a.Chains)

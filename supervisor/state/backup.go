@@ -9,6 +9,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // Backup is the x-backup key of a service, or the backup key of an external
@@ -298,7 +299,7 @@ func (ch *change) recordBackup(r BackupRecord) {
 			held[b.ID], held[b.Drop.Previous] = true, true
 		}
 	}
-	if n > maxBackups && ch.Supports(StageFormat) {
+	if n > maxBackups && ch.Supports(stateformat.Stages) {
 		for _, id := range ch.rollbackBackups(r.Service) {
 			held[id] = true
 		}

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // Canary is a spec that is being tried alongside the active spec. A few
@@ -232,7 +234,7 @@ func (ch *change) endCanary(as CanaryState, why string) {
 	case CanaryFailed:
 		kind = EventCanaryFailed
 	}
-	if ch.Supports(StageFormat) {
+	if ch.Supports(stateformat.Stages) {
 		ch.retire(ch.Canary.Spec)
 	}
 	ch.event(Event{Kind: kind, Reason: why})

@@ -6,10 +6,6 @@ import (
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
-// CheckoutFormat is the format that stores directories, htpasswd files and the provenance of values
-// with a revision, and that omits known contents from the Raft log.
-const CheckoutFormat = stateformat.Checkouts
-
 // Checkout describes the directory that a client deploys from.
 type Checkout struct {
 	// ID is the same for all deploys from one place.
@@ -63,7 +59,7 @@ type Replacement struct {
 	Place string `json:"place,omitempty"`
 }
 
-// needsCheckoutFormat reports whether a spec has content that requires CheckoutFormat.
+// needsCheckoutFormat reports whether a spec has content that requires stateformat.Checkouts.
 func (s Spec) needsCheckoutFormat() bool {
 	for _, service := range s.Services {
 		if service.Ingress != nil && service.Ingress.Users.Text != "" {
@@ -74,7 +70,7 @@ func (s Spec) needsCheckoutFormat() bool {
 	return len(in.Directories)+len(in.Provenance) > 0 || slices.ContainsFunc(in.Files, func(f InputFile) bool { return f.Omitted })
 }
 
-// storesCheckouts reports whether a retained revision requires CheckoutFormat.
+// storesCheckouts reports whether a retained revision requires stateformat.Checkouts.
 func (c Cluster) storesCheckouts() bool {
 	return slices.ContainsFunc(c.RetainedSpecs(), Spec.needsCheckoutFormat)
 }
@@ -114,7 +110,7 @@ func (c Cluster) contents() map[string][]byte {
 // OmitKnown returns a command without the contents of the files that the cluster already stores.
 func (c Cluster) OmitKnown(cmd Command) Command {
 	omit := func(s Spec, base uint64) Spec {
-		if base != c.Spec.Revision || !c.Supports(CheckoutFormat) {
+		if base != c.Spec.Revision || !c.Supports(stateformat.Checkouts) {
 			return s
 		}
 		known := c.contents()

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -39,7 +40,7 @@ func TestFormat9NeverGetsWhatItWouldDrop(t *testing.T) {
 			t.Errorf("%s: the entry starts with %.8s: %v", name, entry, err)
 		}
 
-		apply(state.RegisterHost{Name: "a", Format: state.CheckoutFormat}, cmd, state.RegisterHost{Name: "b", Format: 9})
+		apply(state.RegisterHost{Name: "a", Format: stateformat.Checkouts}, cmd, state.RegisterHost{Name: "b", Format: 9})
 		if _, joined := c.Hosts.Get("b"); joined == isNew || c.Spec.Revision != 3 {
 			t.Errorf("%s: an older host joined at revision %d: %v", name, c.Spec.Revision, joined)
 		}

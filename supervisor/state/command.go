@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // ErrRefused is wrapped by every error from Apply. It means that the command
@@ -206,7 +207,7 @@ type Proposal struct {
 // and new optional fields do not need a new version.
 const encodingVersion = 1
 
-// checkoutVersion marks a proposal with a spec that requires CheckoutFormat. An older daemon must
+// checkoutVersion marks a proposal with a spec that requires stateformat.Checkouts. An older daemon must
 // stop there, because it would take omitted contents for empty files.
 const checkoutVersion = 2
 
@@ -232,7 +233,7 @@ func Encode(p Proposal) ([]byte, error) {
 			return nil, fmt.Errorf("encode %s: %w", Kind(c), err)
 		}
 		e.Commands = append(e.Commands, item{Kind(c), body})
-		if f, ok := c.(formatted); ok && NeedsSealing(c) && f.format() >= CheckoutFormat {
+		if f, ok := c.(formatted); ok && NeedsSealing(c) && f.format() >= stateformat.Checkouts {
 			e.Version = checkoutVersion
 		}
 	}

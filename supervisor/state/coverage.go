@@ -3,6 +3,8 @@ package state
 import (
 	"maps"
 	"slices"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // coverage finds the backups that hold the data of one service.
@@ -45,7 +47,7 @@ func (c Cluster) coverageOf(service string) coverage {
 // recoveryCoverageOf is coverageOf for recoveries, whose commands must replay as they were applied.
 func (c Cluster) recoveryCoverageOf(service string) coverage {
 	c = c.For(service)
-	if !c.Supports(groupFormat) {
+	if !c.Supports(stateformat.Stages) {
 		return c.Spec.coverageByName(service)
 	}
 	return c.coverageOf(service)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // Expiry is a backup that the active retention does not retain. It is removed unless it has a hold.
@@ -117,7 +118,7 @@ func (c Cluster) expire(service string, now time.Time, dropped func(Retention) [
 	}
 	for r := range c.Releases.Values() {
 		// An unfinished release may still be rolled back. Older hosts cannot record a wait.
-		applies := r.Revision == c.Rollout.Good || !c.Supports(StageFormat)
+		applies := r.Revision == c.Rollout.Good || !c.Supports(stateformat.Stages)
 		if applies && r.Revision >= p.Revision && r.Spec.BackupOf(service) != nil {
 			holdRetained(r.Spec.retentionOf(service), time.Time{})
 		}

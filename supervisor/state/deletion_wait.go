@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // Retention is the part of x-backup that selects the backups to retain. The zero value retains all.
@@ -83,7 +84,7 @@ func (c Cluster) stored(service string) (backups, bases bool) {
 // spec, and cancels the wait if the change was reverted. A revert can itself shorten the retention:
 // {daily: 7} and {last: 5} each retain backups that the other drops.
 func (ch *change) followRetention(old Spec) {
-	if !ch.Supports(StageFormat) {
+	if !ch.Supports(stateformat.Stages) {
 		return
 	}
 	for _, name := range ch.Spec.BackedUp() {
@@ -117,7 +118,7 @@ const largeCorrection = time.Hour
 
 // followCorrection delays all deletions of backups after a large correction of the cluster time.
 func (ch *change) followCorrection(by time.Duration) {
-	if by.Abs() < largeCorrection || !ch.Supports(StageFormat) {
+	if by.Abs() < largeCorrection || !ch.Supports(stateformat.Stages) {
 		return
 	}
 	for _, name := range ch.Spec.BackedUp() {
@@ -177,7 +178,7 @@ func (c Cluster) RetentionWarnings(old Spec, now time.Time) (warnings []string) 
 			}
 		}
 		when := "after 24 hours"
-		if !c.Supports(StageFormat) {
+		if !c.Supports(stateformat.Stages) {
 			when = "once all hosts are upgraded"
 		}
 		if n > 0 {

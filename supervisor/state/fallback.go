@@ -3,6 +3,8 @@ package state
 import (
 	"maps"
 	"slices"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // Fallback returns the definition that replaces a service's missing instances while the
@@ -31,7 +33,7 @@ func (c Cluster) Fallback(service string) (Service, bool) {
 		return Service{}, false
 	case old.Hash == now.Hash:
 		return now, true
-	case !c.Supports(StageFormat):
+	case !c.Supports(stateformat.Stages):
 		return Service{}, false
 	}
 	old = c.WithStorage(Spec{Project: c.Spec.Project, Services: map[string]Service{service: old}}).Services[service]
@@ -69,7 +71,7 @@ func (s Service) ownsStorage() bool {
 
 // rememberRan records that a definition has its service's data during the open release.
 func (ch *change) rememberRan(s Service) {
-	if ch.Rollout.Revision == 0 || !s.ownsStorage() || !ch.Supports(StageFormat) {
+	if ch.Rollout.Revision == 0 || !s.ownsStorage() || !ch.Supports(stateformat.Stages) {
 		return
 	}
 	ran := map[string]string{}

@@ -14,6 +14,18 @@ import (
 // new features wait for the last host.
 const Format = stateformat.HostPool
 
+// Formats that other modules can pass to Supports. This module uses the names in package stateformat.
+const (
+	// StageFormat is the format that records the stages of updates, and that can start
+	// instances of the last good revision during a release.
+	StageFormat = stateformat.Stages
+	// CheckoutFormat is the format that stores directories, htpasswd files and the provenance of values
+	// with a revision, and that omits known contents from the Raft log.
+	CheckoutFormat = stateformat.Checkouts
+	// FitnessFormat introduced the limits and the fitness of standbys.
+	FitnessFormat = stateformat.Checkouts
+)
+
 // Supports reports whether every host supports a format. Fields that require
 // the format take effect only then.
 func (c Cluster) Supports(format int) bool {
@@ -80,7 +92,7 @@ func (cmd Place) format() int {
 		return stateformat.Capacity
 	}
 	if cmd.Fallback {
-		return StageFormat
+		return stateformat.Stages
 	}
 	if cmd.Desired > 0 {
 		return stateformat.Facts

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // CheckGroups returns an error if next would make services share storage although their data
@@ -94,7 +96,7 @@ func (c Cluster) hasOwnCopy(next Spec, service, host, other string) bool {
 
 // groupObstacle is CheckGroups for commands, which must replay as they were applied.
 func (c Cluster) groupObstacle(next Spec) error {
-	if !c.Supports(groupFormat) {
+	if !c.Supports(stateformat.Stages) {
 		return nil
 	}
 	return c.CheckGroups(next)
@@ -103,7 +105,7 @@ func (c Cluster) groupObstacle(next Spec) error {
 // followGroups lets a service that gains storage follow its group, instead of returning to a
 // host on which it once had other storage or an outdated copy.
 func (ch *change) followGroups(old Spec) {
-	if !ch.Supports(groupFormat) {
+	if !ch.Supports(stateformat.Stages) {
 		return
 	}
 	for _, name := range slices.Sorted(maps.Keys(ch.Spec.Services)) {
@@ -132,7 +134,7 @@ func (ch *change) followGroups(old Spec) {
 // have left. A service follows if recoveries have superseded all of its data. Any other service
 // keeps its data, and the group is reported as split.
 func (ch *change) followRecoveries(h Host) {
-	if !ch.Supports(groupFormat) {
+	if !ch.Supports(stateformat.Stages) {
 		return
 	}
 	for _, name := range ch.Stranded(h.Name) {

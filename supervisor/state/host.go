@@ -182,7 +182,7 @@ func (cmd RegisterHost) apply(ch *change) error {
 	if ch.SealsSpecs && cmd.Format < stateformat.Sealed {
 		return refuse("host %s runs %s, which cannot read encrypted revisions; upgrade it first", cmd.Name, cmd.Version)
 	}
-	if cmd.Format < CheckoutFormat && ch.storesCheckouts() {
+	if cmd.Format < stateformat.Checkouts && ch.storesCheckouts() {
 		return refuse("host %s runs %s, which cannot read the revisions; upgrade it first", cmd.Name, cmd.Version)
 	}
 	if known && h.Server != "" && h.Server != cmd.Server {
@@ -233,7 +233,7 @@ func (cmd LoseHost) apply(ch *change) error {
 	var stay, takenOver []string
 	for _, i := range ch.OnHost(h.Name) {
 		p, paired := ch.Pairs.Get(i.Service)
-		paired = paired && ch.Supports(FitnessFormat)
+		paired = paired && ch.Supports(stateformat.Checkouts)
 		standby, _ := ch.Hosts.Get(p.Standby.Host)
 		switch {
 		case !i.Active():
@@ -266,7 +266,7 @@ func (ch *change) ownsData(i Instance) bool {
 	s, _ := ch.Service(i.Service)
 	home, has := ch.Homes.Get(i.Service)
 	own, known := ch.OwnDefinition(i)
-	if !ch.Supports(StageFormat) {
+	if !ch.Supports(stateformat.Stages) {
 		return has && !s.Global || s.Stateful
 	}
 	return own.Stateful || !known && s.Stateful || has && home.Host == i.Host && !s.Global && (s.HasHome() || own.HasHome() || !known)

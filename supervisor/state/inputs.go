@@ -61,9 +61,9 @@ type Inputs struct {
 	// Missing names the optional files that did not exist, such as .env.
 	Missing []string `json:"missing,omitempty"`
 	// Directories lists the stored directories and their subdirectories, sorted by name. Their
-	// files are in Files. Those that are mounted have an ID. It requires CheckoutFormat.
+	// files are in Files. Those that are mounted have an ID. It requires stateformat.Checkouts.
 	Directories []InputFile `json:"directories,omitempty"`
-	// Provenance is keyed by "VARIABLE=FILE", of which either part may be empty. It requires CheckoutFormat.
+	// Provenance is keyed by "VARIABLE=FILE", of which either part may be empty. It requires stateformat.Checkouts.
 	Provenance map[string]Provenance `json:"provenance,omitempty"`
 	// Unstored names the read-only mounts that must be equal on all hosts, but are not part of the
 	// revision. It applies only while a project is deployed, so it is not stored.
@@ -81,7 +81,7 @@ type InputFile struct {
 	// never replaced.
 	Writable bool `json:"writable,omitempty"`
 	// Omitted is set in a command if Data is that of a retained file with the same ID. It
-	// requires CheckoutFormat.
+	// requires stateformat.Checkouts.
 	Omitted bool `json:"omitted,omitempty"`
 }
 

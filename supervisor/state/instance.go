@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // The backoff between attempts to run a failing service. The first failure is
@@ -62,7 +63,7 @@ func (ch *change) place(s Service, cmd Place) (Instance, error) {
 	h, err := ch.host(cmd.Host)
 	t, vacated := Vacated(ch.Cluster, cmd.Service)
 	home := ch.HomeOf(s)
-	if ch.Supports(groupFormat) {
+	if ch.Supports(stateformat.Stages) {
 		home = ch.HostFor(s)
 	}
 	switch {
@@ -119,7 +120,7 @@ func (ch *change) place(s Service, cmd Place) (Instance, error) {
 func (ch *change) strandedWithoutData(i Instance, s Service) bool {
 	own, known := ch.OwnDefinition(i)
 	return known && !i.Active() && ch.OnLostHost(i) && !own.HasHome() && s.Declared == nil && !s.HasStandby() &&
-		ch.Supports(StageFormat)
+		ch.Supports(stateformat.Stages)
 }
 
 func (cmd Observe) apply(ch *change) error {
@@ -213,7 +214,7 @@ func (ch *change) extendStreak(i Instance, cmd Fail) FailureStreak {
 		f.TakenSlots = append(slices.Clone(f.TakenSlots), i.Slot)
 	}
 	unstartable := i.Phase == Assigned && !cmd.Blameless && !cmd.NameTaken
-	if unstartable && i.Revision != ch.Spec.Services[i.Service].Hash && ch.Supports(StageFormat) {
+	if unstartable && i.Revision != ch.Spec.Services[i.Service].Hash && ch.Supports(stateformat.Stages) {
 		f.Unstartable = i.Revision
 	}
 	f.Retry = ch.now.Add(Backoff(f.Count))

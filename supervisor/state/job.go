@@ -154,7 +154,7 @@ func (ch jobs) markDue(old Spec, back bool) {
 // the job nor anything that it works on has changed.
 func (ch jobs) reusableRun(s Service, old Spec) (JobRun, bool) {
 	run, _ := ch.Jobs.Get(s.Name)
-	if !ch.Supports(StageFormat) || run.State != "" || len(run.Args) > 0 {
+	if !ch.Supports(stateformat.Stages) || run.State != "" || len(run.Args) > 0 {
 		return run, false
 	}
 	for name, other := range ch.Spec.Services {
@@ -184,7 +184,7 @@ func (ch jobs) retry(service string) {
 // MayComplete reports whether a clean exit completes an instance. The run of a job does,
 // even if a later revision has removed the job.
 func (c Cluster) MayComplete(i Instance) bool {
-	return c.MayExit(i.Service) || i.Role == RoleJob && c.Supports(StageFormat)
+	return c.MayExit(i.Service) || i.Role == RoleJob && c.Supports(stateformat.Stages)
 }
 
 func (cmd Complete) apply(ch *change) error {

@@ -108,7 +108,7 @@ func (c Cluster) incompleteInRollout(full bool) string {
 
 func (cmd FinishRollout) format() int {
 	if cmd.Full {
-		return StageFormat
+		return stateformat.Stages
 	}
 	if cmd.Verify {
 		return stateformat.Lifecycle

@@ -13,7 +13,7 @@ func (c Cluster) Compatible(spec Spec) Spec {
 	if !c.Supports(stateformat.Capacity) && spec.disablesBuffering() {
 		spec = spec.withoutStreamResponses()
 	}
-	if c.Supports(groupFormat) {
+	if c.Supports(stateformat.Stages) {
 		return spec
 	}
 	spec.Services = maps.Clone(spec.Services)

@@ -4,12 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
-
-// pairFormat introduced standbys.
-const pairFormat = stateformat.Sealed
 
 // RoleStandby instances replicate their service's database on another host. Cluster.Of and
 // Cluster.Replicas skip them.

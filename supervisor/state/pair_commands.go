@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // AssignStandby chooses the host of a service's standby. It replaces an existing standby.
@@ -84,7 +86,7 @@ func (cmd PlaceStandby) apply(ch *change) error {
 	}
 	ch.enter(i, Assigned, "it holds the standby of "+s.Name)
 	p.Standby.Streaming = false
-	if ch.Supports(FitnessFormat) {
+	if ch.Supports(stateformat.Checkouts) {
 		p.Standby.Revision, p.Standby.Limits, p.Standby.Unfit = s.Hash, p.Limits, ""
 	}
 	if p.Error == OtherDatabase {

@@ -10,9 +10,6 @@ import (
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
-// FitnessFormat introduced the limits and the fitness of standbys.
-const FitnessFormat = stateformat.Checkouts
-
 // ServerLimits are the PostgreSQL settings that must not be lower on a standby than in the WAL
 // that it replays. Otherwise its replay pauses, and it can neither start nor be promoted.
 type ServerLimits struct {
@@ -96,7 +93,7 @@ func (ch *change) restartStandby(p *Pair, needed ServerLimits) {
 
 func (cmd AdvancePair) format() int {
 	if cmd.Step == StepLimits || cmd.Step == StepRestart || cmd.Step == StepFitness {
-		return FitnessFormat
+		return stateformat.Checkouts
 	}
-	return pairFormat
+	return stateformat.Sealed
 }

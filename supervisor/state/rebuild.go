@@ -5,16 +5,11 @@ import (
 	"maps"
 	"slices"
 	"time"
-
-	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // A rebuild fills a new cluster from the backups of a lost one. It starts with the first revision.
 // Until it ends, no instance is placed, so nothing runs on empty storage or backs that storage up.
 // Each service is restored by a recovery. A recovery that fails pauses the release.
-
-// rebuildFormat introduced rebuilds.
-const rebuildFormat = stateformat.Checkouts
 
 // RebuildSource identifies the backups of a lost cluster.
 type RebuildSource struct {

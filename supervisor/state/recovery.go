@@ -8,9 +8,6 @@ import (
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
-// recoveryFormat introduced empty recoveries, fallback backups and Host.Superseded.
-const recoveryFormat = stateformat.Lifecycle
-
 // SupersededData is the data of a service on a lost host after a recovery has
 // started the service on another host.
 type SupersededData struct {
@@ -28,7 +25,7 @@ type SupersededData struct {
 // supersede records on the lost host that recovery t has replaced its data.
 func (ch *change) supersede(t Task) {
 	h, ok := ch.Hosts.Get(t.Source)
-	if !ok || !ch.Supports(recoveryFormat) {
+	if !ok || !ch.Supports(stateformat.Lifecycle) {
 		return
 	}
 	b, _ := ch.FindBackup(t.Backup)

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // Release is one revision of the spec and the outcome of its deployment.
@@ -201,7 +203,7 @@ func (c Cluster) definesRunningJob(revision uint64) bool {
 			}
 		}
 		if newest == revision {
-			return c.Supports(StageFormat)
+			return c.Supports(stateformat.Stages)
 		}
 	}
 	return false

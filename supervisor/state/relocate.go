@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // Relocates reports whether a task of this kind moves a service's data to
@@ -51,7 +53,7 @@ func (ch *change) beginRelocation(t Task) error {
 	home, has := ch.Homes.Get(t.Service)
 	t.Source, t.Vacant = home.Host, t.Kind == TaskRecover
 	_, known := ch.FindBackup(t.Backup)
-	grouped := t.Kind == TaskMove && ch.Supports(groupFormat)
+	grouped := t.Kind == TaskMove && ch.Supports(stateformat.Stages)
 	switch returned := sourceReturned(ch.Cluster, t); {
 	case !ok || !s.Stateful && !(t.Empty && s.HasHome()) && !(grouped && s.OneHost) &&
 		!(t.Kind == TaskRecover && s.OneHost && s.Backup.SwapsStorage()):
@@ -119,7 +121,7 @@ func (t Task) Obstacle(c Cluster) string {
 		return sourceReturned(c, t)
 	case !has || source.IsLost() && !c.inFinalCopy(t):
 		return fmt.Sprintf("host %s, which has the data, is lost", t.Source)
-	case c.Supports(groupFormat):
+	case c.Supports(stateformat.Stages):
 		return c.transferObstacle(t)
 	}
 	return ""
@@ -128,7 +130,7 @@ func (t Task) Obstacle(c Cluster) string {
 // inFinalCopy reports whether nothing writes to the data of a move anymore. Only the destination
 // then knows whether its copy is complete, so the loss of the source does not end the move.
 func (c Cluster) inFinalCopy(t Task) bool {
-	return c.Supports(groupFormat) && t.Vacant && len(c.Remaining(t)) == 0
+	return c.Supports(stateformat.Stages) && t.Vacant && len(c.Remaining(t)) == 0
 }
 
 // endRelocation assigns a service's data to its new host if the task succeeded.

@@ -94,7 +94,7 @@ func reportedKind(cmd Command) string {
 // them rejects it rather than running without any services.
 const sealedSchema = 2
 
-// checkoutSchema is sealedSchema with a spec that requires CheckoutFormat. An older daemon rejects
+// checkoutSchema is sealedSchema with a spec that requires stateformat.Checkouts. An older daemon rejects
 // it rather than dropping directories and htpasswd files.
 const checkoutSchema = 3
 

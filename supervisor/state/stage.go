@@ -13,10 +13,6 @@ import (
 // The leader decides when a stage is complete. The state records the result, so a stage
 // does not open again if an instance crashes, and a new leader continues from there.
 
-// StageFormat is the format that records the stages of updates, and that can start
-// instances of the last good revision during a release.
-const StageFormat = stateformat.Stages
-
 // Stage is a step of a service's update.
 type Stage string
 
@@ -187,7 +183,7 @@ func (cmd FailRestart) apply(ch *change) error {
 // awaitBackups makes the new rollout wait for the backups that the previous spec requires
 // before a release.
 func (ch *change) awaitBackups(old Spec) {
-	if len(ch.Rollout.Services) == 0 || !ch.Supports(StageFormat) {
+	if len(ch.Rollout.Services) == 0 || !ch.Supports(stateformat.Stages) {
 		return
 	}
 	for _, name := range old.BackedUp() {

@@ -3,12 +3,7 @@ package state
 import (
 	"path"
 	"slices"
-
-	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
-
-// groupFormat introduced the placement and the moves of storage groups.
-const groupFormat = stateformat.Stages
 
 // Overlaps reports whether two mounts have files in common on one host: they are the same
 // volume, or one directory contains the other.

@@ -153,19 +153,19 @@ type FinishTask struct {
 
 func (cmd BeginTask) format() int {
 	if cmd.Kind == TaskRecover && cmd.From != "" {
-		return rebuildFormat
+		return stateformat.Checkouts
 	}
 	if cmd.Join || cmd.Policy != 0 {
-		return groupFormat
+		return stateformat.Stages
 	}
 	if isPoint(cmd.Backup) {
-		return archiveFormat
+		return stateformat.Sealed
 	}
 	if isRestoreCheck(cmd.To) {
 		return stateformat.Lifecycle
 	}
 	if cmd.Empty {
-		return recoveryFormat
+		return stateformat.Lifecycle
 	}
 	return operationsFormatIf(cmd.RestoreOptions != (RestoreOptions{}) || cmd.Kind.Relocates())
 }
@@ -175,7 +175,7 @@ func (cmd FinishTask) format() int {
 		return stateformat.Lifecycle
 	}
 	if cmd.Fallback != "" {
-		return recoveryFormat
+		return stateformat.Lifecycle
 	}
 	return operationsFormatIf(cmd.Record != nil && !cmd.Record.Proof.IsZero())
 }

@@ -354,7 +354,7 @@ func (ch *change) inheritStorage(s Service) {
 			continue
 		}
 		other, shared := ch.Spec.Services[v.Service]
-		if shared && ch.Supports(groupFormat) && !ch.Spec.ShareStorage(s, other) {
+		if shared && ch.Supports(stateformat.Stages) && !ch.Spec.ShareStorage(s, other) {
 			continue
 		}
 		h, _ := ch.Hosts.Get(v.Host)

@@ -110,7 +110,7 @@ func (ch jobs) demandWorker(s Service, back bool) {
 // to be long-running, the exit counts as a failure of the release that is rolling out.
 func (ch jobs) completeWorker(s Service, i Instance) {
 	run, _ := ch.Jobs.Get(s.Name)
-	if i.Revision != s.Hash && ch.now.Sub(i.PhaseAt) < DefaultWorkerUptime && ch.MayExit(s.Name) && ch.Supports(StageFormat) {
+	if i.Revision != s.Hash && ch.now.Sub(i.PhaseAt) < DefaultWorkerUptime && ch.MayExit(s.Name) && ch.Supports(stateformat.Stages) {
 		// The earlier definition was a one-shot command, so a held release must not repeat it.
 		run.PriorUptime = 0
 		ch.Jobs = ch.Jobs.Put(s.Name, run)

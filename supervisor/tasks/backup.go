@@ -115,9 +115,6 @@ func taken(ctx context.Context, targets []backup.Target, p backup.Place, id stri
 	return found, copies, ok
 }
 
-// proofSince is the state format that proofs and trusted restores require.
-const proofSince = stateformat.Operations
-
 // truncateList truncates a list for storage in the state.
 func truncateList(all []string) []string {
 	const most = 20
@@ -133,7 +130,7 @@ func record(c state.Cluster, m backup.Manifest, signer backup.Signer, copies []b
 		Size: m.Size, DumpSize: m.DumpSize, Tables: len(m.Content.Tables), Rows: m.Content.Rows(),
 		Encrypted: len(m.Recipients) > 0, Copies: []string{},
 	}
-	if c.Supports(proofSince) {
+	if c.Supports(stateformat.Operations) {
 		var err error
 		if r.Proof, err = m.Proof(); err != nil {
 			return nil, err

@@ -159,16 +159,13 @@ func (k dumpKind) replace(ctx context.Context, db dump.Engine, all []archive, w 
 	return got, nil
 }
 
-// unrestorableSince is the format that records why a backup cannot be restored.
-const unrestorableSince = stateformat.Lifecycle
-
 // noteUnrestorable adds to a backup's result why its server could not restore it. The
 // backup itself is kept, because it can still be restored elsewhere.
 func (k dumpKind) noteUnrestorable(ctx context.Context, c state.Cluster, db dump.Engine, content backup.Content, cmd *state.FinishTask) {
 	switch err := dump.CheckRestore(ctx, db, content); {
 	case errors.Is(err, dump.ErrCannotRestore):
 		cmd.Detail += "; " + errorSummary(err)
-		if c.Supports(unrestorableSince) {
+		if c.Supports(stateformat.Lifecycle) {
 			cmd.Record.Unrestorable = errorSummary(err)
 		}
 	case err != nil && !errors.Is(err, dump.ErrReplica):

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -36,7 +37,11 @@ func TestBackupsInAMixedClusterOfVersions(t *testing.T) {
 	}
 	dir := t.TempDir()
 	spec := state.Spec{Hash: "1", Services: map[string]state.Service{"db": {Name: "db", Hash: "1", Replicas: 1, Backup: &state.Backup{Engine: "postgres", To: []string{dir}}}}}
-	apply(state.CreateCluster{ID: "c"}, state.RegisterHost{Name: "new", Address: "10.0.0.1", Format: state.Format}, state.RegisterHost{Name: "old", Address: "10.0.0.2", Format: proofSince - 1})
+	apply(
+		state.CreateCluster{ID: "c"},
+		state.RegisterHost{Name: "new", Address: "10.0.0.1", Format: state.Format},
+		state.RegisterHost{Name: "old", Address: "10.0.0.2", Format: stateformat.Operations - 1},
+	)
 	apply(state.SetSpec{Spec: spec})
 	k := NewRunner(Options{Host: "new"})
 	take := func() state.BackupRecord {

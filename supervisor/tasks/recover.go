@@ -14,14 +14,11 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// fallbackSince is the format that can record which backup a recovery fell back to.
-const fallbackSince = stateformat.Lifecycle
-
 // newestFirst returns the backup that a recovery on a host tries first, and the
 // older ones to fall back to. The host must be able to read at least one.
 func newestFirst(c state.Cluster, service, host string) (first string, older []string) {
 	all := c.RecoveryBackups(service, host)
-	if c.Supports(fallbackSince) {
+	if c.Supports(stateformat.Lifecycle) {
 		// A recovery never changes between dumps and a continuous backup on its own.
 		for _, r := range all[1:] {
 			if !replays(all[0].ID) && !replays(r.ID) {

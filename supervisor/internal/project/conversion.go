@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/compose"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -19,7 +20,7 @@ const surveyTimeout = 20 * time.Second
 // Storing a directory replaces the hosts' copies and the containers that mount it. So a directory that
 // containers mount from the hosts stays there, unless a client overwrites it or no host has files in it.
 func (h *Host) storesDirectory(ctx context.Context, c state.Cluster, b *state.Bundle) func(path string) bool {
-	if !c.Supports(state.CheckoutFormat) {
+	if !c.Supports(stateformat.Checkouts) {
 		return nil
 	}
 	return func(path string) bool {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/supervisord/supervisord/supervisor/compose"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -156,7 +157,7 @@ func (h *Host) sendsDirectory(b *state.Bundle, path string) bool {
 // checkOutgrown returns an error if a client cannot send its copy of something that the revision stores.
 // The deploy would keep the cluster's outdated copy.
 func (h *Host) checkOutgrown(c state.Cluster, b state.Bundle, in state.Inputs) error {
-	if b.Checkout == nil || !c.Supports(state.CheckoutFormat) {
+	if b.Checkout == nil || !c.Supports(stateformat.Checkouts) {
 		return nil
 	}
 	for _, f := range slices.Concat(in.Directories, in.Files) {

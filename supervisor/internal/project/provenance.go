@@ -12,6 +12,7 @@ import (
 
 	"github.com/supervisord/supervisord/supervisor/compose"
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -363,7 +364,7 @@ func variableOf(spec state.Spec, name string) (state.Variable, bool) {
 // trace sets the provenance of the next revision's inputs. It returns an error if the client's values
 // would replace newer ones. Until all hosts can record provenance, a client's values always win.
 func (t *tracer) trace(in *state.Inputs) error {
-	if !t.cluster.Supports(state.CheckoutFormat) {
+	if !t.cluster.Supports(stateformat.Checkouts) {
 		return nil
 	}
 	for _, f := range in.Files {

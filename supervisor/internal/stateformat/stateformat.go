@@ -8,21 +8,27 @@ const (
 	Initial = 1
 	// Tasks adds backups, certificates, canaries, adoption and health reports.
 	Tasks = 2
-	// Operations adds jobs, parking, restarts, moves, alerts and the records of host certificates.
+	// Operations adds jobs, parking, restarts, moves, alerts, the records of host certificates,
+	// and the proofs of backups that trusted restores require.
 	Operations = 3
 	// Files adds files in containers, the status page and corrections of the cluster time.
 	Files = 4
 	// Facts adds the severity and names of events, and the count that a placement was planned for.
 	Facts = 5
 	// Lifecycle adds workers, storage records, recoveries, platforms, and reports of slow starts and kills.
+	// It also adds empty recoveries, the backup that a recovery fell back to, the reason that a backup
+	// cannot be restored, and Host.Superseded.
 	Lifecycle = 6
-	// Names adds stable addresses, one-off containers and the logs of failed instances.
+	// Names adds stable addresses, one-off containers, the logs of failed instances, and the event
+	// for settings that Docker does not apply.
 	Names = 7
 	// Sealed adds encrypted revisions with project files, API tokens, standbys and continuous backups.
 	Sealed = 8
-	// Stages adds the stages of releases, storage groups, backup ledgers and timelines.
+	// Stages adds the stages of releases, instances of the last good revision during a release,
+	// storage groups that are placed and moved together, backup ledgers and timelines.
 	Stages = 9
-	// Checkouts adds directories in revisions, rebuilds and the fitness of standbys.
+	// Checkouts adds directories, htpasswd files and the provenance of values in revisions, rebuilds,
+	// and the limits and fitness of standbys. It omits known file contents from the Raft log.
 	Checkouts = 10
 	// Capacity adds the capacity estimates of the autoscaler, sidecars, and settings that are written
 	// with their former default.

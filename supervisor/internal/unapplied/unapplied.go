@@ -40,8 +40,6 @@ const (
 	retryDelay = 10 * time.Second
 	// warningsTimeout limits how long an unresponsive engine delays a deploy.
 	warningsTimeout = 10 * time.Second
-	// firstFormat is the first format whose daemons can describe the event.
-	firstFormat = stateformat.Names
 )
 
 // Warnings returns the warnings for a deploy of spec.
@@ -67,7 +65,7 @@ func (r Reporter) Run(ctx context.Context, cluster Cluster) error {
 		c, changed := cluster.Current()
 		var retry <-chan time.Time
 		switch {
-		case c.Generation() == generation || !c.Supports(firstFormat):
+		case c.Generation() == generation || !c.Supports(stateformat.Names):
 		case !cluster.Connected():
 			retry = time.After(retryDelay)
 		default:

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -50,7 +51,7 @@ func (w Witness) Watch(ctx context.Context) {
 
 // watched returns the services whose backups this host takes.
 func (w Witness) watched(c state.Cluster) []string {
-	if !c.Supports(state.StageFormat) {
+	if !c.Supports(stateformat.Stages) {
 		return nil
 	}
 	return slices.DeleteFunc(c.BackedUp(), func(service string) bool {

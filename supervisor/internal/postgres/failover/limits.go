@@ -3,6 +3,7 @@ package failover
 import (
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -23,7 +24,7 @@ func (t turn) reportLimits() Action {
 	if s, _ := t.sender(); t.pair.Standby.Host != "" && s.Replayed < t.started {
 		limits = limits.Max(t.pair.Limits)
 	}
-	if limits == t.pair.Limits || !t.Cluster.Supports(state.FitnessFormat) {
+	if limits == t.pair.Limits || !t.Cluster.Supports(stateformat.Checkouts) {
 		return Action{}
 	}
 	a := t.step(state.StepLimits, "")
@@ -36,7 +37,7 @@ func (t turn) neededLimits() state.ServerLimits { return t.pair.Limits.Max(t.con
 
 // raiseLimits restarts a standby whose limits are too low.
 func (t turn) raiseLimits() Action {
-	if !t.Cluster.Supports(state.FitnessFormat) || t.up && !t.Server.Recovery {
+	if !t.Cluster.Supports(stateformat.Checkouts) || t.up && !t.Server.Recovery {
 		return Action{}
 	}
 	needed := t.neededLimits()

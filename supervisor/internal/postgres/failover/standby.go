@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -58,7 +59,7 @@ const unfitPrefix = "the standby cannot take over: "
 // unfit returns the recorded reason why the standby could not be promoted, or "".
 func (t turn) unfit() string {
 	// Hosts with an older format have only the error to exchange it.
-	if why, found := strings.CutPrefix(t.pair.Error, unfitPrefix); found && !t.Cluster.Supports(state.FitnessFormat) {
+	if why, found := strings.CutPrefix(t.pair.Error, unfitPrefix); found && !t.Cluster.Supports(stateformat.Checkouts) {
 		return why
 	}
 	return t.pair.Standby.Unfit
@@ -91,7 +92,7 @@ func (t turn) reportFitness() Action {
 	switch {
 	case why == t.unfit():
 		return Action{}
-	case t.Cluster.Supports(state.FitnessFormat):
+	case t.Cluster.Supports(stateformat.Checkouts):
 		return t.step(state.StepFitness, why)
 	case why == "":
 		return t.step(state.StepError, "")

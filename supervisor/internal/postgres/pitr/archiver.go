@@ -15,6 +15,7 @@ import (
 	"github.com/supervisord/supervisord/internal/excerpt"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/admin"
 	"github.com/supervisord/supervisord/supervisor/internal/sidecar"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/tick"
 )
@@ -142,7 +143,7 @@ func (v *Archiver) addServerWork(all map[string]func(context.Context), c state.C
 	}
 	settings := c.For(name).Spec.ContinuousOf(name)
 	standby, _ := c.StandbyOf(name)
-	if standby.Host == v.Host && standby.Phase == state.Ready && len(a.Chains) > 0 && c.Supports(state.StageFormat) {
+	if standby.Host == v.Host && standby.Phase == state.Ready && len(a.Chains) > 0 && c.Supports(stateformat.Stages) {
 		all["standby "+standby.Container] = (&slotKeeper{Archiver: v, service: name, container: standby.Container}).runStandby
 	}
 	if settings == nil && !a.Server.Installed {

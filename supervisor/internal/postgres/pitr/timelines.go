@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -72,7 +73,7 @@ func (t *slotKeeper) follow(ctx context.Context, c state.Cluster, p *server, f f
 		held, exists := f.Slots.Get(slotName(h.ID))
 		from := currentSource(h)
 		promoted := h.Open() && f.System == from.System && f.Timeline > from.Timeline
-		if !promoted || !exists || held.Lost || held.Retained > limit || !c.Supports(state.StageFormat) {
+		if !promoted || !exists || held.Lost || held.Retained > limit || !c.Supports(stateformat.Stages) {
 			continue
 		}
 		text, err := ask[string](ctx, p, fmt.Sprintf("SELECT to_json(pg_read_file('pg_wal/%08X.history'));", f.Timeline))
