@@ -13,7 +13,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/history"
 	"github.com/supervisord/supervisord/supervisor/images"
 	"github.com/supervisord/supervisord/supervisor/instances"
-	"github.com/supervisord/supervisord/supervisor/internal/unapplied"
+	"github.com/supervisord/supervisord/supervisor/internal/containers/unapplied"
 	"github.com/supervisord/supervisord/supervisor/lead"
 	"github.com/supervisord/supervisord/supervisor/membership"
 	"github.com/supervisord/supervisord/supervisor/network"

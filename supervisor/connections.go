@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/supervisord/supervisord/supervisor/agent"
-	"github.com/supervisord/supervisord/supervisor/internal/direct"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/direct"
 	"github.com/supervisord/supervisord/supervisor/sample"
 	"github.com/supervisord/supervisord/supervisor/state"
 )

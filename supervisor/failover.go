@@ -8,7 +8,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/engine"
 	"github.com/supervisord/supervisord/supervisor/engine/relays"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/standby"
-	"github.com/supervisord/supervisord/supervisor/internal/tempname"
+	"github.com/supervisord/supervisord/supervisor/internal/storage/tempname"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

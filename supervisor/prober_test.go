@@ -7,7 +7,7 @@ import (
 
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/agent"
-	"github.com/supervisord/supervisord/supervisor/internal/direct"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/direct"
 	"github.com/supervisord/supervisord/supervisor/probe"
 	"github.com/supervisord/supervisord/supervisor/state"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/supervisord/supervisord/supervisor/engine"
-	"github.com/supervisord/supervisord/supervisor/internal/removal"
+	"github.com/supervisord/supervisord/supervisor/internal/containers/removal"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

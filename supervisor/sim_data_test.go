@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/failover"
-	"github.com/supervisord/supervisord/supervisor/internal/volumes"
+	"github.com/supervisord/supervisord/supervisor/internal/storage/volumes"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/tasks"
 )

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/backup"
-	"github.com/supervisord/supervisord/supervisor/internal/witness"
+	"github.com/supervisord/supervisord/supervisor/internal/storage/witness"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

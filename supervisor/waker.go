@@ -1,6 +1,6 @@
 package supervisor
 
-import "github.com/supervisord/supervisord/supervisor/internal/wake"
+import "github.com/supervisord/supervisord/supervisor/internal/ingress/wake"
 
 // assembleWaker creates the component that wakes sites. It shares the port for ACME challenges.
 func (n *Node) assembleWaker(p *Parts) {

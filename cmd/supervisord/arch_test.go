@@ -40,21 +40,21 @@ func ownedBy() map[string][]string {
 		"github.com/hashicorp/raft-wal":       {"raftstore"},
 		"github.com/caddyserver/certmagic":    {"supervisor/certs"},
 		"github.com/mholt/acmez":              {"supervisor/certs"},
-		"github.com/libdns":                   {"supervisor/internal/dnszone"},
+		"github.com/libdns":                   {"supervisor/internal/ingress/dnszone"},
 		"github.com/hetznercloud":             {"supervisor/internal/pool/hetzner"},
 		"go.uber.org/zap":                     {"supervisor/certs"},
 		"github.com/netresearch/go-cron":      {"backup"},
 		"filippo.io/age":                      {"backup"},
 		"github.com/klauspost/compress":       {"backup"},
 		"github.com/fxamacker/cbor":           {"supervisor/peer"},
-		"github.com/aws":                      {"backup/sink", "supervisor/internal/dnszone"},
+		"github.com/aws":                      {"backup/sink", "supervisor/internal/ingress/dnszone"},
 		"github.com/spf13/cobra":              {"cmd/supervisord"},
 	}
 }
 
 // pure returns the packages that must do no I/O.
 func pure() []string {
-	return []string{"autoscale", "lbconfig", "lbconfig/accesslog", "supervisor/state", "supervisor/plan", "supervisor/internal/postgres/failover", "supervisor/capacity", "supervisor/problems", "supervisor/internal/dbversion", "supervisor/internal/diff", "supervisor/internal/symptoms", "supervisor/wording", "internal/quote", "cmd/supervisord/internal/kubernetes"}
+	return []string{"autoscale", "lbconfig", "lbconfig/accesslog", "supervisor/state", "supervisor/plan", "supervisor/internal/postgres/failover", "supervisor/capacity", "supervisor/problems", "supervisor/internal/storage/dbversion", "supervisor/internal/diff", "supervisor/internal/symptoms", "supervisor/wording", "internal/quote", "cmd/supervisord/internal/kubernetes"}
 }
 
 // pureFiles returns the files that must do no I/O although their packages may.

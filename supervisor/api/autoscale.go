@@ -3,7 +3,7 @@ package api
 import (
 	"net/http"
 
-	"github.com/supervisord/supervisord/supervisor/internal/scalekeys"
+	"github.com/supervisord/supervisord/supervisor/api/internal/scalekeys"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/api/internal/peercred"
 	"github.com/supervisord/supervisord/supervisor/api/signin"
-	"github.com/supervisord/supervisord/supervisor/internal/peercred"
 	"github.com/supervisord/supervisord/supervisor/internal/redact"
 	"github.com/supervisord/supervisord/supervisor/state"
 )

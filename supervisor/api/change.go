@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
-	"github.com/supervisord/supervisord/supervisor/internal/dbversion"
+	"github.com/supervisord/supervisord/supervisor/internal/storage/dbversion"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/internal/dbversion"
 	"github.com/supervisord/supervisord/supervisor/internal/diff"
+	"github.com/supervisord/supervisord/supervisor/internal/storage/dbversion"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/wording"

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/supervisord/supervisord/supervisor/internal/dbversion"
 	"github.com/supervisord/supervisord/supervisor/internal/diff"
+	"github.com/supervisord/supervisord/supervisor/internal/storage/dbversion"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

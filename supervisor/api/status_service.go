@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/lbconfig"
-	"github.com/supervisord/supervisord/supervisor/internal/served"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/served"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
 )

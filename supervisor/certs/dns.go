@@ -10,8 +10,8 @@ import (
 	"github.com/mholt/acmez/v3"
 	"github.com/mholt/acmez/v3/acme"
 
-	"github.com/supervisord/supervisord/supervisor/internal/dnszone"
 	"github.com/supervisord/supervisord/supervisor/internal/hook"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/dnszone"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

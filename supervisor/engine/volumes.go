@@ -17,7 +17,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/helper/volumetool"
 	"github.com/supervisord/supervisord/supervisor/engine/internal/helper"
-	"github.com/supervisord/supervisord/supervisor/internal/tempname"
+	"github.com/supervisord/supervisord/supervisor/internal/storage/tempname"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/internal/served"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/served"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

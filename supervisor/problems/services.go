@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
-	"github.com/supervisord/supervisord/supervisor/internal/served"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/served"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

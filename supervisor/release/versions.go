@@ -5,7 +5,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/internal/dbversion"
+	"github.com/supervisord/supervisord/supervisor/internal/storage/dbversion"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

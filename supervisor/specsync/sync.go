@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/internal/dbversion"
 	"github.com/supervisord/supervisord/supervisor/internal/redact"
+	"github.com/supervisord/supervisord/supervisor/internal/storage/dbversion"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
-	"github.com/supervisord/supervisord/supervisor/internal/served"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/served"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/statuspage"
 )

@@ -10,7 +10,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
-	"github.com/supervisord/supervisord/supervisor/internal/witness"
+	"github.com/supervisord/supervisord/supervisor/internal/storage/witness"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

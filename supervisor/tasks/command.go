@@ -15,7 +15,7 @@ import (
 	"github.com/supervisord/supervisord/internal/excerpt"
 	"github.com/supervisord/supervisord/internal/quote"
 	"github.com/supervisord/supervisord/supervisor/internal/redact"
-	"github.com/supervisord/supervisord/supervisor/internal/tempname"
+	"github.com/supervisord/supervisord/supervisor/internal/storage/tempname"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

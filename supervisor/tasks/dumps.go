@@ -14,7 +14,7 @@ import (
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
-	"github.com/supervisord/supervisord/supervisor/internal/tempname"
+	"github.com/supervisord/supervisord/supervisor/internal/storage/tempname"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/pitr"
-	"github.com/supervisord/supervisord/supervisor/internal/tempname"
+	"github.com/supervisord/supervisord/supervisor/internal/storage/tempname"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

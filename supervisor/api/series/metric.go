@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
-	"github.com/supervisord/supervisord/supervisor/internal/served"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/served"
 )
 
 // metric defines a metric that can be queried.

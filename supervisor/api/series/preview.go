@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/supervisor/api/internal/scalekeys"
 	"github.com/supervisord/supervisord/supervisor/capacity"
 	"github.com/supervisord/supervisord/supervisor/exchange"
-	"github.com/supervisord/supervisord/supervisor/internal/scalekeys"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

@@ -68,8 +68,8 @@ func onRequest(t test) bool { return t.onRequest }
 const (
 	// pure packages have no concurrency. The race detector would only slow them down.
 	pure = `autoscale(/.*)?|cmd/supervisord(/internal/(kubernetes|reference|surface))?|internal/(imagestream|logfilter|quote)|` +
-		`lbconfig(/accesslog)?|test/compat(/.*)?|supervisor/(capacity|compose|compose/draft|compose/values|` +
-		`internal/(diff|postgres/failover|scalekeys|symptoms)|plan|problems|seal|state|wording)`
+		`lbconfig(/accesslog)?|test/compat(/.*)?|supervisor/(api/internal/scalekeys|capacity|compose|compose/draft|compose/values|` +
+		`internal/(diff|postgres/failover|symptoms)|plan|problems|seal|state|wording)`
 	// commands runs with the pure packages too, because it skips its CPU-bound scripts under the race detector.
 	commands = `cmd/supervisord/internal/commands`
 	// endToEnd packages run entire installations on this machine.

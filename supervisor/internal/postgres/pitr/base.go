@@ -13,7 +13,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/internal/ctxtime"
-	"github.com/supervisord/supervisord/supervisor/internal/witness"
+	"github.com/supervisord/supervisord/supervisor/internal/storage/witness"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

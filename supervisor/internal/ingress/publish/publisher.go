@@ -13,7 +13,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/internal/excerpt"
-	"github.com/supervisord/supervisord/supervisor/internal/dnszone"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/dnszone"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/tick"

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/supervisor/internal/dnszone"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/dnszone"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/agent"
-	"github.com/supervisord/supervisord/supervisor/internal/direct"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/direct"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

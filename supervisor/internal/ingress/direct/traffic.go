@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
-	"github.com/supervisord/supervisord/supervisor/internal/served"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/served"
 )
 
 // PublishedAt returns the published address of the instance that had a container address

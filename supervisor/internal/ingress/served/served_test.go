@@ -9,7 +9,7 @@ import (
 
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
-	"github.com/supervisord/supervisord/supervisor/internal/served"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/served"
 	"github.com/supervisord/supervisord/supervisor/sample"
 	"github.com/supervisord/supervisord/supervisor/state"
 )

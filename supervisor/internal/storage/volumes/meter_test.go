@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/internal/volumes"
+	"github.com/supervisord/supervisord/supervisor/internal/storage/volumes"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/autoscale"
-	"github.com/supervisord/supervisord/supervisor/internal/scalekeys"
+	"github.com/supervisord/supervisord/supervisor/api/internal/scalekeys"
 )
 
 func policy() autoscale.Policy {

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/lbconfig"
-	"github.com/supervisord/supervisord/supervisor/internal/wake"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/wake"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/internal/removal"
+	"github.com/supervisord/supervisord/supervisor/internal/containers/removal"
 	"github.com/supervisord/supervisord/supervisor/replica/replicatest"
 	"github.com/supervisord/supervisord/supervisor/state"
 )

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/internal/dnszone"
 	"github.com/supervisord/supervisord/supervisor/internal/hook"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/dnszone"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
