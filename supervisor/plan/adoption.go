@@ -7,16 +7,16 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// undecided returns the reason no instance of a service may start yet, or "" if
+// adoptionUndecided returns the reason no instance of a service may start yet, or "" if
 // one may. Either the service's unmanaged containers are not known yet, or no
 // operator has decided what to do with them.
-func (r *round) undecided(s state.Service) string {
+func adoptionUndecided(c state.Cluster, s state.Service) string {
 	if s.Project != "" {
 		// Side projects adopt nothing.
 		return ""
 	}
-	t, _ := r.Cluster.Takeovers.Get(s.Name)
-	switch hosts, found := r.Cluster.ForeignOf(s.Name); {
+	t, _ := c.Takeovers.Get(s.Name)
+	switch hosts, found := c.ForeignOf(s.Name); {
 	case t.State == state.TakeoverReturned:
 		return fmt.Sprintf("its containers were given back; adopt them again (supervisord adopt), or start the service alongside them (supervisord adopt --ignore %s)", s.Name)
 	case t.State == state.TakeoverWaiting && len(found) > 0:
@@ -30,16 +30,16 @@ func (r *round) undecided(s state.Service) string {
 		}
 		return fmt.Sprintf("docker compose is running it: %s; adopt those containers (supervisord adopt), or start the service alongside them (supervisord adopt --ignore %s)", strings.Join(names, ", "), s.Name)
 	}
-	for range r.Cluster.Of(s.Name) {
+	for range c.Of(s.Name) {
 		// The service already has instances.
 		return ""
 	}
-	if r.Cluster.CanPropose(state.Survey{}) != nil {
+	if c.CanPropose(state.Survey{}) != nil {
 		// Hosts cannot report until all have been upgraded.
 		return ""
 	}
-	for h := range r.Cluster.Hosts.Values() {
-		if h.Surveys && h.Surveyed != r.Cluster.Spec.Project && !h.IsLost() && !r.Cluster.InPool(h.Name) {
+	for h := range c.Hosts.Values() {
+		if h.Surveys && h.Surveyed != c.Spec.Project && !h.IsLost() && !c.InPool(h.Name) {
 			return fmt.Sprintf("waiting for host %s to report what docker compose runs there", h.Name)
 		}
 	}
@@ -50,10 +50,10 @@ func (r *round) undecided(s state.Service) string {
 // Such an instance should stay until its replacement is ready.
 func settled(i state.Instance) bool { return i.Phase == state.Ready || i.IsAdopted() }
 
-// adopted reports whether a service has adopted instances, which are moved only
+// hasAdopted reports whether a service has adopted instances, which are moved only
 // on request.
-func (r *round) adopted(service string) bool {
-	for i := range r.Cluster.Of(service) {
+func hasAdopted(c state.Cluster, service string) bool {
+	for i := range c.Of(service) {
 		if i.Active() && i.IsAdopted() {
 			return true
 		}

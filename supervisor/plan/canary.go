@@ -78,7 +78,7 @@ func (r *round) placeCanariesOf(k state.Canary, s state.Service) {
 		if r.reclaimInstance(host, s) {
 			continue
 		}
-		cmd := state.PlaceCanary{Canary: k.ID, Service: s.Name, Slot: r.freeSlot(s), Host: host, Revision: s.Hash, Why: "canary"}
+		cmd := state.PlaceCanary{Canary: k.ID, Service: s.Name, Slot: freeSlot(r.Cluster, s), Host: host, Revision: s.Hash, Why: "canary"}
 		if !r.do(cmd, "canary") {
 			return
 		}

@@ -53,16 +53,16 @@ func (r *round) judgeRelease() bool {
 	return false
 }
 
-// judged reports whether the release changes a long-running service whose update_config
+// isJudged reports whether the release changes a long-running service whose update_config
 // does not tolerate the failure of all instances.
-func (r *round) judged(s state.Service, good state.Spec) bool {
-	return r.Cluster.Rollout.Of(s.Name) && s.Hash != good.Services[s.Name].Hash && !s.Once() && !s.Update.Tolerates(1, 1)
+func isJudged(c state.Cluster, s state.Service, good state.Spec) bool {
+	return c.Rollout.Of(s.Name) && s.Hash != good.Services[s.Name].Hash && !s.Once() && !s.Update.Tolerates(1, 1)
 }
 
 // ownTrial compares a site's new instances with its old instances, or with the instances
 // of the service whose host names it takes over.
 func (r *round) ownTrial(site state.Service, good state.Spec) releaseTrial {
-	if !r.judged(site, good) {
+	if !isJudged(r.Cluster, site, good) {
 		return releaseTrial{}
 	}
 	t := releaseTrial{site: site, suspects: []state.Service{site}}
@@ -91,7 +91,7 @@ func (r *round) dependencyTrial(site state.Service, good state.Spec) releaseTria
 		used = append(append(used, r.Cluster.Spec.Services[name]), r.sidecarsOf(name)...)
 	}
 	for _, s := range used {
-		if oldest, _ := readyTimes(r.Cluster, s); r.judged(s, good) && !oldest.IsZero() {
+		if oldest, _ := readyTimes(r.Cluster, s); isJudged(r.Cluster, s, good) && !oldest.IsZero() {
 			t.suspects = append(t.suspects, s)
 			if first.IsZero() || oldest.Before(first) {
 				first = oldest

@@ -41,7 +41,7 @@ func (r *round) overdue(services []string, began time.Time) string {
 	last, timeouts := began, time.Duration(0)
 	for _, name := range services {
 		s := r.Cluster.Spec.Services[name]
-		if t, _ := r.Cluster.Takeovers.Get(name); t.State != "" && r.undecided(s) != "" {
+		if t, _ := r.Cluster.Takeovers.Get(name); t.State != "" && adoptionUndecided(r.Cluster, s) != "" {
 			// An operator's decision has no deadline, and is a problem of its own.
 			return ""
 		}
@@ -74,15 +74,15 @@ func (r *round) obstacle(services []string) string {
 		if !latest.Before(stage) || stage == state.StageVerdict && r.converged(r.Cluster.Spec.Services[name]) {
 			continue
 		}
-		cause, latest = name+": "+cmp.Or(r.Pending[name], r.doubts[name], r.unfinished(name)), stage
+		cause, latest = name+": "+cmp.Or(r.Pending[name], r.doubts[name], whyUnfinished(r.Cluster, name)), stage
 	}
 	return cmp.Or(cause, "waiting for every host's nginx to apply the release")
 }
 
-// unfinished describes the first instance that keeps a service from converging.
-func (r *round) unfinished(service string) string {
-	for i := range r.Cluster.Of(service) {
-		h, _ := r.Cluster.Hosts.Get(i.Host)
+// whyUnfinished describes the first instance that keeps a service from converging.
+func whyUnfinished(c state.Cluster, service string) string {
+	for i := range c.Of(service) {
+		h, _ := c.Hosts.Get(i.Host)
 		switch {
 		case i.Role == state.RoleJob && i.Active():
 			return fmt.Sprintf("%s is still running on %s", i.Name, i.Host)
@@ -93,14 +93,14 @@ func (r *round) unfinished(service string) string {
 			return fmt.Sprintf("%s on %s is still %s", i.Name, i.Host, i.Phase)
 		case i.Unhealthy != "":
 			return fmt.Sprintf("%s is unhealthy: %s", i.Name, i.Unhealthy)
-		case i.Active() && i.Address != "" && !i.RoutedIn(r.Cluster):
+		case i.Active() && i.Address != "" && !i.RoutedIn(c):
 			return "not every host's nginx sends requests to " + i.Name
 		}
 	}
-	if run, _ := r.Cluster.Jobs.Get(service); run.State == state.JobFailed {
+	if run, _ := c.Jobs.Get(service); run.State == state.JobFailed {
 		return "the job has failed: " + run.Why
 	}
-	if f, failing := r.Cluster.Failures.Get(service); failing {
+	if f, failing := c.Failures.Get(service); failing {
 		return "its instances keep failing: " + f.Reason
 	}
 	return "its instances have not been replaced"

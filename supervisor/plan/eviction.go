@@ -129,7 +129,7 @@ func (r *round) reclaim(host, service string, memory int64) bool {
 			}
 		}
 	}
-	slices.SortStableFunc(victims, r.evictionOrder)
+	slices.SortStableFunc(victims, func(a, b state.Instance) int { return evictionOrder(r.Cluster, a, b) })
 	for _, i := range victims {
 		// A preview's token may read the reason, so it names no service of another project.
 		drain := state.Drain{ID: i.ID, Why: "a permanent project needs its memory"}
@@ -165,8 +165,7 @@ func (r *round) reclaimGrowth(s state.Service, i state.Instance, other string) b
 
 // evictionOrder puts parked instances first, and jobs and starting databases last. Between them, it
 // empties one preview after another, starting with the one that was deployed least recently.
-func (r *round) evictionOrder(a, b state.Instance) int {
-	c := &r.Cluster
+func evictionOrder(c state.Cluster, a, b state.Instance) int {
 	busy := func(i state.Instance) bool {
 		return i.Role == state.RoleJob || i.Phase == state.Starting && c.HoldsData(i)
 	}

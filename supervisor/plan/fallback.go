@@ -3,6 +3,7 @@ package plan
 import (
 	"cmp"
 	"maps"
+	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -40,48 +41,48 @@ func (r *round) maintain(s state.Service, scale state.Scale) {
 // whileHeld returns the definition to run while a release holds a service. Without a usable
 // earlier definition, the new one is better than none, once its jobs and dependencies are done.
 func (r *round) whileHeld(s state.Service) (state.Service, bool) {
-	if def, ok := r.fallback(s); ok {
+	if def, ok := fallbackFor(r.Cluster, r.Now, s); ok {
 		return def, true
 	}
 	// A release that an older version has paused has no recorded stage.
 	stage := r.stages[s.Name]
-	unrecorded := stage == "" && r.suspended(s) && cmp.Or(r.awaitsBackups(s), openJobOf(r.Cluster, s)) == ""
+	unrecorded := stage == "" && isSuspended(r.Cluster, s) && cmp.Or(awaitsBackups(r.Cluster, s), openJobOf(r.Cluster, s)) == ""
 	return s, unrecorded || !stage.Before(state.StageReplacement)
 }
 
-// fallback returns the definition that stands in for a service's active one, which may be
+// fallbackFor returns the definition that stands in for a service's active one, which may be
 // the same.
-func (r *round) fallback(s state.Service) (state.Service, bool) {
-	if !r.Cluster.Rollout.Of(s.Name) {
+func fallbackFor(c state.Cluster, now time.Time, s state.Service) (state.Service, bool) {
+	if !c.Rollout.Of(s.Name) {
 		return s, true
 	}
-	def, ok := r.Cluster.Fallback(s.Name)
-	if !ok || r.mayBeOneShot(s) || r.suspended(s) && r.unstartable(def) {
+	def, ok := c.Fallback(s.Name)
+	if !ok || mayBeOneShot(c, s) || isSuspended(c, s) && isUnstartable(c, now, def) {
 		return state.Service{}, false
 	}
 	return def, true
 }
 
-// unstartable reports whether the containers of an earlier definition cannot be started.
-func (r *round) unstartable(def state.Service) bool {
-	f, failing := state.Failing(r.Cluster, def.Name, r.Now)
-	ready, _ := readyTimes(r.Cluster, def)
+// isUnstartable reports whether the containers of an earlier definition cannot be started.
+func isUnstartable(c state.Cluster, now time.Time, def state.Service) bool {
+	f, failing := state.Failing(c, def.Name, now)
+	ready, _ := readyTimes(c, def)
 	return failing && f.Unstartable == def.Hash && f.Count >= unstartableAfter && ready.IsZero()
 }
 
 // mayBeOneShot reports whether a worker was not running when the release made it due. Its
 // next run then belongs to the release, like a job's run.
-func (r *round) mayBeOneShot(s state.Service) bool {
-	run, _ := r.Cluster.Jobs.Get(s.Name)
-	return s.Worker() && r.Cluster.MayExit(s.Name) && run.PriorUptime == 0 && run.Revision == r.Cluster.Rollout.Revision
+func mayBeOneShot(c state.Cluster, s state.Service) bool {
+	run, _ := c.Jobs.Get(s.Name)
+	return s.Worker() && c.MayExit(s.Name) && run.PriorUptime == 0 && run.Revision == c.Rollout.Revision
 }
 
 // isRepair reports whether a definition ran before the open release, so that it needs none of
 // the release's jobs.
-func (r *round) isRepair(def state.Service) bool {
-	old, ok := r.Cluster.Fallback(def.Name)
+func isRepair(c state.Cluster, def state.Service) bool {
+	old, ok := c.Fallback(def.Name)
 	waits := def.Once() && !def.Scheduled()
-	return ok && old.Hash == def.Hash && !waits && !r.mayBeOneShot(r.Cluster.Spec.Services[def.Name])
+	return ok && old.Hash == def.Hash && !waits && !mayBeOneShot(c, c.Spec.Services[def.Name])
 }
 
 // repair places instances of the last good revision for the capacity that the new definition
@@ -91,7 +92,7 @@ func (r *round) repair(s state.Service, want int) {
 	if !r.mayReplace(s) || s.Stateful || s.Update.StopFirst || s.Global || r.backoff(s) != "" {
 		return
 	}
-	def, ok := r.fallback(s)
+	def, ok := fallbackFor(r.Cluster, r.Now, s)
 	if !ok || def.Hash == s.Hash || r.makingRoom[s.Name] {
 		return
 	}
@@ -99,7 +100,7 @@ func (r *round) repair(s state.Service, want int) {
 		// An old instance above the minimum would only keep the release from ending.
 		want = min(want, r.floor(s))
 	}
-	failing, have := r.newKeepsFailing(s), 0
+	failing, have := newKeepsFailing(r.Cluster, s), 0
 	for i := range r.Cluster.Replicas(s.Name) {
 		if i.Active() && (!failing || i.Revision != s.Hash) {
 			have++
@@ -134,20 +135,20 @@ func (r *round) takesLastRoom(old state.Service, host string, s state.Service) b
 }
 
 // newKeepsFailing reports whether instances of the release have failed, and none is ready.
-func (r *round) newKeepsFailing(s state.Service) bool {
-	first, _ := readyTimes(r.Cluster, s)
-	return r.Cluster.Rollout.Failed[s.Name] > 0 && first.IsZero()
+func newKeepsFailing(c state.Cluster, s state.Service) bool {
+	first, _ := readyTimes(c, s)
+	return c.Rollout.Failed[s.Name] > 0 && first.IsZero()
 }
 
 // standsIn reports whether an instance was placed by repair or maintain during this release.
-func (r *round) standsIn(s state.Service, i state.Instance) bool {
-	if s.Stateful || s.Update.StopFirst || i.Revision == s.Hash || i.PlacedAt.Before(r.Cluster.Rollout.Began) {
+func standsIn(c state.Cluster, s state.Service, i state.Instance) bool {
+	if s.Stateful || s.Update.StopFirst || i.Revision == s.Hash || i.PlacedAt.Before(c.Rollout.Began) {
 		return false
 	}
-	return r.startable(i)
+	return isStartable(c, i)
 }
 
-func (r *round) startable(i state.Instance) bool {
-	_, ok := r.Cluster.Startable(i)
+func isStartable(c state.Cluster, i state.Instance) bool {
+	_, ok := c.Startable(i)
 	return ok
 }

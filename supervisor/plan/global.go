@@ -51,7 +51,7 @@ func (r *round) retireSurplus(s state.Service, want int) {
 			case i.IsAdopted() && why == "":
 			case !s.Eligible(h):
 				// The last working instances serve until an eligible host takes over.
-				if want == 0 || r.Cluster.Working(s.Name) > 0 || r.Cluster.InPool(h.Name) && r.project().IsPreview() {
+				if want == 0 || r.Cluster.Working(s.Name) > 0 || r.Cluster.InPool(h.Name) && currentProject(r.Cluster).IsPreview() {
 					r.do(state.Drain{ID: i.ID, Why: cmp.Or(why, "its host "+h.Name+" is not eligible")}, "global")
 				}
 			case n == 0 || best.Phase != state.Ready || best.Unhealthy != "" || r.unwanted(s, best) != "":
@@ -137,9 +137,9 @@ func (r *round) chooseGlobal(s state.Service) (host, why string) {
 	return "", cmp.Or(strings.Join(lacks, ", "), "waiting for an instance to become ready")
 }
 
-// surplus reports whether a global service can do without one of the count active
+// surplusOn reports whether a global service can do without one of the count active
 // instances on a host.
-func (r *round) surplus(s state.Service, host string, count int) bool {
-	h, _ := r.Cluster.Hosts.Get(host)
+func surplusOn(c state.Cluster, s state.Service, host string, count int) bool {
+	h, _ := c.Hosts.Get(host)
 	return s.Global && (count > 1 || !s.Eligible(h))
 }

@@ -58,8 +58,7 @@ func (r *round) follows(s state.Service) string {
 // awayFrom returns why an instance must be replaced on the host with the storage that it reads,
 // or "". Only a release of its group does that, because an upgrade must change nothing that runs,
 // and only if the instance serves until it is replaced.
-func (r *round) awayFrom(home string, s state.Service) string {
-	c := r.Cluster
+func awayFrom(c state.Cluster, home string, s state.Service) string {
 	h, _ := c.Hosts.Get(home)
 	if _, against := s.Placement.Against(h); against || h.IsLost() || s.Update.StopFirst || !c.Rollout.Active() {
 		return ""

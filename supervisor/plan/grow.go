@@ -13,12 +13,12 @@ import (
 // outdated instances are replaced start-first.
 func (r *round) grow(s state.Service, desired int) {
 	if r.count(s).active == 0 && desired > 0 {
-		if why := cmp.Or(r.undecided(s), r.awaitsStart(s), r.awaitsWakeOrder(s)); why != "" {
+		if why := cmp.Or(adoptionUndecided(r.Cluster, s), awaitsStart(r.Cluster, s), r.awaitsWakeOrder(s)); why != "" {
 			r.Pending[s.Name] = why
 			return
 		}
 	}
-	if r.newKeepsFailing(s) || r.doubts[s.Name] != "" {
+	if newKeepsFailing(r.Cluster, s) || r.doubts[s.Name] != "" {
 		r.repair(s, desired)
 	}
 	n, want := r.count(s), desired
@@ -28,7 +28,7 @@ func (r *round) grow(s state.Service, desired int) {
 	if n.active >= want {
 		return
 	}
-	if why := cmp.Or(r.undecided(s), r.backoff(s)); why != "" {
+	if why := cmp.Or(adoptionUndecided(r.Cluster, s), r.backoff(s)); why != "" {
 		r.Pending[s.Name] = why
 		return
 	}
@@ -88,11 +88,10 @@ func stopped(c state.Cluster, service string) string {
 
 // awaitsStart describes a dependency that is not up yet, or returns "" if all are
 // up.
-func (r *round) awaitsStart(s state.Service) string {
-	c := r.Cluster
+func awaitsStart(c state.Cluster, s state.Service) string {
 	for _, d := range s.DependsOn {
 		// An earlier definition may depend on a service that the release has removed.
-		if _, defined := c.Spec.Services[d.Service]; !defined || d.Completed && r.isRepair(s) {
+		if _, defined := c.Spec.Services[d.Service]; !defined || d.Completed && isRepair(c, s) {
 			continue
 		}
 		// A release that has left this service unchanged may have ended without the stopped job.
@@ -148,7 +147,7 @@ func (r *round) place(s state.Service) bool {
 		// chooseGlobal would choose the same host again.
 		return !s.Global
 	}
-	cmd := state.Place{Service: s.Name, Slot: r.freeSlot(s), Host: host, Revision: s.Hash, Why: why}
+	cmd := state.Place{Service: s.Name, Slot: freeSlot(r.Cluster, s), Host: host, Revision: s.Hash, Why: why}
 	cmd.Fallback = s.Hash != r.Cluster.Spec.Services[s.Name].Hash
 	if scale, _ := r.Cluster.Scales.Get(s.Name); r.Cluster.Supports(stateformat.Facts) {
 		cmd.Desired = scale.Wanted()
@@ -197,15 +196,15 @@ func avoided(c state.Cluster, service string, now time.Time) string {
 
 // freeSlot returns the smallest slot number that is used by neither an instance
 // of the service nor the name of an unmanaged container.
-func (r *round) freeSlot(s state.Service) int {
+func freeSlot(c state.Cluster, s state.Service) int {
 	used := map[int]bool{}
-	for i := range r.Cluster.Of(s.Name) {
+	for i := range c.Of(s.Name) {
 		used[i.Slot] = true
 	}
-	if i, exists := r.Cluster.StandbyOf(s.Name); exists {
+	if i, exists := c.StandbyOf(s.Name); exists {
 		used[i.Slot] = true
 	}
-	f, _ := r.Cluster.Failures.Get(s.Name)
+	f, _ := c.Failures.Get(s.Name)
 	for _, slot := range f.TakenSlots {
 		used[slot] = true
 	}

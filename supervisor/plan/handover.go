@@ -8,19 +8,19 @@ import (
 
 // handovers returns, for each service whose host names the release gives to another
 // service, the number of ready instances that must keep serving in its place.
-func (r *round) handovers() map[string]int {
+func handovers(c state.Cluster) map[string]int {
 	keep := map[string]int{}
-	for _, name := range r.Cluster.Rollout.Services {
-		s := r.Cluster.Spec.Services[name]
-		scale, _ := r.Cluster.Scales.Get(name)
+	for _, name := range c.Rollout.Services {
+		s := c.Spec.Services[name]
+		scale, _ := c.Scales.Get(name)
 		missing := scale.Wanted()
-		for i := range r.Cluster.Replicas(name) {
-			if i.Unhealthy == "" && i.Address != "" && i.RoutedIn(r.Cluster) {
+		for i := range c.Replicas(name) {
+			if i.Unhealthy == "" && i.Address != "" && i.RoutedIn(c) {
 				missing--
 			}
 		}
-		for _, old := range r.Cluster.Predecessors(s) {
-			if !r.blocksSuccessor(old, s) {
+		for _, old := range c.Predecessors(s) {
+			if !blocksSuccessor(c, old, s) {
 				keep[old.Name] = max(keep[old.Name], missing)
 			}
 		}
@@ -30,23 +30,23 @@ func (r *round) handovers() map[string]int {
 
 // blocksSuccessor reports whether a service must stop, or be updated, before its
 // successor can start.
-func (r *round) blocksSuccessor(old, next state.Service) bool {
-	if next.Update.StopFirst || old.Alone() && next.Alone() || slices.Contains(dependencies(r.Cluster.Spec, next.Name), old.Name) {
+func blocksSuccessor(c state.Cluster, old, next state.Service) bool {
+	if next.Update.StopFirst || old.Alone() && next.Alone() || slices.Contains(dependencies(c.Spec, next.Name), old.Name) {
 		return true
 	}
 	// A stateful service does not start while a removed service uses its storage.
-	if _, remains := r.Cluster.Spec.Services[old.Name]; !remains {
-		for _, name := range append(dependencies(r.Cluster.Spec, next.Name), next.Name) {
-			s := r.Cluster.Spec.Services[name]
-			if s.Stateful && slices.ContainsFunc(old.Container.Mounts, func(m state.Mount) bool { return r.Cluster.Spec.Needs(s, m) }) {
+	if _, remains := c.Spec.Services[old.Name]; !remains {
+		for _, name := range append(dependencies(c.Spec, next.Name), next.Name) {
+			s := c.Spec.Services[name]
+			if s.Stateful && slices.ContainsFunc(old.Container.Mounts, func(m state.Mount) bool { return c.Spec.Needs(s, m) }) {
 				return true
 			}
 		}
 	}
 	// A removed dependency stops only after old, and its own successor may need its data.
-	for i := range owned(r.Cluster, r.Cluster.Instances) {
-		_, defined := r.Cluster.Spec.Services[i.Service]
-		if !defined && r.Cluster.HoldsData(i) && slices.ContainsFunc(old.DependsOn, func(d state.Dependency) bool { return d.Service == i.Service }) {
+	for i := range owned(c, c.Instances) {
+		_, defined := c.Spec.Services[i.Service]
+		if !defined && c.HoldsData(i) && slices.ContainsFunc(old.DependsOn, func(d state.Dependency) bool { return d.Service == i.Service }) {
 			return true
 		}
 	}

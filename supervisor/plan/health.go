@@ -56,7 +56,7 @@ func (r *round) heal(s state.Service) (suspicion string) {
 		return cmp.Or(a.UnhealthySince.Compare(b.UnhealthySince), cmp.Compare(a.ID, b.ID))
 	})
 	for _, i := range unhealthy {
-		if busy := r.busy(i); (panics || busy) && !r.newInRelease(s, i) {
+		if busy := r.busy(i); (panics || busy) && !newInRelease(r.Cluster, s, i) {
 			r.panics[s.Name] = panics
 			r.relieved[i.ID] = !(panics && busy)
 			if busy {
@@ -104,8 +104,8 @@ func (r *round) replacing(s state.Service) bool {
 
 // newInRelease reports whether an instance belongs to a rollout in progress.
 // Old instances then still exist, and the release is at fault.
-func (r *round) newInRelease(s state.Service, i state.Instance) bool {
-	ro := r.Cluster.Rollout
+func newInRelease(c state.Cluster, s state.Service, i state.Instance) bool {
+	ro := c.Rollout
 	return ro.Active() && !ro.Back && ro.Of(s.Name) && i.Revision == s.Hash
 }
 

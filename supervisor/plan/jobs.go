@@ -39,7 +39,7 @@ func (r *round) runJob(s state.Service) {
 	}
 	for i := range r.Cluster.InRole(s.Name, state.RoleJob) {
 		switch {
-		case i.Active() && !s.Scheduled() && r.earlierRun(i):
+		case i.Active() && !s.Scheduled() && earlierRun(r.Cluster, i):
 			r.Pending[s.Name] = waitingForEarlierRun(i)
 			return
 		case i.Active():
@@ -53,7 +53,7 @@ func (r *round) runJob(s state.Service) {
 	if requested := !s.Scheduled() && run.Due.After(r.Cluster.Rollout.Began); r.held(s) && !requested {
 		old, ok := r.whileHeld(s)
 		if !s.Scheduled() || !ok {
-			r.Pending[s.Name] = cmp.Or(r.undecided(s), r.waits[s.Name], releasePaused)
+			r.Pending[s.Name] = cmp.Or(adoptionUndecided(r.Cluster, s), r.waits[s.Name], releasePaused)
 			return
 		}
 		s = old
@@ -81,8 +81,8 @@ func runningJobs(c state.Cluster) (all []state.Instance) {
 func Migrating(c state.Cluster) bool { return len(runningJobs(c)) > 0 }
 
 // earlierRun reports whether a run of a job started before the open release.
-func (r *round) earlierRun(i state.Instance) bool {
-	return i.PlacedAt.Before(r.Cluster.Rollout.Began) || i.Revision != r.Cluster.Spec.Services[i.Service].Hash
+func earlierRun(c state.Cluster, i state.Instance) bool {
+	return i.PlacedAt.Before(c.Rollout.Began) || i.Revision != c.Spec.Services[i.Service].Hash
 }
 
 func waitingForEarlierRun(i state.Instance) string {
@@ -142,8 +142,8 @@ func (r *round) clearJob(s state.Service, run state.JobRun) {
 		switch {
 		case i.Phase == state.Done && (run.State == "" || s.Worker() && !r.Cluster.Completed(s.Name) || h.Draining):
 			r.do(state.Drain{ID: i.ID, Why: "it belongs to a finished run"}, "an earlier run")
-		case !i.Active() || r.mustFinishRunning(i):
-		case i.Role == state.RoleJob && i.Phase == state.Assigned && h.Format < stateformat.Stages && !r.startable(i):
+		case !i.Active() || mustFinishRunning(r.Cluster, i):
+		case i.Role == state.RoleJob && i.Phase == state.Assigned && h.Format < stateformat.Stages && !isStartable(r.Cluster, i):
 			// An older host neither starts such a run nor reports that.
 			r.do(state.Drain{ID: i.ID, Why: "it belongs to an earlier release"}, "an earlier run")
 		case i.Role != state.RoleJob && s.Once():
@@ -156,25 +156,28 @@ func (r *round) clearJob(s state.Service, run state.JobRun) {
 // changed: no revision interrupts a migration. That includes a job that has become a worker by
 // losing its last dependent. If an operator has declared the job a long-running service, the
 // run is not expected to finish.
-func (r *round) mustFinishRunning(i state.Instance) bool {
+func mustFinishRunning(c state.Cluster, i state.Instance) bool {
 	if i.Role != state.RoleJob || !i.Active() {
 		return false
 	}
-	h, _ := r.Cluster.Hosts.Get(i.Host)
+	h, _ := c.Hosts.Get(i.Host)
 	if i.Phase == state.Assigned && h.Format < stateformat.Stages {
 		return false
 	}
-	s, defined := r.Cluster.Spec.Services[i.Service]
-	return r.Cluster.RolledBackAutomatically() || s.Job != nil || !defined && !definitionOf(r.Cluster, i).Scheduled()
+	s, defined := c.Spec.Services[i.Service]
+	return c.RolledBackAutomatically() || s.Job != nil || !defined && !definitionOf(c, i).Scheduled()
 }
 
 // jobNotYet returns the reason no instance of a job may be placed now, or "" if
 // one may.
 func (r *round) jobNotYet(s state.Service) string {
-	swapped := func(s state.Service) string { return whySwapped(r.Cluster, s.Name) }
+	swapped := func(c state.Cluster, s state.Service) string { return whySwapped(c, s.Name) }
+	onState := func(check func(state.Cluster, state.Service) string) func(state.Service) string {
+		return func(s state.Service) string { return check(r.Cluster, s) }
+	}
 	checks := []func(state.Service) string{
-		r.backoff, swapped, r.undecided, r.jobOfCompose, r.jobBeforeReplaced, r.awaitsStart, r.awaitsAdoptedDependencies, r.waitForBackups,
-		r.awaitsWake,
+		r.backoff, onState(swapped), onState(adoptionUndecided), onState(jobOfCompose), r.jobBeforeReplaced, onState(awaitsStart),
+		r.awaitsAdoptedDependencies, r.waitForBackups, r.awaitsWake,
 	}
 	for _, check := range checks {
 		if why := check(s); why != "" {
@@ -188,12 +191,12 @@ func (r *round) jobNotYet(s state.Service) string {
 // containers docker compose created after running the job itself, or "" if
 // there is none. The job waits until an operator has decided about those
 // containers, and then until they are replaced or a later release arrives.
-func (r *round) jobOfCompose(s state.Service) string {
-	run, _ := r.Cluster.Jobs.Get(s.Name)
-	for _, name := range dependents(r.Cluster.Spec, s.Name) {
-		switch t, _ := r.Cluster.Takeovers.Get(name); t.State {
+func jobOfCompose(c state.Cluster, s state.Service) string {
+	run, _ := c.Jobs.Get(s.Name)
+	for _, name := range dependents(c.Spec, s.Name) {
+		switch t, _ := c.Takeovers.Get(name); t.State {
 		case state.TakeoverWaiting, state.TakeoverReturned:
-			if why := r.undecided(r.Cluster.Spec.Services[name]); why != "" {
+			if why := adoptionUndecided(c, c.Spec.Services[name]); why != "" {
 				return "waiting along with " + name + ": " + why
 			}
 		case state.TakeoverAdopted:

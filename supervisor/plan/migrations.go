@@ -25,7 +25,7 @@ func (r *round) waitForBackups(s state.Service) string {
 			continue
 		}
 		why := fmt.Sprintf("waiting for the %s of %s to finish", t.Kind, t.Service)
-		if !r.announced(s.Name, t.ID) {
+		if !waitAnnounced(r.Cluster, s.Name, t.ID) {
 			r.do(state.Note{Event: state.Event{Kind: state.EventJobWaiting, Service: s.Name, Object: t.ID, Reason: why}}, why)
 		}
 		return why
@@ -33,9 +33,9 @@ func (r *round) waitForBackups(s state.Service) string {
 	return ""
 }
 
-// announced reports whether an event records that a job is waiting for a task.
-func (r *round) announced(job, task string) bool {
-	for e := range r.Cluster.Events.Values() {
+// waitAnnounced reports whether an event records that a job is waiting for a task.
+func waitAnnounced(c state.Cluster, job, task string) bool {
+	for e := range c.Events.Values() {
 		if e.Kind == state.EventJobWaiting && e.Service == job && e.Object == task {
 			return true
 		}

@@ -11,36 +11,36 @@ import (
 
 // mayPark reports whether an instance removed by a scale-in should be parked.
 // Adopted containers are never parked, so that they can be returned unchanged.
-func (p *round) mayPark(s state.Service, i state.Instance) bool {
-	return s.Parking != nil && !p.held(s) && (s.Parking.For > 0 || p.comingParked(s) < s.Parking.Spares) && !s.Stateful && i.Phase == state.Ready &&
-		!i.IsAdopted() && i.Unhealthy == "" && p.unwanted(s, i) == "" && p.Cluster.CanPropose(state.Drain{Park: true}) == nil
+func (r *round) mayPark(s state.Service, i state.Instance) bool {
+	return s.Parking != nil && !r.held(s) && (s.Parking.For > 0 || comingParked(r.Cluster, s) < s.Parking.Spares) && !s.Stateful && i.Phase == state.Ready &&
+		!i.IsAdopted() && i.Unhealthy == "" && r.unwanted(s, i) == "" && r.Cluster.CanPropose(state.Drain{Park: true}) == nil
 }
 
 // unpark resumes one parked instance and reports whether there was an eligible
 // one. It prefers the most recently parked, whose caches are warmest.
-func (p *round) unpark(s state.Service) bool {
-	kept := slices.DeleteFunc(p.keptParked(s), func(i state.Instance) bool {
-		return i.Phase != state.Parked || p.uselessParked(s, i) != "" || !p.free.hasEngine(i.Host)
+func (r *round) unpark(s state.Service) bool {
+	kept := slices.DeleteFunc(keptParked(r.Cluster, s), func(i state.Instance) bool {
+		return i.Phase != state.Parked || r.uselessParked(s, i) != "" || !r.free.hasEngine(i.Host)
 	})
-	elsewhere := p.free.anyFull() && !p.crowded(s)
+	elsewhere := r.free.anyFull() && !r.crowded(s)
 	slices.SortFunc(kept, func(a, b state.Instance) int {
 		return cmp.Or(
 			cmpBool(a.Served, b.Served),
-			cmp.Compare(p.free[a.Host].pressure(s.Name, 1), p.free[b.Host].pressure(s.Name, 1)),
-			cmp.Compare(p.free.instances(a.Host, s.Name), p.free.instances(b.Host, s.Name)),
+			cmp.Compare(r.free[a.Host].pressure(s.Name, 1), r.free[b.Host].pressure(s.Name, 1)),
+			cmp.Compare(r.free.instances(a.Host, s.Name), r.free.instances(b.Host, s.Name)),
 			b.PhaseAt.Compare(a.PhaseAt), cmp.Compare(a.ID, b.ID),
 		)
 	})
 	for _, i := range kept {
-		if most := s.Placement.MaxPerHost; most > 0 && p.free.instances(i.Host, s.Name) >= most {
+		if most := s.Placement.MaxPerHost; most > 0 && r.free.instances(i.Host, s.Name) >= most {
 			continue
 		}
-		if elsewhere && p.free.isFull(i.Host) {
+		if elsewhere && r.free.isFull(i.Host) {
 			// A new instance on a host with free CPU helps more.
 			continue
 		}
-		if p.do(state.Unpark{ID: i.ID, Revision: s.Hash, Why: s.Name + " needs one more"}, "it is parked and can serve immediately") {
-			p.free.unparked(i, s)
+		if r.do(state.Unpark{ID: i.ID, Revision: s.Hash, Why: s.Name + " needs one more"}, "it is parked and can serve immediately") {
+			r.free.unparked(i, s)
 			return true
 		}
 	}
@@ -49,9 +49,9 @@ func (p *round) unpark(s state.Service) bool {
 
 // keptParked returns a service's instances that are parked or are starting as
 // spares.
-func (p *round) keptParked(s state.Service) []state.Instance {
+func keptParked(c state.Cluster, s state.Service) []state.Instance {
 	return slices.Collect(func(yield func(state.Instance) bool) {
-		for i := range p.Cluster.InRole(s.Name, state.RoleSpare) {
+		for i := range c.InRole(s.Name, state.RoleSpare) {
 			if (i.Active() || i.Phase == state.Parked) && !yield(i) {
 				return
 			}
@@ -60,9 +60,9 @@ func (p *round) keptParked(s state.Service) []state.Instance {
 }
 
 // comingParked counts the kept instances plus those draining to be parked.
-func (p *round) comingParked(s state.Service) int {
-	n := len(p.keptParked(s))
-	for i := range p.Cluster.Replicas(s.Name) {
+func comingParked(c state.Cluster, s state.Service) int {
+	n := len(keptParked(c, s))
+	for i := range c.Replicas(s.Name) {
 		if i.Parking && i.Phase == state.Draining {
 			n++
 		}
@@ -72,28 +72,28 @@ func (p *round) comingParked(s state.Service) int {
 
 // uselessParked returns the reason a parked instance can never serve again, or
 // "" if it can.
-func (p *round) uselessParked(s state.Service, i state.Instance) string {
-	scale, _ := p.Cluster.Scales.Get(s.Name)
-	h, known := p.Cluster.Hosts.Get(i.Host)
+func (r *round) uselessParked(s state.Service, i state.Instance) string {
+	scale, _ := r.Cluster.Scales.Get(s.Name)
+	h, known := r.Cluster.Hosts.Get(i.Host)
 	k, against := s.Placement.Against(h)
 	switch {
 	case s.Parking == nil || s.Stateful:
 		return s.Name + " has parking turned off"
-	case scale.Wanted() == 0 && !sleepsAlone(p.Cluster, s.Name):
+	case scale.Wanted() == 0 && !sleepsAlone(r.Cluster, s.Name):
 		return s.Name + " is stopped or scaled to zero"
 	case i.Revision != s.Hash:
 		return "its definition changed"
 	case scale.Restart != nil && i.PlacedAt.Before(scale.Restart.Began):
 		return s.Name + " was restarted"
-	case p.follows(s) != "" && p.follows(s) != i.Host:
-		return "its storage is on " + p.follows(s)
-	case !known || h.Draining && p.follows(s) == "":
+	case r.follows(s) != "" && r.follows(s) != i.Host:
+		return "its storage is on " + r.follows(s)
+	case !known || h.Draining && r.follows(s) == "":
 		return "its host " + i.Host + " is being drained"
 	case against:
 		return "its host " + h.Name + " does not meet " + k.String()
 	case h.IsLost():
 		return "its host " + h.Name + " is lost"
-	case onlyLocal(p.Cluster, h, i):
+	case onlyLocal(r.Cluster, h, i):
 		return "other hosts cannot reach it at " + i.Address
 	}
 	return ""
@@ -101,11 +101,11 @@ func (p *round) uselessParked(s state.Service, i state.Instance) string {
 
 // tidyParked removes unusable and expired parked instances, and starts missing
 // spares.
-func (p *round) tidyParked(s state.Service) {
+func (r *round) tidyParked(s state.Service) {
 	var kept []state.Instance
-	for _, i := range p.keptParked(s) {
-		if why := p.uselessParked(s, i); why != "" {
-			p.do(state.Drain{ID: i.ID, Why: why}, "parked instance is unusable")
+	for _, i := range keptParked(r.Cluster, s) {
+		if why := r.uselessParked(s, i); why != "" {
+			r.do(state.Drain{ID: i.ID, Why: why}, "parked instance is unusable")
 			continue
 		}
 		kept = append(kept, i)
@@ -114,8 +114,8 @@ func (p *round) tidyParked(s state.Service) {
 		return
 	}
 	// Serving and parked instances together never exceed max.
-	scale, _ := p.Cluster.Scales.Get(s.Name)
-	room := max(0, maxInstancesOf(s, scale)-max(scale.Wanted(), p.count(s).active))
+	scale, _ := r.Cluster.Scales.Get(s.Name)
+	room := max(0, maxInstancesOf(s, scale)-max(scale.Wanted(), r.count(s).active))
 	spares := min(s.Parking.Spares, room)
 	slices.SortFunc(kept, func(a, b state.Instance) int {
 		return cmp.Or(cmpBool(a.Served, b.Served), b.PhaseAt.Compare(a.PhaseAt), cmp.Compare(a.ID, b.ID))
@@ -125,15 +125,15 @@ func (p *round) tidyParked(s state.Service) {
 		switch {
 		case n < spares:
 		case n >= room:
-			p.do(state.Drain{ID: i.ID, Why: fmt.Sprintf("%s has reached its maximum of %d", s.Name, maxInstancesOf(s, scale))}, "exceeds the maximum")
-		case !p.Now.Before(until):
-			p.do(state.Drain{ID: i.ID, Why: fmt.Sprintf("it was parked for %s", s.Parking.For)}, "parking time expired")
+			r.do(state.Drain{ID: i.ID, Why: fmt.Sprintf("%s has reached its maximum of %d", s.Name, maxInstancesOf(s, scale))}, "exceeds the maximum")
+		case !r.Now.Before(until):
+			r.do(state.Drain{ID: i.ID, Why: fmt.Sprintf("it was parked for %s", s.Parking.For)}, "parking time expired")
 		default:
-			p.wake(until)
+			r.wake(until)
 		}
 	}
-	if missing := spares - p.comingParked(s); missing > 0 && p.steadyForSpares(s, scale) {
-		p.startSpares(s, missing)
+	if missing := spares - comingParked(r.Cluster, s); missing > 0 && r.steadyForSpares(s, scale) {
+		r.startSpares(s, missing)
 	}
 }
 
@@ -148,76 +148,76 @@ func maxInstancesOf(s state.Service, scale state.Scale) int {
 // steadyForSpares reports whether all the instances that a service needs are
 // serving. Starting a spare earlier would take CPU from instances that clients
 // are waiting for, and could add failures to a release.
-func (p *round) steadyForSpares(s state.Service, scale state.Scale) bool {
-	n := p.count(s)
-	f, _ := p.Cluster.Failures.Get(s.Name)
-	if p.Now.Before(f.Retry) {
-		p.wake(f.Retry)
+func (r *round) steadyForSpares(s state.Service, scale state.Scale) bool {
+	n := r.count(s)
+	f, _ := r.Cluster.Failures.Get(s.Name)
+	if r.Now.Before(f.Retry) {
+		r.wake(f.Retry)
 		return false
 	}
 	return scale.Wanted() > 0 && n.ready >= scale.Wanted() && n.active == n.ready && n.outdated == 0 &&
-		!p.Cluster.Updating(s.Name) && !p.Cluster.Canary.Of(s.Name) && p.undecided(s) == ""
+		!r.Cluster.Updating(s.Name) && !r.Cluster.Canary.Of(s.Name) && adoptionUndecided(r.Cluster, s) == ""
 }
 
 // startSpares places n spares, capacity permitting.
-func (p *round) startSpares(s state.Service, n int) {
+func (r *round) startSpares(s state.Service, n int) {
 	for range n {
-		host, why := p.choose(s)
-		if host == "" || p.free[host].evicts(p.withSidecars(s).Container.Resources.Memory()) {
+		host, why := r.choose(s)
+		if host == "" || r.free[host].evicts(r.withSidecars(s).Container.Resources.Memory()) {
 			return
 		}
-		if !p.do(state.Place{Service: s.Name, Slot: p.freeSlot(s), Host: host, Revision: s.Hash, Why: why, Spare: true}, "a spare is missing") {
+		if !r.do(state.Place{Service: s.Name, Slot: freeSlot(r.Cluster, s), Host: host, Revision: s.Hash, Why: why, Spare: true}, "a spare is missing") {
 			return
 		}
-		p.free[host].take(s.Name, s)
+		r.free[host].take(s.Name, s)
 	}
 }
 
 // evictParked removes parked instances if only their memory prevents placing
 // another instance of a service. It returns the host, or "" if that would not
 // help.
-func (p *round) evictParked(s state.Service) (host string) {
+func (r *round) evictParked(s state.Service) (host string) {
 	if s.Global {
-		return p.evictParkedOn(s, p.shortOfMemory(s)...)
+		return r.evictParkedOn(s, r.shortOfMemory(s)...)
 	}
-	return p.evictParkedOn(s, slices.Sorted(maps.Keys(p.free))...)
+	return r.evictParkedOn(s, slices.Sorted(maps.Keys(r.free))...)
 }
 
 // evictParkedOn is evictParked on one of the given hosts.
-func (p *round) evictParkedOn(s state.Service, hosts ...string) (host string) {
+func (r *round) evictParkedOn(s state.Service, hosts ...string) (host string) {
 	_, need := Need(s)
 	best, least := "", 0
 	for _, name := range hosts {
-		held, n := p.free[name].available(s.Project)+p.leavingMemory(name), 0
-		for _, i := range p.parkedOn(name) {
+		held, n := r.free[name].available(s.Project)+leavingMemory(r.Cluster, name), 0
+		for _, i := range parkedOn(r.Cluster, name) {
 			if held >= need {
 				break
 			}
-			held, n = held+memoryOf(p.Cluster, i), n+1
+			held, n = held+memoryOf(r.Cluster, i), n+1
 		}
-		roomy := *p.free[name]
+		roomy := *r.free[name]
 		roomy.Memory, roomy.shares = need, shares{}
-		if held >= need && roomy.lacks(s, p.requiredHost(s)) == "" && (best == "" || n < least) {
+		if held >= need && roomy.lacks(s, r.requiredHost(s)) == "" && (best == "" || n < least) {
 			best, least = name, n
 		}
 	}
 	if best == "" {
 		return ""
 	}
-	for _, i := range p.parkedOn(best)[:least] {
+	for _, i := range parkedOn(r.Cluster, best)[:least] {
 		needs := s.Name
-		if !p.Cluster.Owns(i.Service) {
+		if !r.Cluster.Owns(i.Service) {
 			needs = "another project"
 		}
-		p.do(state.Drain{ID: i.ID, Why: needs + " needs its memory"}, "parked instances go first")
+		r.do(state.Drain{ID: i.ID, Why: needs + " needs its memory"}, "parked instances go first")
 	}
 	return best
 }
 
 // parkedOn returns the parked instances that the current project may remove from a host, least valuable first.
-func (p *round) parkedOn(host string) []state.Instance {
-	on := slices.DeleteFunc(p.Cluster.OnHost(host), func(i state.Instance) bool {
-		return i.Phase != state.Parked || !mayDisplace(p.Cluster, i)
+func parkedOn(c state.Cluster, host string) []state.Instance {
+	on := slices.DeleteFunc(c.OnHost(host), func(i state.Instance) bool {
+		return i.Phase != state.Parked || !mayDisplace(c, i)
 	})
 	slices.SortFunc(on, func(a, b state.Instance) int { return cmp.Or(a.PhaseAt.Compare(b.PhaseAt), cmp.Compare(a.ID, b.ID)) })
 	return on
@@ -225,10 +225,10 @@ func (p *round) parkedOn(host string) []state.Instance {
 
 // leavingMemory returns the memory of a host's parked instances that are being
 // removed.
-func (p *round) leavingMemory(host string) (memory int64) {
-	for _, i := range p.Cluster.OnHost(host) {
-		if i.Role == state.RoleSpare && !i.Active() && i.Phase != state.Parked && mayDisplace(p.Cluster, i) {
-			memory += memoryOf(p.Cluster, i)
+func leavingMemory(c state.Cluster, host string) (memory int64) {
+	for _, i := range c.OnHost(host) {
+		if i.Role == state.RoleSpare && !i.Active() && i.Phase != state.Parked && mayDisplace(c, i) {
+			memory += memoryOf(c, i)
 		}
 	}
 	return memory

@@ -78,7 +78,7 @@ func (r *round) completePoolInput() {
 // addPoolMachines adds the capacity of the hosts, and sorts the machines by phase.
 func (r *round) addPoolMachines() {
 	in, c := r.pool, r.Cluster
-	all, occupants := r.settledRooms(), r.occupants()
+	all, occupants := r.settledRooms(), poolOccupants(r.Cluster)
 	in.rooms, in.template, in.total = maps.Clone(all), newMachineRoom(c), c.Machines.Len()
 	maps.DeleteFunc(in.rooms, func(name string, _ *Room) bool {
 		h, known := c.Hosts.Get(name)
@@ -145,15 +145,15 @@ func (r *round) replacesOrAdds(s state.Service) bool {
 	return r.Cluster.Canary.Of(s.Name) || r.count(s).outdated > 0
 }
 
-// occupants maps each pool host to a service that a drain would interrupt.
-func (r *round) occupants() map[string]string {
+// poolOccupants maps each pool host to a service that a drain would interrupt.
+func poolOccupants(c state.Cluster) map[string]string {
 	occupants := map[string]string{}
-	for i := range r.Cluster.Instances.Values() {
-		if !i.Active() || i.Owner != "" || !r.Cluster.InPool(i.Host) || r.Cluster.InPreview(i.Service) {
+	for i := range c.Instances.Values() {
+		if !i.Active() || i.Owner != "" || !c.InPool(i.Host) || c.InPreview(i.Service) {
 			continue
 		}
-		s := serviceOf(r.Cluster, i.Service)
-		scale, _ := r.Cluster.Scales.Get(i.Service)
+		s := serviceOf(c, i.Service)
+		scale, _ := c.Scales.Get(i.Service)
 		only := movingInterrupts(s, scale.Wanted())
 		if s.Global {
 			only = s.Ingress != nil && scale.Wanted() == 1
@@ -201,7 +201,7 @@ func (r *round) tendMachines() {
 		here := r.Cluster.OnHost(m.Name)
 		if down {
 			r.abandon(here)
-		} else if name := r.stalledOn(m, here); name != "" && r.free.hasEngine(m.Name) && !r.poolTooLarge() {
+		} else if name := stalledOn(r.Cluster, r.Now, m, here); name != "" && r.free.hasEngine(m.Name) && !poolTooLarge(r.Cluster) {
 			r.do(state.ResumeMachine{Name: m.Name, Reason: name + " could not be replaced on another host"}, "deadline")
 		}
 	}
@@ -220,18 +220,18 @@ func (r *round) abandon(here []state.Instance) {
 }
 
 // stalledOn returns the name of an instance on a draining machine whose service has stopped moving, or "".
-func (r *round) stalledOn(m state.Machine, here []state.Instance) string {
+func stalledOn(c state.Cluster, now time.Time, m state.Machine, here []state.Instance) string {
 	for _, i := range here {
-		if i.Phase != state.Ready || i.Role != state.RoleServing || i.Owner != "" || r.Cluster.InPreview(i.Service) {
+		if i.Phase != state.Ready || i.Role != state.RoleServing || i.Owner != "" || c.InPreview(i.Service) {
 			continue
 		}
-		s, last := definitionOf(r.Cluster, i), m.PhaseAt
-		for other := range r.Cluster.Replicas(i.Service) {
+		s, last := definitionOf(c, i), m.PhaseAt
+		for other := range c.Replicas(i.Service) {
 			if other.Phase == state.Ready {
 				last = later(last, other.PhaseAt)
 			}
 		}
-		if r.Now.Sub(last) >= progressDeadline+s.StartTimeout()+s.Update.Delay {
+		if now.Sub(last) >= progressDeadline+s.StartTimeout()+s.Update.Delay {
 			return i.Name
 		}
 	}
@@ -239,12 +239,12 @@ func (r *round) stalledOn(m state.Machine, here []state.Instance) string {
 }
 
 // poolTooLarge reports whether more machines remain than the spec allows.
-func (r *round) poolTooLarge() bool {
+func poolTooLarge(c state.Cluster) bool {
 	excess := 0
-	if pool := r.Cluster.Spec.HostPool; pool != nil {
+	if pool := c.Spec.HostPool; pool != nil {
 		excess = -pool.Max
 	}
-	for m := range r.Cluster.Machines.Values() {
+	for m := range c.Machines.Values() {
 		if m.Phase != state.MachineDeleting {
 			excess++
 		}
@@ -255,7 +255,7 @@ func (r *round) poolTooLarge() bool {
 // vacateExcess stops the instances on machines above the maximum that no other host has room for. Only an
 // autoscaled service gives up instances, and only down to its minimum. Other instances keep their machine.
 func (r *round) vacateExcess() {
-	if len(r.blocked) == 0 || !r.poolTooLarge() {
+	if len(r.blocked) == 0 || !poolTooLarge(r.Cluster) {
 		return
 	}
 	for _, name := range sortedNames(r.blocked) {

@@ -72,7 +72,7 @@ func (r *round) addWorkloads(project string, d demand, usage map[string]float64)
 			cores += r.coresOf(sidecar, usage)
 		}
 		d.services[name] = r.demandOf(s, cores)
-		movable := !movingInterrupts(s, d.services[name].count) && !r.adopted(name)
+		movable := !movingInterrupts(s, d.services[name].count) && !hasAdopted(r.Cluster, name)
 		r.pool.workloads = append(r.pool.workloads, workload{r.withSidecars(s), movable})
 	}
 }
@@ -147,7 +147,7 @@ func (r *round) fixedLoad(workloads map[string]float64) map[string]float64 {
 func (r *round) demandOf(s state.Service, cores float64) serviceDemand {
 	scale, _ := r.Cluster.Scales.Get(s.Name)
 	n := r.count(s)
-	if _, exited := r.Cluster.ExitOf(s.Name); exited || r.undecided(s) != "" {
+	if _, exited := r.Cluster.ExitOf(s.Name); exited || adoptionUndecided(r.Cluster, s) != "" {
 		return serviceDemand{count: n.active, cores: cores}
 	}
 	need := serviceDemand{count: scale.Wanted(), cores: cores}

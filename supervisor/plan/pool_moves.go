@@ -38,7 +38,7 @@ func (r *round) balance() {
 	}
 	idle := func(w *workload) bool { return moves[w.Name].id == "" && r.atRest(w.Service) }
 	start := func(w *workload, host, why string) {
-		id := r.most(w.Service, map[string]int{host: 1}).ID
+		id := youngestOnFullestHost(r.Cluster, w.Service, map[string]int{host: 1}).ID
 		moves[w.Name] = move{id, why, r.Now.Add(w.StartTimeout() + progressDeadline)}
 	}
 	if room, claimed := rooms[k.host]; claimed && room.Memory < k.memory {
@@ -193,7 +193,7 @@ func (r *round) claimForStandby(rooms Rooms, s state.Service) {
 // canLeave reports whether an instance of a service can free its memory on a host without an interruption.
 func (r *round) canLeave(s state.Service, host string) bool {
 	s = r.withSidecars(s)
-	if !isWorkload(r.Cluster, s) || s.Update.StopFirst || s.Container.Resources.Memory() == 0 || r.adopted(s.Name) {
+	if !isWorkload(r.Cluster, s) || s.Update.StopFirst || s.Container.Resources.Memory() == 0 || hasAdopted(r.Cluster, s.Name) {
 		return false
 	}
 	for name, room := range r.free {

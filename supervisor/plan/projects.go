@@ -65,9 +65,9 @@ func serviceOf(c state.Cluster, name string) state.Service {
 	return s
 }
 
-// project returns the side project of the current view, or the zero value for the main project.
-func (r *round) project() state.Project {
-	p, _ := r.Cluster.Projects.Get(r.Cluster.Scope())
+// currentProject returns the side project of the current view, or the zero value for the main project.
+func currentProject(c state.Cluster) state.Project {
+	p, _ := c.Projects.Get(c.Scope())
 	return p
 }
 

@@ -70,14 +70,14 @@ func (r *round) reconcile(s state.Service) {
 		}
 	}
 	if r.held(s) {
-		if why := r.undecided(s); why != "" {
+		if why := adoptionUndecided(r.Cluster, s); why != "" {
 			r.Pending[s.Name] = why
 		}
 		r.maintain(s, scale)
 		return
 	}
 	if why := r.awaitsAdoptionOrder(s); why != "" {
-		r.Pending[s.Name] = cmp.Or(r.undecided(s), why)
+		r.Pending[s.Name] = cmp.Or(adoptionUndecided(r.Cluster, s), why)
 		return
 	}
 	if !r.handsOver(s) {
@@ -138,7 +138,7 @@ func (r *round) count(s state.Service) count {
 // has too many instances. A stateful instance stays with its data.
 func (r *round) unwanted(s state.Service, i state.Instance) string {
 	switch {
-	case r.held(s) && (settled(i) || i.Revision == s.Hash || i.Phase == state.Starting && r.worksOnData(i)):
+	case r.held(s) && (settled(i) || i.Revision == s.Hash || i.Phase == state.Starting && worksOnData(r.Cluster, i)):
 		// The update may not replace the instance, but the reasons below still apply.
 	case i.Revision == state.RevisionAdopted && openJobOf(r.Cluster, s) != "":
 		// The job must complete first.
@@ -170,7 +170,7 @@ func (r *round) unwanted(s state.Service, i state.Instance) string {
 	if home := r.follows(s); home == i.Host {
 		return r.moving[i.ID]
 	} else if home != "" {
-		if why := r.awayFrom(home, s); why != "" {
+		if why := awayFrom(r.Cluster, home, s); why != "" {
 			return why
 		}
 	}
@@ -207,7 +207,7 @@ func onlyLocal(c state.Cluster, h state.Host, i state.Instance) bool {
 func (r *round) retireOutdated(s state.Service) {
 	for i := range r.Cluster.Replicas(s.Name) {
 		why := r.unwanted(s, i)
-		if why == "" || !i.Active() || settled(i) && !s.Stateful || r.standsIn(s, i) {
+		if why == "" || !i.Active() || settled(i) && !s.Stateful || standsIn(r.Cluster, s, i) {
 			continue
 		}
 		unfit, displaces := r.replaceable(s, i)
@@ -248,7 +248,7 @@ func (r *round) retirePredecessors(s state.Service) {
 // most, because it may be the fix. An operator's restart does not wait.
 func (r *round) mustFinishStarting(i state.Instance) bool {
 	busy := i.Phase == state.Starting || i.Phase == state.Ready && i.Unhealthy != ""
-	if !busy || i.Restart != "" || i.IsAdopted() || !r.worksOnData(i) {
+	if !busy || i.Restart != "" || i.IsAdopted() || !worksOnData(r.Cluster, i) {
 		return false
 	}
 	if r.Cluster.RolledBackAutomatically() || i.Revision == r.Cluster.Spec.Services[i.Service].Hash {
@@ -265,11 +265,11 @@ func (r *round) mustFinishStarting(i state.Instance) bool {
 
 // worksOnData is state.Cluster.HoldsData, except for a stateless instance that an automatic
 // rollback to a stateful definition has left behind.
-func (r *round) worksOnData(i state.Instance) bool {
-	if own, known := r.Cluster.OwnDefinition(i); known && r.Cluster.RolledBackAutomatically() {
+func worksOnData(c state.Cluster, i state.Instance) bool {
+	if own, known := c.OwnDefinition(i); known && c.RolledBackAutomatically() {
 		return own.Stateful
 	}
-	return r.Cluster.HoldsData(i)
+	return c.HoldsData(i)
 }
 
 // shrink drains the instances above the desired count, always leaving the
@@ -332,7 +332,7 @@ func (r *round) victim(s state.Service, mayServe bool) state.Instance {
 	separates := func(i state.Instance) bool { return perHost[i.Host] == 1 && r.separates(s, i.Host, perHost) }
 	return slices.MinFunc(candidates, func(a, b state.Instance) int {
 		return cmp.Or(
-			cmpBool(r.surplus(s, a.Host, perHost[a.Host]), r.surplus(s, b.Host, perHost[b.Host])),
+			cmpBool(surplusOn(r.Cluster, s, a.Host, perHost[a.Host]), surplusOn(r.Cluster, s, b.Host, perHost[b.Host])),
 			cmpBool(a.Unhealthy != "", b.Unhealthy != ""),
 			cmpBool(r.unwanted(s, a) != "", r.unwanted(s, b) != ""),
 			cmpBool(a.Revision != s.Hash, b.Revision != s.Hash),

@@ -21,7 +21,7 @@ func (r *round) rollout() {
 	for _, name := range ro.Services {
 		// A rollback continues despite failures.
 		s, ok := r.Cluster.Spec.Services[name]
-		if ok && !ro.Back && r.tooManyFailed(s) {
+		if ok && !ro.Back && tooManyFailed(r.Cluster, s) {
 			r.rollBackOrPause(s, ro.Last)
 			return
 		}
@@ -63,9 +63,9 @@ func (r *round) finishRollout() {
 	}
 }
 
-func (r *round) tooManyFailed(s state.Service) bool {
-	failed := r.Cluster.Rollout.Failed[s.Name]
-	scale, _ := r.Cluster.Scales.Get(s.Name)
+func tooManyFailed(c state.Cluster, s state.Service) bool {
+	failed := c.Rollout.Failed[s.Name]
+	scale, _ := c.Scales.Get(s.Name)
 	return !s.Update.Tolerates(failed, scale.Desired)
 }
 
@@ -127,11 +127,11 @@ func (r *round) complete(s state.Service) bool {
 		// An earlier definition may have been a long-running service.
 		return r.count(s).active == 0
 	case s.Once():
-		return r.Cluster.Completed(s.Name) || scale.Desired == 0 || r.jobOfCompose(s) != ""
+		return r.Cluster.Completed(s.Name) || scale.Desired == 0 || jobOfCompose(r.Cluster, s) != ""
 	case exited:
-		return !exit.Regressed && r.replaced(s)
+		return !exit.Regressed && allReplaced(r.Cluster, s)
 	}
-	return r.replaced(s) && r.Cluster.Working(s.Name)+r.unplaced(s) >= scale.Desired
+	return allReplaced(r.Cluster, s) && r.Cluster.Working(s.Name)+r.unplaced(s) >= scale.Desired
 }
 
 // unplaced returns how many instances the autoscaler wants beyond those that fit. A release
@@ -193,10 +193,10 @@ func (r *round) finishRestart(s state.Service) {
 	}
 }
 
-// replaced reports whether all active instances of a service are ready and run
+// allReplaced reports whether all active instances of a service are ready and run
 // the current definition. The rest of the release may take longer.
-func (r *round) replaced(s state.Service) bool {
-	for i := range r.Cluster.Replicas(s.Name) {
+func allReplaced(c state.Cluster, s state.Service) bool {
+	for i := range c.Replicas(s.Name) {
 		if i.Active() && (i.Phase != state.Ready || superseded(s, i) || i.Resizing) {
 			return false
 		}

@@ -159,7 +159,7 @@ func (r *round) roomWithout(host string, gone []state.Instance) *Room {
 			}
 		}
 	}
-	for _, i := range r.parkedOn(host) {
+	for _, i := range parkedOn(r.Cluster, host) {
 		room.hold(r.Cluster.ProjectOf(i.Service), -memoryOf(r.Cluster, i))
 	}
 	return &room

@@ -323,12 +323,12 @@ func (r *round) heldByLimit(s state.Service, frames []autoscale.Frame) bool {
 // retire drains the instances of services that are no longer in the spec, except
 // those that serve a renamed service's host names until it can.
 func (r *round) retire() {
-	maps.Copy(r.keep, r.handovers())
+	maps.Copy(r.keep, handovers(r.Cluster))
 	kept := map[string]int{}
 	release, _ := r.Cluster.Releases.Get(state.ReleaseKey(r.Cluster.Spec.Revision))
 	for i := range owned(r.Cluster, r.Cluster.Instances) {
 		s, wanted := r.Cluster.Spec.Services[i.Service]
-		if wanted && s.Job == nil && i.Role == state.RoleJob && (i.Active() || i.Phase == state.Done) && !r.mustFinishRunning(i) {
+		if wanted && s.Job == nil && i.Role == state.RoleJob && (i.Active() || i.Phase == state.Done) && !mustFinishRunning(r.Cluster, i) {
 			r.do(state.Drain{ID: i.ID, Why: i.Service + " is no longer a job"}, "an earlier run")
 		}
 		if wanted || !i.Active() && i.Phase != state.Done && i.Phase != state.Parked {
@@ -339,8 +339,8 @@ func (r *round) retire() {
 			continue
 		}
 		// The removal of a project waits for no job, and for no work on data that it deletes.
-		p := r.project()
-		busy := r.mustFinishStarting(i) && !p.Removal.Volumes || r.mustFinishRunning(i) && !p.Removed()
+		p := currentProject(r.Cluster)
+		busy := r.mustFinishStarting(i) && !p.Removal.Volumes || mustFinishRunning(r.Cluster, i) && !p.Removed()
 		if busy || i.Phase == state.Ready && r.awaitsDependents(i.Service, release.At) {
 			continue
 		}

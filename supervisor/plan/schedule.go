@@ -30,7 +30,7 @@ func (r *round) endStrandedTasks() {
 	for t := range owned(r.Cluster, r.Cluster.Tasks) {
 		if h, ok := r.Cluster.Hosts.Get(t.Host); !ok || h.IsLost() && !t.Swapping() {
 			r.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: "its host " + t.Host + " is lost"}, "host lost")
-		} else if p := r.project(); p.Removing() && (p.Removal.Volumes || !t.Swapping()) {
+		} else if p := currentProject(r.Cluster); p.Removing() && (p.Removal.Volumes || !t.Swapping()) {
 			r.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: "its project is being removed"}, "project removed")
 		} else if why := t.Overtaken(r.Cluster); why != "" {
 			// This is committed no later than the release's first step.
@@ -172,7 +172,7 @@ func (r *round) beginBackup(s subject, line state.BackupLine) bool {
 	host := ServingHost(r.Cluster, s.Name)
 	if host == "" {
 		// The backup starts once a host is available.
-		r.pend(s.Name, "a backup is due and is waiting for "+r.wanted(s.Name))
+		r.pend(s.Name, "a backup is due and is waiting for "+backupAwaits(r.Cluster, s.Name))
 		return false
 	}
 	if job := r.migrating(s.Name); job != "" {
@@ -187,9 +187,9 @@ func (r *round) beginBackup(s subject, line state.BackupLine) bool {
 	return r.do(cmd, why)
 }
 
-// wanted describes what a backup is waiting for.
-func (r *round) wanted(name string) string {
-	db, ok := r.Cluster.Spec.ExternalDatabase(name)
+// backupAwaits describes what a backup is waiting for.
+func backupAwaits(c state.Cluster, name string) string {
+	db, ok := c.Spec.ExternalDatabase(name)
 	switch {
 	case !ok:
 		return "a ready instance"
@@ -220,12 +220,12 @@ func (r *round) beginRestoreTest(s subject, line state.BackupLine) bool {
 	at, then, isDue := due(s.Backup.Verify, s.Backup.Timezone, line.VerifyNext, r.Now)
 	newest, ok := newestBackup(r.Cluster, s.Name)
 	retry := s.Backup.Verify != "" && line.Drill.Count > 0 && !r.Now.Before(line.Drill.Retry) && newest.Damaged == "" && newest.Began.After(time.Time{})
-	first := s.Backup.Verify != "" && line.Drill.Count == 0 && ok && r.neverRestoreTested(s.Name)
+	first := s.Backup.Verify != "" && line.Drill.Count == 0 && ok && neverRestoreTested(r.Cluster, s.Name)
 	if !ok || !isDue && !retry && !first {
 		r.wakeFor(line.VerifyNext, line.Drill)
 		return false
 	}
-	host := r.reader(newest)
+	host := Reader(r.Cluster, newest)
 	if host == "" {
 		return false
 	}
@@ -239,8 +239,8 @@ func (r *round) beginRestoreTest(s subject, line state.BackupLine) bool {
 
 // neverRestoreTested reports whether none of a service's backups has had a restore
 // test. The first backup is then tested without waiting for the schedule.
-func (r *round) neverRestoreTested(service string) bool {
-	for b := range r.Cluster.BackupsOf(service) {
+func neverRestoreTested(c state.Cluster, service string) bool {
+	for b := range c.BackupsOf(service) {
 		if !b.Verified.IsZero() || b.Damaged != "" {
 			return false
 		}
@@ -274,8 +274,6 @@ func Reader(c state.Cluster, b state.BackupRecord) string {
 	return ""
 }
 
-func (r *round) reader(b state.BackupRecord) string { return Reader(r.Cluster, b) }
-
 // maxPruned is the maximum number of backups that one task removes.
 const maxPruned = 50
 
@@ -295,7 +293,7 @@ func (r *round) prune(s subject, line state.BackupLine) bool {
 			continue
 		}
 		old, _ := r.Cluster.Backups.Get(state.BackupKey(s.Name, e.ID))
-		host := r.reader(old)
+		host := Reader(r.Cluster, old)
 		if host == "" || cmd.Host != "" && host != cmd.Host || len(cmd.Backups) == maxPruned {
 			continue
 		}

@@ -68,18 +68,18 @@ func (r *round) statefulSidecarStarts(owner state.Instance) bool {
 }
 
 // outlastsOwner reports whether an instance of a stopped or removed sidecar must wait for its owner to leave.
-func (r *round) outlastsOwner(i state.Instance) bool {
-	owner, exists := r.Cluster.Instances.Get(i.Owner)
-	if !exists || r.Cluster.OnLostHost(owner) || owner.Phase == state.Failed {
+func outlastsOwner(c state.Cluster, i state.Instance) bool {
+	owner, exists := c.Instances.Get(i.Owner)
+	if !exists || c.OnLostHost(owner) || owner.Phase == state.Failed {
 		return false
 	}
-	s, defined := r.Cluster.Spec.Services[owner.Service]
-	if !defined || stopped(r.Cluster, s.Name) != "" {
+	s, defined := c.Spec.Services[owner.Service]
+	if !defined || stopped(c, s.Name) != "" {
 		return true
 	}
 	// The owner's old definition still uses a removed sidecar. A successor may be waiting for its data, though.
-	_, remains := r.Cluster.Spec.Services[i.Service]
-	return !remains && owner.Revision != s.Hash && !r.Cluster.HoldsData(i)
+	_, remains := c.Spec.Services[i.Service]
+	return !remains && owner.Revision != s.Hash && !c.HoldsData(i)
 }
 
 // sidecarHome returns the host with the storage of a service's sidecars, or "".
@@ -101,7 +101,7 @@ func (r *round) withSidecars(s state.Service) state.Service {
 // followSidecars marks the instances of an owner that must be replaced because of their sidecars.
 func (r *round) followSidecars(s state.Service) {
 	sidecars := r.sidecarsOf(s.Name)
-	if len(sidecars) == 0 || s.HasHome() || r.adopted(s.Name) {
+	if len(sidecars) == 0 || s.HasHome() || hasAdopted(r.Cluster, s.Name) {
 		return
 	}
 	home, steady := r.sidecarHome(s), true
@@ -115,7 +115,8 @@ func (r *round) followSidecars(s state.Service) {
 		}
 	}
 	scale, _ := r.Cluster.Scales.Get(s.Name)
-	if len(marked) == 0 || !steady || r.count(s).active > scale.Desired || slices.ContainsFunc(sidecars, r.inFlux) {
+	changing := func(sidecar state.Service) bool { return inFlux(r.Cluster, sidecar) }
+	if len(marked) == 0 || !steady || r.count(s).active > scale.Desired || slices.ContainsFunc(sidecars, changing) {
 		return
 	}
 	if host, _ := r.choose(s); host == "" {
@@ -142,9 +143,9 @@ func (r *round) outdatedSidecar(owner state.Instance, sidecars []state.Service) 
 }
 
 // inFlux reports whether an instance of a service is starting or stopping on a host that is not lost.
-func (r *round) inFlux(s state.Service) bool {
-	for i := range r.Cluster.Replicas(s.Name) {
-		if i.Phase != state.Ready && !r.Cluster.OnLostHost(i) {
+func inFlux(c state.Cluster, s state.Service) bool {
+	for i := range c.Replicas(s.Name) {
+		if i.Phase != state.Ready && !c.OnLostHost(i) {
 			return true
 		}
 	}
@@ -188,9 +189,9 @@ func (r *round) placeSidecars(s state.Service) {
 		if _, taken := r.Cluster.SidecarIn(owner, s.Name); taken || !owner.Active() {
 			continue
 		}
-		why := cmp.Or(r.undecided(s), r.backoff(s), r.awaitsPorts(s, owner))
+		why := cmp.Or(adoptionUndecided(r.Cluster, s), r.backoff(s), awaitsPorts(r.Cluster, s, owner))
 		if r.count(s).active == 0 {
-			why = cmp.Or(why, r.awaitsStart(s))
+			why = cmp.Or(why, awaitsStart(r.Cluster, s))
 		}
 		if afterOwner && owner.Phase != state.Ready {
 			why = cmp.Or(why, "waiting for "+owner.Name+", which is not ready")
@@ -209,18 +210,18 @@ func (r *round) placeSidecars(s state.Service) {
 
 // awaitsPorts returns why a sidecar that a release adds cannot join an instance yet, or "". The owner's old
 // definition, or a sidecar that was renamed or removed, may listen on the same ports.
-func (r *round) awaitsPorts(s state.Service, owner state.Instance) string {
-	ro := r.Cluster.Rollout
-	good, retained := r.Cluster.Releases.Get(state.ReleaseKey(ro.Good))
+func awaitsPorts(c state.Cluster, s state.Service, owner state.Instance) string {
+	ro := c.Rollout
+	good, retained := c.Releases.Get(state.ReleaseKey(ro.Good))
 	added := retained && good.Spec.Services[s.Name].SidecarOf() != owner.Service
 	if !ro.Of(s.Name) || !added && !ro.Back {
 		return ""
 	}
-	if added && owner.Revision != r.Cluster.Spec.Services[owner.Service].Hash {
+	if added && owner.Revision != c.Spec.Services[owner.Service].Hash {
 		return "waiting for " + owner.Name + " to be replaced"
 	}
-	for i := range owned(r.Cluster, r.Cluster.Instances) {
-		if i.Owner == owner.ID && r.Cluster.Spec.Services[i.Service].SidecarOf() != owner.Service {
+	for i := range owned(c, c.Instances) {
+		if i.Owner == owner.ID && c.Spec.Services[i.Service].SidecarOf() != owner.Service {
 			return "waiting for " + i.Name + " to leave the network of " + owner.Name
 		}
 	}
@@ -236,7 +237,7 @@ func (r *round) placeSidecar(s state.Service, owner state.Instance) (why string)
 		return r.Pending[s.Name]
 	}
 	cmd := state.Place{
-		Service: s.Name, Slot: r.freeSlot(s), Host: owner.Host, Owner: owner.Name, Revision: s.Hash,
+		Service: s.Name, Slot: freeSlot(r.Cluster, s), Host: owner.Host, Owner: owner.Name, Revision: s.Hash,
 		Fallback: s.Hash != r.Cluster.Spec.Services[s.Name].Hash, Why: "it shares the network of " + owner.Name,
 	}
 	if !r.do(cmd, cmd.Why) {

@@ -73,7 +73,7 @@ func (r *round) needFor(s state.Service) string {
 	}
 	q := r.Queues[s.Name]
 	switch {
-	case r.scheduledAwake(s):
+	case scheduledAwake(r.Now, s):
 		return "its schedule"
 	case q.Length > 0:
 		return fmt.Sprintf("a metric value of %g", q.Length)
@@ -83,8 +83,8 @@ func (r *round) needFor(s state.Service) string {
 	return ""
 }
 
-func (r *round) scheduledAwake(s state.Service) bool {
-	return s.Autoscale != nil && activeBounds(s.Autoscale.Schedule, r.Now).Min > 0
+func scheduledAwake(now time.Time, s state.Service) bool {
+	return s.Autoscale != nil && activeBounds(s.Autoscale.Schedule, now).Min > 0
 }
 
 // elapsed reports whether a period has ended, and otherwise schedules a round for its end.
@@ -100,7 +100,7 @@ func (r *round) elapsed(since time.Time, period time.Duration) bool {
 // not work stays awake, so that its problem stays visible.
 func (r *round) sleepAlone(s state.Service) {
 	scale, _ := r.Cluster.Scales.Get(s.Name)
-	if scale.Wanted() != 1 || r.Cluster.Working(s.Name) != 1 || r.scheduledAwake(s) {
+	if scale.Wanted() != 1 || r.Cluster.Working(s.Name) != 1 || scheduledAwake(r.Now, s) {
 		return
 	}
 	if since, idle := r.idleSince(s); idle && r.elapsed(since, s.Idle) {
@@ -120,7 +120,7 @@ func (r *round) sleepProject(p state.Project, names []string) {
 		}
 		latest = later(latest, since)
 	}
-	if r.elapsed(latest, p.Idle) && r.elapsed(r.dataReplaced(), p.Idle) {
+	if r.elapsed(latest, p.Idle) && r.elapsed(dataReplaced(r.Cluster), p.Idle) {
 		r.do(state.SleepService{Service: names[0], Project: true, Why: idleFor(p.Idle, true)}, "idle")
 	}
 }
@@ -136,9 +136,9 @@ func (r *round) runsJob(service string) bool {
 
 // dataReplaced returns when the project's last restore, move or recovery ended. The services that
 // such a task has stopped must start again, which shows that the data works.
-func (r *round) dataReplaced() (last time.Time) {
-	for t := range r.Cluster.TaskResults.Values() {
-		if t.Kind != state.TaskBackup && t.Uses() != "" && r.Cluster.Owns(t.Uses()) {
+func dataReplaced(c state.Cluster) (last time.Time) {
+	for t := range c.TaskResults.Values() {
+		if t.Kind != state.TaskBackup && t.Uses() != "" && c.Owns(t.Uses()) {
 			last = later(last, t.Ended)
 		}
 	}
@@ -226,7 +226,7 @@ func (r *round) awaitsWake(state.Service) string {
 	for _, name := range sortedNames(r.Cluster.Spec.Services) {
 		s := r.Cluster.Spec.Services[name]
 		scale, _ := r.Cluster.Scales.Get(name)
-		if !scale.Sleep.Waking || s.Idle > 0 || r.Cluster.Updating(name) || r.needsOpenJob(name) {
+		if !scale.Sleep.Waking || s.Idle > 0 || r.Cluster.Updating(name) || needsOpenJob(r.Cluster, name) {
 			continue
 		}
 		if !r.elapsed(scale.Sleep.Since, s.StartTimeout()) {
@@ -237,8 +237,8 @@ func (r *round) awaitsWake(state.Service) string {
 }
 
 // needsOpenJob reports whether a service depends, directly or not, on a job that has yet to complete.
-func (r *round) needsOpenJob(service string) bool {
-	return slices.ContainsFunc(dependencies(r.Cluster.Spec, service), func(name string) bool {
-		return r.Cluster.Spec.Services[name].Once() && !r.Cluster.Completed(name)
+func needsOpenJob(c state.Cluster, service string) bool {
+	return slices.ContainsFunc(dependencies(c.Spec, service), func(name string) bool {
+		return c.Spec.Services[name].Once() && !c.Completed(name)
 	})
 }

@@ -17,14 +17,14 @@ const settledFor = 5 * time.Second
 // part, so that losing one host does not take the service down. Instances move
 // one at a time, and only while nothing else is changing.
 func (r *round) spread(s state.Service, want int) {
-	if s.HasHome() || s.Global || r.Cluster.Hosts.Len() < 2 || r.adopted(s.Name) || r.follows(s) != "" {
+	if s.HasHome() || s.Global || r.Cluster.Hosts.Len() < 2 || hasAdopted(r.Cluster, s.Name) || r.follows(s) != "" {
 		return
 	}
 	serving, starting, active, settled := r.distribution(s)
 	if !settled {
 		return
 	}
-	most := r.most(s, serving)
+	most := youngestOnFullestHost(r.Cluster, s, serving)
 	if most.ID == "" {
 		return
 	}
@@ -71,11 +71,11 @@ func (r *round) distribution(s state.Service) (serving map[string]int, starting 
 	return serving, starting, active, true
 }
 
-// most returns the youngest serving instance on the host with the most
+// youngestOnFullestHost returns the youngest serving instance on the host with the most
 // instances of a service, or the zero Instance if there is none.
-func (r *round) most(s state.Service, serving map[string]int) state.Instance {
+func youngestOnFullestHost(c state.Cluster, s state.Service, serving map[string]int) state.Instance {
 	var best state.Instance
-	for i := range r.Cluster.Replicas(s.Name) {
+	for i := range c.Replicas(s.Name) {
 		if i.Phase != state.Ready {
 			continue
 		}
@@ -95,7 +95,7 @@ const recycleEvery = 10 * time.Minute
 // the kernel kills it. Instances are replaced one at a time, as in a restart.
 // Stateful services are skipped.
 func (r *round) recycle(s state.Service, want int) {
-	if s.Stateful || s.HasHome() || r.adopted(s.Name) {
+	if s.Stateful || s.HasHome() || hasAdopted(r.Cluster, s.Name) {
 		return
 	}
 	leaks := map[string]capacity.Leak{}

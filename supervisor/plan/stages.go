@@ -31,9 +31,9 @@ func (r *round) advanceStages() {
 	for _, s := range updating {
 		cmd := state.AdvanceStage{Service: s.Name, Revision: r.Cluster.Spec.Revision, Stage: r.stages[s.Name]}
 		if cmd.Stage == state.StageReplacement {
-			cmd.Left = r.left(s)
+			cmd.Left = stepsLeft(r.Cluster, s)
 		}
-		if was, _ := r.Cluster.Progress.Get(s.Name); !r.suspended(s) && (cmd.Stage != was.Stage || cmd.Left < was.Left) {
+		if was, _ := r.Cluster.Progress.Get(s.Name); !isSuspended(r.Cluster, s) && (cmd.Stage != was.Stage || cmd.Left < was.Left) {
 			r.do(cmd, "its update has advanced")
 		}
 	}
@@ -42,13 +42,13 @@ func (r *round) advanceStages() {
 // stageComplete reports whether a service can leave its current stage. If the service is
 // waiting for something else, it records the reason.
 func (r *round) stageComplete(s state.Service) bool {
-	if r.suspended(s) {
+	if isSuspended(r.Cluster, s) {
 		return false
 	}
 	why := ""
 	switch r.stages[s.Name] {
 	case state.StageBackups:
-		why = r.awaitsBackups(s)
+		why = awaitsBackups(r.Cluster, s)
 	case state.StageJobs:
 		why = r.awaitsJobs(s)
 	case state.StageDependencies:
@@ -66,17 +66,17 @@ func (r *round) stageComplete(s state.Service) bool {
 	return why == ""
 }
 
-// suspended reports whether a service belongs to a failed release that is waiting for an
+// isSuspended reports whether a service belongs to a failed release that is waiting for an
 // operator. A first release has nothing to protect, so its services keep trying.
-func (r *round) suspended(s state.Service) bool {
-	ro := r.Cluster.Rollout
+func isSuspended(c state.Cluster, s state.Service) bool {
+	ro := c.Rollout
 	return ro.Paused && ro.Good != 0 && ro.Of(s.Name)
 }
 
 // held reports whether a service's update may not replace any instance now.
 func (r *round) held(s state.Service) bool {
 	// A restart that this round has caused has no stage yet.
-	if updating := r.Cluster.Updating(s.Name); !updating || r.stages[s.Name].Before(state.StageReplacement) || r.suspended(s) {
+	if updating := r.Cluster.Updating(s.Name); !updating || r.stages[s.Name].Before(state.StageReplacement) || isSuspended(r.Cluster, s) {
 		return updating
 	}
 	// A failed first release keeps whatever an earlier attempt has left running.
@@ -96,12 +96,12 @@ func (r *round) mayReplace(s state.Service) bool {
 	return !r.stages[s.Name].Before(state.StageReplacement) && !r.held(s)
 }
 
-// left returns the number of steps that remain in the replacement of a service: old
+// stepsLeft returns the number of steps that remain in the replacement of a service: old
 // instances to remove, and new ones to get working.
-func (r *round) left(s state.Service) int {
-	scale, _ := r.Cluster.Scales.Get(s.Name)
+func stepsLeft(c state.Cluster, s state.Service) int {
+	scale, _ := c.Scales.Get(s.Name)
 	old, missing := 0, scale.Wanted()
-	for i := range r.Cluster.Replicas(s.Name) {
+	for i := range c.Replicas(s.Name) {
 		switch {
 		case !i.Active():
 		case superseded(s, i) || i.Resizing:
@@ -119,8 +119,8 @@ func superseded(s state.Service, i state.Instance) bool {
 }
 
 // awaitsBackups returns why a service must wait for the release's backups, or "".
-func (r *round) awaitsBackups(s state.Service) string {
-	if ro := r.Cluster.Rollout; ro.Of(s.Name) && len(ro.Backups) > 0 {
+func awaitsBackups(c state.Cluster, s state.Service) string {
+	if ro := c.Rollout; ro.Of(s.Name) && len(ro.Backups) > 0 {
 		return "waiting for the backup of " + ro.Backups[0] + " before the release"
 	}
 	return ""
@@ -136,13 +136,13 @@ func (r *round) awaitsJobs(s state.Service) string {
 		// Two migrations never run side by side, even if the job has been renamed.
 		run, _ := r.Cluster.Jobs.Get(s.Name)
 		reused := i.Service == s.Name && i.Revision == s.Hash && !i.PlacedAt.Before(run.Due)
-		if s.Once() && !s.Scheduled() && r.earlierRun(i) && !reused {
-			return waitingForEarlierRun(i) + r.abortHint(i)
+		if s.Once() && !s.Scheduled() && earlierRun(r.Cluster, i) && !reused {
+			return waitingForEarlierRun(i) + abortHint(r.Cluster, i)
 		}
 	}
 	for _, d := range s.DependsOn {
 		// docker compose has run the job for the containers that were adopted from it.
-		ranBefore := r.adopted(s.Name) && r.jobOfCompose(r.Cluster.Spec.Services[d.Service]) != ""
+		ranBefore := hasAdopted(r.Cluster, s.Name) && jobOfCompose(r.Cluster, r.Cluster.Spec.Services[d.Service]) != ""
 		if d.Completed && !r.Cluster.Completed(d.Service) && !ranBefore {
 			return openJob(r.Cluster, d.Service)
 		}
@@ -168,7 +168,7 @@ func (r *round) usedByRunningJob(s state.Service) string {
 		}
 		namesDatabase := slices.ContainsFunc(used, func(name string) bool { return r.Cluster.Spec.Services[name].Database != nil })
 		if slices.Contains(used, s.Name) || s.Database != nil && !namesDatabase {
-			return fmt.Sprintf("waiting for %s to finish, because it uses %s%s", i.Name, s.Name, r.abortHint(i))
+			return fmt.Sprintf("waiting for %s to finish, because it uses %s%s", i.Name, s.Name, abortHint(r.Cluster, i))
 		}
 	}
 	return ""
@@ -176,8 +176,8 @@ func (r *round) usedByRunningJob(s state.Service) string {
 
 // abortHint tells how to end the run of a job that is no longer in the compose file, which
 // supervisord stop does not know.
-func (r *round) abortHint(i state.Instance) string {
-	if _, defined := r.Cluster.Spec.Services[i.Service]; defined {
+func abortHint(c state.Cluster, i state.Instance) string {
+	if _, defined := c.Spec.Services[i.Service]; defined {
 		return ""
 	}
 	return fmt.Sprintf(" (to abort it, run docker stop %s on %s)", i.Name, i.Host)
@@ -219,7 +219,7 @@ func (r *round) backUpBeforeRelease() {
 			skip.Why = "it is down, and the release may be its repair"
 			r.do(skip, skip.Why)
 		default:
-			r.pend(name, "the backup before the release is waiting for "+r.wanted(name))
+			r.pend(name, "the backup before the release is waiting for "+backupAwaits(r.Cluster, name))
 		}
 	}
 }

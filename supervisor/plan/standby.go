@@ -26,7 +26,7 @@ func (r *round) standby(s state.Service) {
 	}
 	r.leaveDrainingHost(s)
 	r.assignStandby(s)
-	if old, ok := r.fallback(s); ok && r.held(s) {
+	if old, ok := fallbackFor(r.Cluster, r.Now, s); ok && r.held(s) {
 		// A failover must not bring in a definition that the release is holding back.
 		s = old
 	}
@@ -38,7 +38,7 @@ func (r *round) standby(s state.Service) {
 func (r *round) awaitsStandby(s state.Service) bool {
 	p, _ := r.Cluster.Pairs.Get(s.Name)
 	h, _ := r.Cluster.Hosts.Get(p.Standby.Host)
-	if p.Standby.Stage != state.StandbyBuilt || h.IsLost() || p.Failures > 0 || p.Switch.Phase != "" || r.standbyIdleReason(s, p) != "" {
+	if p.Standby.Stage != state.StandbyBuilt || h.IsLost() || p.Failures > 0 || p.Switch.Phase != "" || standbyIdleReason(r.Cluster, s, p) != "" {
 		return false
 	}
 	r.runStandby(s, true)
@@ -146,7 +146,7 @@ func (r *round) runStandby(s state.Service, proven bool) {
 	i, exists := r.Cluster.StandbyOf(s.Name)
 	primary, running := r.Cluster.PrimaryOf(s.Name)
 	running = running && !r.Cluster.OnLostHost(primary)
-	idle := r.standbyIdleReason(s, p)
+	idle := standbyIdleReason(r.Cluster, s, p)
 	// A new definition may be the repair.
 	untried := p.Standby.Revision != "" && p.Standby.Revision != s.Hash
 	settled := p.Switch.Phase == "" && primary.Phase == state.Ready && primary.Revision == s.Hash && proven
@@ -185,16 +185,16 @@ func (r *round) placeStandby(s state.Service, p state.Pair) {
 	if r.reclaimInstance(p.Standby.Host, s) && p.Switch.Phase == "" {
 		return
 	}
-	if r.do(state.PlaceStandby{Service: s.Name, Slot: r.freeSlot(s), Revision: s.Hash}, "the standby has its data") {
+	if r.do(state.PlaceStandby{Service: s.Name, Slot: freeSlot(r.Cluster, s), Revision: s.Hash}, "the standby has its data") {
 		room.take(s.Name, s)
 	}
 }
 
 // standbyIdleReason returns why a standby should not run, or "".
-func (r *round) standbyIdleReason(s state.Service, p state.Pair) string {
-	scale, _ := r.Cluster.Scales.Get(s.Name)
-	h, _ := r.Cluster.Hosts.Get(p.Standby.Host)
-	primary, _ := r.Cluster.Hosts.Get(p.Primary)
+func standbyIdleReason(c state.Cluster, s state.Service, p state.Pair) string {
+	scale, _ := c.Scales.Get(s.Name)
+	h, _ := c.Hosts.Get(p.Standby.Host)
+	primary, _ := c.Hosts.Get(p.Primary)
 	switch {
 	case p.Switch.Phase != "":
 		return ""

@@ -22,7 +22,7 @@ func (r *round) awaitsDependencies(s state.Service) string {
 	ro := r.Cluster.Rollout
 	active := r.count(s).active
 	good, _ := r.Cluster.Releases.Get(state.ReleaseKey(ro.Good))
-	if _, adopting := r.adoptionFinishing(); ro.Revision != 0 && len(good.Spec.Services) == 0 && !adopting && active == 0 {
+	if _, adopting := adoptionFinishing(r.Cluster); ro.Revision != 0 && len(good.Spec.Services) == 0 && !adopting && active == 0 {
 		// On the first start, depends_on.condition decides.
 		return ""
 	}
@@ -32,7 +32,7 @@ func (r *round) awaitsDependencies(s state.Service) string {
 	// A recorded stage does not close again, so a missing instance must not end the wait of others.
 	missing := active < scale.Desired && (active == 0 || !r.Cluster.Supports(stateformat.Stages))
 	urgent := s.Once() || undoes || missing && !repairable
-	for _, name := range append(dependencies(r.Cluster.Spec, s.Name), r.undeclaredDatabases(s)...) {
+	for _, name := range append(dependencies(r.Cluster.Spec, s.Name), undeclaredDatabases(r.Cluster, r.Now, s)...) {
 		d := r.Cluster.Spec.Services[name]
 		if urgent && !d.Stateful && !d.Update.StopFirst || undoes && r.waits[name] != "" {
 			continue
@@ -47,7 +47,7 @@ func (r *round) awaitsDependencies(s state.Service) string {
 // awaitsAdoptionOrder returns why the first new instance of a service must wait while adopted
 // containers are replaced, or "". That follows the order of a release.
 func (r *round) awaitsAdoptionOrder(s state.Service) string {
-	if _, adopting := r.adoptionFinishing(); !adopting {
+	if _, adopting := adoptionFinishing(r.Cluster); !adopting {
 		return ""
 	}
 	if t, _ := r.Cluster.Takeovers.Get(s.Name); t.State == state.TakeoverFinishing {
@@ -66,16 +66,16 @@ func (r *round) awaitsAdoptionOrder(s state.Service) string {
 // awaitsAdoptedDependencies returns why a job must wait for adopted containers to be replaced,
 // or "".
 func (r *round) awaitsAdoptedDependencies(s state.Service) string {
-	if _, adopting := r.adoptionFinishing(); !adopting {
+	if _, adopting := adoptionFinishing(r.Cluster); !adopting {
 		return ""
 	}
 	return r.awaitsDependencies(s)
 }
 
 // adoptionFinishing returns since when adopted containers of any service are being replaced.
-func (r *round) adoptionFinishing() (time.Time, bool) {
-	for t := range r.Cluster.Takeovers.Values() {
-		if t.State == state.TakeoverFinishing && r.Cluster.Scope() == "" {
+func adoptionFinishing(c state.Cluster) (time.Time, bool) {
+	for t := range c.Takeovers.Values() {
+		if t.State == state.TakeoverFinishing && c.Scope() == "" {
 			return t.Since, true
 		}
 	}
@@ -84,43 +84,43 @@ func (r *round) adoptionFinishing() (time.Time, bool) {
 
 // updateBegan returns when a release, a restart or the end of an adoption started to update a
 // service, or false if none does.
-func (r *round) updateBegan(service string) (time.Time, bool) {
-	if ro := r.Cluster.Rollout; ro.Of(service) {
+func updateBegan(c state.Cluster, service string) (time.Time, bool) {
+	if ro := c.Rollout; ro.Of(service) {
 		return later(ro.Began, ro.Resumed), !ro.Paused
 	}
-	if scale, _ := r.Cluster.Scales.Get(service); scale.Restarting() {
+	if scale, _ := c.Scales.Get(service); scale.Restarting() {
 		return scale.Restart.Began, true
 	}
 	// The service's own record ends with its adopted container, before the new one works.
-	return r.adoptionFinishing()
+	return adoptionFinishing(c)
 }
 
 // updating reports whether a service is being updated and is not ready for its dependents yet.
 func (r *round) updating(s state.Service) bool {
 	scale, _ := r.Cluster.Scales.Get(s.Name)
-	if _, ok := r.updateBegan(s.Name); !ok || s.Once() || scale.Wanted() == 0 || r.Cluster.Completed(s.Name) || r.undecided(s) != "" {
+	if _, ok := updateBegan(r.Cluster, s.Name); !ok || s.Once() || scale.Wanted() == 0 || r.Cluster.Completed(s.Name) || adoptionUndecided(r.Cluster, s) != "" {
 		return false
 	}
-	_, adopting := r.adoptionFinishing()
+	_, adopting := adoptionFinishing(r.Cluster)
 	if stage, staged := r.stages[s.Name]; staged && (stage.Before(state.StageMonitoring) || r.doubts[s.Name] != "") {
 		return true
 	}
-	return adopting && (!r.replaced(s) || r.Cluster.Working(s.Name) == 0)
+	return adopting && (!allReplaced(r.Cluster, s) || r.Cluster.Working(s.Name) == 0)
 }
 
 // undeclaredDatabases returns the databases that are being replaced, which a service may
 // use without depends_on. It returns none for a service that a database waits for.
-func (r *round) undeclaredDatabases(s state.Service) (names []string) {
-	good, _ := r.Cluster.Releases.Get(state.ReleaseKey(r.Cluster.Rollout.Good))
-	for _, name := range sortedNames(r.Cluster.Spec.Services) {
-		if r.Cluster.Spec.Services[name].Database == nil {
+func undeclaredDatabases(c state.Cluster, now time.Time, s state.Service) (names []string) {
+	good, _ := c.Releases.Get(state.ReleaseKey(c.Rollout.Good))
+	for _, name := range sortedNames(c.Spec.Services) {
+		if c.Spec.Services[name].Database == nil {
 			continue
 		}
-		if name == s.Name || slices.Contains(dependencies(r.Cluster.Spec, name), s.Name) {
+		if name == s.Name || slices.Contains(dependencies(c.Spec, name), s.Name) {
 			return nil
 		}
 		_, existed := good.Spec.Services[name]
-		if began, ok := r.updateBegan(name); ok && (existed || !r.Cluster.Rollout.Of(name)) && r.Now.Before(began.Add(maxUndeclaredWait)) {
+		if began, ok := updateBegan(c, name); ok && (existed || !c.Rollout.Of(name)) && now.Before(began.Add(maxUndeclaredWait)) {
 			names = append(names, name)
 		}
 	}

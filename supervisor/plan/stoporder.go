@@ -19,7 +19,7 @@ func (r *round) awaitsDependents(service string, since time.Time) bool {
 		return false
 	}
 	for i := range r.Cluster.Of(service) {
-		if r.outlastsOwner(i) {
+		if outlastsOwner(r.Cluster, i) {
 			r.wake(until)
 			return true
 		}
