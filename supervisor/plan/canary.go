@@ -8,15 +8,15 @@ import (
 )
 
 // judgeCanary aborts a canary that performs worse than the revision it would replace.
-func (r *round) judgeCanary() {
-	k := r.Cluster.Canary
+func judgeCanary(d *draft) {
+	k := d.Cluster.Canary
 	if !k.Active() {
 		return
 	}
 	for _, name := range k.Services {
-		v := Judge(r.Trials[name])
-		r.Verdicts[name] = v
-		if v.Worse && r.do(state.EndCanary{Canary: k.ID, Failed: true, Why: name + ": " + v.Why}, "worse") {
+		v := Judge(d.Trials[name])
+		d.Verdicts[name] = v
+		if v.Worse && d.do(state.EndCanary{Canary: k.ID, Failed: true, Why: name + ": " + v.Why}, "worse") {
 			return
 		}
 	}

@@ -18,6 +18,18 @@ type releaseTrial struct {
 	old, fresh []Second
 }
 
+// releaseJudge sets up and evaluates the trials of a release. It proposes nothing.
+type releaseJudge struct {
+	cluster state.Cluster
+	now     time.Time
+	// good is the spec of the last good revision.
+	good       state.Spec
+	responses  map[string][]Second
+	sidecarsOf func(owner string) []state.Service
+	// doubts is the round's map, to which try adds.
+	doubts map[string]string
+}
+
 // doubtFactor limits how long a doubt holds a rollout, as a multiple of the time that a
 // regression must persist.
 const doubtFactor = 3
@@ -30,13 +42,14 @@ func (r *round) judgeRelease() bool {
 	if ro.Back || !known {
 		return false
 	}
+	j := releaseJudge{cluster: r.Cluster, now: r.Now, good: good.Spec, responses: r.Responses, sidecarsOf: r.sidecarsOf, doubts: r.doubts}
 	for _, name := range sortedNames(r.Cluster.Spec.Services) {
 		site := r.Cluster.Spec.Services[name]
 		if site.Ingress == nil || site.Ingress.Health.IgnoreErrors || len(r.Responses[name]) == 0 {
 			continue
 		}
-		for _, t := range []releaseTrial{r.ownTrial(site, good.Spec), r.dependencyTrial(site, good.Spec)} {
-			why := r.try(t)
+		for _, t := range []releaseTrial{j.ownTrial(site), j.dependencyTrial(site)} {
+			why := j.try(t)
 			if why == "" {
 				continue
 			}
@@ -45,7 +58,7 @@ func (r *round) judgeRelease() bool {
 				why += "; " + s.Name + " is stateful, so it is not rolled back automatically"
 				r.do(state.PauseRollout{Revision: ro.Revision, Why: why}, "failed")
 			} else {
-				r.rollBackOrPause(s, why)
+				rollBackOrPause(r.draft, s, why)
 			}
 			return true
 		}
@@ -61,37 +74,37 @@ func isJudged(c state.Cluster, s state.Service, good state.Spec) bool {
 
 // ownTrial compares a site's new instances with its old instances, or with the instances
 // of the service whose host names it takes over.
-func (r *round) ownTrial(site state.Service, good state.Spec) releaseTrial {
-	if !isJudged(r.Cluster, site, good) {
+func (j releaseJudge) ownTrial(site state.Service) releaseTrial {
+	if !isJudged(j.cluster, site, j.good) {
 		return releaseTrial{}
 	}
 	t := releaseTrial{site: site, suspects: []state.Service{site}}
-	for _, s := range r.Responses[site.Name] {
+	for _, s := range j.responses[site.Name] {
 		switch s.Definition {
 		case site.Hash:
 			t.fresh = append(t.fresh, s)
-		case good.Services[site.Name].Hash, state.RevisionAdopted:
+		case j.good.Services[site.Name].Hash, state.RevisionAdopted:
 			t.old = append(t.old, s)
 		}
 	}
-	t.fresh = from(t.fresh, r.Cluster.Rollout.Began)
-	if before := r.Cluster.Predecessors(site); len(t.old) == 0 && len(before) > 0 {
-		t.old = r.Responses[before[0].Name]
+	t.fresh = from(t.fresh, j.cluster.Rollout.Began)
+	if before := j.cluster.Predecessors(site); len(t.old) == 0 && len(before) > 0 {
+		t.old = j.responses[before[0].Name]
 	}
 	return t
 }
 
 // dependencyTrial compares a site's responses before and after new instances of its
 // dependencies or sidecars became ready. It covers an application behind its own proxy or a VPN.
-func (r *round) dependencyTrial(site state.Service, good state.Spec) releaseTrial {
+func (j releaseJudge) dependencyTrial(site state.Service) releaseTrial {
 	t := releaseTrial{site: site}
 	var first time.Time
-	used := slices.Clone(r.sidecarsOf(site.Name))
-	for _, name := range dependencies(r.Cluster.Spec, site.Name) {
-		used = append(append(used, r.Cluster.Spec.Services[name]), r.sidecarsOf(name)...)
+	used := slices.Clone(j.sidecarsOf(site.Name))
+	for _, name := range dependencies(j.cluster.Spec, site.Name) {
+		used = append(append(used, j.cluster.Spec.Services[name]), j.sidecarsOf(name)...)
 	}
 	for _, s := range used {
-		if oldest, _ := readyTimes(r.Cluster, s); isJudged(r.Cluster, s, good) && !oldest.IsZero() {
+		if oldest, _ := readyTimes(j.cluster, s); isJudged(j.cluster, s, j.good) && !oldest.IsZero() {
 			t.suspects = append(t.suspects, s)
 			if first.IsZero() || oldest.Before(first) {
 				first = oldest
@@ -99,9 +112,9 @@ func (r *round) dependencyTrial(site state.Service, good state.Spec) releaseTria
 		}
 	}
 	slices.SortStableFunc(t.suspects, func(a, b state.Service) int { return cmpBool(!a.Stateful, !b.Stateful) })
-	all := r.Responses[site.Name]
-	t.old, t.fresh = all[:len(all)-len(from(all, r.Cluster.Rollout.Began))], from(all, first)
-	if len(t.suspects) > 0 && t.suspects[0].Stateful && site.Hash != good.Services[site.Name].Hash {
+	all := j.responses[site.Name]
+	t.old, t.fresh = all[:len(all)-len(from(all, j.cluster.Rollout.Began))], from(all, first)
+	if len(t.suspects) > 0 && t.suspects[0].Stateful && site.Hash != j.good.Services[site.Name].Hash {
 		// The site's old instances may be unable to use the new database, as after a change of its
 		// password. A pause would leave them serving, and the release replaces them.
 		t.fresh = slices.DeleteFunc(slices.Clone(t.fresh), func(s Second) bool { return s.Definition != site.Hash })
@@ -110,21 +123,21 @@ func (r *round) dependencyTrial(site state.Service, good state.Spec) releaseTria
 }
 
 // try returns the proof of a regression, or "" if there is none. It records a doubt.
-func (r *round) try(t releaseTrial) string {
+func (j releaseJudge) try(t releaseTrial) string {
 	if len(t.suspects) == 0 || len(t.old) == 0 || len(t.fresh) == 0 {
 		return ""
 	}
-	if r.Now.Sub(t.fresh[len(t.fresh)-1].At) > TrafficWindow {
+	if j.now.Sub(t.fresh[len(t.fresh)-1].At) > TrafficWindow {
 		return ""
 	}
-	newest, monitor := r.Cluster.Rollout.Began, time.Duration(0)
+	newest, monitor := j.cluster.Rollout.Began, time.Duration(0)
 	for _, s := range t.suspects {
-		_, at := readyTimes(r.Cluster, s)
+		_, at := readyTimes(j.cluster, s)
 		newest, monitor = later(newest, at), max(monitor, cmp.Or(s.Update.Monitor, state.DefaultMonitor))
 	}
 	// Latency counts only at a comparable load.
 	warming := from(t.fresh, newest)
-	if before := t.old[:len(t.old)-len(from(t.old, r.Cluster.Rollout.Began))]; requestRate(warming) > moreLoad*requestRate(before) {
+	if before := t.old[:len(t.old)-len(from(t.old, j.cluster.Rollout.Began))]; requestRate(warming) > moreLoad*requestRate(before) {
 		warming = nil
 	}
 	for _, test := range []struct {
@@ -134,17 +147,17 @@ func (r *round) try(t releaseTrial) string {
 		if test.doubt(t.old, test.fresh) == "" {
 			continue
 		}
-		fresh := from(test.fresh, r.undisturbedSince(t))
+		fresh := from(test.fresh, j.undisturbedSince(t))
 		doubt := test.doubt(t.old, fresh)
 		if doubt == "" {
 			continue
 		}
-		if r.Now.Before(newest.Add(monitor + doubtFactor*test.persists)) {
+		if j.now.Before(newest.Add(monitor + doubtFactor*test.persists)) {
 			for _, s := range t.suspects {
-				r.doubts[s.Name] = t.site.Name + ": " + doubt
+				j.doubts[s.Name] = t.site.Name + ": " + doubt
 				if owner := s.SidecarOf(); owner != "" {
 					// A sidecar is rolled out by replacing its owner.
-					r.doubts[owner] = r.doubts[s.Name]
+					j.doubts[owner] = j.doubts[s.Name]
 				}
 			}
 		}
@@ -159,19 +172,19 @@ func (r *round) try(t releaseTrial) string {
 // undisturbedSince returns the time since which the site's dependencies and the
 // databases, other than the suspects, have all been working. It is in the future while
 // one is down.
-func (r *round) undisturbedSince(t releaseTrial) (since time.Time) {
+func (j releaseJudge) undisturbedSince(t releaseTrial) (since time.Time) {
 	used := map[string]bool{}
-	for _, name := range dependencies(r.Cluster.Spec, t.site.Name) {
+	for _, name := range dependencies(j.cluster.Spec, t.site.Name) {
 		used[name] = true
 	}
-	for name, s := range r.Cluster.Spec.Services {
+	for name, s := range j.cluster.Spec.Services {
 		suspect := slices.ContainsFunc(t.suspects, func(s state.Service) bool { return s.Name == name })
-		used[name] = (used[name] || s.Database != nil) && !suspect && !s.Once() && !r.Cluster.Completed(name)
-		if scale, _ := r.Cluster.Scales.Get(name); used[name] && scale.Wanted() > 0 && r.Cluster.Working(name) == 0 {
-			return r.Now.Add(time.Second)
+		used[name] = (used[name] || s.Database != nil) && !suspect && !s.Once() && !j.cluster.Completed(name)
+		if scale, _ := j.cluster.Scales.Get(name); used[name] && scale.Wanted() > 0 && j.cluster.Working(name) == 0 {
+			return j.now.Add(time.Second)
 		}
 	}
-	for e := range r.Cluster.Events.Values() {
+	for e := range j.cluster.Events.Values() {
 		if used[e.Service] && (e.Kind == state.EventInstanceReady || e.Kind == state.EventInstanceHealthy) {
 			since = later(since, e.At)
 		}

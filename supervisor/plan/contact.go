@@ -26,11 +26,11 @@ const minSkewDuration = 5 * time.Minute
 
 // correctTime adjusts the cluster time if more than half of the hosts' clocks
 // have differed from it in the same direction for minSkewDuration.
-func (r *round) correctTime() {
+func correctTime(d *draft) {
 	var all []time.Duration
-	for h := range r.Cluster.Hosts.Values() {
-		c := r.Clocks[h.Name]
-		if h.IsLost() || r.Now.Sub(c.Since) < minSkewDuration {
+	for h := range d.Cluster.Hosts.Values() {
+		c := d.Clocks[h.Name]
+		if h.IsLost() || d.Now.Sub(c.Since) < minSkewDuration {
 			c.Ahead = 0
 		}
 		all = append(all, c.Ahead)
@@ -43,30 +43,30 @@ func (r *round) correctTime() {
 	// as the upper median.
 	by := max(0, all[(len(all)-1)/2]) + min(0, all[len(all)/2])
 	if by.Abs() > state.MaxSkew {
-		r.do(state.CorrectTime{By: by.Round(time.Millisecond)}, fmt.Sprintf("most clocks have differed from it for %s", minSkewDuration))
+		d.do(state.CorrectTime{By: by.Round(time.Millisecond)}, fmt.Sprintf("most clocks have differed from it for %s", minSkewDuration))
 	}
 }
 
-// contact marks hosts as lost after the grace period without contact, and as
+// checkContact marks hosts as lost after the grace period without contact, and as
 // returned once contact resumes.
-func (r *round) contact() {
-	if r.Contact == nil {
+func checkContact(d *draft) {
+	if d.Contact == nil {
 		return
 	}
-	for h := range r.View.Cluster.Hosts.Values() {
-		last, known := r.Contact[h.Name]
+	for h := range d.Cluster.Hosts.Values() {
+		last, known := d.Contact[h.Name]
 		if !known {
 			// This host is not being monitored yet.
 			continue
 		}
-		silent := r.Now.Sub(last)
+		silent := d.Now.Sub(last)
 		switch {
-		case h.IsLost() && silent < r.Grace:
-			r.do(state.HostReturned{Name: h.Name}, "it is in contact")
-		case !h.IsLost() && silent >= r.Grace:
-			r.do(state.LoseHost{Name: h.Name, Why: fmt.Sprintf("no contact for %s", silent.Round(100*time.Millisecond))}, "no contact")
+		case h.IsLost() && silent < d.Grace:
+			d.do(state.HostReturned{Name: h.Name}, "it is in contact")
+		case !h.IsLost() && silent >= d.Grace:
+			d.do(state.LoseHost{Name: h.Name, Why: fmt.Sprintf("no contact for %s", silent.Round(100*time.Millisecond))}, "no contact")
 		case !h.IsLost():
-			r.wake(last.Add(r.Grace))
+			d.wake(last.Add(d.Grace))
 		}
 	}
 }

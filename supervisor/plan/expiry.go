@@ -20,13 +20,13 @@ type PreviewHistory struct {
 }
 
 // expirePreviews removes the previews whose lifetime has ended.
-func (r *round) expirePreviews() {
-	since := r.PreviewHistory.since
-	if r.Now.Sub(r.PreviewHistory.last).Abs() > observationGap {
-		since = r.Now
+func expirePreviews(d *draft) {
+	since := d.PreviewHistory.since
+	if d.Now.Sub(d.PreviewHistory.last).Abs() > observationGap {
+		since = d.Now
 	}
-	r.NextPreviewHistory.since, r.NextPreviewHistory.last = since, r.Now
-	for p := range r.Cluster.Projects.Values() {
+	d.NextPreviewHistory.since, d.NextPreviewHistory.last = since, d.Now
+	for p := range d.Cluster.Projects.Values() {
 		if !p.IsPreview() || p.Removed() {
 			continue
 		}
@@ -34,21 +34,21 @@ func (r *round) expirePreviews() {
 		if since.Sub(due) > observationGap {
 			due = since.Add(expiryGrace)
 		}
-		if r.Now.Before(due) {
-			r.wake(due)
-		} else if r.clocksPassed(p.Expires) {
-			r.do(state.RemoveProject{Project: p.Name, Expired: true}, "its lifetime has ended")
+		if d.Now.Before(due) {
+			d.wake(due)
+		} else if clocksPassed(d.View, p.Expires) {
+			d.do(state.RemoveProject{Project: p.Name, Expired: true}, "its lifetime has ended")
 		}
 	}
 }
 
 // clocksPassed reports whether the clocks of at least half of the available hosts have passed a time.
-func (r *round) clocksPassed(at time.Time) bool {
+func clocksPassed(v View, at time.Time) bool {
 	lead := 0
-	for h := range r.Cluster.Hosts.Values() {
+	for h := range v.Cluster.Hosts.Values() {
 		switch {
 		case h.IsLost():
-		case r.Now.Add(r.Clocks[h.Name].Ahead).Before(at):
+		case v.Now.Add(v.Clocks[h.Name].Ahead).Before(at):
 			lead--
 		default:
 			lead++

@@ -26,10 +26,10 @@ func (r *round) runJob(s state.Service) {
 	if run, _ := r.Cluster.Jobs.Get(s.Name); s.Worker() && run.State != "" && !r.Cluster.Completed(s.Name) {
 		r.do(state.ResumeWorker{Service: s.Name}, "the worker must keep running")
 	}
-	r.enforceTimeout(s)
-	r.scheduleJob(s)
+	enforceTimeout(r.draft, s)
+	scheduleJob(r.draft, s)
 	run, _ := r.Cluster.Jobs.Get(s.Name)
-	r.clearJob(s, run)
+	clearJob(r.draft, s, run)
 	if !s.Once() {
 		return
 	}
@@ -91,63 +91,63 @@ func waitingForEarlierRun(i state.Instance) string {
 
 // enforceTimeout fails a run that has exceeded x-schedule.timeout. Its host then stops
 // the container with the usual grace period.
-func (r *round) enforceTimeout(s state.Service) {
+func enforceTimeout(d *draft, s state.Service) {
 	if s.Job.Timeout <= 0 {
 		return
 	}
-	for i := range r.Cluster.InRole(s.Name, state.RoleJob) {
+	for i := range d.Cluster.InRole(s.Name, state.RoleJob) {
 		if i.Phase != state.Starting && i.Phase != state.Ready {
 			continue
 		}
-		if until := i.PhaseAt.Add(s.Job.Timeout); r.Now.Before(until) {
-			r.wake(until)
+		if until := i.PhaseAt.Add(s.Job.Timeout); d.Now.Before(until) {
+			d.wake(until)
 			continue
 		}
-		r.do(state.Fail{ID: i.ID, Reason: fmt.Sprintf("timed out after %s (x-schedule.timeout)", s.Job.Timeout)}, "timeout")
+		d.do(state.Fail{ID: i.ID, Reason: fmt.Sprintf("timed out after %s (x-schedule.timeout)", s.Job.Timeout)}, "timeout")
 	}
 }
 
 // scheduleJob marks a job as due at its scheduled times. Missed runs are caught
 // up with a single run, including those missed while a long run was in
 // progress.
-func (r *round) scheduleJob(s state.Service) {
+func scheduleJob(d *draft, s state.Service) {
 	if !s.Scheduled() {
 		return
 	}
 	j := s.Job
-	run, _ := r.Cluster.Jobs.Get(s.Name)
-	if run.Schedule != j.Schedule || run.Timezone != j.Timezone || skipsRun(j.Schedule, j.Timezone, run.Next, r.Now) {
-		r.do(state.ScheduleJob{Service: s.Name, Schedule: j.Schedule, Timezone: j.Timezone, Next: next(j.Schedule, j.Timezone, r.Now)}, "schedule")
+	run, _ := d.Cluster.Jobs.Get(s.Name)
+	if run.Schedule != j.Schedule || run.Timezone != j.Timezone || skipsRun(j.Schedule, j.Timezone, run.Next, d.Now) {
+		d.do(state.ScheduleJob{Service: s.Name, Schedule: j.Schedule, Timezone: j.Timezone, Next: next(j.Schedule, j.Timezone, d.Now)}, "schedule")
 		return
 	}
-	at, then, isDue := due(j.Schedule, j.Timezone, run.Next, r.Now)
+	at, then, isDue := due(j.Schedule, j.Timezone, run.Next, d.Now)
 	if !isDue {
-		if run.Next.After(r.Now) {
-			r.wake(run.Next)
+		if run.Next.After(d.Now) {
+			d.wake(run.Next)
 		}
 		return
 	}
 	if run.State == "" {
-		r.pend(s.Name, "the next run is due and is waiting for the previous run to finish")
+		d.pend(s.Name, "the next run is due and is waiting for the previous run to finish")
 		return
 	}
-	r.do(state.RunJob{Service: s.Name, By: "schedule", Again: true, At: at, Next: then}, "due")
+	d.do(state.RunJob{Service: s.Name, By: "schedule", Again: true, At: at, Next: then}, "due")
 }
 
 // clearJob removes the containers of earlier runs once a job is due again. The last run is kept
 // for its log, and a run in progress finishes.
-func (r *round) clearJob(s state.Service, run state.JobRun) {
-	for i := range r.Cluster.Of(s.Name) {
-		h, _ := r.Cluster.Hosts.Get(i.Host)
+func clearJob(d *draft, s state.Service, run state.JobRun) {
+	for i := range d.Cluster.Of(s.Name) {
+		h, _ := d.Cluster.Hosts.Get(i.Host)
 		switch {
-		case i.Phase == state.Done && (run.State == "" || s.Worker() && !r.Cluster.Completed(s.Name) || h.Draining):
-			r.do(state.Drain{ID: i.ID, Why: "it belongs to a finished run"}, "an earlier run")
-		case !i.Active() || mustFinishRunning(r.Cluster, i):
-		case i.Role == state.RoleJob && i.Phase == state.Assigned && h.Format < stateformat.Stages && !isStartable(r.Cluster, i):
+		case i.Phase == state.Done && (run.State == "" || s.Worker() && !d.Cluster.Completed(s.Name) || h.Draining):
+			d.do(state.Drain{ID: i.ID, Why: "it belongs to a finished run"}, "an earlier run")
+		case !i.Active() || mustFinishRunning(d.Cluster, i):
+		case i.Role == state.RoleJob && i.Phase == state.Assigned && h.Format < stateformat.Stages && !isStartable(d.Cluster, i):
 			// An older host neither starts such a run nor reports that.
-			r.do(state.Drain{ID: i.ID, Why: "it belongs to an earlier release"}, "an earlier run")
+			d.do(state.Drain{ID: i.ID, Why: "it belongs to an earlier release"}, "an earlier run")
 		case i.Role != state.RoleJob && s.Once():
-			r.do(state.Drain{ID: i.ID, Why: "the service has become a job"}, "an earlier run")
+			d.do(state.Drain{ID: i.ID, Why: "the service has become a job"}, "an earlier run")
 		}
 	}
 }

@@ -45,13 +45,13 @@ func waitAnnounced(c state.Cluster, job, task string) bool {
 
 // migrating returns the name of a running job that a scheduled backup of the database
 // must wait for, or "" if there is none.
-func (r *round) migrating(database string) string {
-	for i := range owned(r.Cluster, r.Cluster.Instances) {
-		if i.Role != state.RoleJob || !i.Active() || !mayMigrate(r.Cluster.Spec, r.Cluster.Spec.Services[i.Service], database) {
+func migrating(d *draft, database string) string {
+	for i := range owned(d.Cluster, d.Cluster.Instances) {
+		if i.Role != state.RoleJob || !i.Active() || !mayMigrate(d.Cluster.Spec, d.Cluster.Spec.Services[i.Service], database) {
 			continue
 		}
-		if until := i.PlacedAt.Add(maxBackupDelay); r.Now.Before(until) {
-			r.wake(until)
+		if until := i.PlacedAt.Add(maxBackupDelay); d.Now.Before(until) {
+			d.wake(until)
 			return i.Service
 		}
 	}

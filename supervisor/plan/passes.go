@@ -68,17 +68,17 @@ func judgingPasses() []Pass {
 			Name: "time", clusterWide: true,
 			Reads: []Fact{FactClocks}, Alone: true,
 			Commands: []state.Command{state.CorrectTime{}},
-			run:      (*round).correctTime,
+			run:      onDraft(correctTime),
 		}, {
 			Name: "hosts", clusterWide: true,
 			Reads:    []Fact{FactContact},
 			Commands: []state.Command{state.LoseHost{}, state.HostReturned{}},
-			run:      (*round).contact,
+			run:      onDraft(checkContact),
 		}, {
 			Name: "expiry", clusterWide: true,
 			Reads:    []Fact{FactClocks},
 			Commands: []state.Command{state.RemoveProject{}},
-			run:      (*round).expirePreviews,
+			run:      onDraft(expirePreviews),
 		}, {
 			Name: "rollout", Reads: []Fact{FactTraffic}, Writes: []Fact{FactDoubts},
 			Commands: []state.Command{state.PauseRollout{}, state.RollBack{}},
@@ -88,7 +88,7 @@ func judgingPasses() []Pass {
 		}, {
 			Name: "canary verdict", Reads: []Fact{FactTrials}, Writes: []Fact{FactVerdicts},
 			Commands: []state.Command{state.EndCanary{}},
-			run:      (*round).judgeCanary,
+			run:      onDraft(judgeCanary),
 		}, {
 			Name: "room", clusterWide: true,
 			Reads: []Fact{FactEngines, FactHosts}, Writes: []Fact{FactRoom},
@@ -101,7 +101,7 @@ func judgingPasses() []Pass {
 		}, {
 			Name: "release backups", Writes: []Fact{FactPending},
 			Commands: []state.Command{state.BeginTask{}, state.PostponeRestoreTest{}, state.SkipReleaseBackup{}},
-			run:      (*round).backUpBeforeRelease,
+			run:      onDraft(backUpBeforeRelease),
 		}, {
 			Name: "stages", Reads: []Fact{FactRoom, FactDoubts}, Writes: []Fact{FactStages},
 			Commands: []state.Command{state.AdvanceStage{}},
@@ -173,13 +173,18 @@ func actingPasses() []Pass {
 		}, {
 			Name: "backups", Writes: []Fact{FactPending},
 			Commands: []state.Command{state.ArmBackup{}, state.BeginTask{}, state.FinishTask{}},
-			run:      (*round).backups,
+			run:      onDraft(scheduleBackups),
 		}, {
 			Name: "deadlines", Reads: []Fact{FactRoom, FactStages, FactDoubts, FactPending},
 			Commands: []state.Command{state.StallRollout{}, state.FailRestart{}},
 			run:      (*round).enforceDeadlines,
 		},
 	}
+}
+
+// onDraft returns a pass function for a pass that needs only the draft.
+func onDraft(pass func(*draft)) func(*round) {
+	return func(r *round) { pass(r.draft) }
 }
 
 // each returns a pass function that runs part for every service of the current project, in name order.

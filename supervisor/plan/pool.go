@@ -42,7 +42,7 @@ func (r *round) sizePool() {
 	case c.To < c.From:
 		r.do(state.DrainMachine{Name: m.Name, Reason: why}, string(c.Reason))
 	case c.Reason == PoolAtMax && c.From < r.pool.pool.Max:
-		r.deleteLostMachine()
+		deleteLostMachine(r.draft)
 	}
 	r.Pool = &c.PoolDecision
 }
@@ -200,21 +200,21 @@ func (r *round) tendMachines() {
 		}
 		here := r.Cluster.OnHost(m.Name)
 		if down {
-			r.abandon(here)
+			abandonInstances(r.draft, here)
 		} else if name := stalledOn(r.Cluster, r.Now, m, here); name != "" && r.free.hasEngine(m.Name) && !poolTooLarge(r.Cluster) {
 			r.do(state.ResumeMachine{Name: m.Name, Reason: name + " could not be replaced on another host"}, "deadline")
 		}
 	}
 }
 
-// abandon drops the leaving instances and the jobs of a machine that cannot report that its containers are gone.
-func (r *round) abandon(here []state.Instance) {
+// abandonInstances drops the leaving instances and the jobs of a machine that cannot report that its containers are gone.
+func abandonInstances(d *draft, here []state.Instance) {
 	for _, i := range here {
 		switch {
 		case i.Active() && i.Role == state.RoleJob:
-			r.do(state.Drain{ID: i.ID, Why: "its host " + i.Host + " cannot reach its container engine"}, "no engine")
-		case !i.Active() && r.Now.Sub(i.PhaseAt) >= engineGrace+definitionOf(r.Cluster, i).Drain:
-			r.do(state.Gone{ID: i.ID}, "no engine")
+			d.do(state.Drain{ID: i.ID, Why: "its host " + i.Host + " cannot reach its container engine"}, "no engine")
+		case !i.Active() && d.Now.Sub(i.PhaseAt) >= engineGrace+definitionOf(d.Cluster, i).Drain:
+			d.do(state.Gone{ID: i.ID}, "no engine")
 		}
 	}
 }
@@ -276,17 +276,17 @@ func (r *round) vacateExcess() {
 }
 
 // deleteLostMachine frees one slot for a replacement, unless a slot is about to become free.
-func (r *round) deleteLostMachine() {
+func deleteLostMachine(d *draft) {
 	lost := ""
-	for m := range r.Cluster.Machines.Values() {
+	for m := range d.Cluster.Machines.Values() {
 		if m.Phase == state.MachineDeleting {
 			return
 		}
-		if h, _ := r.Cluster.Hosts.Get(m.Name); h.IsLost() && r.Now.Sub(h.Lost) >= lostAtMaxAfter {
+		if h, _ := d.Cluster.Hosts.Get(m.Name); h.IsLost() && d.Now.Sub(h.Lost) >= lostAtMaxAfter {
 			lost = m.Name
 		}
 	}
 	if lost != "" {
-		r.do(state.DeleteMachine{Name: lost, Reason: "it is lost, and its replacement would exceed the pool's maximum"}, "lost")
+		d.do(state.DeleteMachine{Name: lost, Reason: "it is lost, and its replacement would exceed the pool's maximum"}, "lost")
 	}
 }

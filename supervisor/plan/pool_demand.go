@@ -31,20 +31,21 @@ func (r *round) measureDemand() {
 	in := &poolInput{now: r.Now, pool: *pool, status: r.Cluster.Pool}
 	r.pool = in
 	d := demand{at: r.Now, services: map[string]serviceDemand{}}
-	usage := map[string]float64{}
+	meter := &cpuMeter{View: &r.View, usage: map[string]float64{}}
 	permanent, previews := projectNames(r.Cluster)
 	for _, project := range permanent {
-		r.addWorkloads(project, d, usage)
+		r.addWorkloads(project, d, meter)
 	}
 	for _, project := range previews {
 		// The CPU of previews is neither a workload's nor fixed, so it adds no machine.
 		for id, i := range r.Cluster.Instances.Prefix(state.Qualify(project, "")) {
 			if r.Cluster.InPreview(id) {
-				usage[i.Host] += r.Samples[id].CPUCores
+				meter.usage[i.Host] += r.Samples[id].CPUCores
 			}
 		}
 	}
-	d.fixed = r.fixedLoad(usage)
+	d.fixed = meter.fixedLoad()
+	in.unmeasured = meter.unmeasured
 	in.history, in.demand = r.PoolHistory.observe(d, peakWindow(*pool))
 	if in.unmeasured != "" {
 		in.history.since = r.Now
@@ -54,8 +55,8 @@ func (r *round) measureDemand() {
 	r.NextPoolHistory = in.history
 }
 
-// addWorkloads adds a project's workloads to the pool's input and to d. usage is as in coresOf.
-func (r *round) addWorkloads(project string, d demand, usage map[string]float64) {
+// addWorkloads adds a project's workloads to the pool's input and to d.
+func (r *round) addWorkloads(project string, d demand, meter *cpuMeter) {
 	defer r.enter(project)()
 	for _, name := range sortedNames(r.Cluster.Spec.Services) {
 		s := r.Cluster.Spec.Services[name]
@@ -67,9 +68,9 @@ func (r *round) addWorkloads(project string, d demand, usage map[string]float64)
 		if !isWorkload(r.Cluster, s) || r.follows(s) != "" {
 			continue
 		}
-		cores := r.coresOf(s, usage)
+		cores := meter.coresOf(s)
 		for _, sidecar := range r.sidecarsOf(name) {
-			cores += r.coresOf(sidecar, usage)
+			cores += meter.coresOf(sidecar)
 		}
 		d.services[name] = r.demandOf(s, cores)
 		movable := !movingInterrupts(s, d.services[name].count) && !hasAdopted(r.Cluster, name)
@@ -81,9 +82,18 @@ func isWorkload(c state.Cluster, s state.Service) bool {
 	return !s.Global && !s.Once() && s.SidecarOf() == "" && !c.InPreview(s.Name) && !c.NeedsPermanentHost(s)
 }
 
-// coresOf returns the CPU usage of a service's ready instances, and adds it to usage by host, where NaN
-// marks missing samples. An instance that is warming up counts with at most the mean of the others.
-func (r *round) coresOf(s state.Service, usage map[string]float64) float64 {
+// cpuMeter divides the measured CPU of the hosts between the workloads and the load that cannot move.
+type cpuMeter struct {
+	*View
+	// usage maps host name to the cores that are accounted for so far. NaN marks missing samples.
+	usage map[string]float64
+	// unmeasured is a host whose samples are missing, or "".
+	unmeasured string
+}
+
+// coresOf returns the CPU usage of a service's ready instances, and adds it to usage.
+// An instance that is warming up counts with at most the mean of the others.
+func (m *cpuMeter) coresOf(s state.Service) float64 {
 	var policy autoscale.Policy
 	if s.Autoscale != nil {
 		policy = *s.Autoscale
@@ -91,18 +101,18 @@ func (r *round) coresOf(s state.Service, usage map[string]float64) float64 {
 	policy = policy.WithDefaults()
 	maxAge := sampleMaxAge + policy.SampleEvery
 	var warm, warmCores, warming, warmingCores float64
-	for i := range r.Cluster.Of(s.Name) {
+	for i := range m.Cluster.Of(s.Name) {
 		if i.Phase != state.Ready || i.Role == state.RoleSpare {
 			continue
 		}
-		sample, age := r.Samples[i.ID], r.Now.Sub(i.PhaseAt)
-		if r.Now.Sub(sample.At) > maxAge {
+		sample, age := m.Samples[i.ID], m.Now.Sub(i.PhaseAt)
+		if m.Now.Sub(sample.At) > maxAge {
 			if age > maxAge {
-				r.pool.unmeasured, usage[i.Host] = i.Host, math.NaN()
+				m.unmeasured, m.usage[i.Host] = i.Host, math.NaN()
 			}
 			continue
 		}
-		usage[i.Host] += sample.CPUCores
+		m.usage[i.Host] += sample.CPUCores
 		if age < policy.WarmUp {
 			warming, warmingCores = warming+1, warmingCores+sample.CPUCores
 		} else {
@@ -112,31 +122,31 @@ func (r *round) coresOf(s state.Service, usage map[string]float64) float64 {
 	return warmCores + min(warmingCores, warming*warmCores/max(1, warm))
 }
 
-// fixedLoad returns demand.fixed, given the usage of the workloads on each host. On pool hosts only global
+// fixedLoad returns demand.fixed, once usage includes all workloads. On pool hosts only global
 // services count, so that a machine that is busy with its own setup does not call for the next one.
-func (r *round) fixedLoad(workloads map[string]float64) map[string]float64 {
-	measured, last := map[string]float64{}, r.PoolHistory.last()
-	for h := range r.Cluster.Hosts.Values() {
-		switch use, reported := r.Hosts[h.Name]; {
+func (m *cpuMeter) fixedLoad() map[string]float64 {
+	measured, last := map[string]float64{}, m.PoolHistory.last()
+	for h := range m.Cluster.Hosts.Values() {
+		switch use, reported := m.Hosts[h.Name]; {
 		case h.IsLost():
 		case !reported:
-			r.pool.unmeasured = h.Name
-		case r.Cluster.InPool(h.Name):
-		case math.IsNaN(workloads[h.Name]):
+			m.unmeasured = h.Name
+		case m.Cluster.InPool(h.Name):
+		case math.IsNaN(m.usage[h.Name]):
 			measured[h.Name] = last.fixed[h.Name]
 		default:
-			measured[h.Name] = max(0, use.CPU*h.CPUs-workloads[h.Name])
+			measured[h.Name] = max(0, use.CPU*h.CPUs-m.usage[h.Name])
 		}
 	}
 	global := map[string]float64{}
-	for i := range r.Cluster.Instances.Values() {
-		pooled := i.Phase == state.Ready && r.Cluster.InPool(i.Host) && !r.Cluster.InPreview(i.Service)
-		if pooled && serviceOf(r.Cluster, i.Service).Global {
-			global[i.Host] += r.Samples[i.ID].CPUCores
+	for i := range m.Cluster.Instances.Values() {
+		pooled := i.Phase == state.Ready && m.Cluster.InPool(i.Host) && !m.Cluster.InPreview(i.Service)
+		if pooled && serviceOf(m.Cluster, i.Service).Global {
+			global[i.Host] += m.Samples[i.ID].CPUCores
 			measured[anyPoolHost] = max(measured[anyPoolHost], global[i.Host])
 		}
 	}
-	weight := float64(min(max(0, r.Now.Sub(last.at)), sampleMaxAge)) / float64(fixedLoadLag)
+	weight := float64(min(max(0, m.Now.Sub(last.at)), sampleMaxAge)) / float64(fixedLoadLag)
 	for host, cores := range measured {
 		measured[host] = last.fixed[host] + weight*(cores-last.fixed[host])
 	}

@@ -39,13 +39,6 @@ func projectNames(c state.Cluster) (permanent, previews []string) {
 	return permanent, previews
 }
 
-// enter switches the round to the view of a project, and returns the function that switches back.
-func (r *round) enter(project string) (leave func()) {
-	was := r.Cluster.Scope()
-	r.Cluster = r.Cluster.In(project)
-	return func() { r.Cluster = r.Cluster.In(was) }
-}
-
 // owned iterates over the rows that belong to the project of a view. The keys must start with a service name.
 func owned[T state.Instance | state.Scale | state.Task](c state.Cluster, table state.Table[T]) iter.Seq[T] {
 	return func(yield func(T) bool) {

@@ -13,7 +13,7 @@ func (r *round) rebuild() {
 	if !r.Cluster.Rebuild.Active() || len(r.Cluster.Spec.Services) == 0 {
 		return
 	}
-	r.endStrandedTasks()
+	endStrandedTasks(r.draft)
 	left := r.Cluster.Unrestored()
 	if len(left) == 0 {
 		r.do(state.FinishRebuild{}, "all data is restored")

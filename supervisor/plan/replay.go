@@ -66,25 +66,25 @@ func replayTestHost(c state.Cluster, b state.BackupRecord) string {
 
 // beginReplayTest starts a restore test of a continuous backup: after its first base
 // backup, on the schedule for restore tests, and again after a failure.
-func (r *round) beginReplayTest(s subject, _ state.BackupLine) bool {
-	if s.Continuous == nil || s.Verify == "" {
+func (s backupSchedule) beginReplayTest(state.BackupLine) bool {
+	if s.policy.Continuous == nil || s.policy.Verify == "" {
 		return false
 	}
-	a, _ := r.Cluster.Archives.Get(s.Name)
+	a, _ := s.Cluster.Archives.Get(s.name)
 	at := a.Test.Retry
 	if a.Test.Count == 0 && !a.Tested.IsZero() {
-		if at = next(s.Verify, s.Timezone, a.Tested); at.IsZero() {
+		if at = next(s.policy.Verify, s.policy.Timezone, a.Tested); at.IsZero() {
 			return false
 		}
 	}
-	if r.Now.Before(at) {
-		r.wake(at)
+	if s.Now.Before(at) {
+		s.wake(at)
 		return false
 	}
-	b, ok := r.Cluster.FindBackup(state.Point{Service: s.Name}.ID())
-	host := replayTestHost(r.Cluster, b)
+	b, ok := s.Cluster.FindBackup(state.Point{Service: s.name}.ID())
+	host := replayTestHost(s.Cluster, b)
 	if !ok || host == "" {
 		return false
 	}
-	return r.do(state.BeginTask{Kind: state.TaskDrill, Service: s.Name, Host: host, Backup: b.ID, By: "schedule"}, "due")
+	return s.do(state.BeginTask{Kind: state.TaskDrill, Service: s.name, Host: host, Backup: b.ID, By: "schedule"}, "due")
 }

@@ -22,12 +22,12 @@ func (r *round) rollout() {
 		// A rollback continues despite failures.
 		s, ok := r.Cluster.Spec.Services[name]
 		if ok && !ro.Back && tooManyFailed(r.Cluster, s) {
-			r.rollBackOrPause(s, ro.Last)
+			rollBackOrPause(r.draft, s, ro.Last)
 			return
 		}
 	}
 	if !r.judgeRelease() && !r.inDoubt() {
-		r.judgeSites()
+		judgeSites(r.draft)
 	}
 }
 
@@ -71,18 +71,18 @@ func tooManyFailed(c state.Cluster, s state.Service) bool {
 
 // rollBackOrPause rolls back a release. It pauses the rollout instead if the compose
 // file specifies that or there is no revision to roll back to.
-func (r *round) rollBackOrPause(s state.Service, why string) {
-	ro := r.Cluster.Rollout
+func rollBackOrPause(d *draft, s state.Service, why string) {
+	ro := d.Cluster.Rollout
 	if s.Update.OnFailure == state.OnFailurePause {
-		r.do(state.PauseRollout{Revision: ro.Revision, Why: why}, "failed")
+		d.do(state.PauseRollout{Revision: ro.Revision, Why: why}, "failed")
 		return
 	}
-	if _, kept := r.Cluster.Releases.Get(state.ReleaseKey(ro.Good)); ro.Good == 0 || !kept {
+	if _, kept := d.Cluster.Releases.Get(state.ReleaseKey(ro.Good)); ro.Good == 0 || !kept {
 		why += "; there is no healthy revision to roll back to"
-		r.do(state.PauseRollout{Revision: ro.Revision, Why: why}, "failed")
+		d.do(state.PauseRollout{Revision: ro.Revision, Why: why}, "failed")
 		return
 	}
-	r.do(state.RollBack{Revision: ro.Revision, To: ro.Good, By: "supervisord", Failed: true, Why: why}, "failed")
+	d.do(state.RollBack{Revision: ro.Revision, To: ro.Good, By: "supervisord", Failed: true, Why: why}, "failed")
 }
 
 // nginxErrorTolerance is how long a rollout waits for an nginx that cannot be updated.
@@ -90,27 +90,27 @@ const nginxErrorTolerance = time.Minute
 
 // judgeSites pauses the rollout if nginx rejects a site that the release changes, or cannot be
 // updated.
-func (r *round) judgeSites() {
-	ro := r.Cluster.Rollout
+func judgeSites(d *draft) {
+	ro := d.Cluster.Rollout
 	if ro.Routes == 0 {
 		return
 	}
-	good, _ := r.Cluster.Releases.Get(state.ReleaseKey(ro.Good))
-	for h := range r.Cluster.Hosts.Values() {
+	good, _ := d.Cluster.Releases.Get(state.ReleaseKey(ro.Good))
+	for h := range d.Cluster.Hosts.Values() {
 		if h.IsLost() {
 			continue
 		}
 		if h.Routes < ro.Routes {
-			if h.NginxError != "" && r.Now.Sub(h.NginxErrorSince) >= nginxErrorTolerance {
-				r.do(state.PauseRollout{Revision: ro.Revision, Why: "nginx on " + h.Name + " cannot be updated: " + h.NginxError}, "failed")
+			if h.NginxError != "" && d.Now.Sub(h.NginxErrorSince) >= nginxErrorTolerance {
+				d.do(state.PauseRollout{Revision: ro.Revision, Why: "nginx on " + h.Name + " cannot be updated: " + h.NginxError}, "failed")
 				return
 			}
 			continue
 		}
 		for _, name := range slices.Sorted(maps.Keys(h.RejectedSites)) {
-			if !reflect.DeepEqual(good.Spec.Services[name].Ingress, r.Cluster.Spec.Services[name].Ingress) {
+			if !reflect.DeepEqual(good.Spec.Services[name].Ingress, d.Cluster.Spec.Services[name].Ingress) {
 				why := "nginx on " + h.Name + " rejected the site of " + name + ": " + h.RejectedSites[name]
-				r.do(state.PauseRollout{Revision: ro.Revision, Why: why}, "failed")
+				d.do(state.PauseRollout{Revision: ro.Revision, Why: why}, "failed")
 				return
 			}
 		}

@@ -104,12 +104,9 @@ type Result struct {
 	NextPreviewHistory PreviewHistory
 }
 
-// round is the state of a round in progress.
+// round is a round in progress: its draft, and the facts that its passes compute for each other.
 type round struct {
-	View
-	Result
-	// pass is the name of the current pass.
-	pass string
+	*draft
 	free Rooms
 	// moving maps the ID of each instance that should move to another host to
 	// the reason.
@@ -150,17 +147,20 @@ type round struct {
 }
 
 func newRound(v View) *round {
-	return &round{
-		View: v, moving: map[string]string{}, panics: map[string]bool{}, relieved: map[string]bool{}, fits: map[[2]string]bool{},
-		sidecarMemory: map[string]int64{}, keep: map[string]int{}, reclaiming: map[string]int{},
-		doubts: map[string]string{}, stages: map[string]state.Stage{}, waits: map[string]string{},
-		makingRoom: map[string]bool{}, followed: map[string]string{}, blocked: map[string]state.Service{},
+	d := &draft{
+		View: v,
 		Result: Result{
 			Decisions: map[string]autoscale.Decision{},
 			Records:   map[string]autoscale.Record{},
 			Pending:   map[string]string{},
 			Verdicts:  map[string]Verdict{},
 		},
+	}
+	return &round{
+		draft: d, moving: map[string]string{}, panics: map[string]bool{}, relieved: map[string]bool{}, fits: map[[2]string]bool{},
+		sidecarMemory: map[string]int64{}, keep: map[string]int{}, reclaiming: map[string]int{},
+		doubts: map[string]string{}, stages: map[string]state.Stage{}, waits: map[string]string{},
+		makingRoom: map[string]bool{}, followed: map[string]string{}, blocked: map[string]state.Service{},
 	}
 }
 
@@ -199,22 +199,6 @@ func (r *round) runPasses(v View, project string, passes []Pass) (held bool) {
 		}
 	}
 	return false
-}
-
-// do applies a step to the round's copy of the state and records it. A step
-// that the state rejects, or that some host does not support yet, is dropped,
-// so that the round's copy stays accurate.
-func (r *round) do(cmd state.Command, why string) bool {
-	if r.Cluster.CanPropose(cmd) != nil {
-		return false
-	}
-	after, errs := state.Apply(r.Cluster, r.Cluster.Index+1, state.Proposal{At: r.Now, Commands: []state.Command{cmd}, Corrections: r.Cluster.Corrections})
-	if errs[0] != nil {
-		return false
-	}
-	r.Cluster = after
-	r.Steps = append(r.Steps, Step{Command: r.Cluster.Scoped(cmd), Why: why, Pass: r.pass})
-	return true
 }
 
 // scale decides a service's instance count from its load or an operator's hold.
@@ -350,10 +334,4 @@ func (r *round) retire() {
 
 func sortedNames(services map[string]state.Service) []string {
 	return slices.Sorted(maps.Keys(services))
-}
-
-func (r *round) wake(at time.Time) {
-	if r.Next.IsZero() || at.Before(r.Next) {
-		r.Next = at
-	}
 }

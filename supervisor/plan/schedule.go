@@ -11,76 +11,78 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// backups starts the due backups, restore tests and prunes, and fails the tasks
+// scheduleBackups starts the due backups, restore tests and prunes, and fails the tasks
 // of lost hosts.
-func (r *round) backups() {
-	if !r.Cluster.Supports(stateformat.Tasks) {
+func scheduleBackups(d *draft) {
+	if !d.Cluster.Supports(stateformat.Tasks) {
 		// Hosts on older versions could not apply these commands.
 		return
 	}
-	r.endStrandedTasks()
-	for _, name := range r.Cluster.Spec.BackedUp() {
-		r.backup(subject{name, *r.Cluster.Spec.BackupOf(name)})
+	endStrandedTasks(d)
+	for _, name := range d.Cluster.Spec.BackedUp() {
+		backupSchedule{d, name, *d.Cluster.Spec.BackupOf(name)}.run()
 	}
 }
 
 // endStrandedTasks fails the tasks that can no longer finish. A restore that is replacing storage
 // continues, because it must not leave that storage incomplete.
-func (r *round) endStrandedTasks() {
-	for t := range owned(r.Cluster, r.Cluster.Tasks) {
-		if h, ok := r.Cluster.Hosts.Get(t.Host); !ok || h.IsLost() && !t.Swapping() {
-			r.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: "its host " + t.Host + " is lost"}, "host lost")
-		} else if p := currentProject(r.Cluster); p.Removing() && (p.Removal.Volumes || !t.Swapping()) {
-			r.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: "its project is being removed"}, "project removed")
-		} else if why := t.Overtaken(r.Cluster); why != "" {
+func endStrandedTasks(d *draft) {
+	for t := range owned(d.Cluster, d.Cluster.Tasks) {
+		if h, ok := d.Cluster.Hosts.Get(t.Host); !ok || h.IsLost() && !t.Swapping() {
+			d.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: "its host " + t.Host + " is lost"}, "host lost")
+		} else if p := currentProject(d.Cluster); p.Removing() && (p.Removal.Volumes || !t.Swapping()) {
+			d.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: "its project is being removed"}, "project removed")
+		} else if why := t.Overtaken(d.Cluster); why != "" {
 			// This is committed no later than the release's first step.
-			r.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: why}, "a release has overtaken it")
+			d.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: why}, "a release has overtaken it")
 		} else if t.Kind.Relocates() {
-			if why := t.Obstacle(r.Cluster); why != "" {
-				r.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: why}, "its data cannot move to another host")
+			if why := t.Obstacle(d.Cluster); why != "" {
+				d.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: why}, "its data cannot move to another host")
 			}
 		}
 	}
 }
 
-// subject is a database that is backed up.
-type subject struct {
-	Name string
-	state.Backup
+// backupSchedule starts the scheduled tasks of one database.
+type backupSchedule struct {
+	*draft
+	name   string
+	policy state.Backup
 }
 
-func (r *round) backup(s subject) {
-	line, armed := r.Cluster.BackupLines.Get(s.Name)
-	if b := s.Backup; !armed || line.Schedule != b.Schedule || line.Verify != b.Verify || line.Timezone != b.Timezone ||
-		skipsRun(b.Schedule, b.Timezone, line.Next, r.Now) || skipsRun(b.Verify, b.Timezone, line.VerifyNext, r.Now) {
-		r.arm(s, line)
-		line, _ = r.Cluster.BackupLines.Get(s.Name)
+// run arms a changed schedule, and starts the first task that is due.
+func (s backupSchedule) run() {
+	line, armed := s.Cluster.BackupLines.Get(s.name)
+	if b := s.policy; !armed || line.Schedule != b.Schedule || line.Verify != b.Verify || line.Timezone != b.Timezone ||
+		skipsRun(b.Schedule, b.Timezone, line.Next, s.Now) || skipsRun(b.Verify, b.Timezone, line.VerifyNext, s.Now) {
+		s.arm(line)
+		line, _ = s.Cluster.BackupLines.Get(s.name)
 	}
-	for _, begin := range []func(subject, state.BackupLine) bool{r.beginBackup, r.beginRestoreTest, r.beginReplayTest, r.prune} {
-		if _, busy := r.Cluster.Tasks.Get(s.Name); busy {
+	for _, begin := range []func(state.BackupLine) bool{s.beginBackup, s.beginRestoreTest, s.beginReplayTest, s.prune} {
+		if _, busy := s.Cluster.Tasks.Get(s.name); busy {
 			// Anything that becomes due meanwhile starts after this task.
 			return
 		}
-		begin(s, line)
+		begin(line)
 	}
 }
 
 // arm computes the next due times of a changed schedule. An unchanged schedule
 // keeps its time, so that missed runs are caught up.
-func (r *round) arm(s subject, line state.BackupLine) {
-	b := s.Backup
+func (s backupSchedule) arm(line state.BackupLine) {
+	b := s.policy
 	cmd := state.ArmBackup{
-		Service: s.Name, Schedule: b.Schedule, Verify: b.Verify, Timezone: b.Timezone,
+		Service: s.name, Schedule: b.Schedule, Verify: b.Verify, Timezone: b.Timezone,
 		Next: line.Next, VerifyNext: line.VerifyNext,
 	}
 	zoneChanged := line.Timezone != b.Timezone
-	if line.Schedule != b.Schedule || zoneChanged || skipsRun(b.Schedule, b.Timezone, line.Next, r.Now) {
-		cmd.Next = next(b.Schedule, b.Timezone, r.Now)
+	if line.Schedule != b.Schedule || zoneChanged || skipsRun(b.Schedule, b.Timezone, line.Next, s.Now) {
+		cmd.Next = next(b.Schedule, b.Timezone, s.Now)
 	}
-	if line.Verify != b.Verify || zoneChanged || skipsRun(b.Verify, b.Timezone, line.VerifyNext, r.Now) {
-		cmd.VerifyNext = next(b.Verify, b.Timezone, r.Now)
+	if line.Verify != b.Verify || zoneChanged || skipsRun(b.Verify, b.Timezone, line.VerifyNext, s.Now) {
+		cmd.VerifyNext = next(b.Verify, b.Timezone, s.Now)
 	}
-	r.do(cmd, "schedule")
+	s.do(cmd, "schedule")
 }
 
 // skipsRun reports whether a stored due time is later than the schedule's next one.
@@ -162,29 +164,29 @@ func externalHost(c state.Cluster, only string) string {
 
 // beginBackup starts a backup that is due, or retries a failed backup after its
 // backoff.
-func (r *round) beginBackup(s subject, line state.BackupLine) bool {
-	at, then, isDue := due(s.Backup.Schedule, s.Backup.Timezone, line.Next, r.Now)
-	retry := line.Backup.Count > 0 && !r.Now.Before(line.Backup.Retry)
+func (s backupSchedule) beginBackup(line state.BackupLine) bool {
+	at, then, isDue := due(s.policy.Schedule, s.policy.Timezone, line.Next, s.Now)
+	retry := line.Backup.Count > 0 && !s.Now.Before(line.Backup.Retry)
 	if !isDue && !retry {
-		r.wakeFor(line.Next, line.Backup)
+		s.wakeFor(line.Next, line.Backup)
 		return false
 	}
-	host := ServingHost(r.Cluster, s.Name)
+	host := ServingHost(s.Cluster, s.name)
 	if host == "" {
 		// The backup starts once a host is available.
-		r.pend(s.Name, "a backup is due and is waiting for "+backupAwaits(r.Cluster, s.Name))
+		s.pend(s.name, "a backup is due and is waiting for "+backupAwaits(s.Cluster, s.name))
 		return false
 	}
-	if job := r.migrating(s.Name); job != "" {
-		r.pend(s.Name, "a backup is due and is waiting for "+job+" to finish")
+	if job := migrating(s.draft, s.name); job != "" {
+		s.pend(s.name, "a backup is due and is waiting for "+job+" to finish")
 		return false
 	}
-	cmd := state.BeginTask{Kind: state.TaskBackup, Service: s.Name, Host: host, By: "schedule"}
+	cmd := state.BeginTask{Kind: state.TaskBackup, Service: s.name, Host: host, By: "schedule"}
 	why := "another attempt"
 	if isDue {
 		cmd.Due, cmd.Next, why = at, then, "due"
 	}
-	return r.do(cmd, why)
+	return s.do(cmd, why)
 }
 
 // backupAwaits describes what a backup is waiting for.
@@ -199,16 +201,10 @@ func backupAwaits(c state.Cluster, name string) string {
 	return "a host"
 }
 
-func (r *round) pend(service, why string) {
-	if _, reported := r.Pending[service]; !reported {
-		r.Pending[service] = why
-	}
-}
-
-func (r *round) wakeFor(at time.Time, s state.Streak) {
-	for _, t := range []time.Time{at, s.Retry} {
-		if t.After(r.Now) {
-			r.wake(t)
+func (s backupSchedule) wakeFor(at time.Time, failures state.Streak) {
+	for _, t := range []time.Time{at, failures.Retry} {
+		if t.After(s.Now) {
+			s.wake(t)
 		}
 	}
 }
@@ -216,25 +212,25 @@ func (r *round) wakeFor(at time.Time, s state.Streak) {
 // beginRestoreTest starts a due restore test of the newest backup. A test that could not
 // run is retried. After a test that found damage, the next test waits for the next
 // scheduled time or a newer backup.
-func (r *round) beginRestoreTest(s subject, line state.BackupLine) bool {
-	at, then, isDue := due(s.Backup.Verify, s.Backup.Timezone, line.VerifyNext, r.Now)
-	newest, ok := newestBackup(r.Cluster, s.Name)
-	retry := s.Backup.Verify != "" && line.Drill.Count > 0 && !r.Now.Before(line.Drill.Retry) && newest.Damaged == "" && newest.Began.After(time.Time{})
-	first := s.Backup.Verify != "" && line.Drill.Count == 0 && ok && neverRestoreTested(r.Cluster, s.Name)
+func (s backupSchedule) beginRestoreTest(line state.BackupLine) bool {
+	at, then, isDue := due(s.policy.Verify, s.policy.Timezone, line.VerifyNext, s.Now)
+	newest, ok := newestBackup(s.Cluster, s.name)
+	retry := s.policy.Verify != "" && line.Drill.Count > 0 && !s.Now.Before(line.Drill.Retry) && newest.Damaged == "" && newest.Began.After(time.Time{})
+	first := s.policy.Verify != "" && line.Drill.Count == 0 && ok && neverRestoreTested(s.Cluster, s.name)
 	if !ok || !isDue && !retry && !first {
-		r.wakeFor(line.VerifyNext, line.Drill)
+		s.wakeFor(line.VerifyNext, line.Drill)
 		return false
 	}
-	host := Reader(r.Cluster, newest)
+	host := Reader(s.Cluster, newest)
 	if host == "" {
 		return false
 	}
-	cmd := state.BeginTask{Kind: state.TaskDrill, Service: s.Name, Host: host, Backup: newest.ID, By: "schedule"}
+	cmd := state.BeginTask{Kind: state.TaskDrill, Service: s.name, Host: host, Backup: newest.ID, By: "schedule"}
 	why := "another attempt"
 	if isDue {
 		cmd.Due, cmd.Next, why = at, then, "due"
 	}
-	return r.do(cmd, why)
+	return s.do(cmd, why)
 }
 
 // neverRestoreTested reports whether none of a service's backups has had a restore
@@ -278,22 +274,22 @@ func Reader(c state.Cluster, b state.BackupRecord) string {
 const maxPruned = 50
 
 // prune starts removing the expired backups that have no hold.
-func (r *round) prune(s subject, line state.BackupLine) bool {
-	if line.Prune.Count > 0 && r.Now.Before(line.Prune.Retry) {
-		r.wake(line.Prune.Retry)
+func (s backupSchedule) prune(line state.BackupLine) bool {
+	if line.Prune.Count > 0 && s.Now.Before(line.Prune.Retry) {
+		s.wake(line.Prune.Retry)
 		return false
 	}
-	cmd := state.BeginTask{Kind: state.TaskPrune, Service: s.Name, By: "schedule"}
-	if r.Cluster.Supports(stateformat.Stages) {
-		cmd.Policy = r.Cluster.Spec.Revision
+	cmd := state.BeginTask{Kind: state.TaskPrune, Service: s.name, By: "schedule"}
+	if s.Cluster.Supports(stateformat.Stages) {
+		cmd.Policy = s.Cluster.Spec.Revision
 	}
-	for _, e := range r.Cluster.ExpiredBackups(s.Name, r.Now) {
+	for _, e := range s.Cluster.ExpiredBackups(s.name, s.Now) {
 		if e.Hold != "" {
-			r.wakeFor(e.Until, state.Streak{})
+			s.wakeFor(e.Until, state.Streak{})
 			continue
 		}
-		old, _ := r.Cluster.Backups.Get(state.BackupKey(s.Name, e.ID))
-		host := Reader(r.Cluster, old)
+		old, _ := s.Cluster.Backups.Get(state.BackupKey(s.name, e.ID))
+		host := Reader(s.Cluster, old)
 		if host == "" || cmd.Host != "" && host != cmd.Host || len(cmd.Backups) == maxPruned {
 			continue
 		}
@@ -303,7 +299,7 @@ func (r *round) prune(s subject, line state.BackupLine) bool {
 	if cmd.Host == "" {
 		return false
 	}
-	return r.do(cmd, fmt.Sprintf("backups past retention: %d", len(cmd.Backups)))
+	return s.do(cmd, fmt.Sprintf("backups past retention: %d", len(cmd.Backups)))
 }
 
 // activeBounds returns the scheduled bounds that took effect most recently within

@@ -31,53 +31,64 @@ const (
 	workerPause = 3 * time.Second
 )
 
-// sleep wakes the services of a project that have work, and puts idle ones to sleep. Requests wake
-// a site through its host, and operations wake their services as part of their commands.
+// sleeper decides which services of a project sleep and wake.
+type sleeper struct {
+	*draft
+	// active returns the number of a service's active instances.
+	active func(state.Service) int
+}
+
 func (r *round) sleep() {
-	p, _ := r.Cluster.Projects.Get(r.Cluster.Scope())
-	names := sortedNames(r.Cluster.Spec.Services)
+	sleeper{r.draft, func(s state.Service) int { return r.count(s).active }}.run()
+}
+
+// run wakes the services of a project that have work, and puts idle ones to sleep. Requests wake
+// a site through its host, and operations wake their services as part of their commands.
+func (sl sleeper) run() {
+	p, _ := sl.Cluster.Projects.Get(sl.Cluster.Scope())
+	names := sortedNames(sl.Cluster.Spec.Services)
 	needed := false
 	for _, name := range names {
-		s := r.Cluster.Spec.Services[name]
+		s := sl.Cluster.Spec.Services[name]
 		if s.Idle == 0 && p.Idle == 0 {
 			continue
 		}
-		why, asleep := r.needFor(s), r.Cluster.Asleep(name)
+		why, asleep := sl.needFor(s), sl.Cluster.Asleep(name)
 		needed = needed || why != ""
 		switch {
 		case asleep && why != "":
-			r.do(state.WakeService{Service: name, Why: why}, why)
+			sl.do(state.WakeService{Service: name, Why: why}, why)
 		case !asleep && why == "" && s.Idle > 0:
-			r.sleepAlone(s)
+			sl.sleepAlone(s)
 		}
 	}
-	if p.Idle > 0 && len(names) > 0 && !needed && !r.Cluster.ProjectAsleep(p.Name) {
-		r.sleepProject(p, names)
+	if p.Idle > 0 && len(names) > 0 && !needed && !sl.Cluster.ProjectAsleep(p.Name) {
+		sl.sleepProject(p, names)
 	}
 }
 
 // needFor names the work for which a service must be awake now, or returns "".
-func (r *round) needFor(s state.Service) string {
-	if stopped(r.Cluster, s.Name) != "" {
+func (sl sleeper) needFor(s state.Service) string {
+	if stopped(sl.Cluster, s.Name) != "" {
 		return ""
 	}
-	if line, armed := r.Cluster.BackupLines.Get(s.Name); armed && s.Backup != nil {
-		isDue := !line.Next.IsZero() && !r.Now.Before(line.Next)
-		if isDue || line.Backup.Count > 0 && !r.Now.Before(line.Backup.Retry) {
+	if line, armed := sl.Cluster.BackupLines.Get(s.Name); armed && s.Backup != nil {
+		isDue := !line.Next.IsZero() && !sl.Now.Before(line.Next)
+		if isDue || line.Backup.Count > 0 && !sl.Now.Before(line.Backup.Retry) {
 			return state.TaskBackup.Of(s.Name)
 		}
 	}
 	// A sleeping project has no readable metric, and --idle overrides the bounds of its services.
-	if last, asleep := r.Cluster.SleepOf(s.Name); !asleep || last.Project {
+	if last, asleep := sl.Cluster.SleepOf(s.Name); !asleep || last.Project {
 		return ""
 	}
-	q := r.Queues[s.Name]
+	q := sl.Queues[s.Name]
 	switch {
-	case scheduledAwake(r.Now, s):
+	case scheduledAwake(sl.Now, s):
 		return "its schedule"
 	case q.Length > 0:
 		return fmt.Sprintf("a metric value of %g", q.Length)
-	case !q.UnknownSince.IsZero() && r.elapsed(q.UnknownSince, metricPatience):
+	case !q.UnknownSince.IsZero() && sl.elapsed(q.UnknownSince, metricPatience):
 		return "an unreadable metric"
 	}
 	return ""
@@ -87,51 +98,42 @@ func scheduledAwake(now time.Time, s state.Service) bool {
 	return s.Autoscale != nil && activeBounds(s.Autoscale.Schedule, now).Min > 0
 }
 
-// elapsed reports whether a period has ended, and otherwise schedules a round for its end.
-func (r *round) elapsed(since time.Time, period time.Duration) bool {
-	if until := since.Add(period); r.Now.Before(until) {
-		r.wake(until)
-		return false
-	}
-	return true
-}
-
 // sleepAlone puts a service with min: 0 to sleep if its last instance is idle. A service that does
 // not work stays awake, so that its problem stays visible.
-func (r *round) sleepAlone(s state.Service) {
-	scale, _ := r.Cluster.Scales.Get(s.Name)
-	if scale.Wanted() != 1 || r.Cluster.Working(s.Name) != 1 || scheduledAwake(r.Now, s) {
+func (sl sleeper) sleepAlone(s state.Service) {
+	scale, _ := sl.Cluster.Scales.Get(s.Name)
+	if scale.Wanted() != 1 || sl.Cluster.Working(s.Name) != 1 || scheduledAwake(sl.Now, s) {
 		return
 	}
-	if since, idle := r.idleSince(s); idle && r.elapsed(since, s.Idle) {
-		r.do(state.SleepService{Service: s.Name, Why: idleFor(s.Idle, s.Ingress != nil)}, "idle")
+	if since, idle := sl.idleSince(s); idle && sl.elapsed(since, s.Idle) {
+		sl.do(state.SleepService{Service: s.Name, Why: idleFor(s.Idle, s.Ingress != nil)}, "idle")
 	}
 }
 
 // sleepProject puts a project to sleep if all its services are idle. They need not work: projects
 // that have started only in part would otherwise keep the memory that each of them is waiting for.
-func (r *round) sleepProject(p state.Project, names []string) {
-	release, _ := r.Cluster.Releases.Get(state.ReleaseKey(r.Cluster.Spec.Revision))
+func (sl sleeper) sleepProject(p state.Project, names []string) {
+	release, _ := sl.Cluster.Releases.Get(state.ReleaseKey(sl.Cluster.Spec.Revision))
 	latest := later(release.At, release.Ended)
 	for _, name := range names {
-		since, idle := r.idleSince(r.Cluster.Spec.Services[name])
-		if !idle || r.runsJob(name) {
+		since, idle := sl.idleSince(sl.Cluster.Spec.Services[name])
+		if !idle || sl.runsJob(name) {
 			return
 		}
 		latest = later(latest, since)
 	}
-	if r.elapsed(latest, p.Idle) && r.elapsed(dataReplaced(r.Cluster), p.Idle) {
-		r.do(state.SleepService{Service: names[0], Project: true, Why: idleFor(p.Idle, true)}, "idle")
+	if sl.elapsed(latest, p.Idle) && sl.elapsed(dataReplaced(sl.Cluster), p.Idle) {
+		sl.do(state.SleepService{Service: names[0], Project: true, Why: idleFor(p.Idle, true)}, "idle")
 	}
 }
 
 // runsJob reports whether a worker without a metric may be in the middle of a job.
-func (r *round) runsJob(service string) bool {
-	q, watched := r.Queues[service]
-	if !watched || r.Cluster.Spec.Services[service].MetricIn() != "" {
+func (sl sleeper) runsJob(service string) bool {
+	q, watched := sl.Queues[service]
+	if !watched || sl.Cluster.Spec.Services[service].MetricIn() != "" {
 		return false
 	}
-	return q.IdleSince.IsZero() || !r.elapsed(q.IdleSince, workerPause)
+	return q.IdleSince.IsZero() || !sl.elapsed(q.IdleSince, workerPause)
 }
 
 // dataReplaced returns when the project's last restore, move or recovery ended. The services that
@@ -146,8 +148,8 @@ func dataReplaced(c state.Cluster) (last time.Time) {
 }
 
 // idleSince returns the time since which a service is known to have had nothing to do.
-func (r *round) idleSince(s state.Service) (since time.Time, idle bool) {
-	scale, _ := r.Cluster.Scales.Get(s.Name)
+func (sl sleeper) idleSince(s state.Service) (since time.Time, idle bool) {
+	scale, _ := sl.Cluster.Scales.Get(s.Name)
 	if scale.Asleep {
 		return scale.Sleep.Since.Add(-s.Idle), true
 	}
@@ -155,8 +157,8 @@ func (r *round) idleSince(s state.Service) (since time.Time, idle bool) {
 	if scale.Wanted() == 0 {
 		return since, true
 	}
-	_, failing := state.Failing(r.Cluster, s.Name, r.Now)
-	for i := range r.Cluster.Replicas(s.Name) {
+	_, failing := state.Failing(sl.Cluster, s.Name, sl.Now)
+	for i := range sl.Cluster.Replicas(s.Name) {
 		if i.Phase == state.Assigned || i.Phase == state.Starting {
 			return since, false
 		}
@@ -165,14 +167,14 @@ func (r *round) idleSince(s state.Service) (since time.Time, idle bool) {
 		}
 	}
 	if s.Ingress != nil {
-		quiet, known := r.QuietSince[s.Name]
+		quiet, known := sl.QuietSince[s.Name]
 		if !known {
 			return since, false
 		}
 		since = later(since, quiet)
 	}
-	if s.MetricIn() != "" && r.count(s).active > 0 {
-		q := r.Queues[s.Name]
+	if s.MetricIn() != "" && sl.active(s) > 0 {
+		q := sl.Queues[s.Name]
 		return later(since, q.IdleSince), !q.IdleSince.IsZero()
 	}
 	return since, true

@@ -188,38 +188,38 @@ func abortHint(c state.Cluster, i state.Instance) string {
 const backupPatience = time.Minute
 
 // backUpBeforeRelease starts the backups that the rollout waits for.
-func (r *round) backUpBeforeRelease() {
-	ro := r.Cluster.Rollout
+func backUpBeforeRelease(d *draft) {
+	ro := d.Cluster.Rollout
 	if !ro.Active() {
 		return
 	}
-	release, _ := r.Cluster.Releases.Get(state.ReleaseKey(ro.Revision))
-	previous, _ := r.Cluster.Releases.Get(state.ReleaseKey(ro.Revision - 1))
+	release, _ := d.Cluster.Releases.Get(state.ReleaseKey(ro.Revision))
+	previous, _ := d.Cluster.Releases.Get(state.ReleaseKey(ro.Revision - 1))
 	for _, name := range ro.Backups {
-		task, busy := r.Cluster.Tasks.Get(name)
+		task, busy := d.Cluster.Tasks.Get(name)
 		if busy && task.IsScheduledRestoreTest() {
-			busy = !r.do(state.PostponeRestoreTest{Service: name}, "a release is waiting")
+			busy = !d.do(state.PostponeRestoreTest{Service: name}, "a release is waiting")
 		}
-		scale, isService := r.Cluster.Scales.Get(name)
-		host, skip := ServingHost(r.Cluster, name), state.SkipReleaseBackup{Revision: ro.Revision, Service: name}
-		switch job := r.migrating(name); {
+		scale, isService := d.Cluster.Scales.Get(name)
+		host, skip := ServingHost(d.Cluster, name), state.SkipReleaseBackup{Revision: ro.Revision, Service: name}
+		switch job := migrating(d, name); {
 		case busy:
-		case gainsStorage(previous.Spec, r.Cluster.Spec, name):
+		case gainsStorage(previous.Spec, d.Cluster.Spec, name):
 			// The backup would read storage that no instance has created yet.
 			skip.Why = "the release changes its storage"
-			r.do(skip, skip.Why)
+			d.do(skip, skip.Why)
 		case job != "":
-			r.pend(name, "the backup before the release is waiting for "+job+" to finish")
+			d.pend(name, "the backup before the release is waiting for "+job+" to finish")
 		case host != "":
-			r.do(state.BeginTask{Kind: state.TaskBackup, Service: name, Host: host, By: release.By, Before: ro.Revision}, "before the release")
+			d.do(state.BeginTask{Kind: state.TaskBackup, Service: name, Host: host, By: release.By, Before: ro.Revision}, "before the release")
 		case isService && scale.Wanted() == 0:
 			skip.Why = "it is stopped"
-			r.do(skip, skip.Why)
-		case slices.ContainsFunc(append(dependencies(r.Cluster.Spec, name), name), ro.Of) && !r.Now.Before(ro.Began.Add(backupPatience)):
+			d.do(skip, skip.Why)
+		case slices.ContainsFunc(append(dependencies(d.Cluster.Spec, name), name), ro.Of) && !d.Now.Before(ro.Began.Add(backupPatience)):
 			skip.Why = "it is down, and the release may be its repair"
-			r.do(skip, skip.Why)
+			d.do(skip, skip.Why)
 		default:
-			r.pend(name, "the backup before the release is waiting for "+backupAwaits(r.Cluster, name))
+			d.pend(name, "the backup before the release is waiting for "+backupAwaits(d.Cluster, name))
 		}
 	}
 }
