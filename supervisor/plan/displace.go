@@ -7,8 +7,8 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// The main project has the first claim on memory. As a last resort, after previews, parked instances, its
-// own outdated instances and the host pool, it displaces stateless instances of permanent side projects.
+// The main project has the first claim on memory. As a last resort (see freeMemory), it displaces
+// stateless instances of permanent side projects.
 
 // displacement is a way to free memory for an instance of the main project.
 type displacement struct {

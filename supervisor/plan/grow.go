@@ -123,25 +123,12 @@ func awaitsStart(c state.Cluster, s state.Service) string {
 	return ""
 }
 
-// place places one instance on the best host, or evicts side projects for it. It reports whether the next
+// place places one instance on the best host, or frees memory for it. It reports whether the next
 // instance may follow.
 func (r *round) place(s state.Service) bool {
 	host, why := r.choose(s)
 	if host == "" {
-		on := r.evictParked(r.withSidecars(s))
-		if on != "" {
-			why = "parked instances on " + on + " are being removed to free memory"
-		} else if s.Hash == r.Cluster.Spec.Services[s.Name].Hash {
-			why = cmp.Or(r.makeRoom(r.withSidecars(s)), why)
-		}
-		if on == "" && !r.makingRoom[s.Name] {
-			if !r.surgeCanWait(s) && r.displace(r.withSidecars(s)) {
-				return !s.Global
-			}
-			r.blocked[s.Name] = r.withSidecars(s)
-		}
-		r.Pending[s.Name] = why
-		return false
+		return r.freeMemory(s, why)
 	}
 	if r.reclaimInstance(host, r.withSidecars(s)) {
 		// chooseGlobal would choose the same host again.
