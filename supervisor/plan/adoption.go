@@ -18,17 +18,20 @@ func adoptionUndecided(c state.Cluster, s state.Service) string {
 	t, _ := c.Takeovers.Get(s.Name)
 	switch hosts, found := c.ForeignOf(s.Name); {
 	case t.State == state.TakeoverReturned:
-		return fmt.Sprintf("its containers were given back; adopt them again (supervisord adopt), or start the service alongside them (supervisord adopt --ignore %s)", s.Name)
+		return fmt.Sprintf("its containers were given back; adopt them again (supervisord adopt), "+
+			"or start the service alongside them (supervisord adopt --ignore %s)", s.Name)
 	case t.State == state.TakeoverWaiting && len(found) > 0:
 		var names []string
 		for n, f := range found {
 			names = append(names, f.Name+" on "+hosts[n])
 		}
 		if s.SidecarOf() != "" {
-			return fmt.Sprintf("docker compose is running it: %s; a sidecar cannot be adopted, so adopt %s and then remove those containers",
+			return fmt.Sprintf("docker compose is running it: %s; a sidecar cannot be adopted, "+
+				"so adopt %s and then remove those containers",
 				strings.Join(names, ", "), s.SidecarOf())
 		}
-		return fmt.Sprintf("docker compose is running it: %s; adopt those containers (supervisord adopt), or start the service alongside them (supervisord adopt --ignore %s)", strings.Join(names, ", "), s.Name)
+		return fmt.Sprintf("docker compose is running it: %s; adopt those containers (supervisord adopt), "+
+			"or start the service alongside them (supervisord adopt --ignore %s)", strings.Join(names, ", "), s.Name)
 	}
 	for range c.Of(s.Name) {
 		// The service already has instances.

@@ -22,7 +22,8 @@ func (d *draft) do(cmd state.Command, why string) bool {
 	if d.Cluster.CanPropose(cmd) != nil {
 		return false
 	}
-	after, errs := state.Apply(d.Cluster, d.Cluster.Index+1, state.Proposal{At: d.Now, Commands: []state.Command{cmd}, Corrections: d.Cluster.Corrections})
+	p := state.Proposal{At: d.Now, Commands: []state.Command{cmd}, Corrections: d.Cluster.Corrections}
+	after, errs := state.Apply(d.Cluster, d.Cluster.Index+1, p)
 	if errs[0] != nil {
 		return false
 	}

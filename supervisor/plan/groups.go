@@ -91,7 +91,8 @@ func sharedPlace(spec state.Spec, service, other string) string {
 }
 
 func tiedByFile(s state.Service) error {
-	return unavailable("only the writable file %s ties %s to its host; copy the file to the other hosts and mount it with :ro or x-shared: any", s.MountedFiles[0], s.Name)
+	return unavailable("only the writable file %s ties %s to its host; "+
+		"copy the file to the other hosts and mount it with :ro or x-shared: any", s.MountedFiles[0], s.Name)
 }
 
 // canMove returns nil, or the *Refusal that explains why the data of a service
@@ -108,11 +109,14 @@ func canMove(c state.Cluster, s state.Service, source state.Host, o TaskOrder) e
 		}
 	case missing:
 		return &Refusal{
-			Reason: RefusalUnavailable, Message: fmt.Sprintf("%s of %s is missing on %s, so a move would start it empty", lost.Mount().Place(), lost.Service, lost.Host),
+			Reason: RefusalUnavailable,
+			Message: fmt.Sprintf("%s of %s is missing on %s, so a move would start it empty",
+				lost.Mount().Place(), lost.Service, lost.Host),
 			Hint: fmt.Sprintf("restore the files first, or give them up: supervisord volumes forget %s --host %s", lost.Source, lost.Host),
 		}
 	case !c.Supports(stateformat.Stages) && (s.OneHost || s.Once() || len(c.Spec.StorageGroupOf(s.Name)) > 1):
-		return unavailable("the data of %s belongs to a job, or to several instances or services; upgrade all hosts before you move it", s.Name)
+		return unavailable("the data of %s belongs to a job, or to several instances or services; "+
+			"upgrade all hosts before you move it", s.Name)
 	}
 	if err := canJoin(c, t, o.Join); err != nil {
 		return err
@@ -127,7 +131,8 @@ func canJoin(c state.Cluster, t state.Task, join bool) error {
 		if holder == "" {
 			return &Refusal{
 				Reason: RefusalUnavailable, Message: fmt.Sprintf("a service on %s has data inside %s", t.Host, m.Place()),
-				Hint: fmt.Sprintf("move that service instead: supervisord data move %s --to %s", c.SharerOf(t.Service, m, t.Host), t.Source),
+				Hint: fmt.Sprintf("move that service instead: supervisord data move %s --to %s",
+					c.SharerOf(t.Service, m, t.Host), t.Source),
 			}
 		}
 		if lost, missing := c.MissingStorage(state.Task{Service: holder}); missing && lost.Mount().Overlaps(m) {
@@ -139,8 +144,10 @@ func canJoin(c state.Cluster, t state.Task, join bool) error {
 	}
 	m := t.Transfer.Joined[0]
 	return &Refusal{
-		Reason: RefusalUnavailable, Message: fmt.Sprintf("%s has its own copy of %s on %s", holderOf(c, t.Service, m, t.Host), m.Place(), t.Host),
-		Hint: fmt.Sprintf("with --join, %s switches to that copy, and its files are stored alongside it in %s", t.Service, t.CopyOf(m).Place()),
+		Reason:  RefusalUnavailable,
+		Message: fmt.Sprintf("%s has its own copy of %s on %s", holderOf(c, t.Service, m, t.Host), m.Place(), t.Host),
+		Hint: fmt.Sprintf("with --join, %s switches to that copy, and its files are stored alongside it in %s",
+			t.Service, t.CopyOf(m).Place()),
 	}
 }
 
@@ -159,7 +166,10 @@ func canTakeAlong(c state.Cluster, t state.Task) error {
 		case !c.SuitsFiles(s, t.Source, t.Host):
 			return otherPlatform(name, t.Source, t.Host)
 		case name != t.Service && slices.ContainsFunc(instances, state.Instance.IsAdopted):
-			return &Refusal{Reason: RefusalUnavailable, Message: name + " still runs in a container that docker compose created", Hint: "replace it first: supervisord adopt finish"}
+			return &Refusal{
+				Reason: RefusalUnavailable, Message: name + " still runs in a container that docker compose created",
+				Hint: "replace it first: supervisord adopt finish",
+			}
 		}
 	}
 	return canRunAll(c, t.Services(), t.Host)

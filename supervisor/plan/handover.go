@@ -46,7 +46,8 @@ func blocksSuccessor(c state.Cluster, old, next state.Service) bool {
 	// A removed dependency stops only after old, and its own successor may need its data.
 	for i := range owned(c, c.Instances) {
 		_, defined := c.Spec.Services[i.Service]
-		if !defined && c.HoldsData(i) && slices.ContainsFunc(old.DependsOn, func(d state.Dependency) bool { return d.Service == i.Service }) {
+		isService := func(d state.Dependency) bool { return d.Service == i.Service }
+		if !defined && c.HoldsData(i) && slices.ContainsFunc(old.DependsOn, isService) {
 			return true
 		}
 	}

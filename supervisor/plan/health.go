@@ -50,7 +50,8 @@ func (r *round) heal(s state.Service) (suspicion string) {
 	}
 	panics := 2*len(unhealthy) > ready
 	if panics && len(unhealthy) > 1 && busy < len(unhealthy) {
-		suspicion = fmt.Sprintf("%d of %d instances are unhealthy (%s: %s)", len(unhealthy), ready, unhealthy[0].Name, unhealthy[0].Unhealthy)
+		suspicion = fmt.Sprintf("%d of %d instances are unhealthy (%s: %s)",
+			len(unhealthy), ready, unhealthy[0].Name, unhealthy[0].Unhealthy)
 	}
 	slices.SortFunc(unhealthy, func(a, b state.Instance) int {
 		return cmp.Or(a.UnhealthySince.Compare(b.UnhealthySince), cmp.Compare(a.ID, b.ID))

@@ -117,7 +117,8 @@ func scheduleJob(d *draft, s state.Service) {
 	j := s.Job
 	run, _ := d.Cluster.Jobs.Get(s.Name)
 	if run.Schedule != j.Schedule || run.Timezone != j.Timezone || skipsRun(j.Schedule, j.Timezone, run.Next, d.Now) {
-		d.do(state.ScheduleJob{Service: s.Name, Schedule: j.Schedule, Timezone: j.Timezone, Next: next(j.Schedule, j.Timezone, d.Now)}, "schedule")
+		at := next(j.Schedule, j.Timezone, d.Now)
+		d.do(state.ScheduleJob{Service: s.Name, Schedule: j.Schedule, Timezone: j.Timezone, Next: at}, "schedule")
 		return
 	}
 	at, then, isDue := due(j.Schedule, j.Timezone, run.Next, d.Now)
@@ -214,7 +215,9 @@ func dependents(spec state.Spec, job string) []string {
 	found := []string{job}
 	for n := 0; n < len(found); n++ {
 		for _, name := range sortedNames(spec.Services) {
-			waits := slices.ContainsFunc(spec.Services[name].DependsOn, func(d state.Dependency) bool { return d.Completed && d.Service == found[n] })
+			waits := slices.ContainsFunc(spec.Services[name].DependsOn, func(d state.Dependency) bool {
+				return d.Completed && d.Service == found[n]
+			})
 			if waits && !slices.Contains(found, name) {
 				found = append(found, name)
 			}

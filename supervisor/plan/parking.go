@@ -12,7 +12,8 @@ import (
 // mayPark reports whether an instance removed by a scale-in should be parked.
 // Adopted containers are never parked, so that they can be returned unchanged.
 func (r *round) mayPark(s state.Service, i state.Instance) bool {
-	return s.Parking != nil && !r.held(s) && (s.Parking.For > 0 || comingParked(r.Cluster, s) < s.Parking.Spares) && !s.Stateful && i.Phase == state.Ready &&
+	return s.Parking != nil && !r.held(s) && (s.Parking.For > 0 || comingParked(r.Cluster, s) < s.Parking.Spares) &&
+		!s.Stateful && i.Phase == state.Ready &&
 		!i.IsAdopted() && i.Unhealthy == "" && r.unwanted(s, i) == "" && r.Cluster.CanPropose(state.Drain{Park: true}) == nil
 }
 
@@ -125,7 +126,8 @@ func (r *round) tidyParked(s state.Service) {
 		switch {
 		case n < spares:
 		case n >= room:
-			r.do(state.Drain{ID: i.ID, Why: fmt.Sprintf("%s has reached its maximum of %d", s.Name, maxInstancesOf(s, scale))}, "exceeds the maximum")
+			why := fmt.Sprintf("%s has reached its maximum of %d", s.Name, maxInstancesOf(s, scale))
+			r.do(state.Drain{ID: i.ID, Why: why}, "exceeds the maximum")
 		case !r.Now.Before(until):
 			r.do(state.Drain{ID: i.ID, Why: fmt.Sprintf("it was parked for %s", s.Parking.For)}, "parking time expired")
 		default:
@@ -166,7 +168,8 @@ func (r *round) startSpares(s state.Service, n int) {
 		if host == "" || r.free[host].evicts(r.withSidecars(s).Container.Resources.Memory()) {
 			return
 		}
-		if !r.do(state.Place{Service: s.Name, Slot: freeSlot(r.Cluster, s), Host: host, Revision: s.Hash, Why: why, Spare: true}, "a spare is missing") {
+		cmd := state.Place{Service: s.Name, Slot: freeSlot(r.Cluster, s), Host: host, Revision: s.Hash, Why: why, Spare: true}
+		if !r.do(cmd, "a spare is missing") {
 			return
 		}
 		r.free[host].take(s.Name, s)

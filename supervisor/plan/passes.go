@@ -145,10 +145,13 @@ func actingPasses() []Pass {
 			run:      (*round).measureDemand,
 		}, {
 			Name: "jobs", Reads: []Fact{FactRoom, FactSuspects, FactStages}, Writes: []Fact{FactRoom, FactPending},
-			Commands: []state.Command{state.Place{}, state.Drain{}, state.RunJob{}, state.ScheduleJob{}, state.ResumeWorker{}, state.Fail{}, state.Note{}},
-			run:      each(func(r *round, s state.Service) { r.runJob(s) }),
+			Commands: []state.Command{
+				state.Place{}, state.Drain{}, state.RunJob{}, state.ScheduleJob{}, state.ResumeWorker{}, state.Fail{}, state.Note{},
+			},
+			run: each(func(r *round, s state.Service) { r.runJob(s) }),
 		}, {
-			Name: "replicas", Reads: []Fact{FactDays, FactRoom, FactSuspects, FactDoubts, FactStages}, Writes: []Fact{FactRoom, FactPending},
+			Name:  "replicas",
+			Reads: []Fact{FactDays, FactRoom, FactSuspects, FactDoubts, FactStages}, Writes: []Fact{FactRoom, FactPending},
 			Commands: []state.Command{state.Place{}, state.Unpark{}, state.Drain{}, state.ResizeInstance{}},
 			run:      (*round).reconcileAll,
 		}, {

@@ -17,7 +17,8 @@ func Unrestorable(a state.Archive, p state.Point) string {
 	if len(windows) == 0 {
 		return p.Service + " has no continuous backup that can be restored"
 	}
-	return fmt.Sprintf("%s cannot be restored to %s; its continuous backup covers the time %s", p.Service, p.At.UTC().Format(time.RFC3339), strings.Join(windows, " and "))
+	return fmt.Sprintf("%s cannot be restored to %s; its continuous backup covers the time %s",
+		p.Service, p.At.UTC().Format(time.RFC3339), strings.Join(windows, " and "))
 }
 
 // replayHost is TaskHost for an order whose backup is a point of a continuous backup.
@@ -38,7 +39,10 @@ func replayHost(c state.Cluster, o TaskOrder, p state.Point) (service, host stri
 	source := serviceOf(c, p.Service)
 	switch host = DataHost(c, into); {
 	case o.To != "" && (!other || o.Kind != state.TaskRestore):
-		return "", "", &Refusal{Reason: RefusalInvalid, Message: fmt.Sprintf("to %q: a point in time is restored as a whole server; expected service:NAME", o.To)}
+		return "", "", &Refusal{
+			Reason:  RefusalInvalid,
+			Message: fmt.Sprintf("to %q: a point in time is restored as a whole server; expected service:NAME", o.To),
+		}
 	case !exists:
 		return "", "", &Refusal{Reason: RefusalUnknown, Message: fmt.Sprintf("service %q not found", into)}
 	case o.Kind == state.TaskDrill:
@@ -46,7 +50,10 @@ func replayHost(c state.Cluster, o TaskOrder, p state.Point) (service, host stri
 			return "", "", unavailable("%s is stored only on host %s, which is not available", b.ID, b.Host)
 		}
 	case host == "":
-		return "", "", &Refusal{Reason: RefusalUnavailable, Message: into + " has no storage on an available host", Hint: "if its host is lost, run supervisord data recover " + into}
+		return "", "", &Refusal{
+			Reason: RefusalUnavailable, Message: into + " has no storage on an available host",
+			Hint: "if its host is lost, run supervisord data recover " + into,
+		}
 	case o.From == "" && !b.ReadableOn(host):
 		return "", "", unavailable("%s is stored only on host %s, and %s runs on %s", b.ID, b.Host, into, host)
 	case o.From == "" && !c.SuitsFiles(source, c.HomeOf(source), host):

@@ -201,7 +201,8 @@ func (r *round) replaceable(s state.Service, i state.Instance) (unfit string, di
 	}
 	// Unlike a permanent host, a machine is drained without an operator who accepts the loss of an instance.
 	waits := r.Cluster.InPool(i.Host) && !s.Global && r.free.hasEngine(i.Host)
-	if i.Revision == s.Hash && !waits || i.IsAdopted() || r.Cluster.Rollout.Back || host != "" && !s.Global || r.fitsWithout(s, i.Host, []state.Instance{i}) {
+	if i.Revision == s.Hash && !waits || i.IsAdopted() || r.Cluster.Rollout.Back || host != "" && !s.Global ||
+		r.fitsWithout(s, i.Host, []state.Instance{i}) {
 		return "", false
 	}
 	if h, _ := r.Cluster.Hosts.Get(i.Host); s.Global && !s.Eligible(h) {

@@ -215,7 +215,8 @@ func (s backupSchedule) wakeFor(at time.Time, failures state.Streak) {
 func (s backupSchedule) beginRestoreTest(line state.BackupLine) bool {
 	at, then, isDue := due(s.policy.Verify, s.policy.Timezone, line.VerifyNext, s.Now)
 	newest, ok := newestBackup(s.Cluster, s.name)
-	retry := s.policy.Verify != "" && line.Drill.Count > 0 && !s.Now.Before(line.Drill.Retry) && newest.Damaged == "" && newest.Began.After(time.Time{})
+	retry := s.policy.Verify != "" && line.Drill.Count > 0 && !s.Now.Before(line.Drill.Retry) &&
+		newest.Damaged == "" && newest.Began.After(time.Time{})
 	first := s.policy.Verify != "" && line.Drill.Count == 0 && ok && neverRestoreTested(s.Cluster, s.name)
 	if !ok || !isDue && !retry && !first {
 		s.wakeFor(line.VerifyNext, line.Drill)

@@ -211,7 +211,8 @@ func backUpBeforeRelease(d *draft) {
 		case job != "":
 			d.pend(name, "the backup before the release is waiting for "+job+" to finish")
 		case host != "":
-			d.do(state.BeginTask{Kind: state.TaskBackup, Service: name, Host: host, By: release.By, Before: ro.Revision}, "before the release")
+			cmd := state.BeginTask{Kind: state.TaskBackup, Service: name, Host: host, By: release.By, Before: ro.Revision}
+			d.do(cmd, "before the release")
 		case isService && scale.Wanted() == 0:
 			skip.Why = "it is stopped"
 			d.do(skip, skip.Why)

@@ -38,7 +38,8 @@ func (r *round) standby(s state.Service) {
 func (r *round) awaitsStandby(s state.Service) bool {
 	p, _ := r.Cluster.Pairs.Get(s.Name)
 	h, _ := r.Cluster.Hosts.Get(p.Standby.Host)
-	if p.Standby.Stage != state.StandbyBuilt || h.IsLost() || p.Failures > 0 || p.Switch.Phase != "" || standbyIdleReason(r.Cluster, s, p) != "" {
+	if p.Standby.Stage != state.StandbyBuilt || h.IsLost() || p.Failures > 0 || p.Switch.Phase != "" ||
+		standbyIdleReason(r.Cluster, s, p) != "" {
 		return false
 	}
 	r.runStandby(s, true)

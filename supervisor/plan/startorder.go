@@ -98,7 +98,8 @@ func updateBegan(c state.Cluster, service string) (time.Time, bool) {
 // updating reports whether a service is being updated and is not ready for its dependents yet.
 func (r *round) updating(s state.Service) bool {
 	scale, _ := r.Cluster.Scales.Get(s.Name)
-	if _, ok := updateBegan(r.Cluster, s.Name); !ok || s.Once() || scale.Wanted() == 0 || r.Cluster.Completed(s.Name) || adoptionUndecided(r.Cluster, s) != "" {
+	if _, ok := updateBegan(r.Cluster, s.Name); !ok || s.Once() || scale.Wanted() == 0 || r.Cluster.Completed(s.Name) ||
+		adoptionUndecided(r.Cluster, s) != "" {
 		return false
 	}
 	_, adopting := adoptionFinishing(r.Cluster)
