@@ -45,15 +45,20 @@ func TestSidecarsConverge(t *testing.T) {
 		try := func(cmds ...state.Command) {
 			w.Cluster, _ = state.Apply(w.Cluster, w.Index+1, state.Proposal{At: w.now, Commands: cmds})
 		}
+		stops := 0
 		for range rapid.IntRange(1, 8).Draw(rt, "steps") {
 			service := rapid.SampledFrom([]string{"web", "proxy"}).Draw(rt, "service")
 			if rapid.Bool().Draw(rt, "release") {
 				w.release(drawPair(rt, stateful, memory)...)
 			} else {
-				try(rapid.SampledFrom([]state.Command{
+				cmd := rapid.SampledFrom([]state.Command{
 					state.LoseHost{Name: "b"}, state.HostReturned{Name: "b"}, state.DrainHost{Name: "a"},
 					state.RestartService{Service: service, By: "root"}, state.StopService{Service: service, By: "root"},
-				}).Draw(rt, "command"))
+				}).Draw(rt, "command")
+				if _, ok := cmd.(state.StopService); ok {
+					stops++
+				}
+				try(cmd)
 			}
 			w.runPairsFor(rapid.SampledFrom([]int{1, 2, 3, 20}).Draw(rt, "rounds"))
 		}
@@ -65,8 +70,10 @@ func TestSidecarsConverge(t *testing.T) {
 		want := 0
 		for name, s := range w.Spec.Services {
 			scale, _ := w.Scales.Get(name)
-			if want += scale.Wanted(); s.Hash == "bad" && w.Rollout.Revision == 0 {
-				return // it was released while the service was stopped
+			// A definition that was released while its service was stopped counts as healthy. A later
+			// release may roll back to that definition, and must then report that it has stalled.
+			if want += scale.Wanted(); s.Hash == "bad" && (w.Rollout.Revision == 0 || w.Rollout.Back && w.Rollout.Stalled && stops > 0) {
+				return
 			}
 		}
 		if w.Rollout.Revision != 0 || count(w.Cluster, state.Ready) != want || w.Instances.Len() != want {
