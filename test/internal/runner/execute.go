@@ -43,6 +43,10 @@ func (r *runner) command(ctx context.Context, s stage, name string, args ...stri
 	if s.race {
 		env = append(env, "CGO_ENABLED=1")
 	}
+	// A change must not fail on a rare case that it has nothing to do with. The full tier looks for those.
+	if s.tier != testenv.TierFull && os.Getenv("RAPID_SEED") == "" {
+		env = append(env, "RAPID_SEED=1")
+	}
 	if r.guard != nil && s.tier != testenv.TierUnit {
 		env = append(env, "DOCKER_HOST=unix://"+r.guard.socket)
 	}
