@@ -116,7 +116,7 @@ func eachJSONField(t *testing.T, visit func(pkg, name string, field *ast.Field))
 		case *ast.StructType:
 			if strings.HasPrefix(pkg, "cmd/") {
 				add(pkg, "cli", n)
-			} else if strings.HasPrefix(pkg, "supervisor/api") {
+			} else if strings.HasPrefix(pkg, "supervisor/api") && pkg != "supervisor/api/internal/openapi" {
 				add(pkg, "api", n)
 			}
 		}
