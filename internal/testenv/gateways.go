@@ -66,7 +66,11 @@ func serve(t testing.TB, address, program string, args ...string) {
 		_ = cmd.Wait() // the output has the cause of an early exit
 	}()
 	t.Cleanup(func() {
-		_ = cmd.Process.Signal(syscall.SIGINT) // fails if it has exited
+		// uWSGI sometimes survives SIGINT. Kill fails if the server has exited.
+		if cmd.Process.Kill() == nil {
+			// php-fpm has its workers in a process group. The other servers have no group.
+			_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
+		}
 		<-exited
 	})
 	wait.Until(t, program+" listens", func(context.Context) error {

@@ -18,9 +18,14 @@ import (
 	"github.com/supervisord/supervisord/internal/testenv"
 )
 
-// hangLimit ends a test binary with a dump of its goroutines. Waits have their own limits, so only
-// a test that is blocked elsewhere reaches this one.
-const hangLimit = time.Hour
+// hangLimit returns the time after which a test binary exits with a dump of its goroutines. Waits have
+// their own limits, so only a test that is blocked elsewhere reaches this one.
+func hangLimit(tier testenv.Tier) time.Duration {
+	if tier == testenv.TierUnit {
+		return 10 * time.Minute
+	}
+	return time.Hour
+}
 
 // An outcome is what happened in a stage.
 type outcome struct {
@@ -166,7 +171,7 @@ func (r *runner) saveLog(s stage, pkg, text string) error {
 func (r *runner) executeBinary(ctx context.Context, s stage, tests catalog, t *transcript) error {
 	pkg := tests[0].pkg
 	binary := r.command(ctx, s, r.binary(pkg, s.race), append([]string{
-		"-test.v=test2json", "-test.paniconexit0", "-test.timeout=" + hangLimit.String(),
+		"-test.v=test2json", "-test.paniconexit0", "-test.timeout=" + hangLimit(s.tier).String(),
 		fmt.Sprint("-test.parallel=", max(1, s.parallel)), "-test.run=^(" + strings.Join(tests.names(), "|") + ")$",
 	}, s.flags...)...)
 	binary.Dir = filepath.Join(r.root, pkg)
