@@ -31,9 +31,12 @@ func (v View) standbys() (all []Problem) {
 		problem := Problem{Severity: state.SeverityWarning, Subject: "standby of " + name, Service: name}
 		if why := v.standbyUnready(p); why != "" {
 			problem.Key, problem.Summary = StandbyNotReady, fmt.Sprintf("%s has no standby that can take over: %s", name, why)
-			problem.Hint = cmp.Or(p.Standby.Unfit, p.Error, "run supervisord databases to follow its progress")
-			if p.PromotionFailed(c) {
-				problem.Severity, problem.Hint = state.SeverityError, cmp.Or(p.Standby.Unfit, p.Error)+"; "+cancelHint(c, p)
+			problem.Hint = "run supervisord databases to follow its progress"
+			if cause := cmp.Or(p.Standby.Unfit, p.Error); p.PromotionFailed(c) {
+				problem.Severity, problem.Hint = state.SeverityError, cause+"; "+cancelHint(c, p)
+			} else if cause != "" {
+				// Lists of problems show only the summary, which would otherwise suggest progress.
+				problem.Summary += "; last error: " + cause
 			}
 			all = append(all, problem)
 		}
