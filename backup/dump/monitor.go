@@ -71,7 +71,8 @@ type Monitor struct {
 
 	session *session
 	end     context.CancelFunc
-	asked   int
+	// untilSize is the number of polls before the next size query.
+	untilSize int
 	// size and maxSize are cached from the last size query.
 	size, maxSize int64
 }
@@ -134,21 +135,25 @@ while read -r what mark; do
 done
 `
 
-// sizeEvery is the number of polls between size queries, which make the server
-// stat every file.
-const sizeEvery = 20
+// A size query makes the server stat every file. The number of polls from one query to the next
+// is therefore the query's duration divided by sizeCostPerPoll, within these limits.
+const (
+	minSizeEvery    = 4
+	maxSizeEvery    = 20
+	sizeCostPerPoll = 150 * time.Millisecond
+)
 
 // Look polls the server. After an error, the next call starts over.
 func (m *Monitor) Look(ctx context.Context) (Activity, error) {
 	if m.session == nil {
 		own, end := m.ctx()
-		m.session, m.end, m.asked = m.open(own), end, 0
+		m.session, m.end, m.untilSize = m.open(own), end, 0
 	}
 	what := "some"
-	if m.asked%sizeEvery == 0 {
+	if m.untilSize == 0 {
 		what = "all"
 	}
-	m.asked++
+	began := time.Now()
 	lines, err := m.session.say(ctx, what+" "+m.session.mark+"\n")
 	if err != nil {
 		m.Close()
@@ -156,17 +161,19 @@ func (m *Monitor) Look(ctx context.Context) (Activity, error) {
 	}
 	if err := failed(lines, m.session.mark); err != nil {
 		// Query the sizes again on the next poll.
-		m.asked = 0
+		m.untilSize = 0
 		return Activity{}, err
 	}
 	a, err := m.read(lines)
 	if err != nil {
-		m.asked = 0
+		m.untilSize = 0
 		return a, err
 	}
 	if what == "all" {
 		m.size, m.maxSize = a.Size, a.MaxSize
+		m.untilSize = min(max(int(time.Since(began)/sizeCostPerPoll), minSizeEvery), maxSizeEvery)
 	}
+	m.untilSize--
 	a.Size, a.MaxSize = m.size, m.maxSize
 	return a, nil
 }

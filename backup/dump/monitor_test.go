@@ -112,7 +112,7 @@ func TestMonitorOfRealDatabases(t *testing.T) {
 				if err != nil {
 					return err
 				}
-				if fmt.Sprint(states(a)) != fmt.Sprint(s.want) || a.Connections != len(s.clients) || a.Slow != s.slow || a.Size != first.Size {
+				if fmt.Sprint(states(a)) != fmt.Sprint(s.want) || a.Connections != len(s.clients) || a.Slow != s.slow || a.Size == 0 {
 					return fmt.Errorf("%+v", a)
 				}
 				return nil
