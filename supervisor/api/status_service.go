@@ -89,14 +89,15 @@ func (v view) usage(h state.Host) *HostUsage {
 	return &HostUsage{CPU: use.CPU, Memory: use.Memory, Disk: use.Disk}
 }
 
-// countsTraffic returns false if no host that has reported can count its requests.
+// countsTraffic returns false if no host that has reported can count its requests, or if the
+// leader has no measurements yet.
 func (v view) countsTraffic() bool {
 	for _, f := range v.local.Facts {
 		if !f.TrafficUnknown {
 			return true
 		}
 	}
-	return len(v.local.Facts) == 0
+	return len(v.local.Facts) == 0 && len(v.local.Samples) > 0
 }
 
 // summarize fills in a service's overall state and what its clients get.

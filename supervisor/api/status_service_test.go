@@ -69,4 +69,8 @@ func TestUnknownTrafficIsNotZero(t *testing.T) {
 			t.Errorf("unknown %t: got %+v, %v", unknown, s.Traffic, err)
 		}
 	}
+	b.SetLocal(func(l *api.Local) { l.Facts, l.Samples = nil, nil })
+	if s, err := c.Service(t.Context(), "backend"); err != nil || s.Traffic != nil {
+		t.Errorf("before the leader's first report: got %+v, %v", s.Traffic, err)
+	}
 }

@@ -216,7 +216,7 @@ type Service struct {
 	// host that is not lost.
 	Serving int `json:"serving"`
 	// Hostnames, TLS and Traffic are omitted if the service has no ingress. Traffic is also
-	// omitted if no host can read its access log.
+	// omitted if no host can read its access log, and for a few seconds after an election.
 	Hostnames []string `json:"hostnames,omitempty"`
 	TLS       bool     `json:"tls,omitzero"`
 	Traffic   *Traffic `json:"traffic,omitempty"`

@@ -58,7 +58,8 @@ type Facts struct {
 	// Stalled is the reason the daemon's loop counts as stalled, or empty if it
 	// is not.
 	Stalled string `json:"stalled,omitempty"`
-	// TrafficUnknown is set if the host cannot count the requests to its nginx.
+	// TrafficUnknown is set if the host cannot count the requests to its nginx, or if a new
+	// leader has too few reports to compute their rate.
 	TrafficUnknown bool `json:"traffic_unknown,omitempty"`
 	// Quiet maps the unused sites that may sleep, and whose requests this host can hold, to the time
 	// since they were last used. CannotHold is the reason why the host keeps sites awake, or "".

@@ -34,6 +34,8 @@ type clients struct {
 	// heard maps host name to the reports in the window, preceded by the last
 	// report before the window.
 	heard map[string][]heard
+	// began is when the first report arrived.
+	began time.Time
 	// instances and services hold the response times of all hosts' reports, by
 	// instance ID and by service name.
 	instances, services window
@@ -70,6 +72,9 @@ func (k *clients) add(now time.Time, r exchange.Report) {
 	if n := len(all); n > 0 && now.Before(all[n-1].at) {
 		// The cluster time was set back.
 		*k, all = clients{heard: map[string][]heard{}}, nil
+	}
+	if k.began.IsZero() {
+		k.began = now
 	}
 	h := heard{at: now, Report: r, traffic: make([]row, 0, len(r.Traffic))}
 	record := func(s *series, counts accesslog.Counts) {
@@ -111,6 +116,10 @@ func (k *clients) expire(now time.Time) {
 	k.services.expire(now.Add(-clientsWindow))
 	maps.DeleteFunc(k.heard, func(_ string, all []heard) bool { return now.Sub(all[len(all)-1].at) > seriesLife/2 })
 }
+
+// warmingUp reports whether the reports cover less than one window, as on a new leader. A rate
+// needs two reports of each host, so the rates may still be too low.
+func (k *clients) warmingUp(now time.Time) bool { return now.Sub(k.began) < clientsWindow }
 
 // requestStats holds the request metrics of one or more instances.
 type requestStats struct {

@@ -388,5 +388,11 @@ func (k *Collector) Measured() exchange.Round {
 	for host, c := range k.clocks {
 		r.Skew[host] = c.Ahead
 	}
+	if k.demand.warmingUp(k.now()) {
+		for host, f := range r.Facts {
+			f.TrafficUnknown = true
+			r.Facts[host] = f
+		}
+	}
 	return r
 }

@@ -176,3 +176,15 @@ func TestServiceTotalsKeepTheirWireKey(t *testing.T) {
 		t.Errorf("the planner gets %+v, want only the instance", v.Traffic)
 	}
 }
+
+func TestTrafficIsUnknownUntilANewLeaderHasAWindowOfReports(t *testing.T) {
+	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	k := NewCollector(func() time.Time { return now })
+	for elapsed := time.Duration(0); elapsed <= clientsWindow; elapsed += time.Second {
+		k.Report(exchange.Report{Host: "a", At: now})
+		if got, want := k.Measured().Facts["a"].TrafficUnknown, elapsed < clientsWindow; got != want {
+			t.Errorf("after %s: unknown is %t, want %t", elapsed, got, want)
+		}
+		now = now.Add(time.Second)
+	}
+}
