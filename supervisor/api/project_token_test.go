@@ -201,3 +201,17 @@ func TestProjectTokenRunsAPreview(t *testing.T) {
 		t.Errorf("the audit trail lacks the deploy: %s", trail)
 	}
 }
+
+func TestProjectTokenIsToldWhatADeniedRequestNeeds(t *testing.T) {
+	d, _ := withProjects(t)
+	key := d.projectToken(state.APIDeploy, "pr-*")
+	for path, want := range map[string]string{
+		"/v1/backups":           "select one of them with --project",
+		"/v1/backups?project=*": "requires a token that was created without --projects",
+	} {
+		w := respond(d.tcp, request(t, http.MethodGet, path, "", key, false))
+		if w.Code != http.StatusForbidden || !strings.Contains(w.Body.String(), want) {
+			t.Errorf("%s: got %d %s, want %q", path, w.Code, w.Body, want)
+		}
+	}
+}

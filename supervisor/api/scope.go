@@ -80,6 +80,9 @@ func (s *server) enterProject(rt route, r *http.Request) error {
 	}
 	_, exists := c.Projects.Get(p.project)
 	switch {
+	case who.limited() && rt.namePart() == "" && r.URL.Query().Get("project") == allProjects:
+		// A command may need all projects although the user has selected one.
+		return who.outOfScope(needsClusterToken)
 	case who.limited() && !(p.explicit && who.allows(p.project)):
 		return who.outOfScope("select one of them with --project")
 	case p.project == "":
