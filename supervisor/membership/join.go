@@ -229,7 +229,7 @@ func Join(ctx context.Context, o JoinOptions) (Joined, error) {
 		if m, err := Read(o.StateDir); err == nil && m != nil {
 			return Joined{}, fmt.Errorf("%w, as %s at %s", ErrMember, m.Host, m.Advertise)
 		}
-		return Joined{}, fmt.Errorf("%w; to discard that state, stop the daemon and move %s away", ErrOwnState, o.StateDir)
+		return Joined{}, fmt.Errorf("%w; to discard that state, stop the daemon and move the contents of %s away", ErrOwnState, o.StateDir)
 	}
 	m, id, err := newMember(o.StateDir, o.Host, o.Advertise, o.Address, func() (net.IP, error) { return localIPFor(ctx, o.To) })
 	if err != nil {
