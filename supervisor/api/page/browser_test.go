@@ -91,6 +91,8 @@ func TestPureModules(t *testing.T) {
 		{"core/format", `[null, 0.004, 0.256, 12.34, 1234.5, 123456].map(m.rate)`, `["–","<0.01/s","0.26/s","12.3/s","1,235/s","123K/s"]`},
 		{"core/format", `[0, 1023, 1536, 2 ** 30].map(m.bytes)`, `["0 B","1023 B","1.5 KiB","1 GiB"]`},
 		{"core/format", `[59.6, 61, 7200, 90000].map(m.duration)`, `["1m","1m 1s","2h","1d 1h"]`},
+		{"core/format", `await import("./ui/core/clock.js").then((c) => [257400, -630].map((s) => m.relative(c.now() + s * 1000)))`,
+			`["in 2d 23h","10m ago"]`},
 		{"core/format", `["r:5000/a", "r:5000/a:1.2", "a@sha256:0123456789abcdef"].map(m.version)`, `["latest","1.2","0123456789ab"]`},
 		{"core/format", `m.localTimes("at 2026-03-01T12:00:30Z: exit") === "at " + m.time("2026-03-01T12:00:30Z") + ": exit"`, `true`},
 		{"parts/ansi", `m.spans("a\x1b[1;31mb\x1b[39mc\x1b[0md").map((s) => s.text + ":" + s.classes)`, `["a:","b:ansi-1 ansi-bold","c:ansi-bold","d:"]`},

@@ -56,10 +56,10 @@ export const age = (at) => duration((now() - milliseconds(at)) / 1000);
 
 export const between = (from, to) => duration((milliseconds(to) - milliseconds(from)) / 1000);
 
-// relative shows the largest unit: "5m ago" or "in 2h".
+// relative omits the seconds after the first minute: "5m ago" or "in 2d 23h".
 export function relative(at) {
   const seconds = (milliseconds(at) - now()) / 1000;
-  const [text] = duration(Math.abs(seconds)).split(" ");
+  const text = duration(Math.abs(seconds)).replace(/ \d+s$/, "");
   return seconds > 1 ? "in " + text : text + " ago";
 }
 
