@@ -227,6 +227,12 @@ func addressesOf(all []agent.Container, relays *network.Network) map[string]stri
 		}
 	}
 	if relays != nil {
+		for _, k := range relays.Relays() {
+			for _, ip := range k.Addresses {
+				by[ip] = databases.LocalProxy
+			}
+		}
+		// The relays include the gateway.
 		for _, ip := range relays.Gateways() {
 			by[ip] = databases.Relay
 		}

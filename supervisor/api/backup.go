@@ -35,6 +35,9 @@ type Backup struct {
 	// has passed a restore test.
 	Partial    bool `json:"partial,omitzero"`
 	Restorable bool `json:"restorable"`
+	// TestError is why the last restore test failed, if the backup has never passed one and is not
+	// known to be damaged. It is omitted once the cluster no longer retains that task's result.
+	TestError string `json:"test_error,omitempty"`
 	// SharedWith lists the other services whose data a restore in place also replaces.
 	SharedWith []string `json:"shared_with,omitempty"`
 }
@@ -117,7 +120,18 @@ type BackupUse struct {
 }
 
 func (v view) backupOf(r state.BackupRecord) Backup {
-	return Backup{BackupRecord: r, Partial: len(r.Missing) > 0, Restorable: r.Restorable(), SharedWith: plan.RestoredWith(v.For(r.Service), r.Service)}
+	b := Backup{BackupRecord: r, Partial: len(r.Missing) > 0, Restorable: r.Restorable()}
+	b.SharedWith = plan.RestoredWith(v.For(r.Service), r.Service)
+	if b.Restorable || r.Damaged != "" {
+		return b
+	}
+	// The results are ordered from oldest to newest.
+	for result := range v.TaskResults.Values() {
+		if result.Kind == state.TaskDrill && result.Backup == r.ID {
+			b.TestError = result.Error
+		}
+	}
+	return b
 }
 
 func streak(s state.Streak) *Failures {

@@ -65,6 +65,21 @@ func TestBackups(t *testing.T) {
 	}
 }
 
+func TestBackupReportsItsFailedRestoreTest(t *testing.T) {
+	b, ids := backedUp(t)
+	c := client(t, api.Target{URL: serve(t, handler(b)).URL})
+	for _, failure := range []string{"no space left", "the temporary database stopped", ""} {
+		b.Must(state.BeginTask{Kind: state.TaskDrill, Service: "postgres", Host: "alpha", Backup: ids[1], By: "root"})
+		cluster, _ := b.Current()
+		task, _ := cluster.Tasks.Get("postgres")
+		b.Must(state.FinishTask{ID: task.ID, Service: "postgres", Error: failure})
+		all, err := c.Backups(t.Context(), "")
+		if err != nil || all.Backups[0].TestError != failure || all.Backups[1].TestError != "" {
+			t.Errorf("got %+v, %v, want the error %q for only the newest backup", all.Backups, err, failure)
+		}
+	}
+}
+
 // exampleWithExternalDatabase returns the example with an external database that has no
 // backups yet, and a function that fails its first backup.
 func exampleWithExternalDatabase() (b *apitest.Backend, fail func()) {

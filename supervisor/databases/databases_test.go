@@ -17,11 +17,13 @@ func TestConnectionsAreThoseOfInstances(t *testing.T) {
 	got := clientsOf(c, []dump.Client{
 		{Address: "172.18.0.3", State: "idle", Connections: 4}, {Address: "172.18.0.9", State: "idle", Connections: 9},
 		{Address: "172.18.0.3", State: "active", Connections: 2}, {State: "active", Connections: 1}, {Address: "10.0.0.7", State: "idle", Connections: 3},
-	}, map[string]string{"172.18.0.3": "web-2.7", "172.18.0.9": Relay, "172.18.0.8": "gone-1.3"})
+		{Address: "172.18.0.5", State: "idle", Connections: 2},
+	}, map[string]string{"172.18.0.3": "web-2.7", "172.18.0.9": Relay, "172.18.0.5": LocalProxy, "172.18.0.8": "gone-1.3"})
 	want := []exchange.DatabaseClient{
 		{Address: "172.18.0.9", OtherHosts: true, Connections: 9, States: map[string]int{"idle": 9}},
 		{Address: "172.18.0.3", Service: "web", Instance: "web-2", Connections: 6, States: map[string]int{"idle": 4, "active": 2}},
 		{Address: "10.0.0.7", Connections: 3, States: map[string]int{"idle": 3}},
+		{Address: "172.18.0.5", ThisHost: true, Connections: 2, States: map[string]int{"idle": 2}},
 		{Connections: 1, States: map[string]int{"active": 1}},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {

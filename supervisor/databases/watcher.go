@@ -35,13 +35,17 @@ type Options struct {
 	Cluster    Cluster
 	Containers Containers
 	// Addresses maps container address to instance ID on this host. The address
-	// of a relay, through which other hosts connect, maps to Relay.
+	// of a relay, through which other hosts connect, maps to Relay, and the address
+	// of a local proxy maps to LocalProxy.
 	Addresses func() map[string]string
 	Log       *slog.Logger
 }
 
 // Relay stands for the instances of other hosts in Options.Addresses.
 const Relay = "relay"
+
+// LocalProxy stands for this host's instances that connect through a proxy in Options.Addresses.
+const LocalProxy = "local proxy"
 
 const (
 	// interval is the time between samples.
@@ -238,7 +242,7 @@ func clientsOf(c state.Cluster, all []dump.Client, addresses map[string]string) 
 			of = &exchange.DatabaseClient{Address: k.Address, States: map[string]int{}}
 			by[k.Address] = of
 			id := addresses[k.Address]
-			of.OtherHosts = id == Relay
+			of.OtherHosts, of.ThisHost = id == Relay, id == LocalProxy
 			if i, ok := c.Instances.Get(id); ok {
 				of.Service, of.Instance = i.Service, i.Name
 			}

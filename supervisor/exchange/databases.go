@@ -49,6 +49,9 @@ type DatabaseClient struct {
 	Service    string `json:"service,omitempty"`
 	Instance   string `json:"instance,omitempty"`
 	OtherHosts bool   `json:"other_hosts,omitzero"`
+	// ThisHost is set for the local proxy through which the instances on the database's
+	// own host connect if the database has a standby.
+	ThisHost bool `json:"this_host,omitzero"`
 	// Address is empty for a client local to the server.
 	Address string `json:"address,omitempty"`
 	// Connections is the total, and States breaks it down: "active", "idle",

@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -104,9 +105,9 @@ func backupRows(all []api.Backup, now time.Time) [][]console.Cell {
 	rows := [][]console.Cell{console.Cells("BACKUP", "AGE", "SIZE", "ROWS", "VERIFIED", "COPIES")}
 	for _, b := range all {
 		verified := console.Cell{Text: "not yet", As: console.Faint}
-		switch {
-		case b.Damaged != "":
-			verified = console.Cell{Text: "failed: " + b.Damaged, As: console.Bad}
+		switch failure := cmp.Or(b.Damaged, b.TestError); {
+		case failure != "":
+			verified = console.Cell{Text: "failed: " + failure, As: console.Bad}
 			if len([]rune(verified.Text)) > maxFailureWidth {
 				verified.Text = excerpt.HeadRunes(verified.Text, maxFailureWidth-1)
 			}

@@ -20,7 +20,8 @@ func Databases(e cli.Env) *cobra.Command {
 		Short: "Show connections, size and replication of databases",
 		Long: `databases shows the load on each database and which clients hold its
 connections. It covers services in the compose file and external databases that
-are backed up. Databases are polled every 15s with the account used for backups.`,
+are backed up. Databases are polled every 15s with the account used for backups.
+Sizes are updated every minute, or up to every 5 minutes if that query is slow.`,
 		Example: "  supervisord databases",
 		Args:    cli.Want(),
 	}
@@ -101,6 +102,8 @@ func clientRows(all []api.Database) [][]console.Cell {
 			case client != "":
 			case k.OtherHosts:
 				client = "instances on other hosts"
+			case k.ThisHost:
+				client = "instances on " + d.Host
 			case k.Address == "":
 				client = "alongside the database"
 			default:

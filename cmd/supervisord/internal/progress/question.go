@@ -1,6 +1,7 @@
 package progress
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -13,7 +14,9 @@ import (
 // will do.
 func RestoreQuestion(b api.Backup, to string) string {
 	what := fmt.Sprintf("%s is a backup of %s taken at %s: %s", b.ID, b.Service, console.Stamp(b.Began), Contents(b))
-	if !b.Restorable {
+	if failure := cmp.Or(b.Damaged, b.TestError); failure != "" {
+		what += "; its last restore test failed: " + failure
+	} else if !b.Restorable {
 		what += "; it has not been verified"
 	}
 	replaces := ".\nThe restore replaces the database of %s and closes its connections. Data written since the backup will no longer be in use"

@@ -83,7 +83,8 @@ export const Databases = () => html`
 
 /** @param {Props<{backup: api.Backup}>} props */
 function BackupState({ backup: b }) {
-  if (b.damaged || b.unrestorable) return html`<${State} tone="bad" title=${b.damaged || b.unrestorable}>${b.damaged ? "Damaged" : "Test failed"}<//>`;
+  if (b.damaged || b.test_error) return html`<${State} tone="bad" title=${b.damaged || b.test_error}>${b.damaged ? "Damaged" : "Test failed"}<//>`;
+  if (b.unrestorable) return html`<${State} tone="bad" title=${b.unrestorable}>Cannot restore in place<//>`;
   if (b.partial) return html`<${State} tone="warn" title=${"Missing in " + Object.keys(b.missing).join(", ")}>Partial<//>`;
   return b.restorable ? html`<${State} tone="good">Verified<//>` : html`<${State} tone="idle">Not tested<//>`;
 }
@@ -112,7 +113,7 @@ const Backups = ({ name }) => html`
   <//>`;
 
 /** @param {api.ExchangeDatabaseClient} c */
-const clientName = (c) => c.instance || c.service || (c.other_hosts ? "Other hosts" : c.address || "Local");
+const clientName = (c) => c.instance || c.service || (c.other_hosts && "Other hosts") || (c.this_host && "Instances on the same host") || c.address || "Local";
 
 /** @type {Column<api.ExchangeDatabaseClient>[]} */
 const clientColumns = [

@@ -44,6 +44,6 @@ export const Archive = ({ archive: a }) => html`
       ["Recoverable window", a.windows?.length > 0 ? a.windows.map((w) => html`<div><${Time} at=${w.from} /> to <${Time} at=${w.to} /></div>`) : "None yet"],
       ["Not yet uploaded", format.known(a.exposure_seconds) && "The last " + format.duration(a.exposure_seconds)],
       ["Last base backup", a.last_base_backup && html`<${Ago} at=${a.last_base_backup} />`],
-      ["Last restore test", a.tested ? html`<${Ago} at=${a.tested} />` : "Never"],
+      ["Last verified", a.tested ? html`<${Ago} at=${a.tested} />` : "Never"],
     ]} />
   <//>`;

@@ -1,0 +1,29 @@
+package commands
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/progress"
+	"github.com/supervisord/supervisord/supervisor/api"
+	"github.com/supervisord/supervisord/supervisor/exchange"
+)
+
+func TestClientsBehindTheLocalProxyAreNamed(t *testing.T) {
+	clients := []exchange.DatabaseClient{{Address: "172.18.0.3", ThisHost: true}, {Address: "10.0.0.7"}}
+	rows := clientRows([]api.Database{{Name: "db", Host: "h1", Clients: clients}})
+	if rows[1][1].Text != "instances on h1" || rows[2][1].Text != "10.0.0.7" {
+		t.Errorf("got %+v", rows)
+	}
+}
+
+func TestAFailedRestoreTestIsShown(t *testing.T) {
+	b := api.Backup{TestError: "no space left"}
+	if got := backupRows([]api.Backup{b}, time.Time{})[1][4].Text; got != "failed: no space left" {
+		t.Errorf("the list has %q", got)
+	}
+	if got := progress.RestoreQuestion(b, ""); !strings.Contains(got, "its last restore test failed: no space left") {
+		t.Errorf("the prompt is %q", got)
+	}
+}
