@@ -3,6 +3,7 @@ package raftstore
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -90,7 +91,7 @@ func (s *Store) Autopilot(ctx context.Context, w VoterPolicy) error {
 		w.MaxVoters = defaultVoters
 	}
 	return s.WhileLeader(ctx, func(ctx context.Context) error {
-		t := &delegate{store: s, reachable: s.lease.reachable, VoterPolicy: w, failed: make(chan string, 1)}
+		t := &delegate{store: s, reachable: s.reachable, VoterPolicy: w, failed: make(chan string, 1)}
 		pilot := autopilot.New(guarded{s.raft, s}, t,
 			autopilot.WithPromoter(promoter{t}),
 			autopilot.WithUpdateInterval(w.Stable/5),
@@ -108,13 +109,29 @@ type delegate struct {
 	VoterPolicy
 	store *Store
 	// reachable reports whether a follower responds to the leader's heartbeats.
-	reachable func(id string) bool
+	reachable func(candidate) bool
 	// failed buffers one server that autopilot considers dead. Autopilot
 	// reports any others again later.
 	failed chan string
 
 	mu    sync.Mutex
 	state []candidate
+}
+
+// reachable reports whether a follower responds to the leader's heartbeats. If the transport cannot
+// be observed, the follower's health is the only evidence.
+func (s *Store) reachable(c candidate) bool {
+	if s.lease.transport == nil {
+		return c.well
+	}
+	return s.lease.reachable(c.id)
+}
+
+// candidates returns the servers as of autopilot's last update.
+func (t *delegate) candidates() []candidate {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Clone(t.state)
 }
 
 // AutopilotConfig implements autopilot.ApplicationIntegration.
@@ -158,10 +175,9 @@ func (t *delegate) FetchServerStats(ctx context.Context, servers map[raft.Server
 
 // NotifyState implements autopilot.ApplicationIntegration.
 func (t *delegate) NotifyState(s *autopilot.State) {
-	all := candidates(s, time.Now(), t.Stable)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.state = all
+	t.state = candidates(s, t.state, time.Now(), t.Stable)
 }
 
 // RemoveFailedServer implements autopilot.ApplicationIntegration. It must not
@@ -173,19 +189,24 @@ func (t *delegate) RemoveFailedServer(k *autopilot.Server) {
 	}
 }
 
-// candidates returns the servers in autopilot's state that vote or may vote.
-func candidates(s *autopilot.State, now time.Time, stable time.Duration) []candidate {
+// candidates returns the servers in autopilot's state that vote or may vote. It finds changes of
+// health by comparing with the previous result, because raft-autopilot 0.3.0 never updates StableSince.
+func candidates(s *autopilot.State, previous []candidate, now time.Time, stable time.Duration) []candidate {
 	var all []candidate
 	for id, k := range s.Servers {
 		if k.Server.NodeType == nodeNonvoter && !k.HasVotingRights() {
 			continue
 		}
-		since := now.Sub(k.Health.StableSince)
-		all = append(all, candidate{
+		c := candidate{
 			id: string(id), voter: k.HasVotingRights(), leader: k.State == autopilot.RaftLeader || id == s.Leader,
-			well: k.Health.Healthy, stable: k.Health.Healthy && since >= stable, lost: !k.Health.Healthy && since >= stable,
-			left: k.Server.NodeStatus == autopilot.NodeLeft,
-		})
+			well: k.Health.Healthy, since: now, left: k.Server.NodeStatus == autopilot.NodeLeft,
+		}
+		if n := slices.IndexFunc(previous, func(p candidate) bool { return p.id == c.id && p.well == c.well }); n >= 0 {
+			c.since = previous[n].since
+		}
+		settled := now.Sub(c.since) >= stable
+		c.stable, c.lost = c.well && settled, !c.well && settled
+		all = append(all, c)
 	}
 	return all
 }
@@ -213,10 +234,7 @@ func (t *delegate) dismiss(ctx context.Context) {
 			continue
 		case <-tick.C:
 		}
-		known := t.Servers()
-		t.mu.Lock()
-		state := t.state
-		t.mu.Unlock()
+		known, state := t.Servers(), t.candidates()
 		for _, m := range t.store.Members() {
 			if known[m.ID].Health == Left && m.ID != t.store.id && (!m.Voter || removable(state, m.ID)) {
 				t.remove(ctx, m.ID)
@@ -249,19 +267,22 @@ func (promoter) IsPotentialVoter(k autopilot.NodeType) bool { return k == autopi
 
 // FilterFailedServerRemovals implements autopilot.Promoter. A server unknown to
 // the application is never removed, because it has either just joined and is
-// not registered yet, or is not managed by the application.
+// not registered yet, or is not managed by the application. A voter that has left
+// may still be needed for the quorum, so only dismiss removes it.
 func (promoter) FilterFailedServerRemovals(_ *autopilot.Config, _ *autopilot.State, f *autopilot.FailedServers) *autopilot.FailedServers {
 	keep := *f
 	keep.StaleNonVoters, keep.StaleVoters = nil, nil
+	hasLeft := func(k *autopilot.Server) bool { return k.NodeStatus == autopilot.NodeLeft }
+	keep.FailedVoters = slices.DeleteFunc(slices.Clone(f.FailedVoters), hasLeft)
 	return &keep
 }
 
 // CalculatePromotionsAndDemotions implements autopilot.Promoter.
 func (p promoter) CalculatePromotionsAndDemotions(_ *autopilot.Config, s *autopilot.State) autopilot.RaftChanges {
 	var changes autopilot.RaftChanges
-	all := candidates(s, time.Now(), p.Stable)
+	all := candidates(s, p.candidates(), time.Now(), p.Stable)
 	for i, c := range all {
-		all[i].unreachable = !c.leader && !p.reachable(c.id)
+		all[i].unreachable = !c.leader && !p.reachable(c)
 	}
 	promote, demote := voting(all, p.MaxVoters)
 	for _, id := range promote {

@@ -3,6 +3,7 @@ package raftstore
 import (
 	"cmp"
 	"slices"
+	"time"
 )
 
 // candidate holds the properties of a server that affect voting.
@@ -13,6 +14,8 @@ type candidate struct {
 	// well is set if the server responds and is caught up. stable and lost are
 	// set once it has been well, or not well, for a while.
 	well, stable, lost bool
+	// since is when well last changed.
+	since time.Time
 	// unreachable is set if the server does not respond to the leader's heartbeats now. The fields
 	// above can be seconds old, and a server that is only slow or behind still counts toward the quorum.
 	unreachable bool
@@ -56,11 +59,15 @@ func voting(all []candidate, most int) (promote, demote []string) {
 		return nil, surplus(all, voters-target)
 	}
 	for _, c := range lost {
+		if len(promote) == len(spares) || !quorumWithout(all, c.id, func(c candidate) bool { return !c.unreachable }) {
+			continue
+		}
+		promote = append(promote, spares[len(promote)].id)
 		// Autopilot demotes before it promotes, and a demotion takes effect before it is committed. If the
-		// remaining voters have no quorum, the demoted server cannot restore it.
-		if len(promote) < len(spares) && quorumWithout(all, c.id, func(c candidate) bool { return !c.unreachable }) {
+		// remaining voters have no quorum, the demoted server cannot restore it. A voter that still
+		// responds is therefore demoted in a later round, as a surplus.
+		if c.unreachable {
 			demote = append(demote, c.id)
-			promote = append(promote, spares[len(promote)].id)
 		}
 	}
 	spares = spares[len(promote):]

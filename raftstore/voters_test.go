@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/raft"
@@ -43,10 +42,12 @@ func TestVoterSelection(t *testing.T) {
 		{"four", "a:VLs b:Vs c:Vs d:s", ""},
 		{"five", "a:VLs b:Vs c:Vs d:s e:s", "+d +e"},
 		{"six and seven do not vote", "a:VLs b:Vs c:Vs d:Vs e:Vs f:s g:s", ""},
-		{"a lost voter's vote goes to one that is well", "a:VLs b:Vs c:Vx d:s", "+d -c"},
+		{"a lost voter's vote goes to one that is well", "a:VLs b:Vs c:Vxu d:s", "+d -c"},
+		{"a slow voter keeps it until its successor votes", "a:VLs b:Vs c:Vx d:s", "+d"},
+		{"and then loses it", "a:VLs b:Vs c:Vx d:Vs", "-c"},
 		{"a voter that has just gone silent keeps it", "a:VLs b:Vs c:V d:s", ""},
 		{"a lost voter keeps it while nobody could take it", "a:VLs b:Vs c:Vx d:w", ""},
-		{"two are lost, one can be replaced", "a:VLs b:Vs c:Vs d:Vx e:Vx f:s", "+f -d"},
+		{"two are lost, one can be replaced", "a:VLs b:Vs c:Vs d:Vxu e:Vxu f:s", "+f -d"},
 		{"one is slow and one is dead: the quorum needs the slow one", "a:VLs b:Vx c:Vxu d:s", "+d -c"},
 		{"one is slow and one has just died", "a:VLs b:Vx c:Vsu d:s", ""},
 		{"too many: first those that are unreachable", "a:VLs b:V c:Vsu d:Vs", "-c"},
@@ -106,10 +107,10 @@ func TestVotesMoveWithoutRisk(t *testing.T) {
 			case 1:
 				c.well = true
 			case 2:
-				c.lost = true
+				c.lost, c.unreachable = true, rapid.Bool().Draw(t, "unreachable")
 			}
 			if n == 0 {
-				c.well, c.stable, c.lost = true, true, false
+				c.well, c.stable, c.lost, c.unreachable = true, true, false, false
 			}
 			c.left = n > 0 && rapid.IntRange(0, 5).Draw(t, "left") == 0
 			all = append(all, c)
@@ -177,8 +178,8 @@ func TestServersThatNeverVoteAreNotPromotedOrCounted(t *testing.T) {
 			s.Servers[raft.ServerID(id)] = &autopilot.ServerState{Health: autopilot.ServerHealth{Healthy: true}}
 		}
 		s.Servers["a"].State = autopilot.RaftLeader
-		policy := VoterPolicy{Servers: func() map[string]ServerInfo { return known }, Stable: time.Second, MaxVoters: 5}
-		p := promoter{&delegate{VoterPolicy: policy, reachable: func(string) bool { return true }}}
+		policy := VoterPolicy{Servers: func() map[string]ServerInfo { return known }, MaxVoters: 5}
+		p := promoter{&delegate{VoterPolicy: policy, reachable: func(candidate) bool { return true }}}
 		for id, nodeType := range p.GetNodeTypes(nil, s) {
 			s.Servers[id].Server.NodeType = nodeType
 		}
