@@ -177,12 +177,37 @@ func resumeHost(_ *http.Request, _ view, name string) (state.Command, error) {
 	return state.DrainHost{Name: name, Off: true}, nil
 }
 
-func removeHost(r *http.Request, _ view, name string) (state.Command, error) {
+func removeHost(r *http.Request, v view, name string) (state.Command, error) {
 	var body RemoveHost
 	if err := readBody(r, &body); err != nil {
 		return nil, err
 	}
-	return state.RemoveHost{Name: name, Force: body.Force, AbandonData: body.AbandonData}, nil
+	return state.RemoveHost{Name: name, Force: body.Force, AbandonData: body.AbandonData}, v.checkQuorumWithout(name)
+}
+
+// checkQuorumWithout returns an error if a host's vote is needed because other voters are lost.
+func (v view) checkQuorumWithout(name string) error {
+	var lost []string
+	others, votes := 0, false
+	for h := range v.Hosts.Values() {
+		switch role := v.host(h).Role; {
+		case role != RoleVoter && role != RoleLeader:
+		case h.Name == name:
+			votes = !h.IsLost()
+		case h.IsLost():
+			lost = append(lost, h.Name)
+		default:
+			others++
+		}
+	}
+	if !votes || len(lost) == 0 || others > len(lost) {
+		return nil
+	}
+	return &Error{
+		Status:  http.StatusConflict,
+		Message: fmt.Sprintf("without %s, the cluster would have no quorum, because these voters are lost: %s", name, strings.Join(lost, ", ")),
+		Hint:    "first bring them back, or remove them with supervisord hosts remove",
+	}
 }
 
 // Tokens is the response to GET /v1/tokens, sorted by ID.
