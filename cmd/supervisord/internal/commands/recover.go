@@ -41,9 +41,8 @@ All other hosts then count as lost, even if they survived. They must never
 return with their old state: remove them with "supervisord hosts remove", delete
 their state directory, and join them again. If a survivor has data, first read
 "Most hosts are lost" in docs/disaster-recovery.md.`,
-		Example: `  supervisord recover         # on each surviving host, to compare their Raft logs
-  supervisord recover --yes   # on the host that you choose`,
-		Args: cli.Want(),
+		Example: `  supervisord recover   # on each surviving host, to compare their Raft logs`,
+		Args:    cli.Want(),
 	}
 	cli.Settings(c.Flags(), func(fs *pflag.FlagSet) {
 		fs.StringVar(&o.StateDir, "state-dir", supervisor.DefaultOptions().StateDir, "directory of the replicated state")
