@@ -67,6 +67,11 @@ func TestSidecarsConverge(t *testing.T) {
 		w.runPairs()
 		w.now = w.now.Add(5 * time.Minute)
 		w.runPairs()
+		if w.Rollout.Back && stops > 0 {
+			// Pass the deadline of a rollback that cannot succeed.
+			w.now = w.now.Add(time.Hour)
+			w.runPairs()
+		}
 		want := 0
 		for name, s := range w.Spec.Services {
 			scale, _ := w.Scales.Get(name)
