@@ -16,7 +16,7 @@ type stage struct {
 	// setup holds shell commands that run first. They can be all that the stage does.
 	setup []string
 	tests catalog
-	// flags and env are added to those of the test binaries.
+	// flags and env are added to the flags and the environment of the test binaries.
 	flags, env []string
 	race       bool
 	// binaries is the number of test binaries that run at once, and parallel is the number of tests in
