@@ -37,4 +37,7 @@ const (
 	HostPool = 12
 	// Projects adds side projects, tokens that are limited to them, and sleep. It shares the format of HostPool.
 	Projects = HostPool
+	// DataFacts adds the backups and migrations of a release, the queue of deploys, restores as a stage of
+	// a rollback, the server version that last wrote a volume, and the identity of a backup's store.
+	DataFacts = 13
 )
