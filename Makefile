@@ -111,6 +111,11 @@ sim:
 	$(GO) test ./supervisor -run TestSim -sim.runs=$(RUNS) -sim.first=$(FIRST) -timeout 24h
 	$(GO) test ./supervisor/internal/postgres/failover -run TestSim -sim.runs=$(RUNS) -timeout 24h
 
+# Plants one bug at a time, and counts those that the simulation's seeds of test-ci catch.
+# MUTANTS selects bugs by a regular expression.
+test-mutants:
+	$(GO) run ./test/internal/mutants -run '$(MUTANTS)'
+
 # Sends long requests and RATE ordinary requests per second for DURATION, while doing
 # everything that could interrupt them.
 DURATION ?= 2m
@@ -173,7 +178,7 @@ screenshots:
 	pngquant --force --strip --output docs/images/web-ui-scaling.png $(SHOTS)/scaling-healthy-1440-light.png
 	pngquant --force --strip --output docs/images/web-ui-logs.png $(SHOTS)/logs-healthy-1440-dark.png
 
-.PHONY: screenshots soak-deploys test-traces test-compose-files bench-rest
+.PHONY: test-mutants screenshots soak-deploys test-traces test-compose-files bench-rest
 
 clean:
 	rm -rf bin dist

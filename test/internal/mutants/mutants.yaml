@@ -147,7 +147,7 @@
 
 - name: only-own-nginx-confirms
   harm: An instance is stopped while another host's nginx still sends it requests.
-  file: supervisor/state/host.go
+  file: supervisor/state/cluster.go
   func: Cluster.Unrouted
   find: h.Routes < since
   with: h.Name == caller && h.Routes < since
