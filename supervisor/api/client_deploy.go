@@ -18,10 +18,19 @@ func (c *Client) Deploy(ctx context.Context, d Deploy) (Deployed, error) {
 	return begun, err
 }
 
-// postDeploy sends a deploy. A daemon that does not accept the checkout gets the deploy without it.
+// postDeploy sends a deploy. A daemon that does not accept the checkout or its person gets the deploy without it.
 func postDeploy[T any](ctx context.Context, c *Client, path string, d Deploy) (response T, warnings []string, err error) {
 	response, err = postWithoutTimeout[T](ctx, c, path, d)
-	if e, ok := errors.AsType[*Error](err); !ok || d.Project == nil || !strings.Contains(e.Message, `unknown field "checkout"`) {
+	rejects := func(field string) bool {
+		e, ok := errors.AsType[*Error](err)
+		return ok && d.Project != nil && d.Project.Checkout != nil && strings.Contains(e.Message, `unknown field "`+field+`"`)
+	}
+	if rejects("person") {
+		older, checkout := *d.Project, *d.Project.Checkout
+		checkout.Person, older.Checkout, d.Project = "", &checkout, &older
+		response, err = postWithoutTimeout[T](ctx, c, path, d)
+	}
+	if !rejects("checkout") {
 		return response, nil, err
 	}
 	older := *d.Project

@@ -99,7 +99,9 @@ func (p *parser) collect(overrides []string) (c Collection, err error) {
 // checkout describes the client's directory.
 func (p *parser) checkout(in state.Inputs) *state.Checkout {
 	k := &state.Checkout{Dir: strings.TrimPrefix(p.dir, clientRoot)}
-	k.ID = placeOf(k.Dir, variablesOf(p.options.Environ))
+	env := variablesOf(p.options.Environ)
+	// The home directory has the user's name, which tells machines without an ID apart.
+	k.ID, k.Person = placeOf(k.Dir, env), placeOf(fmt.Sprint(os.Getuid(), ":", env["HOME"]), env)
 	for _, d := range in.Directories {
 		d.Name = p.clientName(d.Name)
 		k.Directories = append(k.Directories, d.BundleFile)
@@ -118,18 +120,18 @@ func (p *parser) checkout(in state.Inputs) *state.Checkout {
 	return k
 }
 
-// placeOf identifies the place that a project is deployed from. All CI jobs are one place, because
+// placeOf identifies a directory or a user of this machine. All CI jobs are one place, because
 // their machines and directories change. Host names are not used, because those of laptops change too.
-func placeOf(dir string, env variables) string {
+func placeOf(name string, env variables) string {
 	if ci := strings.ToLower(env["CI"]); ci != "" && ci != "false" && ci != "0" || env["TF_BUILD"] != "" || env["JENKINS_URL"] != "" {
 		return state.PlaceCI
 	}
 	machine, err := os.ReadFile("/etc/machine-id")
 	if err != nil {
-		// Only Linux has the file. Elsewhere the path, which includes the user's name, must do.
+		// Only Linux has the file. Elsewhere the name must do.
 		machine = nil
 	}
-	return checksum(string(machine) + "\x00" + dir)[:10]
+	return checksum(string(machine) + "\x00" + name)[:10]
 }
 
 // incomplete reports whether the project has problems, and lacks files or variables that

@@ -10,6 +10,9 @@ import (
 type Checkout struct {
 	// ID is the same for all deploys from one place.
 	ID string `json:"id"`
+	// Person is the same for all deploys of one user on one machine. If it is set, it replaces ID as
+	// the place, and what is recorded for ID counts as the person's.
+	Person string `json:"person,omitempty"`
 	// Dir is the absolute path of the directory on the client.
 	Dir string `json:"dir"`
 	// Directories lists the mounted directories whose files are in the bundle, and their

@@ -50,6 +50,23 @@ func TestConflictOmitsTheLinesOfAWrappedSecret(t *testing.T) {
 	}
 }
 
+func TestUserRedeploysAnEarlierReleaseDirectory(t *testing.T) {
+	t.Parallel()
+	a := newHost(t, replicatest.New(t, "a"), "a", shop()).start()
+	a.revision(1)
+	first, second := newDirectory(t, shop()), newDirectory(t, shop())
+	// An older client identifies only its directory. The user inherits what it has deployed.
+	older := first.request()
+	older.Project.Checkout.Person = ""
+	a.deploy(older)
+	first.write(".env", "COLOR=two\n")
+	second.write(".env", "COLOR=three\n")
+	for _, d := range []directory{first, second, first} {
+		a.deploy(d.request("HOME=/home/ann"))
+	}
+	a.rejected(second.request("HOME=/home/bob"), "someone else")
+}
+
 func TestDeployKeepsValuesSetOnAHost(t *testing.T) {
 	t.Parallel()
 	a := newHost(t, replicatest.New(t, "a"), "a", shop()).start()

@@ -199,6 +199,8 @@ func (h *host) revision(n uint64) state.Spec {
 func (d directory) request(environ ...string) exchange.Deploy {
 	d.t.Helper()
 	text := d.read(composeFile)
+	// Each directory belongs to another user, unless environ has a HOME.
+	environ = append([]string{"HOME=" + d.dir}, environ...)
 	c, err := compose.Collect(d.t.Context(), composeFile, []byte(text), compose.Options{Dir: d.dir, Environ: environ})
 	must(d.t, err)
 	return exchange.Deploy{Text: text, Project: &c.Bundle}

@@ -38,8 +38,13 @@ func (s slot) String() string {
 	return s.variable + s.file
 }
 
-func hasSeen(p state.Provenance, place string) bool {
-	return p.Place == place && p.ID != "" || slices.Contains(p.Seen, place)
+// isOwn reports whether a recorded place is the client's. Older versions record its directory.
+func (t *tracer) isOwn(place string) bool {
+	return place == t.place || t.place != onHost && t.bundle.Checkout != nil && place == t.bundle.Checkout.ID
+}
+
+func (t *tracer) hasSeen(p state.Provenance) bool {
+	return t.isOwn(p.Place) && p.ID != "" || slices.ContainsFunc(p.Seen, t.isOwn)
 }
 
 func seenBy(p state.Provenance, place string) state.Provenance {
@@ -92,7 +97,7 @@ func (h *Host) newTracer(c state.Cluster, r record, base view, b *state.Bundle, 
 	case b == nil, b.Checkout != nil && resolved(b.Checkout.Dir) == resolved(h.dir):
 		t.place = onHost
 	case b.Checkout != nil:
-		t.place = b.Checkout.ID
+		t.place = cmp.Or(b.Checkout.Person, b.Checkout.ID)
 	}
 	return t
 }
@@ -191,7 +196,7 @@ func isEdit(r state.Release) bool { return strings.HasPrefix(r.By, "an edit on "
 // knows reports whether the client has deployed or replaced a value before. The retained revisions count
 // too, because a rollback restores an earlier provenance.
 func (t *tracer) knows(s slot, p state.Provenance) bool {
-	if hasSeen(p, t.place) {
+	if t.hasSeen(p) {
 		return true
 	}
 	return p.ID != "" && slices.ContainsFunc(t.cluster.RetainedSpecs(), func(spec state.Spec) bool {
@@ -199,14 +204,14 @@ func (t *tracer) knows(s slot, p state.Provenance) bool {
 			return false
 		}
 		other := spec.Inputs.Provenance[s.key()]
-		return other.ID == p.ID && hasSeen(other, t.place) ||
-			spec.Revision != t.cluster.Spec.Revision && slices.Contains(other.Replaced, state.Replacement{ID: p.ID, Place: t.place})
+		byClient := func(r state.Replacement) bool { return r.ID == p.ID && t.isOwn(r.Place) }
+		return other.ID == p.ID && t.hasSeen(other) || spec.Revision != t.cluster.Spec.Revision && slices.ContainsFunc(other.Replaced, byClient)
 	})
 }
 
 // objection returns the reason why the client may not replace p with a value, or "".
 func (t *tracer) objection(s slot, p state.Provenance, id string) string {
-	other := func(place string) bool { return place != unknownPlace && place != t.place }
+	other := func(place string) bool { return place != unknownPlace && !t.isOwn(place) }
 	back := slices.IndexFunc(p.Replaced, func(r state.Replacement) bool { return r.ID == id })
 	switch {
 	case t.place == onHost:

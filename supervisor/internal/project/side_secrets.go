@@ -24,7 +24,7 @@ func (s Side) checkSecrets(c state.Cluster, spec state.Spec, b *state.Bundle) (w
 	}
 	main := c.Main().Spec.Inputs
 	// A project token could otherwise test its guesses of production's secrets.
-	if checkout.ShareSecrets || s.own.side.Restricted && !hasDeployed(checkout.ID, main) {
+	if checkout.ShareSecrets || s.own.side.Restricted && !hasDeployed(checkout.ID, main) && !hasDeployed(checkout.Person, main) {
 		return nil, nil
 	}
 	anyValue := func(string) bool { return true }
@@ -62,7 +62,7 @@ func hasDeployed(checkout string, in *state.Inputs) bool {
 		return false
 	}
 	return slices.ContainsFunc(slices.Collect(maps.Values(in.Provenance)), func(p state.Provenance) bool {
-		return hasSeen(p, checkout)
+		return p.Place == checkout && p.ID != "" || slices.Contains(p.Seen, checkout)
 	})
 }
 

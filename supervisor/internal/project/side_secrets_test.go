@@ -99,7 +99,7 @@ func TestProjectTokenCannotProbeProductionSecrets(t *testing.T) {
 
 	for n, id := range []string{"0123456789", state.PlaceCI, "host", ""} {
 		target, guess := preview(true), newDirectory(t, secretFiles("shop")).request()
-		target.Project, guess.Project.Checkout.ID = fmt.Sprint("pr-", n), id
+		target.Project, guess.Project.Checkout.ID, guess.Project.Checkout.Person = fmt.Sprint("pr-", n), id, id
 		if done, err := h.releases.In(target).Deploy(t.Context(), guess); err != nil || strings.Contains(fmt.Sprint(done.Warnings), "main project") {
 			t.Errorf("checkout %q learns that it guessed right: %v, %v", id, done.Warnings, err)
 		}
