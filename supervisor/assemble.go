@@ -265,6 +265,7 @@ func Assemble(p Parts) *Node {
 	if p.releases != nil {
 		r := *p.releases
 		r.Host, r.Cluster, r.Peers, r.BackUp = host, n.cluster, p.Peers, n.orders().BackUpBefore
+		r.TakeBackups = n.orders().TakeBackups
 		if p.Peers != nil {
 			r.Ping = p.Peers.Ping
 		}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/internal/diff"
-	"github.com/supervisord/supervisord/supervisor/internal/storage/dbversion"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/wording"
@@ -43,18 +42,6 @@ type Deployed struct {
 	// LastEvent is the sequence number of the last event before the release
 	// started. Later events belong to this release.
 	LastEvent uint64 `json:"last_event"`
-}
-
-// Rollback is the body of POST /v1/rollback.
-type Rollback struct {
-	// Revision is the revision to roll back to. Zero selects the last healthy
-	// revision before the active one.
-	Revision uint64 `json:"revision,omitempty"`
-	By       string `json:"by,omitempty"`
-	// Confirm confirms a change of storage or project, which is rejected otherwise.
-	Confirm *state.Confirmation `json:"confirm,omitempty"`
-	// NoVersionCheck allows a database image that seems unable to open its data.
-	NoVersionCheck bool `json:"no_version_check,omitempty"`
 }
 
 // Releases is the response to GET /v1/revisions, sorted newest first.
@@ -148,6 +135,8 @@ func (s *server) releases(r *http.Request) (any, error) {
 // progress or have just finished.
 type Pulls struct {
 	Pulls []ImagePull `json:"pulls"`
+	// Waiting describes each deploy of the project that is waiting for its turn, in order.
+	Waiting []string `json:"waiting,omitempty"`
 }
 
 func (s *server) pulls(r *http.Request) (any, error) {
@@ -155,7 +144,13 @@ func (s *server) pulls(r *http.Request) (any, error) {
 	hidden := func(p ImagePull) bool {
 		return who.limited() && !uploadedFor(who.project, p.Image) && !usesImage(c, p.Image)
 	}
-	return Pulls{slices.DeleteFunc(slices.Clone(s.backend.AllPulls(r.Context())), hidden)}, nil
+	body := Pulls{Pulls: slices.DeleteFunc(slices.Clone(s.backend.AllPulls(r.Context())), hidden)}
+	for _, turn := range plan.DeployQueue(c) {
+		if turn.Awaits != "" {
+			body.Waiting = append(body.Waiting, fmt.Sprintf("%s is waiting for %s", turn.Lock.Owner, turn.Awaits))
+		}
+	}
+	return body, nil
 }
 
 func noRevision(text string) error {
@@ -193,6 +188,9 @@ func (s *server) deploy(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, notCommitted(err)
 	}
+	if done.Base != nil {
+		c = *done.Base
+	}
 	v := s.view(r)
 	found, _ := v.Releases.Get(state.ReleaseKey(done.Revision))
 	d := Deployed{Release: v.release(found), Unchanged: done.Revision == c.Spec.Revision, Warnings: done.Warnings, LastEvent: c.LastEvent}
@@ -207,70 +205,4 @@ func (s *server) deploy(r *http.Request) (any, error) {
 	change := state.ChangedInputs(c.Spec, found.Spec)
 	d.Variables, d.Files = change.Variables, change.Files
 	return d, nil
-}
-
-// rollback restores an earlier revision.
-func (s *server) rollback(r *http.Request) (any, error) {
-	var body Rollback
-	if err := readBody(r, &body); err != nil {
-		return nil, err
-	}
-	c := s.current(r)
-	to := body.Revision
-	if to == 0 {
-		if to = lastHealthy(c); to == 0 {
-			return nil, &Error{Status: http.StatusConflict, Message: "there is no healthy revision before the active one"}
-		}
-	} else if _, ok := c.Releases.Get(state.ReleaseKey(to)); !ok {
-		return nil, noRevision(strconv.FormatUint(to, 10))
-	}
-	s.Log.InfoContext(r.Context(), "rollback requested", "project", c.Scope(), "to", to, "by", body.By)
-	target, _ := c.Releases.Get(state.ReleaseKey(to))
-	if err := c.CheckGroups(target.Spec); err != nil {
-		return nil, &Error{Status: http.StatusConflict, Message: err.Error()}
-	}
-	if e := c.CheckChange(target.Spec, body.Confirm); e != nil {
-		return nil, unconfirmed(e)
-	}
-	deployer, err := s.deployer(r, state.ProjectOptions{})
-	if err != nil {
-		return nil, err
-	}
-	err = deployer.Reachable(r.Context(), to)
-	if _, version := errors.AsType[*dbversion.Error](err); err != nil && !(version && body.NoVersionCheck) {
-		return nil, notCommitted(err)
-	}
-	back := state.RollBack{Revision: c.Spec.Revision, To: to, By: body.By, Confirm: body.Confirm}
-	if err := s.propose(r, c.Scoped(back)); err != nil {
-		return nil, err
-	}
-	v := s.view(r)
-	found, _ := v.Releases.Get(state.ReleaseKey(v.Spec.Revision))
-	change := state.ChangedInputs(c.Spec, target.Spec)
-	return Deployed{
-		Release: v.release(found), LastEvent: c.LastEvent, Variables: change.Variables, Files: change.Files,
-		Warnings: slices.Concat(rollbackWarnings(c.Spec, target.Spec), v.RetentionWarnings(c.Spec, v.now), diff.PoolWarnings(c, v.Spec)),
-	}, nil
-}
-
-// rollbackWarnings returns what a rollback does not restore.
-func rollbackWarnings(active, target state.Spec) []string {
-	warnings := state.PasswordWarnings(active, target)
-	if target.Inputs == nil && active.Inputs != nil && len(active.Inputs.Files) > 0 {
-		warnings = append(warnings, fmt.Sprintf("revision %d has no record of its files, so secrets and mounted files keep the content that they have on each host", target.Revision))
-	}
-	return warnings
-}
-
-// lastHealthy returns the newest healthy revision that precedes the active one
-// and differs from it in content, so that a second rollback does not undo the
-// first.
-func lastHealthy(c state.Cluster) uint64 {
-	var last uint64
-	for r := range c.Releases.Values() {
-		if r.State == state.ReleaseHealthy && r.Revision < c.Spec.Revision && r.Spec.Hash != c.Spec.Hash {
-			last = r.Revision
-		}
-	}
-	return last
 }

@@ -68,7 +68,7 @@ func TestProjectTokenOnEveryRoute(t *testing.T) {
 		"POST /v1/deploy", "POST /v1/deploy/dry-run", "POST /v1/images", "POST /v1/images/check", "POST /v1/rollback",
 		"POST /v1/services/{name}/scale", "POST /v1/services/{name}/stop", "POST /v1/services/{name}/start",
 		"POST /v1/services/{name}/restart", "POST /v1/services/{name}/purge", "POST /v1/projects/{project}/remove",
-		"GET /v1/revisions/{revision}",
+		"GET /v1/revisions/{revision}", "GET /v1/rollback/plan",
 	}
 	forReadRole := regexp.MustCompile(`^GET /v1/(status|projects|services|instances|databases|decisions|series|events|logs|` +
 		`pulls|revisions$|revisions/\{from|backups$|tasks|volumes|certs|alerts)|^\w+ /v1/sign-in(/code)?$`)
@@ -181,6 +181,9 @@ func TestProjectTokenRunsAPreview(t *testing.T) {
 		if got, err := preview.Deploy(ctx, api.Deploy{Text: text}); err != nil || got.Release.Revision != uint64(n+1) {
 			t.Fatalf("deploy: got %+v, %v", got, err)
 		}
+	}
+	if _, err := c.Rollback(ctx, api.Rollback{Revision: 1, WithData: true}); !errors.Is(err, api.ErrForbidden) {
+		t.Errorf("rollback with data: %v", err)
 	}
 	if got, err := c.Rollback(ctx, api.Rollback{Revision: 1}); err != nil || got.Release.Revision != 3 {
 		t.Errorf("rollback: got %+v, %v", got, err)

@@ -25,6 +25,11 @@ func (v view) releaseProgress() (all []ReleaseProgress) {
 		p, _ := v.Progress.Get(name)
 		all = append(all, ReleaseProgress{Service: name, Stage: p.Stage, Since: p.Since, Waiting: v.local.Pending[name]})
 	}
+	for _, r := range v.Rollout.Restores {
+		if !v.Rollout.Of(r.Service) {
+			all = append(all, ReleaseProgress{Service: r.Service, Since: v.Rollout.Began, Waiting: v.local.Pending[r.Service]})
+		}
+	}
 	return all
 }
 

@@ -38,6 +38,8 @@ type Deployment struct {
 	Revision uint64
 	// Warnings lists the warnings for the submitted text, in file order.
 	Warnings []string
+	// Base is the state on which the deploy is based, after any wait for other deploys. It may be nil.
+	Base *state.Cluster `json:"-"`
 }
 
 // TaskOrder requests a backup-related task.

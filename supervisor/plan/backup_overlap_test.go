@@ -28,9 +28,14 @@ func TestOverlappingDeployDoesNotReplaceTheBackupBeforeARelease(t *testing.T) {
 			} else {
 				w.must(commit)
 				w.round()
-				w.must(backUp)
+				if _, errs := state.Apply(w.Cluster, w.Index+1, state.Proposal{At: w.now, Commands: []state.Command{backUp}}); errs[0] == nil {
+					t.Error("a backup for the active revision has started")
+				}
 			}
 			w.round()
+			if line := w.line(); line.Backup.Count > 0 || line.Failed > 0 {
+				t.Errorf("the canceled backup counts as a failure: %+v", line)
+			}
 			if task, running := w.Tasks.Get("db"); running && task.Kind == state.TaskBackup {
 				w.finish("")
 			}

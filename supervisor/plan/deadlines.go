@@ -13,8 +13,8 @@ const (
 	// progressDeadline is how long an update may go without advancing, in addition to the
 	// timeouts of its services.
 	progressDeadline = 10 * time.Minute
-	// workDeadline applies instead while the update waits for a job or a backup. Those show
-	// no progress until they finish, and are never interrupted.
+	// workDeadline applies instead while the update waits for a job, a backup or a restore. Those
+	// show no progress until they finish, and are never interrupted.
 	workDeadline = time.Hour
 )
 
@@ -50,7 +50,7 @@ func (r *round) overdue(services []string, began time.Time) string {
 		timeouts = max(timeouts, s.StartTimeout()+s.Update.Delay+s.Update.Monitor+s.Drain+s.GracePeriod())
 	}
 	limit, tasks := progressDeadline+timeouts, slices.Collect(owned(r.Cluster, r.Cluster.Tasks))
-	if len(runningJobs(r.Cluster)) > 0 || len(r.Cluster.Rollout.Backups) > 0 && len(tasks) > 0 {
+	if len(runningJobs(r.Cluster)) > 0 || len(r.Cluster.Rollout.Backups)+len(r.Cluster.Rollout.Restores) > 0 && len(tasks) > 0 {
 		limit = max(limit, workDeadline)
 	}
 	if r.Now.Before(last.Add(limit)) {
@@ -67,6 +67,9 @@ func (r *round) obstacle(services []string) string {
 		if why := r.Pending[name]; why != "" && r.waits[name] != why {
 			return name + ": " + why + " (to skip it, run supervisord deploy --resume --no-backup)"
 		}
+	}
+	if pending := r.Cluster.Rollout.Restores; len(pending) > 0 {
+		return pending[0].Service + ": " + r.Pending[pending[0].Service]
 	}
 	cause, latest := "", state.Stage("")
 	for _, name := range services {

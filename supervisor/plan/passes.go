@@ -103,6 +103,10 @@ func judgingPasses() []Pass {
 			Commands: []state.Command{state.BeginTask{}, state.PostponeRestoreTest{}, state.SkipReleaseBackup{}},
 			run:      onDraft(backUpBeforeRelease),
 		}, {
+			Name: "release restores", Writes: []Fact{FactPending},
+			Commands: []state.Command{state.BeginTask{}, state.PostponeRestoreTest{}, state.Drain{}},
+			run:      onDraft(restoreForRollback),
+		}, {
 			Name: "stages", Reads: []Fact{FactRoom, FactDoubts}, Writes: []Fact{FactStages},
 			Commands: []state.Command{state.AdvanceStage{}},
 			run:      (*round).advanceStages,

@@ -19,10 +19,16 @@ const deployDelay = time.Hour
 // x-backup.before_deploy has no such backup, the error is a *Refusal: any later backup may
 // contain that release's migrations.
 func RollbackBackups(c state.Cluster, target state.Release) (data []state.BackupRecord, err error) {
+	if target.Migration == state.MigrationIncomplete {
+		return nil, &Refusal{
+			Reason: RefusalUnavailable, Message: fmt.Sprintf("the migration of revision %d did not complete, so its data lacks it", target.Revision),
+			Hint: "restore the data of an earlier revision, or roll back without --with-data, which runs the migration",
+		}
+	}
 	found, last := map[string]state.BackupRecord{}, target.Revision+1
 	for ; ; last++ {
 		next, retained := c.Releases.Get(state.ReleaseKey(last))
-		for service, b := range backupsBefore(c, last, next.At) {
+		for service, b := range backupsOfRelease(c, last-1, next.At) {
 			if _, earlier := found[service]; !earlier {
 				found[service] = b
 			}
@@ -60,7 +66,23 @@ func RollbackBackups(c state.Cluster, target state.Release) (data []state.Backup
 	return data, nil
 }
 
-// backupsBefore returns each service's last undamaged backup for a revision. committed is when
+// backupsOfRelease returns each service's undamaged backup from when a revision was replaced.
+func backupsOfRelease(c state.Cluster, revision uint64, replaced time.Time) map[string]state.BackupRecord {
+	r, _ := c.Releases.Get(state.ReleaseKey(revision))
+	if r.Backups == nil {
+		return backupsBefore(c, revision+1, replaced)
+	}
+	found := map[string]state.BackupRecord{}
+	for service, id := range r.Backups {
+		if b, exists := c.Backups.Get(state.BackupKey(service, id)); exists && b.Damaged == "" {
+			found[service] = b
+		}
+	}
+	return found
+}
+
+// backupsBefore is backupsOfRelease for a release without a record of its backups.
+// It returns each service's last undamaged backup for a revision. committed is when
 // the revision became active, or zero if that is no longer known.
 func backupsBefore(c state.Cluster, revision uint64, committed time.Time) map[string]state.BackupRecord {
 	newest := map[string]state.BackupRecord{}

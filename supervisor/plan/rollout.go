@@ -36,7 +36,7 @@ func (r *round) rollout() {
 func (r *round) finishRollout() {
 	ro := r.Cluster.Rollout
 	// A rollback that this round proposes may still become a pause.
-	if !ro.Active() || r.rollsBack() || r.inDoubt() || len(ro.Backups) > 0 {
+	if !ro.Active() || r.rollsBack() || r.inDoubt() || len(ro.Backups)+len(ro.Restores) > 0 {
 		return
 	}
 	for h := range r.Cluster.Hosts.Values() {

@@ -82,6 +82,9 @@ type Releases struct {
 	// BackUp takes the backups required before a new revision is applied, and
 	// returns an error if one fails.
 	BackUp func(ctx context.Context, c state.Cluster, by string) error
+	// TakeBackups replaces BackUp if it is set. It also maps each service to the ID of its backup,
+	// which is committed with the revision.
+	TakeBackups func(ctx context.Context, c state.Cluster, by string) (map[string]string, error)
 	// Unapplied returns warnings about the settings that Docker on this host would
 	// not apply. It may be nil.
 	Unapplied func(ctx context.Context, spec state.Spec) []string
@@ -97,20 +100,39 @@ type Releases struct {
 	project state.Project
 }
 
-// Deploy applies a compose file. It parses the file as this host would parse
-// its own, ensures that the images are on the hosts that may need them, checks
-// that there is capacity for the first new instances, and commits. The leader
+// Deploy applies a compose file. It waits for earlier deploys of the project, parses the file
+// as this host would parse its own, ensures that the images are on the hosts that may need them,
+// checks that there is capacity for the first new instances, and commits. The leader
 // then performs the rollout, and the hosts update their files. A deploy that
 // changes nothing resumes the active release if that is paused.
-func (r *Releases) Deploy(ctx context.Context, d exchange.Deploy) (done exchange.Deployment, err error) {
-	c := r.current()
+func (r *Releases) Deploy(ctx context.Context, d exchange.Deploy) (exchange.Deployment, error) {
 	if !r.Cluster.Connected() {
-		return done, &exchange.Error{Status: http.StatusServiceUnavailable, Message: "this host cannot reach the cluster; deploy from another host"}
+		return exchange.Deployment{}, &exchange.Error{
+			Status: http.StatusServiceUnavailable, Message: "this host cannot reach the cluster; deploy from another host",
+		}
 	}
+	if _, _, err := r.admit(r.current(), d); err != nil {
+		return exchange.Deployment{}, err
+	}
+	leave, err := r.awaitTurn(ctx, r.author(d))
+	if err != nil {
+		return exchange.Deployment{}, err
+	}
+	c := r.current()
+	done, err := r.deploy(ctx, c, d)
+	if failure := leave(); failure != nil {
+		done.Warnings = append(done.Warnings, fmt.Sprintf("the next deploy may wait for up to %s: %v", turnLease, failure))
+	}
+	done.Base = &c
+	return done, err
+}
+
+// deploy applies a compose file on top of c.
+func (r *Releases) deploy(ctx context.Context, c state.Cluster, d exchange.Deploy) (done exchange.Deployment, err error) {
 	if r, d, err = r.admit(c, d); err != nil {
 		return done, err
 	}
-	if err := r.checkRebuild(ctx, c, d); err != nil {
+	if err := checkRebuild(c, d); err != nil {
 		return done, err
 	}
 	if paused(c) && d.Text == "" && len(d.Images) == 0 && d.Project == nil && !d.Pull && d.Canary == 0 {
@@ -126,6 +148,8 @@ func (r *Releases) Deploy(ctx context.Context, d exchange.Deploy) (done exchange
 		return done, r.resume(ctx, c, d)
 	case changesNothing(c, spec, d) && c.Scope() != "":
 		return done, r.renew(ctx, c)
+	case changesNothing(c, spec, d) && d.Restore != nil && c.Rebuild.Active():
+		return done, r.propose(ctx, r.rebuild(d)...)
 	case changesNothing(c, spec, d):
 		return done, r.recordProvenance(ctx, c, spec)
 	}
@@ -150,20 +174,47 @@ func (r *Releases) start(ctx context.Context, c state.Cluster, spec state.Spec, 
 	// A rebuild has nothing to back up yet.
 	d.NoBackup = d.NoBackup || c.Rebuild.Active()
 	later := !d.NoBackup && plan.Migrating(c) && c.Supports(stateformat.Stages) && d.Confirm == nil && d.Canary == 0
-	if !d.NoBackup && !later {
-		// Another deploy makes the backup fail. The commit then reports the conflict, or finds that
+	set := state.SetSpec{
+		Spec: spec, Base: c.Spec.Revision, Host: r.Host, By: r.author(d), Confirm: d.Confirm, BackedUp: !later,
+		Options: r.target.Options,
+	}
+	var cmd state.Command = set
+	if d.Canary > 0 {
+		cmd = state.StartCanary{Spec: spec, Base: c.Spec.Revision, Share: d.Canary, By: r.author(d)}
+	}
+	// A deploy that the state rejects must neither take backups nor start a rebuild.
+	err := try(c, append(r.rebuild(d), cmd)...)
+	if err != nil {
+		return c.Spec.Revision, err
+	}
+	if d.NoBackup {
+		set.Backups = map[string]string{}
+	} else if !later {
+		// A rollback or an edit makes the backup fail. The commit then reports the conflict, or finds that
 		// the same spec is already active.
-		if err := r.BackUp(ctx, c, r.author(d)); err != nil && r.current().Spec.Revision <= c.Spec.Revision {
+		if set.Backups, err = r.backUp(ctx, c, r.author(d)); err != nil && r.current().Spec.Revision <= c.Spec.Revision {
 			return c.Spec.Revision, err
 		}
 	}
 	if d.Canary > 0 {
-		return c.Spec.Revision, r.propose(ctx, state.StartCanary{Spec: spec, Base: c.Spec.Revision, Share: d.Canary, By: r.author(d)})
+		return c.Spec.Revision, r.propose(ctx, cmd)
 	}
-	return r.commit(ctx, state.SetSpec{
-		Spec: spec, Base: c.Spec.Revision, Host: r.Host, By: r.author(d), Confirm: d.Confirm, BackedUp: !later,
-		Options: r.target.Options,
-	}, r.rebuild(d)...)
+	return r.commit(ctx, set, r.rebuild(d)...)
+}
+
+// try returns the error that proposing commands on top of c would have. The state applies each
+// command of a proposal on its own, even if it rejects another.
+func try(c state.Cluster, cmds ...state.Command) error {
+	_, errs := state.Apply(c, c.Index+1, state.Proposal{At: c.Time, Commands: cmds})
+	return state.Refused(errs)
+}
+
+// backUp takes the backups before a deploy. It returns nil if their IDs are unknown.
+func (r *Releases) backUp(ctx context.Context, c state.Cluster, by string) (map[string]string, error) {
+	if r.TakeBackups == nil {
+		return nil, r.BackUp(ctx, c, by)
+	}
+	return r.TakeBackups(ctx, c, by)
 }
 
 func (r *Releases) author(d exchange.Deploy) string { return cmp.Or(d.By, "a deploy on "+r.Host) }
@@ -175,11 +226,14 @@ func (r *Releases) resume(ctx context.Context, c state.Cluster, d exchange.Deplo
 	if err := r.renew(ctx, c); err != nil {
 		return err
 	}
-	cmds := []state.Command{state.ResumeRollout{Revision: c.Rollout.Revision, By: r.author(d)}}
+	cmds := append(r.rebuild(d), state.ResumeRollout{Revision: c.Rollout.Revision, By: r.author(d)})
 	if d.NoBackup {
 		for _, name := range c.Rollout.Backups {
 			cmds = append(cmds, state.SkipReleaseBackup{Revision: c.Rollout.Revision, Service: name, Why: r.author(d) + " passed --no-backup"})
 		}
+	}
+	if err := try(c, cmds...); err != nil {
+		return err
 	}
 	return r.propose(ctx, cmds...)
 }

@@ -16,13 +16,19 @@ func TestDeployWhoseBackupIsOvertaken(t *testing.T) {
 	for image, want := range map[string]error{"web:2": nil, "web:3": state.ErrRefused} {
 		r, _ := deployer(t, "web:1", "web:2", "web:3")
 		deploy(t, r, file("web:1"))
-		other := *r
 		r.BackUp = func(context.Context, state.Cluster, string) error {
-			deploy(t, &other, file("web:2"))
+			// An edit on a host does not wait for its turn.
+			c, _ := r.Cluster.Current()
+			edited, _, err := r.File.Parse(t.Context(), []byte(file("web:2").Text))
+			if err != nil {
+				t.Fatal(err)
+			}
+			edited = r.Pin(t.Context(), c, edited, func(string) bool { return true })
+			commit(t, r, state.SetSpec{Spec: edited, Base: c.Spec.Revision, By: "an edit"})
 			return errors.New("the backup was canceled")
 		}
 		if _, err := r.Deploy(t.Context(), file(image)); !errors.Is(err, want) {
-			t.Errorf("a deploy of %s during a deploy of web:2 returned %v, want %v", image, err, want)
+			t.Errorf("a deploy of %s during an edit to web:2 returned %v, want %v", image, err, want)
 		}
 	}
 }

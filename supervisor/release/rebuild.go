@@ -1,7 +1,6 @@
 package release
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"net/http"
@@ -13,9 +12,8 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// checkRebuild returns an error if a deploy asks for a rebuild that is not possible. If one is in
-// progress, checkRebuild changes its source, because an unchanged file commits nothing else.
-func (r *Releases) checkRebuild(ctx context.Context, c state.Cluster, d exchange.Deploy) error {
+// checkRebuild returns an error if a deploy asks for a rebuild that is not possible.
+func checkRebuild(c state.Cluster, d exchange.Deploy) error {
 	if d.Restore == nil {
 		return nil
 	}
@@ -31,13 +29,11 @@ func (r *Releases) checkRebuild(ctx context.Context, c state.Cluster, d exchange
 			Hint: "to replace the data of a service, run supervisord backup list " + d.Restore.Location + ", and then supervisord backup restore",
 		}
 	}
-	if c.Rebuild.Active() {
-		return r.Cluster.Propose(ctx, r.rebuild(d)...)
-	}
 	return nil
 }
 
-// rebuild returns the commands that precede the revision of a deploy.
+// rebuild returns the commands that precede the revision of a deploy. If a rebuild is in
+// progress, they change its source.
 func (r *Releases) rebuild(d exchange.Deploy) []state.Command {
 	if d.Restore == nil {
 		return nil

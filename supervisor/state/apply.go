@@ -206,6 +206,8 @@ func (cmd SetSpec) apply(ch *change) error {
 	}
 	if cmd.By != "" && !cmd.BackedUp {
 		ch.awaitBackups(old)
+	} else if cmd.Backups != nil {
+		ch.recordBackups(old.Revision, cmd.Backups)
 	}
 	changed := difference(old, ch.Spec)
 	ch.event(Event{Kind: EventSpecAccepted, Host: cmd.Host, Revision: ch.Spec.Revision, Change: &changed})

@@ -57,7 +57,7 @@ func (c Cluster) ExpiredBackups(service string, now time.Time) (all []Expiry) {
 	for _, e := range c.expire(service, now, dropped) {
 		b, _ := c.Backups.Get(BackupKey(service, e.ID))
 		e.At, e.Size = b.Began, b.Size
-		if needed[b.Before] == b.ID {
+		if needed[b.Before] == b.ID || c.For(service).Rollout.restoring(b.ID) {
 			e.Hold, e.Until = HeldByRevision, time.Time{}
 		} else if e.Hold == "" && c.stranded(b) {
 			e.Hold = HeldByLostHost
@@ -135,8 +135,8 @@ func (c Cluster) expire(service string, now time.Time, dropped func(Retention) [
 	return all
 }
 
-// rollbackBackups maps each revision that follows a retained one to the ID of the service's last
-// undamaged backup from before its deploy.
+// rollbackBackups maps each revision that follows a retained one to the ID of the service's backup
+// from before its deploy. Without a record of that, the last undamaged one counts.
 func (c Cluster) rollbackBackups(service string) map[uint64]string {
 	c = c.For(service)
 	p, _ := c.Pruning.Get(service)
@@ -145,7 +145,8 @@ func (c Cluster) rollbackBackups(service string) map[uint64]string {
 		if b.Before <= p.GivenUp || b.Damaged != "" {
 			continue
 		}
-		if _, retained := c.Releases.Get(ReleaseKey(b.Before - 1)); retained || b.Before-1 == c.Spec.Revision {
+		replaced, retained := c.Releases.Get(ReleaseKey(b.Before - 1))
+		if (retained || b.Before-1 == c.Spec.Revision) && (replaced.Backups == nil || replaced.Backups[service] == b.ID) {
 			ids[b.Before] = b.ID
 		}
 	}

@@ -196,6 +196,8 @@ const (
 	EventReleaseResumed EventKind = "release_resumed"
 	// EventBackupSkipped reports that a release proceeds without a backup of Service.
 	EventBackupSkipped EventKind = "backup_skipped"
+	// EventProtectionRemoved reports in Detail that Revision ends the backups or the standby of Service.
+	EventProtectionRemoved EventKind = "protection_removed"
 )
 
 // Events of the host pool. Host is the name of the machine. Duration is the boot time in

@@ -26,6 +26,17 @@ type Release struct {
 	Ended time.Time `json:"ended,omitzero"`
 	// Back is the revision that this release rolls back to, or 0.
 	Back uint64 `json:"back,omitempty"`
+
+	// The remaining fields require stateformat.DataFacts.
+
+	// WithData reports whether the rollback also restores data.
+	WithData bool `json:"with_data,omitempty"`
+	// Backups maps a service to the ID of the backup that was taken when this release was replaced.
+	// It is nil if that was not recorded, which leaves only BackupRecord.Before.
+	Backups   map[string]string `json:"backups,omitzero"`
+	Migration MigrationState    `json:"migration,omitempty"`
+	// Untried lists the services whose new definition has never run, because they were stopped.
+	Untried []string `json:"untried,omitempty"`
 }
 
 // ReleaseState is the status of a release.
@@ -69,7 +80,7 @@ type Rollout struct {
 	// release changes no site. It requires stateformat.Names.
 	Routes uint64 `json:"routes,omitempty"`
 
-	// The remaining fields require stateformat.Stages.
+	// The next fields require stateformat.Stages.
 
 	// Stalled reports whether the rollout has missed its deadline. It is still active.
 	Stalled bool `json:"stalled,omitempty"`
@@ -79,6 +90,13 @@ type Rollout struct {
 	Backups []string `json:"backups,omitempty"`
 	// Ran maps a stateful service to the definition that was last placed on its data.
 	Ran map[string]string `json:"ran,omitempty"`
+
+	// The remaining fields require stateformat.DataFacts.
+
+	// Index is the Raft log index at which the rollout started.
+	Index uint64 `json:"index,omitempty"`
+	// Restores lists the backups that must be restored before the rollback is healthy, in order.
+	Restores []Restore `json:"restores,omitempty"`
 }
 
 // Active reports whether a rollout is in progress and not paused.
@@ -110,7 +128,8 @@ type PauseRollout struct {
 }
 
 // RollBack restores the content of revision To as a new revision. It is
-// rejected if Revision is not the active revision.
+// rejected if Revision is not the active revision. An operator's rollback without
+// data becomes an ordinary release if Cluster.NeedsMigration.
 type RollBack struct {
 	Revision uint64 `json:"revision"`
 	To       uint64 `json:"to"`
@@ -121,6 +140,8 @@ type RollBack struct {
 	// Confirm is as in SetSpec. An automatic rollback that would need it pauses the
 	// rollout instead.
 	Confirm *Confirmation `json:"confirm,omitempty"`
+	// Data is restored as a stage of the rollback, if it is set. It requires stateformat.DataFacts.
+	Data *RollbackData `json:"data,omitempty"`
 }
 
 // ReleaseKey returns the key of a revision in Cluster.Releases.
@@ -147,6 +168,9 @@ func (ch *change) beginRelease(old Spec, r Release) {
 	r.Revision, r.At, r.Spec, r.State = ch.Spec.Revision, ch.now, ch.Spec, ReleaseRolling
 	r.Change = difference(old, ch.Spec).String()
 	ch.Rollout = Rollout{Revision: r.Revision, Began: ch.now, Good: good, Ran: before.Ran}
+	if ch.Supports(stateformat.DataFacts) {
+		ch.Rollout.Index = ch.index
+	}
 	if before.Revision == 0 {
 		for _, s := range old.Services {
 			ch.rememberRan(s)
@@ -169,7 +193,7 @@ func (ch *change) beginRelease(old Spec, r Release) {
 	ch.forgetProgress(before.Services...)
 	ch.forgetProgress(ch.Rollout.Services...)
 	ch.awaitSites(old, before.Routes != 0)
-	if len(ch.Rollout.Services) == 0 && ch.Rollout.Routes == 0 {
+	if len(ch.Rollout.Services) == 0 && ch.Rollout.Routes == 0 && !r.WithData {
 		r.State, r.Ended, ch.Rollout = ReleaseHealthy, ch.now, Rollout{}
 	}
 	ch.keep(r)
@@ -257,6 +281,7 @@ func (ch *change) end(s ReleaseState, why string) {
 
 // install replaces the active spec with s.
 func (ch *change) install(s Spec) {
+	ch.leaveRelease(s)
 	old := ch.Spec
 	ch.Spec = ch.WithStorage(s)
 	ch.Spec.Revision = old.Revision + 1
@@ -306,6 +331,10 @@ func (cmd FinishRollout) apply(ch *change) error {
 	if name := ch.incompleteInRollout(cmd.Full); cmd.Verify && name != "" {
 		return refuse("%s has fewer working instances than desired", name)
 	}
+	if pending := ch.Rollout.Restores; len(pending) > 0 {
+		return refuse("the data of %s has not been restored", pending[0].Service)
+	}
+	ch.recordUntried()
 	took := ch.now.Sub(ch.Rollout.Began)
 	ch.end(ReleaseHealthy, "")
 	replaced := ch.Rollout.Services
@@ -343,6 +372,10 @@ func (cmd RollBack) apply(ch *change) error {
 	case cmd.To == cmd.Revision:
 		return refuse("revision %d is already active", cmd.To)
 	}
+	restores, err := cmd.restores(ch.Cluster, to)
+	if err != nil {
+		return err
+	}
 	if !cmd.Failed {
 		if err := ch.confirmStorage(to.Spec, cmd.Confirm); err != nil {
 			return err
@@ -360,8 +393,7 @@ func (cmd RollBack) apply(ch *change) error {
 		ch.end(ReleaseSuperseded, "")
 	}
 	ch.endCanary(CanaryAborted, fmt.Sprintf("revision %d came in between", old.Revision+1))
-	ch.install(to.Spec)
-	ch.beginRelease(old, Release{By: cmd.By, Back: cmd.To})
+	ch.beginRollback(cmd, to, restores)
 	changed := difference(old, ch.Spec)
 	ch.event(Event{Kind: EventRolledBack, Revision: ch.Spec.Revision, Previous: cmd.To, By: cmd.By, Change: &changed})
 	return nil

@@ -183,6 +183,7 @@ func (cmd FailRestart) apply(ch *change) error {
 // awaitBackups makes the new rollout wait for the backups that the previous spec requires
 // before a release.
 func (ch *change) awaitBackups(old Spec) {
+	ch.recordBackups(old.Revision, nil)
 	if len(ch.Rollout.Services) == 0 || !ch.Supports(stateformat.Stages) {
 		return
 	}

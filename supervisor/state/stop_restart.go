@@ -85,6 +85,7 @@ func (cmd StopService) apply(ch *change) error {
 	if scale.Stopped() {
 		return refuse("%s was already stopped by %s", cmd.Service, scale.Rest.By)
 	}
+	ch.recordTried()
 	ch.endRestart(cmd.Service, RestartSuperseded, cmd.By+" has stopped the service")
 	scale, _ = ch.Scales.Get(cmd.Service)
 	scale.Rest = &Rest{By: cmd.By, Since: ch.now}

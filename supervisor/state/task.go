@@ -212,6 +212,9 @@ func (cmd BeginTask) apply(ch *change) error {
 		if ch.Spec.BackupOf(cmd.Service) == nil {
 			return refuse("%s has no x-backup", cmd.Service)
 		}
+		if err := cmd.checkBefore(ch); err != nil {
+			return err
+		}
 		if !cmd.Due.IsZero() {
 			if line.Next.IsZero() || cmd.Due.Before(line.Next) {
 				return refuse("the backup of %s that was due at %s has already started", cmd.Service, cmd.Due.UTC().Format(time.RFC3339))
@@ -326,6 +329,7 @@ func (cmd FinishTask) apply(ch *change) error {
 		line = cmd.drill(ch, t, line)
 	case TaskRestore:
 		cmd.restore(ch, t)
+		ch.endReleaseRestore(t, cmd.Error)
 	case TaskPrune:
 		line = cmd.prune(ch, t, line)
 	}
@@ -334,6 +338,10 @@ func (cmd FinishTask) apply(ch *change) error {
 }
 
 func (cmd FinishTask) backup(ch *change, t Task, line BackupLine) BackupLine {
+	if cmd.Error != "" && t.Overtaken(ch.Cluster) != "" && ch.Supports(stateformat.DataFacts) {
+		// The backup was canceled. Nothing is wrong, and nothing waits for another attempt.
+		return line
+	}
 	line.Runs++
 	if cmd.Error != "" || cmd.Record == nil {
 		line.Failed++
@@ -345,6 +353,7 @@ func (cmd FinishTask) backup(ch *change, t Task, line BackupLine) BackupLine {
 	}
 	r := *cmd.Record
 	r.ID, r.Service, r.Host, r.By, r.Before = t.Backup, t.Service, t.Host, t.By, t.Before
+	ch.addReleaseBackup(t)
 	ch.recordBackup(r)
 	line.Backup, line.LastSuccess = Streak{}, ch.now
 	e := t.event(EventBackupDone)

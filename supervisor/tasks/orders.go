@@ -154,6 +154,13 @@ func (b Orders) TaskProgress(ctx context.Context, host string) []exchange.TaskPr
 // BackUpBefore takes the backups that are required before a new revision is
 // applied. It fails if any of them fails.
 func (b Orders) BackUpBefore(ctx context.Context, c state.Cluster, by string) error {
+	_, err := b.TakeBackups(ctx, c, by)
+	return err
+}
+
+// TakeBackups is BackUpBefore, and maps each service to the ID of its backup.
+func (b Orders) TakeBackups(ctx context.Context, c state.Cluster, by string) (map[string]string, error) {
+	ids := map[string]string{}
 	type run struct{ service, task string }
 	var runs []run
 	for _, name := range c.Spec.BackedUp() {
@@ -162,20 +169,21 @@ func (b Orders) BackUpBefore(ctx context.Context, c state.Cluster, by string) er
 		}
 		t, err := b.BeginWhenFree(ctx, exchange.TaskOrder{Kind: state.TaskBackup, Service: name, By: by, Before: c.Spec.Revision + 1})
 		if err != nil {
-			return notBackedUp(name, err.Error())
+			return nil, notBackedUp(name, err.Error())
 		}
 		runs = append(runs, run{name, t.ID})
 	}
 	for _, r := range runs {
 		result, err := b.awaitTask(ctx, r.service, r.task)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if result.Error != "" {
-			return notBackedUp(r.service, result.Error)
+			return nil, notBackedUp(r.service, result.Error)
 		}
+		ids[r.service] = result.Backup
 	}
-	return nil
+	return ids, nil
 }
 
 func notBackedUp(service, why string) error {

@@ -17,8 +17,11 @@ func TestNoBackupIsTakenBeforeAnActiveRevision(t *testing.T) {
 		t.Fatalf("the order returned %v", err)
 	}
 
-	// A host that lags behind orders the backup anyway.
-	f.commit(state.BeginTask{Kind: state.TaskBackup, Service: "db", Host: "a", Before: active})
+	// The revision is committed before the host starts the backup.
+	f.commit(state.BeginTask{Kind: state.TaskBackup, Service: "db", Host: "a", Before: active + 1})
+	next := f.c.Spec
+	next.Hash = "next"
+	f.commit(state.SetSpec{Spec: next, Base: active})
 	task, _ := f.c.Tasks.Get("db")
 	if cmd := f.finish(&work{task: task, progress: &backup.Progress{}}); cmd.Record != nil || !strings.Contains(cmd.Error, "became active") {
 		t.Errorf("the result is %+v", cmd)

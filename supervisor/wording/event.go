@@ -269,6 +269,8 @@ func release(e state.Event) string {
 		return withReason(fmt.Sprintf("the rollout of revision %d continues", e.Revision), e.By)
 	case state.EventBackupSkipped:
 		return fmt.Sprintf("revision %d proceeds without a backup of %s: %s", e.Revision, e.Service, e.Reason)
+	case state.EventProtectionRemoved:
+		return fmt.Sprintf("revision %d reduces the protection of %s: %s", e.Revision, e.Service, e.Detail)
 	case state.EventRolledBack:
 		return fmt.Sprintf("rolled back to revision %d, as revision %d: %s", e.Previous, e.Revision, change(e))
 	case state.EventCanaryStarted:

@@ -73,6 +73,7 @@ func examples() []state.Event {
 		{Kind: state.EventTimeCorrected, Duration: -time.Hour},
 		{Kind: state.EventSpecReinterpreted, Severity: state.SeverityWarning, Host: "b", Revision: 4, Names: []string{"db", "web"}},
 		{Kind: state.EventSettingNotApplied, Severity: state.SeverityWarning, Host: "b", Revision: 4, Detail: "services.web.annotations: requires Docker 24 or later"},
+		{Kind: state.EventProtectionRemoved, Severity: state.SeverityWarning, Service: "db", Revision: 4, Detail: "its standby is removed"},
 		{Kind: state.EventSpecConflict, Host: "b", Revision: 4, Previous: 2, Object: "docker-compose.prod.yml.b.1"},
 		{Kind: state.EventSpecConflict, Host: "b", Revision: 4, Object: "docker-compose.prod.yml.b.1"},
 		{Kind: state.EventSpecAccepted, Host: "a", Revision: 4, Change: change},

@@ -96,7 +96,7 @@ func TestRollbackWithDataAfterHotfix(t *testing.T) {
 		}
 		return ""
 	})
-	s.depot.runs(0, "db is ready", "rollback", "1", "--with-data", "--yes")
+	s.depot.runs(0, "revision 4 is healthy", "rollback", "1", "--with-data", "--yes")
 	s.has("(good)")
 
 	// Revision 4 was a rollback, which takes no backup. The one for revision 5 is too late.

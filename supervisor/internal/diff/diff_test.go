@@ -127,7 +127,8 @@ func TestDeploy(t *testing.T) {
 }
 
 func TestJobsRunInADeployButNotInARollback(t *testing.T) {
-	c := running(t)
+	c := commit(t, running(t), state.Place{Service: "migrate", Slot: 1, Host: "h1", Revision: "migrate1"})
+	c = commit(t, c, state.Complete{ID: state.InstanceID("migrate", 1, c.Index)})
 	first, second := c.Spec, edited(c.Spec, "db", func(s *state.Service) { s.Container.Image = "postgres:17" })
 	if d, err := Deploy(c, first, nil); err != nil || !d.Same || len(d.Services)+len(d.Jobs) > 0 {
 		t.Errorf("the same spec: %+v, %v", d, err)

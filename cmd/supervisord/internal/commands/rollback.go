@@ -2,6 +2,7 @@ package commands
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -20,13 +21,16 @@ func Rollback(e cli.Env) *cobra.Command {
 		Use:   "rollback [REVISION]",
 		Short: "Roll back to an earlier revision",
 		Long: `rollback reactivates an earlier revision and waits until every service is ready.
-The default is the last healthy revision before the active one. Instance counts
-are preserved. The revision's variables, secrets and mounted files return too,
-and rollback names those that change.
+The default is the last healthy revision that has not been rolled back. Instance
+counts are preserved. The revision's variables, secrets and mounted files return
+too, and rollback names those that change. Its jobs run only if the data lacks
+their migration.
 
 --with-data also restores databases from the backups taken before the release
 that replaced that revision (x-backup.before_deploy), and fails if one is missing.
-It asks for confirmation and reads each backup in full before it changes anything.`,
+After a rollback of only the code, the default is the revision that it restored.
+It asks for confirmation and reads each backup in full before it changes anything.
+The cluster then finishes the restore, even if you close the terminal.`,
 		Example: `  supervisord rollback
   supervisord rollback 7
   supervisord rollback --with-data`,
@@ -64,16 +68,33 @@ func rollback(ctx context.Context, client *api.Client, w *progress.Watch, body a
 }
 
 func rollbackWithData(ctx context.Context, client *api.Client, w *progress.Watch, body api.Rollback, yes bool) error {
-	data, err := rollbackBackups(ctx, client, w.Env, &body, yes)
+	body.WithData = true
+	plan, err := client.PlanRollback(ctx, body)
+	if errors.Is(err, api.ErrNotFound) {
+		plan, err = planOnOlderDaemon(ctx, client, body.Revision)
+	} else if e, ok := errors.AsType[*api.Error](err); ok && e.Hint != "" && errors.Is(err, api.ErrRefused) {
+		// A missing backup has the same exit code whichever version finds it.
+		err = fmt.Errorf("%s; %s", e.Message, e.Hint)
+	}
 	if err != nil {
 		return err
 	}
-	if err := checkAll(ctx, client, w.Env, data, body.Revision); err != nil {
+	if yes {
+		fmt.Fprintln(w.Err, rollbackSummary(plan))
+	} else if err := w.Confirm(rollbackQuestion(plan)); err != nil {
 		return err
+	}
+	if err := checkAll(ctx, client, w.Env, plan.Backups, plan.Revision); err != nil {
+		return err
+	}
+	// The default may have changed since the confirmation.
+	body.Revision, body.WithData = plan.Revision, !plan.ClientRestores
+	if body.WithData {
+		return rollback(ctx, client, w, body)
 	}
 	if err := rollback(ctx, client, w, body); err != nil {
-		fmt.Fprintf(w.Err, "no data was restored; the backups of revision %d are %s\n", body.Revision, backupIDs(data))
+		fmt.Fprintf(w.Err, "no data was restored; the backups of revision %d are %s\n", body.Revision, backupIDs(plan.Backups))
 		return err
 	}
-	return restoreAll(ctx, client, w.Env, data)
+	return restoreAll(ctx, client, w.Env, plan.Backups)
 }

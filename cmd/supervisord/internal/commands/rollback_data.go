@@ -15,46 +15,58 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// rollbackBackups finds one backup per service for the rollback's target revision and
-// asks for confirmation to restore them. If no revision is given, it selects
-// one, so that the rollback matches what was confirmed.
-func rollbackBackups(ctx context.Context, client *api.Client, e cli.Env, body *api.Rollback, yes bool) ([]api.Backup, error) {
-	if body.Revision == 0 {
-		releases, err := client.Releases(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if body.Revision, err = revisionBefore(releases.Releases); err != nil {
-			return nil, err
-		}
+// rollbackSummary describes a rollback with data in one sentence.
+func rollbackSummary(plan api.RollbackPlan) string {
+	period := fmt.Sprintf("%.1f hours", plan.DiscardedHours)
+	if plan.DiscardedHours < 1 {
+		period = state.Brief(time.Duration(plan.DiscardedHours * float64(time.Hour)).Round(time.Second))
 	}
-	data, err := dataOfRevision(ctx, client, body.Revision)
-	if err != nil {
-		return nil, err
-	}
-	if yes {
-		return data, nil
-	}
-	questions := []string{fmt.Sprintf("This rolls back to revision %d and then restores its data:", body.Revision)}
-	for _, b := range data {
-		questions = append(questions, progress.RestoreQuestion(b, ""))
-	}
-	return data, e.Confirm(strings.Join(questions, "\n"))
+	return fmt.Sprintf("This rolls back to revision %d and restores its data, which discards the writes of the last %s.",
+		plan.Revision, period)
 }
 
-// revisionBefore returns the newest healthy revision before the active one.
-func revisionBefore(all []api.Release) (uint64, error) {
-	active := slices.IndexFunc(all, func(r api.Release) bool { return r.InForce })
-	var best uint64
-	for _, r := range all {
-		if active >= 0 && r.State == state.ReleaseHealthy && r.Revision < all[active].Revision && r.Revision != all[active].Back {
-			best = max(best, r.Revision)
+func rollbackQuestion(plan api.RollbackPlan) string {
+	lines := []string{rollbackSummary(plan)}
+	for _, warning := range plan.Warnings {
+		lines = append(lines, "warning: "+warning)
+	}
+	for _, b := range plan.Backups {
+		lines = append(lines, progress.RestoreQuestion(b, ""))
+	}
+	return strings.Join(lines, "\n")
+}
+
+// planOnOlderDaemon plans a rollback with data for a daemon that cannot.
+func planOnOlderDaemon(ctx context.Context, client *api.Client, revision uint64) (plan api.RollbackPlan, err error) {
+	plan = api.RollbackPlan{Revision: revision, ClientRestores: true}
+	if revision == 0 {
+		releases, err := client.Releases(ctx)
+		if err != nil {
+			return plan, err
+		}
+		if plan.Revision, err = revisionBeforeDamage(releases.Releases); err != nil {
+			return plan, err
 		}
 	}
-	if best == 0 {
-		return 0, errors.New("there is no healthy revision before the active one")
+	plan.Backups, err = dataOfRevision(ctx, client, plan.Revision)
+	for _, b := range plan.Backups {
+		plan.DiscardedHours = max(plan.DiscardedHours, time.Since(b.Began).Hours())
 	}
-	return best, nil
+	return plan, err
+}
+
+// revisionBeforeDamage returns the target of the active release if that is a rollback, and
+// otherwise the newest healthy revision before it. all is sorted newest first.
+func revisionBeforeDamage(all []api.Release) (uint64, error) {
+	for _, r := range all {
+		switch {
+		case !r.InForce && r.State == state.ReleaseHealthy:
+			return r.Revision, nil
+		case r.Back != 0:
+			return r.Back, nil
+		}
+	}
+	return 0, errors.New("there is no healthy revision before the active one")
 }
 
 // dataOfRevision returns the backups that hold the data of a revision, in the order in which

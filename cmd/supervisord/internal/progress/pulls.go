@@ -12,14 +12,15 @@ import (
 // layerInterval is the minimum interval between progress lines for one layer.
 const layerInterval = 2 * time.Second
 
-// WithPulls runs call, which may wait for images, and meanwhile prints the
-// hosts' progress for each layer.
+// WithPulls runs call, which may wait for other deploys and for images. Meanwhile it prints
+// the waiting deploys, and the hosts' progress for each layer.
 func WithPulls[T any](ctx context.Context, w *Watch, client *api.Client, call func() (T, error)) (answer T, err error) {
 	p := &pulls{Screen: console.NewScreen(w.Err, w.Lookup), seen: map[string]seenLayer{}}
 	look := func(print bool) {
 		// Ignore errors here; the call reports any that matter.
 		if all, err := api.AllPulls(ctx, client); err == nil {
 			p.look(all.Pulls, time.Now(), print)
+			p.printQueue(all.Waiting, time.Now())
 		}
 	}
 	look(false)
@@ -45,6 +46,28 @@ func WithPulls[T any](ctx context.Context, w *Watch, client *api.Client, call fu
 type pulls struct {
 	console.Screen
 	seen map[string]seenLayer
+	// queue has the waits of deploys at the last poll.
+	queue map[string]wait
+}
+
+// printQueue prints each noticeable wait of a deploy once.
+func (p *pulls) printQueue(reasons []string, now time.Time) {
+	queue := map[string]wait{}
+	for _, reason := range reasons {
+		w, known := p.queue[reason]
+		if !known {
+			w.since = now
+		}
+		if _, repeated := queue[reason]; repeated {
+			continue
+		}
+		if !w.printed && now.Sub(w.since) >= noticeableWait {
+			w.printed = true
+			p.Printf("%s\n", console.Printable(reason))
+		}
+		queue[reason] = w
+	}
+	p.queue = queue
 }
 
 // seenLayer is the last printed state of a layer, and when it was printed.

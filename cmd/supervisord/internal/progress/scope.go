@@ -24,6 +24,9 @@ func (s scope) has(e state.Event) bool {
 	case e.Kind == state.EventBackupDone, e.Kind == state.EventBackupPartial, e.Kind == state.EventBackupSkipped:
 		// A deploy may back up services that it does not change.
 		return true
+	case e.Kind == state.EventRestoreBegun, e.Kind == state.EventRestored, e.Kind == state.EventRestoreFailed:
+		// A rollback may restore them.
+		return true
 	case e.Service != "":
 		return slices.Contains(s.services, e.Service)
 	case e.Revision != 0:

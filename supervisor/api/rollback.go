@@ -1,0 +1,142 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+
+	"github.com/supervisord/supervisord/supervisor/internal/diff"
+	"github.com/supervisord/supervisord/supervisor/internal/storage/dbversion"
+	"github.com/supervisord/supervisord/supervisor/plan"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// Rollback is the body of POST /v1/rollback.
+type Rollback struct {
+	// Revision is the revision to roll back to. Zero selects the last healthy
+	// revision before the active one that has not been rolled back.
+	Revision uint64 `json:"revision,omitempty"`
+	By       string `json:"by,omitempty"`
+	// Confirm confirms a change of storage or project, which is rejected otherwise.
+	Confirm *state.Confirmation `json:"confirm,omitempty"`
+	// NoVersionCheck allows a database image that seems unable to open its data.
+	NoVersionCheck bool `json:"no_version_check,omitempty"`
+	// WithData also restores the backups that were taken when the revision was replaced. If the
+	// active release has rolled back only the code, its target is then the default revision.
+	WithData bool `json:"with_data,omitempty"`
+}
+
+// RollbackPlan is the response to GET /v1/rollback/plan.
+type RollbackPlan struct {
+	// Revision is the revision to roll back to.
+	Revision uint64 `json:"revision"`
+	// Migrates reports whether the revision's jobs run, because the data lacks their effect.
+	Migrates bool `json:"migrates,omitempty"`
+	// Backups are in the order in which they are restored. DiscardedHours is the age of the oldest,
+	// and so the period whose writes are discarded.
+	Backups        []Backup `json:"backups,omitempty"`
+	DiscardedHours float64  `json:"discarded_hours,omitempty"`
+	// ClientRestores reports that some hosts do not support Rollback.WithData yet. The client must
+	// then restore the backups after the rollback.
+	ClientRestores bool     `json:"client_restores,omitempty"`
+	Warnings       []string `json:"warnings,omitempty"`
+}
+
+// PlanRollback returns what a rollback would restore. An older daemon responds with ErrNotFound.
+func (c *Client) PlanRollback(ctx context.Context, r Rollback) (RollbackPlan, error) {
+	query := url.Values{"revision": {strconv.FormatUint(r.Revision, 10)}, "with_data": {strconv.FormatBool(r.WithData)}}
+	return get[RollbackPlan](ctx, c, "v1/rollback/plan", query)
+}
+
+func rollbackPlanParams() []param {
+	return []param{
+		{"revision", paramInt, "The revision to roll back to. The default is that of POST /v1/rollback"},
+		{"with_data", paramBool, "Also restore the revision's data"},
+	}
+}
+
+func (s *server) chooseRollback(r *http.Request, c state.Cluster, revision uint64, withData bool) (plan.Rollback, error) {
+	// A project token may roll back, but not restore backups.
+	if who := callerOf(r); withData && who.limited() && !who.has(needsAdmin) {
+		return plan.Rollback{}, who.outOfScope(needsClusterToken)
+	}
+	p, err := plan.ChooseRollback(c, revision, withData, s.Now())
+	refusal, refused := errors.AsType[*plan.Refusal](err)
+	switch {
+	case !refused:
+		return p, err
+	case refusal.Reason == plan.RefusalUnknown:
+		return p, &Error{Status: http.StatusNotFound, Message: refusal.Message, Hint: refusal.Hint}
+	case withData:
+		return p, &Error{Status: http.StatusConflict, Message: "nothing was changed: " + refusal.Message, Hint: refusal.Hint}
+	}
+	return p, &Error{Status: http.StatusConflict, Message: refusal.Message, Hint: refusal.Hint}
+}
+
+func (s *server) rollbackPlan(r *http.Request) (any, error) {
+	revision, err := uintParam(r, "revision", 0)
+	if err != nil {
+		return nil, err
+	}
+	withData, err := boolParam(r, "with_data")
+	if err != nil {
+		return nil, err
+	}
+	v := s.view(r)
+	p, err := s.chooseRollback(r, s.current(r), revision, withData)
+	if err != nil {
+		return nil, err
+	}
+	body := RollbackPlan{
+		Revision: p.Target.Revision, Migrates: p.Migrates, DiscardedHours: p.Discards.Hours(), Warnings: p.Warnings,
+		ClientRestores: withData && v.CanPropose(p.Command) != nil,
+	}
+	for _, b := range p.Backups {
+		body.Backups = append(body.Backups, v.backupOf(b))
+	}
+	return body, nil
+}
+
+// rollback restores an earlier revision. It does not wait for deploys in progress.
+func (s *server) rollback(r *http.Request) (any, error) {
+	var body Rollback
+	if err := readBody(r, &body); err != nil {
+		return nil, err
+	}
+	c := s.current(r)
+	p, err := s.chooseRollback(r, c, body.Revision, body.WithData)
+	if err != nil {
+		return nil, err
+	}
+	target := p.Target
+	s.Log.InfoContext(r.Context(), "rollback requested", "project", c.Scope(), "to", target.Revision,
+		"with_data", body.WithData, "by", body.By)
+	if err := c.CheckGroups(target.Spec); err != nil {
+		return nil, &Error{Status: http.StatusConflict, Message: err.Error()}
+	}
+	if e := c.CheckChange(target.Spec, body.Confirm); e != nil {
+		return nil, unconfirmed(e)
+	}
+	deployer, err := s.deployer(r, state.ProjectOptions{})
+	if err != nil {
+		return nil, err
+	}
+	err = deployer.Reachable(r.Context(), target.Revision)
+	if _, version := errors.AsType[*dbversion.Error](err); err != nil && !(version && body.NoVersionCheck) {
+		return nil, notCommitted(err)
+	}
+	p.Command.By, p.Command.Confirm = body.By, body.Confirm
+	if err := s.proposeIfSupported(r, c.Scoped(p.Command)); err != nil {
+		return nil, err
+	}
+	v := s.view(r)
+	found, _ := v.Releases.Get(state.ReleaseKey(v.Spec.Revision))
+	change := state.ChangedInputs(c.Spec, target.Spec)
+	return Deployed{
+		Release: v.release(found), LastEvent: c.LastEvent, Variables: change.Variables, Files: change.Files,
+		Warnings: slices.Concat(p.Warnings, v.RetentionWarnings(c.Spec, v.now), diff.PoolWarnings(c, v.Spec)),
+	}, nil
+}

@@ -1,0 +1,110 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// Rollback is what an operator's rollback would do.
+type Rollback struct {
+	// Command lacks only By and Confirm.
+	Command state.RollBack
+	Target  state.Release
+	// Backups are in the order in which they are restored. Discards is the age of the oldest.
+	Backups  []state.BackupRecord
+	Discards time.Duration
+	// Migrates reports whether the target's jobs run, as in a deploy.
+	Migrates bool
+	Warnings []string
+}
+
+// ChooseRollback plans a rollback of the view's project to a revision, or to the default for 0.
+// Any error is a *Refusal.
+func ChooseRollback(c state.Cluster, revision uint64, withData bool, now time.Time) (p Rollback, err error) {
+	if revision == 0 && withData {
+		revision = beforeDamage(c)
+	} else if revision == 0 {
+		revision = lastHealthy(c)
+	}
+	target, retained := c.Releases.Get(state.ReleaseKey(revision))
+	switch {
+	case revision == 0:
+		return p, unavailable("there is no healthy revision before the active one")
+	case !retained:
+		return p, &Refusal{
+			Reason: RefusalUnknown, Message: fmt.Sprintf("revision %d not found", revision),
+			Hint: "run supervisord revisions to list the retained revisions",
+		}
+	case revision == c.Spec.Revision:
+		return p, unavailable("revision %d is already active", revision)
+	}
+	p = Rollback{Command: state.RollBack{Revision: c.Spec.Revision, To: revision}, Target: target}
+	p.Warnings = rollbackWarnings(c.Spec, target.Spec)
+	if !withData {
+		if p.Migrates = c.NeedsMigration(target); p.Migrates {
+			p.Warnings = append(p.Warnings, fmt.Sprintf("the data lacks the migration of revision %d, so its jobs run as in a deploy", revision))
+		}
+		return p, nil
+	}
+	if p.Backups, err = RollbackBackups(c, target); err != nil {
+		return Rollback{}, err
+	}
+	p.Command.Data = &state.RollbackData{}
+	for _, b := range p.Backups {
+		p.Command.Data.Backups = append(p.Command.Data.Backups, b.ID)
+		p.Discards = max(p.Discards, now.Sub(b.Began))
+	}
+	return p, nil
+}
+
+// rollbackWarnings returns what a rollback removes, and what it does not restore.
+func rollbackWarnings(active, target state.Spec) []string {
+	warnings := append(state.PasswordWarnings(active, target), state.ProtectionWarnings(active, target)...)
+	if target.Inputs == nil && active.Inputs != nil && len(active.Inputs.Files) > 0 {
+		warnings = append(warnings, fmt.Sprintf(
+			"revision %d has no record of its files, so secrets and mounted files keep the content that they have on each host", target.Revision))
+	}
+	return warnings
+}
+
+// lastHealthy returns the newest healthy revision with other content that the active one descends
+// from, or 0. A rollback descends from its target, which skips the releases that it has undone.
+func lastHealthy(c state.Cluster) uint64 {
+	for revision := c.Spec.Revision; revision > 0; {
+		r, _ := c.Releases.Get(state.ReleaseKey(revision))
+		if r.State == state.ReleaseHealthy && r.Spec.Hash != c.Spec.Hash && !introducesUntried(c, r.Spec) {
+			return revision
+		}
+		if revision--; r.Back != 0 {
+			revision = r.Back
+		}
+	}
+	return 0
+}
+
+// introducesUntried reports whether a rollback to spec would give a service a definition that has never run.
+func introducesUntried(c state.Cluster, spec state.Spec) bool {
+	for r := range c.Releases.Values() {
+		introduced := func(name string) bool {
+			hash := r.Spec.Services[name].Hash
+			return spec.Services[name].Hash == hash && c.Spec.Services[name].Hash != hash
+		}
+		if slices.ContainsFunc(r.Untried, introduced) {
+			return true
+		}
+	}
+	return false
+}
+
+// beforeDamage returns the revision whose data a rollback restores by default. If the active release
+// is a rollback that has left the data as it was, that is the rollback's own target.
+func beforeDamage(c state.Cluster) uint64 {
+	active, _ := c.Releases.Get(state.ReleaseKey(c.Spec.Revision))
+	if active.Back != 0 && !(active.WithData && active.State == state.ReleaseHealthy) {
+		return active.Back
+	}
+	return lastHealthy(c)
+}

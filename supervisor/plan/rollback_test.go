@@ -1,0 +1,284 @@
+package plan_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/supervisor/plan"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// shopAt returns a database that is backed up before each deploy, a migration and an application.
+func shopAt(version string) []state.Service {
+	db := database(func(b *state.Backup) { b.Schedule, b.BeforeDeploy, b.Keep = "", true, backup.Retention{Last: 1} })
+	return []state.Service{db, migration(version, 1), app(version)}
+}
+
+// finishRelease lets all tasks, jobs and instances of the active release succeed.
+func (w *world) finishRelease() {
+	w.t.Helper()
+	for range 6 {
+		w.round()
+		if w.Tasks.Len() > 0 {
+			w.finish("")
+		}
+		w.complete("migrate")
+		w.ready()
+		w.gone()
+	}
+	w.converge()
+}
+
+// deployShop releases a version until it is healthy, and returns its revision.
+func (w *world) deployShop(version string) uint64 {
+	w.t.Helper()
+	w.release(shopAt(version)...)
+	w.finishRelease()
+	return w.Spec.Revision
+}
+
+// startMigration advances the active release until its migration runs, and returns its backup.
+func (w *world) startMigration(version string) (backup string) {
+	w.t.Helper()
+	w.round()
+	backup = w.task().Backup
+	w.finish("")
+	for range 2 {
+		w.gone()
+		w.round()
+	}
+	w.wantRunning("migrate", version+":1")
+	return backup
+}
+
+// failMigration releases a version whose migration fails, and completes the automatic rollback.
+func (w *world) failMigration(version string) (backup string) {
+	w.t.Helper()
+	w.release(shopAt(version)...)
+	backup = w.startMigration(version)
+	w.crash("migrate")
+	w.converge()
+	return backup
+}
+
+func (w *world) rollBack(revision uint64, withData bool) plan.Rollback {
+	w.t.Helper()
+	w.now = w.now.Add(time.Second)
+	p, err := plan.ChooseRollback(w.Cluster, revision, withData, w.now)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	p.Command.By = "a test"
+	w.must(p.Command)
+	return p
+}
+
+func (w *world) wantNoRestore() {
+	w.t.Helper()
+	if task, _ := w.Tasks.Get("db"); task.Kind == state.TaskRestore {
+		w.t.Fatalf("the restore has started while web runs %s", w.of("v3"))
+	}
+}
+
+func TestRollbackWithDataUndoesTheFailedRelease(t *testing.T) {
+	w := migrated(t, shopAt("v1")...)
+	good := w.deployShop("v2")
+	w.now = w.now.Add(14 * oneDay)
+	intact := w.failMigration("v3")
+	w.now = w.now.Add(2 * time.Hour)
+
+	p := w.rollBack(0, true)
+	if p.Target.Revision != good || len(p.Backups) != 1 || p.Backups[0].ID != intact || p.Discards.Round(time.Hour) != 2*time.Hour {
+		t.Fatalf("it restores revision %d from %+v and discards %s, want %d, %s and 2h", p.Target.Revision, p.Backups, p.Discards, good, intact)
+	}
+	for range 3 {
+		w.round()
+		w.now = w.now.Add(time.Minute)
+	}
+	if task := w.task(); task.Kind != state.TaskRestore || task.Backup != intact {
+		t.Fatalf("the task is %+v", task)
+	}
+	w.wantRelease(state.ReleaseRolling, "")
+
+	w.finish("the disk is full")
+	w.round()
+	w.wantRelease(state.ReleasePaused, "the disk is full")
+	w.wantNoRestore()
+	if again, err := plan.ChooseRollback(w.Cluster, 0, true, w.now); err != nil || again.Target.Revision != good {
+		t.Errorf("another attempt restores revision %d (%v), want %d", again.Target.Revision, err, good)
+	}
+	w.must(state.ResumeRollout{Revision: w.Spec.Revision, By: "a test"})
+	w.round()
+	w.finish("")
+	w.converge()
+}
+
+func TestRestoreWaitsUntilTheReplacedCodeIsGone(t *testing.T) {
+	for name, replace := range map[string]func(*world){
+		"the earlier code starts": (*world).ready,
+		"the earlier code fails":  func(w *world) { w.failNew("v2", "no such column") },
+		"the earlier code hangs":  func(w *world) { w.now = w.now.Add(3 * time.Minute) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := migrated(t, shopAt("v2")...)
+			w.deployShop("v3")
+			w.rollBack(0, true)
+			replaced := func(i state.Instance) bool { return i.Service == "web" && i.Revision == "v3" }
+			for n := 0; slices.ContainsFunc(slices.Collect(w.Instances.Values()), replaced); n++ {
+				if n == 6 {
+					t.Fatalf("the replaced code still runs: %v", w.round())
+				}
+				w.round()
+				w.wantNoRestore()
+				replace(w)
+				w.round()
+				w.wantNoRestore()
+				w.gone()
+			}
+			w.round()
+			if task := w.task(); task.Kind != state.TaskRestore {
+				t.Fatalf("the task is %+v", task)
+			}
+			w.wantRelease(state.ReleaseRolling, "")
+			w.finish("")
+			w.converge()
+			if w.Working("web") != 2 {
+				t.Errorf("web has %d working instances", w.Working("web"))
+			}
+		})
+	}
+}
+
+func TestRollbackStopsNothingForARestoreThatCannotStart(t *testing.T) {
+	w := migrated(t, shopAt("v2")...)
+	w.deployShop("v3")
+	w.must(state.StopService{Service: "db", By: "a test"})
+	w.converge()
+	w.rollBack(0, true)
+	for range 10 {
+		w.round()
+		w.failNew("v2", "no database")
+		w.gone()
+		w.now = w.now.Add(5 * time.Minute)
+	}
+	w.wantRunning("web", "v3:2")
+	w.wantRelease(state.ReleasePaused, "no instance of db is ready")
+}
+
+func TestRollbackRunsAMigrationThatTheDataLacks(t *testing.T) {
+	for name, lose := range map[string]func(*world){
+		"it has failed": func(w *world) { w.failMigration("v3") },
+		"a restore has undone it": func(w *world) {
+			w.deployShop("v3")
+			w.rollBack(0, true)
+			w.finishRelease()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := migrated(t, shopAt("v2")...)
+			newer := w.Spec.Revision + 1
+			lose(w)
+			replaced := w.Spec.Revision
+			if p := w.rollBack(newer, false); !p.Migrates {
+				t.Error("the plan has no migration")
+			}
+			taken := w.startMigration("v3")
+			w.wantRunning("web", "v2:2")
+			w.finishRelease()
+			if p, err := plan.ChooseRollback(w.Cluster, 0, true, w.now); err != nil || p.Target.Revision != replaced || p.Backups[0].ID != taken {
+				t.Errorf("a rollback with data restores %+v (%v), want %s", p.Backups, err, taken)
+			}
+
+			w.deployShop("v4")
+			if p := w.rollBack(newer, false); p.Migrates || !w.Completed("migrate") {
+				t.Error("a migration that has succeeded since runs on a newer schema")
+			}
+		})
+	}
+}
+
+func TestPlainRollbackNeverReturnsToARolledBackRelease(t *testing.T) {
+	w := migrated(t, shopAt("v1")...)
+	w.deployShop("v2")
+	w.deployShop("v3")
+	back := func(want string) {
+		t.Helper()
+		w.rollBack(0, false)
+		w.converge()
+		w.wantRunning("web", want+":2")
+	}
+	back("v2")
+	w.deployShop("v4")
+	back("v2")
+	back("v1")
+}
+
+func TestPlainRollbackSkipsADefinitionThatNeverRan(t *testing.T) {
+	for want, starts := range map[string]bool{"v1": false, "v2": true} {
+		w := healthy(t, web("v1", 1))
+		w.must(state.StopService{Service: "web", By: "a test"})
+		w.converge()
+		w.release(web("v2", 1))
+		w.converge()
+		w.must(state.StartService{Service: "web", By: "a test"})
+		if starts {
+			w.converge()
+		}
+		w.release(web("v3", 1))
+		w.converge()
+		if got := w.rollBack(0, false).Target.Spec.Services["web"].Hash; got != want {
+			t.Errorf("the rollback returns to %s, want %s", got, want)
+		}
+	}
+}
+
+func TestReleaseRecordsItsOwnBackup(t *testing.T) {
+	for name, own := range map[string]bool{"with a backup": true, "without a backup": false} {
+		t.Run(name, func(t *testing.T) {
+			w := migrated(t, shopAt("v1")...)
+			good := w.Spec.Revision
+			var ids []string
+			for range 3 {
+				w.now = w.now.Add(time.Minute)
+				w.must(state.BeginTask{Kind: state.TaskBackup, Service: "db", Host: "a", By: "ci", Before: good + 1})
+				ids = append(ids, w.task().Backup)
+				w.finish("")
+			}
+			spec := w.Spec
+			spec.Hash = "another"
+			commit := state.SetSpec{Spec: spec, Base: good, By: "ci", BackedUp: true, Backups: map[string]string{}}
+			if own {
+				commit.Backups["db"] = ids[0]
+			}
+			w.must(commit)
+			if p, err := plan.ChooseRollback(w.Cluster, good, true, w.now); own != (err == nil) || own && p.Backups[0].ID != ids[0] {
+				t.Errorf("a rollback restores %+v (%v)", p.Backups, err)
+			}
+			for _, e := range w.ExpiredBackups("db", w.now) {
+				if held := e.Hold == state.HeldByRevision; held != (own && e.ID == ids[0]) {
+					t.Errorf("%s has the hold %q", e.ID, e.Hold)
+				}
+			}
+		})
+	}
+}
+
+func TestRollbackWarnsOfLostProtection(t *testing.T) {
+	bare := shopAt("v1")
+	bare[0].Backup = nil
+	w := migrated(t, bare...)
+	good := w.Spec.Revision
+	w.migrate(shopAt("v2")...)
+	p, err := plan.ChooseRollback(w.Cluster, good, false, w.now)
+	if err != nil || !strings.Contains(strings.Join(p.Warnings, ""), "db: x-backup") {
+		t.Errorf("the warnings are %q (%v)", p.Warnings, err)
+	}
+	w.crash("migrate")
+	w.round()
+	if got := w.last(state.EventProtectionRemoved); !strings.Contains(got, "no longer backed up") {
+		t.Errorf("the automatic rollback reports %q", got)
+	}
+}
