@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // change is a proposal being applied to the state.
@@ -60,7 +62,7 @@ type CorrectTime struct {
 
 // apply also shifts the times in the state if the time goes back, so that past
 // events do not lie in the future and no wait gets longer. Certificate validity
-// periods are not shifted.
+// periods and the times of backups are not shifted.
 func (cmd CorrectTime) apply(ch *change) error {
 	if cmd.By == 0 {
 		return refuse("the cluster time is already correct")
@@ -88,7 +90,10 @@ func setBack(c Cluster, was time.Time) Cluster {
 	c.Hosts, c.Scales, c.Instances, c.Failures = shifted(s, c.Hosts), shifted(s, c.Scales), shifted(s, c.Instances), shifted(s, c.Failures)
 	c.Events, c.Tokens, c.Releases, c.Takeovers = shifted(s, c.Events), shifted(s, c.Tokens), shifted(s, c.Releases), shifted(s, c.Takeovers)
 	c.Suspicions, c.CertOrders, c.Blobs, c.Locks = shifted(s, c.Suspicions), shifted(s, c.CertOrders), shifted(s, c.Blobs), shifted(s, c.Locks)
-	c.Backups, c.Tasks, c.TaskResults = shifted(s, c.Backups), shifted(s, c.Tasks), shifted(s, c.TaskResults)
+	c.Tasks, c.TaskResults = shifted(s, c.Tasks), shifted(s, c.TaskResults)
+	if !c.Supports(stateformat.DataFacts) {
+		c.Backups = shifted(s, c.Backups)
+	}
 	c.Alerts, c.Silences, c.Deliveries = shifted(s, c.Alerts), shifted(s, c.Silences), shifted(s, c.Deliveries)
 	if c.Onsets.Len() > 0 {
 		c.Onsets = shifted(s, c.Onsets)
@@ -123,12 +128,17 @@ func setBack(c Cluster, was time.Time) Cluster {
 		k.NotBefore, k.NotAfter, k.RenewAt = old.NotBefore, old.NotAfter, old.RenewAt
 		return k
 	})
-	// Schedules follow the calendar and are not shifted.
-	again := was.Sub(c.Time) > rearmedAfter
+	return c.schedulesSetBack(s)
+}
+
+// schedulesSetBack shifts the records of scheduled work. The due times follow the calendar and are not shifted.
+func (c Cluster) schedulesSetBack(s shift) Cluster {
+	again := s.was.Sub(s.now) > rearmedAfter
 	c.BackupLines = convert(c.BackupLines, func(old BackupLine) BackupLine {
 		l := shiftedOne(s, old)
 		l.Next, l.VerifyNext = old.Next, old.VerifyNext
-		if again {
+		// An extra backup does no harm, unlike hours without one.
+		if again || c.Supports(stateformat.DataFacts) && s.was.Sub(s.now) > largeCorrection {
 			l.Schedule, l.Verify = "", ""
 		}
 		return l

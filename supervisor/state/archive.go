@@ -83,6 +83,12 @@ type Chain struct {
 	// Signer is the public key that verifies the chain's files.
 	Signer string    `json:"signer"`
 	Began  time.Time `json:"began"`
+	// Store and Recipients are the store and the age public keys that the chain was started with.
+	// Follows is the BackupIndex of the newest backup whose data the chain has overtaken. They
+	// require stateformat.DataFacts.
+	Store      string   `json:"store,omitempty"`
+	Recipients []string `json:"recipients,omitempty"`
+	Follows    uint64   `json:"follows,omitempty"`
 	// Closed is zero while the chain has a replication slot.
 	Closed time.Time `json:"closed,omitzero"`
 	// Forked means that another copy of the state has continued the chain. Its files are never
@@ -145,6 +151,8 @@ type BaseBackup struct {
 	// needs. Expired means that its files are being removed.
 	Damaged bool `json:"damaged,omitempty"`
 	Expired bool `json:"expired,omitempty"`
+	// Absent means that no target lists the backup, or that it is in a former store. It requires stateformat.DataFacts.
+	Absent bool `json:"absent,omitempty"`
 }
 
 // WALGap is a range of WAL that no target has intact.
@@ -153,6 +161,8 @@ type WALGap struct {
 	To   LSN `json:"to"`
 	// After is the time of the last transaction before the gap.
 	After time.Time `json:"after,omitzero"`
+	// Absent means that the gap ends if the targets list its files again. It requires stateformat.DataFacts.
+	Absent bool `json:"absent,omitempty"`
 }
 
 // Open reports whether the chain still grows.
@@ -196,7 +206,7 @@ func (h Chain) Reach(b BaseBackup) (until time.Time, ok bool) {
 	if g, found := h.GapAfter(b); found {
 		head.End, head.Until = g.From, g.After
 	}
-	return head.Until, !b.Damaged && !b.Expired && head.End >= b.End && !head.Until.Before(b.Ended)
+	return head.Until, !b.Damaged && !b.Expired && !b.Absent && head.End >= b.End && !head.Until.Before(b.Ended)
 }
 
 // Current returns the newest base backup from which all archived WAL can be replayed.

@@ -3,6 +3,8 @@ package state
 import (
 	"slices"
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // Events of continuous backups. Object is the chain or the base backup.
@@ -143,7 +145,9 @@ func (cmd BeginChain) apply(ch *change) error {
 		return refuse("%s has %d WAL chains", cmd.Service, maxChains)
 	}
 	h := cmd.Chain
-	h.Began = ch.now
+	if h.Began = ch.now; ch.Supports(stateformat.DataFacts) {
+		h.identify(ch.Spec, cmd.Service)
+	}
 	a.Service, a.Chains, a.Base = cmd.Service, append(slices.Clone(a.Chains), h), Streak{}
 	ch.Archives = ch.Archives.Put(cmd.Service, a)
 	return nil
@@ -176,10 +180,16 @@ func (cmd RecordWAL) apply(ch *change) error {
 		if cmd.Timeline != h.LastTimeline().ID {
 			return refuse("WAL chain %s has continued on another timeline", h.ID)
 		}
-		if head := h.Head(); head.End != 0 && cmd.Copy.Start > head.End {
+		if ch.InFormerStore(cmd.Service, *h) {
+			return refuse("WAL chain %s is stored at %s", h.ID, h.Store)
+		}
+		head := h.Head()
+		if head.End != 0 && cmd.Copy.Start > head.End {
 			ch.addGap(cmd.Service, h, WALGap{From: head.End, To: cmd.Copy.Start, After: head.Until})
 		}
-		h.Copies[k] = cmd.Copy
+		if h.Copies[k] = cmd.Copy; cmd.Copy.End > head.End && !cmd.Copy.Until.Equal(head.Until) {
+			ch.followWAL(cmd.Service, h)
+		}
 		return nil
 	})
 }
@@ -200,6 +210,7 @@ func (cmd RecordBase) apply(ch *change) error {
 			}
 			base := *b
 			base.Damaged = b.Damaged || b.End > h.TimelineEnd(b.Timeline)
+			base.Absent = ch.InFormerStore(cmd.Service, *h)
 			h.Bases = append(h.Bases, base)
 			ch.event(Event{Kind: EventBaseBackup, Service: cmd.Service, Object: b.ID, Bytes: b.Proof.Size})
 		}

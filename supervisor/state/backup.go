@@ -96,6 +96,11 @@ type BackupRecord struct {
 	Copies    []string          `json:"copies"`
 	Missing   map[string]string `json:"missing,omitempty"`
 	Encrypted bool              `json:"encrypted,omitempty"`
+	// Store is the store whose buckets the backup was written to. Absent maps each target that had the
+	// backup, but does not now, to the former store that has that copy, or to "" if the copy is missing.
+	// Both require stateformat.DataFacts.
+	Store  string            `json:"store,omitempty"`
+	Absent map[string]string `json:"absent,omitempty"`
 	// Proof distinguishes this backup from anything else that a target may hold
 	// under its name. It requires stateformat.Operations.
 	Proof backup.Proof `json:"proof,omitzero"`
@@ -122,18 +127,10 @@ type BackupRecord struct {
 	Drop *BackupDrop `json:"drop,omitempty"`
 }
 
-// Restorable reports whether the backup has passed a restore test and has no
-// known damage.
-func (r BackupRecord) Restorable() bool { return !r.Verified.IsZero() && r.Damaged == "" }
-
-// originalBegan returns when the backup started according to the clock at that time. Setting the
-// cluster time back lowers Began, so that later backups still sort as newer, but the ID has the
-// original time. Either may be the true one: the clock was ahead then, or has been behind since.
-func (r BackupRecord) originalBegan() time.Time {
-	if at := BackupTime(r.ID); at.Sub(r.Began) > MaxSkew {
-		return at
-	}
-	return r.Began
+// Restorable reports whether the backup has passed a restore test, has no
+// known damage, and is available.
+func (r BackupRecord) Restorable() bool {
+	return !r.Verified.IsZero() && r.Damaged == "" && !r.Unavailable()
 }
 
 // without returns the record updated for a target that no longer has the
@@ -160,6 +157,8 @@ type BackupLine struct {
 	// started, or zero for never.
 	Next       time.Time `json:"next,omitzero"`
 	VerifyNext time.Time `json:"verify_next,omitzero"`
+	// Wanted is the reason why a backup is due outside the schedule. It requires stateformat.DataFacts.
+	Wanted string `json:"wanted,omitempty"`
 	// Backup, Drill and Prune are the failure streaks of backups, restore tests
 	// and prunes.
 	Backup Streak `json:"backup,omitzero"`
@@ -201,15 +200,19 @@ const maxBackups = 1000
 // BackupKey returns the key of a backup's record.
 func BackupKey(service, id string) string { return service + "/" + id }
 
-// BackupsOf iterates over a service's backups, oldest first.
+// BackupsOf iterates over a service's backups in the order in which they were taken.
 func (c Cluster) BackupsOf(service string) iter.Seq[BackupRecord] {
-	return func(yield func(BackupRecord) bool) {
+	byKey := func(yield func(BackupRecord) bool) {
 		for _, r := range c.Backups.Prefix(service + "/") {
 			if !yield(r) {
 				return
 			}
 		}
 	}
+	if c.reorders(service) {
+		return slices.Values(slices.SortedStableFunc(byKey, CompareBackups))
+	}
+	return byKey
 }
 
 // FindBackup looks up a backup by its ID alone. The ID may name a Point.
@@ -230,7 +233,7 @@ func (c Cluster) FindBackup(id string) (BackupRecord, bool) {
 func (c Cluster) KnownToRestore(service string) (BackupRecord, bool) {
 	var newest BackupRecord
 	for r := range c.BackupsOf(service) {
-		if r.Restorable() && !r.Began.Before(newest.Began) {
+		if r.Restorable() {
 			newest = r
 		}
 	}
@@ -304,20 +307,19 @@ func (ch *change) recordBackup(r BackupRecord) {
 			held[id] = true
 		}
 	}
-	good, _ := ch.KnownToRestore(r.Service)
+	good := ch.lastTested(r.Service)
 	for old := range ch.BackupsOf(r.Service) {
 		if n <= maxBackups {
 			return
 		}
-		if old.ID != good.ID && old.ID != r.ID && !held[old.ID] {
+		if old.ID != good && old.ID != r.ID && !held[old.ID] {
 			ch.Backups = ch.Backups.Delete(BackupKey(old.Service, old.ID))
 			n--
 		}
 	}
 }
 
-// BackupID returns the ID of the backup that a task creates. A service's IDs
-// sort by time.
+// BackupID returns the ID of the backup that a task creates at a Raft log index.
 func BackupID(service string, at time.Time, index uint64) string {
 	return fmt.Sprintf("%s-%s-%d", service, at.UTC().Format("20060102-150405"), index)
 }

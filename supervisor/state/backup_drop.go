@@ -36,7 +36,7 @@ func (c Cluster) DropIn(r BackupRecord, counted bool) *BackupDrop {
 	}
 	var previous BackupRecord
 	for old := range c.BackupsOf(r.Service) {
-		if old.ID != r.ID && old.Damaged == "" && !old.Began.Before(previous.Began) {
+		if old.ID != r.ID && old.Damaged == "" {
 			previous = old
 		}
 	}

@@ -156,6 +156,8 @@ var definitions = []definition{
 
 	define[ClaimBackup]("claim_backup", stateformat.Stages),
 	define[ReportUnknownFiles]("report_unknown_files", stateformat.Stages),
+	define[ReportBackups]("report_backups", stateformat.DataFacts),
+	define[ReportChainFiles]("report_chain_files", stateformat.DataFacts),
 	define[ReconcileBackups]("reconcile_backups", stateformat.Stages),
 
 	define[AssignStandby]("assign_standby", stateformat.Sealed),

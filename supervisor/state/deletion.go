@@ -27,6 +27,8 @@ const (
 	HeldByClock DeletionHold = "clock"
 	// HeldByOtherCopy means that another copy of the state may be using the targets.
 	HeldByOtherCopy DeletionHold = "other_copy"
+	// HeldByAbsence means that the files are missing or in a former store, and may return.
+	HeldByAbsence DeletionHold = "absence"
 )
 
 // Reason describes a hold on backups, as a clause.
@@ -46,6 +48,8 @@ func (h DeletionHold) Reason() string {
 		return "the time has jumped"
 	case HeldByOtherCopy:
 		return "a host may have been restored or cloned, and the backups are not reconciled"
+	case HeldByAbsence:
+		return "the files are missing or at a former endpoint"
 	}
 	return string(h)
 }

@@ -27,31 +27,27 @@ func (c Cluster) Expired(service string, now time.Time) []Expiry {
 	return append(c.ExpiredBackups(service, now), c.ExpiredBases(service, now)...)
 }
 
-// ExpiredBackups returns the expired backups of a service, newest first.
+// ExpiredBackups returns the expired backups of a service, newest first, followed by the unavailable
+// ones. Those take no place in the retention.
 func (c Cluster) ExpiredBackups(service string, now time.Time) (all []Expiry) {
 	var candidates []backup.Kept
+	var unavailable []Expiry
 	for b := range c.BackupsOf(service) {
-		whole := len(b.Missing) == 0 && b.Damaged == ""
-		candidates = append(candidates, backup.Kept{ID: b.ID, At: b.Began, Restorable: b.Restorable(), Whole: whole, HasData: b.HasData()})
+		if b.Unavailable() {
+			unavailable = append(unavailable, Expiry{ID: b.ID, At: b.Began, Size: b.Size, Hold: HeldByAbsence})
+			continue
+		}
+		whole := len(b.Missing)+len(b.Absent) == 0 && b.Damaged == ""
+		candidates = append(candidates, backup.Kept{ID: b.ID, At: b.originalBegan(), Restorable: b.Restorable(), Whole: whole, HasData: b.HasData()})
 	}
-	original := c.withOriginalTimes(service, candidates, now)
-	dropped := func(r Retention) (ids []string) {
+	slices.Reverse(unavailable)
+	dropped := func(r Retention) []string {
 		zone, err := time.LoadLocation(r.Timezone)
 		if err != nil {
 			// This host lacks the zone, so it cannot tell the days apart.
 			return nil
 		}
-		_, drop := backup.Retain(candidates, r.Keep, zone)
-		var history []backup.Kept
-		if original != nil && r.Keep.Daily+r.Keep.Weekly+r.Keep.Monthly > 0 {
-			history, _ = backup.Retain(original, r.Keep, zone)
-		}
-		for _, k := range drop {
-			if !slices.ContainsFunc(history, func(kept backup.Kept) bool { return kept.ID == k.ID }) {
-				ids = append(ids, k.ID)
-			}
-		}
-		return ids
+		return outsideRetention(candidates, r.Keep, zone, now)
 	}
 	needed := c.rollbackBackups(service)
 	for _, e := range c.expire(service, now, dropped) {
@@ -64,34 +60,7 @@ func (c Cluster) ExpiredBackups(service string, now time.Time) (all []Expiry) {
 		}
 		all = append(all, e)
 	}
-	return all
-}
-
-// withOriginalTimes returns the candidates with the times that they had before the cluster time
-// was set back, or nil if none has changed. Retention applies to both sets of times, because
-// setting the time back moves the backups of many days to one instant.
-//
-// Backups from a single day in the future have no history to lose, and indicate a clock that was
-// briefly ahead. They retain their corrected time, or they would stay until that day.
-func (c Cluster) withOriginalTimes(service string, candidates []backup.Kept, now time.Time) []backup.Kept {
-	var future []time.Time
-	for b := range c.BackupsOf(service) {
-		if at := b.originalBegan(); at.After(now) {
-			future = append(future, at)
-		}
-	}
-	wasAhead := len(future) > 0 && future[len(future)-1].Sub(future[0]) < 24*time.Hour
-	original, changed := slices.Clone(candidates), false
-	for n, k := range candidates {
-		b, _ := c.Backups.Get(BackupKey(service, k.ID))
-		if at := b.originalBegan(); !at.Equal(k.At) && !(wasAhead && at.After(now)) {
-			original[n].At, changed = at, true
-		}
-	}
-	if !changed {
-		return nil
-	}
-	return original
+	return append(all, unavailable...)
 }
 
 // expire returns the backups that the active retention drops, with the holds that backups and
@@ -183,6 +152,9 @@ func (c Cluster) ExpiredBases(service string, now time.Time) []Expiry {
 	for _, h := range a.Chains {
 		for _, b := range h.Bases {
 			n := slices.IndexFunc(all, func(e Expiry) bool { return e.ID == b.ID })
+			if b.Absent && !b.Expired {
+				all = append(all, Expiry{ID: b.ID, Chain: h.ID, At: b.Ended, Size: b.Proof.Size, Hold: HeldByAbsence})
+			}
 			if n < 0 {
 				continue
 			}
@@ -217,6 +189,9 @@ func (a Archive) jumped(limit time.Duration, end, forced time.Time) (until time.
 	later := end
 	for _, h := range slices.Backward(a.Chains) {
 		for _, b := range slices.Backward(h.Bases) {
+			if b.Ended.Sub(end) > clockSlack {
+				continue
+			}
 			if overdue := b.Ended.Add(limit); later.After(overdue) && forced.Before(overdue) {
 				return waitEnd(later, end)
 			}
@@ -238,9 +213,15 @@ func (a Archive) basesOutside(window time.Duration, end time.Time) (ids []string
 	}
 	cutoff := end.Add(-window)
 	needNewest, needFirst, needVerified := true, true, a.Test.Count > 0
+	next := end
 	for _, h := range slices.Backward(a.Chains) {
 		for k, b := range slices.Backward(h.Bases) {
 			until, usable := h.Reach(b)
+			// A backup from the future is at least as old as the next one.
+			if b.Ended.Sub(end) > clockSlack {
+				b.Ended = next
+			}
+			next = b.Ended
 			// The WAL of an open chain's last backup may not be uploaded yet.
 			kept := b.Ended.After(cutoff) || h.Open() && k == len(h.Bases)-1
 			if usable && needFirst && !b.Ended.After(cutoff) && until.After(cutoff) {
@@ -252,7 +233,7 @@ func (a Archive) basesOutside(window time.Duration, end time.Time) (ids []string
 			if usable && needVerified && b.Verified {
 				kept, needVerified = true, false
 			}
-			if !kept && !b.Expired {
+			if !kept && !b.Expired && !b.Absent {
 				ids = append(ids, b.ID)
 			}
 		}

@@ -138,7 +138,16 @@ type PruneNow struct {
 	Revision uint64 `json:"revision"`
 	// GiveUp ends the holds on the backups from before the deploys up to that revision.
 	GiveUp uint64 `json:"give_up,omitempty"`
+	// Absent forgets the files that are missing or in a former store. It requires stateformat.DataFacts.
+	Absent bool   `json:"absent,omitempty"`
 	By     string `json:"by"`
+}
+
+func (cmd PruneNow) format() int {
+	if cmd.Absent {
+		return stateformat.DataFacts
+	}
+	return stateformat.Stages
 }
 
 func (cmd PruneNow) apply(ch *change) error {
@@ -152,6 +161,9 @@ func (cmd PruneNow) apply(ch *change) error {
 	}
 	p, _ := ch.Pruning.Get(cmd.Service)
 	ch.Pruning = ch.Pruning.Put(cmd.Service, Pruning{Forced: ch.now, Revision: cmd.Revision, GivenUp: max(p.GivenUp, cmd.GiveUp)})
+	if cmd.Absent {
+		ch.giveUpAbsent(cmd.Service)
+	}
 	// An earlier failure must not delay the next attempt.
 	if line, ok := ch.BackupLines.Get(cmd.Service); ok {
 		line.Prune = Streak{}
@@ -165,8 +177,9 @@ func (cmd PruneNow) apply(ch *change) error {
 }
 
 // RetentionWarnings returns a warning for each service that will lose backups because the active
-// spec has a shorter retention than old.
+// spec has a shorter retention than old, another S3 endpoint, or other encryption keys.
 func (c Cluster) RetentionWarnings(old Spec, now time.Time) (warnings []string) {
+	warnings = c.storeWarnings(old)
 	for _, name := range c.Spec.BackedUp() {
 		if c.Spec.retentionOf(name).covers(old.retentionOf(name)) {
 			continue

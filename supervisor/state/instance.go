@@ -148,6 +148,7 @@ func (cmd Observe) apply(ch *change) error {
 		ch.Hosts = ch.Hosts.Put(h.Name, h.withPort(cmd.Port))
 	}
 	ch.enter(i, cmd.Phase, "")
+	ch.recordWriter(i.ID)
 	return nil
 }
 

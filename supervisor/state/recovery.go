@@ -108,16 +108,8 @@ func (c Cluster) RecoveryBackups(service, host string) []BackupRecord {
 	}
 	all := slices.DeleteFunc(slices.Collect(c.BackupsOf(service)), func(r BackupRecord) bool { return !r.ReadableOn(host) })
 	slices.Reverse(all)
-	slices.SortStableFunc(all, func(a, b BackupRecord) int { return b.Began.Compare(a.Began) })
 	if end, ok := c.pointRecord(Point{Service: service}); ok && end.ReadableOn(host) {
-		// The times in the WAL are never set back, so they also compare with original times.
-		newer := 0
-		for n, r := range all {
-			if at := r.originalBegan(); r.Began.After(end.Began) || at.After(end.Began) && !at.After(c.Time) {
-				newer = n + 1
-			}
-		}
-		all = slices.Insert(all, newer, end)
+		all = slices.Insert(all, c.newerThan(end, all), end)
 	}
 	if verified := slices.IndexFunc(all, BackupRecord.Restorable); verified >= maxRecoveryBackups {
 		return append(all[:maxRecoveryBackups], all[verified])

@@ -308,6 +308,7 @@ func (ch *change) install(s Spec) {
 		}
 	}
 	ch.followRetention(old)
+	ch.followStore(old)
 	ch.wakeForRevision(old)
 	if ch.view != nil {
 		ch.ProjectChanges++

@@ -165,6 +165,9 @@ func (ch *change) endRelocation(t Task, cmd FinishTask) (failed string) {
 	ch.Failures = ch.Failures.Delete(t.Service)
 	ch.Homes = ch.Homes.Put(t.Service, Home{Service: t.Service, Host: t.Host})
 	ch.moveStorage(t.Service, t.Host, t.Kind == TaskRecover)
+	if t.Kind == TaskRecover {
+		ch.recordRestore(t)
+	}
 	ch.endTransfer(t)
 	ch.event(e)
 	return ""

@@ -171,6 +171,9 @@ func (cmd BeginTask) format() int {
 }
 
 func (cmd FinishTask) format() int {
+	if cmd.Record != nil && cmd.Record.Store != "" {
+		return stateformat.DataFacts
+	}
 	if cmd.Record != nil && cmd.Record.Unrestorable != "" {
 		return stateformat.Lifecycle
 	}
@@ -221,7 +224,7 @@ func (cmd BeginTask) apply(ch *change) error {
 			}
 			line.Next = cmd.Next
 		}
-		t.Backup = BackupID(cmd.Service, ch.now, ch.index)
+		t.Backup, line.Wanted = BackupID(cmd.Service, ch.now, ch.index), ""
 	case TaskDrill, TaskRestore:
 		if err := cmd.checkSource(ch); err != nil {
 			return err
@@ -354,7 +357,11 @@ func (cmd FinishTask) backup(ch *change, t Task, line BackupLine) BackupLine {
 	r := *cmd.Record
 	r.ID, r.Service, r.Host, r.By, r.Before = t.Backup, t.Service, t.Host, t.By, t.Before
 	ch.addReleaseBackup(t)
+	if active := ch.Spec.Backup.Store(); r.Store != "" && r.Store != active {
+		r = r.afterSwitch(r.Store, active)
+	}
 	ch.recordBackup(r)
+	ch.followBackup(r)
 	line.Backup, line.LastSuccess = Streak{}, ch.now
 	e := t.event(EventBackupDone)
 	if len(r.Missing) > 0 {
@@ -410,6 +417,7 @@ func (cmd FinishTask) restore(ch *change, t Task) {
 		e.Kind = EventRestoreFailed
 	} else {
 		ch.endSwap(t)
+		ch.recordRestore(t)
 	}
 	e.Reason, e.Detail = cmd.Error, cmd.Detail
 	ch.event(e)
@@ -417,7 +425,13 @@ func (cmd FinishTask) restore(ch *change, t Task) {
 
 func (cmd FinishTask) prune(ch *change, t Task, line BackupLine) BackupLine {
 	for _, id := range cmd.Removed {
-		if slices.Contains(t.Backups, id) {
+		switch r, _ := ch.Backups.Get(BackupKey(t.Service, id)); {
+		case !slices.Contains(t.Backups, id):
+		case len(r.Absent) > 0:
+			// The task has not reached the absent copies.
+			r.Copies = []string{}
+			ch.Backups = ch.Backups.Put(BackupKey(t.Service, id), r)
+		default:
 			ch.Backups = ch.Backups.Delete(BackupKey(t.Service, id))
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -46,7 +47,7 @@ func TestNothingHasHappenedAheadOfTheClustersTime(t *testing.T) {
 				// is a retry time and is shifted.
 				stays := !strings.Contains(where, "/cert_orders") && slices.ContainsFunc(calendar, func(name string) bool { return strings.Contains(where, "/"+name) })
 				switch {
-				case stays:
+				case stays, strings.HasPrefix(where, "/backups/") && c.Supports(stateformat.DataFacts):
 				case at.After(c.Time):
 					at = at.Add(-back)
 				case at.After(after.Time):

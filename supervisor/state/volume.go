@@ -29,6 +29,8 @@ type Storage struct {
 	Since time.Time `json:"since,omitzero"`
 	// Served is set once an instance has been ready with the storage.
 	Served bool `json:"served,omitempty"`
+	// Writer is the server that last wrote to the storage. It requires stateformat.DataFacts.
+	Writer StorageWriter `json:"writer,omitzero"`
 	// Filled is set once a database's data directory has contained files. CheckedBy
 	// is the ID of the last instance for which that was checked.
 	Filled    bool   `json:"filled,omitempty"`
@@ -178,7 +180,7 @@ func (c Cluster) NeedsRecord(i Instance, mounts []Mount) bool {
 			return true
 		}
 	}
-	return false
+	return len(c.newlyWritten(i)) > 0
 }
 
 // upToDate reports whether an instance is active and has the active definition.
@@ -263,6 +265,7 @@ func (cmd RecordStorage) apply(ch *change) error {
 		ch.Homes = ch.Homes.Put(s.Service, Home{Service: s.Service, Host: s.Host})
 	}
 	ch.Spec = ch.WithStorage(ch.Spec)
+	ch.recordWriter(i.ID)
 	return nil
 }
 
