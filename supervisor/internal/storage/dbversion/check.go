@@ -47,11 +47,11 @@ func Check(c state.Cluster, next state.Spec, identify func(state.Container) Serv
 			continue
 		}
 		for _, m := range next.DatabaseStorage(name) {
-			writer, found := lastWriter(c, next, s, m)
-			if !found || writer.Container.Image == s.Container.Image || savesNothing(writer) {
+			w := lastWriter(c, next, s, m)
+			if w.Image == "" || w.Image == s.Container.Image || w.Volatile {
 				continue
 			}
-			from, to := identify(writer.Container), identify(s.Container)
+			from, to := identify(state.Container{Image: w.Image, Named: w.Named, Digest: w.Digest}), identify(s.Container)
 			if reason := obstacle(from, to); reason != "" {
 				return &Error{name, from, to, m, reason}
 			}
@@ -60,12 +60,41 @@ func Check(c state.Cluster, next state.Spec, identify func(state.Container) Serv
 	return nil
 }
 
-// lastWriter returns the definition that last served the data that s finds in mount m. That
-// may be a service of an earlier revision, or one with another name.
-func lastWriter(c state.Cluster, next state.Spec, s state.Service, m state.Mount) (writer state.Service, found bool) {
-	same := func(other state.Mount) bool {
-		return other.Type == m.Type && other.Source == m.Source && other.Subpath == m.Subpath
+// lastWriter returns the server that last wrote the data that s finds in mount m. That may be
+// a service of an earlier revision, or one with another name. The result is zero if there is none.
+func lastWriter(c state.Cluster, next state.Spec, s state.Service, m state.Mount) state.StorageWriter {
+	var own, former state.Storage
+	home, placed := c.Homes.Get(s.Name)
+	_, exists := c.Spec.Services[s.Name]
+	for record := range c.Storage.Values() {
+		_, stays := next.Services[record.Service]
+		switch {
+		case !sameStorage(record.Mount(), m) || placed && record.Host != home.Host:
+		case record.Service == s.Name && record.Writer.Index > own.Writer.Index:
+			own = record
+		case record.Service != s.Name && !(exists && stays) && record.Writer.Index > former.Writer.Index:
+			former = record
+		}
 	}
+	if own.Writer.Index == 0 {
+		own = former
+	}
+	w := own.Writer
+	sameData := w.Directory == s.DataDirectory() || pathIn(w.Directory, own.Mount()) == pathIn(s.DataDirectory(), m)
+	if w.Index > 0 && (w.Image == "" || sameData) {
+		return w
+	}
+	return inferredWriter(c, next, s, m)
+}
+
+func sameStorage(a, b state.Mount) bool {
+	return a.Type == b.Type && a.Source == b.Source && a.Subpath == b.Subpath
+}
+
+// inferredWriter is lastWriter for data without a recorded writer: storage that has not been used since
+// stateformat.DataFacts, or another data directory in it. It goes by the retained revisions.
+func inferredWriter(c state.Cluster, next state.Spec, s state.Service, m state.Mount) (writer state.StorageWriter) {
+	same := func(other state.Mount) bool { return sameStorage(other, m) }
 	// Storage without a record is new, or an operator has given up its data.
 	served := map[string]bool{}
 	for record := range c.Storage.Values() {
@@ -81,10 +110,10 @@ func lastWriter(c state.Cluster, next state.Spec, s state.Service, m state.Mount
 			}
 			old := spec.Services[name]
 			sameData := slices.ContainsFunc(spec.DatabaseStorage(name), func(other state.Mount) bool {
-				return same(other) && (old.DataDirectory() == s.DataDirectory() || dataPathIn(old, other) == dataPathIn(s, m))
+				return same(other) && (old.DataDirectory() == s.DataDirectory() || pathIn(old.DataDirectory(), other) == pathIn(s.DataDirectory(), m))
 			})
 			if sameData && served[name] && hasRun(old) {
-				writer, found = old, true
+				writer = old.Writer()
 			}
 		}
 	}
@@ -92,28 +121,11 @@ func lastWriter(c state.Cluster, next state.Spec, s state.Service, m state.Mount
 		consider(r.Spec, func(state.Service) bool { return r.State == state.ReleaseHealthy })
 	}
 	consider(c.Spec, func(active state.Service) bool { return hasStarted(c, active) })
-	return writer, found
+	return writer
 }
 
-// dataPathIn returns the data directory of a PostgreSQL service, relative to one of its mounts.
-func dataPathIn(s state.Service, m state.Mount) string {
-	return strings.TrimPrefix(s.DataDirectory(), path.Clean(m.Target))
-}
-
-// savesNothing reports whether the command of a Redis or Valkey server disables persistence.
-func savesNothing(s state.Service) bool {
-	args := s.Container.Command
-	option := func(name string) (value string, set bool) {
-		if at := slices.Index(args, name); at >= 0 && at+1 < len(args) {
-			return args[at+1], true
-		}
-		return "", false
-	}
-	configured := slices.ContainsFunc(args, func(arg string) bool { return path.Ext(arg) == ".conf" })
-	save, set := option("--save")
-	appendOnly, _ := option("--appendonly")
-	return set && save == "" && (appendOnly == "no" || appendOnly == "" && !configured)
-}
+// pathIn returns the data directory of a PostgreSQL service, relative to one of its mounts.
+func pathIn(dir string, m state.Mount) string { return strings.TrimPrefix(dir, path.Clean(m.Target)) }
 
 // hasStarted reports whether the active definition of a service has opened its data. If an
 // open release has not come that far, the way back to the previous version must stay open.
