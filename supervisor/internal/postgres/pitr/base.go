@@ -216,11 +216,7 @@ func prunable(c state.Cluster, a state.Archive, host string, now time.Time) (exp
 	task, _ := c.Tasks.Get(a.Service)
 	_, replays := state.ParsePoint(task.Backup)
 	for _, h := range a.Chains {
-		pruner := h.Receiver
-		if h.InBuckets() {
-			pruner = c.HomeOf(c.Spec.Services[a.Service])
-		}
-		if pruner != host {
+		if keeperOf(c, a.Service, h) != host {
 			continue
 		}
 		var ids []string
@@ -280,7 +276,7 @@ func (v *Archiver) removeFiles(ctx context.Context, c state.Cluster, service str
 	for _, name := range h.Targets() {
 		// A target that was taken out of the compose file may no longer exist. The other history of a
 		// forked chain needs all of its files.
-		if !configured(c, service, name) || h.Forked {
+		if !configured(c, service, name) || h.Forked || c.InFormerStore(service, h) {
 			continue
 		}
 		t := v.Target(c.BackupSettingsOf(service), name, 0)

@@ -91,10 +91,11 @@ func receiverFor(c state.Cluster, s state.Service, home, current string) string 
 	return best
 }
 
-// brokenBy returns the reason why a chain cannot continue on a server, or "" if it can.
+// brokenBy returns the reason why a chain cannot continue on a server, or "" if it can. The slot
+// holds the WAL for a receiver whose host is lost.
 func brokenBy(c state.Cluster, h state.Chain, f facts, limit int64) string {
 	slot, exists := f.Slots.Get(slotName(h.ID))
-	receiver, known := c.Hosts.Get(h.Receiver)
+	_, known := c.Hosts.Get(h.Receiver)
 	switch {
 	case f.System != h.Source.System:
 		return "the database was initialized again"
@@ -106,8 +107,8 @@ func brokenBy(c state.Cluster, h state.Chain, f facts, limit int64) string {
 		return "its replication slot is gone"
 	case slot.Lost || slot.Retained > limit:
 		return "more WAL was waiting than the buffer allows"
-	case !known || receiver.IsLost():
-		return "the host of its receiver, " + h.Receiver + ", is lost"
+	case !known:
+		return "the host of its receiver, " + h.Receiver + ", was removed"
 	}
 	return ""
 }
@@ -145,7 +146,7 @@ func baseDue(a state.Archive, h state.Chain, every time.Duration, now time.Time)
 	heavy := head.End > b.End && int64(head.End-b.End) > max(b.Proof.DumpSize, minWALPerBase)
 	// After the server's clock was set back, the backup seems to be from the future.
 	ahead := head.End > b.End && b.Ended.Sub(head.Until) > 5*time.Minute
-	return cut || skipped || heavy || ahead || b.Damaged || now.Sub(b.Ended) >= every
+	return cut || skipped || heavy || ahead || b.Damaged || b.Absent || now.Sub(b.Ended) >= every
 }
 
 // walFloor returns the position before which no remaining base backup needs WAL.

@@ -159,14 +159,14 @@ func TestBrokenBy(t *testing.T) {
 	c.Hosts = c.Hosts.Put("a", state.Host{Name: "a"}).Put("lost", state.Host{Name: "lost", Lost: epoch})
 	source := state.ChainSource{System: "1", Timeline: 1}
 	for want, change := range map[string]func(*state.Chain, *facts){
-		"":                  func(*state.Chain, *facts) {},
+		"":                  func(h *state.Chain, _ *facts) { h.Receiver = "lost" },
 		"initialized again": func(_ *state.Chain, f *facts) { f.System = "2" },
 		"timeline 2":        func(_ *state.Chain, f *facts) { f.Timeline = 2 },
 		"earlier position":  func(_ *state.Chain, f *facts) { f.Position = 99 },
 		"slot is gone":      func(_ *state.Chain, f *facts) { f.Slots[0].Name = slotName("other") },
 		"more WAL":          func(_ *state.Chain, f *facts) { f.Slots[0].Lost = true },
 		"the buffer":        func(_ *state.Chain, f *facts) { f.Slots[0].Retained = 1001 },
-		"is lost":           func(h *state.Chain, _ *facts) { h.Receiver = "lost" },
+		"was removed":       func(h *state.Chain, _ *facts) { h.Receiver = "removed" },
 	} {
 		h := state.Chain{ID: "c", Source: source, Receiver: "a", Copies: []state.ChainCopy{{Target: "/b", End: 100}}}
 		f := facts{Status: admin.Status{

@@ -214,8 +214,8 @@ func (t *slotKeeper) limitSlots(ctx context.Context, p *server, f facts, limit i
 	return nil
 }
 
-// renew starts a chain if there is none, or if the receiver or the targets must change. In
-// that case the old chain continues until the new one can be restored.
+// renew starts a chain if there is none, or if the receiver, the targets or the keys must change.
+// In that case the old chain continues until the new one can be restored.
 func (t *slotKeeper) renew(ctx context.Context, c state.Cluster, p *server, f facts, open []state.Chain) error {
 	s := c.For(t.service).Spec.Services[t.service]
 	var newest state.Chain
@@ -232,15 +232,12 @@ func (t *slotKeeper) renew(ctx context.Context, c state.Cluster, p *server, f fa
 	for _, target := range targetsOf(s.Backup) {
 		next.Copies = append(next.Copies, state.ChainCopy{Target: target})
 	}
-	fits := currentSource(newest) == next.Source && newest.Receiver == next.Receiver && newest.Signer == next.Signer && slices.Equal(newest.Targets(), next.Targets())
-	_, restorable := newest.Current()
-	switch {
-	case len(open) > 1 && restorable:
-		return t.propose(ctx, state.CloseChain{Service: t.service, Host: t.Host, Chain: open[0].ID})
-	case fits:
+	next.Recipients = s.Backup.EncryptTo
+	switch closing, begin := renewal(latest, open, next, s.Backup.Continuous.Keep, t.Cluster.Now()); {
+	case closing != "":
+		return t.propose(ctx, state.CloseChain{Service: t.service, Host: t.Host, Chain: closing})
+	case !begin:
 		return nil
-	case len(open) > 1:
-		return t.propose(ctx, state.CloseChain{Service: t.service, Host: t.Host, Chain: newest.ID})
 	case !t.Cluster.Connected():
 		return errors.New("the cluster has no leader")
 	}
@@ -248,7 +245,8 @@ func (t *slotKeeper) renew(ctx context.Context, c state.Cluster, p *server, f fa
 	if err != nil {
 		return err
 	}
-	next.ID = newID(t.Cluster.Now())
+	// The state records the keys, once all hosts can.
+	next.ID, next.Recipients = newID(t.Cluster.Now()), nil
 	if err := p.createSlot(ctx, next.ID, password); err != nil {
 		return err
 	}

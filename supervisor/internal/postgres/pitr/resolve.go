@@ -205,7 +205,9 @@ func (r *Replay) addForeign(ctx context.Context, t backup.Target, target, id str
 // and returns any damage that the state does not have yet.
 func (r *Replay) Audit(ctx context.Context) (err error) {
 	for _, h := range r.archive.Chains {
-		if !h.InBuckets() && h.Receiver != r.Task.Host || len(h.Bases) == 0 {
+		// The state has the absence of these files, which may return.
+		present := slices.ContainsFunc(h.Bases, func(b state.BaseBackup) bool { return !b.Absent })
+		if !h.InBuckets() && h.Receiver != r.Task.Host || !present {
 			continue
 		}
 		targets := r.targets(h.Targets())
@@ -221,7 +223,10 @@ func (r *Replay) Audit(ctx context.Context) (err error) {
 			}
 		}
 		for _, b := range h.Bases {
-			if !b.Damaged && !b.Expired && !slices.ContainsFunc(targets, func(t backup.Target) bool { _, err := r.manifest(ctx, t, b); return !isDamage(err) }) {
+			if b.Damaged || b.Expired || b.Absent {
+				continue
+			}
+			if !slices.ContainsFunc(targets, func(t backup.Target) bool { _, err := r.manifest(ctx, t, b); return !isDamage(err) }) {
 				found.Damaged = append(found.Damaged, b.ID)
 				err = errors.Join(err, fmt.Errorf("%w: no target has base backup %s", backup.ErrDamaged, b.ID))
 			}

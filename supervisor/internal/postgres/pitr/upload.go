@@ -56,7 +56,7 @@ func (u *uploader) run(ctx context.Context) {
 		c, _ := u.Cluster.Current()
 		h, ok := chainOf(c, u.service, u.chain)
 		u.follow(h)
-		if ok && !h.Forked && !u.copy.Complete && u.due(c, h) {
+		if ok && !h.Forked && !c.InFormerStore(u.service, h) && !u.copy.Complete && u.due(c, h) {
 			u.attempt(ctx, c, h)
 		}
 		u.record(ctx)
@@ -192,7 +192,7 @@ func (u *uploader) record(ctx context.Context) {
 		r.Until = u.copy.Until
 		return r == u.copy && until.Equal(r.Until)
 	}
-	if !ok || h.Forked || slices.ContainsFunc(h.Copies, same) || !u.Cluster.Connected() {
+	if !ok || h.Forked || c.InFormerStore(u.service, h) || slices.ContainsFunc(h.Copies, same) || !u.Cluster.Connected() {
 		return
 	}
 	if err := u.propose(ctx, state.RecordWAL{Service: u.service, Chain: u.chain, Copy: u.copy, Timeline: u.timeline}); err != nil && ctx.Err() == nil {

@@ -1,0 +1,51 @@
+package pitr
+
+import (
+	"slices"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// The functions in this file are pure.
+
+// receiverGrace is how long a receiver's host may be lost before another host starts a second chain.
+// That needs a base backup, which a reboot is not worth.
+const receiverGrace = 2 * time.Minute
+
+// sameArchive reports whether a chain has the source, the targets and the keys of next.
+func sameArchive(h, next state.Chain) bool {
+	return currentSource(h) == next.Source && h.Signer == next.Signer && slices.Equal(h.Targets(), next.Targets()) && h.Encrypts(next.Recipients)
+}
+
+// renewal decides how the open chains, oldest first, get to a single one like next. It returns the
+// ID of a chain to close, or whether next must start. keep is the restore window.
+func renewal(c state.Cluster, open []state.Chain, next state.Chain, keep time.Duration, now time.Time) (closing string, begin bool) {
+	if len(open) == 0 {
+		return "", true
+	}
+	oldest, newest := open[0], open[len(open)-1]
+	receiver, _ := c.Hosts.Get(newest.Receiver)
+	awaited := newest.InBuckets() && receiver.IsLost() && now.Sub(receiver.Lost) < receiverGrace
+	fits := sameArchive(newest, next) && (newest.Receiver == next.Receiver || awaited)
+	_, restorable := newest.Current()
+	switch {
+	case len(open) == 1:
+		return "", !fits
+	case restorable && sameArchive(newest, next) && (fits || !receiver.IsLost()) && bridges(oldest, newest, keep, now):
+		return "", false
+	case restorable:
+		return oldest.ID, false
+	case fits:
+		return "", false
+	}
+	return newest.ID, false
+}
+
+// bridges reports whether the slot of a chain holds WAL that a restore within keep needs, because
+// the receiver has not reached the first base backup of the next chain.
+func bridges(h, next state.Chain, keep time.Duration, now time.Time) bool {
+	first := next.Bases[0]
+	_, restorable := h.Current()
+	return restorable && slices.Equal(h.Targets(), next.Targets()) && h.Head().End <= first.End && now.Sub(first.Ended) < keep
+}
