@@ -120,7 +120,7 @@ type BackupUse struct {
 }
 
 func (v view) backupOf(r state.BackupRecord) Backup {
-	b := Backup{BackupRecord: r, Partial: len(r.Missing) > 0, Restorable: r.Restorable()}
+	b := Backup{BackupRecord: r, Partial: len(r.Missing)+len(r.Absent) > 0, Restorable: r.Restorable()}
 	b.SharedWith = plan.RestoredWith(v.For(r.Service), r.Service)
 	if b.Restorable || r.Damaged != "" {
 		return b
@@ -155,7 +155,7 @@ func (v view) backupStatus(name string) *BackupStatus {
 	}
 	for r := range v.BackupsOf(name) {
 		out.Count++
-		if out.Last == nil || !r.Began.Before(out.Last.Began) {
+		if !r.Unavailable() {
 			last := v.backupOf(r)
 			out.Last = &last
 		}
@@ -246,7 +246,7 @@ func (s *server) backups(r *http.Request) (any, error) {
 	if only != "" && len(body.Services) == 0 {
 		return nil, &Error{Status: http.StatusNotFound, Message: fmt.Sprintf("service %q not found or has no backups", only)}
 	}
-	slices.SortStableFunc(body.Backups, func(a, b Backup) int { return b.Began.Compare(a.Began) })
+	slices.SortStableFunc(body.Backups, func(a, b Backup) int { return state.CompareBackups(b.BackupRecord, a.BackupRecord) })
 	return body, nil
 }
 

@@ -14,8 +14,10 @@ type BackupPrune struct {
 	// is rejected if another revision is active.
 	Revision uint64 `json:"revision"`
 	// BeforeDeploy also removes the expired backups that rollbacks with data need.
-	BeforeDeploy bool   `json:"before_deploy,omitempty"`
-	By           string `json:"by,omitempty"`
+	BeforeDeploy bool `json:"before_deploy,omitempty"`
+	// Missing also forgets the files that are missing or at a former S3 endpoint.
+	Missing bool   `json:"missing,omitempty"`
+	By      string `json:"by,omitempty"`
 }
 
 // pruneNow ends the waits of a service's expired backups, and responds with its BackupStatus.
@@ -26,7 +28,7 @@ func (s *server) pruneNow(r *http.Request) (any, error) {
 	}
 	body.Service = callerOf(r).qualify(body.Service)
 	v := s.view(r).unfiltered().forService(body.Service)
-	cmd := state.PruneNow{Service: body.Service, Revision: body.Revision, By: cmp.Or(body.By, "an operator")}
+	cmd := state.PruneNow{Service: body.Service, Revision: body.Revision, Absent: body.Missing, By: cmp.Or(body.By, "an operator")}
 	for _, e := range v.ExpiredBackups(body.Service, v.now) {
 		if b, _ := v.FindBackup(e.ID); body.BeforeDeploy && e.Hold == state.HeldByRevision {
 			cmd.GiveUp = max(cmd.GiveUp, b.Before)

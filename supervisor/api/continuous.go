@@ -1,6 +1,7 @@
 package api
 
 import (
+	"slices"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -16,6 +17,9 @@ type ContinuousBackup struct {
 	// Latest describes the end of the archive like a backup. Its start time is the time of
 	// the last transaction. It is omitted if nothing can be restored.
 	Latest *Backup `json:"latest,omitempty"`
+	// Follows is the ID of the newest backup whose data is older than Latest. Times cannot show that
+	// if a clock was wrong.
+	Follows string `json:"follows,omitempty"`
 	// ExposureSeconds is the age of that transaction, which is how much would be lost if
 	// only the targets were left. It is omitted if nothing can be restored.
 	ExposureSeconds *float64 `json:"exposure_seconds,omitempty"`
@@ -45,6 +49,10 @@ func (v view) continuousBackup(name string) *ContinuousBackup {
 	if r, ok := v.FindBackup(state.Point{Service: name}.ID()); ok {
 		latest, seconds := v.backupOf(r), max(v.now.Sub(r.Began).Seconds(), 0)
 		out.Latest, out.ExposureSeconds = &latest, &seconds
+		all := v.RecoveryBackups(name, r.Host)
+		if at := slices.IndexFunc(all, func(b state.BackupRecord) bool { return b.ID == r.ID }); at >= 0 && at+1 < len(all) {
+			out.Follows = all[at+1].ID
+		}
 	}
 	home := v.HomeOf(v.Spec.Services[name])
 	running := false

@@ -69,7 +69,7 @@ func volumesOf(c state.Cluster) Volumes {
 			InUse: c.For(s.Service).InUse(s), Missing: s.Missing, Size: s.Size, Measured: s.Measured,
 		}
 		for b := range c.BackupsOf(s.Service) {
-			if b.Began.After(v.BackupAt) && c.CapturedBy(s, b.Began) {
+			if !b.Unavailable() && c.CapturedBy(s, b.Began) {
 				v.Backup, v.BackupAt = b.ID, b.Began
 			}
 		}

@@ -19,7 +19,7 @@ type StoredService struct {
 	Engine  string    `json:"engine,omitempty"`
 	Newest  time.Time `json:"newest,omitzero"`
 	Size    int64     `json:"size,omitempty"`
-	// Problems names the newer backups whose manifests are unusable.
+	// Problems names the newer backups whose manifests are unusable, and the signs of a wrong clock.
 	Problems []string `json:"problems,omitempty"`
 	// ContinuousUntil is the time of the last transaction in the continuous backup.
 	// ArchiveProblem is the reason that the continuous backup cannot be restored to its end.

@@ -101,7 +101,10 @@ func TestWrongClockRemovesNoBackupHistory(t *testing.T) {
 
 func TestBackupsContinueWhileTheClockIsBehind(t *testing.T) {
 	w := withHistory(t)
-	want := w.backupDays()
+	control := *w
+	control.runDays(5)
+	// The history ages as it does with a correct clock.
+	want := slices.DeleteFunc(control.backupDays(), func(day string) bool { return day > w.now.Format(time.DateOnly) })
 	w.correctTime(-365 * oneDay)
 	for range 5 {
 		w.runDays(1)
@@ -122,5 +125,39 @@ func TestRestoreTestSelectsLastBackupAfterTheTimeWasSetBack(t *testing.T) {
 	w.runTasks()
 	if tested, _ := w.KnownToRestore("db"); tested.ID != w.lastBackup() {
 		t.Errorf("%s is the newest tested backup, want %s", tested.ID, w.lastBackup())
+	}
+}
+
+func TestBackupsFromTheFutureExpire(t *testing.T) {
+	w := backedUp(t, func(b *state.Backup) { b.Keep = backup.Retention{Daily: 7} })
+	w.at("2026-01-02 12:00")
+	w.correctTime(3650 * oneDay)
+	w.runDays(10)
+	w.correctTime(-3650 * oneDay)
+	w.runDays(9)
+	if days := w.backupDays(); len(days) != 7 || slices.Max(days) != w.now.Format(time.DateOnly) {
+		t.Errorf("the backups on %s are %v", w.now, days)
+	}
+}
+
+func TestClockThatWasAheadDelaysNoBackup(t *testing.T) {
+	w := backedUp(t, func(b *state.Backup) { b.Schedule = "0 * * * *" })
+	w.at("2026-01-02 12:30")
+	w.correctTime(20 * time.Hour)
+	w.correctTime(-20 * time.Hour)
+	if next := w.line().Next; next.Sub(w.now) > time.Hour {
+		t.Errorf("at %s, the next hourly backup is due at %s", w.now, next)
+	}
+}
+
+func TestMissingBackupIsReplacedOnce(t *testing.T) {
+	w := backedUp(t, nil)
+	w.at("2026-01-03 12:00")
+	w.runTasks()
+	lost := w.lastBackup()
+	w.must(state.ReportBackups{Service: "db", Target: "/backups", Store: w.Spec.Backup.Store(), Missing: []string{lost}})
+	w.runTasks()
+	if w.lastBackup() == lost || w.Backups.Len() != 2 {
+		t.Errorf("after the loss of %s, there are %d backups, and the last is %s", lost, w.Backups.Len(), w.lastBackup())
 	}
 }

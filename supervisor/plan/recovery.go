@@ -44,10 +44,16 @@ func RecoveryHosts(c state.Cluster, service string, unready map[string]bool) (ho
 		}
 		return time.Time{}
 	}
+	// The order of the backups takes precedence over their times, if a can read the newest of b.
+	ahead := func(a, b string) bool {
+		theirs := c.RecoveryBackups(service, b)
+		return slices.IndexFunc(c.RecoveryBackups(service, a), func(r state.BackupRecord) bool { return len(theirs) > 0 && r.ID == theirs[0].ID }) > 0
+	}
 	group := c.Spec.StorageGroupOf(service)
 	suits := func(host string) bool { return canRunAll(c, group, host) == nil }
 	slices.SortStableFunc(hosts, func(a, b string) int {
-		return cmp.Or(newest(b).Compare(newest(a)), cmpBool(suits(a), suits(b)), cmpBool(!unready[a], !unready[b]))
+		return cmp.Or(cmpBool(ahead(a, b), ahead(b, a)), newest(b).Compare(newest(a)),
+			cmpBool(suits(a), suits(b)), cmpBool(!unready[a], !unready[b]))
 	})
 	return hosts, ""
 }

@@ -21,7 +21,10 @@ func TestRecoveryHosts(t *testing.T) {
 		{name: "the host with the most room comes first", service: "db", want: []string{"c", "b"}},
 		{name: "a host that failed its check comes last", service: "db", unready: "c", want: []string{"b", "c"}},
 		{name: "a newer backup outweighs both", service: "db", unready: "b", want: []string{"b", "c"}, change: func(w *world) {
-			w.Backups = w.Backups.Put(state.BackupKey("db", "z"), state.BackupRecord{ID: "z", Service: "db", Host: "b", Began: epoch.Add(time.Hour), Copies: []string{"/backups"}})
+			// The clock was behind.
+			r := state.BackupRecord{Service: "db", Host: "b", Began: epoch.Add(-time.Hour), Copies: []string{"/backups"}}
+			r.ID = state.BackupID("db", r.Began, w.Index)
+			w.Backups = w.Backups.Put(state.BackupKey("db", r.ID), r)
 		}},
 		{name: "a rollout that waits for the lost host is no obstacle", service: "db", want: []string{"c", "b"}, change: func(w *world) {
 			db := w.Spec.Services["db"]

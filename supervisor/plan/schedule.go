@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -167,7 +168,8 @@ func externalHost(c state.Cluster, only string) string {
 func (s backupSchedule) beginBackup(line state.BackupLine) bool {
 	at, then, isDue := due(s.policy.Schedule, s.policy.Timezone, line.Next, s.Now)
 	retry := line.Backup.Count > 0 && !s.Now.Before(line.Backup.Retry)
-	if !isDue && !retry {
+	wanted := line.Wanted != "" && line.Backup.Count == 0
+	if !isDue && !retry && !wanted {
 		s.wakeFor(line.Next, line.Backup)
 		return false
 	}
@@ -182,7 +184,7 @@ func (s backupSchedule) beginBackup(line state.BackupLine) bool {
 		return false
 	}
 	cmd := state.BeginTask{Kind: state.TaskBackup, Service: s.name, Host: host, By: "schedule"}
-	why := "another attempt"
+	why := cmp.Or(line.Wanted, "another attempt")
 	if isDue {
 		cmd.Due, cmd.Next, why = at, then, "due"
 	}
@@ -234,11 +236,11 @@ func (s backupSchedule) beginRestoreTest(line state.BackupLine) bool {
 	return s.do(cmd, why)
 }
 
-// neverRestoreTested reports whether none of a service's backups has had a restore
-// test. The first backup is then tested without waiting for the schedule.
+// neverRestoreTested reports whether none of a service's available backups has had a
+// restore test. The first backup is then tested without waiting for the schedule.
 func neverRestoreTested(c state.Cluster, service string) bool {
 	for b := range c.BackupsOf(service) {
-		if !b.Verified.IsZero() || b.Damaged != "" {
+		if !b.Unavailable() && (!b.Verified.IsZero() || b.Damaged != "") {
 			return false
 		}
 	}
@@ -247,7 +249,7 @@ func neverRestoreTested(c state.Cluster, service string) bool {
 
 func newestBackup(c state.Cluster, service string) (newest state.BackupRecord, ok bool) {
 	for b := range c.BackupsOf(service) {
-		if !ok || !b.Began.Before(newest.Began) {
+		if !b.Unavailable() {
 			newest, ok = b, true
 		}
 	}

@@ -136,6 +136,9 @@ func readingHost(c state.Cluster, id string) (b state.BackupRecord, host string,
 	if !ok {
 		return b, "", &Refusal{Reason: RefusalUnknown, Message: fmt.Sprintf("backup %q not found", id), Hint: "run supervisord backup list to list the backups"}
 	}
+	if b.Unavailable() {
+		return b, "", &Refusal{Reason: RefusalUnavailable, Message: b.Absence(), Hint: "see backup_missing in the runbooks"}
+	}
 	if host = Reader(c, b); host == "" {
 		return b, "", unavailable("%s is stored only on host %s, which is not available", id, b.Host)
 	}

@@ -29,6 +29,9 @@ const (
 	// PrunePending indicates that more backups are about to be removed than routine
 	// retention would remove. It is also reported in addition.
 	PrunePending Key = "prune_pending"
+	// BackupMissing indicates recorded files that are not in their target, or are at a
+	// former S3 endpoint. It is also reported in addition.
+	BackupMissing Key = "backup_missing"
 )
 
 // backupLateness is how late a backup may start.
@@ -40,6 +43,9 @@ func (v View) backups() (all []Problem) {
 			all = append(all, p)
 		}
 		if p, ok := v.prunePending(name); ok {
+			all = append(all, p)
+		}
+		if p, ok := v.backupMissing(name); ok {
 			all = append(all, p)
 		}
 		if p, ok := v.backupFailure(name); ok {
@@ -97,7 +103,59 @@ func (v View) Backup(name string) (Problem, bool) {
 	if p, ok := v.backupShrank(name); ok && v.Cluster.For(name).Spec.BackupOf(name) != nil {
 		return p, true
 	}
-	return v.backupFailure(name)
+	if p, ok := v.backupFailure(name); ok {
+		return p, true
+	}
+	return v.backupMissing(name)
+}
+
+// backupMissing returns the absent files of a database's backups and archive. Files at a former
+// endpoint are expected after a move, so they are no warning.
+func (v View) backupMissing(name string) (Problem, bool) {
+	var missing, moved []string
+	note := func(former bool, text string) {
+		if former {
+			moved = append(moved, text)
+		} else {
+			missing = append(missing, text)
+		}
+	}
+	a, _ := v.Cluster.Archives.Get(name)
+	for _, h := range a.Chains {
+		former := v.Cluster.InFormerStore(name, h)
+		for _, b := range h.Bases {
+			if b.Absent && !b.Expired && former {
+				note(true, fmt.Sprintf("base backup %s is at the former endpoint %s", b.ID, h.Store))
+			} else if b.Absent && !b.Expired {
+				note(false, fmt.Sprintf("base backup %s is missing from %s", b.ID, h.Head().Target))
+			}
+		}
+		for _, g := range h.Gaps {
+			if g.Absent && !former {
+				note(false, fmt.Sprintf("the WAL from %s to %s is missing from %s", g.From, g.To, h.Head().Target))
+			}
+		}
+	}
+	for r := range v.Cluster.BackupsOf(name) {
+		if len(r.Absent) > 0 {
+			note(!slices.Contains(slices.Collect(maps.Values(r.Absent)), ""), r.Absence())
+		}
+	}
+	all := append(moved, missing...)
+	if len(all) == 0 {
+		return Problem{}, false
+	}
+	p := Problem{
+		Key: BackupMissing, Severity: state.SeverityWarning, Subject: "backups of " + name, Summary: all[len(all)-1],
+		Hint: fmt.Sprintf("put the files back or revert the endpoint; to give them up, run supervisord backup prune %s --missing", name),
+	}
+	if len(all) > 1 {
+		p.Summary += fmt.Sprintf(" (and %d more)", len(all)-1)
+	}
+	if len(missing) == 0 {
+		p.Severity = state.SeverityInfo
+	}
+	return p, true
 }
 
 func (v View) backupFailure(name string) (Problem, bool) {
@@ -108,9 +166,7 @@ func (v View) backupFailure(name string) (Problem, bool) {
 	line, _ := v.Cluster.BackupLines.Get(name)
 	var last state.BackupRecord
 	for r := range v.Cluster.BackupsOf(name) {
-		if last.ID == "" || !r.Began.Before(last.Began) {
-			last = r
-		}
+		last = r
 	}
 	p := Problem{Severity: state.SeverityWarning, Subject: "backups of " + name}
 	_, busy := v.Cluster.Tasks.Get(name)

@@ -81,6 +81,12 @@ func (v View) archiveFailure(a state.Archive, ready time.Time) (why string, sinc
 	if a.Server.Error != "" {
 		return a.Server.Error, since
 	}
+	for _, h := range a.Chains {
+		if receiver, _ := v.Cluster.Hosts.Get(h.Receiver); h.Open() && receiver.IsLost() {
+			const text = "host %s is lost, and the WAL after %s waits for its receiver; if the host will not return, remove it"
+			return fmt.Sprintf(text, h.Receiver, h.Head().Until.UTC().Format(time.RFC3339)), receiver.Lost
+		}
+	}
 	for _, h := range slices.Backward(a.Chains) {
 		if !h.Open() {
 			continue

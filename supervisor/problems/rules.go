@@ -110,6 +110,7 @@ func dataRules() map[Key]Rule {
 		BackupUnrestorable: {},
 		DrillFailed:        {},
 		BackupPartial:      {},
+		BackupMissing:      {},
 		PrunePending:       {},
 		PruneFailed:        {},
 		BackupOverdue:      {},

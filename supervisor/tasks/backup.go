@@ -49,7 +49,7 @@ func (r *Runner) backup(ctx context.Context, c state.Cluster, w *work, cmd *stat
 	job := backup.Job{
 		Place: p, ID: w.task.Backup, Recipients: b.EncryptTo, Targets: targets,
 		Signer: signer, LowPriority: b.LowPriority, Hold: true, Now: r.Cluster.Now, Progress: w.progress,
-		Stall: c.Spec.Backup.StallTimeout, Labels: historyLabels(latest),
+		Stall: c.Spec.Backup.StallTimeout, Labels: backupLabels(latest, w.task),
 	}
 	if b.SwapsStorage() {
 		return storageKind{swapper{r.hostTools}}.take(ctx, w, job, cmd)
@@ -143,6 +143,9 @@ func record(c state.Cluster, m backup.Manifest, signer backup.Signer, copies []b
 	}
 	if c.Supports(stateformat.Lifecycle) {
 		r.Drop = c.DropIn(*r, !slices.ContainsFunc(m.Content.Tables, func(t backup.Table) bool { return t.Uncounted }))
+	}
+	if c.Supports(stateformat.DataFacts) && c.Spec.BackupOf(m.Service).HasRemoteTarget() {
+		r.Store = c.Spec.Backup.Store()
 	}
 	for _, c := range copies {
 		if c.Err == nil {

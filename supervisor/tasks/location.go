@@ -34,7 +34,7 @@ func ListLocation(ctx context.Context, settings state.BackupSettings, getenv fun
 	if err := sink.CheckLocation(location); err != nil {
 		return exchange.StoredBackups{}, &exchange.Error{Status: http.StatusBadRequest, Message: err.Error()}
 	}
-	found, err := catalog{stores: stores{getenv: getenv}, settings: settings}.list(ctx, location)
+	found, err := catalog{stores: stores{getenv: getenv}, settings: settings, now: time.Now()}.list(ctx, location)
 	if err != nil {
 		return exchange.StoredBackups{}, &exchange.Error{Status: http.StatusBadGateway, Message: errorSummary(err)}
 	}
@@ -53,6 +53,7 @@ type catalog struct {
 	settings state.BackupSettings
 	// signedBy is the key that backups must be signed with, or empty.
 	signedBy string
+	now      time.Time
 }
 
 // list returns the services in a location, sorted by cluster and name. A target's own path may
@@ -136,12 +137,16 @@ func (c catalog) addBackups(ctx context.Context, t store, s *exchange.StoredServ
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	slices.SortFunc(names, byAge)
-	for _, name := range slices.Backward(names) {
-		id, isManifest := strings.CutSuffix(name, ".json")
-		if !isManifest {
-			continue
+	var ids []string
+	for _, name := range names {
+		if id, isManifest := strings.CutSuffix(name, ".json"); isManifest {
+			ids = append(ids, id)
 		}
+	}
+	if ids, s.Problems, err = c.order(ctx, t, place, ids); err != nil {
+		return err
+	}
+	for _, id := range ids {
 		if len(s.Backups) == 0 {
 			m, err := backup.ReadManifest(ctx, t, place, id)
 			if err != nil && !gone(err) {
@@ -161,17 +166,15 @@ func (c catalog) addBackups(ctx context.Context, t store, s *exchange.StoredServ
 	return nil
 }
 
-// byAge orders the files of backups by the time in their IDs, and then by the Raft index that follows.
-func byAge(a, b string) int {
-	stamp := func(name string) string { return name[:strings.LastIndexByte(name, '-')+1] }
-	return cmp.Or(cmp.Compare(stamp(a), stamp(b)), cmp.Compare(len(a), len(b)), cmp.Compare(a, b))
-}
-
 // addArchive adds the end of a service's continuous backup.
 func (c catalog) addArchive(ctx context.Context, t store, s *exchange.StoredService) {
 	until, err := pitr.StoredUntil(ctx, t, s.Location, c.signedBy)
 	if s.ContinuousUntil = until; err != nil {
 		s.ArchiveProblem = errorSummary(err)
+	}
+	if c.inFuture(until) {
+		s.Problems = append(s.Problems, fmt.Sprintf("the continuous backup ends in the future, at %s, so a clock was wrong and other backups may be newer",
+			until.UTC().Format(time.RFC3339)))
 	}
 	if !until.IsZero() {
 		s.Engine = cmp.Or(s.Engine, "postgres")

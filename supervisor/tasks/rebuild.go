@@ -24,7 +24,7 @@ func (r *Runner) rebuild(ctx context.Context, c state.Cluster, w *work, cmd *sta
 	if err := r.awaitProject(ctx, c.Spec.Revision); err != nil {
 		return err
 	}
-	stores := catalog{stores: r.stores(), settings: c.Spec.Backup, signedBy: w.task.SignedBy}
+	stores := catalog{stores: r.stores(), settings: c.Spec.Backup, signedBy: w.task.SignedBy, now: r.Cluster.Now()}
 	stored, err := locate(ctx, stores, c.Spec, w.task)
 	if err != nil {
 		return err
@@ -42,7 +42,7 @@ func (r *Runner) rebuild(ctx context.Context, c state.Cluster, w *work, cmd *sta
 		t.Backup, t.Backups = state.Point{Service: t.Service}.ID(), nil
 		return r.kindOf(c, *t).recover(ctx, c, chosen, cmd)
 	}
-	if backups := newerThanArchive(stored); len(backups) == 0 {
+	if backups := stores.newerThanArchive(stored); len(backups) == 0 {
 		err = replay()
 	} else {
 		var n int
@@ -58,15 +58,6 @@ func (r *Runner) rebuild(ctx context.Context, c state.Cluster, w *work, cmd *sta
 	}
 	cmd.Fallback, cmd.Detail = cmp.Or(cmd.Fallback, t.Backup), cmd.Detail+noted(stored.Problems)
 	return err
-}
-
-// newerThanArchive returns the backups that began after the end of the continuous backup, newest first.
-func newerThanArchive(s exchange.StoredService) []string {
-	if !s.Newest.After(s.ContinuousUntil) {
-		return nil
-	}
-	end := state.BackupID(s.Service, s.ContinuousUntil, 0)
-	return slices.DeleteFunc(slices.Clone(s.Backups), func(id string) bool { return id != s.Backups[0] && byAge(id, end) < 0 })
 }
 
 // orEmpty returns the hint for a service that has nothing to restore.
@@ -118,20 +109,20 @@ func locate(ctx context.Context, stores catalog, spec state.Spec, t state.Task) 
 	if len(copies) == 0 {
 		return exchange.StoredService{}, fmt.Errorf("cluster %s has no backup of %s in %s%s%s", cluster, t.Service, t.From, noted(unread), orEmpty(t))
 	}
-	best := newestCopy(copies)
+	best := stores.newestCopy(copies)
 	best.Problems = append(best.Problems, unread...)
 	return best, nil
 }
 
 // newestCopy returns the copy with the newest data. An unreadable archive may have later writes
 // than any dump, so that copy is returned unless another copy has a readable archive.
-func newestCopy(copies []exchange.StoredService) exchange.StoredService {
+func (c catalog) newestCopy(copies []exchange.StoredService) exchange.StoredService {
 	unreadable := slices.IndexFunc(copies, func(s exchange.StoredService) bool { return s.ArchiveProblem != "" })
 	readable := func(s exchange.StoredService) bool { return s.ArchiveProblem == "" && !s.ContinuousUntil.IsZero() }
 	if unreadable >= 0 && !slices.ContainsFunc(copies, readable) {
 		return copies[unreadable]
 	}
-	return slices.MaxFunc(copies, func(a, b exchange.StoredService) int { return newestData(a).Compare(newestData(b)) })
+	return slices.MaxFunc(copies, c.compareCopies)
 }
 
 // newestData returns the time up to which a service can be restored.

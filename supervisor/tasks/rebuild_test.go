@@ -46,6 +46,20 @@ func (o *outage) backUpOn(machine, text string) {
 	}
 }
 
+// wrongClock takes a backup while the cluster time is wrong, and optionally another after its correction.
+func wrongClock(by time.Duration, another bool) func(*outage) {
+	return func(o *outage) {
+		a, source := o.newHost("a")
+		o.c.Time, o.c.Corrections = o.c.Time.Add(by), o.c.Corrections+1
+		source.disk.text = "misdated"
+		o.backups["misdated"] = o.order(a, exchange.TaskOrder{Kind: state.TaskBackup, Service: "db"}).Backup
+		o.commit(state.CorrectTime{By: -by})
+		if another {
+			o.backUpOn("", "latest")
+		}
+	}
+}
+
 // addClone lets a clone of host a write the newest backup.
 func (o *outage) addClone() {
 	o.backUpOn("original", "of the original")
@@ -88,6 +102,9 @@ func TestRebuild(t *testing.T) {
 		has, says string
 	}{
 		{name: "uses the newest backup", location: "s3://bucket", has: "newest"},
+		{name: "ignores a time in the future", location: "s3://bucket", prepare: wrongClock(365*24*time.Hour, true), has: "latest", says: "future"},
+		{name: "uses a last backup from the future", location: "s3://bucket", prepare: wrongClock(365*24*time.Hour, false), has: "misdated", says: "future"},
+		{name: "uses a last backup from the past", location: "s3://bucket", prepare: wrongClock(-365*24*time.Hour, false), has: "misdated"},
 		{name: "accepts the cluster's key", location: "s3://bucket/", signedBy: publicKey(t, 0), has: "newest"},
 		{name: "rejects another key", location: "s3://bucket", signedBy: publicKey(t, 1), says: "no usable backups"},
 		{name: "falls back from a damaged archive", location: "s3://bucket", prepare: func(o *outage) { o.damage("newest") }, has: "older", says: "skipped"},
@@ -164,8 +181,27 @@ func TestRebuildNeverPrefersAnOlderDumpToTheArchive(t *testing.T) {
 		noon.Add(-time.Second):    dumps[:1],
 		noon.Add(time.Second):     nil,
 	} {
-		if got := newerThanArchive(exchange.StoredService{Service: "db", Backups: dumps, Newest: noon, ContinuousUntil: until}); !slices.Equal(got, want) {
+		if got := (catalog{now: noon}).newerThanArchive(exchange.StoredService{Service: "db", Backups: dumps, Newest: noon, ContinuousUntil: until}); !slices.Equal(got, want) {
 			t.Errorf("with an archive until %s: %v, want %v", until, got, want)
 		}
+	}
+}
+
+func TestOrderOfStoredBackups(t *testing.T) {
+	noon := time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
+	c, id := catalog{now: noon}, func(hours int, index uint64) string {
+		return state.BackupID("db", noon.Add(time.Duration(hours)*time.Hour), index)
+	}
+	// The state was restored from a snapshot after index 900.
+	want := []string{id(-1, 50), id(9000, 40), id(-3, 30), id(-9, 900)}
+	if got := newestStored(slices.Sorted(slices.Values(want)), func(id string) bool { return c.inFuture(state.BackupTime(id)) }); !slices.Equal(got, want) {
+		t.Errorf("the order is %v, want %v", got, want)
+	}
+	s := exchange.StoredService{Backups: want[1:], Newest: state.BackupTime(want[1]), ContinuousUntil: noon}
+	if got := c.newerThanArchive(s); len(got) > 0 {
+		t.Errorf("%v are preferred to a current archive", got)
+	}
+	if s.ContinuousUntil = noon.Add(-4 * time.Hour); !slices.Equal(c.newerThanArchive(s), want[1:3]) {
+		t.Errorf("%v are preferred to a stalled archive, want %v", c.newerThanArchive(s), want[1:3])
 	}
 }

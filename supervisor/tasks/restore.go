@@ -48,6 +48,9 @@ func (h *hostTools) archives(ctx context.Context, c state.Cluster, w *work) (all
 	if !ok {
 		return nil, r, nil, fmt.Errorf("backup %s no longer exists", w.task.Backup)
 	}
+	if r.Unavailable() {
+		return nil, r, nil, errors.New(r.Absence())
+	}
 	keys, err := keysOf(c.For(r.Service), r)
 	if err != nil {
 		return nil, r, nil, err

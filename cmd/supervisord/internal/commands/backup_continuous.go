@@ -91,6 +91,9 @@ func withPoints(all api.Backups, id string) []api.Backup {
 		for k < len(backups) && backups[k].Began.After(b.Began) {
 			k++
 		}
+		if older := slices.IndexFunc(backups, func(o api.Backup) bool { return o.ID == s.Continuous.Follows }); older >= 0 {
+			k = older
+		}
 		backups = slices.Insert(slices.Clone(backups), k, b)
 	}
 	return backups

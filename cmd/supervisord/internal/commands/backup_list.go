@@ -116,7 +116,8 @@ func backupRows(all []api.Backup, now time.Time) [][]console.Cell {
 		}
 		copies := console.Cell{Text: strings.Join(b.Copies, ", ")}
 		if b.Partial {
-			copies.Text += "; missing in " + strings.Join(console.SortedKeys(b.Missing), ", ")
+			missing := append(console.SortedKeys(b.Missing), console.SortedKeys(b.Absent)...)
+			copies.Text = strings.TrimPrefix(copies.Text+"; missing in "+strings.Join(missing, ", "), "; ")
 			copies.As = console.Warn
 		}
 		count := console.Cell{Text: fmt.Sprint(b.Rows)}

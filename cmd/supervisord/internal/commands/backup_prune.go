@@ -22,10 +22,12 @@ type pruneResult struct {
 	Removed []state.Expiry `json:"removed"`
 	// Held lists the expired backups that remain.
 	Held []state.Expiry `json:"held"`
+	// forgot is set if missing files were given up.
+	forgot bool
 }
 
 func prune(e cli.Env) *cobra.Command {
-	var dryRun, beforeDeploy, yes bool
+	var dryRun, beforeDeploy, missing, yes bool
 	c := &cobra.Command{
 		Use:   "prune SERVICE",
 		Short: "Remove expired backups now instead of after a day",
@@ -42,6 +44,7 @@ lost, the data is moving, or the backups are not reconciled.`,
 	}
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "list the backups without removing them")
 	c.Flags().BoolVar(&beforeDeploy, "before-deploy", false, "also remove the expired backups that rollback --with-data needs")
+	c.Flags().BoolVar(&missing, "missing", false, "also forget the backups that are missing or at a former S3 endpoint")
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, args []string) (pruneResult, error) {
 		r := pruneResult{Service: e.Qualify(args[0]), DryRun: dryRun, Removed: []state.Expiry{}, Held: []state.Expiry{}}
@@ -53,7 +56,7 @@ lost, the data is moving, or the backups are not reconciled.`,
 			return r, cli.Refused("backup prune requires a newer daemon", "upgrade the hosts")
 		}
 		for _, b := range all.Expired[r.Service] {
-			if b.Hold == "" || b.Hold.Waits() || beforeDeploy && b.Hold == state.HeldByRevision {
+			if b.Hold == "" || b.Hold.Waits() || beforeDeploy && b.Hold == state.HeldByRevision || missing && b.Hold == state.HeldByAbsence {
 				r.Removed = append(r.Removed, b)
 			} else {
 				r.Held = append(r.Held, b)
@@ -67,10 +70,11 @@ lost, the data is moving, or the backups are not reconciled.`,
 				return r, err
 			}
 		}
-		order := api.BackupPrune{Service: r.Service, Revision: all.Revision, BeforeDeploy: beforeDeploy, By: e.User()}
+		order := api.BackupPrune{Service: r.Service, Revision: all.Revision, BeforeDeploy: beforeDeploy, Missing: missing, By: e.User()}
 		if _, err := client.PruneBackups(ctx, order); err != nil {
 			return r, err
 		}
+		r.forgot = missing
 		return r, awaitPrune(ctx, client, e, order, r.Removed)
 	}, printPruned)
 }
@@ -125,6 +129,8 @@ func printPruned(s console.Screen, r pruneResult) {
 		s.Printf("%s\n", b.ID)
 	}
 	switch {
+	case len(r.Removed) == 0 && r.forgot:
+		s.Printf("missing copies of the backups of %s are no longer reported\n", r.Service)
 	case len(r.Removed) == 0:
 		s.Printf("no backup of %s can be removed\n", r.Service)
 	case r.DryRun:

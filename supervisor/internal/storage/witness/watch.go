@@ -3,6 +3,7 @@ package witness
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -22,20 +23,21 @@ const (
 	settlePoll = time.Second
 )
 
-// Watch checks the targets of the services that this host backs up, when the daemon starts and
-// then at intervals, until ctx is canceled. Deletions do not rely on it: it makes the problem
+// Watch checks the targets of the services that this host backs up, when the daemon starts, when
+// their settings change, and at intervals, until ctx is canceled. Deletions do not rely on it: it makes the problem
 // known before the first deletion is due.
 func (w Witness) Watch(ctx context.Context) {
-	due := map[string]time.Time{}
+	due, checked := map[string]time.Time{}, map[string]string{}
 	for {
 		c, changed := w.Cluster.Current()
 		wait := settlePoll
 		if w.Cluster.Settled() {
 			wait = checkEvery
 			for _, service := range w.watched(c) {
-				if !time.Now().Before(due[service]) {
+				input := fmt.Sprint(c.BackupSettingsOf(service), c.For(service).Spec.BackupOf(service).To, c.Supports(stateformat.DataFacts))
+				if !time.Now().Before(due[service]) || checked[service] != input {
 					pause := w.checkService(ctx, c, service)
-					due[service] = time.Now().Add(pause)
+					due[service], checked[service] = time.Now().Add(pause), input
 				}
 				wait = min(wait, time.Until(due[service]))
 			}
@@ -71,6 +73,11 @@ func (w Witness) checkService(ctx context.Context, c state.Cluster, service stri
 	unchecked, err := w.Check(ctx, service, targets)
 	if errors.Is(err, ErrUnreconciled) {
 		err = nil
+	}
+	for _, t := range targets {
+		if unchecked[t.String()] == nil {
+			err = errors.Join(err, w.Audit(ctx, c, service, t))
+		}
 	}
 	if err = errors.Join(append(slices.Collect(maps.Values(unchecked)), err)...); err == nil {
 		return checkEvery

@@ -10,6 +10,8 @@
 // A clone may be started before the original writes its next backup. For that time, the
 // fingerprint of the machine is the only evidence.
 //
+// The witness also reports the recorded backups that a target lacks.
+//
 // Package pitr does the same for WAL, which only the host that uploads it can recognize.
 package witness
 
