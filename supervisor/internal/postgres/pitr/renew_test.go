@@ -73,3 +73,34 @@ func TestMissingFiles(t *testing.T) {
 		t.Errorf("a chain that was copied from a former store is reported as %+v", cmd)
 	}
 }
+
+func TestChainWaitsForLostReceiver(t *testing.T) {
+	s := newSite(t)
+	s.primary.sql("CREATE TABLE t (n int)")
+	s.base()
+	s.archive()
+	must(t, s.Propose(t.Context(), state.LoseHost{Name: "a"}))
+	s.primary.sql("INSERT INTO t VALUES (1)")
+	during := time.Now()
+	s.primary.sql("INSERT INTO t VALUES (2); SELECT pg_switch_wal()")
+	s.primary.sql("CHECKPOINT")
+	check := func(limit int64) []state.Chain {
+		f, keeper := s.primary.facts(), &slotKeeper{Archiver: s.archiver, service: "db"}
+		open, err := keeper.retire(t.Context(), s.cluster, s.primary.server(), f, func(h state.Chain) string { return brokenBy(s.cluster, h, f, limit) })
+		must(t, err)
+		return open
+	}
+	if len(check(1<<30)) != 1 {
+		t.Fatal("the chain has ended, although its slot holds the WAL")
+	}
+	must(t, s.Propose(t.Context(), state.HostReturned{Name: "a"}))
+	s.archive()
+	s.restores(during, state.Task{}, "SELECT n FROM t", "1")
+
+	// The second outage lasts until the buffer is full.
+	must(t, s.Propose(t.Context(), state.LoseHost{Name: "a"}))
+	s.primary.sql("INSERT INTO t SELECT generate_series(1, 50000)")
+	if len(check(1<<20)) != 0 || s.chain().Open() || len(s.primary.facts().Slots) > 0 {
+		t.Errorf("with a full buffer, the chain is %+v and the slots are %+v", s.chain(), s.primary.facts().Slots)
+	}
+}
