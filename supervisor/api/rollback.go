@@ -25,7 +25,7 @@ type Rollback struct {
 	// NoVersionCheck allows a database image that seems unable to open its data.
 	NoVersionCheck bool `json:"no_version_check,omitempty"`
 	// WithData also restores the backups that were taken when the revision was replaced. If the
-	// active release has rolled back only the code, its target is then the default revision.
+	// active release is a rollback, its target is then the default revision.
 	WithData bool `json:"with_data,omitempty"`
 }
 

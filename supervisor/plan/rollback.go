@@ -99,12 +99,17 @@ func introducesUntried(c state.Cluster, spec state.Spec) bool {
 	return false
 }
 
-// beforeDamage returns the revision whose data a rollback restores by default. If the active release
-// is a rollback that has left the data as it was, that is the rollback's own target.
+// beforeDamage returns the revision whose data a rollback restores by default, or 0. That is the
+// target of the active release if it is a rollback, and otherwise the last healthy revision. Unlike
+// lastHealthy it skips nothing, because each step further back discards more writes.
 func beforeDamage(c state.Cluster) uint64 {
-	active, _ := c.Releases.Get(state.ReleaseKey(c.Spec.Revision))
-	if active.Back != 0 && !(active.WithData && active.State == state.ReleaseHealthy) {
-		return active.Back
+	for revision := c.Spec.Revision; revision > 0; revision-- {
+		switch r, _ := c.Releases.Get(state.ReleaseKey(revision)); {
+		case r.State == state.ReleaseHealthy && revision != c.Spec.Revision:
+			return revision
+		case r.Back != 0:
+			return r.Back
+		}
 	}
-	return lastHealthy(c)
+	return 0
 }

@@ -114,6 +114,9 @@ func TestRollbackWithDataUndoesTheFailedRelease(t *testing.T) {
 	w.round()
 	w.finish("")
 	w.converge()
+	if again, err := plan.ChooseRollback(w.Cluster, 0, true, w.now); err != nil || again.Target.Revision != good {
+		t.Errorf("a repeated command restores revision %d (%v), want %d", again.Target.Revision, err, good)
+	}
 }
 
 func TestRestoreWaitsUntilTheReplacedCodeIsGone(t *testing.T) {

@@ -99,6 +99,7 @@ func TestFailedRestoreOfFilesChangesNothing(t *testing.T) {
 	d := startGallery(t, strings.NewReplacer("gallery", "album", "thumbnailer", "resizer", "passerby", "onlooker"))
 	d.in("album", fillGallery)
 	want := d.in("album", listGallery)
+	migratedSite{storageSite{d.site}, d}.healthy(1)
 	d.deploys(strings.Replace(d.text, "onlooker: *idle", "onlooker: {<<: *idle, environment: {V: two}}", 1), 0, "")
 	d.serves(4)
 	id := d.backups("album").Backups[0].ID

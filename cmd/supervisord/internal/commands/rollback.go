@@ -28,7 +28,7 @@ their migration.
 
 --with-data also restores databases from the backups taken before the release
 that replaced that revision (x-backup.before_deploy), and fails if one is missing.
-After a rollback of only the code, the default is the revision that it restored.
+After any other rollback, the default is the revision that it restored.
 It asks for confirmation and reads each backup in full before it changes anything.
 The cluster then finishes the restore, even if you close the terminal.`,
 		Example: `  supervisord rollback
