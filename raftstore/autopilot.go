@@ -121,10 +121,12 @@ type delegate struct {
 // reachable reports whether a follower responds to the leader's heartbeats. If the transport cannot
 // be observed, the follower's health is the only evidence.
 func (s *Store) reachable(c candidate) bool {
-	if s.lease.transport == nil {
+	if s.contacts.transport == nil {
 		return c.well
 	}
-	return s.lease.reachable(c.id)
+	// Heartbeats are at most a fifth of the timeout apart.
+	heard, failed := s.contacts.last(c.id)
+	return time.Since(heard) <= s.conf.HeartbeatTimeout/4 && heard.After(failed)
 }
 
 // candidates returns the servers as of autopilot's last update.

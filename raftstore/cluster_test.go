@@ -82,7 +82,7 @@ func TestALeaderThatDiesIsReplacedAndNothingAcknowledgedIsLost(t *testing.T) {
 			old := c.Leader(time.Minute)
 			died := time.Now()
 			c.Crash(old)
-			if next := c.Leader(5 * time.Second); next == old {
+			if next := c.Leader(15 * time.Second); next == old {
 				t.Fatal("a dead server leads")
 			}
 			t.Logf("a new leader after %s", time.Since(died))

@@ -65,7 +65,8 @@ type Stores struct {
 // values.
 type Timing struct {
 	// Heartbeat is how long a follower waits without contact before it starts
-	// an election. The actual wait is random, up to twice that.
+	// an election. It checks at random intervals, so the actual wait is up to
+	// three times as long.
 	Heartbeat time.Duration
 	// Election is how long a candidate waits before it retries.
 	Election time.Duration
@@ -77,27 +78,27 @@ type Timing struct {
 	Commit time.Duration
 }
 
-// LAN returns timeouts for servers within a few milliseconds of each other. A
-// dead leader is replaced in about half a second.
+// LAN returns timeouts for servers within a few milliseconds of each other. They
+// tolerate a busy host that stalls for a second or more. A dead leader is replaced
+// in 2 to 6 seconds.
 func LAN() Timing {
 	return Timing{
-		Heartbeat: 250 * time.Millisecond,
-		Election:  250 * time.Millisecond,
+		Heartbeat: 2 * time.Second,
+		Election:  2 * time.Second,
 		// Match the heartbeat timeout: on a busy machine the leader may not be
 		// scheduled for a while, and no follower starts an election sooner.
-		Lease:  250 * time.Millisecond,
+		Lease:  2 * time.Second,
 		Commit: 25 * time.Millisecond,
 	}
 }
 
-// WAN returns timeouts for servers in different cities. A dead leader is
-// replaced within a few seconds, and a slow link is not mistaken for a dead
-// leader.
+// WAN returns timeouts for servers in different cities. A slow link is not
+// mistaken for a dead leader, which is replaced in 3 to 9 seconds.
 func WAN() Timing {
 	return Timing{
-		Heartbeat: 2 * time.Second,
-		Election:  2 * time.Second,
-		Lease:     time.Second,
+		Heartbeat: 3 * time.Second,
+		Election:  3 * time.Second,
+		Lease:     3 * time.Second,
 		Commit:    50 * time.Millisecond,
 	}
 }

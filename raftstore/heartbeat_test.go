@@ -8,54 +8,47 @@ import (
 	"github.com/supervisord/supervisord/raftstore/rafttest"
 )
 
-// heartbeats returns the number of distinct instants at which heartbeats were
-// sent while f ran, and the longest gap for any follower.
-func heartbeats(c *rafttest.Cluster, f func()) (moments int, gap time.Duration) {
-	var mu sync.Mutex
-	at, last := map[int64]bool{}, map[string]time.Time{}
-	c.OnHeartbeat(func(to string) {
-		mu.Lock()
-		defer mu.Unlock()
-		now := time.Now()
-		at[now.UnixNano()] = true
-		if before, ok := last[to]; ok {
-			gap = max(gap, now.Sub(before))
+// longestSilence returns the longest time for which a follower did not hear from the leader while f ran.
+func longestSilence(c *rafttest.Cluster, f func()) (silence time.Duration) {
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	done := make(chan struct{})
+	defer close(done)
+	watcher.Go(func() {
+		for {
+			for n := range c.Len() {
+				silence = max(silence, c.Store(n).Stats().LastContact)
+			}
+			select {
+			case <-done:
+				return
+			case <-time.After(5 * time.Millisecond):
+			}
 		}
-		last[to] = now
 	})
 	f()
-	c.OnHeartbeat(func(string) {})
-	mu.Lock()
-	defer mu.Unlock()
-	return len(at), gap
+	return
 }
 
-func TestIdleLeaderSendsFrequentHeartbeats(t *testing.T) {
+// tolerableSilence is half of the time after which a follower before version 0.14 starts an election.
+const tolerableSilence = 125 * time.Millisecond
+
+func TestLeaderIsHeardOftenEnoughForEarlierVersions(t *testing.T) {
 	for _, servers := range []int{3, 7} {
 		bubble(t, servers, func(t *testing.T, c *rafttest.Cluster, _ journals) {
 			commit(t, c, "one")
-			time.Sleep(5 * time.Second)
-			moments, gap := heartbeats(c, func() { time.Sleep(time.Minute) })
-			if moments < 599 || gap > 100*time.Millisecond {
-				t.Errorf("%d servers: heartbeats at %d moments of a minute, at most %s apart; want 600 or more and 100ms", servers, moments, gap)
+			silence := longestSilence(c, func() {
+				for n := range 30 {
+					time.Sleep(time.Duration(n) * 37 * time.Millisecond)
+					commit(t, c, "more")
+				}
+				time.Sleep(10 * time.Second)
+			})
+			if silence == 0 || silence > tolerableSilence {
+				t.Errorf("%d servers: a follower heard nothing for %s", servers, silence)
 			}
 		})
 	}
-}
-
-func TestHeartbeatsStayFrequentWhileALeaderBecomesBusyAndIdle(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, c *rafttest.Cluster, _ journals) {
-		commit(t, c, "one")
-		_, gap := heartbeats(c, func() {
-			for n := range 100 {
-				time.Sleep(time.Duration(n) * 37 * time.Millisecond)
-				commit(t, c, "more")
-			}
-		})
-		if gap > 100*time.Millisecond {
-			t.Errorf("a follower had no heartbeat for %s", gap)
-		}
-	})
 }
 
 func TestAnIdleLeaderKeepsLeadingWhileItsDiskStalls(t *testing.T) {
@@ -64,13 +57,10 @@ func TestAnIdleLeaderKeepsLeadingWhileItsDiskStalls(t *testing.T) {
 		leader := c.Leader(time.Minute)
 		term := c.Store(leader).Stats().Term
 		c.SlowDisk(leader, 3*time.Second)
-		for range 20 {
+		for range 5 {
 			time.Sleep(5 * time.Second)
-			// One heartbeat may be late, because the library sets each timer
-			// after the previous one.
-			moments, gap := heartbeats(c, func() { commit(t, c, "slow") })
-			if moments < 40 || gap >= 250*time.Millisecond {
-				t.Fatalf("heartbeats at %d moments of 3 s, at most %s apart", moments, gap)
+			if silence := longestSilence(c, func() { commit(t, c, "slow") }); silence > tolerableSilence {
+				t.Fatalf("a follower heard nothing for %s", silence)
 			}
 		}
 		if now := c.Store(leader).Stats(); !now.IsLeader || now.Term != term {
@@ -97,7 +87,7 @@ func TestServersAreInContactWhileHeartbeatsArrive(t *testing.T) {
 			want(a, b, false)
 		}
 		c.Isolate(a)
-		time.Sleep(130 * time.Millisecond)
+		time.Sleep(160 * time.Millisecond)
 		want(leader, a, false)
 		want(a, leader, false)
 		want(leader, b, true)

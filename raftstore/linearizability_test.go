@@ -136,7 +136,6 @@ func (h *historian) client(ctx context.Context, id int, all targets, dice *rand.
 		if to == nil {
 			continue
 		}
-		// The timeout is longer than any election.
 		within, cancel := context.WithTimeout(ctx, 3*time.Second)
 		if !a.read {
 			a.value = fmt.Sprintf("%d.%d", id, n)
@@ -222,7 +221,7 @@ func TestReadsAndWritesAreLinearizable(t *testing.T) {
 				}
 				c.Leader(time.Minute)
 				disturb(t, all, seed, 200, func(dice *rand.Rand) {
-					for range 30 {
+					for range 20 {
 						switch i := dice.IntN(c.Len()); dice.IntN(4) {
 						case 0:
 							c.Isolate(i)
@@ -233,11 +232,12 @@ func TestReadsAndWritesAreLinearizable(t *testing.T) {
 						case 3:
 							all[i].Store(nil)
 							c.Crash(i)
-							time.Sleep(time.Duration(dice.IntN(1000)) * time.Millisecond)
+							time.Sleep(time.Duration(dice.IntN(4000)) * time.Millisecond)
 							c.Restart(i)
 							up(i)
 						}
-						time.Sleep(time.Duration(dice.IntN(1500)) * time.Millisecond)
+						// A fault often lasts long enough for an election.
+						time.Sleep(time.Duration(dice.IntN(6000)) * time.Millisecond)
 					}
 				})
 			})

@@ -101,14 +101,14 @@ func (s *Store) HandOver(ctx context.Context, among ...string) error {
 	if len(voters) == 0 || len(among) > 0 && len(named) == 0 {
 		return ErrAlone
 	}
-	answered := map[string]time.Time{}
+	answered, failed := map[string]time.Time{}, map[string]time.Time{}
 	for _, m := range voters {
-		answered[m.ID] = s.lease.answered(raft.ServerID(m.ID))
+		answered[m.ID], failed[m.ID] = s.contacts.last(m.ID)
 	}
 	slices.SortStableFunc(voters, func(a, b Member) int { return answered[b.ID].Compare(answered[a.ID]) })
 	for _, m := range append(named, voters...) {
 		id := raft.ServerID(m.ID)
-		if !s.transfers.offer(m.ID, s.raft.CurrentTerm(), answered[m.ID], s.lease.lastFailure(id)) {
+		if !s.transfers.offer(m.ID, s.raft.CurrentTerm(), answered[m.ID], failed[m.ID]) {
 			continue
 		}
 		err := s.await(ctx, func() raft.Future { return s.raft.LeadershipTransferToServer(id, raft.ServerAddress(m.Address)) })

@@ -17,6 +17,10 @@ type pipeline struct {
 	// was last sent.
 	told news
 	at   time.Time
+	// resend is the interval at which unchanged state is resent.
+	resend time.Duration
+	// heard is called for each successful response.
+	heard func()
 	// skipped is when a request was last skipped. It is reset when one is sent.
 	skipped time.Time
 	// woken is closed by any request to the Raft log since the previous
@@ -31,8 +35,11 @@ type pipeline struct {
 }
 
 // newPipeline wraps a pipeline of the library. The caller must Close it.
-func newPipeline(inner raft.AppendPipeline, a *activity) *pipeline {
-	p := &pipeline{AppendPipeline: inner, activity: a, responses: make(chan raft.AppendFuture), closed: make(chan struct{})}
+func newPipeline(inner raft.AppendPipeline, a *activity, resend time.Duration, heard func()) *pipeline {
+	p := &pipeline{
+		AppendPipeline: inner, activity: a, resend: resend, heard: heard,
+		responses: make(chan raft.AppendFuture), closed: make(chan struct{}),
+	}
 	p.forwarding.Go(p.forward)
 	return p
 }
@@ -50,6 +57,9 @@ func (p *pipeline) forward() {
 			return
 		}
 		failed := !f.Response().Success || f.Response().Term > f.Request().Term
+		if !failed {
+			p.heard()
+		}
 		select {
 		case p.responses <- f:
 		case <-p.closed:
@@ -76,10 +86,11 @@ func (p *pipeline) Close() error {
 // news is the information in a request without entries.
 type news struct{ term, last, commit uint64 }
 
-// resendInterval is the interval at which unchanged state is resent, in case a
-// follower has restarted and lost it. A failed heartbeat usually reveals that
-// sooner.
-const resendInterval = 3 * time.Second
+// resendAfterCommits is the interval at which unchanged state is resent, as a multiple of
+// Timing.Commit. With LAN, a follower then hears from the leader every 100 to 125 ms, although
+// heartbeats are up to 400 ms apart. Followers before version 0.14 start an election after 250 ms
+// of silence, and Store.InContact needs frequent messages too.
+const resendAfterCommits = 3
 
 // minSkipInterval is the minimum time between two consecutive skipped requests.
 const minSkipInterval = time.Millisecond
@@ -92,7 +103,7 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, response *raft
 	// The library builds its next request after this returns, so no entry is
 	// missed.
 	defer func() { p.woken = p.activity.next() }()
-	if left := resendInterval - time.Since(p.at); len(args.Entries) == 0 && now == p.told && left > 0 {
+	if left := p.resend - time.Since(p.at); len(args.Entries) == 0 && now == p.told && left > 0 {
 		if now.commit == now.last {
 			p.rest(left)
 		}

@@ -10,6 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+const resendInterval = 3 * time.Second
+
 // sent counts the outgoing requests.
 type sent struct {
 	raft.AppendPipeline
@@ -23,7 +25,7 @@ func (s *sent) AppendEntries(*raft.AppendEntriesRequest, *raft.AppendEntriesResp
 
 func TestPipelineSkipsRedundantRequests(t *testing.T) {
 	out := &sent{}
-	p := &pipeline{AppendPipeline: out, activity: &activity{requests: 1}}
+	p := &pipeline{AppendPipeline: out, resend: resendInterval, activity: &activity{requests: 1}}
 	for _, step := range []struct {
 		what               string
 		term, last, commit uint64
@@ -57,7 +59,7 @@ func TestPipelineSkipsRedundantRequests(t *testing.T) {
 // leadership transfer.
 func TestPipelineRateLimitsSkippedRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, began := &pipeline{AppendPipeline: &sent{}, activity: &activity{requests: 1}}, time.Now()
+		p, began := &pipeline{AppendPipeline: &sent{}, resend: resendInterval, activity: &activity{requests: 1}}, time.Now()
 		for range 2 + 10 {
 			if _, err := p.AppendEntries(&raft.AppendEntriesRequest{Term: 1, PrevLogEntry: 5, LeaderCommitIndex: 5}, nil); err != nil {
 				t.Fatal(err)
@@ -91,7 +93,7 @@ func TestSendsFailInsteadOfBlockingAfterAFollowerRefusedEntries(t *testing.T) {
 			}
 		}
 	})
-	p, err := newLease(leader, time.Second, &activity{}).AppendEntriesPipeline("follower", follower.LocalAddr())
+	p, err := newContacts(leader, time.Second, &activity{}).AppendEntriesPipeline("follower", follower.LocalAddr())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -133,7 +135,7 @@ func TestAPipelineRestsOnlyWhileTheLogIsUnused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p, began := &pipeline{AppendPipeline: &sent{}, activity: &activity{}}, time.Now()
+				p, began := &pipeline{AppendPipeline: &sent{}, resend: resendInterval, activity: &activity{}}, time.Now()
 				for _, use := range []func(*activity){tc.before, tc.after} {
 					if use != nil {
 						use(p.activity)
@@ -153,8 +155,8 @@ func TestAPipelineRestsOnlyWhileTheLogIsUnused(t *testing.T) {
 func TestAFailedHeartbeatHasAnIdlePipelineSendAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, unconnected := raft.NewInmemTransport("leader")
-		l, out, began := newLease(unconnected, time.Second, &activity{}), &sent{}, time.Now()
-		p := &pipeline{AppendPipeline: out, activity: l.activity}
+		l, out, began := newContacts(unconnected, time.Second, &activity{}), &sent{}, time.Now()
+		p := &pipeline{AppendPipeline: out, resend: resendInterval, activity: l.activity}
 		const soon = 100 * time.Millisecond
 		time.AfterFunc(soon, func() {
 			if l.AppendEntries("follower", "follower", &raft.AppendEntriesRequest{Term: 1}, &raft.AppendEntriesResponse{}) == nil {

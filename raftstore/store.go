@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -24,12 +25,9 @@ type Store struct {
 	directory *directory // nil if the caller supplied the stores
 	fresh     bool
 	transfers transfers
-	lease     *lease
+	contacts  *contacts
 	// waits tracks the goroutines that run leader duties.
 	waits sync.WaitGroup
-	// closed stops the adapt goroutine, which adapting tracks.
-	closed   chan struct{}
-	adapting sync.WaitGroup
 
 	// answers tracks the goroutines that wait for the library's futures. None
 	// are started once closing is set.
@@ -47,7 +45,7 @@ func Open(ctx context.Context, c Config, m Machine) (*Store, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
 	}
-	s := &Store{id: c.ID, transport: c.Transport, log: c.Logger, closed: make(chan struct{})}
+	s := &Store{id: c.ID, transport: c.Transport, log: c.Logger}
 	rc, err := c.raft("unknown")
 	if err != nil {
 		return nil, err
@@ -85,21 +83,34 @@ func (s *Store) start(c Config, m Machine) error {
 	}
 	s.fresh = !has
 	over := s.transport
-	t, extendsLease := over.(transport)
-	extendsLease = extendsLease && c.Transport != nil // otherwise there are no peers
-	s.lease = newLease(t, rc.LeaderLeaseTimeout, &s.activity)
-	if extendsLease {
-		over = s.lease
+	t, observable := over.(transport)
+	s.contacts = newContacts(t, resendAfterCommits*rc.CommitTimeout, &s.activity)
+	if observable {
+		over = s.contacts
 	}
 	s.raft, err = raft.NewRaft(rc, fsm{m}, s.stores.Log, s.stores.Stable, s.stores.Snapshots, over)
 	if err != nil {
 		return fmt.Errorf("start Raft: %w", err)
 	}
-	if extendsLease {
-		s.adapting.Go(func() {
-			s.adapt()
-			s.lease.asking.Wait()
-		})
+	if err := s.campaignIfAlone(); err != nil {
+		return errors.Join(err, s.raft.Shutdown().Error())
+	}
+	return nil
+}
+
+// campaignIfAlone starts an election immediately if this server is the only voter, because there is
+// no leader to wait for. The library checks for a leader whenever its heartbeat timeout is lowered.
+func (s *Store) campaignIfAlone() error {
+	voters := slices.DeleteFunc(s.Members(), func(m Member) bool { return !m.Voter })
+	if len(voters) != 1 || voters[0].ID != s.id {
+		return nil
+	}
+	usual := s.raft.ReloadableConfig()
+	raised := usual
+	raised.HeartbeatTimeout++
+	raised.ElectionTimeout++
+	if err := errors.Join(s.raft.ReloadConfig(raised), s.raft.ReloadConfig(usual)); err != nil {
+		return fmt.Errorf("start an election: %w", err)
 	}
 	return nil
 }
@@ -124,7 +135,10 @@ func (s *Store) Bootstrap(ctx context.Context) error {
 	if errors.Is(err, raft.ErrCantBootstrap) {
 		return fmt.Errorf("%w: %w", ErrHasState, err)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return s.campaignIfAlone()
 }
 
 // Propose commits an entry and returns the Machine's result and the entry's
@@ -244,14 +258,14 @@ func (s *Store) Stats() Stats {
 }
 
 // InContact reports whether a message from another server arrived within the
-// last heartbeat interval. A false result proves nothing, because followers do
+// last 6 × Timing.Commit. A false result proves nothing, because followers do
 // not talk to each other.
 func (s *Store) InContact(server string) bool {
-	at := s.lease.answered(raft.ServerID(server))
+	at, _ := s.contacts.last(server)
 	if _, leader := s.raft.LeaderWithID(); string(leader) == server {
 		at = s.raft.LastContact()
 	}
-	return time.Since(at) <= s.conf.LeaderLeaseTimeout/2
+	return time.Since(at) <= 2*s.contacts.resend
 }
 
 // Close stops the server and waits for everything it started. The context is
@@ -264,8 +278,6 @@ func (s *Store) Close(context.Context) error {
 	s.answers.Wait()
 	err := s.raft.Shutdown().Error()
 	s.waits.Wait()
-	close(s.closed)
-	s.adapting.Wait()
 	if closer, ok := s.transport.(raft.WithClose); ok {
 		err = errors.Join(err, closer.Close())
 	}

@@ -217,7 +217,10 @@ func (c *wired) voting(n int) {
 func TestOverTheRealPortReadsAndWritesAreLinearizable(t *testing.T) {
 	testenv.CI(t)
 	machines := make([]*registers, 5)
-	c := newWired(t, 5, raftstore.LAN(), func(i int) raftstore.Machine {
+	// With short timeouts, short faults cause elections.
+	const short = 250 * time.Millisecond
+	timing := raftstore.Timing{Heartbeat: short, Election: short, Lease: short, Commit: short / 10}
+	c := newWired(t, 5, timing, func(i int) raftstore.Machine {
 		machines[i] = &registers{}
 		return machines[i]
 	})
@@ -275,7 +278,7 @@ func TestOverTheRealPortReadsAndWritesAreLinearizable(t *testing.T) {
 // A nonvoter takes over the vote of a lost server.
 func TestAutopilotReplacesLostVoter(t *testing.T) {
 	t.Parallel()
-	c := newWired(t, 4, raftstore.WAN(), func(int) raftstore.Machine { return &registers{} })
+	c := newWired(t, 4, raftstore.LAN(), func(int) raftstore.Machine { return &registers{} })
 	c.voting(3)
 	lead := c.leader(-1)
 	votes := map[string]bool{}
@@ -306,7 +309,7 @@ func TestAutopilotReplacesLostVoter(t *testing.T) {
 func TestRestartAfterLogTruncation(t *testing.T) {
 	testenv.CI(t)
 	machines := make([]*registers, 3)
-	c := newWired(t, 3, raftstore.WAN(), func(i int) raftstore.Machine {
+	c := newWired(t, 3, raftstore.LAN(), func(i int) raftstore.Machine {
 		machines[i] = &registers{}
 		return machines[i]
 	})
@@ -387,8 +390,6 @@ func benchmarkChange(b *testing.B, end func(c *wired, leader int)) {
 	var took []time.Duration
 	for b.Loop() {
 		b.StopTimer()
-		// Use a new cluster each time, because servers extend their timeouts
-		// after many elections.
 		c := newWired(b, 3, raftstore.LAN(), func(int) raftstore.Machine { return &registers{} })
 		c.voting(3)
 		old := c.leader(-1)
@@ -413,7 +414,7 @@ func benchmarkChange(b *testing.B, end func(c *wired, leader int)) {
 func TestRecoverSingleServerFromLog(t *testing.T) {
 	t.Parallel()
 	machines := make([]*registers, 3)
-	c := newWired(t, 3, raftstore.WAN(), func(i int) raftstore.Machine {
+	c := newWired(t, 3, raftstore.LAN(), func(i int) raftstore.Machine {
 		machines[i] = &registers{}
 		return machines[i]
 	})

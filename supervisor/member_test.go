@@ -72,8 +72,7 @@ func (h *testHost) start() {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	// With the WAN timing, a busy machine causes no elections.
-	config := raftstore.Config{Dir: h.dir, Timing: raftstore.WAN(), Transport: h.wire.Transport(), Logger: log}
+	config := raftstore.Config{Dir: h.dir, Transport: h.wire.Transport(), Logger: log}
 	h.store, err = raftstore.Open(h.t.Context(), config, r)
 	if err != nil {
 		h.t.Fatal(err)

@@ -125,7 +125,14 @@ func (s slow) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.
 		(*f)(string(id))
 	}
 	time.Sleep(time.Duration(s.by.Load()))
-	return s.InmemTransport.AppendEntries(id, to, args, response)
+	// Like the network transport, decode into the memory that the response already has.
+	var received raft.AppendEntriesResponse
+	if err := s.InmemTransport.AppendEntries(id, to, args, &received); err != nil {
+		return err
+	}
+	received.ID, received.Addr = append(response.ID[:0], received.ID...), append(response.Addr[:0], received.Addr...)
+	*response = received
+	return nil
 }
 
 // AppendEntriesPipeline implements raft.Transport. Pipelining is disabled while

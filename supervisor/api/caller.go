@@ -226,8 +226,8 @@ func roleOf(g signin.Grant) state.APIRole { return cmp.Or(state.APIRole(g.Role),
 
 const (
 	// clusterWait is how long a new request waits for this host to catch up with the
-	// cluster, and clusterPoll is the interval between checks.
-	clusterWait = 3 * time.Second
+	// cluster, which covers an election. clusterPoll is the interval between checks.
+	clusterWait = 5 * time.Second
 	clusterPoll = 25 * time.Millisecond
 	// partitionGrace is how long an open request outlasts the loss of the cluster, so
 	// that an election does not interrupt it.

@@ -76,8 +76,8 @@ const (
 	reenterAfter     = 10 * time.Second
 	enterTimeout     = 5 * time.Second
 	retireRetryDelay = 200 * time.Millisecond
-	// retireSilence is longer than any election among the other hosts.
-	retireSilence = 3 * time.Second
+	// retireSilence is longer than the time for which a host knows no leader during an election.
+	retireSilence = 10 * time.Second
 	// renewInterval is the interval between checks of the certificate's age,
 	// and renewRetryDelay is the delay after a failure.
 	renewInterval   = time.Hour

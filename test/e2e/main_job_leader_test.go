@@ -55,8 +55,7 @@ func startThree(t *testing.T) map[string]*site {
 	hosts := map[string]*site{}
 	for _, name := range []string{"a", "b", "c"} {
 		s := newSite(t, binary, "1s")
-		// With --wan, a busy machine causes no elections.
-		s.Flags = []string{"--host", name, "--docker-host", s.ownEngine(name), "--wan", "--host-grace", "6s"}
+		s.Flags = []string{"--host", name, "--docker-host", s.ownEngine(name), "--host-grace", "6s"}
 		hosts[name] = s
 	}
 	// No daemon may run while a site removes the cluster's containers.

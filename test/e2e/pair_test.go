@@ -52,8 +52,7 @@ func startPair(t *testing.T, hooks string) *pair {
 	t.Helper()
 	binary, image := build(t)
 	p := &pair{a: newSite(t, binary, "1s"), b: newSite(t, binary, "1s")}
-	// With --wan, a busy machine causes no elections.
-	p.a.Flags = []string{"--host", "a", "--wan"}
+	p.a.Flags = []string{"--host", "a"}
 	if err := p.a.WriteCompose(idleFile(image, hooks)); err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +77,7 @@ func startPair(t *testing.T, hooks string) *pair {
 	})
 	p.ahead = p.b.adjustableClock()
 	p.engine = newLine(t, filepath.Join(p.b.Dir, "engine.sock"))
-	p.b.Flags = []string{"--host", "b", "--wan", "--docker-host", "unix://" + p.engine.path}
+	p.b.Flags = []string{"--host", "b", "--docker-host", "unix://" + p.engine.path}
 	if err := p.b.Start(p.b.ctx); err != nil {
 		t.Fatal(err)
 	}

@@ -20,15 +20,6 @@ func start(t *testing.T) *scene {
 	return s
 }
 
-// relaxRaft gives the daemons that start later longer Raft timeouts, which keep a busy machine from
-// causing elections.
-func (s *scene) relaxRaft() {
-	s.Helper()
-	s.onAll(func(ctx context.Context, h *hosts.Host) error {
-		return h.Write(ctx, "/etc/systemd/system/supervisord.service.d/wan.conf", "[Service]\nEnvironment=SUPERVISORD_WAN=true\n")
-	})
-}
-
 var containerd = flag.Bool("hosts.containerd", false, "use Docker's containerd image store, which needs trixie or sid")
 
 var suite = flag.String("hosts.suite", hosts.Bookworm, "Debian's `suite` on the hosts: bookworm, trixie, or sid for the newest engine and nginx on trixie")

@@ -34,7 +34,6 @@ func startWithClocks(t *testing.T) *scene {
 	s.onAll(func(ctx context.Context, h *hosts.Host) error {
 		return h.Write(ctx, "/etc/systemd/system/supervisord.service.d/clock.conf", "[Service]\nEnvironment="+clock.Env()+"\n")
 	})
-	s.relaxRaft()
 	s.install(flags...)
 	return s
 }

@@ -65,7 +65,6 @@ func TestContinuousBackup(t *testing.T) {
 func (s *scene) startPostgres(site string) {
 	first, image, archive := s.Hosts[0], dbtest.PostgresImage(s.T), filepath.Join(s.dir, "postgres.tar")
 	s.command("docker", "save", "-o", archive, image)
-	s.relaxRaft()
 	s.onAll(func(ctx context.Context, h *hosts.Host) error { return h.Load(ctx, archive) })
 	s.installDaemon()
 	s.serveBucket()

@@ -72,7 +72,6 @@ func startPair(t *testing.T) *pairScene {
 		}
 	})
 	p := &pairScene{scene: &scene{T: t, Fleet: fleet, dir: t.TempDir()}}
-	p.relaxRaft()
 	p.installDaemon()
 	postgres, archive := dbtest.PostgresImage(t), filepath.Join(p.dir, "postgres.tar")
 	p.command("docker", "save", "-o", archive, postgres)

@@ -43,7 +43,7 @@ for user in deploy guest; do
 done
 mkdir -p /root/.ssh
 echo "restrict $key" >/root/.ssh/authorized_keys
-printf 'SUPERVISORD_SOCKET_GROUP=deploy\nSUPERVISORD_WAN=true\n' >>/etc/default/supervisord
+printf 'SUPERVISORD_SOCKET_GROUP=deploy\n' >>/etc/default/supervisord
 systemctl enable --now ssh`
 
 // newLaptop builds the binaries, starts sshd on the hosts and configures ssh.

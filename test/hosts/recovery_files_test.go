@@ -35,7 +35,6 @@ services:
 func TestFilesRecovery(t *testing.T) {
 	testenv.Full(t)
 	s := bootWith(t, 3, false)
-	s.relaxRaft()
 	s.install()
 	s.serveBucket()
 	first, second := s.Hosts[0], s.Hosts[1]

@@ -79,7 +79,6 @@ const (
 func TestRecovery(t *testing.T) {
 	testenv.Full(t)
 	s := bootWith(t, 3, false)
-	s.relaxRaft()
 	s.install()
 	s.serveBucket()
 	for _, step := range []struct {

@@ -116,7 +116,6 @@ func (s *scene) formWith(binary string) {
 	s.Helper()
 	s.loadBackend()
 	s.serveBucket()
-	s.relaxRaft()
 	s.onAll(func(ctx context.Context, h *hosts.Host) error {
 		if err := h.Copy(ctx, binary, "/root/supervisord", "755"); err != nil {
 			return err
