@@ -102,6 +102,11 @@ func (ca *modeledCA) order(ctx context.Context, h *simHost, n *Node) error {
 func (ca *modeledCA) check(c state.Cluster) (unsettled string) {
 	const limit = 8 * time.Minute
 	was := ca.invalid
+	ca.locked(func() {
+		if ca.skewed.Load() || time.Since(ca.idleUntil) < 2*time.Second {
+			was = nil
+		}
+	})
 	ca.invalid = map[string]time.Time{}
 	for h := range c.Spec.SecureHosts() {
 		cert, _ := c.Certificates.Get(h.Name)

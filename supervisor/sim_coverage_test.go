@@ -36,7 +36,6 @@ func unreached() map[string]string {
 		"the modeled CA needs no keys, ACME storage or renewal windows": {
 			"sealed", "set_seal_key", "take_lock", "release_lock", "put_blob", "delete_blob", "plan_renewal",
 		},
-		"the generated clock jumps are too short to need a correction":           {"correct_time", "pass time"},
 		"it needs a worker with the record of a finished job, which is too rare": {"resume_worker"},
 		"too few seeds reach it to rely on, so TestSimDataOperations does":       {"switch_primary", "vacate_service"},
 		"it needs a DNS provider or a receiver":                                  {"plan_publication", "finish_publication", "claim_delivery", "finish_delivery"},
@@ -79,6 +78,9 @@ func checkCoverage(t *testing.T, s *survey) {
 	}
 	complete := s.runs >= coverageRuns && *simSeed < 0 && *simFirst == 1 && *simFeature == ""
 	testenv.OnRequest(t, complete, fmt.Sprintf("-sim.runs=%d", coverageRuns))
+	if 2*s.hits.inside <= s.hits.all {
+		t.Errorf("only %d of %d faults have hit an operation in progress", s.hits.inside, s.hits.all)
+	}
 	for _, name := range names {
 		t.Logf("%4d seeds reach %s", s.reached[name], name)
 		if s.reached[name] == 0 && excused[name] == "" {

@@ -279,7 +279,7 @@ func (d *dataModel) regret(st step) {
 func (d *dataModel) rollBackWithData(revision uint64) {
 	c := d.w.state()
 	target, _ := c.Releases.Get(state.ReleaseKey(revision))
-	if target.State != state.ReleaseHealthy || revision == c.Spec.Revision {
+	if target.State != state.ReleaseHealthy || revision == c.Spec.Revision || !d.w.isReachable("", revision) {
 		return
 	}
 	data, err := plan.RollbackBackups(c, target)

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -13,9 +13,10 @@ type backupModel struct {
 	stored map[string]storedBackup
 	// unexpired maps the backups that are about to be pruned to a revision that keeps them.
 	unexpired map[string]uint64
-	// policies maps a service to the revisions whose keep still applies, and these to that keep. A run
-	// is shorter than a day, so only a prune by the operator removes one.
-	policies map[string]map[uint64]backup.Retention
+	// policies maps a service to the revisions that have had backups of it, and these to their keep.
+	policies map[string]map[uint64]keepPolicy
+	// dumps holds the dumps in progress by task ID.
+	dumps map[string]state.Task
 	// left maps a revision to the data that it had when the next one replaced it.
 	left map[uint64]*revisionData
 	// recovered maps a lost host to the writes that recoveries of its services have brought back.
@@ -24,7 +25,8 @@ type backupModel struct {
 
 // revisionData is the backed-up data of each service at one moment.
 type revisionData struct {
-	at time.Time
+	at    time.Time
+	index uint64
 	// exempt is set if the next revision needs no backup: it is a rollback, changes no service, or
 	// has skipped the backup.
 	exempt   bool
@@ -33,19 +35,24 @@ type revisionData struct {
 
 func newBackupModel() backupModel {
 	return backupModel{
-		stored: map[string]storedBackup{}, unexpired: map[string]uint64{}, policies: map[string]map[uint64]backup.Retention{},
-		left: map[uint64]*revisionData{}, recovered: map[string]writeSet{},
+		stored: map[string]storedBackup{}, unexpired: map[string]uint64{}, policies: map[string]map[uint64]keepPolicy{},
+		left: map[uint64]*revisionData{}, recovered: map[string]writeSet{}, dumps: map[string]state.Task{},
 	}
 }
 
 // storedBackup is the content of a backup.
 type storedBackup struct {
-	places []restoredPlace
+	id string
+	// taken is the true time of the backup, and dated is the cluster time of that moment.
+	taken, dated time.Time
+	places       []restoredPlace
 	// dumped is the database that the backup is a dump of, or nil for a backup of files.
 	dumped *dataContainer
 	// promised holds the writes that counted as covered by the backup when it started.
 	promised writeSet
 }
+
+func (b storedBackup) misdated() bool { return b.dated.Sub(b.taken).Abs() > 2*state.MaxSkew }
 
 func (b storedBackup) contents() (all writeSet) {
 	for _, p := range b.places {
@@ -134,42 +141,29 @@ func (d *dataModel) supersede(before state.Cluster, t state.Task) {
 	d.giveUp(had.without(restored))
 }
 
-// notePolicy records the keep that a service's backups have had under a spec.
-func (d *dataModel) notePolicy(c state.Cluster) {
-	for _, service := range c.Spec.BackedUp() {
-		if len(slices.Collect(c.BackupsOf(service))) == 0 {
-			continue
-		}
-		if d.backups.policies[service] == nil {
-			d.backups.policies[service] = map[uint64]backup.Retention{}
-		}
-		d.backups.policies[service][c.Spec.Revision] = c.Spec.BackupOf(service).Keep
+// lockTables records that a dump holds its locks, and returns the function that releases them.
+func (d *dataModel) lockTables(t state.Task) (release func()) {
+	defer d.lock()()
+	d.backups.dumps[t.ID] = t
+	d.checkDumps()
+	return func() {
+		defer d.lock()()
+		delete(d.backups.dumps, t.ID)
 	}
 }
 
-// notePrune records which of the backups that a task removes are kept by a revision that still counts.
-func (d *dataModel) notePrune(c state.Cluster, cmd state.BeginTask) {
-	if cmd.Kind != state.TaskPrune {
-		return
-	}
-	d.notePolicy(c)
-	var all []backup.Kept
-	for r := range c.BackupsOf(cmd.Service) {
-		all = append(all, backup.Kept{ID: r.ID, At: r.Began, Restorable: r.Restorable(), Whole: true, HasData: r.HasData()})
-		delete(d.backups.unexpired, r.ID)
-	}
-	for revision, keep := range d.backups.policies[cmd.Service] {
-		kept, _ := backup.Retain(all, keep, time.UTC)
-		for _, k := range kept {
-			d.backups.unexpired[k.ID] = max(d.backups.unexpired[k.ID], revision)
+// checkDumps checks that no migration queues behind a dump, which would block every query of its tables.
+func (d *dataModel) checkDumps() {
+	for _, t := range d.backups.dumps {
+		for _, k := range d.running() {
+			job, _ := d.cluster.Instances.Get(k.launch.Instance)
+			uses := slices.ContainsFunc(k.service.DependsOn, func(on state.Dependency) bool { return on.Service == t.Service })
+			// A migration that hangs does not stop the backups.
+			excused := !t.Began.Before(job.PlacedAt) && t.By != "schedule" || t.Began.Sub(job.PlacedAt) >= time.Hour
+			if uses && isMigration(k.service) && job.Active() && !excused {
+				d.fail("dumps-take-turns", "%s runs together with the dump %s", job.ID, t.ID)
+			}
 		}
-	}
-}
-
-func (d *dataModel) deleteBackup(id string) {
-	delete(d.backups.stored, id)
-	if revision, kept := d.backups.unexpired[id]; kept {
-		d.fail("backups-retained", "backup %s is deleted, although revision %d keeps it", id, revision)
 	}
 }
 
@@ -194,7 +188,7 @@ func (d *dataModel) leaveRevision(c state.Cluster, by state.Command) {
 		return // only the main project is rolled back with data
 	}
 	_, rollback := by.(state.RollBack)
-	left := &revisionData{time.Now(), rollback || len(d.cluster.Rollout.Services) == 0, map[string]writeSet{}}
+	left := &revisionData{time.Now(), d.cluster.Index, rollback || len(d.cluster.Rollout.Services) == 0, map[string]writeSet{}}
 	for _, service := range c.Spec.BackedUp() {
 		left.services[service] = d.backedUpData(c.Spec, service)
 	}
@@ -204,33 +198,63 @@ func (d *dataModel) leaveRevision(c state.Cluster, by state.Command) {
 // backupAge is how much older than a deploy the backup before it may be.
 const backupAge = time.Minute
 
-// checkRolledBackData checks that the services with before_deploy have the data of a revision:
-// its writes, and none of the migrations between its end and the start of the rollback.
+// checkRolledBackData checks that the services with before_deploy have the data of a revision.
 func (d *dataModel) checkRolledBackData(target state.Release, began time.Time) {
 	defer d.lock()()
-	left := d.backups.left[target.Revision]
-	for service, had := range left.services {
-		if !target.Spec.BackupOf(service).BeforeDeploy {
+	for service := range d.backups.left[target.Revision].services {
+		d.checkDataOf(target, service, d.backedUpData(target.Spec, service), began)
+	}
+}
+
+func (d *dataModel) checkOffersNow() {
+	defer d.lock()()
+	d.checkOffers()
+}
+
+// checkOffers checks the backups that a rollback with data would restore now, for each revision.
+func (d *dataModel) checkOffers() {
+	for r := range d.cluster.Releases.Values() {
+		if r.State != state.ReleaseHealthy || r.Revision == d.cluster.Spec.Revision {
 			continue
 		}
-		has := d.backedUpData(target.Spec, service)
-		var later, lost writeSet
-		for n, w := range d.writes {
-			if w.migration != "" && has.has(n) && w.at.After(left.at) && w.at.Before(began) {
-				later = later.with(n)
+		data, err := plan.RollbackBackups(d.cluster, r)
+		if err != nil {
+			continue
+		}
+		for _, b := range data {
+			if stored, exists := d.backups.stored[b.ID]; exists {
+				d.checkDataOf(r, b.Service, stored.contents(), time.Now())
 			}
-			if had.has(n) && !has.has(n) && left.at.Sub(w.at) > backupAge {
-				lost = lost.with(n)
-			}
 		}
-		const name = "rollback-data"
-		if later.count() > 0 {
-			d.fail(name, "after the rollback with data to revision %d, %s has the later migration of %s",
-				target.Revision, service, d.writes[later.first()].migration)
+	}
+}
+
+// checkDataOf checks that has is the data of a service with before_deploy in a revision: its writes,
+// and none of the migrations of later revisions up to the given time.
+func (d *dataModel) checkDataOf(target state.Release, service string, has writeSet, until time.Time) {
+	left := d.backups.left[target.Revision]
+	if b := target.Spec.BackupOf(service); b == nil || !b.BeforeDeploy {
+		return
+	}
+	own := map[string]bool{"": true}
+	for _, s := range target.Spec.Services {
+		own[s.Container.Image] = true
+	}
+	var later, lost writeSet
+	for n, w := range d.writes {
+		if !own[w.migration] && has.has(n) && w.placed >= left.index && w.at.Before(until) {
+			later = later.with(n)
 		}
-		if lost.count() > 0 {
-			d.fail(name, "after the rollback with data to revision %d, %s lacks %s", target.Revision, service, d.describe(lost))
+		if left.services[service].has(n) && !has.has(n) && left.at.Sub(w.at) > backupAge {
+			lost = lost.with(n)
 		}
+	}
+	const name = "rollback-data"
+	if later.count() > 0 {
+		d.fail(name, "the data of %s for revision %d has the later migration of %s", service, target.Revision, d.writes[later.first()].migration)
+	}
+	if lost.count() > 0 {
+		d.fail(name, "the data of %s for revision %d lacks %s", service, target.Revision, d.describe(lost))
 	}
 }
 

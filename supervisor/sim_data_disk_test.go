@@ -55,6 +55,8 @@ func (s writeSet) first() int { return int(s.bits.TrailingZeroBits()) }
 type directory struct {
 	writes   writeSet
 	postgres postgresFiles
+	// server is the newest version of MySQL that has written the directory.
+	server string
 }
 
 // fileTree maps paths to directories. The paths of a disk are absolute. In a copy of a subtree

@@ -49,6 +49,8 @@ type write struct {
 	service string
 	// migration is the image that made this change to the schema, or "" for a client's write.
 	migration string
+	// placed is the Raft log index at which the writer's instance was placed.
+	placed uint64
 }
 
 // claim is the data that a service has served from one mount.
@@ -66,6 +68,8 @@ type dataContainer struct {
 	mounts []state.Mount
 	// service is the active definition at the container's creation.
 	service state.Service
+	// placed is the Raft log index at which the instance was placed.
+	placed  uint64
 	running bool
 	// routed is set once clients have been sent to the container. idle is set while it is paused
 	// or stopping.
@@ -127,7 +131,8 @@ func (d *dataModel) deed(h *simHost, deed agenttest.Deed) {
 	if l := host.launches[deed.Container.Name]; deed.Kind == agenttest.Created {
 		s := serviceIn(d.cluster, l.Service)
 		if mounts := storageMounts(l.Spec.Mounts); (len(mounts) > 0 || s.Once()) && !s.Global {
-			d.containers[id] = &dataContainer{id: id, host: host, launch: l, mounts: mounts, service: s}
+			i, _ := d.cluster.Instances.Get(l.Instance)
+			d.containers[id] = &dataContainer{id: id, host: host, launch: l, mounts: mounts, service: s, placed: i.PhaseIndex}
 		}
 	}
 	k, tracked := d.containers[id]
@@ -140,6 +145,8 @@ func (d *dataModel) deed(h *simHost, deed agenttest.Deed) {
 		host.mount(k.mounts)
 		d.checkContents(k)
 		d.checkVolumeOwner(k)
+		d.checkServerVersion(k)
+		d.checkDumps()
 		d.migrate(k)
 	case agenttest.Paused, agenttest.Stopping:
 		k.idle = true
@@ -174,6 +181,7 @@ func (d *dataModel) migrate(k *dataContainer) {
 			}
 			if !done && !m.ReadOnly && into.service.Stateful && !into.postgres().standby {
 				d.write(into, m, k.launch.Spec.Image)
+				d.writes[len(d.writes)-1].placed = k.placed
 			}
 		}
 	}
@@ -182,7 +190,7 @@ func (d *dataModel) migrate(k *dataContainer) {
 // write adds a write to a mount.
 func (d *dataModel) write(k *dataContainer, m state.Mount, migration string) {
 	n, path := len(d.writes), pathOf(m)
-	d.writes = append(d.writes, write{time.Now(), k.launch.Service, migration})
+	d.writes = append(d.writes, write{at: time.Now(), service: k.launch.Service, migration: migration})
 	d.written.add(path, n)
 	k.host.diskOf(path).add(path, n)
 	k.appendWAL(false)
@@ -197,7 +205,7 @@ func (d *dataModel) tick(state.Cluster) {
 		i, _ := d.cluster.Instances.Get(k.launch.Instance)
 		k.routed = k.routed || i.Phase == state.Ready && i.Role == state.RoleServing && !k.service.Once()
 		d.checkContents(k)
-		if !k.routed || k.idle || !d.commits(k, all) {
+		if !k.routed || k.idle || k.host.checkSpace() != nil || !d.commits(k, all) {
 			continue
 		}
 		for _, m := range k.mounts {
@@ -344,6 +352,9 @@ func (d *dataModel) commit(before, after state.Cluster, cmd state.Command) {
 		d.notePrune(before, cmd)
 	case state.FinishTask:
 		d.finishTask(before, cmd.ID)
+		d.checkOffers()
+	case state.Observe:
+		d.upgradeFiles(cmd)
 	}
 }
 

@@ -146,6 +146,9 @@ func (h moveData) Load(_ context.Context, _ string, spec state.Spec, service str
 	}
 	defer h.model.lock()()
 	for _, m := range spec.DataOf(service) {
+		if err := h.checkSpace(); err != nil {
+			return err
+		}
 		h.diskOf(pathOf(m)).replace(pathOf(m), h.model.copies[index][m.Target])
 	}
 	return nil

@@ -103,10 +103,17 @@ func (r backupRunner) carryOut(ctx context.Context, c state.Cluster, t state.Tas
 	}
 }
 
-// work lets the time of one step pass. The step fails occasionally while Docker is faulty.
+// work lets the time of one step pass. The step fails if the disk is full, and occasionally while Docker is faulty.
 func (r backupRunner) work(ctx context.Context, t state.Task) error {
 	name := "task/" + t.Service + "/" + string(t.Kind)
-	if err := ctxtime.Sleep(ctx, r.sim.dice.Between(name, 100*time.Millisecond, 3*time.Second)); err != nil {
+	longest := 3 * time.Second
+	if t.By != "schedule" && r.sim.dice.Chance(name+"/large", 0.3) {
+		longest = 25 * time.Second
+	}
+	if err := ctxtime.Sleep(ctx, r.sim.dice.Between(name, 500*time.Millisecond, longest)); err != nil {
+		return err
+	}
+	if err := r.checkSpace(); err != nil && t.Kind != state.TaskPrune {
 		return err
 	}
 	if r.faults.calls.Load() && r.sim.dice.Chance(name+"/fault", 0.2) {
@@ -132,6 +139,10 @@ func (r backupRunner) backUp(ctx context.Context, c state.Cluster, t state.Task)
 	}
 	began := r.cluster.Now()
 	stored, err := r.capture(c, t)
+	stored.id, stored.taken, stored.dated = t.Backup, time.Now(), began
+	if err == nil && stored.dumped != nil {
+		defer r.model.lockTables(t)()
+	}
 	if err == nil {
 		err = r.writeFiles(ctx, c, t)
 	}

@@ -26,7 +26,8 @@ import (
 //   - last-copy-kept: no host deletes its copy of data whose own host is lost.
 //   - backed-up: a backup that succeeds has the data that counts as covered by it.
 //   - backups-retained: no backup is deleted that a revision of the last day keeps, unless an operator prunes.
-//   - rollback-data: a rollback with data brings back the data of its target revision.
+//   - rollback-data: the backups that a rollback with data offers and restores hold the data of its target.
+//   - dumps-take-turns: no migration runs together with a dump of its database, unless an operator asks for the dump.
 //   - witnessed: no backup of a service is deleted while its bucket has one from another copy of the
 //     state, until an operator reconciles. The other copy's files are never deleted.
 //   - no-false-alarm: the backups need no reconciliation unless there is another copy of the state.
@@ -45,6 +46,7 @@ func dataFeatures() []feature {
 		{name: "backups", chance: 0.3, draw: drawBackups, edit: editBackups, step: backupStep},
 		{name: "rollbacks with data", chance: 0.1, draw: drawBeforeDeploy, edit: editDataImage, step: rollbackStep},
 		{name: "clones", chance: 0.06, draw: drawClone, step: cloneStep},
+		{name: "server upgrades", chance: 0.05, draw: drawLedger},
 		{name: "missing storage", chance: 0.2, step: missingStep},
 	}
 }
@@ -71,7 +73,7 @@ func attachData(w *world) hooks {
 		},
 		assembled: d.assembled, commit: d.commit, deed: d.deed, tick: d.tick, unsettled: d.unsettled, obstacle: d.obstacle,
 		canStart: d.canStart,
-		end:      d.noteEvents,
+		end:      func(c state.Cluster) { d.noteEvents(c); d.checkOffersNow() },
 	}
 }
 
@@ -237,7 +239,7 @@ func editSharer(g *generator) composeKeys {
 }
 
 func drawKeep(g *generator) string {
-	return pick(g, "{last: 1}", "{last: 2}", "{last: 5}", "{daily: 7}", "{last: 3, daily: 7}")
+	return pick(g, "{last: 1}", "{last: 2}", "{last: 5}", "{daily: 7}", "{last: 3, daily: 7}", longKeep)
 }
 
 func drawSchedule(g *generator) string { return pick(g, `"@every 1m"`, `"@every 1m"`, `"@daily"`) }
@@ -363,9 +365,13 @@ func missingStep(g *generator) step {
 }
 
 func drawStandby(g *generator) {
+	needStandby(g)
+	favor(g, standbyStep)
+}
+
+func needStandby(g *generator) {
 	needDatabase(g)
 	needHosts(g)
-	favor(g, standbyStep)
 	g.project.set("db", "x-database.standby", "true")
 }
 

@@ -343,7 +343,8 @@ func faultFeatures() []feature {
 		outage("daemon restarts", 0.25, 20*time.Second, "kill-daemon", "kill-leader", "restart-daemon"),
 		outage("reboots", 0.12, time.Minute, "reboot"),
 		outage("engine restarts", 0.08, 20*time.Second, "restart-engine"),
-		outage("clock jumps", 0.04, 30*time.Second, "clock"),
+		outage("full disks", 0.08, 40*time.Second, "fill-disk"),
+		{name: "clock jumps", chance: 0.08, step: clockStep},
 		onCluster("partitions", 0.3, func(g *generator) step { return step{action: "partition", lasts: g.between(time.Second, time.Minute)} }),
 		onCluster("lost hosts", 0.5, func(g *generator) step { return step{action: pick(g, "lose-host", "lose-host", "remove-host")} }),
 	}

@@ -25,6 +25,8 @@ type feature struct {
 	edit func(g *generator) composeKeys
 	// step returns an operator's action or a fault. Its action is "" if there is none.
 	step func(g *generator) step
+	// arrange adds steps to a scenario whose other steps have been drawn.
+	arrange func(g *generator, steps []step) []step
 	// attach is called for every run, before the hosts start. A shrunk scenario does not
 	// record which features it came from.
 	attach func(w *world) hooks
@@ -54,7 +56,9 @@ type hooks struct {
 
 // allFeatures returns the features in the order in which they draw.
 func allFeatures() []feature {
-	return slices.Concat(serviceFeatures(), policyFeatures(), operatorFeatures(), faultFeatures(), certFeatures(), dataFeatures())
+	return slices.Concat(
+		serviceFeatures(), policyFeatures(), operatorFeatures(), faultFeatures(), certFeatures(), dataFeatures(), aimFeatures(), timeFeatures(),
+	)
 }
 
 // generator draws a scenario.
@@ -131,7 +135,18 @@ func generate(seed uint64, forced []string) scenario {
 	}
 	sc := scenario{seed: seed, hosts: g.hosts, project: g.project, rate: g.rate}
 	for count := 3 + g.intn(6); len(sc.steps) < count; {
-		st := g.nextStep()
+		st := step{}
+		if !g.has("operations") || g.chance(0.5) {
+			st = g.nextStep()
+		}
+		if st.action == "" || isFault(st.action) && g.chance(0.85) {
+			if aimed := g.aimed(st); aimed != nil || st.action == "" {
+				sc.steps = append(sc.steps, aimed...)
+				// The steps that start the operation do not count.
+				count += min(1, len(aimed))
+				continue
+			}
+		}
 		switch {
 		case len(sc.steps) == 0 && g.chance(0.9), g.chance(0.25):
 			st.settled, st.after = true, g.between(0, 10*time.Second)
@@ -141,8 +156,13 @@ func generate(seed uint64, forced []string) scenario {
 			st.after = g.between(0, 40*time.Second)
 		}
 		sc.steps = append(sc.steps, st)
-		if len(st.edit) > 0 && g.chance(0.4) {
+		if len(st.edit) > 0 && g.chance(0.35) {
 			sc.steps = append(sc.steps, g.duringRelease()...)
+		}
+	}
+	for _, f := range g.enabled {
+		if f.arrange != nil {
+			sc.steps = f.arrange(g, sc.steps)
 		}
 	}
 	sc = withSideProjects(sc, *g, slices.Contains(forced, "side projects"))

@@ -135,6 +135,7 @@ type survey struct {
 	mu   sync.Mutex
 	runs int
 	took time.Duration
+	hits faultCount
 	// seeds maps an invariant to the seeds that violate it, and examples to the violation in the
 	// lowest of them.
 	seeds    map[string][]int
@@ -158,6 +159,7 @@ func (s *survey) add(seed int, o outcome) (news map[string]bool) {
 	defer s.mu.Unlock()
 	s.runs++
 	s.took += o.took
+	s.hits = faultCount{s.hits.all + o.hits.all, s.hits.inside + o.hits.inside}
 	news = map[string]bool{}
 	for _, v := range o.violations {
 		news[v.invariant] = len(s.seeds[v.invariant]) == 0
@@ -175,6 +177,7 @@ func (s *survey) String() string {
 	const shown = 12
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d seeds, %s of virtual time each\n", s.runs, (s.took / time.Duration(max(1, s.runs))).Round(time.Second))
+	fmt.Fprintf(&b, "%d of %d faults have hit an operation in progress\n", s.hits.inside, s.hits.all)
 	for _, name := range slices.Sorted(maps.Keys(s.seeds)) {
 		seeds := s.seeds[name]
 		fmt.Fprintf(&b, "%5d  %s, seeds %v\n", len(seeds), name, seeds[:min(shown, len(seeds))])

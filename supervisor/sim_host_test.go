@@ -67,14 +67,17 @@ type faults struct {
 	nginxBroken, siteRejected, blind atomic.Bool
 	// lying makes measurements absurd, and lagging makes them stale.
 	lying, lagging atomic.Bool
+	diskFull       atomic.Bool
 }
 
 // simProcess is one run of a daemon.
 type simProcess struct {
-	node   *Node
-	store  *raftstore.Store
-	wire   *raft.InmemTransport
-	edits  chan specsync.Edit
+	node  *Node
+	store *raftstore.Store
+	wire  *raft.InmemTransport
+	edits chan specsync.Edit
+	// ctx ends with the daemon.
+	ctx    context.Context
 	cancel context.CancelCauseFunc
 	done   chan error
 	// contacts are the peers that a pool host joins through.
@@ -149,6 +152,9 @@ func (h *simHost) behave(l agent.Launch) agenttest.Behaviour {
 var errInjected = errors.New("injected")
 
 func (h *simHost) fault(c agenttest.Call) (f agenttest.Fault) {
+	if c.Method == "create" {
+		f.Err = h.checkSpace()
+	}
 	if !h.faults.calls.Load() {
 		return f
 	}
@@ -199,7 +205,7 @@ func (h *simHost) transport() *raft.InmemTransport {
 func (h *simHost) start() {
 	h.sim.tracef("%s: the daemon starts", h.name)
 	ctx, cancel := context.WithCancelCause(context.Background())
-	p := &simProcess{edits: make(chan specsync.Edit, 64), cancel: cancel, done: make(chan error, 1)}
+	p := &simProcess{edits: make(chan specsync.Edit, 64), ctx: ctx, cancel: cancel, done: make(chan error, 1)}
 	if !slices.Contains(h.sim.hosts, h) {
 		for _, other := range h.sim.hosts {
 			p.contacts = append(p.contacts, other.peer())

@@ -223,6 +223,8 @@ func (w *world) jobObstacle(seen observation, s state.Service) string {
 		return "its release is checked instead"
 	case !w.hasRoom(seen.Cluster, s, nil):
 		return "there is no room"
+	case isMigration(s) && w.silentMigration(seen.Cluster) != "":
+		return "its last run may be in progress"
 	}
 	return cmp.Or(w.downDependency(seen, s), seen.obstacles[s.Name])
 }
@@ -300,8 +302,8 @@ func (w *world) checkInstance(c state.Cluster, i state.Instance) {
 		return func() string { return fmt.Sprintf("%s has been %s; %s", i.ID, what, w.describe(c, i.Service)) }
 	}
 	switch m := w.machines[w.hostNamed(i.Host)]; {
-	case m.away && i.Active() && !own.HasHome() && i.Role != state.RoleStandby:
-		w.owe("lost-host-vacated", i.ID, 2*time.Minute, detail("active on a lost host"))
+	case m.away && i.Active() && !own.HasHome() && i.Role != state.RoleStandby && !isMigration(own):
+		w.owe("lost-host-vacated", i.ID, 3*time.Minute, detail("active on a lost host"))
 	case m.away:
 	case i.Phase == state.Draining, i.Phase == state.Failed:
 		w.owe("instance-leaves", i.ID, promptly+timeoutsOf(own), detail(string(i.Phase)))

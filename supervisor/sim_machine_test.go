@@ -33,6 +33,8 @@ type machine struct {
 	// and awayAt is when that last changed or the cluster last lost the host.
 	disturbed, away bool
 	awayAt          time.Time
+	// givenUpAt is when an operator last declared the host dead, by removing it or recovering its data.
+	givenUpAt time.Time
 	// logged holds what nginx has logged since the daemon last read it, inFlight its open
 	// requests, and routed the set of its servers, all by address.
 	logged   map[string]accesslog.Counts

@@ -99,6 +99,8 @@ type box struct {
 	hung        bool
 	hungAt      time.Time
 	startedAt   time.Time
+	// missed is set while the instance is wanted back from its lost host.
+	missed bool
 	servingState
 }
 
@@ -128,12 +130,12 @@ func (w *world) behave(h *simHost, l agent.Launch) agenttest.Behaviour {
 	}
 	switch f := flawOf(s); f {
 	case crashes, needsMemory:
-		b.AnswersAfter, b.ExitCode, b.OOM = 24*time.Hour, 1, f == needsMemory
+		b.AnswersAfter, b.ExitCode, b.OOM = never, 1, f == needsMemory
 		b.EndsAfter = cmp.Or(b.EndsAfter, between(time.Millisecond, time.Second))
 	case crashesLater:
 		b.EndsAfter, b.ExitCode = b.AnswersAfter+between(3*time.Second, 40*time.Second), 1
 	case neverReady:
-		b.AnswersAfter, b.EndsAfter = 24*time.Hour, 0
+		b.AnswersAfter, b.EndsAfter = never, 0
 	}
 	for _, hooks := range w.hooks {
 		if hooks.behave != nil {
@@ -147,7 +149,7 @@ func (w *world) behave(h *simHost, l agent.Launch) agenttest.Behaviour {
 // deed records an action on a container. It is called with the engine locked.
 func (w *world) deed(h *simHost, d agenttest.Deed) {
 	if flawed := w.follow(d); flawed && d.Kind == agenttest.Started {
-		w.check.excuse(d.Container.ID, time.Now().Add(24*time.Hour))
+		w.check.excuse(d.Container.ID, time.Now().Add(never))
 	}
 	for _, hooks := range w.hooks {
 		if hooks.deed != nil {

@@ -188,7 +188,7 @@ func (w *world) releaseObstacle(seen observation) string {
 		if !kept || isStopped(seen.Cluster, name) || s.Scheduled() {
 			continue
 		}
-		if why := cmp.Or(seen.obstacles[name], w.updateObstacle(seen, s)); why != "" {
+		if why := cmp.Or(seen.obstacles[name], w.silentMigration(seen.Cluster), w.updateObstacle(seen, s)); why != "" {
 			return name + ": " + why
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,6 +33,9 @@ type world struct {
 	cloud *simCloud
 	// later tracks the goroutines that end a fault or continue a step.
 	later sync.WaitGroup
+	// skewed is set while a clock or the cluster time is wrong.
+	skewed atomic.Bool
+	hits   faultCount
 
 	// guard protects the fields below and the machines. It is taken after the locks of the
 	// engines and the checker.
@@ -49,6 +53,9 @@ type world struct {
 	// faults counts the faults in progress. harmed is when a fault last hit containers.
 	faults int
 	harmed time.Time
+	// idleUntil is the end of the last idle period, and idled is the length of all.
+	idleUntil time.Time
+	idled     time.Duration
 	// reached is the set of command kinds and planner passes that the run has used.
 	reached map[string]bool
 }
@@ -57,8 +64,9 @@ type world struct {
 type outcome struct {
 	violations []violation
 	reached    map[string]bool
-	// took is the virtual time of the run.
+	// took is the virtual time of the run, without its idle periods.
 	took time.Duration
+	hits faultCount
 }
 
 // find returns the violation of an invariant.
@@ -82,7 +90,7 @@ func play(t *testing.T, sc scenario, decisive func(invariant string) bool) (o ou
 		w := newWorld(t, sc, dir)
 		w.decisive = decisive
 		w.run()
-		o.took = time.Since(w.begin)
+		o.took, o.hits = time.Since(w.begin)-w.idled, w.hits
 		w.mu.Lock()
 		o.violations = slices.Clone(w.wrong)
 		w.mu.Unlock()
@@ -109,6 +117,7 @@ func newWorld(t *testing.T, sc scenario, dir string) *world {
 	}
 	w.actions = w.operatorActions()
 	maps.Copy(w.actions, w.faultActions())
+	maps.Copy(w.actions, w.timeActions())
 	features := append(allFeatures(), feature{attach: attachSideProjects}, feature{attach: attachSleep})
 	if sc.pooled {
 		features = append(features, feature{attach: attachCloud})
@@ -149,22 +158,38 @@ func (w *world) run() {
 	w.await(time.Minute, func() bool { return w.state().Spec.Revision > 0 })
 	for _, st := range w.scenario.steps {
 		if st.settled {
-			w.awaitSettled()
+			w.awaitSettled(w.patience())
 		}
 		if w.over() {
 			return
 		}
-		time.Sleep(st.after)
-		w.tracef("STEP %s", st)
-		w.actions[st.action](st)
-		w.locked(func() { w.stepped = time.Now() })
+		w.take(st)
 	}
-	w.awaitSettled()
+	w.awaitSettled(never)
 	for _, h := range w.hooks {
 		if h.end != nil && !w.over() {
 			h.end(w.state())
 		}
 	}
+}
+
+// take carries out a step after its delay.
+func (w *world) take(st step) {
+	if st.during != "" {
+		var running bool
+		if st, running = w.aim(st); !running {
+			return
+		}
+	}
+	time.Sleep(st.after)
+	w.tracef("STEP %s", st)
+	w.countFault(st)
+	if st.background {
+		w.afterward(0, func() { w.actions[st.action](st) })
+	} else {
+		w.actions[st.action](st)
+	}
+	w.locked(func() { w.stepped = time.Now() })
 }
 
 // partOfProject returns the memory that each host needs for a spec's first instances, not
@@ -197,15 +222,24 @@ func (w *world) await(limit time.Duration, done func() bool) {
 	}
 }
 
-// awaitSettled waits until the cluster has owed its users nothing for a few seconds.
-func (w *world) awaitSettled() {
+// patience returns how long the next step waits for the cluster to settle. Once a run has sat out one
+// stalled release, it has no time for another before its end.
+func (w *world) patience() time.Duration {
+	if time.Since(w.begin)-w.idled < 15*time.Minute {
+		return never
+	}
+	return 2 * time.Minute
+}
+
+// awaitSettled waits until the cluster has owed its users nothing for a few seconds, or patience is over.
+func (w *world) awaitSettled(patience time.Duration) {
 	const stays, limit = 4 * time.Second, 90 * time.Minute
 	began := time.Now()
 	err := w.poll("the cluster settles", limit, time.Second, func(context.Context) error {
 		w.guard.Lock()
 		why, last := w.busyWith, w.busyAt
 		w.guard.Unlock()
-		return wait.Expect(w.over() || time.Since(laterOf(last, began)) > stays, "%s", why)
+		return wait.Expect(w.over() || time.Since(laterOf(last, began)) > stays || time.Since(began) > patience, "%s", why)
 	})
 	if err != nil {
 		w.fail("settles", "%v", err)
@@ -215,7 +249,7 @@ func (w *world) awaitSettled() {
 // tickEverySecond advances the clients and checks liveness, just before the daemons sample.
 func (w *world) tickEverySecond(ctx context.Context) {
 	time.Sleep(950 * time.Millisecond)
-	for ; ctx.Err() == nil; time.Sleep(time.Second) {
+	for ; ctx.Err() == nil; time.Sleep(w.untilNextTick()) {
 		c := w.state()
 		seen := observation{Cluster: c, leaderless: w.leader() == nil, obstacles: map[string]string{}}
 		for _, h := range w.hooks {

@@ -1,7 +1,6 @@
 package supervisor
 
 import (
-	"slices"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -17,6 +16,8 @@ type past struct {
 	introduced map[string]time.Time
 	// completed maps a job to its last successful run.
 	completed map[string]completedRun
+	// migrated maps the changes that the databases have to the time at which their migration completed.
+	migrated map[schema]time.Time
 	// placed maps instance ID to the circumstances of its placement.
 	placed map[string]placementFacts
 	// projects maps project name to its facts. reclaimed is the last time that a permanent project may have
@@ -37,6 +38,7 @@ type past struct {
 
 type completedRun struct {
 	placementFacts
+	host  *simHost
 	ended time.Time
 	hash  string
 	// rerun is set once an operator has asked for another run.
@@ -55,6 +57,7 @@ func newPast() past {
 	return past{
 		introduced: map[string]time.Time{}, completed: map[string]completedRun{}, placed: map[string]placementFacts{},
 		images: map[string]bool{}, projects: map[string]*projectFacts{}, stoppedAt: map[string]time.Time{},
+		migrated: map[schema]time.Time{},
 	}
 }
 
@@ -62,6 +65,8 @@ func newPast() past {
 func (w *world) checkCommand(before, after state.Cluster, cmd state.Command) {
 	w.checkVerdicts(before, after)
 	w.noteRevision(before, after)
+	w.checkDatabases(before, after)
+	w.followShortages(before, after, cmd)
 	switch cmd := cmd.(type) {
 	case state.Place:
 		w.notePlacement(before, after, cmd.Service)
@@ -76,7 +81,6 @@ func (w *world) checkCommand(before, after state.Cluster, cmd state.Command) {
 		if s, kept := before.Spec.Services[i.Service]; kept && w.works(i) && isDrainedByChoice(before, s, i) {
 			w.checkOrder(before, after, s, i)
 			w.checkShare(before, after, i.Service, cmd)
-			w.checkDatabaseDrain(before, s, i)
 		}
 	case state.ReportHealth:
 		b := w.boxes[cmd.ID]
@@ -92,6 +96,12 @@ func (w *world) checkCommand(before, after state.Cluster, cmd state.Command) {
 	case state.LoseHost:
 		// A host is also lost if only its daemon is down.
 		w.machines[w.hostNamed(cmd.Name)].awayAt = time.Now()
+	case state.RemoveHost:
+		w.machines[w.hostNamed(cmd.Name)].givenUpAt = time.Now()
+	case state.BeginTask:
+		if t, _ := after.Tasks.Get(cmd.Service); t.Kind == state.TaskRecover && t.Source != "" {
+			w.machines[w.hostNamed(t.Source)].givenUpAt = time.Now()
+		}
 	case state.RunJob:
 		run := w.completed[cmd.Service]
 		run.rerun = true
@@ -205,8 +215,6 @@ func (w *world) makesRoomForJob(c state.Cluster, i state.Instance) bool {
 	return false
 }
 
-func isMigration(s state.Service) bool { return s.Once() && !s.Scheduled() }
-
 // runningJob returns the running container of a job, or nil if there is none.
 func (w *world) runningJob(c state.Cluster, name string) *box {
 	for i := range c.InRole(name, state.RoleJob) {
@@ -215,20 +223,6 @@ func (w *world) runningJob(c state.Cluster, name string) *box {
 		}
 	}
 	return nil
-}
-
-// checkDatabaseDrain checks that a database stays while a migration that depends on it runs.
-func (w *world) checkDatabaseDrain(c state.Cluster, s state.Service, i state.Instance) {
-	if s.Database == nil {
-		return
-	}
-	for _, b := range w.boxes {
-		uses := slices.ContainsFunc(b.definition.DependsOn, func(d state.Dependency) bool { return d.Service == s.Name })
-		job, _ := c.Instances.Get(b.instance)
-		if uses && isMigration(b.definition) && b.running && job.Active() {
-			w.fail("database-stays-during-migration", "%s is replaced while %s runs", i.ID, b.instance)
-		}
-	}
 }
 
 // newShare returns the fraction of a service's active instances that have the active definition.
@@ -292,6 +286,7 @@ func (w *world) checkVerdicts(before, after state.Cluster) {
 		w.fail("failed-release-stays", "revision %d became %s without an operator; it was paused: %s", now.Revision, now.State, was.Why)
 	case now.State == state.ReleaseHealthy && was.State != now.State:
 		w.checkHealthyRelease(before)
+		w.checkSchema(before)
 	}
 	if !after.Rollout.Paused {
 		w.of(after).failedShare = nil
@@ -395,9 +390,6 @@ func (w *world) checkStart(b *box) {
 		if returned := w.machines[other.host].awayAt.After(other.startedAt); !known || returned {
 			continue
 		}
-		if isMigration(s) {
-			w.fail("migration-runs-once", "%s starts while %s runs", b.instance, other.instance)
-		}
 		if s.Stateful && other.definition.Stateful && !s.HasStandby() && !other.definition.HasStandby() {
 			w.fail("stateful-runs-alone", "%s starts while %s runs", b.instance, other.instance)
 		}
@@ -414,9 +406,8 @@ func (w *world) checkStart(b *box) {
 		w.fail("stop-first-count", "%s starts as container %d of %d desired", b.instance, alongside, limit)
 	}
 	w.checkMemory(b)
-	run := w.completed[s.Name]
-	if isMigration(s) && !run.rerun && run.hash == s.Hash && run.revision == facts.revision && w.calmSince.Before(run.at) {
-		w.fail("migration-runs-once", "%s runs again for revision %d", b.instance, facts.revision)
+	if isMigration(s) {
+		w.checkMigrationStart(b)
 	}
 }
 
@@ -433,21 +424,6 @@ func (w *world) checkMemory(b *box) {
 	}
 }
 
-// checkStop checks a running container that an agent is about to stop.
-func (w *world) checkStop(b *box) {
-	m := w.machines[b.host]
-	if b.stopping || m.awayAt.After(w.placed[b.instance].at) {
-		return
-	}
-	i, _ := w.latest.Instances.Get(b.instance)
-	if i.Reason == evictionReason || isRemoved(w.latest, i.Service) {
-		return
-	}
-	if isMigration(b.definition) && i.Role == state.RoleJob && w.stoppedAt[i.Service].Before(w.placed[b.instance].at) {
-		w.fail("migration-finishes", "%s is stopped after %s: %s", b.instance, time.Since(b.startedAt).Round(time.Second), i.Reason)
-	}
-}
-
 // noteExit records the successful run of a job.
 func (w *world) noteExit(b *box) {
 	if isRemoved(w.latest, b.definition.Name) {
@@ -455,6 +431,7 @@ func (w *world) noteExit(b *box) {
 		return
 	}
 	if b.definition.Once() && !b.stopping && b.behavior.ExitCode == 0 && time.Since(b.startedAt) >= b.behavior.EndsAfter {
-		w.completed[b.definition.Name] = completedRun{placementFacts: w.placed[b.instance], hash: b.definition.Hash, ended: time.Now()}
+		w.completed[b.definition.Name] = completedRun{placementFacts: w.placed[b.instance], host: b.host, hash: b.definition.Hash, ended: time.Now()}
+		w.migrated[schemaOf(b.definition)] = time.Now()
 	}
 }

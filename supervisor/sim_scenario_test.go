@@ -41,6 +41,11 @@ type step struct {
 	// has settled.
 	after   time.Duration
 	settled bool
+	// during is the kind of operation that the step waits for before its delay, or "". host is then
+	// atOperation, atPartner or atLeader.
+	during string
+	// background lets the next step start before this one has ended.
+	background bool
 	// action is a key of hooks.actions, and determines the meaning of the other fields.
 	action  string
 	service string
@@ -178,6 +183,12 @@ func (st step) String() string {
 	var b strings.Builder
 	if st.settled {
 		b.WriteString("once settled, ")
+	}
+	if st.during != "" {
+		b.WriteString("during a " + st.during + ", ")
+	}
+	if st.background {
+		b.WriteString("in the background, ")
 	}
 	if st.after > 0 {
 		fmt.Fprintf(&b, "after %s, ", st.after)

@@ -109,7 +109,7 @@ func withPlainerSteps(sc scenario) (all []scenario) {
 			all = append(all, withStep(sc, n, plainer))
 		}
 		if !st.settled || st.after > 0 {
-			add(func(st *step) { st.settled, st.after = true, 0 })
+			add(func(st *step) { st.settled, st.after, st.during = true, 0, "" })
 		}
 		if rounded := st.after.Round(5 * time.Second); rounded != st.after {
 			add(func(st *step) { st.after = rounded })

@@ -100,13 +100,17 @@ func (w *world) edited(edit composeKeys) simFile {
 
 // deploy deploys an edit through a host's daemon, as a canary unless share is 0. It confirms
 // a change of storage if st.n is 1.
-func (w *world) deploy(st step, share float64) {
+func (w *world) deploy(st step, share float64) { w.deployIn(context.Background(), st, share) }
+
+func (w *world) deployIn(ctx context.Context, st step, share float64) {
 	p := w.host(st).process.Load()
 	if p == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
+	ctx, cancel := context.WithTimeout(ctx, time.Hour)
 	defer cancel()
+	// A request ends with its daemon.
+	defer context.AfterFunc(p.ctx, cancel)()
 	target, text := w.deployTarget(st)
 	d := exchange.Deploy{Text: text, By: operator, Canary: share}
 	w.locked(func() { w.deploying++ })
@@ -161,10 +165,23 @@ func previousHealthy(c state.Cluster) (revision uint64) {
 func (w *world) rollBack(st step) {
 	c := w.state().In(st.project)
 	to := previousHealthy(c)
-	if target, ok := c.Releases.Get(state.ReleaseKey(to)); ok {
+	if target, ok := c.Releases.Get(state.ReleaseKey(to)); ok && w.isReachable(st.project, to) {
 		confirm := confirmationOf(c.CheckChange(target.Spec, nil))
 		w.command(c.Scoped(state.RollBack{Revision: c.Spec.Revision, To: to, By: operator, Confirm: confirm}))
 	}
+}
+
+// isReachable makes the checks of the API before a rollback.
+func (w *world) isReachable(project string, revision uint64) bool {
+	n := w.node()
+	if n == nil {
+		return false
+	}
+	err := n.releases.In(state.DeployTarget{Project: project}).Reachable(context.Background(), revision)
+	if err != nil {
+		w.tracef("rejected: %v", err)
+	}
+	return err == nil
 }
 
 // faultActions returns the faults and the changes of the load.
@@ -197,10 +214,7 @@ func (w *world) faultActions() map[string]func(step) {
 			h := w.host(st)
 			w.disturbHost(h, st.lasts, func() { w.cutOff(h, true) }, func() { w.cutOff(h, false) })
 		},
-		"clock": func(st step) {
-			h := w.host(st)
-			w.disturb(st.lasts, func() { h.ahead.Store(int64(time.Minute)) }, func() { h.ahead.Store(0) })
-		},
+		"fill-disk": w.fillDisk,
 		"lose-host": func(st step) { w.loseHost(w.host(st)) },
 		"remove-host": func(st step) {
 			if h := w.host(st); w.loseHost(h) {
