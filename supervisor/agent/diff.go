@@ -44,6 +44,8 @@ const (
 	OpUnpark OpKind = "unpark"
 	// OpClear removes the remains of a failed instance and reports it gone.
 	OpClear OpKind = "clear"
+	// OpReuse checks an instance that has kept running while this host was lost, so that it can serve again.
+	OpReuse OpKind = "reuse"
 	// OpOrphan removes one of our containers that is not in the state.
 	OpOrphan OpKind = "orphan"
 	// OpInspect looks up the PID of a running container.
@@ -241,6 +243,9 @@ func diffRunning(want state.Cluster, here Local, op Op) (Op, bool) {
 // diffLeaving is diffOne for a draining or failed instance. An instance that has failed its health
 // check may still be busy, so both get the drain time.
 func diffLeaving(want state.Cluster, here Local, op Op) (Op, bool) {
+	if reuse, due, kept := diffReusable(want, here, op); kept {
+		return reuse, due
+	}
 	i, c := op.Instance, op.Container
 	op.End = drainEnd(want, here, i)
 	switch {

@@ -46,6 +46,8 @@ func (a *Agent) work(ctx context.Context, c state.Cluster, op Op) error {
 		return a.unpark(ctx, c, op)
 	case OpClear:
 		return a.clear(ctx, c, op)
+	case OpReuse:
+		return a.reuse(ctx, c, op)
 	case OpOrphan:
 		return a.orphan(ctx, op.Container)
 	case OpInspect:

@@ -69,4 +69,24 @@ func checkContact(d *draft) {
 			d.wake(last.Add(d.Grace))
 		}
 	}
+	endSilentRuns(d)
+}
+
+// silentRunGrace is how long the run of a scheduled job waits for its lost host. A migration waits
+// without a limit, because a second run could damage the schema.
+const silentRunGrace = 2 * time.Minute
+
+// endSilentRuns fails the runs of scheduled jobs whose host stays lost, so that the schedule continues.
+func endSilentRuns(d *draft) {
+	for i := range d.Cluster.Instances.Values() {
+		if i.Role != state.RoleJob || !i.Active() || !d.Cluster.OnLostHost(i) || !definitionOf(d.Cluster, i).Scheduled() {
+			continue
+		}
+		h, _ := d.Cluster.Hosts.Get(i.Host)
+		if until := h.Lost.Add(silentRunGrace); d.Now.Before(until) {
+			d.wake(until)
+		} else {
+			d.do(state.Fail{ID: i.ID, Reason: "its host " + h.Name + " is lost"}, "no contact")
+		}
+	}
 }

@@ -50,7 +50,8 @@ func (r *round) overdue(services []string, began time.Time) string {
 		timeouts = max(timeouts, s.StartTimeout()+s.Update.Delay+s.Update.Monitor+s.Drain+s.GracePeriod())
 	}
 	limit, tasks := progressDeadline+timeouts, slices.Collect(owned(r.Cluster, r.Cluster.Tasks))
-	if len(runningJobs(r.Cluster)) > 0 || len(r.Cluster.Rollout.Backups)+len(r.Cluster.Rollout.Restores) > 0 && len(tasks) > 0 {
+	working := slices.ContainsFunc(runningJobs(r.Cluster), func(i state.Instance) bool { return !r.Cluster.OnLostHost(i) })
+	if working || len(r.Cluster.Rollout.Backups)+len(r.Cluster.Rollout.Restores) > 0 && len(tasks) > 0 {
 		limit = max(limit, workDeadline)
 	}
 	if r.Now.Before(last.Add(limit)) {
@@ -88,7 +89,7 @@ func whyUnfinished(c state.Cluster, service string) string {
 		h, _ := c.Hosts.Get(i.Host)
 		switch {
 		case i.Role == state.RoleJob && i.Active():
-			return fmt.Sprintf("%s is still running on %s", i.Name, i.Host)
+			return fmt.Sprintf("%s is still running on %s%s", i.Name, i.Host, abortHint(c, i))
 		case i.Role != state.RoleServing || i.Phase == state.Done:
 		case h.IsLost() && i.Active():
 			return fmt.Sprintf("%s is on %s, which is lost", i.Name, i.Host)

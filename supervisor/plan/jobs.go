@@ -40,7 +40,10 @@ func (r *round) runJob(s state.Service) {
 	for i := range r.Cluster.InRole(s.Name, state.RoleJob) {
 		switch {
 		case i.Active() && !s.Scheduled() && earlierRun(r.Cluster, i):
-			r.Pending[s.Name] = waitingForEarlierRun(i)
+			r.Pending[s.Name] = waitingForEarlierRun(i) + abortHint(r.Cluster, i)
+			return
+		case i.Active() && !s.Scheduled() && r.Cluster.OnLostHost(i):
+			r.Pending[s.Name] = i.Name + " may still be running" + abortHint(r.Cluster, i)
 			return
 		case i.Active():
 			return
@@ -66,10 +69,10 @@ func (r *round) runJob(s state.Service) {
 }
 
 // runningJobs returns the active runs of jobs that run with releases, such as migrations. The
-// job may since have been changed or removed.
+// job may since have been changed or removed, and its host may be lost.
 func runningJobs(c state.Cluster) (all []state.Instance) {
 	for i := range owned(c, c.Instances) {
-		if i.Role == state.RoleJob && i.Active() && !c.OnLostHost(i) && !definitionOf(c, i).Scheduled() {
+		if i.Role == state.RoleJob && i.Active() && !definitionOf(c, i).Scheduled() {
 			all = append(all, i)
 		}
 	}

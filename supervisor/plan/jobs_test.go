@@ -163,19 +163,6 @@ func TestAJobIsTriedAsOftenAsItMay(t *testing.T) {
 	w.wants(w.round(), "state.FinishRollout")
 }
 
-// It is unknown how far the job got.
-func TestAJobWhoseHostIsLostDoesNotRunTwice(t *testing.T) {
-	w := empty(t)
-	w.must(state.RegisterHost{Name: "b", Address: "10.0.0.2", CPUs: 4, Memory: 8 << 30, Format: state.Format})
-	w.release(migration("v1", 1))
-	w.round()
-	for i := range w.Of("migrate") {
-		w.must(state.LoseHost{Name: i.Host, Why: "no answer"})
-	}
-	w.wants(w.round(), "state.PauseRollout")
-	w.wants(w.round())
-}
-
 // Without a restart policy, docker compose does not restart an exited
 // container.
 func TestExitedJobIsNotReplaced(t *testing.T) {

@@ -72,7 +72,7 @@ func judgingPasses() []Pass {
 		}, {
 			Name: "hosts", clusterWide: true,
 			Reads:    []Fact{FactContact},
-			Commands: []state.Command{state.LoseHost{}, state.HostReturned{}},
+			Commands: []state.Command{state.LoseHost{}, state.HostReturned{}, state.Fail{}},
 			run:      onDraft(checkContact),
 		}, {
 			Name: "expiry", clusterWide: true,

@@ -42,7 +42,7 @@ func beginRestore(d *draft, next state.Restore) (obstacle string) {
 		return err.Error()
 	}
 	if jobs := runningJobs(d.Cluster); len(jobs) > 0 {
-		return jobs[0].Name + " is still running"
+		return jobs[0].Name + " is still running" + abortHint(d.Cluster, jobs[0])
 	}
 	if busy && !(task.IsScheduledRestoreTest() && d.do(state.PostponeRestoreTest{Service: next.Service}, "a rollback is waiting")) {
 		return "task " + task.ID + " is still running"

@@ -53,12 +53,13 @@ func (r *round) spread(s state.Service, want int) {
 }
 
 // distribution returns a service's ready instances by host, its starting instances, and the number of both.
-// settled is false, and the other results are empty, if an instance is unwanted or became ready recently.
+// settled is false, and the other results are empty, if an instance is unwanted, became ready recently
+// or is about to be used again.
 func (r *round) distribution(s state.Service) (serving map[string]int, starting []state.Instance, active int, settled bool) {
 	serving = map[string]int{}
 	for i := range r.Cluster.Replicas(s.Name) {
 		switch {
-		case i.Active() && r.unwanted(s, i) != "", i.Phase == state.Ready && r.Now.Sub(i.PhaseAt) < settledFor:
+		case i.Active() && r.unwanted(s, i) != "", i.Phase == state.Ready && r.Now.Sub(i.PhaseAt) < settledFor, r.Cluster.MayReuse(i):
 			return nil, nil, 0, false
 		case i.Phase == state.Ready:
 			serving[i.Host]++

@@ -160,23 +160,18 @@ func (r *round) usedByRunningJob(s state.Service) string {
 		// The update takes nothing away from the job, which may even be waiting for it.
 		return ""
 	}
-	for _, i := range runningJobs(r.Cluster) {
-		job, _ := r.Cluster.OwnDefinition(i)
-		var used []string
-		for _, d := range job.DependsOn {
-			used = append(append(used, d.Service), dependencies(r.Cluster.Spec, d.Service)...)
-		}
-		namesDatabase := slices.ContainsFunc(used, func(name string) bool { return r.Cluster.Spec.Services[name].Database != nil })
-		if slices.Contains(used, s.Name) || s.Database != nil && !namesDatabase {
-			return fmt.Sprintf("waiting for %s to finish, because it uses %s%s", i.Name, s.Name, abortHint(r.Cluster, i))
-		}
+	if i, running := r.Cluster.MigrationUsing(s.Name); running {
+		return fmt.Sprintf("waiting for %s to finish, because it uses %s%s", i.Name, s.Name, abortHint(r.Cluster, i))
 	}
 	return ""
 }
 
-// abortHint tells how to end the run of a job that is no longer in the compose file, which
-// supervisord stop does not know.
+// abortHint tells how to end the run of a job that is on a lost host, or that is no longer in the
+// compose file, which supervisord stop does not know.
 func abortHint(c state.Cluster, i state.Instance) string {
+	if c.OnLostHost(i) {
+		return fmt.Sprintf(" (its host %s is lost; if the host will not return, power it off and run supervisord hosts remove %[1]s)", i.Host)
+	}
 	if _, defined := c.Spec.Services[i.Service]; defined {
 		return ""
 	}

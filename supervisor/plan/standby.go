@@ -62,6 +62,10 @@ func (r *round) leaveDrainingHost(s state.Service) {
 	if !from.Draining || !s.Eligible(to) || r.Cluster.Working(s.Name) == 0 || r.Cluster.Rollout.Of(s.Name) {
 		return
 	}
+	if why := r.usedByRunningJob(s); why != "" {
+		r.pend(s.Name, why)
+		return
+	}
 	if why := SwitchCutsOff(r.Cluster, s.Name, r.BrokenLinks); why != "" {
 		r.pend(s.Name, "its primary stays on "+from.Name+", because "+why)
 		return

@@ -280,6 +280,8 @@ func (r *round) vacated(s state.Service) bool {
 	why := "its data is being moved to " + t.Host
 	if t.Kind == state.TaskRecover {
 		why = fmt.Sprintf("its data is being recovered on %s from %s", t.Host, cmp.Or(t.Backup, "empty storage"))
+	} else if used := r.usedByRunningJob(s); used != "" {
+		why = used
 	} else {
 		for i := range r.Cluster.Of(s.Name) {
 			// A reader on the destination already has the storage that it will have afterward.

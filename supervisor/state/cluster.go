@@ -264,6 +264,9 @@ type Instance struct {
 	SlowStart string `json:"slow_start,omitempty"`
 	// Killed reports whether the instance was killed while stopping. It requires stateformat.Lifecycle.
 	Killed bool `json:"killed,omitempty"`
+	// Reusable is set on a healthy instance that has failed because its host was lost; see
+	// Cluster.MayReuse. It requires stateformat.DataFacts.
+	Reusable bool `json:"reusable,omitempty"`
 	// Resizing is set while the instance's limits are being changed to those of
 	// its definition, and ResizedAt is when that last happened. ResizeError is
 	// the reason they cannot be changed in place.

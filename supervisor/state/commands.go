@@ -88,6 +88,7 @@ var definitions = []definition{
 	define[Fail]("fail", stateformat.Initial),
 	define[Drain]("drain", stateformat.Initial),
 	define[Gone]("gone", stateformat.Initial),
+	define[ReuseInstance]("reuse_instance", stateformat.DataFacts),
 	define[Park]("park", stateformat.Operations),
 	define[Unpark]("unpark", stateformat.Operations),
 	define[ReportHealth]("report_health", stateformat.Tasks),
@@ -204,7 +205,7 @@ func subjectOf(cmd Command) string {
 	field := "Service"
 	switch cmd.(type) {
 	case Observe, Fail, Drain, Gone, Park, Unpark, Complete, ResizeInstance, InstanceResized,
-		ReportHealth, ReportSlowStart, ReportKill, RecordStorage:
+		ReportHealth, ReportSlowStart, ReportKill, RecordStorage, ReuseInstance:
 		field = "ID"
 	}
 	if value := reflect.Indirect(reflect.ValueOf(cmd)).FieldByName(field); value.IsValid() {

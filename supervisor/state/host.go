@@ -146,7 +146,8 @@ func (cmd RegisterHost) Describes(h Host) bool {
 
 // LoseHost records that the leader has had no contact with a host for too long.
 // The host's stateless instances fail and are replaced. Its stateful instances
-// stay assigned to it, because they must never be duplicated.
+// stay assigned to it, because they must never be duplicated. From
+// stateformat.DataFacts on, so do the runs of jobs.
 type LoseHost struct {
 	Name string `json:"name"`
 	Why  string `json:"why"`
@@ -243,13 +244,9 @@ func (cmd LoseHost) apply(ch *change) error {
 			takenOver = append(takenOver, i.Service)
 		case ch.ownsData(i):
 			stay = append(stay, i.Name)
+		case i.Role == RoleJob && ch.Supports(stateformat.DataFacts):
 		default:
-			why := "its host " + h.Name + " is lost"
-			if i.Role == RoleJob && !(jobs{ch}).fail(i, why) {
-				// It is unknown how far the job got, and it must not run twice.
-				ch.countAgainstRelease(i, Fail{ID: i.ID, Reason: why})
-			}
-			ch.enter(i, Failed, why)
+			ch.failOnLostHost(i, "its host "+h.Name+" is lost")
 			replaced++
 		}
 	}
@@ -350,6 +347,7 @@ func (cmd RemoveHost) apply(ch *change) error {
 
 // dropHost removes a host with its instances, and the homes of the services in data.
 func (ch *change) dropHost(h Host, data []string) {
+	ch.abandonRuns(h.Name, "its host "+h.Name+" was removed")
 	for _, i := range ch.OnHost(h.Name) {
 		ch.Instances = ch.Instances.Delete(i.ID)
 	}

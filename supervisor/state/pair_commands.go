@@ -152,7 +152,10 @@ func (cmd SwitchPrimary) apply(ch *change) error {
 // switchObstacle returns why a primary that serves must not be shut down for a switch, or "".
 func (c Cluster) switchObstacle(p Pair) string {
 	t, busy := c.Tasks.Get(p.Service)
+	job, migrating := c.MigrationUsing(p.Service)
 	switch {
+	case migrating && c.Supports(stateformat.DataFacts):
+		return fmt.Sprintf("%s is running and may use %s; wait for it to finish", job.Name, p.Service)
 	case busy && t.Kind != TaskDrill && t.Kind != TaskPrune:
 		return fmt.Sprintf("a %s of %s is in progress (%s)", t.Kind, t.Service, t.ID)
 	case p.Standby.Unfit != "":

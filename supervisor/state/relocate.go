@@ -156,6 +156,7 @@ func (ch *change) endRelocation(t Task, cmd FinishTask) (failed string) {
 	if t.Kind == TaskRecover {
 		e.Kind = EventDataRecovered
 		ch.supersede(t)
+		ch.abandonRuns(t.Source, "its host "+t.Source+" is lost")
 	}
 	for _, i := range left {
 		// The instance is on the lost host, which removes its container when it

@@ -137,6 +137,9 @@ func (cmd RestartService) apply(ch *change) error {
 			i.Restart = cmd.By
 			ch.Instances = ch.Instances.Put(i.ID, i)
 			replaced++
+		} else if i.Reusable {
+			i.Reusable = false
+			ch.Instances = ch.Instances.Put(i.ID, i)
 		}
 	}
 	jobs{ch}.resumeWorker(cmd.Service)

@@ -183,6 +183,9 @@ func instance(e state.Event) string {
 		if e.Role == state.RoleJob {
 			return fmt.Sprintf("%s started after %s", e.Instance, state.Brief(e.Duration))
 		}
+		if e.Reason != "" {
+			return e.Instance + " is ready again: " + e.Reason
+		}
 		return fmt.Sprintf("%s is ready after %s", e.Instance, state.Brief(e.Duration))
 	case state.EventInstanceDraining:
 		return withReason(e.Instance+" is draining", e.Reason)

@@ -169,7 +169,7 @@ func (s *Service) count(c, next state.Cluster) {
 // lastStart returns the seconds that a service's newest instance took to become ready, or 0.
 func lastStart(c state.Cluster, service string) (seconds float64) {
 	for e := range c.Events.Values() {
-		if e.Kind == state.EventInstanceReady && e.Service == service {
+		if e.Kind == state.EventInstanceReady && e.Service == service && e.Reason == "" {
 			seconds = e.Duration.Seconds()
 		}
 	}
