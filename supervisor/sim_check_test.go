@@ -220,7 +220,7 @@ func (k *checker) command(c, next state.Cluster, cmd state.Command) {
 			}
 		}
 		to, _ := c.Releases.Get(state.ReleaseKey(cmd.To))
-		if to.State != state.ReleaseHealthy {
+		if to.State != state.ReleaseHealthy && cmd.Failed {
 			k.sim.violated("8 wrong config: revision %d is brought back, which is %s", cmd.To, to.State)
 		}
 	case state.FinishRollout:

@@ -34,7 +34,7 @@ func unreached() map[string]string {
 		"operators act below the API":               {"add_api_token", "revoke_api_token", "sign_out_browsers", "record_audit", "silence_alerts"},
 		"no project is adopted from docker compose": {"survey", "adopt", "finish_adoption", "return_adopted", "ignore_foreign"},
 		"the modeled CA needs no keys, ACME storage or renewal windows": {
-			"sealed", "set_seal_key", "take_lock", "release_lock", "put_blob", "delete_blob", "plan_renewal",
+			"sealed", "set_seal_key", "put_blob", "delete_blob", "plan_renewal",
 		},
 		"it needs a worker with the record of a finished job, which is too rare": {"resume_worker"},
 		"too few seeds reach it to rely on, so TestSimDataOperations does":       {"switch_primary", "vacate_service"},

@@ -261,9 +261,10 @@ func (d *dataModel) awaitRelease(revision uint64) bool {
 	}) && r.State == state.ReleaseHealthy
 }
 
-// regret deploys an edit and st.n hotfixes, and after st.lasts rolls all of them back with data.
+// regret deploys an edit and st.n hotfixes, and after st.lasts rolls all of them back with data. Without
+// a hotfix, the operator names no revision.
 func (d *dataModel) regret(st step) {
-	before := d.w.state().Spec.Revision
+	before := d.w.state().Spec.Revision * uint64(min(1, st.n))
 	for n := range st.n + 1 {
 		active := d.w.state().Spec.Revision
 		if d.w.deploy(step{edit: st.edit}, 0); d.w.state().Spec.Revision == active || !d.awaitRelease(active+1) {
@@ -273,35 +274,4 @@ func (d *dataModel) regret(st step) {
 	}
 	time.Sleep(st.lasts)
 	d.rollBackWithData(before)
-}
-
-// rollBackWithData mirrors "rollback --with-data REVISION" for a healthy revision.
-func (d *dataModel) rollBackWithData(revision uint64) {
-	c := d.w.state()
-	target, _ := c.Releases.Get(state.ReleaseKey(revision))
-	if target.State != state.ReleaseHealthy || revision == c.Spec.Revision || !d.w.isReachable("", revision) {
-		return
-	}
-	data, err := plan.RollbackBackups(c, target)
-	if err != nil {
-		d.w.tracef("rollback with data to revision %d: %v", revision, err)
-		d.checkNothingToRollBack(target)
-		return
-	}
-	restoreAll := func(to string) bool {
-		for _, b := range data {
-			if !d.complete(exchange.TaskOrder{Kind: state.TaskRestore, Service: b.Service, Backup: b.ID, To: to}) {
-				return false
-			}
-		}
-		return true
-	}
-	if !restoreAll(state.RestoreCheck(revision)) {
-		return
-	}
-	began, c := time.Now(), d.w.state()
-	back := state.RollBack{Revision: c.Spec.Revision, To: revision, By: operator}
-	if c.CheckChange(target.Spec, nil) == nil && d.w.propose(back) == nil && d.awaitRelease(back.Revision+1) && restoreAll("") {
-		d.checkRolledBackData(target, began)
-	}
 }

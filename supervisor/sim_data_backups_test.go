@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -15,6 +16,8 @@ type backupModel struct {
 	unexpired map[string]uint64
 	// policies maps a service to the revisions that have had backups of it, and these to their keep.
 	policies map[string]map[uint64]keepPolicy
+	// overruled is set if an operator has replaced or given up data since the last rollback started.
+	overruled bool
 	// dumps holds the dumps in progress by task ID.
 	dumps map[string]state.Task
 	// left maps a revision to the data that it had when the next one replaced it.
@@ -50,6 +53,7 @@ type storedBackup struct {
 	dumped *dataContainer
 	// promised holds the writes that counted as covered by the backup when it started.
 	promised writeSet
+	schemas  map[schema]bool
 }
 
 func (b storedBackup) misdated() bool { return b.dated.Sub(b.taken).Abs() > 2*state.MaxSkew }
@@ -96,6 +100,9 @@ func (d *dataModel) countedAsBackedUp(cluster state.Cluster, owner string) (all 
 func (d *dataModel) finishTask(before state.Cluster, id string) {
 	result, _ := d.cluster.TaskResultOf(id)
 	h := d.hosts[result.Host]
+	if result.Kind == state.TaskRecover || result.Kind == state.TaskRestore && result.To == "" && !isReleaseRestore(before, result.Task) {
+		d.backups.overruled = true
+	}
 	switch {
 	case result.Kind == state.TaskBackup && result.Error == "":
 		b := d.backups.stored[result.Backup]
@@ -183,11 +190,12 @@ func (d *dataModel) backedUpData(spec state.Spec, service string) (all writeSet)
 }
 
 // leaveRevision records the data of a revision that is no longer active.
-func (d *dataModel) leaveRevision(c state.Cluster, by state.Command) {
+func (d *dataModel) leaveRevision(c state.Cluster) {
 	if d.notePolicy(c); c.Scope() != "" {
 		return // only the main project is rolled back with data
 	}
-	_, rollback := by.(state.RollBack)
+	d.backups.overruled = false
+	rollback := d.cluster.Rollout.Back
 	left := &revisionData{time.Now(), d.cluster.Index, rollback || len(d.cluster.Rollout.Services) == 0, map[string]writeSet{}}
 	for _, service := range c.Spec.BackedUp() {
 		left.services[service] = d.backedUpData(c.Spec, service)
@@ -198,11 +206,15 @@ func (d *dataModel) leaveRevision(c state.Cluster, by state.Command) {
 // backupAge is how much older than a deploy the backup before it may be.
 const backupAge = time.Minute
 
-// checkRolledBackData checks that the services with before_deploy have the data of a revision.
-func (d *dataModel) checkRolledBackData(target state.Release, began time.Time) {
-	defer d.lock()()
+// checkRolledBackData checks that a rollback with data that has become healthy has the data of its target.
+func (d *dataModel) checkRolledBackData(revision uint64) {
+	r, _ := d.cluster.Releases.Get(state.ReleaseKey(revision))
+	target, retained := d.cluster.Releases.Get(state.ReleaseKey(r.Back))
+	if !r.WithData || !retained || d.backups.overruled {
+		return
+	}
 	for service := range d.backups.left[target.Revision].services {
-		d.checkDataOf(target, service, d.backedUpData(target.Spec, service), began)
+		d.checkDataOf(target, service, d.backedUpData(target.Spec, service))
 	}
 }
 
@@ -223,15 +235,15 @@ func (d *dataModel) checkOffers() {
 		}
 		for _, b := range data {
 			if stored, exists := d.backups.stored[b.ID]; exists {
-				d.checkDataOf(r, b.Service, stored.contents(), time.Now())
+				d.checkDataOf(r, b.Service, stored.contents())
 			}
 		}
 	}
 }
 
 // checkDataOf checks that has is the data of a service with before_deploy in a revision: its writes,
-// and none of the migrations of later revisions up to the given time.
-func (d *dataModel) checkDataOf(target state.Release, service string, has writeSet, until time.Time) {
+// and none of the migrations of later revisions.
+func (d *dataModel) checkDataOf(target state.Release, service string, has writeSet) {
 	left := d.backups.left[target.Revision]
 	if b := target.Spec.BackupOf(service); b == nil || !b.BeforeDeploy {
 		return
@@ -242,7 +254,7 @@ func (d *dataModel) checkDataOf(target state.Release, service string, has writeS
 	}
 	var later, lost writeSet
 	for n, w := range d.writes {
-		if !own[w.migration] && has.has(n) && w.placed >= left.index && w.at.Before(until) {
+		if !own[w.migration] && has.has(n) && w.placed >= left.index {
 			later = later.with(n)
 		}
 		if left.services[service].has(n) && !has.has(n) && left.at.Sub(w.at) > backupAge {
@@ -258,13 +270,17 @@ func (d *dataModel) checkDataOf(target state.Release, service string, has writeS
 	}
 }
 
-// checkNothingToRollBack checks a rollback with data that has found no backup. That must not
-// happen for the revision before the active one, if it has data and sets before_deploy.
-func (d *dataModel) checkNothingToRollBack(target state.Release) {
+// checkNothingToRollBack checks a rollback with data that has been rejected. The revision before the
+// active one must have a backup, if it has data and sets before_deploy.
+func (d *dataModel) checkNothingToRollBack(c state.Cluster, revision uint64) {
+	target, _ := c.Releases.Get(state.ReleaseKey(cmp.Or(revision, c.Spec.Revision-1)))
+	if _, err := plan.RollbackBackups(c, target); err == nil || target.State != state.ReleaseHealthy || target.Revision == c.Spec.Revision {
+		return
+	}
 	defer d.lock()()
 	for service, had := range d.backups.left[target.Revision].services {
 		promised := target.Spec.BackupOf(service).BeforeDeploy && had.count() > 0 && d.needsBackupAfter(target.Revision, service)
-		if promised && target.Revision+1 == d.cluster.Spec.Revision {
+		if promised && target.Revision+1 == c.Spec.Revision && target.Migration != state.MigrationIncomplete {
 			d.fail("rollback-data",
 				"there is no backup of %s for a rollback with data to the previous revision, %d", service, target.Revision)
 		}

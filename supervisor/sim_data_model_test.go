@@ -309,10 +309,13 @@ func (d *dataModel) unmountedBelow(k *dataContainer) (absent, emptied writeSet) 
 
 // commit follows the commands with which operators give up data, and those of backups.
 func (d *dataModel) commit(before, after state.Cluster, cmd state.Command) {
+	if b, restored := d.restoredByRollback(before, cmd); restored {
+		d.w.restoreSchemas(b)
+	}
 	defer d.lock()()
 	d.cluster = after.Main()
 	if after.Spec.Revision != before.Spec.Revision {
-		d.leaveRevision(before, cmd)
+		d.leaveRevision(before)
 		// Storage that every host sees makes no service stateful, so leaving it needs no confirmation.
 		d.claims = slices.DeleteFunc(d.claims, func(c *claim) bool {
 			return inside(pathOf(c.mount), networkRoot) && !c.heldIn(serviceIn(after, c.service).Container.Mounts)
@@ -328,7 +331,12 @@ func (d *dataModel) commit(before, after state.Cluster, cmd state.Command) {
 		}
 	case state.RemoveProject:
 		d.giveUpProject(after)
+	case state.FinishRollout:
+		if after.Scope() == "" {
+			d.checkRolledBackData(cmd.Revision)
+		}
 	case state.ForgetStorage:
+		d.backups.overruled = true
 		for _, m := range []state.Mount{{Type: "volume", Source: cmd.Source}, {Type: "bind", Source: cmd.Source}} {
 			d.hosts[cmd.Host].giveUpUnmounted(m)
 		}
@@ -356,6 +364,14 @@ func (d *dataModel) commit(before, after state.Cluster, cmd state.Command) {
 	case state.Observe:
 		d.upgradeFiles(cmd)
 	}
+}
+
+// restoredByRollback returns the backup of the database that a command reports as restored for a rollback.
+func (d *dataModel) restoredByRollback(before state.Cluster, cmd state.Command) (storedBackup, bool) {
+	defer d.lock()()
+	finished, _ := cmd.(state.FinishTask)
+	t, _ := before.Tasks.Get(finished.Service)
+	return d.backups.stored[t.Backup], finished.Error == "" && t.Service == "db" && isReleaseRestore(before, t)
 }
 
 func (d *dataModel) giveUp(s writeSet) { d.givenUp = d.givenUp.union(s) }
@@ -456,6 +472,12 @@ func (d *dataModel) unfinished(c state.Cluster) string {
 		}
 		if n := d.w.node(); n != nil && n.leader.Round().Pending[line.Service] == "" {
 			return "a backup of " + line.Service + " is overdue"
+		}
+	}
+	for _, r := range c.Rollout.Restores {
+		silent := ""
+		if d.w.locked(func() { silent = d.w.silentMigration(c) }); c.Rollout.Active() && c.Working(r.Service) > 0 && silent == "" {
+			return "the rollback has not restored " + r.Backup
 		}
 	}
 	return unfinishedPair(c)

@@ -139,7 +139,7 @@ func (r backupRunner) backUp(ctx context.Context, c state.Cluster, t state.Task)
 	}
 	began := r.cluster.Now()
 	stored, err := r.capture(c, t)
-	stored.id, stored.taken, stored.dated = t.Backup, time.Now(), began
+	stored.id, stored.taken, stored.dated, stored.schemas = t.Backup, time.Now(), began, r.model.w.schemas()
 	if err == nil && stored.dumped != nil {
 		defer r.model.lockTables(t)()
 	}

@@ -45,6 +45,7 @@ func dataFeatures() []feature {
 		{name: "data moves", chance: 0.06, draw: drawMoves, step: moveStep},
 		{name: "backups", chance: 0.3, draw: drawBackups, edit: editBackups, step: backupStep},
 		{name: "rollbacks with data", chance: 0.1, draw: drawBeforeDeploy, edit: editDataImage, step: rollbackStep},
+		{name: "breaking migrations", chance: 0.04, draw: drawBreaking, attach: attachSchema},
 		{name: "clones", chance: 0.06, draw: drawClone, step: cloneStep},
 		{name: "server upgrades", chance: 0.05, draw: drawLedger},
 		{name: "missing storage", chance: 0.2, step: missingStep},
@@ -58,7 +59,7 @@ func attachData(w *world) hooks {
 		actions: map[string]func(step){
 			"backup": d.backUp, "verify": d.onBackup(state.TaskDrill), "restore": d.onBackup(state.TaskRestore),
 			"start-over": d.startOver, "regret": d.regret, "prune": d.pruneNow,
-			"rollback-with-data": func(st step) { d.rollBackWithData(cmp.Or(uint64(st.n), previousHealthy(w.state()))) },
+			"rollback-with-data": func(st step) { d.rollBackWithData(uint64(st.n)) },
 			"move":               d.move, "recover": d.recoverHost, "switch": d.switchPrimary, "failover": d.failOver,
 			"clone":   d.clone,
 			"unmount": d.unmount, "unmount-forget": d.whileMissing(d.forget), "unmount-move": d.whileMissing(d.move),
@@ -82,7 +83,7 @@ func (d *dataModel) assembled(h *simHost, n *Node) []func(context.Context) error
 	defer d.lock()()
 	host := d.hostOf(h)
 	n.tasks.Cluster, n.tasks.Peers = moveCluster{n.cluster}, movePeers{simPeers{d.w.net, h}}
-	n.releases.BackUp = ordersOf(n).BackUpBefore
+	n.releases.TakeBackups = ordersOf(n).TakeBackups
 	return []func(context.Context) error{
 		backupRunner{host, n.cluster}.run,
 		backupRunner{host, n.cluster}.watchTargets,
@@ -316,12 +317,20 @@ func drawBeforeDeploy(g *generator) {
 	g.project.set(pickDataService(g, "x-backup.to"), "x-backup.before_deploy", "true")
 }
 
+func drawBreaking(g *generator) {
+	needMigration(g)
+	addBackup(g, "db")
+	g.project.set("db", "x-backup.before_deploy", "true")
+	favor(g, breakingStep)
+}
+
 func rollbackStep(g *generator) step {
 	name := pickDataService(g, "x-backup.to")
 	if name == "" || g.chance(0.3) {
 		return step{action: "rollback-with-data", n: g.intn(3)}
 	}
-	edit := composeKeys{"services." + name + ".image": g.nextImage(name)}
+	changed := pick(g, name, cmp.Or(g.some("migrate"), name))
+	edit := composeKeys{"services." + changed + ".image": g.nextImage(changed)}
 	return step{action: "regret", service: name, edit: edit, n: g.intn(2), lasts: pick(g, 0, 0, time.Minute)}
 }
 

@@ -274,7 +274,14 @@ func action(name string, chance float64, among []string, actions ...string) feat
 // operatorFeatures returns the features of an operator's commands.
 func operatorFeatures() []feature {
 	return []feature{
-		{name: "rollback", chance: 0.3, step: func(*generator) step { return step{action: "rollback"} }},
+		{name: "rollback", chance: 0.3, step: func(g *generator) step { return step{action: "rollback", n: pick(g, 0, 0, 0, 1, 2)} }},
+		{name: "several rollbacks", chance: 0.06, draw: func(g *generator) {
+			favor(g, func(g *generator) step { return step{action: "rollback", n: pick(g, 0, 0, 1, 2)} })
+			if g.chance(0.5) {
+				g.enabled = append(g.enabled, feature{name: "flaws"})
+				needMigration(g)
+			}
+		}},
 		{name: "deploy again", chance: 0.25, step: func(*generator) step { return step{action: "deploy", settled: true} }},
 		{name: "canary", chance: 0.3, step: func(g *generator) step {
 			edit, name := composeKeys{}, g.some("web", "api")

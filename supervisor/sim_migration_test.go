@@ -81,7 +81,7 @@ func (w *world) checkSchema(c state.Cluster) {
 	for _, s := range c.Spec.Services {
 		for _, d := range s.DependsOn {
 			job := c.Spec.Services[d.Service]
-			if d.Completed && isMigration(job) && w.count(c, s).current > 0 && w.migrated[schemaOf(job)].IsZero() {
+			if d.Completed && isMigration(job) && w.count(c, s).current > 0 && !w.migrated[schemaOf(job)] {
 				w.fail("schema-matches", "revision %d is healthy, and %s runs without the migration of %s", c.Spec.Revision, s.Name, job.Container.Image)
 			}
 		}

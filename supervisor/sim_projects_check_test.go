@@ -23,6 +23,7 @@ import (
 
 // projectFacts is what the checks remember about one project.
 type projectFacts struct {
+	lineage
 	// releaseBegan is the start time of the last release, and evicted is the time of the last eviction.
 	releaseBegan, evicted time.Time
 	// failedShare maps each service of a release that has failed and is paused to the fraction

@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -16,8 +17,8 @@ type past struct {
 	introduced map[string]time.Time
 	// completed maps a job to its last successful run.
 	completed map[string]completedRun
-	// migrated maps the changes that the databases have to the time at which their migration completed.
-	migrated map[schema]time.Time
+	// migrated is the set of changes that the databases have.
+	migrated map[schema]bool
 	// placed maps instance ID to the circumstances of its placement.
 	placed map[string]placementFacts
 	// projects maps project name to its facts. reclaimed is the last time that a permanent project may have
@@ -26,6 +27,8 @@ type past struct {
 	reclaimed time.Time
 	// images is the set of all images that a revision or a canary has used.
 	images map[string]bool
+	// firstUsed maps each of those images to the Raft log index of its first use.
+	firstUsed map[string]uint64
 	// deploying counts the deploys in progress, and operated is the time of the last stop, start,
 	// scale or drain.
 	deploying int
@@ -57,13 +60,16 @@ func newPast() past {
 	return past{
 		introduced: map[string]time.Time{}, completed: map[string]completedRun{}, placed: map[string]placementFacts{},
 		images: map[string]bool{}, projects: map[string]*projectFacts{}, stoppedAt: map[string]time.Time{},
-		migrated: map[schema]time.Time{},
+		migrated: map[schema]bool{}, firstUsed: map[string]uint64{},
 	}
 }
 
 // checkCommand checks one accepted command.
 func (w *world) checkCommand(before, after state.Cluster, cmd state.Command) {
 	w.checkVerdicts(before, after)
+	if after.Spec.Revision != before.Spec.Revision {
+		w.noteLineage(before, after, cmd)
+	}
 	w.noteRevision(before, after)
 	w.checkDatabases(before, after)
 	w.followShortages(before, after, cmd)
@@ -116,13 +122,13 @@ func (w *world) checkCommand(before, after state.Cluster, cmd state.Command) {
 func (w *world) noteRevision(before, after state.Cluster) {
 	if after.Canary.ID != before.Canary.ID {
 		w.canaryBegan = time.Now()
-		w.noteImages(after.Canary.Spec)
+		w.noteImages(after.Canary.Spec, after.Index)
 	}
 	if after.Spec.Revision == before.Spec.Revision {
 		return
 	}
 	w.of(after).releaseBegan = time.Now()
-	w.noteImages(after.Spec)
+	w.noteImages(after.Spec, after.Index)
 	for name, s := range after.Spec.Services {
 		if after.Rollout.Back {
 			w.introduced[name] = time.Time{}
@@ -132,9 +138,9 @@ func (w *world) noteRevision(before, after state.Cluster) {
 	}
 }
 
-func (w *world) noteImages(spec state.Spec) {
+func (w *world) noteImages(spec state.Spec, index uint64) {
 	for _, s := range spec.Services {
-		w.images[s.Container.Image] = true
+		w.images[s.Container.Image], w.firstUsed[s.Container.Image] = true, cmp.Or(w.firstUsed[s.Container.Image], index)
 	}
 }
 
@@ -339,7 +345,7 @@ func (w *world) floor(c state.Cluster, s state.Service, i state.Instance) int {
 	switch {
 	case scale.Stopped() || scale.Asleep || s.Once() || isVacated(c, s.Name):
 		return 0
-	case s.Update.StopFirst || w.definitionOf(i).Stateful || w.hasSurplusOn(c, s, i.Host):
+	case isOutdated(s, i) && len(c.Rollout.Restores) > 0 && w.isTooOld(s), s.Update.StopFirst || w.definitionOf(i).Stateful || w.hasSurplusOn(c, s, i.Host):
 		return 0
 	case isOutdated(s, i) && (!w.hasRoom(c, s, nil) || w.makesRoomForJob(c, i)):
 		return min(scale.Desired, leastReady(c, s))
@@ -432,6 +438,6 @@ func (w *world) noteExit(b *box) {
 	}
 	if b.definition.Once() && !b.stopping && b.behavior.ExitCode == 0 && time.Since(b.startedAt) >= b.behavior.EndsAfter {
 		w.completed[b.definition.Name] = completedRun{placementFacts: w.placed[b.instance], host: b.host, hash: b.definition.Hash, ended: time.Now()}
-		w.migrated[schemaOf(b.definition)] = time.Now()
+		w.migrated[schemaOf(b.definition)] = true
 	}
 }

@@ -115,6 +115,7 @@ func (w *world) deployIn(ctx context.Context, st step, share float64) {
 	d := exchange.Deploy{Text: text, By: operator, Canary: share}
 	w.locked(func() { w.deploying++ })
 	defer w.locked(func() { w.deploying-- })
+	began := time.Now()
 	_, err := p.node.releases.In(target).Deploy(ctx, d)
 	if e, ok := errors.AsType[*state.UnconfirmedError](err); ok && st.n == 1 {
 		d.Confirm = confirmationOf(e)
@@ -122,6 +123,7 @@ func (w *world) deployIn(ctx context.Context, st step, share float64) {
 	}
 	if err != nil {
 		w.tracef("rejected: %v", err)
+		w.checkRejection(st.project, began, err)
 	}
 }
 
@@ -149,39 +151,6 @@ func confirmationOf(e *state.UnconfirmedError) *state.Confirmation {
 		confirm.Storage = append(confirm.Storage, change.From.Service)
 	}
 	return confirm
-}
-
-// previousHealthy returns the revision that "supervisord rollback" selects, or 0 if there is none.
-func previousHealthy(c state.Cluster) (revision uint64) {
-	for r := range c.Releases.Values() {
-		if r.State == state.ReleaseHealthy && r.Revision < c.Spec.Revision && r.Spec.Hash != c.Spec.Hash {
-			revision = r.Revision
-		}
-	}
-	return revision
-}
-
-// rollBack returns to the previous healthy revision, and confirms any change of storage.
-func (w *world) rollBack(st step) {
-	c := w.state().In(st.project)
-	to := previousHealthy(c)
-	if target, ok := c.Releases.Get(state.ReleaseKey(to)); ok && w.isReachable(st.project, to) {
-		confirm := confirmationOf(c.CheckChange(target.Spec, nil))
-		w.command(c.Scoped(state.RollBack{Revision: c.Spec.Revision, To: to, By: operator, Confirm: confirm}))
-	}
-}
-
-// isReachable makes the checks of the API before a rollback.
-func (w *world) isReachable(project string, revision uint64) bool {
-	n := w.node()
-	if n == nil {
-		return false
-	}
-	err := n.releases.In(state.DeployTarget{Project: project}).Reachable(context.Background(), revision)
-	if err != nil {
-		w.tracef("rejected: %v", err)
-	}
-	return err == nil
 }
 
 // faultActions returns the faults and the changes of the load.
