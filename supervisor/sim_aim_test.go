@@ -48,7 +48,7 @@ func needMigration(g *generator) {
 	if g.some("migrate") == "" {
 		addMigration(g, g.project)
 	}
-	g.project.set("migrate", "environment.RUNS_FOR", pick(g, "10s", "30s", "45s"))
+	g.project.set("migrate", "environment.RUNS_FOR", pick(g, "15s", "45s", "1m"))
 	g.project.set("migrate", "depends_on.db.condition", "service_healthy")
 }
 
@@ -57,7 +57,7 @@ func drawOperation(g *generator) {
 	for range 1 + g.intn(2) {
 		pick(g, needMigration, needMigration, drawBackups, drawBackups, drawBeforeDeploy, needStandby, needHosts)(g)
 	}
-	if g.chance(0.3) {
+	if g.chance(0.35) {
 		needHosts(g)
 	}
 }
@@ -120,7 +120,7 @@ func (g *generator) aimed(first step) []step {
 // disturbance draws a fault, or a command of another operator that concerns the service.
 func (g *generator) disturbance(service string) step {
 	// A host is lost after ten seconds.
-	st := step{service: service, lasts: pick(g, g.between(time.Second, 10*time.Second), g.between(12*time.Second, 30*time.Second))}
+	st := step{service: service, lasts: pick(g, g.between(time.Second, 10*time.Second), g.between(15*time.Second, 35*time.Second))}
 	faults := []string{"kill-daemon", "kill-daemon", "reboot", "restart-engine", "crash", "hang", "fill-disk"}
 	commands := []string{"deploy", "deploy", "rollback", "restart", "stop", "backup", "restore", "prune", "rollback-with-data"}
 	if len(g.hosts) > 1 {

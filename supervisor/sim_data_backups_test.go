@@ -49,8 +49,11 @@ type storedBackup struct {
 	// taken is the true time of the backup, and dated is the cluster time of that moment.
 	taken, dated time.Time
 	places       []restoredPlace
-	// dumped is the database that the backup is a dump of, or nil for a backup of files.
-	dumped *dataContainer
+	// ofDatabase is set unless the backup has files.
+	ofDatabase bool
+	// store has the backup if it is in a bucket. deleted is set if a fault has removed it.
+	store   string
+	deleted bool
 	// promised holds the writes that counted as covered by the backup when it started.
 	promised writeSet
 	schemas  map[schema]bool
@@ -125,7 +128,7 @@ func (d *dataModel) supersede(before state.Cluster, t state.Task) {
 	for _, p := range b.assign(before.Spec.BackedUpStorage(t.Service)) {
 		restored = restored.union(p.files.contents(""))
 	}
-	if b.dumped != nil {
+	if b.ofDatabase {
 		// The recovery of another service may have given up these rows with its files.
 		restored = b.contents()
 		d.givenUp = d.givenUp.without(restored)
@@ -214,7 +217,7 @@ func (d *dataModel) checkRolledBackData(revision uint64) {
 		return
 	}
 	for service := range d.backups.left[target.Revision].services {
-		d.checkDataOf(target, service, d.backedUpData(target.Spec, service))
+		d.checkDataOf(target, service, d.backedUpData(target.Spec, service), writeSet{})
 	}
 }
 
@@ -235,7 +238,8 @@ func (d *dataModel) checkOffers() {
 		}
 		for _, b := range data {
 			if stored, exists := d.backups.stored[b.ID]; exists {
-				d.checkDataOf(r, b.Service, stored.contents())
+				// An operator may have replaced the data between a revision and its backup.
+				d.checkDataOf(r, b.Service, stored.contents(), d.givenUp)
 			}
 		}
 	}
@@ -243,7 +247,7 @@ func (d *dataModel) checkOffers() {
 
 // checkDataOf checks that has is the data of a service with before_deploy in a revision: its writes,
 // and none of the migrations of later revisions.
-func (d *dataModel) checkDataOf(target state.Release, service string, has writeSet) {
+func (d *dataModel) checkDataOf(target state.Release, service string, has, excused writeSet) {
 	left := d.backups.left[target.Revision]
 	if b := target.Spec.BackupOf(service); b == nil || !b.BeforeDeploy {
 		return
@@ -265,7 +269,7 @@ func (d *dataModel) checkDataOf(target state.Release, service string, has writeS
 	if later.count() > 0 {
 		d.fail(name, "the data of %s for revision %d has the later migration of %s", service, target.Revision, d.writes[later.first()].migration)
 	}
-	if lost.count() > 0 {
+	if lost = lost.without(excused); lost.count() > 0 {
 		d.fail(name, "the data of %s for revision %d lacks %s", service, target.Revision, d.describe(lost))
 	}
 }

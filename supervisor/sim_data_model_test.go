@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -31,9 +32,10 @@ type dataModel struct {
 	claims  []*claim
 	givenUp writeSet
 	// writers maps a stateful service to the containers that have acknowledged its writes, in order.
-	writers map[string][]string
-	backups backupModel
-	targets targetModel
+	writers  map[string][]string
+	backups  backupModel
+	targets  targetModel
+	archives map[chainKey]*chainFiles
 	// copies holds the data that is in transit between hosts.
 	copies []map[string]fileTree
 	// waitingFor is the last result of unfinished, and waitingSince is when it changed.
@@ -80,7 +82,7 @@ type dataContainer struct {
 func newDataModel(w *world) *dataModel {
 	return &dataModel{
 		w: w, hosts: map[string]*dataHost{}, network: fileTree{}, containers: map[string]*dataContainer{},
-		written: fileTree{}, writers: map[string][]string{}, backups: newBackupModel(),
+		written: fileTree{}, writers: map[string][]string{}, backups: newBackupModel(), archives: map[chainKey]*chainFiles{},
 		targets: targetModel{byName: map[string]*memoryTarget{}, foreign: map[string]foreignBackup{}},
 	}
 }
@@ -199,6 +201,8 @@ func (d *dataModel) write(k *dataContainer, m state.Mount, migration string) {
 // tick lets every container that serves take a write, and checks what each one sees.
 func (d *dataModel) tick(state.Cluster) {
 	defer d.lock()()
+	d.checkArchives()
+	d.checkStores()
 	all := d.running()
 	d.replicate(all)
 	for _, k := range all {
@@ -358,6 +362,9 @@ func (d *dataModel) commit(before, after state.Cluster, cmd state.Command) {
 		delete(d.backups.policies, cmd.Service)
 	case state.BeginTask:
 		d.notePrune(before, cmd)
+		if t, _ := after.Tasks.Get(cmd.Service); t.Kind == state.TaskRecover && !t.Empty && t.From == "" {
+			d.checkRecoverySource(before, t)
+		}
 	case state.FinishTask:
 		d.finishTask(before, cmd.ID)
 		d.checkOffers()
@@ -480,5 +487,5 @@ func (d *dataModel) unfinished(c state.Cluster) string {
 			return "the rollback has not restored " + r.Backup
 		}
 	}
-	return unfinishedPair(c)
+	return cmp.Or(unfinishedPair(c), staleArchive(c), d.unreplacedBackup(c))
 }

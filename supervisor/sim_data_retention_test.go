@@ -30,10 +30,12 @@ func (d *dataModel) notePolicy(c state.Cluster) {
 	}
 }
 
-// newestFirst returns the backups of a service that the state lists.
+// newestFirst returns the backups of a service that the state offers.
 func (d *dataModel) newestFirst(c state.Cluster, service string) (all []storedBackup) {
 	for r := range c.BackupsOf(service) {
-		all = append(all, d.backups.stored[r.ID])
+		if !r.Unavailable() {
+			all = append(all, d.backups.stored[r.ID])
+		}
 	}
 	slices.SortFunc(all, func(a, b storedBackup) int { return b.taken.Compare(a.taken) })
 	return all

@@ -29,6 +29,8 @@ type postgresFiles struct {
 	attached bool
 	waitsFor string
 	slots    []string
+	// walSlots maps the ID of a chain to the position that its receiver has confirmed.
+	walSlots map[string]uint64
 }
 
 // walRecord is the end of a WAL. Copies of a database share the records that they have in common.
@@ -36,6 +38,9 @@ type walRecord struct {
 	previous *walRecord
 	position uint64
 	shutdown bool
+	// writes is the content of the database after the record. taken is its true time, and dated its time by the host's clock.
+	writes       writeSet
+	taken, dated time.Time
 }
 
 // walRecordSize exceeds the size of a checkpoint, so that a later record cannot pass for padding.
@@ -84,7 +89,7 @@ func (k *dataContainer) initDatabase() {
 func (k *dataContainer) appendWAL(shutdown bool) {
 	k.update(func(dir *directory) {
 		if pg := &dir.postgres; pg.wal != nil && !pg.standby {
-			pg.wal = &walRecord{pg.wal, pg.wal.position + walRecordSize, shutdown}
+			pg.wal = &walRecord{pg.wal, pg.wal.position + walRecordSize, shutdown, dir.writes, time.Now(), k.host.clock()}
 		}
 	})
 }

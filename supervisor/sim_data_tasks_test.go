@@ -138,9 +138,12 @@ func (r backupRunner) backUp(ctx context.Context, c state.Cluster, t state.Task)
 		return nil, errors.New("no x-backup key")
 	}
 	began := r.cluster.Now()
-	stored, err := r.capture(c, t)
+	stored, dumped, err := r.capture(c, t)
+	if b.HasRemoteTarget() {
+		stored.store = c.Spec.Backup.Store()
+	}
 	stored.id, stored.taken, stored.dated, stored.schemas = t.Backup, time.Now(), began, r.model.w.schemas()
-	if err == nil && stored.dumped != nil {
+	if err == nil && dumped != nil {
 		defer r.model.lockTables(t)()
 	}
 	if err == nil {
@@ -153,43 +156,44 @@ func (r backupRunner) backUp(ctx context.Context, c state.Cluster, t state.Task)
 		return nil, err
 	}
 	defer r.model.lock()()
-	if stored.dumped != nil && !stored.dumped.running {
+	if dumped != nil && !dumped.running {
 		return nil, errors.New("the container is not running")
 	}
 	r.model.backups.stored[t.Backup] = stored
 	rows := int64(stored.contents().count())
 	record := &state.BackupRecord{
 		ID: t.Backup, Service: t.Service, Engine: b.Engine, Began: began, Ended: r.cluster.Now(),
-		Size: rows, DumpSize: rows, Tables: len(stored.places), Rows: rows, Copies: b.To,
+		Size: rows, DumpSize: rows, Tables: len(stored.places), Rows: rows, Copies: b.To, Store: stored.store,
 	}
 	record.Drop = c.DropIn(*record, true)
 	return record, nil
 }
 
-// capture reads the data of a backup. A dump command covers the volumes that x-backup selects.
-func (r backupRunner) capture(c state.Cluster, t state.Task) (b storedBackup, err error) {
+// capture reads the data of a backup, and returns the server if the backup is a dump.
+// A dump command covers the volumes that x-backup selects.
+func (r backupRunner) capture(c state.Cluster, t state.Task) (b storedBackup, dumped *dataContainer, err error) {
 	defer r.model.lock()()
 	policy, places := c.Spec.BackupOf(t.Service), c.Spec.BackedUpStorage(t.Service)
 	db, notServing := r.serving(c, t.Service)
 	switch swap, vacated := state.Vacated(c, t.Service); {
 	case !policy.OfFiles() && notServing != nil:
-		return b, notServing
+		return b, dumped, notServing
 	case !policy.SwapsStorage():
-		b.dumped = db
-		places = []state.Mount{mountAt(b.dumped.mounts, postgresDirectory)}
+		dumped, b.ofDatabase = db, true
+		places = []state.Mount{mountAt(db.mounts, postgresDirectory)}
 	case len(places) == 0:
-		return b, fmt.Errorf("%s has no volume or directory that holds data", t.Service)
+		return b, dumped, fmt.Errorf("%s has no volume or directory that holds data", t.Service)
 	case vacated:
-		return b, fmt.Errorf("task %s is replacing the storage of %s", swap.ID, t.Service)
+		return b, dumped, fmt.Errorf("task %s is replacing the storage of %s", swap.ID, t.Service)
 	}
 	for _, m := range places {
 		if !r.exists(m) {
-			return b, fmt.Errorf("%s does not exist", m.Place())
+			return b, dumped, fmt.Errorf("%s does not exist", m.Place())
 		}
 		b.places = append(b.places, restoredPlace{m, r.diskOf(pathOf(m)).copyOf(pathOf(m))})
 	}
 	b.promised = r.model.countedAsBackedUp(c, t.Service)
-	return b, nil
+	return b, dumped, nil
 }
 
 // read returns the task's backup if this host can read it.
@@ -199,8 +203,11 @@ func (r backupRunner) read(ctx context.Context, c state.Cluster, t state.Task) (
 	}
 	defer r.model.lock()()
 	record, _ := c.FindBackup(t.Backup)
+	if p, isPoint := state.ParsePoint(t.Backup); isPoint {
+		return r.model.readPoint(r.model.cluster.For(t.Service), p)
+	}
 	b, exists := r.model.backups.stored[t.Backup]
-	if !exists || !record.ReadableOn(r.name) {
+	if !exists || !b.existsIn(c, t.Service) || !record.ReadableOn(r.name) {
 		return b, fmt.Errorf("backup %s cannot be read from host %s", t.Backup, r.name)
 	}
 	return b, nil
@@ -250,7 +257,8 @@ func (r backupRunner) restore(ctx context.Context, c state.Cluster, t state.Task
 	db, err := r.serving(c, t.Service)
 	staged := note.staged
 	unlock()
-	if record, _ := c.FindBackup(t.Backup); state.IsStorageEngine(record.Engine) {
+	_, isPoint := state.ParsePoint(t.Backup)
+	if record, _ := c.FindBackup(t.Backup); isPoint || state.IsStorageEngine(record.Engine) {
 		if staged == nil {
 			if err := r.stage(ctx, c, t, note); err != nil {
 				return err
@@ -283,6 +291,9 @@ func (r backupRunner) stage(ctx context.Context, c state.Cluster, t state.Task, 
 		return err
 	}
 	staged := b.assign(c.Spec.BackedUpStorage(t.Service))
+	if b.ofDatabase {
+		staged = b.places
+	}
 	if len(staged) == 0 {
 		return errors.New("nothing to restore")
 	}
@@ -370,7 +381,7 @@ func (r backupRunner) recover(ctx context.Context, c state.Cluster, t state.Task
 		return err
 	}
 	places := b.assign(c.Spec.BackedUpStorage(t.Service))
-	if b.dumped != nil {
+	if b.ofDatabase {
 		places = []restoredPlace{{mountAt(c.Spec.DataOf(t.Service), postgresDirectory), fileTree{"": {writes: b.contents()}}}}
 	}
 	if len(places) == 0 {
@@ -381,12 +392,12 @@ func (r backupRunner) recover(ctx context.Context, c state.Cluster, t state.Task
 	}
 	defer r.model.lock()()
 	for _, p := range places {
-		if b.dumped == nil && !slices.ContainsFunc(reserved, func(m state.Mount) bool { return m.Source == p.mount.Source }) {
+		if !b.ofDatabase && !slices.ContainsFunc(reserved, func(m state.Mount) bool { return m.Source == p.mount.Source }) {
 			continue
 		}
 		r.diskOf(pathOf(p.mount)).replace(pathOf(p.mount), p.files)
 		for _, m := range plan.LeftToDatabases(c, t.Service, r.name) {
-			if b.dumped == nil && p.mount.Contains(m) {
+			if !b.ofDatabase && p.mount.Contains(m) {
 				r.diskOf(pathOf(m)).replace(pathOf(m), nil)
 			}
 		}

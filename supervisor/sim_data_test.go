@@ -46,6 +46,8 @@ func dataFeatures() []feature {
 		{name: "backups", chance: 0.3, draw: drawBackups, edit: editBackups, step: backupStep},
 		{name: "rollbacks with data", chance: 0.1, draw: drawBeforeDeploy, edit: editDataImage, step: rollbackStep},
 		{name: "breaking migrations", chance: 0.04, draw: drawBreaking, attach: attachSchema},
+		{name: "continuous backup", chance: 0.07, draw: drawContinuous},
+		{name: "changing stores", chance: 0.05, draw: drawStores},
 		{name: "clones", chance: 0.06, draw: drawClone, step: cloneStep},
 		{name: "server upgrades", chance: 0.05, draw: drawLedger},
 		{name: "missing storage", chance: 0.2, step: missingStep},
@@ -61,7 +63,7 @@ func attachData(w *world) hooks {
 			"start-over": d.startOver, "regret": d.regret, "prune": d.pruneNow,
 			"rollback-with-data": func(st step) { d.rollBackWithData(uint64(st.n)) },
 			"move":               d.move, "recover": d.recoverHost, "switch": d.switchPrimary, "failover": d.failOver,
-			"clone":   d.clone,
+			"clone": d.clone, "restore-point": d.restorePoint, "lose-backup": d.loseBackup,
 			"unmount": d.unmount, "unmount-forget": d.whileMissing(d.forget), "unmount-move": d.whileMissing(d.move),
 			"unmount-backup": d.whileMissing(d.backUp), "unmount-restore": d.whileMissing(d.onBackup(state.TaskRestore)),
 		},
@@ -87,6 +89,7 @@ func (d *dataModel) assembled(h *simHost, n *Node) []func(context.Context) error
 	return []func(context.Context) error{
 		backupRunner{host, n.cluster}.run,
 		backupRunner{host, n.cluster}.watchTargets,
+		archiver{host, n.cluster}.run,
 		pairWorker{host, n.cluster, map[string]*failover.Machine{}, map[string]int{}}.run,
 		volumes.Meter{Host: h.name, Cluster: n.cluster, Engine: host, Log: slog.New(slog.DiscardHandler)}.Run,
 	}

@@ -118,10 +118,10 @@ func (emptyDump) Dump(_ context.Context, to io.Writer) (backup.Content, error) {
 func simSigner(context.Context) (backup.Signer, error) { return backup.NewSigner(make([]byte, 32)) }
 
 // targetsOn returns the named targets as a host sees them.
-func (d *dataModel) targetsOn(host string, names ...string) (all []backup.Target) {
+func (d *dataModel) targetsOn(settings state.BackupSettings, host string, names ...string) (all []backup.Target) {
 	defer d.lock()()
 	for _, name := range names {
-		key := name
+		key := settings.Store() + ":" + name
 		if path.IsAbs(name) {
 			key = host + ":" + name
 		}
@@ -146,8 +146,8 @@ func writeHeld(ctx context.Context, p backup.Place, id string, targets []backup.
 func (r backupRunner) witness() witness.Witness {
 	return witness.Witness{
 		Host: r.name, Machine: r.name, Cluster: r.cluster, Signer: simSigner, Log: slog.New(slog.DiscardHandler),
-		Target: func(_ state.BackupSettings, name string, _ int64) backup.Target {
-			return r.model.targetsOn(r.name, name)[0]
+		Target: func(settings state.BackupSettings, name string, _ int64) backup.Target {
+			return r.model.targetsOn(settings, r.name, name)[0]
 		},
 	}
 }
@@ -162,7 +162,8 @@ func (r backupRunner) writeFiles(ctx context.Context, c state.Cluster, t state.T
 	if err := r.witness().Claim(ctx, t.Service, t.Backup); err != nil {
 		return err
 	}
-	p, targets := backup.Place{Cluster: c.ID, Service: t.Service}, r.model.targetsOn(r.name, c.Spec.BackupOf(t.Service).To...)
+	p := backup.Place{Cluster: c.ID, Service: t.Service}
+	targets := r.model.targetsOn(c.Spec.Backup, r.name, c.Spec.BackupOf(t.Service).To...)
 	for _, target := range targets {
 		// A backup does not fail with its sweep.
 		_, _ = r.witness().Sweep(ctx, t.Service, target, p, func(id string) bool { _, known := c.FindBackup(id); return known })
@@ -174,7 +175,7 @@ func (r backupRunner) writeFiles(ctx context.Context, c state.Cluster, t state.T
 func (r backupRunner) removeFiles(ctx context.Context, t state.Task) (removed bool, err error) {
 	c, _ := r.cluster.Current()
 	first, _ := c.FindBackup(t.Backups[0])
-	targets := r.model.targetsOn(r.name, first.Copies...)
+	targets := r.model.targetsOn(c.BackupSettingsOf(t.Service), r.name, first.Copies...)
 	evidence := r.model.evidence(t.Service)
 	unchecked, err := r.witness().Check(ctx, t.Service, targets)
 	if errors.Is(err, witness.ErrUnreconciled) {
@@ -238,7 +239,8 @@ func (d *dataModel) clone(st step) {
 	if exists {
 		return
 	}
-	err := writeHeld(context.Background(), backup.Place{Cluster: c.ID, Service: st.service}, id, d.targetsOn("", simBucket))
+	bucket := d.targetsOn(c.Spec.Backup, "", simBucket)
+	err := writeHeld(context.Background(), backup.Place{Cluster: c.ID, Service: st.service}, id, bucket)
 	d.w.tracef("another copy of the state writes %s: %v", id, err)
 	unlock = d.lock()
 	d.targets.foreign[id] = foreignBackup{st.service, err == nil && !d.cluster.Explains(st.service, id)}

@@ -33,9 +33,10 @@ func RollbackBackups(c state.Cluster, target state.Release) (data []state.Backup
 				found[service] = b
 			}
 		}
-		// A release that changes no service runs no migration, and may take no backup.
+		// A release that changes no service runs no migration, and may take no backup. It leaves the data
+		// as it was, unless it restores other data.
 		sameCode := func(a, b state.Service) bool { return a.Hash == b.Hash }
-		if !retained || last == c.Spec.Revision || !maps.EqualFunc(target.Spec.Services, next.Spec.Services, sameCode) {
+		if !retained || last == c.Spec.Revision || next.WithData || !maps.EqualFunc(target.Spec.Services, next.Spec.Services, sameCode) {
 			break
 		}
 	}

@@ -166,7 +166,7 @@ func (v *Archiver) addServerWork(all map[string]func(context.Context), c state.C
 
 // addArchiveWork adds the pruning, receiving and uploading that this host does for an archive.
 func (v *Archiver) addArchiveWork(all map[string]func(context.Context), c state.Cluster, a state.Archive, now time.Time) {
-	if expire, chains := prunable(c, a, v.Host, now); len(expire)+len(chains) > 0 {
+	if expire, chains := Prunable(c, a, v.Host, now); len(expire)+len(chains) > 0 {
 		all["prune "+a.Service] = func(ctx context.Context) { v.prune(ctx, a.Service) }
 	}
 	for _, h := range a.Chains {

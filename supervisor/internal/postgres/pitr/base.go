@@ -69,7 +69,7 @@ func (v *Archiver) takeBases(ctx context.Context, service, container, chain stri
 		a, _ := c.Archives.Get(service)
 		h, ok := chainOf(c, service, chain)
 		settings := c.For(service).Spec.ContinuousOf(service)
-		return ok && settings != nil && v.Cluster.Connected() && baseDue(a, h, settings.BaseEvery, v.Cluster.Now())
+		return ok && settings != nil && v.Cluster.Connected() && BaseDue(a, h, settings.BaseEvery, v.Cluster.Now())
 	}
 	for v.pause(ctx, retryEvery, due) {
 		if c, _ := v.Cluster.Current(); due(c) {
@@ -204,9 +204,9 @@ func recordedBases(c state.Cluster, service string) (known map[string]bool, expe
 // problem clears soon after a target is back.
 const pruneRetry = 30 * time.Second
 
-// prunable returns the commands that expire a service's base backups, and the chains that
+// Prunable returns the commands that expire a service's base backups, and the chains that
 // have files to remove. It selects only what the given host is responsible for.
-func prunable(c state.Cluster, a state.Archive, host string, now time.Time) (expire []state.Command, chains []state.Chain) {
+func Prunable(c state.Cluster, a state.Archive, host string, now time.Time) (expire []state.Command, chains []state.Chain) {
 	c = c.For(a.Service)
 	held := c.Spec.ContinuousOf(a.Service) == nil || c.HoldOnBackups(a.Service) != ""
 	if held || a.Prune.Count > 0 && now.Sub(a.Prune.Last) < pruneRetry {
@@ -249,7 +249,7 @@ func (v *Archiver) prune(ctx context.Context, service string) {
 	}
 	c, _ := v.Cluster.Current()
 	a, _ := c.Archives.Get(service)
-	cmds, chains := prunable(c, a, v.Host, v.Cluster.Now())
+	cmds, chains := Prunable(c, a, v.Host, v.Cluster.Now())
 	for _, h := range chains {
 		cmd := state.ForgetBases{Service: service, Chain: h.ID}
 		if cmd.Bases, err = v.removeFiles(ctx, c, service, h, unchecked); err != nil {

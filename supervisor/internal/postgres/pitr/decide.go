@@ -91,17 +91,17 @@ func receiverFor(c state.Cluster, s state.Service, home, current string) string 
 	return best
 }
 
-// brokenBy returns the reason why a chain cannot continue on a server, or "" if it can. The slot
+// BrokenBy returns the reason why a chain cannot continue on a server, or "" if it can. The slot
 // holds the WAL for a receiver whose host is lost.
-func brokenBy(c state.Cluster, h state.Chain, f facts, limit int64) string {
-	slot, exists := f.Slots.Get(slotName(h.ID))
+func BrokenBy(c state.Cluster, h state.Chain, f admin.Status, limit int64) string {
+	slot, exists := f.Slots.Get(SlotName(h.ID))
 	_, known := c.Hosts.Get(h.Receiver)
 	switch {
 	case f.System != h.Source.System:
 		return "the database was initialized again"
 	case f.Timeline != currentSource(h).Timeline:
 		return fmt.Sprintf("the database continues on timeline %d after a restore or a promotion", f.Timeline)
-	case f.position() < h.Head().End:
+	case state.LSN(f.Position) < h.Head().End:
 		return "the database is at an earlier position than the archive"
 	case !exists:
 		return "its replication slot is gone"
@@ -129,8 +129,8 @@ func bufferLimit(buffer, free, used, segmentSize int64) int64 {
 // minWALPerBase is the least amount of WAL that causes an early base backup.
 const minWALPerBase = 1 << 30
 
-// baseDue reports whether an open chain needs a base backup.
-func baseDue(a state.Archive, h state.Chain, every time.Duration, now time.Time) bool {
+// BaseDue reports whether an open chain needs a base backup.
+func BaseDue(a state.Archive, h state.Chain, every time.Duration, now time.Time) bool {
 	head := h.Head()
 	// A backup that starts before the receiver would lack its first WAL.
 	if head.End == 0 || head.Error != "" || a.Base.Count > 0 && now.Before(a.Base.Retry) {

@@ -102,11 +102,11 @@ func TestDropStopsPruningOfArchive(t *testing.T) {
 	}
 	c := archiving(state.Archive{Chains: []state.Chain{h}}, time.Hour)
 	a, _ := c.Archives.Get("db")
-	if expire, chains := prunable(c, a, "a", hour(50)); len(expire) != 1 || len(chains) != 1 {
+	if expire, chains := Prunable(c, a, "a", hour(50)); len(expire) != 1 || len(chains) != 1 {
 		t.Fatalf("without a drop, %v expire and %v are pruned", expire, chains)
 	}
 	c.Backups = c.Backups.Put("db/small", state.BackupRecord{ID: "small", Service: "db", Drop: &state.BackupDrop{}})
-	if expire, chains := prunable(c, a, "a", hour(50)); len(expire)+len(chains) > 0 {
+	if expire, chains := Prunable(c, a, "a", hour(50)); len(expire)+len(chains) > 0 {
 		t.Errorf("after a drop, %v expire and %v are pruned", expire, chains)
 	}
 }
@@ -163,17 +163,17 @@ func TestBrokenBy(t *testing.T) {
 		"initialized again": func(_ *state.Chain, f *facts) { f.System = "2" },
 		"timeline 2":        func(_ *state.Chain, f *facts) { f.Timeline = 2 },
 		"earlier position":  func(_ *state.Chain, f *facts) { f.Position = 99 },
-		"slot is gone":      func(_ *state.Chain, f *facts) { f.Slots[0].Name = slotName("other") },
+		"slot is gone":      func(_ *state.Chain, f *facts) { f.Slots[0].Name = SlotName("other") },
 		"more WAL":          func(_ *state.Chain, f *facts) { f.Slots[0].Lost = true },
 		"the buffer":        func(_ *state.Chain, f *facts) { f.Slots[0].Retained = 1001 },
 		"was removed":       func(h *state.Chain, _ *facts) { h.Receiver = "removed" },
 	} {
 		h := state.Chain{ID: "c", Source: source, Receiver: "a", Copies: []state.ChainCopy{{Target: "/b", End: 100}}}
 		f := facts{Status: admin.Status{
-			System: source.System, Timeline: source.Timeline, Position: 100, Slots: admin.Slots{{Name: slotName("c"), Retained: 1000}},
+			System: source.System, Timeline: source.Timeline, Position: 100, Slots: admin.Slots{{Name: SlotName("c"), Retained: 1000}},
 		}}
 		change(&h, &f)
-		if got := brokenBy(c, h, f, 1000); !strings.Contains(got, want) || (got == "") != (want == "") {
+		if got := BrokenBy(c, h, f.Status, 1000); !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -119,7 +119,7 @@ func (t *slotKeeper) reconcile(ctx context.Context, c state.Cluster, p *server, 
 	if c, err = t.follow(ctx, c, p, f, limit); err != nil {
 		return err
 	}
-	open, err := t.retire(ctx, c, p, f, func(h state.Chain) string { return brokenBy(c, h, f, limit) })
+	open, err := t.retire(ctx, c, p, f, func(h state.Chain) string { return BrokenBy(c, h, f.Status, limit) })
 	if err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func (t *slotKeeper) reconcile(ctx context.Context, c state.Cluster, p *server, 
 			return err
 		}
 	}
-	status.Streaming = slices.ContainsFunc(open, func(h state.Chain) bool { s, _ := f.Slots.Get(slotName(h.ID)); return s.Active })
+	status.Streaming = slices.ContainsFunc(open, func(h state.Chain) bool { s, _ := f.Slots.Get(SlotName(h.ID)); return s.Active })
 	return errors.Join(t.limitSlots(ctx, p, f, limit, status), t.renew(ctx, c, p, f, open))
 }
 
@@ -218,25 +218,17 @@ func (t *slotKeeper) limitSlots(ctx context.Context, p *server, f facts, limit i
 // In that case the old chain continues until the new one can be restored.
 func (t *slotKeeper) renew(ctx context.Context, c state.Cluster, p *server, f facts, open []state.Chain) error {
 	s := c.For(t.service).Spec.Services[t.service]
-	var newest state.Chain
-	if len(open) > 0 {
-		newest = open[len(open)-1]
-	}
 	signer, err := t.Signer(ctx)
 	if err != nil {
 		return fmt.Errorf("get the signing key: %w", err)
 	}
 	// The standby may have got its host during the queries.
 	latest, _ := t.Cluster.Current()
-	next := state.Chain{Source: f.source(), Receiver: receiverFor(latest, s, t.Host, newest.Receiver), Signer: signer.String()}
-	for _, target := range targetsOf(s.Backup) {
-		next.Copies = append(next.Copies, state.ChainCopy{Target: target})
-	}
-	next.Recipients = s.Backup.EncryptTo
-	switch closing, begin := renewal(latest, open, next, s.Backup.Continuous.Keep, t.Cluster.Now()); {
+	closing, next := Renewal(latest, s, t.Host, open, state.Chain{Source: f.source(), Signer: signer.String()}, t.Cluster.Now())
+	switch {
 	case closing != "":
 		return t.propose(ctx, state.CloseChain{Service: t.service, Host: t.Host, Chain: closing})
-	case !begin:
+	case next == nil:
 		return nil
 	case !t.Cluster.Connected():
 		return errors.New("the cluster has no leader")
@@ -245,12 +237,11 @@ func (t *slotKeeper) renew(ctx context.Context, c state.Cluster, p *server, f fa
 	if err != nil {
 		return err
 	}
-	// The state records the keys, once all hosts can.
-	next.ID, next.Recipients = newID(t.Cluster.Now()), nil
+	next.ID = newID(t.Cluster.Now())
 	if err := p.createSlot(ctx, next.ID, password); err != nil {
 		return err
 	}
-	if err := t.propose(ctx, state.BeginChain{Service: t.service, Host: t.Host, Chain: next}); err != nil {
+	if err := t.propose(ctx, state.BeginChain{Service: t.service, Host: t.Host, Chain: *next}); err != nil {
 		return err
 	}
 	// The next check would drop a slot whose chain it does not see.

@@ -59,7 +59,7 @@ func (v *Archiver) spoolOf(service string, h state.Chain) spool {
 func (v *Archiver) receiverSpec(s state.Service, h state.Chain) sidecar.Spec {
 	return sidecar.Spec{
 		Name: "supervisord-wal-" + s.Name, Image: s.Container.Image,
-		Command: []string{"sh", "-c", receiverScript, "sh", h.ID, slotName(h.ID), strconv.FormatInt(h.Source.SegmentSize, 10)},
+		Command: []string{"sh", "-c", receiverScript, "sh", h.ID, SlotName(h.ID), strconv.FormatInt(h.Source.SegmentSize, 10)},
 		Env: []string{
 			"PGHOST=/tunnel", "PGPORT=5432", "PGUSER=" + roleName, "PGAPPNAME=" + roleName, "PGPASSFILE=/wal/password",
 			"PGCONNECT_TIMEOUT=15", "LC_ALL=C",

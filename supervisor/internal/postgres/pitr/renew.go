@@ -18,6 +18,26 @@ func sameArchive(h, next state.Chain) bool {
 	return currentSource(h) == next.Source && h.Signer == next.Signer && slices.Equal(h.Targets(), next.Targets()) && h.Encrypts(next.Recipients)
 }
 
+// Renewal returns the ID of a chain that the primary on home must close, or else a chain that it must
+// start, or neither. next has the source and the signer of a new chain.
+func Renewal(c state.Cluster, s state.Service, home string, open []state.Chain, next state.Chain, now time.Time) (string, *state.Chain) {
+	current := ""
+	if len(open) > 0 {
+		current = open[len(open)-1].Receiver
+	}
+	next.Receiver, next.Recipients = receiverFor(c, s, home, current), s.Backup.EncryptTo
+	for _, target := range targetsOf(s.Backup) {
+		next.Copies = append(next.Copies, state.ChainCopy{Target: target})
+	}
+	closing, begin := renewal(c, open, next, s.Backup.Continuous.Keep, now)
+	if !begin {
+		return closing, nil
+	}
+	// The state records the keys, once all hosts can.
+	next.Recipients = nil
+	return "", &next
+}
+
 // renewal decides how the open chains, oldest first, get to a single one like next. It returns the
 // ID of a chain to close, or whether next must start. keep is the restore window.
 func renewal(c state.Cluster, open []state.Chain, next state.Chain, keep time.Duration, now time.Time) (closing string, begin bool) {

@@ -197,7 +197,7 @@ func (s *site) receive() state.LSN {
 	// pg_receivewal stops only once it is past the position.
 	s.primary.sql("SET synchronous_commit = local; SELECT pg_logical_emit_message(true, '', '')")
 	out, err := s.primary.tools.Shell("", s.primary.program("pg_receivewal"), "-p", s.primary.port, "-D", s.spool().dir,
-		"--slot", slotName(testChain), "--no-loop", "--synchronous", "--endpos", end.String())
+		"--slot", SlotName(testChain), "--no-loop", "--synchronous", "--endpos", end.String())
 	if err != nil {
 		s.t.Fatal(out, err)
 	}

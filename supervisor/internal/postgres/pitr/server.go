@@ -18,7 +18,8 @@ import (
 // slots start with it.
 const roleName = admin.Prefix + "wal"
 
-func slotName(chain string) string { return roleName + "_" + chain }
+// SlotName returns the name of a chain's replication slot.
+func SlotName(chain string) string { return roleName + "_" + chain }
 
 // server is a PostgreSQL server in a container on this host.
 type server struct{ admin.Backups }
@@ -77,7 +78,7 @@ func ours(s admin.Slot) bool { return strings.HasPrefix(s.Name, roleName+"_") }
 
 // needs reports whether a slot belongs to one of the chains.
 func needs(chains []state.Chain, s admin.Slot) bool {
-	return slices.ContainsFunc(chains, func(h state.Chain) bool { return slotName(h.ID) == s.Name })
+	return slices.ContainsFunc(chains, func(h state.Chain) bool { return SlotName(h.ID) == s.Name })
 }
 
 // unsupported returns the reason why the server cannot be archived, or "".
@@ -104,7 +105,7 @@ CHECKPOINT;`)
 	if err != nil {
 		return fmt.Errorf("prepare for a replication slot: %w", err)
 	}
-	return p.CreateSlot(ctx, slotName(chain))
+	return p.CreateSlot(ctx, SlotName(chain))
 }
 
 func (p *server) dropRole(ctx context.Context) error {

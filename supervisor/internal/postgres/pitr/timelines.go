@@ -66,11 +66,11 @@ func listedTimelines(pieces []piece) (all []state.Timeline) {
 }
 
 // follow continues the open chains on the timeline of a promoted standby, and returns the new state.
-// It leaves a chain that cannot continue to brokenBy.
+// It leaves a chain that cannot continue to BrokenBy.
 func (t *slotKeeper) follow(ctx context.Context, c state.Cluster, p *server, f facts, limit int64) (state.Cluster, error) {
 	a, _ := c.Archives.Get(t.service)
 	for _, h := range a.Chains {
-		held, exists := f.Slots.Get(slotName(h.ID))
+		held, exists := f.Slots.Get(SlotName(h.ID))
 		from := currentSource(h)
 		promoted := h.Open() && f.System == from.System && f.Timeline > from.Timeline
 		if !promoted || !exists || held.Lost || held.Retained > limit || !c.Supports(stateformat.Stages) {
@@ -152,7 +152,7 @@ func (t *slotKeeper) holdSlots(ctx context.Context, c state.Cluster, p *server) 
 		}
 	}
 	for _, h := range open {
-		err = errors.Join(err, p.holdSlot(ctx, slotName(h.ID), h.Head().End))
+		err = errors.Join(err, p.holdSlot(ctx, SlotName(h.ID), h.Head().End))
 	}
 	// Only the primary's host records that the limit is ours.
 	if len(open) > 0 && a.Server.LimitsSlots {

@@ -27,7 +27,7 @@ func (s *site) replacePrimary(p *process) {
 	s.primary = p
 	_, err := (&slotKeeper{Archiver: s.archiver, service: "db"}).follow(s.t.Context(), s.cluster, p.server(), p.facts(), 1<<30)
 	must(s.t, err)
-	if why := brokenBy(s.cluster, s.chain(), p.facts(), 1<<30); why != "" {
+	if why := BrokenBy(s.cluster, s.chain(), p.facts().Status, 1<<30); why != "" {
 		s.t.Fatal(why)
 	}
 }
