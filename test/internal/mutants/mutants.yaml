@@ -58,8 +58,8 @@
   harm: A database is stopped for an update while a migration uses it.
   file: supervisor/plan/stages.go
   func: round.usedByRunningJob
-  find: slices.Contains(used, s.Name) || s.Database != nil && !namesDatabase
-  with: "false"
+  find: s.Once() || !s.Stateful && !s.Update.StopFirst
+  with: "true"
 
 - name: paused-release-continues
   harm: A failed release that waits for an operator keeps replacing good instances.
@@ -302,7 +302,7 @@
 - name: chain-ignores-timeline
   harm: A WAL chain continues across a restore or a promotion, so it replays the wrong history.
   file: supervisor/internal/postgres/pitr/decide.go
-  func: brokenBy
+  func: BrokenBy
   find: f.Timeline != currentSource(h).Timeline
   with: "false"
 
