@@ -261,7 +261,7 @@ func (d *dataModel) checkContents(k *dataContainer) {
 	}
 	nested, emptied := d.unmountedBelow(k)
 	// Only a database itself can tell an empty mount point from its data.
-	excused := d.givenUp.union(emptied)
+	excused := d.givenUp.union(emptied).union(d.awaitingRecovery(k))
 	if nested.count() > 0 {
 		d.fail("shared-storage", "%s runs on %s without %s in a subdirectory", i.Name, i.Host, d.describe(nested))
 		return
@@ -290,6 +290,19 @@ func (d *dataModel) checkContents(k *dataContainer) {
 			}
 		}
 	}
+}
+
+// awaitingRecovery returns the data of the services that a recovery has yet to bring to a container's
+// host. A recovery of shared storage takes its services one at a time.
+func (d *dataModel) awaitingRecovery(k *dataContainer) (all writeSet) {
+	for _, c := range d.claims {
+		home, _ := d.cluster.Homes.Get(c.service)
+		h, _ := d.cluster.Hosts.Get(home.Host)
+		if c.service != k.launch.Service && h.IsLost() && len(h.Superseded) > 0 && h.Name != k.host.name {
+			all = all.union(c.writes)
+		}
+	}
+	return all
 }
 
 // unmountedBelow returns the writes that a container lacks because another service's subdirectory of

@@ -183,6 +183,11 @@ func (w *world) repairObstacle(seen observation, s state.Service) string {
 
 // releaseObstacle returns what legitimately keeps the open release from finishing, or "".
 func (w *world) releaseObstacle(seen observation) string {
+	for _, r := range seen.Rollout.Restores {
+		if seen.Working(r.Service) == 0 || w.silentMigration(seen.Cluster) != "" {
+			return r.Service + " cannot be restored now"
+		}
+	}
 	for _, name := range seen.Rollout.Services {
 		s, kept := seen.Spec.Services[name]
 		if !kept || isStopped(seen.Cluster, name) || s.Scheduled() {

@@ -283,6 +283,10 @@ func (w *world) running(service string, limit int) (found []*box) {
 func (w *world) crash(service string, limit, code int) {
 	for _, b := range w.running(service, limit) {
 		w.harm()
+		if code == 0 && b.definition.Once() {
+			// The run has merely been short.
+			w.locked(func() { b.behavior.EndsAfter = time.Nanosecond })
+		}
 		b.host.engine.Crash(b.id, code)
 	}
 }
