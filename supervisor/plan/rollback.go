@@ -54,6 +54,15 @@ func ChooseRollback(c state.Cluster, revision uint64, withData bool, now time.Ti
 	}
 	p.Command.Data = &state.RollbackData{}
 	for _, b := range p.Backups {
+		// The code must not be rolled back for a restore that can never start.
+		if home := c.HomeOf(c.Spec.Services[b.Service]); b.Unavailable() {
+			return Rollback{}, &Refusal{Reason: RefusalUnavailable, Message: b.Absence(), Hint: "see backup_missing in the runbooks"}
+		} else if home != "" && !b.ReadableOn(home) {
+			return Rollback{}, &Refusal{
+				Reason: RefusalUnavailable, Message: fmt.Sprintf("%s is stored only on host %s, and the data of %s is on %s", b.ID, b.Host, b.Service, home),
+				Hint: fmt.Sprintf("move the data back first: supervisord data move %s --to %s", b.Service, b.Host),
+			}
+		}
 		p.Command.Data.Backups = append(p.Command.Data.Backups, b.ID)
 		p.Discards = max(p.Discards, now.Sub(b.Began))
 	}

@@ -285,3 +285,33 @@ func TestRollbackWarnsOfLostProtection(t *testing.T) {
 		t.Errorf("the automatic rollback reports %q", got)
 	}
 }
+
+func TestRollbackToFailedRevisionDoesNotMakeItGood(t *testing.T) {
+	w := newWorld(t, web("v1", 1))
+	w.converge()
+	good := w.Spec.Revision
+	w.release(web("v2", 1))
+	failed := w.Spec.Revision
+	w.must(state.RollBack{Revision: failed, To: good, Failed: true})
+	w.converge()
+	w.rollBack(failed, false)
+	w.release(web("v3", 1))
+	if r, _ := w.Releases.Get(state.ReleaseKey(w.Rollout.Good)); r.Spec.Services["web"].Hash != "v1" {
+		t.Errorf("an automatic rollback would return to revision %d, which is %s", r.Revision, r.State)
+	}
+}
+
+func TestRollbackWithDataNeedsReadableBackup(t *testing.T) {
+	w := empty(t)
+	w.must(state.RegisterHost{Name: "b", Address: "10.0.0.2", CPUs: 1, Memory: 1 << 30, Format: state.Format})
+	w.deployShop("v1")
+	w.deployShop("v2")
+	for key, b := range w.Backups.All() {
+		b.Host, b.Copies = "b", []string{"/var/backups"}
+		w.Backups = w.Backups.Put(key, b)
+	}
+	w.Homes = w.Homes.Put("db", state.Home{Service: "db", Host: "a"})
+	if _, err := plan.ChooseRollback(w.Cluster, 0, true, w.now); err == nil || !strings.Contains(err.Error(), "stored only on host b") {
+		t.Errorf("the rollback has the error %v", err)
+	}
+}

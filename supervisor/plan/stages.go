@@ -150,10 +150,10 @@ func (r *round) awaitsJobs(s state.Service) string {
 	return r.usedByRunningJob(s)
 }
 
-// usedByRunningJob returns why a service that is down during its replacement must wait for a
-// job, or "". A job that names no database in depends_on may use any.
+// usedByRunningJob returns why a database, or a service that is down during its replacement, must wait
+// for a job, or "".
 func (r *round) usedByRunningJob(s state.Service) string {
-	if s.Once() || !s.Stateful && !s.Update.StopFirst {
+	if s.Once() || !s.Stateful && !s.Update.StopFirst && s.Database == nil {
 		return ""
 	}
 	if r.count(s).active == 0 {

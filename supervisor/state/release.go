@@ -177,7 +177,11 @@ func (ch *change) beginRelease(old Spec, r Release) {
 		}
 	}
 	if r.Back != 0 {
-		ch.Rollout.Good, ch.Rollout.Back = r.Back, true
+		// An operator may return to a revision that was never healthy, which that does not make good.
+		if to, _ := ch.Releases.Get(ReleaseKey(r.Back)); to.State == ReleaseHealthy || !ch.Supports(stateformat.DataFacts) {
+			ch.Rollout.Good = r.Back
+		}
+		ch.Rollout.Back = true
 	}
 	for _, name := range slices.Sorted(maps.Keys(ch.Spec.Services)) {
 		// Include the services of the previous rollout, although their change

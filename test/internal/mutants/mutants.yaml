@@ -58,7 +58,7 @@
   harm: A database is stopped for an update while a migration uses it.
   file: supervisor/plan/stages.go
   func: round.usedByRunningJob
-  find: s.Once() || !s.Stateful && !s.Update.StopFirst
+  find: s.Once() || !s.Stateful && !s.Update.StopFirst && s.Database == nil
   with: "true"
 
 - name: paused-release-continues
