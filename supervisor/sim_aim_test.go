@@ -49,6 +49,7 @@ func needMigration(g *generator) {
 		addMigration(g, g.project)
 	}
 	g.project.set("migrate", "environment.RUNS_FOR", pick(g, "15s", "45s", "1m"))
+	g.project.set("migrate", "environment.STOPS_IN", pick(g, "", "8s"))
 	g.project.set("migrate", "depends_on.db.condition", "service_healthy")
 }
 
@@ -82,7 +83,7 @@ func (g *generator) startOperation() (steps []step, kind, service string) {
 	}
 	if name := pickDataService(g, "image"); name != "" && len(g.hosts) > 1 {
 		all = append(all,
-			option{string(state.TaskMove), step{action: "move", service: name, host: g.intn(len(g.hosts))}},
+			option{string(state.TaskMove), step{action: "move", service: name, host: g.intn(len(g.hosts)), n: g.intn(3)}},
 			option{string(state.TaskRecover), step{action: "recover", service: name, lasts: g.between(0, 10*time.Second)}})
 	}
 	if st := standbyStep(g); st.action != "" {
@@ -108,7 +109,7 @@ func (g *generator) aimed(first step) []step {
 	for n := 0; len(steps) > 0 && (n == 0 || n < 3 && g.chance(0.3)); n++ {
 		st := first
 		if n > 0 || st.action == "" {
-			st = g.disturbance(service)
+			st = g.disturbance(kind, service)
 		}
 		st.during, st.host = kind, pick(g, atOperation, atOperation, atOperation, atPartner, atLeader)
 		st.settled, st.after = false, g.between(0, pick(g, 100*time.Millisecond, 500*time.Millisecond, 2*time.Second))
@@ -117,22 +118,29 @@ func (g *generator) aimed(first step) []step {
 	return steps
 }
 
-// disturbance draws a fault, or a command of another operator that concerns the service.
-func (g *generator) disturbance(service string) step {
+// disturbance draws a fault, or a command of another operator that concerns the service or its migration.
+func (g *generator) disturbance(kind, service string) step {
 	// A host is lost after ten seconds.
 	st := step{service: service, lasts: pick(g, g.between(time.Second, 10*time.Second), g.between(15*time.Second, 35*time.Second))}
 	faults := []string{"kill-daemon", "kill-daemon", "reboot", "restart-engine", "crash", "hang", "fill-disk"}
 	commands := []string{"deploy", "deploy", "rollback", "restart", "stop", "backup", "restore", "prune", "rollback-with-data"}
 	if len(g.hosts) > 1 {
-		faults = append(faults, "partition", "partition", "partition", "lose-host", "remove-host")
+		faults = append(faults, "partition", "partition", "crash-alone", "lose-host", "remove-host")
 		commands = append(commands, "drain", "drain", "move", "switch")
 	}
 	if st.action, st.n = pick(g, faults...), 1; g.chance(0.35) {
 		st.action, st.n = pick(g, commands...), 0
 	}
+	if kind == migrationKind && g.chance(0.25) {
+		st.action, st.service = pick(g, "stop", "docker-stop", "crash", "deploy"), "migrate"
+		st.lasts = g.between(time.Second, 5*time.Second)
+	}
 	if st.action == "deploy" {
 		if st.edit = pick(g, editDataImage, (*generator).nextEdit)(g); st.edit == nil {
 			st.edit = g.nextEdit()
+		}
+		if st.service == "migrate" && g.chance(0.5) {
+			st.edit = composeKeys{"services.migrate": ""}
 		}
 		st.service, st.lasts, g.project = "", 0, g.project.with(st.edit)
 	}
@@ -143,7 +151,7 @@ func (g *generator) disturbance(service string) step {
 func isFault(action string) bool {
 	return slices.Contains([]string{
 		"crash", "crash-all", "exit", "hang", "kill-daemon", "kill-leader", "restart-daemon", "reboot", "restart-engine",
-		"partition", "lose-host", "remove-host", "fill-disk", "clock", "clocks", "boot-with-clocks",
+		"partition", "crash-alone", "lose-host", "remove-host", "fill-disk", "clock", "clocks", "boot-with-clocks",
 	}, action)
 }
 
@@ -220,13 +228,17 @@ func addRivals(g *generator, steps []step) []step {
 		if rival.after = g.between(0, 2*time.Second); rival.action != "rollback" {
 			rival.edit = newImages()
 		}
-		at := g.intn(len(steps) + 1)
-		for at < len(steps) && steps[at].during != "" {
-			at++
-		}
-		steps = slices.Insert(steps, at, slow, rival)
+		steps = slices.Insert(steps, afterAimed(steps, g.intn(len(steps)+1)), slow, rival)
 	}
 	return steps
+}
+
+// afterAimed returns the first position from at on at which a new step separates no aimed step from its operation.
+func afterAimed(steps []step, at int) int {
+	for at < len(steps) && steps[at].during != "" {
+		at++
+	}
+	return at
 }
 
 // pullTime is the key of the context value with the time that a deploy takes to pull an image.

@@ -20,13 +20,15 @@ func ordersOf(n *Node) tasks.Orders {
 	return tasks.Orders{Runner: tasks.NewRunner(tasks.Options{Cluster: n.cluster})}
 }
 
-// begin starts a task once its service has no other.
+// begin starts a task. If that is rejected, it tries again once the service has no other.
 func (d *dataModel) begin(o exchange.TaskOrder) (t state.Task, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	o.By, err = operator, errNoLeader
 	if n := d.w.node(); n != nil {
-		t, err = ordersOf(n).BeginWhenFree(ctx, o)
+		if t, err = ordersOf(n).BeginTask(ctx, o); err != nil {
+			t, err = ordersOf(n).BeginWhenFree(ctx, o)
+		}
 	}
 	d.w.tracef("%s of %s (backup %q, to %q, empty %v): %v", o.Kind, o.Service, o.Backup, o.To, o.Empty, err)
 	return t, err
@@ -86,13 +88,18 @@ func (d *dataModel) pruneNow(st step) {
 	d.w.command(state.PruneNow{Service: st.service, Revision: d.w.state().Spec.Revision, By: operator})
 }
 
-// move starts to move the data of a service to another host.
+// move starts to move the data of a service to another host. If st.n is 1, it then tries to move the data back.
 func (d *dataModel) move(st step) {
-	if home, _ := d.w.state().Homes.Get(st.service); home.Host == d.w.host(st).name {
+	home, _ := d.w.state().Homes.Get(st.service)
+	if home.Host == d.w.host(st).name {
 		st.host++
 	}
+	o := exchange.TaskOrder{Kind: state.TaskMove, Service: st.service, To: d.w.host(st).name}
+	if st.n == 1 && d.complete(o) && d.await(time.Minute, func(c state.Cluster) bool { return c.Working(st.service) > 0 }) {
+		o.To = home.Host
+	}
 	// A rejected order changes nothing, and the trace has the reason.
-	_, _ = d.begin(exchange.TaskOrder{Kind: state.TaskMove, Service: st.service, To: d.w.host(st).name})
+	_, _ = d.begin(o)
 }
 
 // homeOf returns the host that has the data of a service, or nil.

@@ -162,7 +162,7 @@ func (v archiver) keepSlots(c state.Cluster, s state.Service) (cmds []state.Comm
 	case closing != "":
 		cmds = append(cmds, state.CloseChain{Service: s.Name, Host: v.name, Chain: closing})
 	case next != nil:
-		next.ID = fmt.Sprint("chain_", len(v.model.archives), "_", c.Index)
+		next.ID = fmt.Sprint(s.Name, "_", c.Index)
 		k.setSlot(next.ID, pg.wal.position)
 		cmds = append(cmds, state.BeginChain{Service: s.Name, Host: v.name, Chain: *next})
 	}

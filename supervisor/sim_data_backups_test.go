@@ -3,6 +3,7 @@ package supervisor
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/plan"
@@ -18,7 +19,7 @@ type backupModel struct {
 	policies map[string]map[uint64]keepPolicy
 	// overruled is set if an operator has replaced or given up data since the last rollback started.
 	overruled bool
-	// dumps holds the dumps in progress by task ID.
+	// dumps holds the dumps and their restores that are in progress by task ID.
 	dumps map[string]state.Task
 	// left maps a revision to the data that it had when the next one replaced it.
 	left map[uint64]*revisionData
@@ -32,7 +33,10 @@ type revisionData struct {
 	index uint64
 	// exempt is set if the next revision needs no backup: it is a rollback, changes no service, or
 	// has skipped the backup.
-	exempt   bool
+	exempt bool
+	// promoted is set if the next revision was a canary, whose backup is from its start.
+	promoted bool
+	spec     state.Spec
 	services map[string]writeSet
 }
 
@@ -171,7 +175,7 @@ func (d *dataModel) checkDumps() {
 			// A migration that hangs does not stop the backups.
 			excused := !t.Began.Before(job.PlacedAt) && t.By != "schedule" || t.Began.Sub(job.PlacedAt) >= time.Hour
 			if uses && isMigration(k.service) && job.Active() && !excused {
-				d.fail("dumps-take-turns", "%s runs together with the dump %s", job.ID, t.ID)
+				d.fail("dumps-take-turns", "%s runs together with the %s %s", job.ID, t.Kind, t.ID)
 			}
 		}
 	}
@@ -193,13 +197,14 @@ func (d *dataModel) backedUpData(spec state.Spec, service string) (all writeSet)
 }
 
 // leaveRevision records the data of a revision that is no longer active.
-func (d *dataModel) leaveRevision(c state.Cluster) {
+func (d *dataModel) leaveRevision(c state.Cluster, by state.Command) {
 	if d.notePolicy(c); c.Scope() != "" {
 		return // only the main project is rolled back with data
 	}
 	d.backups.overruled = false
 	rollback := d.cluster.Rollout.Back
-	left := &revisionData{time.Now(), d.cluster.Index, rollback || len(d.cluster.Rollout.Services) == 0, map[string]writeSet{}}
+	_, promoted := by.(state.Promote)
+	left := &revisionData{time.Now(), d.cluster.Index, rollback || len(d.cluster.Rollout.Services) == 0, promoted, c.Spec, map[string]writeSet{}}
 	for _, service := range c.Spec.BackedUp() {
 		left.services[service] = d.backedUpData(c.Spec, service)
 	}
@@ -219,6 +224,22 @@ func (d *dataModel) checkRolledBackData(revision uint64) {
 	for service := range d.backups.left[target.Revision].services {
 		d.checkDataOf(target, service, d.backedUpData(target.Spec, service), writeSet{})
 	}
+}
+
+// checkBackedUpFirst checks a container of the active revision that is about to change the data of a service.
+func (d *dataModel) checkBackedUpFirst(service string, k *dataContainer) {
+	left := d.backups.left[d.cluster.Spec.Revision-1]
+	if left == nil || left.exempt || left.promoted || k.placed < left.index || left.services[service].count() == 0 ||
+		!left.spec.BackupOf(service).BeforeDeploy || d.cluster.Spec.BackupOf(service) == nil ||
+		left.spec.Services[k.launch.Service].Container.Image == k.launch.Spec.Image {
+		return
+	}
+	for _, b := range d.backups.stored {
+		if state.BackupIndex(b.id) > 0 && strings.HasPrefix(b.id, service+"-") && left.at.Sub(b.taken) < backupAge {
+			return
+		}
+	}
+	d.fail("backed-up-first", "%s changes the data of %s, which has no backup from before revision %d", k.launch.Instance, service, d.cluster.Spec.Revision)
 }
 
 func (d *dataModel) checkOffersNow() {

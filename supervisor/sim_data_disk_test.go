@@ -161,6 +161,8 @@ type dataHost struct {
 	launches map[string]agent.Launch
 	// notes holds the progress of tasks by ID. Like the daemon's notes, it survives a restart.
 	notes map[string]*taskNote
+	// occupied maps the ID of a move to the storage that had data before the move, or to "".
+	occupied map[string]string
 }
 
 // diskOf returns the file system that has a path.

@@ -32,9 +32,11 @@ type dataModel struct {
 	claims  []*claim
 	givenUp writeSet
 	// writers maps a stateful service to the containers that have acknowledged its writes, in order.
-	writers  map[string][]string
-	backups  backupModel
-	targets  targetModel
+	writers map[string][]string
+	backups backupModel
+	targets targetModel
+	// switched is the set of databases that have changed their primary.
+	switched map[string]bool
 	archives map[chainKey]*chainFiles
 	// copies holds the data that is in transit between hosts.
 	copies []map[string]fileTree
@@ -83,7 +85,8 @@ func newDataModel(w *world) *dataModel {
 	return &dataModel{
 		w: w, hosts: map[string]*dataHost{}, network: fileTree{}, containers: map[string]*dataContainer{},
 		written: fileTree{}, writers: map[string][]string{}, backups: newBackupModel(), archives: map[chainKey]*chainFiles{},
-		targets: targetModel{byName: map[string]*memoryTarget{}, foreign: map[string]foreignBackup{}},
+		switched: map[string]bool{},
+		targets:  targetModel{byName: map[string]*memoryTarget{}, foreign: map[string]foreignBackup{}},
 	}
 }
 
@@ -97,7 +100,7 @@ func (d *dataModel) hostOf(h *simHost) *dataHost {
 	if d.hosts[h.name] == nil {
 		d.hosts[h.name] = &dataHost{
 			simHost: h, model: d, local: fileTree{}, unmounted: fileTree{},
-			launches: map[string]agent.Launch{}, notes: map[string]*taskNote{},
+			launches: map[string]agent.Launch{}, notes: map[string]*taskNote{}, occupied: map[string]string{},
 		}
 	}
 	return d.hosts[h.name]
@@ -182,6 +185,7 @@ func (d *dataModel) migrate(k *dataContainer) {
 				done = done || w.migration == k.launch.Spec.Image && have.has(n)
 			}
 			if !done && !m.ReadOnly && into.service.Stateful && !into.postgres().standby {
+				d.checkBackedUpFirst(into.launch.Service, k)
 				d.write(into, m, k.launch.Spec.Image)
 				d.writes[len(d.writes)-1].placed = k.placed
 			}
@@ -280,7 +284,8 @@ func (d *dataModel) checkContents(k *dataContainer) {
 	}
 	for _, c := range d.claims {
 		for _, m := range k.mounts {
-			if c.service == i.Service || !m.Contains(c.mount) && !c.mount.Contains(m) {
+			// A database with a standby has a copy on each host, and takes no other service along in a switch.
+			if c.service == i.Service || !m.Contains(c.mount) && !c.mount.Contains(m) || d.switched[c.service] || d.switched[i.Service] {
 				continue
 			}
 			shared := c.writes.intersect(d.written.contents(pathOf(m))).without(excused)
@@ -332,7 +337,7 @@ func (d *dataModel) commit(before, after state.Cluster, cmd state.Command) {
 	defer d.lock()()
 	d.cluster = after.Main()
 	if after.Spec.Revision != before.Spec.Revision {
-		d.leaveRevision(before)
+		d.leaveRevision(before, cmd)
 		// Storage that every host sees makes no service stateful, so leaving it needs no confirmation.
 		d.claims = slices.DeleteFunc(d.claims, func(c *claim) bool {
 			return inside(pathOf(c.mount), networkRoot) && !c.heldIn(serviceIn(after, c.service).Container.Mounts)
@@ -365,6 +370,9 @@ func (d *dataModel) commit(before, after state.Cluster, cmd state.Command) {
 		if cmd.Force {
 			d.giveUpUnreplicated(before, cmd)
 		}
+	case state.AdvancePair:
+		p, _ := after.Pairs.Get(cmd.Service)
+		d.switched[cmd.Service] = d.switched[cmd.Service] || p.Switch.Phase != ""
 	case state.SkipReleaseBackup:
 		if after.Scope() == "" {
 			d.backups.left[cmd.Revision-1].exempt = true

@@ -66,9 +66,13 @@ func (noScratches) Scratches(context.Context) (map[string]string, error) { retur
 type moveData struct{ *dataHost }
 
 // Prepare implements tasks.Data.
-func (h moveData) Prepare(_ context.Context, _ string, spec state.Spec, service string) (used string, err error) {
+func (h moveData) Prepare(_ context.Context, task string, spec state.Spec, service string) (used string, err error) {
 	defer h.model.lock()()
-	return h.firstUsed(spec.DataOf(service)), nil
+	used = h.firstUsed(spec.DataOf(service))
+	if _, prepared := h.occupied[task]; !prepared {
+		h.occupied[task] = used
+	}
+	return used, nil
 }
 
 // firstUsed creates storage, and names the first place that already has data.
@@ -139,12 +143,15 @@ func (h moveData) Save(ctx context.Context, _ string, spec state.Spec, service s
 }
 
 // Load implements tasks.Copier.
-func (h moveData) Load(_ context.Context, _ string, spec state.Spec, service string, from io.Reader) error {
+func (h moveData) Load(_ context.Context, task string, spec state.Spec, service string, from io.Reader) error {
 	var index int
 	if _, err := fmt.Fscanln(from, &index); err != nil {
 		return err
 	}
 	defer h.model.lock()()
+	if used := h.occupied[task]; used != "" {
+		h.model.fail("last-copy-kept", "a move overwrites the data in %s on %s", used, h.name)
+	}
 	for _, m := range spec.DataOf(service) {
 		if err := h.checkSpace(); err != nil {
 			return err

@@ -271,6 +271,7 @@ func (r backupRunner) restore(ctx context.Context, c state.Cluster, t state.Task
 	}
 	var b storedBackup
 	if err == nil {
+		defer r.model.lockTables(t)()
 		b, err = r.readFor(ctx, c, t, c.Spec)
 	}
 	if err != nil {
@@ -321,6 +322,23 @@ func (r backupRunner) swap(ctx context.Context, t state.Task, note *taskNote) er
 	if err := r.vacate(ctx, t, storage); err != nil {
 		return err
 	}
+	if err := r.empty(note, storage); err != nil {
+		return err
+	}
+	// A daemon that stops here leaves the storage incomplete, until it continues the swap.
+	if err := ctxtime.Sleep(ctx, r.sim.dice.Between("swap/"+t.Service, 0, 3*time.Second)); err != nil {
+		return err
+	}
+	defer r.model.lock()()
+	for _, p := range note.staged {
+		r.diskOf(pathOf(p.mount)).replace(pathOf(p.mount), p.files)
+	}
+	note.swapped = true
+	return nil
+}
+
+// empty removes the data that a swap replaces.
+func (r backupRunner) empty(note *taskNote, storage []state.Mount) error {
 	defer r.model.lock()()
 	for _, k := range r.model.running() {
 		writes := func(m state.Mount) bool {
@@ -333,9 +351,8 @@ func (r backupRunner) swap(ctx context.Context, t state.Task, note *taskNote) er
 	for _, p := range note.staged {
 		r.giveUpUnmounted(p.mount)
 		r.model.giveUp(r.contents(p.mount).without(p.files.contents("")))
-		r.diskOf(pathOf(p.mount)).replace(pathOf(p.mount), p.files)
+		r.diskOf(pathOf(p.mount)).replace(pathOf(p.mount), fileTree{"": {}})
 	}
-	note.swapped = true
 	return nil
 }
 

@@ -23,11 +23,13 @@ import (
 //     except for what an operator has given up with a restore, a recovery or a flag.
 //   - shared-storage: an instance sees what other services have in the storage that it mounts.
 //   - single-writer: a container of a stateful service acknowledges no write after its successor has.
-//   - last-copy-kept: no host deletes its copy of data whose own host is lost.
+//   - last-copy-kept: no host deletes its copy of data whose own host is lost, and no move overwrites data.
 //   - backed-up: a backup that succeeds has the data that counts as covered by it.
 //   - backups-retained: no backup is deleted that a revision of the last day keeps, unless an operator prunes.
 //   - rollback-data: the backups that a rollback with data offers and restores hold the data of its target.
-//   - dumps-take-turns: no migration runs together with a dump of its database, unless an operator asks for the dump.
+//   - dumps-take-turns: no migration runs together with a dump or a restore of its database, unless an operator
+//     asks for that during the migration.
+//   - backed-up-first: no release changes data before the backup that before_deploy promises.
 //   - witnessed: no backup of a service is deleted while its bucket has one from another copy of the
 //     state, until an operator reconciles. The other copy's files are never deleted.
 //   - no-false-alarm: the backups need no reconciliation unless there is another copy of the state.
@@ -355,7 +357,7 @@ func moveStep(g *generator) step {
 	if g.chance(0.4) {
 		return step{action: "recover", service: name, lasts: g.between(0, 10*time.Second)}
 	}
-	return step{action: "move", service: name, host: g.intn(len(g.hosts))}
+	return step{action: "move", service: name, host: g.intn(len(g.hosts)), n: g.intn(2)}
 }
 
 func missingStep(g *generator) step {

@@ -352,7 +352,9 @@ func faultFeatures() []feature {
 		outage("engine restarts", 0.08, 20*time.Second, "restart-engine"),
 		outage("full disks", 0.08, 40*time.Second, "fill-disk"),
 		{name: "clock jumps", chance: 0.08, step: clockStep},
-		onCluster("partitions", 0.3, func(g *generator) step { return step{action: "partition", lasts: g.between(time.Second, time.Minute)} }),
+		onCluster("partitions", 0.3, func(g *generator) step {
+			return step{action: pick(g, "partition", "partition", "crash-alone"), lasts: g.between(time.Second, time.Minute)}
+		}),
 		onCluster("lost hosts", 0.5, func(g *generator) step { return step{action: pick(g, "lose-host", "lose-host", "remove-host")} }),
 	}
 }

@@ -10,7 +10,7 @@ import (
 // This file checks migrations, and what a silent host runs. The methods need the guard.
 //
 //   - migration-finishes: no agent stops a migration, unless an operator has given it up.
-//   - migration-runs-once: no two migrations run together, and none runs again for its release.
+//   - migration-runs-once: no two runs of a job overlap, and no migration runs again for its release.
 //   - database-stays-during-migration: only an operator's stop or restore takes the database away.
 //   - schema-matches: a release is healthy only if the migration that its services need has run.
 //   - returned-instance-used: an instance that has kept working on a lost host is not removed while
@@ -40,17 +40,20 @@ func (w *world) checkStop(b *box) {
 	}
 }
 
-// checkMigrationStart checks a migration that has just started.
-func (w *world) checkMigrationStart(b *box) {
+// checkJobStart checks the run of a job that has just started.
+func (w *world) checkJobStart(b *box) {
 	s, facts := b.definition, w.placed[b.instance]
 	for _, other := range w.boxes {
-		if other != b && other.running && other.definition.Name == s.Name && !w.isAbandoned(other) {
+		// A run that was given up on a lost host cannot be waited for.
+		i, known := w.latest.Instances.Get(other.instance)
+		awaitable := known && (i.Active() || w.machines[other.host].awayAt.Before(other.startedAt))
+		if other != b && other.running && other.definition.Name == s.Name && (awaitable || isMigration(s) && !w.isAbandoned(other)) {
 			w.fail("migration-runs-once", "%s starts while %s runs", b.instance, other.instance)
 		}
 	}
 	run := w.completed[s.Name]
 	// The result of a run is lost with a host that never reports it.
-	if run.host != nil && !run.rerun && run.hash == s.Hash && run.revision == facts.revision &&
+	if isMigration(s) && run.host != nil && !run.rerun && run.hash == s.Hash && run.revision == facts.revision &&
 		w.machines[run.host].givenUpAt.Before(run.at) && w.stoppedAt[s.Name].Before(run.at) {
 		w.fail("migration-runs-once", "%s runs again for revision %d", b.instance, facts.revision)
 	}

@@ -184,6 +184,9 @@ func (w *world) follow(d agenttest.Deed) (flawed bool) {
 	case agenttest.Resized:
 		b.cpus, b.memory = k.CPULimit, k.MemoryLimit
 	case agenttest.Started:
+		if !b.startedAt.IsZero() {
+			w.checkSecondStart(b)
+		}
 		b.running, b.stopping, b.startedAt = true, false, d.At
 		w.checkStart(b)
 	case agenttest.Stopping:

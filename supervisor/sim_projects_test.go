@@ -36,7 +36,7 @@ func withSideProjects(sc scenario, g generator, forced bool) scenario {
 			if st.service != "" {
 				st.service = state.Qualify(project, st.service)
 			}
-			at = min(len(sc.steps), at+min(1, n)+g.intn(2))
+			at = afterAimed(sc.steps, min(len(sc.steps), at+min(1, n)+g.intn(2)))
 			sc.steps = slices.Insert(sc.steps, at, st)
 		}
 	}

@@ -72,6 +72,7 @@ func (w *world) checkCommand(before, after state.Cluster, cmd state.Command) {
 	}
 	w.noteRevision(before, after)
 	w.checkDatabases(before, after)
+	w.checkInterruption(before, after, cmd)
 	w.followShortages(before, after, cmd)
 	switch cmd := cmd.(type) {
 	case state.Place:
@@ -412,8 +413,8 @@ func (w *world) checkStart(b *box) {
 		w.fail("stop-first-count", "%s starts as container %d of %d desired", b.instance, alongside, limit)
 	}
 	w.checkMemory(b)
-	if isMigration(s) {
-		w.checkMigrationStart(b)
+	if s.Once() {
+		w.checkJobStart(b)
 	}
 }
 

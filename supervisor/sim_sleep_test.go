@@ -67,7 +67,7 @@ func withSleep(sc scenario, g generator, forced bool) scenario {
 		}
 		st.host, st.lasts = g.intn(len(sc.hosts)), pick(&g, time.Second, 2*simIdle)
 		st.settled, st.after = g.chance(0.5), g.between(simIdle/2, 2*simIdle)
-		sc.steps = slices.Insert(sc.steps, at+1, st)
+		sc.steps = slices.Insert(sc.steps, afterAimed(sc.steps, at+1), st)
 	}
 	return sc
 }

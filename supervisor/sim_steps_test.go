@@ -183,8 +183,10 @@ func (w *world) faultActions() map[string]func(step) {
 			h := w.host(st)
 			w.disturbHost(h, st.lasts, func() { w.cutOff(h, true) }, func() { w.cutOff(h, false) })
 		},
-		"fill-disk": w.fillDisk,
-		"lose-host": func(st step) { w.loseHost(w.host(st)) },
+		"fill-disk":   w.fillDisk,
+		"crash-alone": w.crashAlone,
+		"docker-stop": w.stopByHand,
+		"lose-host":   func(st step) { w.loseHost(w.host(st)) },
 		"remove-host": func(st step) {
 			if h := w.host(st); w.loseHost(h) {
 				w.afterward(30*time.Second, func() { w.command(state.RemoveHost{Name: h.name, Force: true}) })
@@ -288,6 +290,31 @@ func (w *world) crash(service string, limit, code int) {
 			w.locked(func() { b.behavior.EndsAfter = time.Nanosecond })
 		}
 		b.host.engine.Crash(b.id, code)
+	}
+}
+
+// crashAlone partitions a host, and crashes its containers while it has no leader.
+func (w *world) crashAlone(st step) {
+	h := w.host(st)
+	w.actions["partition"](st)
+	w.afterward(st.lasts/4, func() {
+		for _, k := range h.engine.Own() {
+			w.harm()
+			h.engine.Crash(k.ID, 2)
+		}
+	})
+}
+
+// stopByHand runs docker stop on a container, which exits with code 0. Only a daemon that is watching
+// can tell that from the end of a job.
+func (w *world) stopByHand(st step) {
+	time.Sleep(time.Second)
+	for _, b := range w.running(st.service, 1) {
+		if !w.anyHostDisturbed() {
+			w.harm()
+			b.host.engine.StopByHand(b.id)
+			time.Sleep(2 * time.Second)
+		}
 	}
 }
 

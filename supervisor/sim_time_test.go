@@ -39,10 +39,7 @@ func drawHistory(g *generator) {
 // life often has a time in which all clocks are wrong.
 func (g *generator) spreadOver(steps []step, lengths []time.Duration, total time.Duration) []step {
 	insert := func(from int, st step) {
-		at := from + g.intn(len(steps)+1-from)
-		for at < len(steps) && steps[at].during != "" {
-			at++
-		}
+		at := afterAimed(steps, from+g.intn(len(steps)+1-from))
 		// The delay lets the backups run that became due in the previous idle period.
 		st.after = 15 * time.Second
 		steps = slices.Insert(steps, at, st)

@@ -84,7 +84,8 @@ func (e *Engine) emit(k *container, event agent.Event) {
 	event.At, event.Container, event.Instance = time.Now(), k.ID, k.Instance
 	faults, name := e.o.Events, e.o.Host+"/event/"+k.Name
 	for w := range e.watchers {
-		if e.dice.Chance(name+"/lose", faults.Lose) {
+		// Only this event tells docker stop from an exit, so no daemon could make up for its loss.
+		if event.Kind != agent.Signalled && e.dice.Chance(name+"/lose", faults.Lose) {
 			continue
 		}
 		at := event.At.Add(e.dice.Between(name+"/late", faults.Delay, faults.Delay+faults.Jitter+time.Millisecond))

@@ -56,6 +56,19 @@ func (e *Engine) SetSick(id string, sick bool) bool {
 	return true
 }
 
+// StopByHand runs docker stop on a container that handles the signal and exits with code 0.
+func (e *Engine) StopByHand(id string) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	k, ok := e.containers[id]
+	if !ok || !k.Running {
+		return false
+	}
+	e.emit(k, agent.Event{Kind: agent.Signalled})
+	e.later(k, time.Second, func() { e.end(k, 0, false, Outside) })
+	return true
+}
+
 // StartByHand starts a stopped container, as an operator might.
 func (e *Engine) StartByHand(id string) bool {
 	e.mu.Lock()

@@ -86,7 +86,7 @@ func TestChainWaitsForLostReceiver(t *testing.T) {
 	s.primary.sql("CHECKPOINT")
 	check := func(limit int64) []state.Chain {
 		f, keeper := s.primary.facts(), &slotKeeper{Archiver: s.archiver, service: "db"}
-		open, err := keeper.retire(t.Context(), s.cluster, s.primary.server(), f, func(h state.Chain) string { return brokenBy(s.cluster, h, f, limit) })
+		open, err := keeper.retire(t.Context(), s.cluster, s.primary.server(), f, func(h state.Chain) string { return BrokenBy(s.cluster, h, f.Status, limit) })
 		must(t, err)
 		return open
 	}

@@ -1,0 +1,68 @@
+package supervisor
+
+import (
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// This file checks what supervisord may not interrupt on its own. The methods need the guard.
+//
+//   - stateful-not-interrupted: no health check stops a stateful instance, and no release stops one that is
+//     still opening its data.
+//   - stateful-has-successor: no release stops a stateful instance for one that does not fit.
+//   - last-instance-kept: no health check takes the last instance away from a service.
+//   - task-not-displaced: a task ends only with its own result.
+//   - restarts-are-safe: a host without a leader starts neither a job again, nor a primary that may have been replaced.
+
+func (w *world) checkInterruption(before, after state.Cluster, cmd state.Command) {
+	switch cmd := cmd.(type) {
+	case state.Fail:
+		i, _ := before.Instances.Get(cmd.ID)
+		if cmd.Unhealthy && w.definitionOf(i).Stateful {
+			w.fail("stateful-not-interrupted", "%s is stopped because of its health: %s", i.ID, cmd.Reason)
+		}
+		if _, ready, _ := w.check.count(after, i.Service); cmd.Unhealthy && i.Role == state.RoleServing && ready == 0 && !before.Rollout.Of(i.Service) {
+			w.fail("last-instance-kept", "%s is stopped because of its health: %s", i.ID, cmd.Reason)
+		}
+	case state.Drain:
+		i, _ := before.Instances.Get(cmd.ID)
+		if s, kept := before.Spec.Services[i.Service]; kept && i.Revision != s.Hash && w.definitionOf(i).Stateful && isDrainedByChoice(before, s, i) {
+			w.checkStatefulDrain(before, s, i)
+		}
+	}
+	for t := range before.Tasks.Values() {
+		finished, _ := cmd.(state.FinishTask)
+		// A restore test gives way to other work, and a recovery to the data of a lost host.
+		if now, _ := after.Tasks.Get(t.Service); now.ID != t.ID && finished.ID != t.ID && t.Kind != state.TaskDrill && now.Kind != state.TaskRecover {
+			w.fail("task-not-displaced", "%s ends the %s %s", short(cmd), t.Kind, t.ID)
+		}
+	}
+}
+
+// checkStatefulDrain checks a release that replaces a stateful instance.
+func (w *world) checkStatefulDrain(c state.Cluster, s state.Service, i state.Instance) {
+	b := w.boxes[i.ID]
+	if b == nil || !b.running {
+		return
+	}
+	if i.Phase == state.Starting && !w.skewed.Load() && time.Since(b.startedAt) < b.definition.StartTimeout()-time.Minute/2 && s.Stateful {
+		w.fail("stateful-not-interrupted", "%s is replaced %s after its start, before it is ready", i.ID, time.Since(b.startedAt).Round(time.Second))
+	}
+	leaves := func(other state.Instance) bool {
+		return other.Service == s.Name || !other.Active() || isDisplaceable(c, other)
+	}
+	if w.works(i) && s.Stateful && !c.Rollout.Back && !w.hasRoom(c, s, leaves) {
+		w.fail("stateful-has-successor", "%s is stopped, and its successor does not fit", i.ID)
+	}
+}
+
+// checkSecondStart checks a container that starts for the second time.
+func (w *world) checkSecondStart(b *box) {
+	p, _ := w.latest.Pairs.Get(b.definition.Name)
+	i, _ := w.latest.Instances.Get(b.instance)
+	replaceable := p.Sync == state.SyncOn && p.Primary == b.host.name && i.Role == state.RoleServing
+	if b.definition.Once() || replaceable {
+		w.fail("restarts-are-safe", "%s starts again on %s", b.instance, b.host.name)
+	}
+}
