@@ -22,7 +22,11 @@ func (s BackupSettings) Store() string {
 	if err != nil || u.Host == "" {
 		return cmp.Or(s.S3Endpoint, "AWS")
 	}
-	return strings.ToLower(u.Host) + strings.TrimRight(u.Path, "/")
+	defaultPort := ":443"
+	if u.Scheme == "http" {
+		defaultPort = ":80"
+	}
+	return strings.TrimSuffix(strings.ToLower(u.Host), defaultPort) + strings.TrimRight(u.Path, "/")
 }
 
 // Unavailable reports whether all copies of the backup are absent.

@@ -75,8 +75,10 @@ func (p *pruned) wanted() string {
 
 func TestChangeOfEndpoint(t *testing.T) {
 	p, dump := newStored(t)
-	if warning := p.storeAt("http://OLD.test/"); warning != "" || p.wanted() != "" {
-		t.Errorf("another spelling of the endpoint warns %q and wants %q", warning, p.wanted())
+	for _, spelling := range []string{"http://OLD.test/", "https://old.test:443", "http://old.test:80"} {
+		if warning := p.storeAt(spelling); warning != "" || p.wanted() != "" {
+			t.Errorf("%s warns %q and wants %q", spelling, warning, p.wanted())
+		}
 	}
 	if warning := p.storeAt("https://new.test"); !strings.Contains(warning, "old.test") || p.wanted() == "" {
 		t.Errorf("the change warns %q and wants %q", warning, p.wanted())

@@ -165,6 +165,7 @@ func (cmd ReportSlowStart) apply(ch *change) error {
 	}
 	i.SlowStart = cmd.Reason
 	ch.Instances = ch.Instances.Put(i.ID, i)
+	ch.recordWriter(i.ID)
 	return nil
 }
 

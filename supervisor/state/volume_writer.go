@@ -43,10 +43,15 @@ func savesNothing(args []string) bool {
 	return set && save == "" && (appendOnly == "no" || appendOnly == "" && !configured)
 }
 
-// newlyWritten returns the records that do not name an instance as their writer yet, with that
-// writer. An instance counts once it is ready: a server that rejects the files also starts.
+// hasOpenedFiles reports whether an instance is ready or has outlasted its start timeout. A server
+// that rejects the files also starts, but it exits.
+func (i Instance) hasOpenedFiles() bool {
+	return i.Phase == Ready || i.Phase == Starting && i.SlowStart != ""
+}
+
+// newlyWritten returns the records that do not name an instance as their writer yet, with that writer.
 func (c Cluster) newlyWritten(i Instance) (all []Storage) {
-	if i.Phase != Ready || i.Role != RoleServing || !c.Supports(stateformat.DataFacts) {
+	if !i.hasOpenedFiles() || i.Role != RoleServing || !c.Supports(stateformat.DataFacts) {
 		return nil
 	}
 	for _, s := range c.currentStorage(i.Service) {
@@ -55,7 +60,7 @@ func (c Cluster) newlyWritten(i Instance) (all []Storage) {
 		}
 		if own, known := c.OwnDefinition(i); known && (own.Stateful || own.isDatabase()) && (s.Anonymous || s.mountedIn(own.Container)) {
 			// Instances that share storage would take turns as its writer.
-			if other, exists := c.Instances.Get(s.Writer.Instance); exists && other.Phase == Ready && other.Host == i.Host {
+			if other, exists := c.Instances.Get(s.Writer.Instance); exists && other.hasOpenedFiles() && other.Host == i.Host {
 				continue
 			}
 			s.Writer = own.Writer()

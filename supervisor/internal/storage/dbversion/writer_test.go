@@ -71,3 +71,16 @@ func TestSupersededReleaseRemainsTheWriter(t *testing.T) {
 	s.commit(state.FinishTask{ID: task.ID, Service: "db"})
 	s.wantRollback(true)
 }
+
+func TestServerThatKeepsRunningIsTheWriter(t *testing.T) {
+	s := &server{t, state.New()}
+	s.commit(state.CreateCluster{ID: "c"}, state.RegisterHost{Name: "a", Format: state.Format})
+	s.deploy(mysqlSpec("8.0"), state.Ready)
+	s.commit(state.FinishRollout{Revision: 1})
+	s.deploy(mysqlSpec("8.4"), state.Starting)
+	id, _, _ := s.c.Instances.First()
+	s.commit(state.ReportSlowStart{ID: id, Reason: "the health check's command is missing"})
+	s.wantRollback(false)
+	s.deploy(mysqlSpec("8.4", "--typo"), state.Starting)
+	s.wantRollback(false)
+}
