@@ -1,7 +1,9 @@
 package tasks
 
 import (
+	"context"
 	"errors"
+	"net/http/httptest"
 	"os"
 	"strings"
 	"testing"
@@ -60,4 +62,21 @@ func TestUpgradeRepairsRewrittenTimes(t *testing.T) {
 	if r, err := o.audit(); err != nil || !r.Began.Equal(want.Began) || !r.Ended.Equal(want.Ended) {
 		t.Errorf("the record is %+v, want the times of %+v: %v", r, want, err)
 	}
+}
+
+func TestBackupsAreFoundAtNewEndpointWithoutTheirHost(t *testing.T) {
+	o := newOutage(t)
+	replica := httptest.NewServer(gofakes3.New(o.objects, gofakes3.WithLogger(gofakes3.DiscardLog())).Server())
+	defer replica.Close()
+	spec := o.c.Spec
+	spec.Hash, spec.Backup.S3Endpoint = "2", replica.URL
+	o.commit(state.LoseHost{Name: "a"}, state.SetSpec{Spec: spec, Base: spec.Revision, BackedUp: true})
+	if o.c.Recoverable("db") {
+		t.Fatal("the backups count as available in a store that was never listed")
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	done := make(chan struct{})
+	go func() { defer close(done); o.b.witness().Watch(ctx) }()
+	defer func() { cancel(); <-done }()
+	o.until(t, func(c state.Cluster) bool { return len(c.RecoveryBackups("db", "b")) == 3 })
 }

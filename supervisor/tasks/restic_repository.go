@@ -301,6 +301,11 @@ func (r repository) forget(ctx context.Context, c state.Cluster, target backup.S
 		if len(s.Tags) != 1 || !strings.HasPrefix(s.Tags[0], p.Service+"-") || !c.Explains(t.Service, s.Tags[0]) {
 			continue
 		}
+		// A missing manifest may return, for example while the objects are being copied to a new store.
+		record, _ := c.Backups.Get(state.BackupKey(t.Service, s.Tags[0]))
+		if _, absent := record.Absent[target.String()]; absent {
+			continue
+		}
 		if _, err := backup.ReadManifest(ctx, target, p, s.Tags[0]); slices.Contains(t.Backups, s.Tags[0]) || errors.Is(err, fs.ErrNotExist) {
 			old = append(old, s.ID)
 		}

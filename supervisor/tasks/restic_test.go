@@ -141,3 +141,16 @@ func TestResticReachesABucketAsTheDaemonDoes(t *testing.T) {
 		}
 	}
 }
+
+func TestResticKeepsTheSnapshotOfAnAbsentBackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newSigningFixture(t)
+		restic, repositories := f.withRestic()
+		absent := state.BackupRecord{ID: state.BackupID("db", time.Now(), 98), Service: "db", Absent: map[string]string{f.dirs[0]: ""}}
+		f.c.Backups = f.c.Backups.Put(state.BackupKey("db", absent.ID), absent)
+		restic.snapshots = append(restic.snapshots, resticSnapshot{"absent", []string{absent.ID}})
+		if cmd := f.prune(f.backup); cmd.Error != "" || !slices.Equal(restic.forgotten[repositories[0]], []string{"expired"}) {
+			t.Errorf("the prune ended with %+v, and restic forgot %v", cmd, restic.forgotten)
+		}
+	})
+}

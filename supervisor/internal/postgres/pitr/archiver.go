@@ -170,8 +170,9 @@ func (v *Archiver) addArchiveWork(all map[string]func(context.Context), c state.
 		all["prune "+a.Service] = func(ctx context.Context) { v.prune(ctx, a.Service) }
 	}
 	for _, h := range a.Chains {
-		if len(h.Bases) > 0 && keeperOf(c, a.Service, h) == v.Host && c.Supports(stateformat.DataFacts) {
-			all[fmt.Sprint("audit ", h.ID, c.BackupSettingsOf(a.Service))] = func(ctx context.Context) { v.watchFiles(ctx, a.Service, h.ID) }
+		if every := auditInterval(c, a.Service, h, v.Host); every > 0 {
+			key := fmt.Sprint("audit ", h.ID, c.BackupSettingsOf(a.Service), every)
+			all[key] = func(ctx context.Context) { v.watchFiles(ctx, a.Service, h.ID, every) }
 		}
 		if !v.spools(c, a.Service, h) {
 			continue

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/internal/storage/witness"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -26,10 +27,24 @@ func keeperOf(c state.Cluster, service string, h state.Chain) string {
 	return h.Receiver
 }
 
+// auditInterval returns how often a host compares a chain with its targets, or 0 for never.
+func auditInterval(c state.Cluster, service string, h state.Chain, host string) time.Duration {
+	absent := slices.ContainsFunc(h.Bases, func(b state.BaseBackup) bool { return b.Absent && !b.Expired }) ||
+		slices.ContainsFunc(h.Gaps, func(g state.WALGap) bool { return g.Absent })
+	switch {
+	case len(h.Bases) == 0 || !c.Supports(stateformat.DataFacts):
+	case keeperOf(c, service, h) == host:
+		return auditEvery
+	case absent && h.InBuckets() && witness.StandsIn(c, service, host):
+		return auditRetry
+	}
+	return 0
+}
+
 // watchFiles compares a chain with its targets at intervals, until ctx is canceled.
-func (v *Archiver) watchFiles(ctx context.Context, service, chain string) {
+func (v *Archiver) watchFiles(ctx context.Context, service, chain string, every time.Duration) {
 	for wait := time.Duration(0); v.pause(ctx, wait, nil); {
-		wait = auditEvery
+		wait = every
 		if err := v.audit(ctx, service, chain); err != nil && ctx.Err() == nil {
 			wait = auditRetry
 			v.Log.WarnContext(ctx, "cannot compare a WAL archive with the state, retrying", "service", service, "err", err)

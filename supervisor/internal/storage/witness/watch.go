@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/backup"
@@ -35,8 +36,12 @@ func (w Witness) Watch(ctx context.Context) {
 			wait = checkEvery
 			for _, service := range w.watched(c) {
 				input := fmt.Sprint(c.BackupSettingsOf(service), c.For(service).Spec.BackupOf(service).To, c.Supports(stateformat.DataFacts))
+				check := w.checkService
+				if StandsIn(c, service, w.Host) {
+					check, input = w.findAbsent, input+" without its host"
+				}
 				if !time.Now().Before(due[service]) || checked[service] != input {
-					pause := w.checkService(ctx, c, service)
+					pause := check(ctx, c, service)
 					due[service], checked[service] = time.Now().Add(pause), input
 				}
 				wait = min(wait, time.Until(due[service]))
@@ -51,17 +56,41 @@ func (w Witness) Watch(ctx context.Context) {
 	}
 }
 
-// watched returns the services whose backups this host takes.
+// StandsIn reports whether a host must look for the absent files of a service, because the host with
+// the data is lost. A recovery needs them if the S3 endpoint was changed, for example to a replica.
+func StandsIn(c state.Cluster, service, host string) bool {
+	home, _ := c.Homes.Get(service)
+	h, _ := c.Hosts.Get(home.Host)
+	return h.IsLost() && host != h.Name && !c.InPool(host)
+}
+
+// watched returns the services whose backups this host takes, or whose absent backups it looks for.
 func (w Witness) watched(c state.Cluster) []string {
 	if !c.Supports(stateformat.Stages) {
 		return nil
 	}
 	return slices.DeleteFunc(c.BackedUp(), func(service string) bool {
+		if StandsIn(c, service, w.Host) {
+			return !slices.ContainsFunc(slices.Collect(c.BackupsOf(service)), func(r state.BackupRecord) bool { return len(r.Absent) > 0 })
+		}
 		if home, placed := c.Homes.Get(service); placed {
 			return home.Host != w.Host
 		}
 		return plan.ServingHost(c, service) != w.Host
 	})
+}
+
+// findAbsent audits the buckets of another host's service, and returns the time until the next audit.
+func (w Witness) findAbsent(ctx context.Context, c state.Cluster, service string) time.Duration {
+	for _, name := range c.For(service).Spec.BackupOf(service).To {
+		if !strings.HasPrefix(name, "s3://") {
+			continue
+		}
+		if err := w.Audit(ctx, c, service, w.Target(c.BackupSettingsOf(service), name, 0)); err != nil && ctx.Err() == nil {
+			w.Log.WarnContext(ctx, "cannot look for the backups of a lost host, retrying", "service", service, "err", err)
+		}
+	}
+	return checkRetry
 }
 
 // checkService checks all targets of a service, and returns the time until the next check.
