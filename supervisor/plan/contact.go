@@ -77,9 +77,13 @@ func checkContact(d *draft) {
 const silentRunGrace = 2 * time.Minute
 
 // endSilentRuns fails the runs of scheduled jobs whose host stays lost, so that the schedule continues.
+// A job whose data is on that host cannot run elsewhere, so its run waits.
 func endSilentRuns(d *draft) {
 	for i := range d.Cluster.Instances.Values() {
 		if i.Role != state.RoleJob || !i.Active() || !d.Cluster.OnLostHost(i) || !definitionOf(d.Cluster, i).Scheduled() {
+			continue
+		}
+		if d.Cluster.HoldsData(i) || d.Cluster.HomeOf(serviceOf(d.Cluster, i.Service)) == i.Host {
 			continue
 		}
 		h, _ := d.Cluster.Hosts.Get(i.Host)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -276,13 +277,18 @@ func (r *round) vacateExcess() {
 }
 
 // deleteLostMachine frees one slot for a replacement, unless a slot is about to become free.
+// A machine that may still be running a migration is spared.
 func deleteLostMachine(d *draft) {
+	migrates := func(i state.Instance) bool {
+		return i.Role == state.RoleJob && i.Active() && !definitionOf(d.Cluster, i).Scheduled()
+	}
 	lost := ""
 	for m := range d.Cluster.Machines.Values() {
 		if m.Phase == state.MachineDeleting {
 			return
 		}
-		if h, _ := d.Cluster.Hosts.Get(m.Name); h.IsLost() && d.Now.Sub(h.Lost) >= lostAtMaxAfter {
+		h, _ := d.Cluster.Hosts.Get(m.Name)
+		if h.IsLost() && d.Now.Sub(h.Lost) >= lostAtMaxAfter && !slices.ContainsFunc(d.Cluster.OnHost(m.Name), migrates) {
 			lost = m.Name
 		}
 	}

@@ -1,7 +1,9 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -55,7 +57,11 @@ func ChooseRollback(c state.Cluster, revision uint64, withData bool, now time.Ti
 	p.Command.Data = &state.RollbackData{}
 	for _, b := range p.Backups {
 		// The code must not be rolled back for a restore that can never start.
-		if home := c.HomeOf(c.Spec.Services[b.Service]); b.Unavailable() {
+		home := c.HomeOf(c.Spec.Services[b.Service])
+		if refusal := refuseOtherStore(c, target, b, home); refusal != nil {
+			return Rollback{}, refusal
+		}
+		if b.Unavailable() {
 			return Rollback{}, &Refusal{Reason: RefusalUnavailable, Message: b.Absence(), Hint: "see backup_missing in the runbooks"}
 		} else if home != "" && !b.ReadableOn(home) {
 			return Rollback{}, &Refusal{
@@ -67,6 +73,23 @@ func ChooseRollback(c state.Cluster, revision uint64, withData bool, now time.Ti
 		p.Discards = max(p.Discards, now.Sub(b.Began))
 	}
 	return p, nil
+}
+
+// refuseOtherStore rejects a backup that must be read from a bucket, if the rollback changes the store.
+// The backup is checked in the active store, but would be restored from the other one, which may be gone.
+func refuseOtherStore(c state.Cluster, target state.Release, b state.BackupRecord, home string) *Refusal {
+	store := target.Spec.Backup.Store()
+	inBucket := slices.ContainsFunc(slices.AppendSeq(slices.Clone(b.Copies), maps.Keys(b.Absent)), remote)
+	b.Copies = slices.DeleteFunc(slices.Clone(b.Copies), remote)
+	if store == c.Spec.Backup.Store() || !inBucket || b.ReadableOn(cmp.Or(home, b.Host)) {
+		return nil
+	}
+	return &Refusal{
+		Reason:  RefusalUnavailable,
+		Message: fmt.Sprintf("revision %d reverts the S3 endpoint to %s, where %s has not been checked", target.Revision, store, b.ID),
+		Hint: fmt.Sprintf("if %s has the backup, roll back without --with-data and then again with it; otherwise deploy the earlier "+
+			"file with the active endpoint and run supervisord backup restore %s", store, b.ID),
+	}
 }
 
 // rollbackWarnings returns what a rollback removes, and what it does not restore.

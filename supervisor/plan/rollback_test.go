@@ -315,3 +315,28 @@ func TestRollbackWithDataNeedsReadableBackup(t *testing.T) {
 		t.Errorf("the rollback has the error %v", err)
 	}
 }
+
+// The rollback also reverts the endpoint, so only a copy in a directory is readable both before and after it.
+func TestRollbackWithDataAcrossEndpoints(t *testing.T) {
+	for name, c := range map[string]struct {
+		copies  []string
+		absent  map[string]string
+		refused bool
+	}{
+		"only in the active store": {[]string{"s3://b"}, nil, true},
+		"only in the former store": {nil, map[string]string{"s3://b": "AWS"}, true},
+		"also in a directory":      {[]string{"/backups", "s3://b"}, nil, false},
+	} {
+		w := empty(t)
+		good := w.deployShop("v1")
+		w.release(shopAt("v2")...)
+		b, _ := w.FindBackup(w.startMigration("v2"))
+		w.finishRelease()
+		b.Copies, b.Absent, w.Spec.Backup.S3Endpoint = c.copies, c.absent, "https://new.test"
+		w.Backups = w.Backups.Put(state.BackupKey("db", b.ID), b)
+		_, err := plan.ChooseRollback(w.Cluster, good, true, w.now)
+		if (err != nil) != c.refused || c.refused && !strings.Contains(err.Error(), "reverts the S3 endpoint") {
+			t.Errorf("%s: the error is %v", name, err)
+		}
+	}
+}

@@ -123,3 +123,28 @@ func TestReturnedInstanceIsReusedOnlyIfNeeded(t *testing.T) {
 		})
 	}
 }
+
+// No other host could continue the schedule, so failing the run would only kill it.
+func TestScheduledRunWaitsWithItsData(t *testing.T) {
+	report := migration("v1", 1)
+	report.Job.Schedule, report.Stateful = "@hourly", true
+	w, _ := migratingOnLostHost(t, report, state.Format)
+	w.now = w.now.Add(10 * time.Minute)
+	r := plan.Round(plan.View{Now: w.now, Cluster: w.Cluster, Contact: map[string]time.Time{"b": w.now}, Grace: plan.DefaultGrace})
+	for _, s := range r.Steps {
+		if _, fails := s.Command.(state.Fail); fails {
+			t.Errorf("the round has %+v", s.Command)
+		}
+	}
+}
+
+func TestFullPoolKeepsSilentMachineWithMigration(t *testing.T) {
+	w := busyPool(t, state.HostPool{Max: 1})
+	machine := w.firstMachine().Name
+	w.deploy(migration("v1", 1))
+	w.must(state.Place{Service: "migrate", Slot: 1, Host: machine, Revision: "v1"}, state.LoseHost{Name: machine})
+	w.run(200)
+	if m, _ := w.Machines.Get(machine); m.Phase != state.MachineJoined || w.last.Pool.Reason != plan.PoolAtMax {
+		t.Errorf("the machine is %q, and the decision is %+v", m.Phase, w.last.Pool)
+	}
+}

@@ -19,9 +19,9 @@ func (v View) job(name string) (all []Problem) {
 		return nil
 	}
 	run, _ := v.Cluster.Jobs.Get(name)
-	running := false
+	running, silent := false, false
 	for i := range v.Cluster.InRole(name, state.RoleJob) {
-		running = running || i.Active()
+		running, silent = running || i.Active(), silent || i.Active() && v.Cluster.OnLostHost(i)
 	}
 	if run.State == state.JobFailed {
 		all = append(all, Problem{
@@ -32,7 +32,7 @@ func (v View) job(name string) (all []Problem) {
 	if p, missed := v.missedRun(name, run, running); missed {
 		return append(all, p)
 	}
-	if run.State == "" && !running && v.Pending[name] != "" {
+	if run.State == "" && (!running || silent) && v.Pending[name] != "" {
 		all = append(all, v.pending(name))
 	}
 	return all

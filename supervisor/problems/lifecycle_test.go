@@ -54,6 +54,12 @@ func TestLifecycleProblems(t *testing.T) {
 			addJob(v, hourly, state.JobRun{Next: now.Add(time.Hour)})
 			v.Pending = map[string]string{"task": "no host has enough memory"}
 		}, []problems.Key{problems.ActionPending}},
+		{"migration is on a lost host", func(v *problems.View) {
+			addJob(v, state.Job{}, state.JobRun{Due: earlier})
+			put(&v.Cluster, state.Instance{Service: "task", Host: "b", Role: state.RoleJob, Phase: state.Ready})
+			host(v, func(h *state.Host) { h.Lost = now })
+			v.Pending = map[string]string{"task": "task-1 may still be running"}
+		}, []problems.Key{problems.HostLost, problems.ActionPending}},
 		{"workers keep being killed", func(v *problems.View) { killWorkers(v, 0, time.Minute, 5*time.Minute) }, []problems.Key{problems.OutOfMemory}},
 		{"workers are rarely killed", func(v *problems.View) { killWorkers(v, 0, time.Minute, time.Hour) }, nil},
 		{"workers of a replaced instance were killed", func(v *problems.View) {
