@@ -201,6 +201,11 @@ func (r backupRunner) read(ctx context.Context, c state.Cluster, t state.Task) (
 	if err := r.work(ctx, t); err != nil {
 		return storedBackup{}, err
 	}
+	return r.open(c, t)
+}
+
+// open is read without the time that it takes.
+func (r backupRunner) open(c state.Cluster, t state.Task) (storedBackup, error) {
 	defer r.model.lock()()
 	record, _ := c.FindBackup(t.Backup)
 	if p, isPoint := state.ParsePoint(t.Backup); isPoint {
@@ -215,7 +220,15 @@ func (r backupRunner) read(ctx context.Context, c state.Cluster, t state.Task) (
 
 // readFor is read for a restore into the task's service as spec defines it.
 func (r backupRunner) readFor(ctx context.Context, c state.Cluster, t state.Task, spec state.Spec) (storedBackup, error) {
-	b, err := r.read(ctx, c, t)
+	if err := r.work(ctx, t); err != nil {
+		return storedBackup{}, err
+	}
+	return r.openFor(c, t, spec)
+}
+
+// openFor is readFor without the time that it takes.
+func (r backupRunner) openFor(c state.Cluster, t state.Task, spec state.Spec) (storedBackup, error) {
+	b, err := r.open(c, t)
 	record, _ := c.FindBackup(t.Backup)
 	if into := spec.BackupOf(t.Service); err == nil && (into == nil || into.Engine != record.Engine) {
 		err = fmt.Errorf("%s has no x-backup key with the engine of %s", t.Service, t.Backup)
@@ -387,7 +400,7 @@ func (r backupRunner) recover(ctx context.Context, c state.Cluster, t state.Task
 	if t.From != "" {
 		return r.rebuild(ctx, c, t)
 	}
-	b, err := r.readFor(ctx, c, t, c.Spec)
+	b, err := r.openFor(c, t, c.Spec)
 	if err != nil {
 		return err
 	}
@@ -399,7 +412,7 @@ func (r backupRunner) recover(ctx context.Context, c state.Cluster, t state.Task
 	}
 	places := b.assign(c.Spec.BackedUpStorage(t.Service))
 	if b.ofDatabase {
-		places = []restoredPlace{{mountAt(c.Spec.DataOf(t.Service), postgresDirectory), fileTree{"": {writes: b.contents()}}}}
+		places = []restoredPlace{{mountAt(c.Spec.DataOf(t.Service), postgresDirectory), nil}}
 	}
 	if len(places) == 0 {
 		return errors.New("nothing to restore")
@@ -411,6 +424,10 @@ func (r backupRunner) recover(ctx context.Context, c state.Cluster, t state.Task
 	for _, p := range places {
 		if !b.ofDatabase && !slices.ContainsFunc(reserved, func(m state.Mount) bool { return m.Source == p.mount.Source }) {
 			continue
+		}
+		if b.ofDatabase {
+			// A dump is loaded into whatever another service has written to the storage meanwhile.
+			p.files = fileTree{"": {writes: b.contents().union(r.contents(p.mount))}}
 		}
 		r.diskOf(pathOf(p.mount)).replace(pathOf(p.mount), p.files)
 		for _, m := range plan.LeftToDatabases(c, t.Service, r.name) {
