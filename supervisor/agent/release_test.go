@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/agent/agenttest"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -57,4 +58,23 @@ func TestRunWhoseJobChangedBeforeItsLaunchIsReported(t *testing.T) {
 			t.Errorf("the run is no longer due: %+v", run)
 		}
 	})
+}
+
+// One of the outages falls between the start of the container and its inspection.
+func TestOutageDuringLaunchNeitherFailsNorRepeatsMigration(t *testing.T) {
+	runs := func(agent.Launch) agenttest.Behaviour { return agenttest.Behaviour{EndsAfter: 5 * time.Second} }
+	for delay := time.Duration(0); delay < 350*time.Millisecond; delay += 10 * time.Millisecond {
+		onHost(t, agenttest.Options{Behave: runs}, agenttest.BalancerOptions{}, func(r *rig) {
+			r.release(func(all map[string]state.Service) {
+				all["migrate"] = state.Service{Name: "migrate", Hash: "m1", Replicas: 1, Job: &state.Job{Attempts: 1}}
+			})
+			id := r.place("migrate", 1)
+			time.Sleep(delay)
+			r.engine.Restart(2*time.Second, true)
+			r.until(time.Minute, "the end of "+id, func() bool { return !r.instance(id).Active() })
+			if started := r.did(agenttest.Started); r.phase(id) != state.Done || len(started) != 1 {
+				t.Errorf("after an outage at %s, the run is %q and has started %d times", delay, r.phase(id), len(started))
+			}
+		})
+	}
 }

@@ -121,6 +121,14 @@ func (p *preparer) again() { p.set(0) }
 var errNewerDefinition = errors.New("the service has a newer definition; the instance will be replaced")
 
 func (a *Agent) launch(ctx context.Context, c state.Cluster, i state.Instance) error {
+	// An outage of Docker can hide that a migration has started, so it neither fails nor starts again.
+	own, _ := c.OwnDefinition(i)
+	migration := i.Role == state.RoleJob && !own.Scheduled()
+	if migration {
+		if started, err := a.hasStarted(ctx, i); started || err != nil {
+			return err
+		}
+	}
 	s, ok := c.Startable(i)
 	if !ok && i.Role == state.RoleJob {
 		// Only this host can tell that the run has not started, so the leader leaves it alone.
@@ -150,7 +158,7 @@ func (a *Agent) launch(ctx context.Context, c state.Cluster, i state.Instance) e
 		return err
 	}
 	container, err := a.create(ctx, c, s, i)
-	if errors.Is(err, ErrCutOff) || errors.Is(err, errOwnerNotRunning) {
+	if errors.Is(err, ErrCutOff) || errors.Is(err, errOwnerNotRunning) || migration && errors.Is(err, ErrUnavailable) {
 		return err
 	}
 	if err != nil {
@@ -165,6 +173,16 @@ func (a *Agent) launch(ctx context.Context, c state.Cluster, i state.Instance) e
 	}
 	a.view.put(container, time.Now())
 	return a.commit(ctx, observed(i, state.Starting, container))
+}
+
+// hasStarted lists the containers, and reports whether an earlier launch has started one for an instance.
+func (a *Agent) hasStarted(ctx context.Context, i state.Instance) (bool, error) {
+	if err := a.relist(ctx); err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(a.Containers(), func(c Container) bool {
+		return c.Instance == i.ID && (c.Running || !c.StartedAt.IsZero())
+	}), nil
 }
 
 // observed returns the command that reports that an instance has reached a
