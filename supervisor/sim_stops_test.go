@@ -10,7 +10,7 @@ import (
 //
 //   - stateful-not-interrupted: no health check stops a stateful instance, and no release stops one that is
 //     still opening its data.
-//   - stateful-has-successor: no release stops a stateful instance for one that does not fit.
+//   - stateful-has-successor: no release of the main project stops a stateful instance for one that does not fit.
 //   - last-instance-kept: no health check takes the last instance away from a service.
 //   - task-not-displaced: a task ends only with its own result.
 //   - restarts-are-safe: a host without a leader starts neither a job again, nor a primary that may have been replaced.
@@ -52,7 +52,7 @@ func (w *world) checkStatefulDrain(c state.Cluster, s state.Service, i state.Ins
 	leaves := func(other state.Instance) bool {
 		return other.Service == s.Name || !other.Active() || isDisplaceable(c, other)
 	}
-	if w.works(i) && s.Stateful && !c.Rollout.Back && !w.hasRoom(c, s, leaves) {
+	if w.works(i) && s.Stateful && s.Project == "" && !c.Rollout.Back && !w.hasRoom(c, s, leaves) {
 		w.fail("stateful-has-successor", "%s is stopped, and its successor does not fit", i.ID)
 	}
 }

@@ -32,7 +32,7 @@ func ownedBy() map[string][]string {
 		"github.com/shirou/gopsutil":          {"supervisor/sample"},
 		"github.com/compose-spec":             {"supervisor/compose"},
 		"github.com/fsnotify":                 {"supervisor/compose/watch"},
-		"go.yaml.in/yaml":                     {"supervisor/compose"},
+		"go.yaml.in/yaml":                     {"supervisor/compose", "test/internal/mutants"},
 		"github.com/prometheus/client_golang": {"supervisor/api"},
 		"github.com/prometheus/client_model":  {"supervisor/appmetric"},
 		"github.com/prometheus/common":        {"supervisor/appmetric"},

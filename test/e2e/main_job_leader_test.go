@@ -19,6 +19,7 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/internal/demo"
+	"github.com/supervisord/supervisord/internal/rig"
 	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -62,6 +63,15 @@ func startThree(t *testing.T) map[string]*site {
 	t.Cleanup(func() {
 		for _, s := range hosts {
 			if err := s.Kill(); err != nil {
+				t.Error(err)
+			}
+			// A host's local proxies keep the network in use, which the first site removes.
+			label := "label=io.supervisord.relay=" + filepath.Join(s.Dir, "state", "links")
+			ids, err := rig.Docker(s.ctx, "ps", "-aq", "--filter", label)
+			if proxies := strings.Fields(ids); err == nil && len(proxies) > 0 {
+				_, err = rig.Docker(s.ctx, append([]string{"rm", "-f"}, proxies...)...)
+			}
+			if err != nil {
 				t.Error(err)
 			}
 		}

@@ -1,0 +1,79 @@
+package e2e_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/supervisor/api"
+	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/test/internal/script"
+)
+
+// A daemon is down for longer than the grace period, while its containers keep running.
+func TestSilentHostKeepsWhatItRuns(t *testing.T) {
+	testenv.CI(t)
+	hosts := startThree(t)
+	_, image := build(t)
+	g := &gated{site: hosts["a"], control: script.New(t), image: image, job: "silent-migrate"}
+	silence := func(host string, meanwhile func()) {
+		t.Helper()
+		for name, other := range hosts {
+			if name != host {
+				g.site = other
+			}
+		}
+		if err := hosts[host].Kill(); err != nil {
+			t.Fatal(err)
+		}
+		g.hostIs(host, "lost")
+		meanwhile()
+		if err := hosts[host].Start(g.ctx); err != nil {
+			t.Fatal(err)
+		}
+		g.hostIs(host, "ready")
+	}
+
+	const onEachHost = "    deploy: {mode: global, update_config: {monitor: 1s}}\n"
+	g.control.Open("migrate-v1")
+	g.deploys(g.migrating("v1", onEachHost), 0, "is healthy")
+	kept := g.servedBy(3, "v1")[0]
+	silence(kept.Host, func() {})
+	g.eventually("wait until "+kept.ID+" serves again", func() string {
+		if all := g.servedBy(3, "v1"); !slices.ContainsFunc(all, func(i state.Instance) bool { return i.Container == kept.Container }) {
+			return fmt.Sprintf("%+v serve", all)
+		}
+		return ""
+	})
+
+	g.deploys(g.migrating("v2", onEachHost), 0, "revision 3", "--detach")
+	const started = "start v1, end v1, start v2"
+	g.notes(started)
+	migration := g.soleInstance(g.job, state.Ready)
+	silence(migration.Host, func() {
+		if !slices.ContainsFunc(g.instances(), func(i api.Instance) bool { return i.ID == migration.ID && i.Phase == api.PhaseLost }) {
+			t.Errorf("invariant: %s has been given up: %+v", migration.ID, g.instances())
+		}
+	})
+	g.control.Open("migrate-v2")
+	g.notes(started + ", end v2")
+	g.event(state.EventReleaseHealthy, "revision 3")
+	g.servedBy(3, "v2")
+	g.notes(started + ", end v2")
+}
+
+// hostIs waits until a host has a state.
+func (s *site) hostIs(name, want string) {
+	s.t.Helper()
+	s.eventually("wait until "+name+" is "+want, func() string {
+		status, err := s.Client.Status(s.ctx)
+		if err != nil {
+			return err.Error()
+		}
+		if !slices.ContainsFunc(status.Hosts, func(h api.Host) bool { return h.Name == name && string(h.State) == want }) {
+			return fmt.Sprintf("%+v", status.Hosts)
+		}
+		return ""
+	})
+}
