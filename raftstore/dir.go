@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/hashicorp/raft-wal/metadb"
+
+	"github.com/supervisord/supervisord/internal/durable"
 )
 
 // Files in a data directory. The Raft library stores the snapshots in
@@ -44,7 +46,7 @@ func openDirectory(c Config, rc *raft.Config) (d *directory, err error) {
 			d = nil
 		}
 	}()
-	if err := os.MkdirAll(filepath.Join(c.Dir, logDir), 0o700); err != nil {
+	if err := durable.MkdirAll(filepath.Join(c.Dir, logDir)); err != nil {
 		return d, err
 	}
 	// A preexisting directory may be accessible to other users.
@@ -71,7 +73,11 @@ func openDirectory(c Config, rc *raft.Config) (d *directory, err error) {
 	if err != nil {
 		return d, fmt.Errorf("snapshots: %w", err)
 	}
-	d.Snapshots = privateSnapshots{snapshots, filepath.Join(c.Dir, "snapshots")}
+	snapshotDir := filepath.Join(c.Dir, "snapshots")
+	d.Snapshots = privateSnapshots{snapshots, snapshotDir}
+	if err := d.repair(snapshotDir); err != nil {
+		return d, err
+	}
 	return d, restrict(c.Dir)
 }
 
@@ -121,7 +127,7 @@ func serverID(path, wanted string) (string, error) {
 		if wanted == "" {
 			wanted = strings.ToLower(rand.Text())[:16]
 		}
-		return wanted, writeDurable(path, []byte(wanted+"\n"))
+		return wanted, durable.WriteFile(path, []byte(wanted+"\n"), 0o600)
 	case err != nil:
 		return "", err
 	case id == "":
@@ -130,29 +136,4 @@ func serverID(path, wanted string) (string, error) {
 		return "", fmt.Errorf("%s contains %q, but the configuration has %q: a server's ID cannot change", path, id, wanted)
 	}
 	return id, nil
-}
-
-// writeDurable writes a file atomically and durably.
-func writeDurable(path string, data []byte) (err error) {
-	f, err := os.CreateTemp(filepath.Dir(path), ".new-*")
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, os.Remove(f.Name()))
-		}
-	}()
-	_, err = f.Write(data)
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err = os.Rename(f.Name(), path); err != nil {
-		return err
-	}
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }

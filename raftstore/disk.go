@@ -66,7 +66,28 @@ func (d *disk) DeleteRange(low, high uint64) error {
 func (d *disk) Set(key, value []byte) error { return d.end(d.WAL.Set(key, value)) }
 
 // SetUint64 implements raft.StableStore.
-func (d *disk) SetUint64(key []byte, value uint64) error { return d.end(d.WAL.SetUint64(key, value)) }
+func (d *disk) SetUint64(key []byte, value uint64) error {
+	// The library stores the unchanged term at each start, in the goroutine of Open, which must not exit.
+	if stored, err := d.GetUint64(key); err == nil && stored == value && !d.hasFailed() {
+		return nil
+	}
+	err := d.WAL.SetUint64(key, value)
+	if string(key) == termKey && value == bootstrapTerm {
+		// The library returns this error to Bootstrap, which would otherwise wait forever.
+		return d.fail(err)
+	}
+	return d.end(err)
+}
+
+// hasFailed reports whether a write has failed, after which a value may be readable but not durable.
+func (d *disk) hasFailed() bool {
+	select {
+	case <-d.failed:
+		return true
+	default:
+		return false
+	}
+}
 
 // fail records the first error.
 func (d *disk) fail(err error) error {

@@ -9,9 +9,6 @@ import (
 // ServerID returns the ID of the server whose data is in dir, and generates one
 // if there is none. Open uses the same ID.
 func ServerID(dir string) (string, error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return "", fmt.Errorf("server id: %w", err)
-	}
 	id, err := serverID(filepath.Join(dir, idFile), "")
 	if err != nil {
 		return "", fmt.Errorf("server id: %w", err)

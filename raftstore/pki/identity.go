@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/google/renameio/v2"
+	"github.com/supervisord/supervisord/internal/durable"
 )
 
 // identityFile holds the key, the certificate and the CA together, so that they
@@ -91,29 +91,14 @@ func (i Identity) TLS() (tls.Certificate, *x509.CertPool, error) {
 
 // Save writes the identity to a directory that only its owner can read.
 func (i Identity) Save(dir string) error {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("save the identity: %w", err)
-	}
 	var text []byte
 	for _, part := range [][]byte{i.Key, i.Cert, i.CA} {
 		text = append(text, part...)
 	}
-	if err := renameio.WriteFile(filepath.Join(dir, identityFile), text, 0o600); err != nil {
-		return fmt.Errorf("save the identity: %w", err)
-	}
-	if err := syncDirectory(dir); err != nil {
+	if err := durable.WriteFile(filepath.Join(dir, identityFile), text, 0o600); err != nil {
 		return fmt.Errorf("save the identity: %w", err)
 	}
 	return nil
-}
-
-// syncDirectory makes a rename in dir durable.
-func syncDirectory(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }
 
 // LoadIdentity reads an identity written by Save. The error wraps

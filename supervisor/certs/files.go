@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"github.com/google/renameio/v2"
+
+	"github.com/supervisord/supervisord/internal/durable"
 )
 
 // Files manages the certificate files that nginx reads, in a directory
@@ -56,15 +58,12 @@ func (f *Files) put(name string, chain, key []byte) (Pair, error) {
 	if f.whole(p) {
 		return p, nil
 	}
-	if err := os.MkdirAll(f.dir, 0o700); err != nil {
-		return Pair{}, fmt.Errorf("write a certificate: %w", err)
-	}
 	// Write the chain last, so that its presence means the pair is complete.
 	for _, w := range []struct {
 		path string
 		data []byte
 	}{{p.Key, key}, {p.Chain, chain}} {
-		if err := renameio.WriteFile(w.path, w.data, 0o600); err != nil {
+		if err := durable.WriteFile(w.path, w.data, 0o600); err != nil {
 			return Pair{}, fmt.Errorf("write a certificate: %w", err)
 		}
 	}

@@ -14,8 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/google/renameio/v2"
-
+	"github.com/supervisord/supervisord/internal/durable"
 	"github.com/supervisord/supervisord/raftstore/pki"
 )
 
@@ -120,7 +119,7 @@ func (o *Own) issue(a pki.Authority, at net.IP) error {
 		return err
 	}
 	if !bytes.Equal(a.Cert, o.issuer) {
-		if err := renameio.WriteFile(o.CAFile(), a.Cert, 0o644); err != nil {
+		if err := durable.WriteFile(o.CAFile(), a.Cert, 0o644); err != nil {
 			return err
 		}
 	}
@@ -147,5 +146,5 @@ func (o *Own) authority() (pki.Authority, error) {
 	if err != nil {
 		return a, err
 	}
-	return a, renameio.WriteFile(path, slices.Concat(a.Key, a.Cert), 0o600)
+	return a, durable.WriteFile(path, slices.Concat(a.Key, a.Cert), 0o600)
 }

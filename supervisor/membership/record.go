@@ -8,8 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/google/renameio/v2"
-
+	"github.com/supervisord/supervisord/internal/durable"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -69,10 +68,7 @@ func (m Record) Write(stateDir string) error {
 	if err != nil {
 		return fmt.Errorf("membership: %w", err)
 	}
-	if err := os.MkdirAll(stateDir, 0o700); err != nil {
-		return fmt.Errorf("membership: %w", err)
-	}
-	if err := renameio.WriteFile(filepath.Join(stateDir, membershipFile), append(data, '\n'), 0o600); err != nil {
+	if err := durable.WriteFile(filepath.Join(stateDir, membershipFile), append(data, '\n'), 0o600); err != nil {
 		return fmt.Errorf("membership: %w", err)
 	}
 	return nil

@@ -16,7 +16,7 @@ import (
 	"path/filepath"
 	"regexp"
 
-	"github.com/google/renameio/v2"
+	"github.com/supervisord/supervisord/internal/durable"
 )
 
 // Size is the size of an AES-256 key in bytes.
@@ -59,10 +59,7 @@ func (r *Ring) Add(key []byte) (id string, err error) {
 	}
 	sum := sha256.Sum256(append([]byte("supervisord key id\x00"), key...))
 	id = hex.EncodeToString(sum[:8])
-	if err := os.MkdirAll(r.dir, 0o700); err != nil {
-		return "", fmt.Errorf("store a key: %w", err)
-	}
-	if err := renameio.WriteFile(filepath.Join(r.dir, id), key, 0o600); err != nil {
+	if err := durable.WriteFile(filepath.Join(r.dir, id), key, 0o600); err != nil {
 		return "", fmt.Errorf("store a key: %w", err)
 	}
 	return id, nil

@@ -97,6 +97,8 @@ func ciStages(c catalog, cores int) []stage {
 		{name: "sim", tier: tier, tests: sim.where(not(named("TestSimGenerated"))), flags: []string{"-sim.runs=25"}, parallel: cores, cpuBound: true},
 		// The check of the coverage needs the first 200 scenarios.
 		{name: "scenarios", tier: tier, tests: sim.where(named("TestSimGenerated")), flags: []string{"-sim.runs=200"}, parallel: cores, cpuBound: true},
+		// Under the race detector, these tests try only a sample of the file operations.
+		{name: "crashes", tier: tier, tests: c.where(named("TestCrashPoints.*")), parallel: 1},
 		raceStage("race", tier, c, 1, cores),
 		{name: "e2e", tier: tier, tests: c.where(in(endToEnd), of(testenv.TierUnit, tier)), parallel: cores + 1},
 		{name: "hosts", tier: tier, tests: c.where(in(machines), of(tier))},
@@ -122,6 +124,7 @@ func fullStages(c catalog, cores int) (all []stage) {
 	}
 	add(stage{name: "pure-full", tests: c.where(in(pure+"|"+commands), not(in("test/compat"))), parallel: cores, cpuBound: true})
 	add(stage{name: "compat-full", tests: c.where(in("test/compat")), parallel: cores, cpuBound: true})
+	add(stage{name: "crashes-full", tests: c.where(named("TestCrashPoints.*")), parallel: 1})
 	add(raceStage("race-full-1", tier, c.where(in("supervisor")), 10, cores))
 	add(raceStage("race-full-2", tier, c.where(not(in("supervisor"))), 10, cores))
 	add(stage{
