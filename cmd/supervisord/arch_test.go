@@ -357,7 +357,7 @@ func TestArchitectureRulesCanFail(t *testing.T) {
 		{"raft elsewhere", "dependencies", "supervisor", "a.go", `import "github.com/hashicorp/raft"`, "only raftstore may import"},
 		{"gopsutil elsewhere", "dependencies", "supervisor", "a.go", `import "github.com/shirou/gopsutil/v3/cpu"`, "only supervisor/sample may import"},
 		{"certmagic elsewhere", "dependencies", "supervisor", "a.go", `import "github.com/caddyserver/certmagic"`, "only supervisor/certs may import"},
-		{"YAML elsewhere", "dependencies", "cmd/supervisord", "a.go", `import "go.yaml.in/yaml/v4"`, "only supervisor/compose may import"},
+		{"YAML elsewhere", "dependencies", "cmd/supervisord", "a.go", `import "go.yaml.in/yaml/v4"`, "only supervisor/compose and test/"},
 		{"Prometheus elsewhere", "dependencies", "supervisor", "a.go", `import "github.com/prometheus/client_golang/prometheus"`, "only supervisor/api may import"},
 
 		{"a clock", "purity", "autoscale", "a.go", `import "time"; var x = time.Now()`, "uses time.Now"},

@@ -120,7 +120,8 @@ func TestArchLimitsCanFail(t *testing.T) {
 func unused(all []source, arrows, owners map[string][]string) []string {
 	imported := map[string][]string{}
 	for _, s := range all {
-		if !s.test() {
+		// The rule for dependencies applies to test helpers too.
+		if !strings.HasSuffix(s.file, "_test.go") {
 			imported[s.pkg] = append(imported[s.pkg], s.imports()...)
 		}
 	}
