@@ -10,8 +10,8 @@ import (
 type Checkout struct {
 	// ID is the same for all deploys from one place.
 	ID string `json:"id"`
-	// Person is the same for all deploys of one user on one machine. If it is set, it replaces ID as
-	// the place, and what is recorded for ID counts as the person's.
+	// Person is the same for all deploys of one user on one machine. Deploys that share either ID or
+	// Person count as coming from one place.
 	Person string `json:"person,omitempty"`
 	// Dir is the absolute path of the directory on the client.
 	Dir string `json:"dir"`

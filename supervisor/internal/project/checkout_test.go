@@ -263,3 +263,15 @@ func TestWritableFileIsNotCreatedOutsideTheProject(t *testing.T) {
 		t.Errorf("the mount's error is %v, and the file's %v", err, missing)
 	}
 }
+
+func TestUsersShareADirectory(t *testing.T) {
+	t.Parallel()
+	a := newHost(t, replicatest.New(t, "a"), "a", shop()).start()
+	a.revision(1)
+	shared := newDirectory(t, shop())
+	a.deploy(shared.request("HOME=/home/ann"))
+	for _, step := range [][2]string{{"two", "/home/ann"}, {"three", "/home/ann"}, {"two", "/root"}} {
+		shared.write(".env", "COLOR="+step[0]+"\n")
+		a.deploy(shared.request("HOME=" + step[1]))
+	}
+}

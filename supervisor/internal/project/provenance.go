@@ -38,9 +38,26 @@ func (s slot) String() string {
 	return s.variable + s.file
 }
 
-// isOwn reports whether a recorded place is the client's. Older versions record its directory.
+// placeOf returns the place to record for a client. It names both the directory and the person, because
+// one user may have many directories, and many users may share one.
+func placeOf(k *state.Checkout) string {
+	if k.Person == "" || k.Person == k.ID {
+		return k.ID
+	}
+	return k.ID + "/" + k.Person
+}
+
+// placeHas reports whether a recorded place names a directory or a person.
+func placeHas(place, id string) bool {
+	return id != "" && slices.Contains(strings.Split(place, "/"), id)
+}
+
+// isOwn reports whether a recorded place has the client's directory or person.
 func (t *tracer) isOwn(place string) bool {
-	return place == t.place || t.place != onHost && t.bundle.Checkout != nil && place == t.bundle.Checkout.ID
+	if place == t.place || t.place == onHost || t.bundle.Checkout == nil {
+		return place == t.place
+	}
+	return placeHas(place, t.bundle.Checkout.ID) || placeHas(place, t.bundle.Checkout.Person)
 }
 
 func (t *tracer) hasSeen(p state.Provenance) bool {
@@ -97,7 +114,7 @@ func (h *Host) newTracer(c state.Cluster, r record, base view, b *state.Bundle, 
 	case b == nil, b.Checkout != nil && resolved(b.Checkout.Dir) == resolved(h.dir):
 		t.place = onHost
 	case b.Checkout != nil:
-		t.place = cmp.Or(b.Checkout.Person, b.Checkout.ID)
+		t.place = placeOf(b.Checkout)
 	}
 	return t
 }

@@ -61,8 +61,9 @@ func hasDeployed(checkout string, in *state.Inputs) bool {
 	if in == nil || checkout == "" || checkout == state.PlaceCI || checkout == onHost {
 		return false
 	}
+	isOwn := func(place string) bool { return placeHas(place, checkout) }
 	return slices.ContainsFunc(slices.Collect(maps.Values(in.Provenance)), func(p state.Provenance) bool {
-		return p.Place == checkout && p.ID != "" || slices.Contains(p.Seen, checkout)
+		return isOwn(p.Place) && p.ID != "" || slices.ContainsFunc(p.Seen, isOwn)
 	})
 }
 
