@@ -62,7 +62,7 @@ func (s *server) editAutoscale(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	done, err := deployer.Deploy(r.Context(), Deploy{Text: string(text), By: body.By})
+	done, err := deployer.Deploy(r.Context(), Deploy{Text: string(text), By: body.By, Base: c.Spec.Revision})
 	if err != nil {
 		return nil, notCommitted(err)
 	}

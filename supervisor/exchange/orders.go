@@ -30,6 +30,9 @@ type Deploy struct {
 	Confirm *state.Confirmation `json:"confirm,omitempty"`
 	// Restore rebuilds a lost cluster: the data of all services is restored before any of them starts.
 	Restore *state.RebuildSource `json:"restore,omitempty"`
+	// Base is the revision whose file the daemon has edited to get Text, or 0. The deploy is rejected if
+	// another revision is active at its turn, because Text would undo that revision.
+	Base uint64 `json:"-"`
 }
 
 // Deployment is the result of a deploy.

@@ -39,11 +39,19 @@ func DeployQueue(c state.Cluster) (queue []DeployTurn) {
 	for n, turn := range queue {
 		if ro := c.Rollout; n > 0 {
 			queue[n].Awaits = "an earlier deploy (" + queue[n-1].Lock.Owner + ")"
-		} else if ro.Active() && !ro.Stalled && (ro.Index > turn.Lock.Token || len(ro.Restores) > 0) {
+		} else if ro.Active() && !ro.Stalled && (ro.Index > turn.Lock.Token || len(ro.Restores) > 0) || isRestoring(c) {
 			queue[n].Awaits = fmt.Sprintf("the release of revision %d", ro.Revision)
 		}
 	}
 	return queue
+}
+
+// isRestoring reports whether a restore of the open rollback is running, which may outlast its deadline.
+func isRestoring(c state.Cluster) bool {
+	return slices.ContainsFunc(c.Rollout.Restores, func(r state.Restore) bool {
+		task, _ := c.Tasks.Get(r.Service)
+		return task.Kind == state.TaskRestore && task.Backup == r.Backup && task.To == ""
+	})
 }
 
 // ExpiredDeploys returns the commands that remove the expired locks of all projects' deploys.

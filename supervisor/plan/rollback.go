@@ -54,7 +54,7 @@ func ChooseRollback(c state.Cluster, revision uint64, withData bool, now time.Ti
 	if p.Backups, err = RollbackBackups(c, target); err != nil {
 		return Rollback{}, err
 	}
-	p.Command.Data = &state.RollbackData{}
+	p.Command.Data, p.Warnings = &state.RollbackData{}, append(p.Warnings, lostWriterWarnings(c, target.Spec)...)
 	for _, b := range p.Backups {
 		// The code must not be rolled back for a restore that can never start.
 		home := c.HomeOf(c.Spec.Services[b.Service])
@@ -90,6 +90,19 @@ func refuseOtherStore(c state.Cluster, target state.Release, b state.BackupRecor
 		Hint: fmt.Sprintf("if %s has the backup, roll back without --with-data and then again with it; otherwise deploy the earlier "+
 			"file with the active endpoint and run supervisord backup restore %s", store, b.ID),
 	}
+}
+
+// lostWriterWarnings names the lost hosts that may still run code that a rollback to target replaces. The
+// restores do not wait for them, because they may never return.
+func lostWriterWarnings(c state.Cluster, target state.Spec) (warnings []string) {
+	for i := range owned(c, c.Instances) {
+		if c.OnLostHost(i) && i.Phase != state.Done && i.Revision != target.Services[i.Service].Hash {
+			warnings = append(warnings, fmt.Sprintf(
+				"host %s is lost and may still run the replaced code, which could write to the restored data; power it off", i.Host))
+		}
+	}
+	slices.Sort(warnings)
+	return slices.Compact(warnings)
 }
 
 // rollbackWarnings returns what a rollback removes, and what it does not restore.

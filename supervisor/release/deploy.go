@@ -111,7 +111,8 @@ func (r *Releases) Deploy(ctx context.Context, d exchange.Deploy) (exchange.Depl
 			Status: http.StatusServiceUnavailable, Message: "this host cannot reach the cluster; deploy from another host",
 		}
 	}
-	if _, _, err := r.admit(r.current(), d); err != nil {
+	arrival := r.current()
+	if _, _, err := r.admit(arrival, d); err != nil {
 		return exchange.Deployment{}, err
 	}
 	leave, err := r.awaitTurn(ctx, r.author(d))
@@ -119,7 +120,10 @@ func (r *Releases) Deploy(ctx context.Context, d exchange.Deploy) (exchange.Depl
 		return exchange.Deployment{}, err
 	}
 	c := r.current()
-	done, err := r.deploy(ctx, c, d)
+	var done exchange.Deployment
+	if err = checkWait(arrival, c, d); err == nil {
+		done, err = r.deploy(ctx, c, d)
+	}
 	if failure := leave(); failure != nil {
 		done.Warnings = append(done.Warnings, fmt.Sprintf("the next deploy may wait for up to %s: %v", turnLease, failure))
 	}
@@ -144,6 +148,9 @@ func (r *Releases) deploy(ctx context.Context, c state.Cluster, d exchange.Deplo
 	switch {
 	case err != nil:
 		return done, err
+	case spec.Same(c.Spec) && paused(c) && d.Canary == 0 && len(c.Rollout.Restores) > 0:
+		// Resuming would discard writes, which a routine deploy of the same file does not ask for.
+		return done, unrestored(c)
 	case spec.Same(c.Spec) && paused(c) && d.Canary == 0 && c.Supports(stateformat.Stages):
 		return done, r.resume(ctx, c, d)
 	case changesNothing(c, spec, d) && c.Scope() != "":
@@ -161,6 +168,11 @@ func (r *Releases) deploy(ctx context.Context, c state.Cluster, d exchange.Deplo
 	}
 	if err := checkCapacity(p.short); err != nil {
 		return done, err
+	}
+	for _, pending := range c.Rollout.Restores {
+		if d.Canary == 0 {
+			done.Warnings = append(done.Warnings, fmt.Sprintf("%s: this cancels the rollback's restore of %s", pending.Service, pending.Backup))
+		}
 	}
 	done.Revision, err = r.start(ctx, c, spec, d)
 	return done, err
@@ -218,25 +230,6 @@ func (r *Releases) backUp(ctx context.Context, c state.Cluster, by string) (map[
 }
 
 func (r *Releases) author(d exchange.Deploy) string { return cmp.Or(d.By, "a deploy on "+r.Host) }
-
-func paused(c state.Cluster) bool { return c.Rollout.Paused || c.Rollout.Stalled }
-
-// resume continues the paused release, which an operator has deployed again.
-func (r *Releases) resume(ctx context.Context, c state.Cluster, d exchange.Deploy) error {
-	if err := r.renew(ctx, c); err != nil {
-		return err
-	}
-	cmds := append(r.rebuild(d), state.ResumeRollout{Revision: c.Rollout.Revision, By: r.author(d)})
-	if d.NoBackup {
-		for _, name := range c.Rollout.Backups {
-			cmds = append(cmds, state.SkipReleaseBackup{Revision: c.Rollout.Revision, Service: name, Why: r.author(d) + " passed --no-backup"})
-		}
-	}
-	if err := try(c, cmds...); err != nil {
-		return err
-	}
-	return r.propose(ctx, cmds...)
-}
 
 // checkCapacity returns an error if a service's first new instance fits on no host.
 func checkCapacity(short map[string]string) error {

@@ -70,6 +70,18 @@ func (r *Releases) awaitTurn(ctx context.Context, by string) (leave func() error
 	}
 }
 
+// checkWait rejects a deploy if something has happened since its arrival that its author must see first.
+func checkWait(arrival, c state.Cluster, d exchange.Deploy) error {
+	knewOfPause := paused(arrival) && arrival.Rollout.Revision == c.Rollout.Revision && arrival.Rollout.Paused == c.Rollout.Paused
+	switch {
+	case d.Base != 0 && d.Base != c.Spec.Revision:
+		return conflict(fmt.Errorf("revision %d has become active meanwhile; repeat the change", c.Spec.Revision))
+	case len(c.Rollout.Restores) > 0 && !knewOfPause:
+		return unrestored(c)
+	}
+	return nil
+}
+
 // keepPlace renews a lock until the context is done, or until the renewals have failed for an entire
 // lease. They also advance the cluster time, by which the locks of others expire.
 func (r *Releases) keepPlace(ctx context.Context, lock state.TakeLock) error {

@@ -94,8 +94,12 @@ func (ch *change) undoMigrations(to Release) {
 func (ch *change) endReleaseRestore(t Task, failure string) {
 	ro := &ch.Rollout
 	at := slices.IndexFunc(ro.Restores, func(r Restore) bool { return r.isRestoredBy(t) })
+	if at < 0 {
+		ch.pauseForOtherRestore(t, failure)
+		return
+	}
 	switch {
-	case at < 0 || t.Began.Before(ro.Began), failure != "" && ro.Paused:
+	case t.Began.Before(ro.Began), failure != "" && ro.Paused:
 		return
 	case failure != "":
 		ch.pause(fmt.Sprintf("the restore of %s from %s failed: %s", t.Service, t.Backup, failure))
@@ -119,6 +123,19 @@ func (ch *change) endReleaseRestore(t Task, failure string) {
 	}
 	if ro.Stalled {
 		ch.reopenRelease("")
+	}
+}
+
+// pauseForOtherRestore pauses a rollback that would overwrite what an operator has restored since it began.
+func (ch *change) pauseForOtherRestore(t Task, failure string) {
+	if failure != "" || !ch.Rollout.Active() || t.Began.Before(ch.Rollout.Began) {
+		return
+	}
+	for _, r := range ch.Rollout.Restores {
+		if t.To == "" && t.Service == r.Service || t.To == "service:"+r.Service {
+			ch.pause(fmt.Sprintf("%s has been restored from %s, which resuming would replace with %s", r.Service, t.Backup, r.Backup))
+			return
+		}
 	}
 }
 
