@@ -43,6 +43,10 @@ The cluster then finishes the restore, even if you close the terminal.`,
 					return err
 				}
 			}
+			if withData && !cmd.Flags().Changed("timeout") {
+				// A large restore outlasts the default, and the release has its own deadline.
+				w.Timeout = 0
+			}
 			return e.WithClient(func(client *api.Client) error {
 				if withData {
 					return rollbackWithData(cmd.Context(), client, w, body, yes)
