@@ -37,11 +37,21 @@ func endStrandedTasks(d *draft) {
 			// This is committed no later than the release's first step.
 			d.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: why}, "a release has overtaken it")
 		} else if t.Kind.Relocates() {
-			if why := t.Obstacle(d.Cluster); why != "" {
+			if why := cmp.Or(t.Obstacle(d.Cluster), awaitsSilentJob(d.Cluster, t)); why != "" {
 				d.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: why}, "its data cannot move to another host")
 			}
 		}
 	}
+}
+
+// awaitsSilentJob returns why a move would wait for a job on a lost host, or "". No backup could run meanwhile.
+func awaitsSilentJob(c state.Cluster, t state.Task) string {
+	for _, name := range t.Services() {
+		if job, used := c.MigrationUsing(name); used && t.Kind == state.TaskMove && c.OnLostHost(job) && c.Working(name) > 0 {
+			return fmt.Sprintf("%s may still be using %s%s", job.Name, name, abortHint(c, job))
+		}
+	}
+	return ""
 }
 
 // backupSchedule starts the scheduled tasks of one database.

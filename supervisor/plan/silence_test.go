@@ -148,3 +148,22 @@ func TestFullPoolKeepsSilentMachineWithMigration(t *testing.T) {
 		t.Errorf("the machine is %q, and the decision is %+v", m.Phase, w.last.Pool)
 	}
 }
+
+func TestMoveWaitsForMigrationUnlessItsHostIsLost(t *testing.T) {
+	w := empty(t)
+	for _, name := range []string{"b", "c"} {
+		w.must(state.RegisterHost{Name: name, Address: "10.0.0.2", CPUs: 4, Memory: 8 << 30, Format: state.Format})
+	}
+	job := migration("v1", 1)
+	job.DependsOn = []state.Dependency{{Service: "db"}}
+	w.release(state.Service{Name: "db", Hash: "v1", Replicas: 1, Stateful: true}, job)
+	w.must(state.Place{Service: "db", Slot: 1, Host: "a", Revision: "v1"}, state.Place{Service: "migrate", Slot: 1, Host: "c", Revision: "v1"})
+	w.ready()
+	w.must(state.BeginTask{Kind: state.TaskMove, Service: "db", Host: "b"})
+	w.must(state.VacateService{Task: w.task().ID, Service: "db"})
+	w.wants(w.round(), "pending db: waiting for migrate-1 to finish, because it uses db")
+	w.must(state.LoseHost{Name: "c", Why: "no contact"})
+	if said := w.round(); w.Tasks.Len() > 0 || w.Working("db") == 0 {
+		t.Errorf("the move has not been given up, or db has stopped: %q", said)
+	}
+}
