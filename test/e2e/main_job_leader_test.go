@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/supervisord/supervisord/internal/demo"
 	"github.com/supervisord/supervisord/internal/rig"
@@ -61,15 +62,17 @@ func startThree(t *testing.T) map[string]*site {
 	}
 	// No daemon may run while a site removes the cluster's containers.
 	t.Cleanup(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		defer cancel()
 		for _, s := range hosts {
 			if err := s.Kill(); err != nil {
 				t.Error(err)
 			}
 			// A host's local proxies keep the network in use, which the first site removes.
 			label := "label=io.supervisord.relay=" + filepath.Join(s.Dir, "state", "links")
-			ids, err := rig.Docker(s.ctx, "ps", "-aq", "--filter", label)
+			ids, err := rig.Docker(ctx, "ps", "-aq", "--filter", label)
 			if proxies := strings.Fields(ids); err == nil && len(proxies) > 0 {
-				_, err = rig.Docker(s.ctx, append([]string{"rm", "-f"}, proxies...)...)
+				_, err = rig.Docker(ctx, append([]string{"rm", "-f"}, proxies...)...)
 			}
 			if err != nil {
 				t.Error(err)

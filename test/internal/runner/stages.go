@@ -38,6 +38,8 @@ func tools() map[string]string {
 		"supervisor/certs.TestHook":                             "is the DNS hook of other tests",
 		"backup/dump.TestPostgresOfAnotherRelease":              "runs in a container of the stage databases-across",
 		"supervisor/state.TestWriteTheLogOfTakeovers":           fixture,
+		"supervisor/state.TestWriteStoreLog":                    fixture,
+		"supervisor/state.TestWriteRollbackLog":                 fixture,
 		"supervisor/state.TestWriteDropLog":                     fixture,
 		"supervisor/state.TestWritePruningLog":                  fixture,
 		"supervisor/state.TestCertificateCommandsKeepTheirForm": fixture,
