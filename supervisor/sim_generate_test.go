@@ -133,7 +133,7 @@ func generate(seed uint64, forced []string) scenario {
 			g.project = g.project.with(nil)
 		}
 	}
-	sc := scenario{seed: seed, hosts: g.hosts, project: g.project, rate: g.rate}
+	sc := scenario{seed: seed, hosts: g.hosts, project: g.project, rate: g.rate, hurried: seed%10 != 0}
 	for count := 3 + g.intn(6); len(sc.steps) < count; {
 		st := step{}
 		if !g.has("operations") || g.chance(0.5) {

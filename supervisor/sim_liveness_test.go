@@ -38,6 +38,8 @@ type duties struct {
 	busyWith string
 	// calmSince is the last time with a fault or without a leader.
 	calmSince time.Time
+	// blocked is since when a release has been waiting for an obstacle or a long migration, or zero.
+	blocked time.Time
 	// leftovers describes what remains of removed projects.
 	leftovers []string
 }
@@ -51,6 +53,9 @@ const (
 	// backoff and the wait for a database that a service does not list.
 	promptly = 6 * time.Minute
 )
+
+// blockedKey is in duties.seen while a release is blocked.
+const blockedKey = "blocked"
 
 // owe records an open duty. Its bound starts again whenever its subject changes.
 func (w *world) owe(invariant, subject string, bound time.Duration, detail func() string) {
@@ -76,6 +81,11 @@ func (w *world) watch(invariant, subject string, bound time.Duration, detail fun
 
 func (w *world) checkLiveness(seen observation) {
 	w.seen = map[string]bool{}
+	defer func() {
+		if w.blocked = cmp.Or(w.blocked, time.Now()); !w.seen[blockedKey] {
+			w.blocked = time.Time{}
+		}
+	}()
 	defer maps.DeleteFunc(w.open, func(key string, _ time.Time) bool { return !w.seen[key] })
 	if w.pending > 0 || seen.unsettled != "" || seen.leaderless {
 		w.busyAt, w.busyWith = time.Now(), cmp.Or(seen.unsettled, "a step or an election is in progress")
@@ -154,6 +164,7 @@ func (w *world) checkRelease(seen observation) {
 	for _, b := range w.boxes {
 		if b.running && c.Owns(b.instance) && isMigration(b.definition) && !w.machines[b.host].away {
 			w.owe("release-ends", b.instance, time.Hour, func() string { return b.instance + " has been running" })
+			w.seen[blockedKey] = true
 			return
 		}
 	}
@@ -167,6 +178,7 @@ func (w *world) checkRelease(seen observation) {
 	}
 	if r.State == state.ReleaseRolling || r.Why == "" {
 		w.owe("release-ends", subject, stallLimit+timeouts, detail)
+		w.seen[blockedKey] = w.seen[blockedKey] || obstacle != ""
 	}
 	if obstacle == "" {
 		w.owe("release-progresses", subject, promptly+timeouts, detail)
@@ -218,7 +230,9 @@ func (w *world) checkJob(seen observation, s state.Service) {
 
 // jobObstacle returns why a job that is due need not start now, or "".
 func (w *world) jobObstacle(seen observation, s state.Service) string {
-	switch {
+	switch _, existed := lastGood(seen.Cluster, s.Name); {
+	case !existed && seen.Rollout.Paused && seen.Rollout.Good != 0:
+		return "the release that adds it has failed"
 	case isMigration(s) && seen.Rollout.Revision != 0:
 		return "its release is checked instead"
 	case !w.hasRoom(seen.Cluster, s, nil):

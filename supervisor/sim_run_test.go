@@ -56,6 +56,8 @@ type world struct {
 	// idleUntil is the end of the last idle period, and idled is the length of all.
 	idleUntil time.Time
 	idled     time.Duration
+	// hurried is the last revision for which the run has skipped a wait.
+	hurried uint64
 	// reached is the set of command kinds and planner passes that the run has used.
 	reached map[string]bool
 }
@@ -233,9 +235,10 @@ func (w *world) patience() time.Duration {
 
 // awaitSettled waits until the cluster has owed its users nothing for a few seconds, or patience is over.
 func (w *world) awaitSettled(patience time.Duration) {
-	const stays, limit = 4 * time.Second, 90 * time.Minute
+	const stays, limit = 4 * time.Second, 3 * time.Hour
 	began := time.Now()
 	err := w.poll("the cluster settles", limit, time.Second, func(context.Context) error {
+		w.hurry()
 		w.guard.Lock()
 		why, last := w.busyWith, w.busyAt
 		w.guard.Unlock()

@@ -20,6 +20,8 @@ type scenario struct {
 	steps []step
 	// rebuilt makes the first revision restore the backups of a lost cluster.
 	rebuilt bool
+	// hurried skips most of the time for which a blocked release waits for its deadline.
+	hurried bool
 	// pooled provides a cloud for x-supervisor.host_pool.
 	pooled bool
 }

@@ -145,6 +145,22 @@ func (w *world) idle(st step) {
 	}
 }
 
+// hurry skips to the deadline of a release that has been blocked for a while, once for each revision.
+func (w *world) hurry() {
+	const watched, skipped = 100 * time.Second, 20 * time.Minute
+	var due bool
+	w.locked(func() {
+		revisions := w.latest.Spec.Revision + w.latest.ProjectChanges
+		if due = w.scenario.hurried && w.pending == 0 && !w.blocked.IsZero() && time.Since(w.blocked) > watched && w.hurried != revisions; due {
+			w.hurried = revisions
+		}
+	})
+	if due {
+		w.tracef("the run skips %s", skipped)
+		w.idle(step{lasts: skipped})
+	}
+}
+
 // untilNextTick returns the time until the clients act again.
 func (w *world) untilNextTick() time.Duration {
 	w.guard.Lock()

@@ -17,7 +17,7 @@ import (
 const (
 	// Latest is the release that the API and upgrade tests compare with. Advance it
 	// after each release, and keep the previous value in Compatible.
-	Latest = "94040741"
+	Latest = "c8281344"
 	// Format8 is the last release with state format 8, before releases recorded their stages and
 	// backups had ledgers.
 	Format8 = "f2c5d376"
@@ -34,6 +34,8 @@ const (
 	firstFormat12 = "3bfe161c"
 	// secretsDenied is the first release that denies production's secrets to side projects.
 	secretsDenied = "6b328138"
+	// revertsKeep is the first release that holds backups after a change of keep is reverted.
+	revertsKeep = "94040741"
 	// Baseline is the first release with a compatibility promise.
 	Baseline = "c7aaaa7"
 	// Oldest is the oldest release with certificates and backups.
@@ -46,7 +48,7 @@ func Compatible() []string {
 	if !testenv.IsFull() {
 		return []string{Baseline, Latest}
 	}
-	return []string{Baseline, Format7, Format8, Format9, Format10, Format11, firstFormat12, secretsDenied, Latest}
+	return []string{Baseline, Format7, Format8, Format9, Format10, Format11, firstFormat12, secretsDenied, revertsKeep, Latest}
 }
 
 // Root returns the root directory of the checkout.
