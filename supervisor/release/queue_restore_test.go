@@ -70,7 +70,11 @@ func TestWaitingEditDoesNotUndoADeploy(t *testing.T) {
 		deploy(t, r, webAt(1))
 		proceed := make(chan struct{})
 		r.BackUp = func(context.Context, state.Cluster, string) error { <-proceed; return nil }
-		go deploy(t, r, webAt(2))
+		go func() {
+			if _, err := r.Deploy(t.Context(), webAt(2)); err != nil {
+				t.Error(err)
+			}
+		}()
 		synctest.Wait()
 		go func() {
 			_, err := r.Deploy(t.Context(), exchange.Deploy{Text: webAt(1).Text + " # edited", Base: 1})
