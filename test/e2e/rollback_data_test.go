@@ -58,9 +58,8 @@ func TestRollbackWithDataAfterAutomaticRollback(t *testing.T) {
 	s.depot.runs(0, "revision 2 and restores its data, which discards the writes of the last", "rollback", "--with-data", "--yes")
 	s.has("(good) (recent)")
 
-	// The earlier code cannot start on this schema, and the command does not wait for the restore.
+	// The earlier code cannot start on this schema, and even a detached command waits for the restore.
 	s.deploys(s.with("SELECT 1", "ALTER TABLE t RENAME v TO w; DELETE FROM t"), 0, "revision 6 is healthy")
 	s.depot.runs(0, "rolls back to revision 5", "rollback", "--with-data", "--yes", "--detach")
-	s.healthy(7)
 	s.has("(good) (recent)")
 }

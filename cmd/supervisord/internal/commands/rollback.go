@@ -94,6 +94,8 @@ func rollbackWithData(ctx context.Context, client *api.Client, w *progress.Watch
 	// The default may have changed since the confirmation.
 	body.Revision, body.WithData = plan.Revision, !plan.ClientRestores
 	if body.WithData {
+		// Scripts rely on the data being restored when the command exits, even with --detach.
+		w.Detach = false
 		return rollback(ctx, client, w, body)
 	}
 	if err := rollback(ctx, client, w, body); err != nil {
