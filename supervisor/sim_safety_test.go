@@ -348,10 +348,19 @@ func (w *world) floor(c state.Cluster, s state.Service, i state.Instance) int {
 		return 0
 	case isOutdated(s, i) && len(c.Rollout.Restores) > 0 && w.isTooOld(s), s.Update.StopFirst || w.definitionOf(i).Stateful || w.hasSurplusOn(c, s, i.Host):
 		return 0
+	case w.hasFailedRequests(i):
+		// The passive health check takes out up to half of the instances.
+		return scale.Desired / 2
 	case isOutdated(s, i) && (!w.hasRoom(c, s, nil) || w.makesRoomForJob(c, i)):
 		return min(scale.Desired, leastReady(c, s))
 	}
 	return scale.Desired
+}
+
+// hasFailedRequests reports whether an instance has just been out of its clients' reach.
+func (w *world) hasFailedRequests(i state.Instance) bool {
+	b := w.boxes[i.ID]
+	return b != nil && time.Since(laterOf(b.hungAt, w.machines[b.host].awayAt)) < 20*time.Second
 }
 
 // mayMakeRoom reports whether an outdated instance of a global service may leave before its
