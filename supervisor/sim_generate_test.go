@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -165,8 +166,22 @@ func generate(seed uint64, forced []string) scenario {
 			sc.steps = f.arrange(g, sc.steps)
 		}
 	}
+	sc = withOutgrownService(sc, *g)
 	sc = withSideProjects(sc, *g, slices.Contains(forced, "side projects"))
 	return withSleep(sc, *g, slices.Contains(forced, "sleep"))
+}
+
+// withOutgrownService ends some scenarios that are short of memory with an edit that does not fit. Unlike a
+// deploy, an edit is not rejected for that.
+func withOutgrownService(sc scenario, g generator) scenario {
+	if g.random = rand.New(rand.NewPCG(sc.seed, 5)); sc.hosts[0].spareMiB == roomyHost().spareMiB || !g.chance(0.3) {
+		return sc
+	}
+	edit, name := composeKeys{}, cmp.Or(pickDataService(&g, "image"), g.some())
+	edit.set(name, "image", g.nextImage(name))
+	edit.set(name, keyMemory, "2G")
+	sc.steps = append(sc.steps, step{action: "edit", edit: edit, settled: true})
+	return sc
 }
 
 // duringRelease draws a fault that hits while a release is in progress or just after its

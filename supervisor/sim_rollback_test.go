@@ -147,6 +147,14 @@ func (w *world) isTooOld(s state.Service) bool {
 	return false
 }
 
+// blocksRestore reports whether a rollback with data has reason to stop the replaced instances of a service
+// without successors. The caller must hold the guard.
+func (w *world) blocksRestore(c state.Cluster, s state.Service) bool {
+	began := w.of(c).releaseBegan
+	stuck := w.isTooOld(s) || !staysUp(s) || w.harmed.After(began) || time.Since(began) >= 2*time.Minute
+	return len(c.Rollout.Restores) > 0 && stuck
+}
+
 func attachSchema(w *world) hooks {
 	return hooks{
 		behave: func(_ *simHost, l agent.Launch, b *agenttest.Behaviour) {

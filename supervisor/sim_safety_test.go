@@ -343,18 +343,23 @@ func (w *world) floor(c state.Cluster, s state.Service, i state.Instance) int {
 	w.guard.Lock()
 	defer w.guard.Unlock()
 	scale, _ := c.Scales.Get(s.Name)
+	floor := scale.Desired
 	switch {
 	case scale.Stopped() || scale.Asleep || s.Once() || isVacated(c, s.Name):
 		return 0
-	case isOutdated(s, i) && len(c.Rollout.Restores) > 0 && w.isTooOld(s), s.Update.StopFirst || w.definitionOf(i).Stateful || w.hasSurplusOn(c, s, i.Host):
+	case w.definitionOf(i).Stateful || w.hasSurplusOn(c, s, i.Host), isOutdated(s, i) && w.blocksRestore(c, s):
 		return 0
-	case w.hasFailedRequests(i):
-		// The passive health check takes out up to half of the instances.
-		return scale.Desired / 2
-	case isOutdated(s, i) && (!w.hasRoom(c, s, nil) || w.makesRoomForJob(c, i)):
-		return min(scale.Desired, leastReady(c, s))
+	case s.Update.StopFirst && !w.makesRoomForJob(c, i):
+		good, _ := lastGood(c, s.Name)
+		floor -= max(1, s.Update.Parallelism, good.Update.Parallelism)
+	case s.Update.StopFirst, isOutdated(s, i) && (!w.hasRoom(c, s, nil) || w.makesRoomForJob(c, i)):
+		floor = min(floor, leastReady(c, s))
 	}
-	return scale.Desired
+	if w.hasFailedRequests(i) {
+		// The passive health check takes out up to half of the instances.
+		return min(floor, scale.Desired/2)
+	}
+	return floor
 }
 
 // hasFailedRequests reports whether an instance has just been out of its clients' reach.
