@@ -47,7 +47,8 @@ func TestSilentHostKeepsWhatItRuns(t *testing.T) {
 		return ""
 	})
 
-	g.deploys(g.migrating("v2", onEachHost), 0, "revision 3", "--detach")
+	// The name of the project comes from the first host's directory.
+	hosts["a"].deploys(g.migrating("v2", onEachHost), 0, "revision 3", "--detach")
 	const started = "start v1, end v1, start v2"
 	g.notes(started)
 	migration := g.soleInstance(g.job, state.Ready)
