@@ -349,7 +349,7 @@ func (w *world) floor(c state.Cluster, s state.Service, i state.Instance) int {
 		return 0
 	case w.definitionOf(i).Stateful || w.hasSurplusOn(c, s, i.Host), isOutdated(s, i) && w.blocksRestore(c, s):
 		return 0
-	case s.Update.StopFirst && !w.makesRoomForJob(c, i):
+	case s.Update.StopFirst && w.hasRoom(c, s, nil) && !w.makesRoomForJob(c, i):
 		good, _ := lastGood(c, s.Name)
 		floor -= max(1, s.Update.Parallelism, good.Update.Parallelism)
 	case s.Update.StopFirst, isOutdated(s, i) && (!w.hasRoom(c, s, nil) || w.makesRoomForJob(c, i)):
