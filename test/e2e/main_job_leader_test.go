@@ -68,14 +68,15 @@ func startThree(t *testing.T) map[string]*site {
 			if err := s.Kill(); err != nil {
 				t.Error(err)
 			}
-			// A host's local proxies keep the network in use, which the first site removes.
-			label := "label=io.supervisord.relay=" + filepath.Join(s.Dir, "state", "links")
-			ids, err := rig.Docker(ctx, "ps", "-aq", "--filter", label)
-			if proxies := strings.Fields(ids); err == nil && len(proxies) > 0 {
-				_, err = rig.Docker(ctx, append([]string{"rm", "-f"}, proxies...)...)
-			}
-			if err != nil {
-				t.Error(err)
+			// A host's local proxies and load balancers keep the network in use, which the first site removes.
+			for kind, dir := range map[string]string{"relay": "links", "vip": "names"} {
+				ids, err := rig.Docker(ctx, "ps", "-aq", "--filter", "label=io.supervisord."+kind+"="+filepath.Join(s.Dir, "state", dir))
+				if found := strings.Fields(ids); err == nil && len(found) > 0 {
+					_, err = rig.Docker(ctx, append([]string{"rm", "-f"}, found...)...)
+				}
+				if err != nil {
+					t.Error(err)
+				}
 			}
 		}
 	})
