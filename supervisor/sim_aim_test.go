@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -19,6 +20,18 @@ import (
 const (
 	migrationKind = "migration"
 	switchKind    = "switch"
+)
+
+// The phases that a step can wait for, in addition to operations.
+const (
+	atRest     = "time of rest"
+	inRollout  = "rollout"
+	inPause    = "paused release"
+	inRollback = "rollback"
+	// inSwap is the part of a restore that replaces the storage.
+	inSwap = "swap"
+	// inOutage is the time in which the host of a service's data is lost.
+	inOutage = "loss of the data's host"
 )
 
 // The meanings of host in an aimed step.
@@ -151,7 +164,8 @@ func (g *generator) disturbance(kind, service string) step {
 func isFault(action string) bool {
 	return slices.Contains([]string{
 		"crash", "crash-all", "exit", "hang", "kill-daemon", "kill-leader", "restart-daemon", "reboot", "restart-engine",
-		"partition", "crash-alone", "lose-host", "remove-host", "fill-disk", "clock", "clocks", "boot-with-clocks",
+		"partition", "crash-alone", "lose-host", "remove-host", "fill-disk", "clock", "clocks", "boot-with-clocks", "congest",
+		"break-nginx", "fail-calls",
 	}, action)
 }
 
@@ -178,12 +192,37 @@ func operationsOf(c state.Cluster) (all []operation) {
 	return all
 }
 
+// phasesOf returns the phases that a service is in. Their host has its newest instance, or its data.
+func phasesOf(c state.Cluster, service string) (all []operation) {
+	var newest state.Instance
+	for i := range c.Replicas(service) {
+		if !i.PlacedAt.Before(newest.PlacedAt) {
+			newest = i
+		}
+	}
+	home, _ := c.Homes.Get(service)
+	h, _ := c.Hosts.Get(cmp.Or(home.Host, newest.Host))
+	t, _ := c.Tasks.Get(service)
+	p, _ := c.Pairs.Get(service)
+	for kind, holds := range map[string]bool{
+		atRest: true, inRollout: c.Rollout.Of(service), inPause: c.Rollout.Paused, inRollback: c.Rollout.Back,
+		inSwap: t.Swapping(), inOutage: h.IsLost(),
+	} {
+		if holds && kind == inOutage {
+			all = append(all, operation{kind, p.Standby.Host, h.Name})
+		} else if holds {
+			all = append(all, operation{kind, h.Name, p.Standby.Host})
+		}
+	}
+	return all
+}
+
 // aim waits for the operation of an aimed step, and returns the step with the host that it hits.
 // running is false if the operation has been rejected or is over.
 func (w *world) aim(st step) (aimed step, running bool) {
 	var found operation
-	w.holdsWithin(time.Minute, 100*time.Millisecond, func() (done bool) {
-		for _, o := range operationsOf(w.state()) {
+	w.holdsWithin(3*time.Minute, 100*time.Millisecond, func() (done bool) {
+		for _, o := range append(operationsOf(w.state()), phasesOf(w.state(), st.service)...) {
 			if o.kind == st.during {
 				found = o
 			}

@@ -95,6 +95,14 @@ func (d *dataModel) lock() (unlock func()) {
 	return d.mu.Unlock
 }
 
+// sizeDelay returns the time that the size of the data adds to reading or writing it.
+func (d *dataModel) sizeDelay() time.Duration {
+	if d.w.scenario.large {
+		return 6 * time.Second
+	}
+	return 0
+}
+
 func (d *dataModel) hostOf(h *simHost) *dataHost {
 	if d.hosts[h.name] == nil {
 		d.hosts[h.name] = &dataHost{

@@ -135,7 +135,7 @@ func (h moveData) Save(ctx context.Context, _ string, spec state.Spec, service s
 	index := len(h.model.copies)
 	h.model.copies = append(h.model.copies, trees)
 	unlock()
-	if err := ctxtime.Sleep(ctx, h.sim.dice.Between("copy/"+service, 100*time.Millisecond, 4*time.Second)); err != nil {
+	if err := ctxtime.Sleep(ctx, h.model.sizeDelay()+h.sim.dice.Between("copy/"+service, 100*time.Millisecond, 4*time.Second)); err != nil {
 		return err
 	}
 	_, err := fmt.Fprintln(to, index)

@@ -110,7 +110,7 @@ func (r backupRunner) work(ctx context.Context, t state.Task) error {
 	if t.By != "schedule" && r.sim.dice.Chance(name+"/large", 0.3) {
 		longest = 25 * time.Second
 	}
-	if err := ctxtime.Sleep(ctx, r.sim.dice.Between(name, 500*time.Millisecond, longest)); err != nil {
+	if err := ctxtime.Sleep(ctx, r.model.sizeDelay()+r.sim.dice.Between(name, 500*time.Millisecond, longest)); err != nil {
 		return err
 	}
 	if err := r.checkSpace(); err != nil && t.Kind != state.TaskPrune {
@@ -339,7 +339,7 @@ func (r backupRunner) swap(ctx context.Context, t state.Task, note *taskNote) er
 		return err
 	}
 	// A daemon that stops here leaves the storage incomplete, until it continues the swap.
-	if err := ctxtime.Sleep(ctx, r.sim.dice.Between("swap/"+t.Service, 0, 3*time.Second)); err != nil {
+	if err := ctxtime.Sleep(ctx, r.model.sizeDelay()+r.sim.dice.Between("swap/"+t.Service, 0, 3*time.Second)); err != nil {
 		return err
 	}
 	defer r.model.lock()()

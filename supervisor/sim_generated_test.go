@@ -30,36 +30,43 @@ func knownDefects() map[string]string {
 	return map[string]string{}
 }
 
-// TestSimGenerated plays generated scenarios, and shrinks the first one that violates each
-// invariant.
+// TestSimGenerated plays generated scenarios.
 func TestSimGenerated(t *testing.T) {
-	// Runs allocate much and retain little.
-	defer debug.SetGCPercent(debug.SetGCPercent(800))
-	seeds := seedsToRun(20)
-	all := &survey{seeds: map[string][]int{}, examples: map[string]violation{}, reached: map[string]int{}}
-	t.Run("seeds", func(t *testing.T) {
-		for _, seed := range seeds {
-			t.Run(fmt.Sprint(seed), func(t *testing.T) {
-				t.Parallel()
-				playSeed(t, seed, all)
-			})
-		}
-	})
+	all := playSeeds(t, func(seed uint64) scenario { return generate(seed, strings.Split(*simFeature, ",")) })
 	if *simSurvey {
-		fmt.Print(all)
 		t.Log("seeds that reach each command and pass:", all.reached)
-		for name, seeds := range all.seeds {
-			if isDecisive(name) {
-				t.Errorf("%d seeds violate %s", len(seeds), name)
-			}
-		}
 		return
 	}
-	t.Log(all)
 	if *simSeed < 0 {
 		t.Run("directed", func(t *testing.T) { playDirected(t, all) })
 	}
 	t.Run("coverage", func(t *testing.T) { checkCoverage(t, all) })
+}
+
+// playSeeds plays the scenarios of the selected seeds, and shrinks the first one that violates each invariant.
+func playSeeds(t *testing.T, draw func(seed uint64) scenario) *survey {
+	// Runs allocate much and retain little.
+	defer debug.SetGCPercent(debug.SetGCPercent(800))
+	all := &survey{seeds: map[string][]int{}, examples: map[string]violation{}, reached: map[string]int{}}
+	t.Run("seeds", func(t *testing.T) {
+		for _, seed := range seedsToRun(20) {
+			t.Run(fmt.Sprint(seed), func(t *testing.T) {
+				t.Parallel()
+				playSeed(t, seed, draw(uint64(seed)), all)
+			})
+		}
+	})
+	if !*simSurvey {
+		t.Log(all)
+		return all
+	}
+	fmt.Print(all)
+	for name, seeds := range all.seeds {
+		if isDecisive(name) {
+			t.Errorf("%d seeds violate %s", len(seeds), name)
+		}
+	}
+	return all
 }
 
 // seedsToRun returns the seeds that the flags select.
@@ -84,8 +91,7 @@ func isDecisive(invariant string) bool {
 	return knownDefects()[invariant] == ""
 }
 
-func playSeed(t *testing.T, seed int, all *survey) {
-	sc := generate(uint64(seed), strings.Split(*simFeature, ","))
+func playSeed(t *testing.T, seed int, sc scenario, all *survey) {
 	// A survey continues after a violation, so that a common defect hides no other.
 	o := play(t, sc, func(invariant string) bool { return !*simSurvey && isDecisive(invariant) })
 	news := all.add(seed, o)

@@ -169,6 +169,9 @@ func (h *simHost) fault(c agenttest.Call) (f agenttest.Fault) {
 	}
 	if f.Err != nil || f.Lost != nil {
 		h.sim.tracef("engine %s: %s %s fails (%+v)", h.name, c.Method, c.Name, f)
+		if w := h.sim.cfg.world; w != nil {
+			w.harm()
+		}
 	}
 	return f
 }

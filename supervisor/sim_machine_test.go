@@ -107,6 +107,12 @@ func (r *passRecorder) View(c state.Cluster) (v plan.View, late time.Time) {
 
 // Propose implements lead.Log.
 func (r *passRecorder) Propose(ctx context.Context, cmds ...state.Command) error {
+	if r.world.congested.Load() > 0 {
+		// The state changes between a round and its commit.
+		if err := ctxtime.Sleep(ctx, r.world.dice.Between("congested round", 0, 3*time.Second)); err != nil {
+			return err
+		}
+	}
 	if _, scoped := cmds[0].(state.InProject); scoped && len(cmds) == 1 {
 		// This may be a rollback that runs alongside a later round, whose view is in use.
 		return r.log.Propose(ctx, cmds...)

@@ -185,7 +185,26 @@ func simCall[T any](ctx context.Context, p simPeers, address string, f func(peer
 }
 
 func (p simPeers) Propose(ctx context.Context, address string, proposal []byte) (exchange.Receipt, error) {
-	return simCall(ctx, p, address, func(d peer.Services) (exchange.Receipt, error) { return d.Log.Accept(ctx, proposal) })
+	send := func(ctx context.Context) (exchange.Receipt, error) {
+		return simCall(ctx, p, address, func(d peer.Services) (exchange.Receipt, error) { return d.Log.Accept(ctx, proposal) })
+	}
+	w := p.net.sim.cfg.world
+	if w == nil || w.congested.Load() == 0 || w.dice.Chance("congested/"+p.from.name, 0.5) {
+		return send(ctx)
+	}
+	// The proposal arrives after its sender has given up.
+	w.afterward(w.dice.Between("late/"+p.from.name, 0, 20*time.Second), func() {
+		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+		defer cancel()
+		_, err := send(ctx)
+		w.tracef("a late proposal of %s arrives: %v", p.from.name, err)
+	})
+	return exchange.Receipt{}, fmt.Errorf("read: %w", syscall.ECONNRESET)
+}
+
+// congest delays the leader's proposals for a while, and lets some of the other hosts' arrive late.
+func (w *world) congest(st step) {
+	w.disturb(st.lasts, func() { w.congested.Add(1) }, func() { w.congested.Add(-1) })
 }
 
 func (p simPeers) Report(ctx context.Context, address string, r exchange.Report) error {

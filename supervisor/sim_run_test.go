@@ -35,7 +35,9 @@ type world struct {
 	later sync.WaitGroup
 	// skewed is set while a clock or the cluster time is wrong.
 	skewed atomic.Bool
-	hits   faultCount
+	// congested counts the faults that delay proposals.
+	congested atomic.Int32
+	hits      faultCount
 
 	// guard protects the fields below and the machines. It is taken after the locks of the
 	// engines and the checker.

@@ -22,6 +22,8 @@ type scenario struct {
 	rebuilt bool
 	// hurried skips most of the time for which a blocked release waits for its deadline.
 	hurried bool
+	// large makes each step of a backup or a restore take several seconds.
+	large bool
 	// pooled provides a cloud for x-supervisor.host_pool.
 	pooled bool
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/agent/agenttest"
@@ -184,6 +185,9 @@ func (w *world) faultActions() map[string]func(step) {
 			w.disturbHost(h, st.lasts, func() { w.cutOff(h, true) }, func() { w.cutOff(h, false) })
 		},
 		"fill-disk":   w.fillDisk,
+		"break-nginx": func(st step) { w.toggle(&w.host(st).faults.nginxBroken, st.lasts) },
+		"fail-calls":  func(st step) { w.toggle(&w.host(st).faults.calls, st.lasts) },
+		"congest":     w.congest,
 		"crash-alone": w.crashAlone,
 		"docker-stop": w.stopByHand,
 		"lose-host":   func(st step) { w.loseHost(w.host(st)) },
@@ -206,6 +210,11 @@ func (w *world) disturb(lasts time.Duration, begin, end func()) {
 		end()
 		w.locked(func() { w.faults-- })
 	})
+}
+
+// toggle turns a fault switch on for a while.
+func (w *world) toggle(fault *atomic.Bool, lasts time.Duration) {
+	w.disturb(lasts, func() { w.harm(); fault.Store(true) }, func() { w.harm(); fault.Store(false) })
 }
 
 // disturbHost is disturb for a fault of a host. It does nothing if the host has another fault.

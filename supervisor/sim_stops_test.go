@@ -25,6 +25,11 @@ func (w *world) checkInterruption(before, after state.Cluster, cmd state.Command
 		if _, ready, _ := w.check.count(after, i.Service); cmd.Unhealthy && i.Role == state.RoleServing && ready == 0 && !before.Rollout.Of(i.Service) {
 			w.fail("last-instance-kept", "%s is stopped because of its health: %s", i.ID, cmd.Reason)
 		}
+	case state.AssignStandby:
+		p, _ := before.Pairs.Get(cmd.Service)
+		if i, _ := before.PrimaryOf(cmd.Service); p.Standby.Stage == state.StandbyBuilt && (!i.Active() || before.OnLostHost(i)) {
+			w.fail("last-copy-kept", "the standby of %s on %s is discarded while the primary is down", cmd.Service, p.Standby.Host)
+		}
 	case state.Drain:
 		i, _ := before.Instances.Get(cmd.ID)
 		if s, kept := before.Spec.Services[i.Service]; kept && i.Revision != s.Hash && w.definitionOf(i).Stateful && isDrainedByChoice(before, s, i) {

@@ -20,8 +20,8 @@ import (
 const (
 	module        = "github.com/supervisord/supervisord"
 	switchPackage = "internal/mutantswitch"
-	// scenarios and runs are the numbers of seeds in the stages "scenarios" and "sim" of make test-ci.
-	scenarios, runs = 200, 25
+	// These are the numbers of seeds in the stages "collisions", "scenarios" and "sim" of make test-ci.
+	collisions, scenarios, runs = 1000, 200, 25
 )
 
 //go:embed testdata/switch.go
@@ -96,9 +96,13 @@ func (h harness) units(ctx context.Context, overlay string) ([]*unit, error) {
 	}
 	// The package's other simulation plants its own bugs, so its failure would be no detection.
 	add(failover, "TestSimFailover", "TestSimFailover")
-	for seed := 1; seed <= scenarios; seed++ {
-		add(cluster, fmt.Sprint("TestSimGenerated/seed=", seed), "TestSimGenerated", fmt.Sprint("-sim.seed=", seed), "-sim.survey")
+	addSeeds := func(test string, count int) {
+		for seed := 1; seed <= count; seed++ {
+			add(cluster, fmt.Sprint(test, "/seed=", seed), test, fmt.Sprint("-sim.seed=", seed), "-sim.survey")
+		}
 	}
+	addSeeds("TestSimCollisions", collisions)
+	addSeeds("TestSimGenerated", scenarios)
 	add(cluster, "TestSimGenerated/directed", "TestSimGenerated/directed")
 	seeded, count := regexp.MustCompile(`^TestSim(|Planned|Cluster|ClusterPlanned|Global|Lifecycle|Sidecars)$`), fmt.Sprint("-sim.runs=", runs)
 	for _, test := range strings.Fields(string(tests)) {
@@ -107,7 +111,7 @@ func (h harness) units(ctx context.Context, overlay string) ([]*unit, error) {
 				subtest := fmt.Sprint(test, "/seed=", seed)
 				add(cluster, subtest, subtest, count)
 			}
-		} else if test != "TestSimGenerated" {
+		} else if test != "TestSimGenerated" && test != "TestSimCollisions" {
 			add(cluster, test, test, count)
 		}
 	}

@@ -90,15 +90,20 @@ func allStages(c catalog, cores int) []stage {
 	}, ciStages(c.where(not(of(testenv.TierFull))), cores), fullStages(c, cores))
 }
 
+// drawn matches the simulations that have stages of their own.
+const drawn = "TestSimGenerated|TestSimCollisions"
+
 func ciStages(c catalog, cores int) []stage {
 	const tier = testenv.TierCI
 	sim := c.where(in("supervisor"), named("TestSim.*"))
 	return []stage{
 		{name: "lint", tier: tier, setup: []string{"make --no-print-directory lint"}, cpuBound: true},
 		{name: "pure", tier: tier, tests: c.where(in(pure + "|" + commands)), parallel: cores, cpuBound: true},
-		{name: "sim", tier: tier, tests: sim.where(not(named("TestSimGenerated"))), flags: []string{"-sim.runs=25"}, parallel: cores, cpuBound: true},
+		{name: "sim", tier: tier, tests: sim.where(not(named(drawn))), flags: []string{"-sim.runs=25"}, parallel: cores, cpuBound: true},
 		// The check of the coverage needs the first 200 scenarios.
 		{name: "scenarios", tier: tier, tests: sim.where(named("TestSimGenerated")), flags: []string{"-sim.runs=200"}, parallel: cores, cpuBound: true},
+		// The seeds go through all collisions twice.
+		{name: "collisions", tier: tier, tests: sim.where(named("TestSimCollisions")), flags: []string{"-sim.runs=1000"}, parallel: cores, cpuBound: true},
 		// Under the race detector, these tests try only a sample of the file operations.
 		{name: "crashes", tier: tier, tests: c.where(named("TestCrashPoints.*")), parallel: 1},
 		raceStage("race", tier, c, 1, cores),
@@ -130,8 +135,12 @@ func fullStages(c catalog, cores int) (all []stage) {
 	add(raceStage("race-full-1", tier, c.where(in("supervisor")), 10, cores))
 	add(raceStage("race-full-2", tier, c.where(not(in("supervisor"))), 10, cores))
 	add(stage{
-		name: "sim-full", tests: c.where(in("supervisor"), named("TestSim.*"), not(named("TestSimGenerated"))),
+		name: "sim-full", tests: c.where(in("supervisor"), named("TestSim.*"), not(named(drawn))),
 		flags: []string{"-sim.runs=250"}, parallel: cores, cpuBound: true,
+	})
+	add(stage{
+		name: "collisions-full", tests: c.where(in("supervisor"), named("TestSimCollisions")),
+		flags: []string{"-sim.runs=10000"}, parallel: cores, cpuBound: true,
 	})
 	for n := range 5 {
 		add(stage{

@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	runs  = flag.Int("sim.runs", 200, "number of seeds")
+	runs  = flag.Int("sim.runs", 1000, "number of seeds")
 	first = flag.Uint64("sim.seed", 0, "first seed")
 )
 
@@ -111,9 +111,16 @@ func (w *world) connected(h *host) bool { return w.leader != nil && h.daemon && 
 
 func (w *world) commit(cmds ...state.Command) {
 	var errs []error
+	before := w.cluster
 	w.cluster, errs = state.Apply(w.cluster, w.cluster.Index+1, state.Proposal{At: w.now, Commands: cmds})
 	if step, ok := cmds[0].(state.AdvancePair); ok && errs[0] == nil {
 		w.steps[step.Step]++
+	}
+	if _, assigned := cmds[0].(state.AssignStandby); assigned && errs[0] == nil {
+		p, _ := before.Pairs.Get(w.db)
+		if i, _ := before.PrimaryOf(w.db); p.Standby.Stage == state.StandbyBuilt && (!i.Active() || before.OnLostHost(i)) {
+			w.violate("the standby on %s is discarded while the primary is down", p.Standby.Host)
+		}
 	}
 	// Clients connect as soon as any host sees that the instance is ready.
 	if i, _ := w.cluster.PrimaryOf(w.db); i.Phase == state.Ready {
@@ -252,14 +259,18 @@ func (w *world) heal(h *host) {
 	}
 }
 
-// disturb injects a fault, or repairs a host.
-func (w *world) disturb() {
+// disturb injects a fault at a target. Without a target, it chooses a host, and may also repair hosts.
+func (w *world) disturb(target *host) {
 	p, _ := w.cluster.Pairs.Get(w.db)
 	h, other := w.hosts[w.rand.IntN(len(w.hosts))], w.hosts[w.rand.IntN(len(w.hosts))]
 	if primary := w.host(p.Primary); primary != nil && w.rand.IntN(3) == 0 {
 		h = primary
 	}
-	switch n := w.rand.IntN(16); {
+	n := w.rand.IntN(16)
+	if target != nil {
+		h, n = target, w.rand.IntN(8)
+	}
+	switch {
 	case n == 0:
 		h.off, h.server = true, nil
 		h.stopDaemon()
@@ -337,11 +348,19 @@ func (w *world) settle() {
 func simulate(seed uint64, mutate mutation) *world {
 	w := newWorldIn([]string{"", "staging"}[seed/6%2], seed, []int{3, 3, 3, 3, 5, 2}[seed%6])
 	w.mutate = mutate
+	var was state.Pair
 	for pause := 5 + w.rand.IntN(30); w.cluster.Index < 400 && w.now.Unix() < 1e9+240 && w.violation == ""; w.tick() {
-		if pause--; pause < 0 {
-			w.disturb()
+		p, _ := w.cluster.Pairs.Get(w.db)
+		// Half of the seeds also aim at the moments in which the pair changes.
+		aimed := seed/12%2 == 1 && p.Version != was.Version && w.rand.IntN(4) == 0
+		if pause--; aimed {
+			w.disturb(w.host([]string{p.Primary, p.Primary, p.Standby.Host}[w.rand.IntN(3)]))
+			pause = 15 + w.rand.IntN(25)
+		} else if pause < 0 {
+			w.disturb(nil)
 			pause = w.rand.IntN([]int{3, 15, 35}[w.rand.IntN(3)])
 		}
+		was = p
 	}
 	w.calm = true
 	for _, h := range w.hosts {
@@ -388,20 +407,20 @@ func TestSimCatchesBrokenRules(t *testing.T) {
 		want   []string
 		mutate mutation
 	}{
-		"release before the state allows it": {19, []string{lost, twice}, func(w *world, h *host, in failover.Input) failover.Action {
+		"release before the state allows it": {0, []string{lost, twice}, func(w *world, h *host, in failover.Input) failover.Action {
 			a := h.machine.Next(in)
 			if a.Step.Step == state.StepLeave {
 				w.execute(h, &failover.Action{Kind: failover.Release})
 			}
 			return a
 		}},
-		"synchronous before the standby has caught up": {282, []string{lost}, func(_ *world, h *host, in failover.Input) failover.Action {
+		"synchronous before the standby has caught up": {100, []string{lost}, func(_ *world, h *host, in failover.Input) failover.Action {
 			for k := range in.Server.Senders {
 				in.Server.Senders[k].Flushed = in.Server.Position
 			}
 			return h.machine.Next(in)
 		}},
-		"promote before the lease has expired": {202, []string{twice}, func(_ *world, h *host, in failover.Input) failover.Action {
+		"promote before the lease has expired": {166, []string{twice}, func(_ *world, h *host, in failover.Input) failover.Action {
 			a := h.machine.Next(in)
 			if a.Kind == failover.Detach {
 				a.Kind = failover.Promote
@@ -414,7 +433,7 @@ func TestSimCatchesBrokenRules(t *testing.T) {
 			}
 			return h.machine.Next(in)
 		}},
-		"switch without the shutdown checkpoint": {1045, []string{lost}, func(_ *world, h *host, in failover.Input) failover.Action {
+		"switch without the shutdown checkpoint": {269, []string{lost}, func(_ *world, h *host, in failover.Input) failover.Action {
 			in.Server.Checkpoint, in.Server.Redo = in.Server.Replayed, in.Server.Replayed
 			return h.machine.Next(in)
 		}},
