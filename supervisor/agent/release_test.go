@@ -1,6 +1,8 @@
 package agent_test
 
 import (
+	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -74,6 +76,31 @@ func TestOutageDuringLaunchNeitherFailsNorRepeatsMigration(t *testing.T) {
 			r.until(time.Minute, "the end of "+id, func() bool { return !r.instance(id).Active() })
 			if started := r.did(agenttest.Started); r.phase(id) != state.Done || len(started) != 1 {
 				t.Errorf("after an outage at %s, the run is %q and has started %d times", delay, r.phase(id), len(started))
+			}
+		})
+	}
+}
+
+func TestFailedCallAfterStartDoesNotInterruptMigration(t *testing.T) {
+	for method, fault := range map[string]agenttest.Fault{"start": {Lost: errors.New("injected")}, "inspect": {Err: errors.New("injected")}} {
+		var failed atomic.Bool
+		o := agenttest.Options{
+			Behave: func(agent.Launch) agenttest.Behaviour { return agenttest.Behaviour{EndsAfter: 5 * time.Second} },
+			Fault: func(c agenttest.Call) agenttest.Fault {
+				if c.Method == method && c.Name == "migrate-1" && failed.CompareAndSwap(false, true) {
+					return fault
+				}
+				return agenttest.Fault{}
+			},
+		}
+		onHost(t, o, agenttest.BalancerOptions{}, func(r *rig) {
+			r.release(func(all map[string]state.Service) {
+				all["migrate"] = state.Service{Name: "migrate", Hash: "m1", Replicas: 1, Job: &state.Job{Attempts: 1}}
+			})
+			id := r.place("migrate", 1)
+			r.until(time.Minute, "the end of "+id, func() bool { return !r.instance(id).Active() })
+			if started := r.did(agenttest.Started); !failed.Load() || r.phase(id) != state.Done || len(started) != 1 {
+				t.Errorf("after a failed %s, the run is %q and has started %d times", method, r.phase(id), len(started))
 			}
 		})
 	}

@@ -108,6 +108,9 @@ type Launch struct {
 	Balanced bool
 	// Limits are added to the command of a PostgreSQL standby, unless they are zero.
 	Limits state.ServerLimits
+	// Once is set if the container must not be interrupted, as for a migration. A launch
+	// that fails then leaves the container to the caller, because it may have started.
+	Once bool
 }
 
 // Container is one of this cluster's containers as Docker reports it.

@@ -122,8 +122,7 @@ var errNewerDefinition = errors.New("the service has a newer definition; the ins
 
 func (a *Agent) launch(ctx context.Context, c state.Cluster, i state.Instance) error {
 	// An outage of Docker can hide that a migration has started, so it neither fails nor starts again.
-	own, _ := c.OwnDefinition(i)
-	migration := i.Role == state.RoleJob && !own.Scheduled()
+	migration := isMigration(c, i)
 	if migration {
 		if started, err := a.hasStarted(ctx, i); started || err != nil {
 			return err
@@ -161,6 +160,11 @@ func (a *Agent) launch(ctx context.Context, c state.Cluster, i state.Instance) e
 	if errors.Is(err, ErrCutOff) || errors.Is(err, errOwnerNotRunning) || migration && errors.Is(err, ErrUnavailable) {
 		return err
 	}
+	if err != nil && migration {
+		if started, unknown := a.hasStarted(ctx, i); started || unknown != nil {
+			return errors.Join(err, unknown)
+		}
+	}
 	if err != nil {
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -173,6 +177,11 @@ func (a *Agent) launch(ctx context.Context, c state.Cluster, i state.Instance) e
 	}
 	a.view.put(container, time.Now())
 	return a.commit(ctx, observed(i, state.Starting, container))
+}
+
+func isMigration(c state.Cluster, i state.Instance) bool {
+	own, _ := c.OwnDefinition(i)
+	return i.Role == state.RoleJob && !own.Scheduled()
 }
 
 // hasStarted lists the containers, and reports whether an earlier launch has started one for an instance.
@@ -241,7 +250,7 @@ func (a *Agent) create(ctx context.Context, c state.Cluster, s state.Service, i 
 		return Container{}, err
 	}
 	l := Launch{Cluster: c.ID, Instance: i.ID, Name: i.Name, Service: i.Service, Revision: i.Revision, Spec: s.Container, Project: c.Spec.Project, OwnsData: s.Stateful || s.Global && s.Update.StopFirst}
-	l.SideProject = s.Project
+	l.SideProject, l.Once = s.Project, isMigration(c, i)
 	l.Storage, l.Spec.Networks = c.NeededStorage(a.Host, s), a.networksOf(c, s)
 	if p, _ := c.Pairs.Get(i.Service); i.Role == state.RoleStandby {
 		l.Limits = p.Standby.Limits

@@ -27,7 +27,7 @@ const settleFor = 10 * time.Second
 
 // Launch creates and starts a container and returns its state. It first removes
 // any leftover container of ours with the same name, and pulls the image if it
-// is missing. On error it leaves nothing behind, and returns
+// is missing. On error it leaves nothing behind unless l.Once is set, and returns
 // agent.ErrPortTaken, ErrNameTaken or ErrNoImage if one applies.
 //
 // Docker finishes creating a container even if the request is canceled. The
@@ -61,7 +61,9 @@ func (e *Engine) Launch(ctx context.Context, l agent.Launch) (agent.Container, e
 	if err == nil {
 		return launched, nil
 	}
-	err = failure(ctx, err, "launch %s", l.Name)
+	if err = failure(ctx, err, "launch %s", l.Name); l.Once {
+		return agent.Container{}, err
+	}
 	if cleanup := e.delete(late, id); cleanup != nil {
 		err = errors.Join(err, fmt.Errorf("remove container %s that did not start: %w", id, cleanup))
 	}

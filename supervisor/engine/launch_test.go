@@ -303,6 +303,10 @@ func TestLaunchRemovesContainerThatFailsToStart(t *testing.T) {
 	if left := append(named(t, e, l.Name), named(t, e, m.Name)...); len(left) > 0 {
 		t.Errorf("%v stays behind", left)
 	}
+	m.Once = true
+	if _, err := e.Engine.Launch(t.Context(), m); err == nil || len(named(t, e, m.Name)) != 1 {
+		t.Errorf("the launch of a migration returned %v, and left %v", err, named(t, e, m.Name))
+	}
 }
 
 func TestCanceledLaunchCleansUp(t *testing.T) {

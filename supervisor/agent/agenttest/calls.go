@@ -80,7 +80,7 @@ func (e *Engine) Launch(ctx context.Context, l agent.Launch) (agent.Container, e
 	if err == nil {
 		return c, nil
 	}
-	if !errors.Is(context.Cause(ctx), ErrKilled) && id != "" {
+	if !errors.Is(context.Cause(ctx), ErrKilled) && id != "" && !l.Once {
 		err = errors.Join(err, e.remove(context.WithoutCancel(ctx), id, ByUndo))
 	}
 	return agent.Container{}, err
