@@ -346,3 +346,17 @@ func TestScheduledBackupWaitsForMigrationUpToAnHour(t *testing.T) {
 	w.at("2026-01-03 03:59")
 	w.wants(w.round(), "state.BeginTask", "state.StallRollout")
 }
+
+func TestScheduledBackupWaitsForRemovedMigration(t *testing.T) {
+	w := backedUp(t, nil)
+	w.at("2026-01-03 02:59")
+	w.release(database(nil), migration("v1", 1))
+	w.round()
+	w.launch("migrate")
+	w.release(database(nil))
+	w.at("2026-01-03 03:01")
+	w.round()
+	if task, begun := w.Tasks.Get("db"); begun {
+		t.Errorf("%+v runs alongside the migration", task)
+	}
+}

@@ -47,7 +47,7 @@ func waitAnnounced(c state.Cluster, job, task string) bool {
 // must wait for, or "" if there is none.
 func migrating(d *draft, database string) string {
 	for i := range owned(d.Cluster, d.Cluster.Instances) {
-		if i.Role != state.RoleJob || !i.Active() || !mayMigrate(d.Cluster.Spec, d.Cluster.Spec.Services[i.Service], database) {
+		if i.Role != state.RoleJob || !i.Active() || !mayMigrate(d.Cluster.Spec, definitionOf(d.Cluster, i), database) {
 			continue
 		}
 		if until := i.PlacedAt.Add(maxBackupDelay); d.Now.Before(until) {
