@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
@@ -196,11 +197,16 @@ func notBackedUp(service, why string) error {
 // BeginWhenFree is like BeginTask, but first waits for a running task to
 // finish.
 func (b Orders) BeginWhenFree(ctx context.Context, o exchange.TaskOrder) (state.Task, error) {
+	// A rejected order changes the state too, so the order is repeated only after a task has ended.
+	var obstacles []string
 	for {
 		c, changed := b.Runner.Cluster.Current()
-		if running, busy := c.Tasks.Get(o.Service); !busy || running.IsScheduledRestoreTest() && c.Supports(stateformat.Lifecycle) {
+		ids := taskIDs(c)
+		ended := obstacles == nil || slices.ContainsFunc(obstacles, func(id string) bool { return !slices.Contains(ids, id) })
+		if running, busy := c.Tasks.Get(o.Service); ended && (!busy || running.IsScheduledRestoreTest() && c.Supports(stateformat.Lifecycle)) {
 			t, err := b.BeginTask(ctx, o)
-			if now, _ := b.Runner.Cluster.Current(); err == nil || !errors.Is(err, state.ErrRefused) || now.Tasks.Len() == 0 {
+			now, _ := b.Runner.Cluster.Current()
+			if obstacles = append(ids, taskIDs(now)...); !errors.Is(err, state.ErrRefused) || obstacles == nil {
 				return t, err
 			}
 		}
@@ -210,6 +216,13 @@ func (b Orders) BeginWhenFree(ctx context.Context, o exchange.TaskOrder) (state.
 		case <-changed:
 		}
 	}
+}
+
+func taskIDs(c state.Cluster) (ids []string) {
+	for t := range c.Tasks.Values() {
+		ids = append(ids, t.ID)
+	}
+	return ids
 }
 
 func (b Orders) awaitTask(ctx context.Context, service, id string) (state.TaskResult, error) {

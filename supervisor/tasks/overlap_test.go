@@ -1,8 +1,11 @@
 package tasks
 
 import (
+	"context"
+	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/supervisor/exchange"
@@ -25,5 +28,37 @@ func TestNoBackupIsTakenBeforeAnActiveRevision(t *testing.T) {
 	task, _ := f.c.Tasks.Get("db")
 	if cmd := f.finish(&work{task: task, progress: &backup.Progress{}}); cmd.Record != nil || !strings.Contains(cmd.Error, "became active") {
 		t.Errorf("the result is %+v", cmd)
+	}
+}
+
+// rejectingCluster rejects every proposal, which changes its state as any commit does.
+type rejectingCluster struct {
+	Cluster
+	proposals int
+	changed   chan struct{}
+}
+
+func (c *rejectingCluster) Current() (state.Cluster, <-chan struct{}) {
+	now, _ := c.Cluster.Current()
+	now.Tasks = now.Tasks.Put("other", state.Task{ID: "other.1", Service: "other"})
+	return now, c.changed
+}
+
+func (c *rejectingCluster) Propose(context.Context, ...state.Command) error {
+	c.proposals++
+	close(c.changed)
+	c.changed = make(chan struct{})
+	return state.ErrRefused
+}
+
+func TestRejectedOrderIsNotRepeatedUntilATaskEnds(t *testing.T) {
+	f := newRestoreFixture(t)
+	cluster := &rejectingCluster{Cluster: f.runner.Cluster, changed: make(chan struct{})}
+	f.runner.Cluster = cluster
+	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+	_, err := Orders{Runner: f.runner}.BeginWhenFree(ctx, exchange.TaskOrder{Kind: state.TaskBackup, Service: "db"})
+	if !errors.Is(err, context.DeadlineExceeded) || cluster.proposals != 1 {
+		t.Errorf("the order returned %v after %d proposals", err, cluster.proposals)
 	}
 }
