@@ -124,10 +124,13 @@ func dataRules() map[Key]Rule {
 	}
 }
 
+// defaultRules is never modified.
+var defaultRules = rules()
+
 // RuleOf returns the rule for a kind of problem, with the spec's overrides
 // applied. An unknown kind raises an alert after a minute.
 func RuleOf(s state.Spec, k Key) Rule {
-	r, ok := rules()[k]
+	r, ok := defaultRules[k]
 	if !ok {
 		r.For = time.Minute
 	}
