@@ -163,7 +163,7 @@ func (g *generator) disturbance(kind, service string) step {
 // isFault reports whether an action is a failure of a container, a host or the network.
 func isFault(action string) bool {
 	return slices.Contains([]string{
-		"crash", "crash-all", "exit", "hang", "kill-daemon", "kill-leader", "restart-daemon", "reboot", "restart-engine",
+		"crash", "crash-all", "crash-often", "exit", "hang", "kill-daemon", "kill-leader", "restart-daemon", "reboot", "restart-engine",
 		"partition", "crash-alone", "lose-host", "remove-host", "fill-disk", "clock", "clocks", "boot-with-clocks", "congest",
 		"break-nginx", "fail-calls",
 	}, action)

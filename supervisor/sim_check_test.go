@@ -442,7 +442,9 @@ func (k *checker) drained(c, next state.Cluster, cmd state.Drain) {
 		floor = max(floor, s.Autoscale.Min)
 	}
 	if w := k.sim.cfg.world; w != nil {
-		floor = w.floor(c, s, i)
+		if floor = w.floor(c, s, i); time.Since(k.phaseAt[i.ID]) < w.roundDelay() && isOutdated(s, i) {
+			return // the instance was still starting when the round was planned
+		}
 	}
 	if _, ready, _ := k.count(next, i.Service); ready < floor {
 		k.sim.violated("1 bounds: %s is drained, which leaves %d ready of %s; %d are wanted", i.ID, ready, i.Service, floor)

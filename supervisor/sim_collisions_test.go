@@ -129,13 +129,13 @@ func changeStorage(g *generator) []step {
 	return []step{{action: "deploy", n: 1, edit: composeKeys{"services.files.image": image, "services.files.volumes": "[index:/data]"}}}
 }
 
-// migrateFiles deploys a migration that mounts a service's volume.
+// migrateFiles runs a migration by hand that mounts a service's volume.
 func migrateFiles(g *generator) []step {
 	needFileBackups(g)
 	addMigration(g, g.project)
 	g.project.set("migrate", "volumes", "[uploads:/data]")
 	g.project.set("migrate", "environment.RUNS_FOR", "20s")
-	return []step{{action: "deploy", edit: composeKeys{"services.migrate.image": g.nextImage("migrate")}}}
+	return []step{{action: "run-job", service: "migrate"}}
 }
 
 // An intrusion is a fault or a second operator's command.
@@ -155,7 +155,7 @@ func intrusions() []intrusion {
 		return intrusion{step{action: action, lasts: lasts}, true}
 	}
 	return []intrusion{
-		one("kill-daemon", 0, brief), one("reboot", 0, brief), one("restart-engine", 0, brief), one("crash", 0, 0), one("crash-all", 0, 0),
+		one("kill-daemon", 0, brief), one("reboot", 0, brief), one("restart-engine", 0, brief), one("crash-often", 0, 2*brief), one("crash-all", 0, 0),
 		one("hang", 9, long), one("fill-disk", 1, long), one("clocks", -86400, brief), one("break-nginx", 0, 2*long),
 		one("fail-calls", 0, long),
 		three("kill-daemon", long), three("reboot", long), three("partition", long), three("crash-alone", long), three("remove-host", 0),
@@ -177,16 +177,22 @@ func collide(seed uint64) scenario {
 	}
 	for n := range steps {
 		steps[n].settled, steps[n].background = true, n == len(steps)-1
+		// An edit of the file takes its backups during the release, and a deploy before it.
+		if steps[n].action == "deploy" && steps[n].n == 0 && g.chance(0.4) {
+			steps[n].action = "edit"
+		}
 	}
 	hits := []step{by.step}
-	if g.chance(0.3) {
+	if g.chance(0.4) {
 		hits = []step{{action: "congest", lasts: 30 * time.Second}, by.step}
 	}
 	if second := pick(g, intrusions()...); g.chance(0.25) && (!second.cluster || len(g.hosts) > 1) {
 		hits = append(hits, second.step)
 	}
 	for n, st := range hits {
-		st.during, st.service, st.host = in.kind, in.service, pick(g, atOperation, atOperation, atOperation, atOperation, atPartner)
+		if st.during, st.service, st.host = in.kind, in.service, atOperation; seed/uint64(len(all)*len(intrusions()))%2 == 1 {
+			st.host = pick(g, atOperation, atPartner, atPartner, atLeader)
+		}
 		st.settled, st.after = n == 0 && in.kind == atRest, g.between(0, pick(g, time.Second, 4*time.Second))
 		if st.lasts -= g.between(0, st.lasts/2); st.action == "deploy" {
 			st.edit = deployAll(g).edit

@@ -172,8 +172,8 @@ func (d *dataModel) checkDumps() {
 		for _, k := range d.running() {
 			job, _ := d.cluster.Instances.Get(k.launch.Instance)
 			uses := slices.ContainsFunc(k.service.DependsOn, func(on state.Dependency) bool { return on.Service == t.Service })
-			// A migration that hangs does not stop the backups.
-			excused := !t.Began.Before(job.PlacedAt) && t.By != "schedule" || t.Began.Sub(job.PlacedAt) >= time.Hour
+			// The planner may have decided some time before its commit. A migration that hangs does not stop the backups.
+			excused := !t.Began.Before(job.PlacedAt.Add(-d.w.roundDelay())) && t.By != "schedule" || t.Began.Sub(job.PlacedAt) >= time.Hour
 			if uses && isMigration(k.service) && job.Active() && !excused {
 				d.fail("dumps-take-turns", "%s runs together with the %s %s", job.ID, t.Kind, t.ID)
 			}

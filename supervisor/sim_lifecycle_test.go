@@ -194,7 +194,7 @@ func (k *checker) lifecycle(c, next state.Cluster, cmd state.Command) {
 		const inFlight = 10 * time.Second
 		i, _ := c.Instances.Get(cmd.ID)
 		own, known := c.OwnDefinition(i)
-		protected := k.runsWithData(c, i) && (own.Stateful || !known) && !isStopped(c, i.Service)
+		protected := k.runsWithData(c, i) && (own.Stateful || !known) && !isStopped(c, i.Service) && !isVacated(c, i.Service)
 		if protected && i.Phase == state.Starting && c.RolledBackAutomatically() && time.Since(k.phaseAt[i.ID]) > inFlight {
 			k.sim.violated("3 stateful: an automatic rollback stops %s while it is starting", i.ID)
 		}

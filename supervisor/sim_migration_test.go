@@ -84,6 +84,10 @@ func (w *world) checkSchema(c state.Cluster) {
 	for _, s := range c.Spec.Services {
 		for _, d := range s.DependsOn {
 			job := c.Spec.Services[d.Service]
+			// An operator who stops a migration leaves the services as they were.
+			if good, _ := lastGood(c, s.Name); good.Hash == s.Hash && isStopped(c, job.Name) {
+				continue
+			}
 			if d.Completed && isMigration(job) && w.count(c, s).current > 0 && !w.migrated[schemaOf(job)] {
 				w.fail("schema-matches", "revision %d is healthy, and %s runs without the migration of %s", c.Spec.Revision, s.Name, job.Container.Image)
 			}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -200,6 +201,14 @@ func (p simPeers) Propose(ctx context.Context, address string, proposal []byte) 
 		w.tracef("a late proposal of %s arrives: %v", p.from.name, err)
 	})
 	return exchange.Receipt{}, fmt.Errorf("read: %w", syscall.ECONNRESET)
+}
+
+// roundDelay returns how long the leader may take to commit a round in this scenario.
+func (w *world) roundDelay() time.Duration {
+	if slices.ContainsFunc(w.scenario.steps, func(st step) bool { return st.action == "congest" }) {
+		return 3 * time.Second
+	}
+	return 0
 }
 
 // congest delays the leader's proposals for a while, and lets some of the other hosts' arrive late.

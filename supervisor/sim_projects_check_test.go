@@ -281,6 +281,9 @@ func (w *world) findLeftovers(c state.Cluster) {
 	w.locked(func() {
 		for project := range w.projects {
 			p, exists := c.Projects.Get(project)
+			if project == "" || exists && !p.Removal.Done {
+				continue
+			}
 			kept := exists && !p.Removal.Volumes
 			if rows := rowsOf(c, project); len(rows.Instances)+len(rows.Scales) > 0 || !kept && len(rows.Storage)+len(rows.Homes) > 0 {
 				note(project, "in the state, a row")

@@ -162,9 +162,14 @@ func (w *world) faultActions() map[string]func(step) {
 	return map[string]func(step){
 		"crash":     func(st step) { w.crash(st.service, 1, 2) },
 		"crash-all": func(st step) { w.crash(st.service, 1000, 2) },
-		"exit":      func(st step) { w.crash(st.service, 1, 0) },
-		"hang":      w.hang,
-		"load":      w.changeLoad,
+		"crash-often": func(st step) {
+			for end := time.Now().Add(st.lasts); time.Now().Before(end); time.Sleep(w.dice.Between("crashes", time.Second, 6*time.Second)) {
+				w.crash(st.service, 1, 2)
+			}
+		},
+		"exit": func(st step) { w.crash(st.service, 1, 0) },
+		"hang": w.hang,
+		"load": w.changeLoad,
 		"slow": func(st step) {
 			w.disturb(st.lasts, func() { w.locked(func() { w.slowed++ }); w.harm() }, func() { w.locked(func() { w.slowed-- }); w.harm() })
 		},

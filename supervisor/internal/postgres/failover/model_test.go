@@ -313,7 +313,7 @@ func (w *world) checkRows(h *host) {
 		has[max(0, record)] = true
 	}
 	if at := slices.IndexFunc(w.acknowledged, func(row int) bool { return !has[row] }); at >= 0 {
-		w.violate("the primary on %s lacks acknowledged row %d", h.name, w.acknowledged[at])
+		w.violate("the server on %s lacks acknowledged row %d", h.name, w.acknowledged[at])
 	}
 }
 

@@ -40,6 +40,8 @@ type world struct {
 	broken  map[string]map[string]string
 	// delayed holds the proposals that timed out and may yet be committed.
 	delayed []state.Command
+	// proposed holds every step of the pair that a host has proposed.
+	proposed []state.Command
 	// planned is the index of the last round without steps, and wake is when the next is due.
 	planned uint64
 	wake    time.Time
@@ -132,6 +134,9 @@ func (w *world) commit(cmds ...state.Command) {
 
 // propose commits a host's command now, much later or never. The host may not see the result.
 func (w *world) propose(h *host, cmd state.Command) {
+	if _, step := cmd.(state.AdvancePair); step && w.connected(h) {
+		w.proposed = append(w.proposed, cmd)
+	}
 	switch {
 	case !w.connected(h):
 	case !w.calm && w.rand.IntN(8) == 0:
@@ -175,6 +180,10 @@ func (w *world) lead() {
 	if len(w.delayed) > 0 && w.rand.IntN(6) == 0 {
 		w.commit(w.delayed[0])
 		w.delayed = w.delayed[1:]
+	}
+	if len(w.proposed) > 0 && !w.calm && w.rand.IntN(6) == 0 {
+		// A host repeats a proposal that has timed out, and the first one may arrive at any time.
+		w.commit(w.proposed[w.rand.IntN(len(w.proposed))])
 	}
 	due := w.planned != w.cluster.Index || !w.now.Before(w.wake)
 	for _, h := range w.hosts {
@@ -241,6 +250,10 @@ func (w *world) tick() {
 		}
 		w.replicate(h, limit)
 		w.finishCommits(h)
+	}
+	// A failover must be safe whenever it is allowed, and not only if a fault happens to cause one.
+	if p, _ := w.cluster.Pairs.Get(w.db); p.Switch.Phase == "" && p.CanFailOver(w.cluster) {
+		w.checkRows(w.host(p.Standby.Host))
 	}
 }
 
