@@ -12,6 +12,7 @@ import (
 //     still opening its data.
 //   - stateful-has-successor: no release of the main project stops a stateful instance for one that does not fit.
 //   - last-instance-kept: no health check takes the last instance away from a service.
+//   - move-waits-for-jobs: a move takes no service down while it still has to wait for a job.
 //   - task-not-displaced: a task ends only with its own result.
 //   - restarts-are-safe: a host without a leader starts neither a job again, nor a primary that may have been replaced.
 
@@ -24,6 +25,13 @@ func (w *world) checkInterruption(before, after state.Cluster, cmd state.Command
 		}
 		if _, ready, _ := w.check.count(after, i.Service); cmd.Unhealthy && i.Role == state.RoleServing && ready == 0 && !before.Rollout.Of(i.Service) {
 			w.fail("last-instance-kept", "%s is stopped because of its health: %s", i.ID, cmd.Reason)
+		}
+	case state.VacateService:
+		t, _ := before.Tasks.Get(cmd.Service)
+		for _, name := range t.Services() {
+			if b := w.runningJob(before, name); b != nil && b.startedAt.Before(t.Began) && !w.skewed.Load() {
+				w.fail("move-waits-for-jobs", "the move of %s stops its services while %s runs", cmd.Service, b.instance)
+			}
 		}
 	case state.AssignStandby:
 		p, _ := before.Pairs.Get(cmd.Service)

@@ -256,6 +256,7 @@
   func: Runner.sweep
   find: known && stored.Missing[t.String()] == ""
   with: "false"
+  survives: The tasks that write backups are a model in the simulation.
 
 - name: restore-runs-twice
   harm: A daemon that restarts repeats a restore, which discards the writes since the first one.
@@ -263,6 +264,7 @@
   func: dumpKind.restore
   find: "!fresh"
   with: "false"
+  survives: The tasks that restore backups are a model in the simulation.
 
 - name: promote-before-lease-expires
   harm: A standby is promoted while the old primary may still serve.
@@ -305,6 +307,7 @@
   func: BrokenBy
   find: f.Timeline != currentSource(h).Timeline
   with: "false"
+  survives: The modeled PostgreSQL has one timeline. A restore or a promotion ends its chain by losing the slot.
 
 - name: wal-pruned-under-base-backup
   harm: The WAL that a base backup in progress needs is deleted.
@@ -312,3 +315,4 @@
   func: walFloor
   find: "!needed && h.Open()"
   with: "false"
+  survives: The modeled archive takes a base backup in no time, and deletes no WAL.
