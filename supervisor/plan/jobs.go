@@ -124,18 +124,17 @@ func scheduleJob(d *draft, s state.Service) {
 		d.do(state.ScheduleJob{Service: s.Name, Schedule: j.Schedule, Timezone: j.Timezone, Next: at}, "schedule")
 		return
 	}
-	at, then, isDue := due(j.Schedule, j.Timezone, run.Next, d.Now)
-	if !isDue {
-		if run.Next.After(d.Now) {
-			d.wake(run.Next)
-		}
-		return
-	}
-	if run.State == "" {
+	switch {
+	case run.Next.IsZero():
+	case run.Next.After(d.Now):
+		d.wake(run.Next)
+	case run.State == "":
 		d.pend(s.Name, "the next run is due and is waiting for the previous run to finish")
-		return
+	default:
+		if at, then, isDue := due(j.Schedule, j.Timezone, run.Next, d.Now); isDue {
+			d.do(state.RunJob{Service: s.Name, By: "schedule", Again: true, At: at, Next: then}, "due")
+		}
 	}
-	d.do(state.RunJob{Service: s.Name, By: "schedule", Again: true, At: at, Next: then}, "due")
 }
 
 // clearJob removes the containers of earlier runs once a job is due again. The last run is kept

@@ -206,6 +206,21 @@ func TestUnchangedMigrationRunsOnceForTwoReleases(t *testing.T) {
 	w.wantPhase(job.ID, state.Done)
 }
 
+func TestMigrationWaitsForDatabaseThatStartsFirst(t *testing.T) {
+	stateless := func(hash string) state.Service {
+		s := postgres(hash)
+		s.Stateful = false
+		return s
+	}
+	w := migrated(t, stateless("d1"), needing(migration("v1", 1), "db"), app("v1"))
+	w.release(stateless("d2"), needing(migration("v2", 1), "db"), app("v2"))
+	w.round()
+	w.gone()
+	if said := w.round(); !slices.Contains(said, "pending migrate: waiting for db to be updated first") {
+		t.Errorf("the round is %q", said)
+	}
+}
+
 func TestDatabaseIsNotReplacedUnderMigration(t *testing.T) {
 	for name, next := range map[string]func(*world){
 		"release": func(w *world) { w.release(postgres("d2"), migration("v2", 1), app("v2")) },

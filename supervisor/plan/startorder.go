@@ -34,7 +34,9 @@ func (r *round) awaitsDependencies(s state.Service) string {
 	urgent := s.Once() || undoes || missing && !repairable
 	for _, name := range append(dependencies(r.Cluster.Spec, s.Name), undeclaredDatabases(r.Cluster, r.Now, s)...) {
 		d := r.Cluster.Spec.Services[name]
-		if urgent && !d.Stateful && !d.Update.StopFirst || undoes && r.waits[name] != "" {
+		// The update of a database would cut a job's connection, even if it starts first.
+		seamless := !d.Stateful && !d.Update.StopFirst && (!s.Once() || d.Database == nil)
+		if urgent && seamless || undoes && r.waits[name] != "" {
 			continue
 		}
 		if r.updating(d) {
