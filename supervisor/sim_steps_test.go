@@ -324,7 +324,12 @@ func (w *world) crashAlone(st step) {
 func (w *world) stopByHand(st step) {
 	time.Sleep(time.Second)
 	for _, b := range w.running(st.service, 1) {
-		if !w.anyHostDisturbed() {
+		// The end of the run would otherwise race with the stop.
+		var ending bool
+		w.locked(func() {
+			ending = b.behavior.EndsAfter > 0 && b.behavior.EndsAfter-time.Since(b.startedAt) < 2*time.Second
+		})
+		if !ending && !w.anyHostDisturbed() {
 			w.harm()
 			b.host.engine.StopByHand(b.id)
 			time.Sleep(2 * time.Second)

@@ -1,10 +1,10 @@
 package agenttest
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -327,11 +327,10 @@ func (e *Engine) health(k *container) {
 func (e *Engine) Containers() []agent.Container {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	var all []agent.Container
-	for _, k := range e.containers {
-		all = append(all, k.Container)
+	all := make([]agent.Container, 0, len(e.containers))
+	for _, id := range slices.Sorted(maps.Keys(e.containers)) {
+		all = append(all, e.containers[id].Container)
 	}
-	slices.SortFunc(all, func(a, b agent.Container) int { return cmp.Compare(a.ID, b.ID) })
 	return all
 }
 
