@@ -347,16 +347,22 @@ func TestScheduledBackupWaitsForMigrationUpToAnHour(t *testing.T) {
 	w.wants(w.round(), "state.BeginTask", "state.StallRollout")
 }
 
-func TestScheduledBackupWaitsForRemovedMigration(t *testing.T) {
-	w := backedUp(t, nil)
-	w.at("2026-01-03 02:59")
-	w.release(database(nil), migration("v1", 1))
-	w.round()
-	w.launch("migrate")
-	w.release(database(nil))
-	w.at("2026-01-03 03:01")
-	w.round()
-	if task, begun := w.Tasks.Get("db"); begun {
-		t.Errorf("%+v runs alongside the migration", task)
+func TestScheduledBackupWaitsForFormerMigration(t *testing.T) {
+	worker := migration("v1", 1)
+	worker.Job = &state.Job{Endless: true}
+	for name, next := range map[string][]state.Service{"removed": {database(nil)}, "now a worker": {database(nil), worker}} {
+		t.Run(name, func(t *testing.T) {
+			w := backedUp(t, nil)
+			w.at("2026-01-03 02:59")
+			w.release(database(nil), migration("v1", 1))
+			w.round()
+			w.launch("migrate")
+			w.release(next...)
+			w.at("2026-01-03 03:01")
+			w.round()
+			if task, begun := w.Tasks.Get("db"); begun {
+				t.Errorf("%+v runs alongside the migration", task)
+			}
+		})
 	}
 }

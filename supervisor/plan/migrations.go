@@ -60,9 +60,10 @@ func migrating(d *draft, database string) string {
 
 // mayMigrate reports whether a job may change the schema of a database with backups.
 // A job that depends on SQL databases is assumed to use only those and the external
-// databases. Any other job may use them all.
+// databases. Any other job may use them all. A run counts even if a later revision
+// has made its job a service.
 func mayMigrate(spec state.Spec, job state.Service, database string) bool {
-	if !job.Once() || job.Scheduled() || !hasSQLBackups(spec, database) {
+	if job.Scheduled() || !hasSQLBackups(spec, database) {
 		return false
 	}
 	if _, external := spec.ExternalDatabase(database); external {
