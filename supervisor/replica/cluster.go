@@ -14,6 +14,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/supervisor/tick"
 )
 
 // Cluster is this host's view of the cluster. Its methods are safe for
@@ -26,6 +27,9 @@ type Cluster struct {
 	// settled is set once this host has applied everything committed before the
 	// daemon started.
 	settled atomic.Bool
+	// behind is set from the loss of the leader until this host has caught up again. A heartbeat names
+	// the leader but carries no commit index, and the missed entries can follow ten seconds later.
+	behind atomic.Bool
 }
 
 // Options configures a Cluster.
@@ -62,11 +66,11 @@ func (c *Cluster) Settled() bool { return c.settled.Load() }
 func (c *Cluster) Leading() bool { return c.Stats().IsLeader }
 
 // Connected reports whether this host's copy of the state can be trusted to be
-// current: the host has caught up since it started, a leader is known, and all
-// entries known to be committed have been applied.
+// current: a leader is known, the host has caught up since it started and since it
+// last had no leader, and all entries known to be committed have been applied.
 func (c *Cluster) Connected() bool {
 	s := c.Stats()
-	return c.Settled() && s.Leader != "" && s.Applied >= s.Commit
+	return c.Settled() && !c.behind.Load() && s.Leader != "" && s.Applied >= s.Commit
 }
 
 // LeaderAddress returns the address of the leader's daemon, or "" if no leader
@@ -124,21 +128,25 @@ func (c *Cluster) Run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// registerRetryDelay is the delay before retrying a failed registration.
+// registerRetryDelay is the delay before retrying a failed registration, and the
+// interval of the check for a leader.
 const registerRetryDelay = time.Second
 
-// register registers this host at each start, and again whenever its
-// registration is out of date. Once the host has applied its own entry, it has
-// applied all earlier ones. Until then its state may be as old as its last
+// register registers this host at each start, after a time without a leader, and
+// whenever its registration is out of date. Once the host has applied its own entry,
+// it has applied all earlier ones. Until then its state may be as old as its last
 // snapshot, and it must not act on it.
 func (c *Cluster) register(ctx context.Context) error {
 	failing := false
 	for {
 		now, changed := c.Current()
-		var retry <-chan time.Time
-		if h, _ := now.Hosts.Get(c.self.Name); !c.Settled() || !c.registration(now).Describes(h) {
+		retry := tick.Next(registerRetryDelay)
+		if c.Settled() && c.Stats().Leader == "" {
+			c.behind.Store(true)
+		}
+		if h, _ := now.Hosts.Get(c.self.Name); !c.Settled() || c.behind.Load() || !c.registration(now).Describes(h) {
 			err := c.registerOnce(ctx)
-			if err != nil && !failing && ctx.Err() == nil {
+			if err != nil && !failing && !c.behind.Load() && ctx.Err() == nil {
 				c.log.WarnContext(ctx, "cannot register this host, retrying", "err", err)
 			}
 			failing = err != nil
@@ -169,11 +177,15 @@ func (c *Cluster) registration(now state.Cluster) state.RegisterHost {
 func (c *Cluster) registerOnce(ctx context.Context) error {
 	now, _ := c.Current()
 	index, err := c.propose(ctx, c.registration(now))
+	if index > 0 {
+		// A rejected entry also proves that this host has caught up.
+		if err := c.Await(ctx, index); err != nil {
+			return err
+		}
+		c.behind.Store(false)
+	}
 	if err != nil {
 		return fmt.Errorf("register: %w", err)
-	}
-	if err := c.Await(ctx, index); err != nil {
-		return err
 	}
 	c.clock.settle()
 	c.settled.Store(true)
