@@ -347,7 +347,7 @@ func (cmd RemoveHost) apply(ch *change) error {
 
 // dropHost removes a host with its instances, and the homes of the services in data.
 func (ch *change) dropHost(h Host, data []string) {
-	ch.abandonRuns(h.Name, "its host "+h.Name+" was removed")
+	ch.eachProject(func() { ch.abandonRuns(h.Name, "its host "+h.Name+" was removed") })
 	for _, i := range ch.OnHost(h.Name) {
 		ch.Instances = ch.Instances.Delete(i.ID)
 	}

@@ -69,6 +69,29 @@ func TestFailedSideReleaseLeavesTheMainProjectAlone(t *testing.T) {
 	}
 }
 
+func TestRecoveryGivesUpOnlyItsOwnProjectsMigration(t *testing.T) {
+	l := newPoolLog(t)
+	l.accept(state.RegisterHost{Name: "spare", Address: "10.0.0.9", CPUs: 4, Memory: 8 << 30, Format: state.Format})
+	runs := map[string]string{}
+	for _, project := range []string{"staging", "pr-1"} {
+		s, name := sideSpec(project, "1"), project+".migrate"
+		s.Services[name] = state.Service{Name: name, Project: project, Hash: "1", Replicas: 1, Job: &state.Job{Attempts: 2}}
+		l.accept(deploySide(l.Cluster, s, 0))
+		l.startSide(project)
+		l.accept(state.Place{Service: name, Slot: 1, Host: "a", Revision: "1"})
+		runs[project] = state.InstanceID(name, 1, l.Index)
+	}
+	l.accept(state.LoseHost{Name: "a", Why: "no contact"})
+	l.accept(state.BeginTask{Kind: state.TaskRecover, Service: "pr-1.web", Host: "spare", RestoreOptions: state.RestoreOptions{Empty: true}})
+	task, _ := l.Tasks.Get("pr-1.web")
+	l.accept(state.FinishTask{ID: task.ID, Service: task.Service})
+	for project, waits := range map[string]bool{"staging": true, "pr-1": false} {
+		if i, _ := l.Instances.Get(runs[project]); i.Active() != waits {
+			t.Errorf("the migration of %s is %s", project, i.Phase)
+		}
+	}
+}
+
 func TestProjectsShareNoResources(t *testing.T) {
 	mount := func(kind, source string, readOnly bool) func(*state.Service) {
 		return func(s *state.Service) {

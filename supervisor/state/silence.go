@@ -74,19 +74,17 @@ func (c Cluster) MayReuse(i Instance) bool {
 	return c.Working(s.Name) < scale.Wanted() || scale.Wanted() > 0 && most >= ready[i.Host]+2
 }
 
-// abandonRuns fails the runs of jobs on a host that will not report them. It is unknown how far
+// abandonRuns fails one project's runs of jobs on a host that will not report them. It is unknown how far
 // they got, so each counts as an attempt.
 func (ch *change) abandonRuns(host, why string) {
 	if !ch.Supports(stateformat.DataFacts) {
 		return
 	}
-	ch.eachProject(func() {
-		for _, i := range ch.OnHost(host) {
-			if i.Role == RoleJob && i.Active() && ch.Owns(i.Service) {
-				ch.failOnLostHost(i, why)
-			}
+	for _, i := range ch.OnHost(host) {
+		if i.Role == RoleJob && i.Active() && ch.Owns(i.Service) {
+			ch.failOnLostHost(i, why)
 		}
-	})
+	}
 }
 
 // failOnLostHost fails an instance without a report from its host.
