@@ -7,13 +7,14 @@ import (
 )
 
 // shrink returns a smaller scenario for which fails still returns true. It tries each
-// simplification in turn, until none applies or the budget of runs is used up.
+// simplification in turn, until none applies or the budget of runs or time is used up.
 func shrink(sc scenario, fails func(scenario) bool) scenario {
-	budget := 600
+	// A failure that depends on the order of goroutines would use up all runs without getting smaller.
+	budget, end := 600, time.Now().Add(3*time.Minute)
 	for shrunk := true; shrunk; {
 		shrunk = false
 		for _, simplify := range []func(scenario) []scenario{withFewerSteps, withLessWorld, withFewerKeys, withPlainerSteps} {
-			for n := 0; budget > 0; budget-- {
+			for n := 0; budget > 0 && time.Now().Before(end); budget-- {
 				candidates := simplify(sc)
 				if n >= len(candidates) {
 					break
