@@ -159,7 +159,7 @@ func intrusions() []intrusion {
 		one("hang", 9, long), one("fill-disk", 1, long), one("clocks", -86400, brief), one("break-nginx", 0, 2*long),
 		one("fail-calls", 0, long),
 		three("kill-daemon", long), three("reboot", long), three("partition", long), three("crash-alone", long), three("remove-host", 0),
-		three("congest", long),
+		{step{action: "congest", n: 1, lasts: long}, true},
 		one("deploy", 0, 0), one("rollback", 0, 0), one("rollback-with-data", 0, 0), one("restart", 0, 0), one("stop", 0, brief),
 		one("backup", 1, 0), one("restore", 0, 0), three("drain", long), three("move", 0),
 	}

@@ -109,6 +109,7 @@ func (r *passRecorder) View(c state.Cluster) (v plan.View, late time.Time) {
 func (r *passRecorder) Propose(ctx context.Context, cmds ...state.Command) error {
 	if r.world.congested.Load() > 0 {
 		// The state changes between a round and its commit.
+		r.world.crashInRound()
 		if err := ctxtime.Sleep(ctx, r.world.dice.Between("congested round", 0, r.world.roundDelay())); err != nil {
 			return err
 		}

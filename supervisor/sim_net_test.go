@@ -212,8 +212,25 @@ func (w *world) roundDelay() time.Duration {
 }
 
 // congest delays the leader's proposals for a while, and lets some of the other hosts' arrive late.
+// If st.n is 1, containers of st.service also crash while a proposal is delayed.
 func (w *world) congest(st step) {
 	w.disturb(st.lasts, func() { w.congested.Add(1) }, func() { w.congested.Add(-1) })
+	if st.n == 1 {
+		w.disturb(st.lasts, func() { w.fragile.Store(&st.service) }, func() { w.fragile.Store(nil) })
+	}
+}
+
+// crashInRound may crash a container after the leader has planned a round with it.
+func (w *world) crashInRound() {
+	service := w.fragile.Load()
+	if service == nil || w.dice.Chance("round without a crash", 0.5) {
+		return
+	}
+	if all := w.running(*service, 1000); len(all) > 0 {
+		b := all[w.dice.Int("crash in a round", len(all))]
+		w.harm()
+		b.host.engine.Crash(b.id, 2)
+	}
 }
 
 func (p simPeers) Report(ctx context.Context, address string, r exchange.Report) error {

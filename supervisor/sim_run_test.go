@@ -37,7 +37,9 @@ type world struct {
 	skewed atomic.Bool
 	// congested counts the faults that delay proposals.
 	congested atomic.Int32
-	hits      faultCount
+	// fragile names the service whose containers crash during those delays, or is nil.
+	fragile atomic.Pointer[string]
+	hits    faultCount
 
 	// guard protects the fields below and the machines. It is taken after the locks of the
 	// engines and the checker.
