@@ -474,7 +474,8 @@ func (k *checker) failed(c state.Cluster, now time.Time, cmd state.Fail) {
 	if runs && !slow && (!troubled || time.Since(until) > time.Minute) {
 		k.sim.violated("5 nothing is undone: %s runs well and is given up: %s", i.ID, cmd.Reason)
 	}
-	if runs && i.Phase == state.Ready && i.Role == state.RoleServing {
+	// The report of a crash can arrive after a partitioned host has started the container again.
+	if sick := cmd.Unhealthy || k.sim.cfg.world == nil; sick && runs && i.Phase == state.Ready && i.Role == state.RoleServing {
 		scale, _ := c.Scales.Get(i.Service)
 		_, ready, _ := k.count(c, i.Service)
 		if at, one := k.sickSince[i.Service]; one && time.Since(at) < 30*time.Second && ready < scale.Desired {

@@ -3,8 +3,10 @@ package supervisor
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -17,6 +19,9 @@ func (d *dataModel) obstacle(c state.Cluster, service string) string {
 	}
 	if p, _ := c.Pairs.Get(service); p.Switch.Phase != "" {
 		return "its primary is being switched"
+	}
+	if awaitsUnreadableBackup(c, service) {
+		return "its rollback needs a backup that only another host has"
 	}
 	defer d.lock()()
 	s := serviceIn(c, service)
@@ -34,6 +39,15 @@ func (d *dataModel) obstacle(c state.Cluster, service string) string {
 		}
 	}
 	return ""
+}
+
+// awaitsUnreadableBackup reports whether a rollback has to restore a local backup of a service that
+// has no home and has since changed hosts.
+func awaitsUnreadableBackup(c state.Cluster, service string) bool {
+	return c.HomeOf(serviceIn(c, service)) == "" && slices.ContainsFunc(c.Rollout.Restores, func(r state.Restore) bool {
+		b, _ := c.FindBackup(r.Backup)
+		return r.Service == service && !b.ReadableOn(plan.DataHost(c, service))
+	})
 }
 
 // taskLimit is how long a task, a switch or a due backup may take once all faults have ended. It
@@ -77,6 +91,9 @@ func (d *dataModel) unfinished(c state.Cluster) string {
 	}
 	for _, r := range c.Rollout.Restores {
 		silent := ""
+		if awaitsUnreadableBackup(c, r.Service) {
+			break
+		}
 		if d.w.locked(func() { silent = d.w.silentMigration(c) }); c.Rollout.Active() && c.Working(r.Service) > 0 && silent == "" {
 			return "the rollback has not restored " + r.Backup
 		}

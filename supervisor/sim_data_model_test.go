@@ -295,6 +295,10 @@ func (d *dataModel) checkContents(k *dataContainer) {
 			if c.service == i.Service || !m.Contains(c.mount) && !c.mount.Contains(m) || d.switched[c.service] || d.switched[i.Service] {
 				continue
 			}
+			// A reader of a larger directory keeps running while a restore replaces a part of it.
+			if t, _ := state.Vacated(d.cluster, c.service); t.Swapping() && m.ReadOnly && !c.mount.Contains(m) {
+				continue
+			}
 			shared := c.writes.intersect(d.written.contents(pathOf(m))).without(excused)
 			if unseen := shared.without(k.host.contents(m)); unseen.count() > 0 {
 				d.fail("shared-storage", "%s mounts %s on %s and does not see %s that %s has in %s",

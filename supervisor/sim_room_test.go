@@ -62,6 +62,18 @@ func (w *world) hasRoom(c state.Cluster, s state.Service, leaves func(state.Inst
 	return slices.ContainsFunc(w.allHosts(), func(h *simHost) bool { return w.fitsOn(c, s, h, leaves) })
 }
 
+// hasRoomAfterJobs reports whether a definition fits in addition to the migrations that are due and not yet placed.
+func (w *world) hasRoomAfterJobs(c state.Cluster, s state.Service) bool {
+	memory := s.Container.Resources.Memory()
+	for _, job := range c.Spec.Services {
+		if isMigration(job) && !c.Completed(job.Name) && !slices.ContainsFunc(slices.Collect(c.Of(job.Name)), state.Instance.Active) {
+			memory += job.Container.Resources.Memory()
+		}
+	}
+	s.Container.Resources.MemoryReservation = memory
+	return w.hasRoom(c, s, nil)
+}
+
 // canMakeRoom reports whether a definition fits after one outdated instance of a service has
 // stopped, without taking that service below what a rollout must keep.
 func (w *world) canMakeRoom(c state.Cluster, s, at state.Service) bool {

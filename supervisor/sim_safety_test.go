@@ -352,7 +352,7 @@ func (w *world) floor(c state.Cluster, s state.Service, i state.Instance) int {
 	case s.Update.StopFirst && w.hasRoom(c, s, nil) && !w.makesRoomForJob(c, i):
 		good, _ := lastGood(c, s.Name)
 		floor -= max(1, s.Update.Parallelism, good.Update.Parallelism)
-	case s.Update.StopFirst, isOutdated(s, i) && (!w.hasRoom(c, s, nil) || w.makesRoomForJob(c, i)):
+	case s.Update.StopFirst, isOutdated(s, i) && (!w.hasRoomAfterJobs(c, s) || w.makesRoomForJob(c, i)):
 		floor = min(floor, leastReady(c, s))
 	}
 	if w.hasFailedRequests(i) {
