@@ -99,6 +99,8 @@ type box struct {
 	hung        bool
 	hungAt      time.Time
 	startedAt   time.Time
+	// revived is set if the container has started more than once.
+	revived bool
 	// missed is set while the instance is wanted back from its lost host.
 	missed bool
 	servingState
@@ -184,7 +186,7 @@ func (w *world) follow(d agenttest.Deed) (flawed bool) {
 	case agenttest.Resized:
 		b.cpus, b.memory = k.CPULimit, k.MemoryLimit
 	case agenttest.Started:
-		if !b.startedAt.IsZero() {
+		if b.revived = !b.startedAt.IsZero(); b.revived {
 			w.checkSecondStart(b)
 		}
 		b.running, b.stopping, b.startedAt = true, false, d.At

@@ -423,7 +423,8 @@ func (w *world) checkStart(b *box) {
 	if s.Global {
 		limit = 1
 	}
-	if facts.stopFirst && alongside > limit {
+	// A host restarts crashed containers until it has caught up, even if they have been replaced.
+	if i, _ := w.latest.Instances.Get(b.instance); facts.stopFirst && alongside > limit && (!b.revived || i.Active()) {
 		w.fail("stop-first-count", "%s starts as container %d of %d desired", b.instance, alongside, limit)
 	}
 	w.checkMemory(b)
