@@ -48,7 +48,7 @@ func mayImport() map[string][]string {
 		"supervisor/exchange": {"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/plan", "supervisor/problems", "supervisor/state"},
 		// The daemon's components do not import each other, except that engine
 		// uses the types of its callers.
-		"supervisor/replica":                    {"raftstore", "supervisor/exchange", "supervisor/internal/redact", "supervisor/state"},
+		"supervisor/replica":                    {"raftstore", "supervisor/exchange", "supervisor/internal/redact", "supervisor/state", "supervisor/tick"},
 		"supervisor/lead":                       {"autoscale", "supervisor/capacity", "supervisor/exchange", "supervisor/plan", "supervisor/state", "supervisor/tick"},
 		"supervisor/membership":                 {"internal/durable", "internal/ctxtime", "raftstore", "raftstore/pki", "raftstore/wire", "supervisor/exchange", "supervisor/seal", "supervisor/state", "supervisor/tick"},
 		"supervisor/internal/storage/volumes":   {"supervisor/state"},
