@@ -57,7 +57,7 @@ const taskLimit = 12 * time.Minute
 // unsettled keeps the run going while something is unfinished, and fails it if that does not end.
 func (d *dataModel) unsettled(c state.Cluster) string {
 	what, calmSince := d.unfinished(c), time.Time{}
-	d.w.locked(func() { calmSince = d.w.calmSince })
+	d.w.locked(func() { calmSince = laterOf(d.w.calmSince, d.w.idleUntil) })
 	defer d.lock()()
 	if what != d.waitingFor {
 		d.waitingFor, d.waitingSince = what, time.Now()
