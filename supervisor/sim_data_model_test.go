@@ -272,7 +272,7 @@ func (d *dataModel) checkContents(k *dataContainer) {
 	}
 	nested, emptied := d.unmountedBelow(k)
 	// Only a database itself can tell an empty mount point from its data.
-	excused := d.givenUp.union(emptied).union(d.awaitingRecovery(k))
+	excused := d.givenUp.union(emptied).union(d.awaitingRecovery(k)).union(d.abandonedBelow(k))
 	if nested.count() > 0 {
 		d.fail("shared-storage", "%s runs on %s without %s in a subdirectory", i.Name, i.Host, d.describe(nested))
 		return
@@ -300,7 +300,7 @@ func (d *dataModel) checkContents(k *dataContainer) {
 				continue
 			}
 			shared := c.writes.intersect(d.written.contents(pathOf(m))).without(excused)
-			if unseen := shared.without(k.host.contents(m)); unseen.count() > 0 {
+			if unseen := shared.without(k.host.contents(m)); unseen.count() > 0 && !d.isSplitByRecovery(c.service, i.Service) {
 				d.fail("shared-storage", "%s mounts %s on %s and does not see %s that %s has in %s",
 					i.Name, m.Place(), i.Host, d.describe(unseen), c.service, c.mount.Place())
 			}
@@ -319,6 +319,29 @@ func (d *dataModel) awaitingRecovery(k *dataContainer) (all writeSet) {
 		}
 	}
 	return all
+}
+
+// abandonedBelow returns the writes in missing storage that no service uses anymore. An operator may delete the
+// directory of a removed service from a larger one.
+func (d *dataModel) abandonedBelow(k *dataContainer) (all writeSet) {
+	for s := range d.cluster.Storage.Values() {
+		if s.Host == k.host.name && s.Service != k.launch.Service && !d.cluster.InUse(s) {
+			all = all.union(k.host.unmounted.contents(pathOf(s.Mount())))
+		}
+	}
+	return all
+}
+
+// isSplitByRecovery reports whether storage_split names two services, because a host has returned before
+// the second one was recovered.
+func (d *dataModel) isSplitByRecovery(one, other string) bool {
+	recovers := slices.ContainsFunc(d.w.scenario.steps, func(st step) bool { return st.action == "recover" })
+	return recovers && slices.ContainsFunc(d.cluster.SplitGroups(), func(g state.SplitGroup) bool {
+		has := func(name string) bool {
+			return slices.ContainsFunc(g.Homes, func(m state.GroupMember) bool { return m.Service == name })
+		}
+		return has(one) && has(other)
+	})
 }
 
 // unmountedBelow returns the writes that a container lacks because another service's subdirectory of
