@@ -303,7 +303,7 @@ func (w *world) checkScaling(c state.Cluster, s state.Service) {
 	switch subject := fmt.Sprint(s.Name, " with ", n); {
 	case busy > 1.1*float64(n) && n < policy.Max && !full && w.hasRoom(c, s, nil):
 		w.owe("scales-out/"+kind, subject, promptly, detail)
-	case n > policy.Min && busy < idle*float64(n-1) && c.Rollout.Revision == 0 && !c.Canary.Active() && !scale.Restarting():
+	case n > policy.Min && busy < idle*float64(n-1) && !full && c.Rollout.Revision == 0 && !c.Canary.Active() && !scale.Restarting():
 		w.owe("scales-in/"+kind, subject, 2*promptly, detail)
 	}
 }
