@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/internal/diskspace"
 )
 
 // Dir is a local or mounted directory on this host. Its files are accessible
@@ -70,8 +71,7 @@ type file struct {
 	unsynced int
 	syncing  chan error
 	ended    bool
-	// allowed is the number of bytes that may be written before the free space is checked again.
-	allowed int64
+	budget   diskspace.Budget
 }
 
 // syncEvery is the number of bytes between syncs. At most twice this much is

@@ -11,9 +11,9 @@ import (
 	"slices"
 	"strconv"
 	"sync"
-	"syscall"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/diskspace"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 )
 
@@ -289,26 +289,17 @@ func segments(dir string) []int64 {
 	return all
 }
 
-// reserve is the disk space left free for more important data.
+// reserve is the disk space left free for more important data. It is less than the reserve of large writes, so
+// that the history shows a disk filling up.
 const reserve = 256 << 20
 
 var errNoRoom = errors.New("the disk is almost full")
 
 // checkFreeSpace returns an error if the disk that holds dir is almost full.
 func checkFreeSpace(dir string) error {
-	for {
-		var fs syscall.Statfs_t
-		err := syscall.Statfs(dir, &fs)
-		if errors.Is(err, syscall.ENOENT) && filepath.Dir(dir) != dir {
-			dir = filepath.Dir(dir)
-			continue
-		}
-		if err != nil {
-			return fmt.Errorf("check disk space for %s: %w", dir, err)
-		}
-		if free := fs.Bavail * uint64(fs.Bsize); free < min(reserve, fs.Blocks*uint64(fs.Bsize)/20) {
-			return fmt.Errorf("%w: %d MiB are free", errNoRoom, free>>20)
-		}
-		return nil
+	u, err := diskspace.MeasureNearest(dir)
+	if err == nil && u.Free < min(reserve, u.Size/20) {
+		return fmt.Errorf("%w: %d MiB are free", errNoRoom, u.Free>>20)
 	}
+	return err
 }

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/internal/diskspace"
 )
 
 // A capture is the state of trees at one moment. It consists of a copy of each regular
@@ -185,26 +186,9 @@ func (s *session) replay(root Root, add func(entry, io.ReaderAt) error) error {
 }
 
 // spaceGuard stops a copy before it fills a file system that services depend on.
-type spaceGuard struct {
-	// allowed is the number of bytes that may be written before the next check.
-	allowed int64
-}
+type spaceGuard struct{ diskspace.Budget }
 
-// take fails if writing n bytes to f would leave less than 5% or 1 GiB free, whichever is less.
+// take fails if writing n bytes to f would use the reserve. Even an empty file takes a block.
 func (g *spaceGuard) take(f *os.File, n int) error {
-	if g.allowed -= int64(max(n, blockSize)); g.allowed >= 0 {
-		return nil
-	}
-	var fs unix.Statfs_t
-	if err := unix.Fstatfs(int(f.Fd()), &fs); err != nil {
-		return fmt.Errorf("check free space: %w", err)
-	}
-	unit := int64(fs.Bsize)
-	reserve := min(int64(fs.Blocks)*unit/20, 1<<30)
-	spare := int64(fs.Bavail)*unit - reserve - int64(n)
-	if fs.Blocks > 0 && spare < 0 {
-		return fmt.Errorf("%w: the last %d MiB are left to running services", unix.ENOSPC, reserve>>20)
-	}
-	g.allowed = min(spare, 16<<20)
-	return nil
+	return g.Take(max(n, blockSize), func() (diskspace.Usage, error) { return diskspace.MeasureFile(f) })
 }

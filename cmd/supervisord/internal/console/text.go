@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/supervisord/supervisord/internal/diskspace"
 )
 
 // Percent formats a fraction as a whole percentage.
@@ -67,17 +69,7 @@ func Counted(n int, what string) string {
 }
 
 // Bytes formats a size in binary units.
-func Bytes(n int64) string {
-	const unit = 1024
-	if n < unit {
-		return fmt.Sprintf("%d B", n)
-	}
-	size, prefixes := float64(n)/unit, "KMGTP"
-	for size >= unit && len(prefixes) > 1 {
-		size, prefixes = size/unit, prefixes[1:]
-	}
-	return fmt.Sprintf("%.1f %ciB", size, prefixes[0])
-}
+func Bytes(n int64) string { return diskspace.Format(n) }
 
 // SortedKeys returns the keys of m in sorted order.
 func SortedKeys(m map[string]string) []string { return slices.Sorted(maps.Keys(m)) }
