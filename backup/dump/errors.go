@@ -3,6 +3,8 @@ package dump
 import (
 	"errors"
 	"fmt"
+	"strings"
+	"sync/atomic"
 )
 
 // ToolError indicates that a tool ran and exited with an error.
@@ -38,3 +40,14 @@ var ErrCannotRestore = errors.New("cannot restore in place")
 
 // ErrReplica is returned if the server is a replica. Its primary may accept the restore.
 var ErrReplica = errors.New("the server is a replica; restore to its primary with --to service:NAME")
+
+// creation records whether a Load has created a database.
+type creation struct{ atomic.Bool }
+
+// explain marks the error of a Load that has failed before it could find out that its destination already
+// exists, so that the caller does not drop that database. It prepares c for the next Load.
+func (c *creation) explain(into string, err *error) {
+	if made := c.Swap(false); !made && *err != nil && !errors.Is(*err, ErrNotMade) && !strings.HasPrefix(into, RestorePrefix) {
+		*err = fmt.Errorf("%w: %s: %w", ErrNotMade, into, *err)
+	}
+}

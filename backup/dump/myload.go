@@ -18,7 +18,8 @@ import (
 // Load creates the databases. Their events stay disabled until Swap, because
 // they would change the data being compared and duplicate the work of the live
 // databases.
-func (m *mysql) Load(ctx context.Context, dump io.Reader, c backup.Content, into string) ([]string, error) {
+func (m *mysql) Load(ctx context.Context, dump io.Reader, c backup.Content, into string) (_ []string, err error) {
+	defer m.made.explain(into, &err)
 	s, err := m.server(ctx)
 	if err != nil {
 		return nil, err
@@ -98,6 +99,7 @@ func (m *mysql) loadOne(ctx context.Context, member string, dump io.Reader, fact
 	if _, err := m.sql(ctx, "", create); err != nil {
 		return fmt.Errorf("%w: %s: %w", ErrNotMade, into, err)
 	}
+	m.made.Store(true)
 	if facts.Nextval > 0 && into != name && s.there[name] {
 		sequences, err := facts.sequences()
 		if err != nil {

@@ -28,6 +28,7 @@ type mysql struct {
 	former []string
 	// direct is set if Load has loaded a fresh server's databases under their own names.
 	direct bool
+	made   creation
 }
 
 func (*mysql) Extension() string { return ".tar" }

@@ -62,7 +62,8 @@ plain
 const pgReadOnly = "ALTER SYSTEM SET default_transaction_read_only = on;\nSELECT pg_reload_conf();"
 
 // Load creates the missing roles and then the databases.
-func (p *postgres) Load(ctx context.Context, dump io.Reader, c backup.Content, into string) ([]string, error) {
+func (p *postgres) Load(ctx context.Context, dump io.Reader, c backup.Content, into string) (_ []string, err error) {
+	defer p.made.explain(into, &err)
 	head := bufio.NewReader(dump)
 	if !isBundle(head) {
 		return nil, p.loadText(ctx, head, c, into)
@@ -173,6 +174,7 @@ func (p *postgres) create(ctx context.Context, into string, facts pgDatabase) er
 	if _, err := p.maintain(ctx, into, facts.create(into)); err != nil {
 		return fmt.Errorf("%w: %s: %w", ErrNotMade, into, err)
 	}
+	p.made.Store(true)
 	return nil
 }
 

@@ -83,6 +83,7 @@ func (p *postgres) loadText(ctx context.Context, dump io.Reader, c backup.Conten
 	if _, err := p.maintain(ctx, into, facts.create(into)); err != nil {
 		return fmt.Errorf("%w: %s: %w", ErrNotMade, into, err)
 	}
+	p.made.Store(true)
 	if err := p.run(ctx, pgLoadText, restricted(dump), nil, conn(into)); err != nil {
 		return fmt.Errorf("load database %s: %w", into, err)
 	}

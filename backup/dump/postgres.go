@@ -19,6 +19,7 @@ type postgres struct {
 	tools
 	// loaded describes each database of the last Load, by its target name.
 	loaded map[string]pgDatabase
+	made   creation
 }
 
 func (*postgres) Extension() string { return ".tar" }
