@@ -156,11 +156,10 @@ func (o *streamWriter) flush() error {
 
 // events writes the selected projects' events after a position and returns the new position.
 func (o *streamWriter) events(c state.Cluster, p selection, last uint64) uint64 {
-	events := c.EventsAfter(last)
-	if len(events) > 0 && events[0].Seq > last+1 {
-		o.data(gap, last, Gap{First: last + 1, Last: events[0].Seq - 1})
-	}
-	for _, e := range events {
+	for _, e := range c.EventsAfter(last) {
+		if e.Seq > last+1 {
+			o.data(gap, last, Gap{First: last + 1, Last: e.Seq - 1})
+		}
 		if p.includes(e.Project) {
 			o.data("", e.Seq, redactEvent(e, o.logs))
 		}

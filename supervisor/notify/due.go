@@ -90,12 +90,9 @@ func due(c state.Cluster, name string, now time.Time) (b batch, next time.Time) 
 // dropped ones.
 func pending(c state.Cluster, d state.Delivery) []state.Event {
 	events := c.EventsAfter(d.Upto)
-	first := c.LastEvent + 1
-	if len(events) > 0 {
-		first = events[0].Seq
-	}
+	retained := events
 	for a := range c.Alerts.Values() {
-		if a.Event > d.Upto && a.Event < first {
+		if a.Event > d.Upto && !slices.ContainsFunc(retained, func(e state.Event) bool { return e.Seq == a.Event }) {
 			events = append(events, state.Event{Seq: a.Event, At: a.Raised, Kind: state.EventProblemRaised, Severity: a.Severity, Object: a.Subject, Project: a.Project, Alert: &a})
 		}
 	}

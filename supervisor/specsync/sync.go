@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/internal/redact"
@@ -62,8 +63,9 @@ type Sync struct {
 
 	// last is the latest edit, or nil before the first.
 	last *Edit
-	// reported is the last problem that was logged.
-	reported string
+	// reported is the last problem that was logged, and failedWith is its system error, or 0.
+	reported   string
+	failedWith syscall.Errno
 	// pending describes the edits of the project's files as of last, or is nil if they have
 	// not been looked at since.
 	pending *pending
@@ -106,7 +108,7 @@ func (s *Sync) Run(ctx context.Context, edits <-chan Edit) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case e := <-edits:
-			s.last, s.pending = &e, nil
+			s.last, s.pending, s.failedWith = &e, nil, 0
 		case <-changed:
 			// Most state changes do not affect the spec.
 			if now, _ := s.cluster.Current(); now.Spec.Revision == c.Spec.Revision && now.Hosts == c.Hosts && again == nil {
@@ -302,6 +304,12 @@ func (s *Sync) conflict(ctx context.Context, c state.Cluster, was Synced, text s
 // problem reports to the cluster, once, why this host's file was not applied.
 func (s *Sync) problem(ctx context.Context, c state.Cluster, err error) error {
 	text := redact.Rejection(err)
+	if failed, ok := errors.AsType[syscall.Errno](err); ok && s.reported != "" && failed == s.failedWith {
+		// Each attempt to write a file names another temporary file.
+		text = s.reported
+	} else {
+		s.failedWith = failed
+	}
 	if s.reported != text {
 		s.log.ErrorContext(ctx, "the compose file is invalid, the previous configuration stays active", "err", text)
 		s.reported = text

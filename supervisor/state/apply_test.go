@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -336,6 +337,25 @@ func TestOldEventsGoFirst(t *testing.T) {
 	for n, e := range events {
 		if want := l.LastEvent - uint64(len(events)-1-n); e.Seq != want {
 			t.Fatalf("event %d has number %d, want %d", n, e.Seq, want)
+		}
+	}
+}
+
+func TestRepeatingEventDisplacesOnlyItself(t *testing.T) {
+	for format, retained := range map[int]int{state.Format: 300, 12: 0} {
+		l := &log{Cluster: state.New(), now: epoch}
+		l.apply(state.CreateCluster{ID: "c1"}, state.RegisterHost{Name: "a", Format: format})
+		for n := range 300 {
+			l.apply(state.Note{Event: state.Event{Kind: state.EventBackupFailed, Service: fmt.Sprint("db", n%10)}})
+		}
+		for range 2 * state.MaxEvents {
+			l.apply(state.Note{Event: state.Event{Kind: state.EventSpecRejected, Host: "a"}})
+		}
+		events := l.EventsAfter(0)
+		count, newest := len(events), events[len(events)-1].Seq
+		others := slices.DeleteFunc(events, func(e state.Event) bool { return e.Kind != state.EventBackupFailed })
+		if count != state.MaxEvents || newest != l.LastEvent || len(others) != retained {
+			t.Errorf("format %d: %d of %d events are the earlier ones, want %d", format, len(others), count, retained)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // Event is something that happened that may interest an operator. It holds
@@ -328,8 +329,11 @@ func SeverityOf(k EventKind) Severity {
 }
 
 // MaxEvents is the number of events that the state retains. The oldest are
-// dropped first.
+// dropped first, unless one event keeps repeating.
 const MaxEvents = 1000
+
+// maxRepeats is the number of events of one kind and subject above which they displace only each other.
+const maxRepeats = MaxEvents / 10
 
 func (ch *change) event(e Event) {
 	ch.LastEvent++
@@ -338,9 +342,40 @@ func (ch *change) event(e Event) {
 	e.Severity = cmp.Or(e.Severity, SeverityOf(e.Kind))
 	ch.Events = ch.Events.Put(eventKey(e.Seq), e)
 	for ch.Events.Len() > MaxEvents {
-		oldest, _, _ := ch.Events.First()
-		ch.Events = ch.Events.Delete(oldest)
+		ch.Events = ch.Events.Delete(ch.displacedEvent())
 	}
+}
+
+// displacedEvent returns the key of the event that makes room for a new one.
+func (ch *change) displacedEvent() string {
+	oldest, _, _ := ch.Events.First()
+	if !ch.Supports(stateformat.DataFacts) {
+		return oldest
+	}
+	type series struct {
+		kind                 EventKind
+		service, host, alert string
+	}
+	type tally struct {
+		first string
+		count int
+	}
+	most, all := maxRepeats, map[series]*tally{}
+	for key, e := range ch.Events.All() {
+		s := series{kind: e.Kind, service: e.Service, host: e.Host}
+		if e.Alert != nil {
+			s.alert = e.Alert.ID()
+		}
+		t := all[s]
+		if t == nil {
+			t = &tally{first: key}
+			all[s] = t
+		}
+		if t.count++; t.count > most {
+			most, oldest = t.count, t.first
+		}
+	}
+	return oldest
 }
 
 // instanceEvent returns an event about an instance.
