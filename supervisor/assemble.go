@@ -152,6 +152,8 @@ type Parts struct {
 
 	// health reports on this host. Nil disables alerts and notifications.
 	health hostHealth
+	// disk reports on this host's disks. It may be nil.
+	disk func() problems.Disk
 	// recorded reads the history of all hosts. Nil disables forecasts.
 	recorded forecast.Recorder
 	// releases deploys compose files; Assemble fills in the cluster. Nil disables
@@ -223,6 +225,8 @@ type Node struct {
 // optionalLoops lists the loops of the components that a node may lack.
 type optionalLoops struct {
 	always, whileLeading []func(context.Context) error
+	// disk is Parts.disk.
+	disk func() problems.Disk
 }
 
 // addLoop adds a loop that runs as long as the node.
@@ -239,7 +243,7 @@ func (n *Node) addLeaderLoops(loops ...func(context.Context) error) {
 // is set, the caller must Close the node.
 func Assemble(p Parts) *Node {
 	part := func(name string) *slog.Logger { return p.Logger.With("part", name) }
-	n := &Node{optional: &optionalLoops{}, log: p.Log, peers: p.Peers, health: p.health, history: p.history, started: time.Now()}
+	n := &Node{optional: &optionalLoops{disk: p.disk}, log: p.Log, peers: p.Peers, health: p.health, history: p.history, started: time.Now()}
 	n.cluster = replica.NewCluster(replica.Options{Replica: p.Replica, Log: p.Log, Peers: p.Peers, Self: p.Self, Logger: part("cluster")})
 	host := p.Self.Name
 	n.assembleWaker(&p)
@@ -308,6 +312,7 @@ func (n *Node) assembleAgentHelpers(p Parts) {
 		if n.network != nil {
 			o.Links = n.network.Settle
 		}
+		o.Spare = func() map[string]int64 { return problems.SpareDisk(n.view.Round().Facts) }
 		n.tasks = tasks.NewRunner(o)
 		n.addLoop(n.tasks.Run)
 	}

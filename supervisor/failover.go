@@ -16,7 +16,7 @@ import (
 // standbys.
 func (s *Supervisor) pairOptions(e *relays.Engine) *standby.Options {
 	dir := filepath.Join(s.options.StateDir, "leases")
-	return &standby.Options{Engine: pairEngine{databaseContainers{s.engine}}, Keepers: e.Sidecars(dir), Root: dir}
+	return &standby.Options{Engine: pairEngine{databaseContainers{s.engine}}, Keepers: e.Sidecars(dir), Root: dir, Directories: s.engine.Directories}
 }
 
 // assemblePairs creates the component that operates PostgreSQL primaries and standbys.

@@ -39,7 +39,10 @@ type machine struct {
 	// requests, and routed the set of its servers, all by address.
 	logged   map[string]accesslog.Counts
 	inFlight map[string]int
-	routed   map[string]bool
+	// fullReports counts the consecutive reports of a full disk, which started at fullSince.
+	fullReports int
+	fullSince   time.Time
+	routed      map[string]bool
 	// cores is the CPU usage of the host's containers.
 	cores float64
 	// balancers holds the load balancers of service names by definition.
@@ -60,6 +63,7 @@ func (w *world) assemble(h *simHost, p Parts) (*Node, []func(context.Context) er
 	w.locked(func() { m = w.machines[h] })
 	p.Self.CPUs, p.Self.Memory = m.cpus, m.memory
 	p.Prober, p.Sampler, p.health, p.Access, p.InFlight = m, m, m, m.readAccessLog, m.countInFlight
+	p.disk = m.reportDisk
 	p.releases.File = loadedFiles{composeFile(), w.sim}
 	p.names = &names.Options{
 		Engine: m, File: filepath.Join(m.dir, "redirects.json"),

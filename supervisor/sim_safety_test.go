@@ -106,6 +106,7 @@ func (w *world) checkCommand(before, after state.Cluster, cmd state.Command) {
 	case state.RemoveHost:
 		w.machines[w.hostNamed(cmd.Name)].givenUpAt = time.Now()
 	case state.BeginTask:
+		w.checkTestSpace(cmd)
 		if t, _ := after.Tasks.Get(cmd.Service); t.Kind == state.TaskRecover && t.Source != "" {
 			w.machines[w.hostNamed(t.Source)].givenUpAt = time.Now()
 		}

@@ -52,6 +52,9 @@ func (n *Node) ownHealth() symptoms.Host {
 	if n.waker != nil {
 		h.CannotHold = n.waker.Obstacle()
 	}
+	if n.optional.disk != nil {
+		h.Disk = n.optional.disk()
+	}
 	// A daemon that has just started has not completed a round yet.
 	if err := n.alive(); err != nil && time.Since(n.started) > stuckAfter {
 		h.Stalled = err.Error()

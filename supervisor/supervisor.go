@@ -29,6 +29,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/served"
 	"github.com/supervisord/supervisord/supervisor/internal/pool/bootstrap"
 	"github.com/supervisord/supervisord/supervisor/internal/redact"
+	"github.com/supervisord/supervisord/supervisor/internal/storage/filling"
 	"github.com/supervisord/supervisord/supervisor/internal/storage/volumes"
 	"github.com/supervisord/supervisord/supervisor/internal/storage/witness"
 	"github.com/supervisord/supervisord/supervisor/internal/symptoms"
@@ -67,6 +68,7 @@ type Supervisor struct {
 	health    *health.Reporter
 	balance   *balance.Nginx
 	history   *history.Recorder
+	disks     *filling.Watcher
 	// member and wire are nil in a single-host cluster that no host can join.
 	member *membership.Member
 	wire   *wire.Wire
@@ -249,6 +251,10 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 		Machine: func() exchange.Machine { return s.health.MachineUse() }, Log: o.Log.With("part", "history"),
 	})
 	s.health = s.reporter(p)
+	s.disks = &filling.Watcher{
+		Host: o.Host, Cluster: s.replica, Engine: s.engine, History: s.history, Machine: s.health.MachineUse,
+		Log: o.Log.With("part", "disks"),
+	}
 	own, responses := s.relays(), &served.Counter{Logs: traffic, Current: s.replica.Current}
 	parts := Parts{
 		Self: self, Listen: o.Nginx.Listen, Status: o.Nginx.Status, Grace: o.HostGrace,
@@ -263,7 +269,7 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 		Tasks: &tasks.Options{
 			Containers: databaseContainers{s.engine}, Data: engine.NewData(s.engine, own.Image), Getenv: o.Getenv,
 			Notes: filepath.Join(o.StateDir, "tasks"), Cache: filepath.Join(o.StateDir, "cache"),
-			Machine: witness.Fingerprint(), HasProject: s.project.host.Follows,
+			Machine: witness.Fingerprint(), HasProject: s.project.host.Follows, Directories: s.engine.Directories,
 		},
 		Databases: &databases.Options{Containers: databaseContainers{s.engine}},
 		Runtime:   metricCommands{s.engine},
@@ -273,6 +279,7 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 		uiURL:     s.listeners.URL(),
 		Logger:    o.Log,
 		health:    s.health,
+		disk:      s.disks.Facts,
 		recorded:  s.allHistory(),
 		names:     s.namesOptions(own),
 		archiver:  s.archiverOptions(own),
@@ -302,15 +309,19 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 
 // reporter returns the health reporter for this host and its dependencies.
 func (s *Supervisor) reporter(p *probe.Prober) *health.Reporter {
-	dataRoot := func(ctx context.Context) (string, error) {
+	machine := sample.NewMachine(s.options.StateDir, func(ctx context.Context) (string, error) {
 		info, err := s.engine.Info(ctx)
 		return info.DataRoot, err
+	})
+	machine.ImageRoot = func(ctx context.Context) string {
+		_, images := s.engine.Roots(ctx)
+		return images
 	}
 	o := health.Options{
 		Host: s.options.Host, HasImage: engine.HasPinned(s.engine), MissingJobImages: s.jobImages.Missing,
 		Cluster: s.replica, Nginx: s.options.Nginx.Status, Routing: s.balance.Routing, Uncounted: s.balance.Uncounted,
 		LimitReached: s.balance.LimitReached, UntrustedProxy: s.balance.UntrustedProxy, Raft: s.raft,
-		Engine: s.engine.Ping, Machine: sample.NewMachine(s.options.StateDir, dataRoot).Measure,
+		Engine: s.engine.Ping, Machine: machine.Measure,
 		Address: func(instance string) (address, ip string, ok bool) { return agent.AddressesOf(s.node.agent)(instance) },
 		Probe:   p.Check,
 		Certificates: func() (status, detail string, ok bool) {
@@ -342,7 +353,9 @@ func (s *Supervisor) Run(ctx context.Context) error {
 		func(ctx context.Context) error { return s.listeners.Serve(ctx, s.backend()) },
 		func(ctx context.Context) error { return s.notify.Watchdog(ctx, s.node.alive) },
 		s.health.Run, s.history.Run, s.announce, s.store.Watch, s.engine.OneOffs().Sweep,
-		volumes.Meter{Host: s.options.Host, Cluster: s.node.cluster, Engine: s.engine, Log: log.With("part", "volumes")}.Run,
+		s.disks.Run, volumes.Meter{
+			Host: s.options.Host, Cluster: s.node.cluster, Engine: s.engine, Urgent: s.disks.Runaway, Log: log.With("part", "volumes"),
+		}.Run,
 		func(ctx context.Context) error { return s.unapplied().Run(ctx, s.node.cluster) },
 		images.NewGC(s.replica, removeImage(s.engine), log.With("part", "images")).Run, s.jobImages.Run,
 		engine.NetworkGC{Engine: s.engine, Current: s.replica.Current, Connected: s.node.cluster.Connected}.Run,

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -31,6 +30,9 @@ type Volume struct {
 	Target string `json:"target"`
 	// InUse is set if the active revision mounts the volume on Host.
 	InUse bool `json:"in_use"`
+	// Role is "standby" for the data of a PostgreSQL standby, and "kept" for earlier data that a restore or a new
+	// standby has set aside. It is omitted otherwise.
+	Role string `json:"role,omitempty"`
 	// Missing is "absent" or "empty" if the host did not find the data.
 	Missing state.StorageFault `json:"missing,omitempty"`
 	// Size is the disk usage in bytes at Measured. It is omitted if it is unknown.
@@ -78,12 +80,43 @@ func volumesOf(c state.Cluster) Volumes {
 	return all
 }
 
-// Find returns the volume that a request names.
+// withCopies marks and adds the volumes of standbys, and adds the kept copies that the hosts report.
+func (all Volumes) withCopies(v view) Volumes {
+	for p := range v.Pairs.Values() {
+		if p.Standby.Stage == "" || p.Standby.Stage == state.StandbyAssigned {
+			continue
+		}
+		of := func(host string) int {
+			return slices.IndexFunc(all.Volumes, func(o Volume) bool { return o.Service == p.Service && o.Host == host && o.Name == p.Origin.Source })
+		}
+		if at := of(p.Standby.Host); at >= 0 && !all.Volumes[at].InUse {
+			all.Volumes[at].Role = "standby"
+		} else if primary := of(p.Primary); at < 0 && primary >= 0 {
+			o := all.Volumes[primary]
+			all.Volumes = append(all.Volumes, Volume{
+				Name: o.Name, Type: o.Type, Anonymous: o.Anonymous, Service: p.Service, Host: p.Standby.Host, Target: o.Target, Role: "standby",
+			})
+		}
+	}
+	for h := range v.Hosts.Values() {
+		for _, k := range v.local.Facts[h.Name].Disk.Kept {
+			// The rows so far are the ones of the selected projects.
+			if slices.ContainsFunc(all.Volumes, func(o Volume) bool { return o.Service == k.Service }) {
+				all.Volumes = append(all.Volumes, Volume{
+					Name: k.Volume, Type: "volume", Service: k.Service, Host: h.Name, Role: "kept", Size: k.Size, Measured: k.Measured,
+				})
+			}
+		}
+	}
+	return all
+}
+
+// Find returns the volume that a request names. It finds a standby's volume only by its host.
 func (all Volumes) Find(f ForgetVolume) (Volume, error) {
 	var found Volume
 	var hosts []string
 	for _, v := range all.Volumes {
-		if (f.Name == v.Name || f.Name == v.ShortName()) && cmp.Or(f.Host, v.Host) == v.Host {
+		if (f.Name == v.Name || f.Name == v.ShortName()) && (f.Host == v.Host || f.Host == "" && v.Role != "standby") {
 			if !found.InUse {
 				found = v
 			}
@@ -101,7 +134,8 @@ func (all Volumes) Find(f ForgetVolume) (Volume, error) {
 }
 
 func (s *server) volumes(r *http.Request) (any, error) {
-	return volumesOf(s.view(r).Cluster), nil
+	v := s.view(r)
+	return volumesOf(v.Cluster).withCopies(v), nil
 }
 
 func (s *server) forgetVolume(r *http.Request) (any, error) {

@@ -65,6 +65,7 @@ type Engine struct {
 	current atomic.Pointer[connection]
 	// logging caches Docker's default log configuration. It is nil until known.
 	logging atomic.Pointer[container.LogConfig]
+	roots   atomic.Pointer[roots]
 	// preparing prevents concurrent calls from creating the same network twice.
 	preparing sync.Mutex
 	// run tells this Engine's one-off containers from those of an earlier process.
@@ -203,6 +204,8 @@ type Info struct {
 	// DataRoot is the directory that holds Docker's images, containers and
 	// volumes.
 	DataRoot string
+	// ImageRoot is the directory of the images, which differs from DataRoot with the containerd store.
+	ImageRoot string
 }
 
 // Info returns information about the Docker engine.
@@ -218,6 +221,6 @@ func (e *Engine) Info(ctx context.Context) (Info, error) {
 		Version: i.ServerVersion, APIVersion: c.ClientVersion(),
 		Containers: i.Containers, Running: i.ContainersRunning,
 		CgroupVersion: i.CgroupVersion, CgroupDriver: i.CgroupDriver,
-		LiveRestore: i.LiveRestoreEnabled, CPUs: i.NCPU, Memory: i.MemTotal, DataRoot: i.DockerRootDir,
+		LiveRestore: i.LiveRestoreEnabled, CPUs: i.NCPU, Memory: i.MemTotal, DataRoot: i.DockerRootDir, ImageRoot: ImageRootOf(i),
 	}, nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/docker/docker/api/types/network"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/internal/diskspace"
 	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/engine/progress"
 	"github.com/supervisord/supervisord/supervisor/exchange"
@@ -299,7 +300,10 @@ func (e *Engine) pull(ctx context.Context, ref, platform string, onProgress func
 	limited, stall := ctxtime.WithStall(ctx, e.pullTimeout, stalled)
 	defer stall.Stop()
 	e.log.InfoContext(ctx, "pulling an image that is not on this host", "image", ref)
-	err := e.pullImage(limited, ref, platform, progress.OnChange(stall.Progress, progress.Layers(onProgress)))
+	_, images := e.Roots(ctx)
+	err := diskspace.Within(limited, diskspace.Visible(images), 0, func(ctx context.Context) error {
+		return e.pullImage(ctx, ref, platform, progress.OnChange(stall.Progress, progress.Layers(onProgress)))
+	})
 	switch {
 	case err == nil:
 		return nil

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync/atomic"
 
 	"github.com/docker/docker/client"
 
+	"github.com/supervisord/supervisord/internal/diskspace"
 	"github.com/supervisord/supervisord/supervisor/engine/progress"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 )
@@ -16,6 +18,39 @@ import (
 // Load imports images written by Save, and confirms that they are usable. An unusable
 // image is removed. If onProgress is not nil, it receives the progress of each layer.
 func (e *Engine) Load(ctx context.Context, from io.Reader, onProgress func(exchange.ImageLayer)) (err error) {
+	_, images := e.Roots(ctx)
+	archive := &unpackable{Reader: from, disks: diskspace.Visible(images)}
+	err = diskspace.Within(ctx, archive.disks, 0, func(ctx context.Context) error { return e.load(ctx, archive, onProgress) })
+	if full := archive.full.Load(); err != nil && full != nil {
+		return fmt.Errorf("load an image: %w", *full)
+	}
+	return err
+}
+
+// unpackable is an image archive that fails once the disk has no room to unpack what has been read. Docker
+// stores the entire archive first, and cannot be stopped after that.
+type unpackable struct {
+	io.Reader
+	disks []diskspace.Disk
+	read  int64
+	full  atomic.Pointer[error]
+}
+
+// Read implements io.Reader.
+func (u *unpackable) Read(p []byte) (int, error) {
+	const checkEvery = 4 << 20
+	n, err := u.Reader.Read(p)
+	before := u.read
+	if u.read += int64(n); u.read/checkEvery != before/checkEvery {
+		if full := diskspace.Check(u.disks, u.read); full != nil {
+			u.full.Store(&full)
+			return n, full
+		}
+	}
+	return n, err
+}
+
+func (e *Engine) load(ctx context.Context, from io.Reader, onProgress func(exchange.ImageLayer)) (err error) {
 	response, err := e.api().ImageLoad(ctx, from, client.ImageLoadWithQuiet(onProgress == nil))
 	if err != nil {
 		return failure(ctx, err, "load an image")

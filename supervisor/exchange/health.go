@@ -28,6 +28,8 @@ type Machine struct {
 	Load15      float64   `json:"load15"`
 	DiskBytes   uint64    `json:"disk_bytes"`
 	DiskUsed    uint64    `json:"disk_used_bytes"`
+	// Inodes is the used fraction of the disk's inodes, from 0 to 1.
+	Inodes float64 `json:"disk_inodes,omitempty"`
 	// Uptime is in seconds.
 	Uptime  uint64  `json:"uptime_seconds"`
 	Network Network `json:"network"`
@@ -73,7 +75,7 @@ type Wait struct {
 
 // Use returns the host's utilization.
 func (m Machine) Use() problems.Use {
-	u := problems.Use{CPU: m.CPU, Memory: share(m.MemoryUsed, m.MemoryBytes), Disk: share(m.DiskUsed, m.DiskBytes)}
+	u := problems.Use{CPU: m.CPU, Memory: share(m.MemoryUsed, m.MemoryBytes), Disk: max(share(m.DiskUsed, m.DiskBytes), m.Inodes)}
 	if m.Pressure != nil {
 		u.Waiting = m.Pressure.CPU.Share
 	}

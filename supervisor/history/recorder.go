@@ -161,7 +161,7 @@ func machineRow(m exchange.Machine) *row {
 		one.set(memory, float64(m.MemoryUsed)/float64(m.MemoryBytes))
 	}
 	if m.DiskBytes > 0 {
-		one.set(disk, float64(m.DiskUsed)/float64(m.DiskBytes))
+		one.set(disk, m.Use().Disk)
 	}
 	one.set(received, m.Network.Received)
 	one.set(sent, m.Network.Sent)

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"strings"
+	"syscall"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -151,8 +152,8 @@ func (f *Fetcher) copy(ctx context.Context, h state.Host, ref string) error {
 	err := f.load(ctx, h, ref, from)
 	// Unblock the sender if loading failed.
 	from.CloseWithError(err)
-	if err := <-sent; err != nil {
-		return err
+	if failed := <-sent; failed != nil && !errors.Is(err, syscall.ENOSPC) {
+		return failed
 	}
 	if err != nil {
 		return fmt.Errorf("%w from %s: %w", errUnusable, h.Name, err)

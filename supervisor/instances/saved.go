@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/diskspace"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 )
 
@@ -89,6 +90,9 @@ func (s *SavedLogs) save(ctx context.Context, series, container string) error {
 // power loss has damaged fails to decrypt.
 func (s *SavedLogs) store(name string, content []byte, at time.Time) error {
 	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
+		return err
+	}
+	if err := diskspace.Check(diskspace.Visible(s.Dir), int64(len(content))); err != nil {
 		return err
 	}
 	partial := filepath.Join(s.Dir, "partial")

@@ -89,7 +89,7 @@ func (s backupSchedule) beginReplayTest(state.BackupLine) bool {
 		return false
 	}
 	b, ok := s.Cluster.FindBackup(state.Point{Service: s.name}.ID())
-	host := replayTestHost(s.Cluster, b)
+	host := s.testHost(b, replayTestHost(s.Cluster, b))
 	if !ok || host == "" {
 		return false
 	}

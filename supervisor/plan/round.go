@@ -59,6 +59,9 @@ type View struct {
 	// Hosts maps host name to utilization. Hosts without a recent report are
 	// omitted.
 	Hosts map[string]HostUse
+	// SpareDisk maps host name to the bytes that its volumes may grow before the disk's reserve is reached. Hosts
+	// without a measurement are omitted.
+	SpareDisk map[string]int64
 	// Clocks maps host name to clock skew.
 	Clocks map[string]Clock
 	// Samples maps instance ID to its latest sample. It and the following fields are needed only with a host pool.

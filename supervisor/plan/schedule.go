@@ -9,6 +9,7 @@ import (
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
+	"github.com/supervisord/supervisord/supervisor/internal/storage/footprint"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -234,7 +235,7 @@ func (s backupSchedule) beginRestoreTest(line state.BackupLine) bool {
 		s.wakeFor(line.VerifyNext, line.Drill)
 		return false
 	}
-	host := Reader(s.Cluster, newest)
+	host := s.testHost(newest, Reader(s.Cluster, newest))
 	if host == "" {
 		return false
 	}
@@ -244,6 +245,15 @@ func (s backupSchedule) beginRestoreTest(line state.BackupLine) bool {
 		cmd.Due, cmd.Next, why = at, then, "due"
 	}
 	return s.do(cmd, why)
+}
+
+// testHost returns a host with the disk space for a restore test, or "" if there is none. The test is then
+// suspended, and disk_filling reports that.
+func (s backupSchedule) testHost(b state.BackupRecord, usual string) string {
+	if usual == "" {
+		return ""
+	}
+	return footprint.Spare(s.SpareDisk).AfterCopies(s.Cluster).TestHost(s.Cluster, b, usual, footprint.OfTest(s.Cluster, b))
 }
 
 // neverRestoreTested reports whether none of a service's available backups has had a

@@ -3,8 +3,10 @@ package plan
 import (
 	"fmt"
 	"maps"
+	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/storage/footprint"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -96,7 +98,13 @@ func SwitchCutsOff(c state.Cluster, service string, broken map[string]map[string
 func (r *round) assignStandby(s state.Service) {
 	p, _ := r.Cluster.Pairs.Get(s.Name)
 	primary, _ := r.Cluster.PrimaryOf(s.Name)
-	why := r.standbyReplaceReason(s, p)
+	why, spare, size := r.standbyReplaceReason(s, p), footprint.Spare(r.SpareDisk), footprint.OfData(r.Cluster, s.Name)
+	// A copy in progress also takes space, so the host itself must have reported a failure.
+	cramped := why == "" && p.Standby.Stage == state.StandbyOffered && spare.Lacks(p.Standby.Host, size) &&
+		strings.Contains(p.Error, " on "+p.Standby.Host+": ")
+	if cramped {
+		why = "its host " + p.Standby.Host + " lacks the disk space"
+	}
 	// The servers must run the same version of PostgreSQL.
 	if p.Standby.Host != "" && why == "" || primary.Revision != s.Hash {
 		return
@@ -114,7 +122,19 @@ func (r *round) assignStandby(s state.Service) {
 		// The standby may be built again in the same place.
 		room.release(s.Name)
 	}
-	host, _ := rooms.Choose(s, "", p.Standby.Host)
+	roomy, left := maps.Clone(rooms), spare.AfterCopies(r.Cluster)
+	maps.DeleteFunc(roomy, func(name string, _ *Room) bool { return left.Lacks(name, size) })
+	host, _ := roomy.Choose(s, "", p.Standby.Host)
+	if host == "" && cramped {
+		if room, ok := rooms[p.Standby.Host]; ok {
+			room.setAside(s)
+		}
+		return
+	}
+	if host == "" {
+		// A host that lacks the space may have it once it has dropped an earlier copy.
+		host, _ = rooms.Choose(s, "", p.Standby.Host)
+	}
 	if host == "" {
 		r.claimForStandby(rooms, s)
 	} else if r.do(state.AssignStandby{Service: s.Name, Version: p.Version, Host: host, Why: why}, "a standby is needed") {
@@ -126,12 +146,16 @@ func (r *round) assignStandby(s state.Service) {
 func (r *round) standbyReplaceReason(s state.Service, p state.Pair) string {
 	h, known := r.Cluster.Hosts.Get(p.Standby.Host)
 	k, against := s.Placement.Against(h)
+	converted := p.Standby.Since.Add(standbyGrace)
 	switch until := h.Lost.Add(standbyGrace); {
 	case !known:
 	case h.IsLost() && r.Now.Before(until):
 		r.wake(until)
 	case h.IsLost():
 		return "its host " + h.Name + " is lost"
+	case h.Draining && p.Standby.Checkpoint != 0 && p.Standby.Stage != state.StandbyBuilt && r.Now.Before(converted):
+		// Only once the former primary's data is marked as a standby's may its host discard that data later.
+		r.wake(converted)
 	case h.Draining:
 		return "its host " + h.Name + " is being drained"
 	case against:

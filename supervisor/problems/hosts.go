@@ -55,6 +55,7 @@ type Facts struct {
 	// to the reason.
 	Metrics map[string]string `json:"metrics,omitempty"`
 	Use     Use               `json:"use,omitzero"`
+	Disk    Disk              `json:"disk,omitzero"`
 	// Stalled is the reason the daemon's loop counts as stalled, or empty if it
 	// is not.
 	Stalled string `json:"stalled,omitempty"`
@@ -125,7 +126,10 @@ func hostUsageProblems(v View) (all []Problem) {
 		})
 	}
 	for _, host := range v.reporting() {
-		f := v.Facts[host]
+		f, disk := v.Facts[host], "disk"
+		if f.Disk.Inodes {
+			disk = "disk's inodes"
+		}
 		for _, figure := range []struct {
 			key  Key
 			name string
@@ -135,7 +139,7 @@ func hostUsageProblems(v View) (all []Problem) {
 			{HostCPU, "CPU", f.Use.CPU, "run supervisord ps to see what is using it; " +
 				capacityHint(v.Cluster, "add a host or reduce the load on this host")},
 			{HostMemory, "memory", f.Use.Memory, "run supervisord ps to see what is using it; processes are killed when memory runs out"},
-			{HostDisk, "disk", f.Use.Disk, "free up space, for example with docker image prune; a full disk prevents starts and backups"},
+			{HostDisk, disk, f.Use.Disk, "free up space, for example with docker image prune; a full disk prevents starts and backups"},
 		} {
 			if above := RuleOf(v.Cluster.Spec, figure.key).Above; above > 0 && figure.use >= above {
 				all = append(all, Problem{

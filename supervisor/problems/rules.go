@@ -43,6 +43,7 @@ func rules() map[Key]Rule {
 		HostCPU:         {For: 10 * time.Minute, Above: 0.98, Unit: Ratio, Measured: true},
 		HostMemory:      {For: 2 * time.Minute, Above: 0.90, Unit: Ratio, Measured: true},
 		HostDisk:        {For: time.Minute, Above: 0.90, Unit: Ratio, Measured: true},
+		DiskFilling:     {For: time.Minute, Measured: true},
 		HostNeeded:      {For: time.Hour, Measured: true},
 		PoolFailing:     {For: 5 * time.Minute},
 		ClockSkew:       {For: 10 * time.Second},

@@ -36,7 +36,9 @@ type HostStats struct {
 	// path. DiskTotal omits the blocks that are reserved for root.
 	DiskTotal uint64
 	DiskUsed  uint64
-	Uptime    time.Duration
+	// inodes is the used fraction of that file system's inodes.
+	inodes float64
+	Uptime time.Duration
 	// Received and Sent are totals since boot on the external interfaces,
 	// excluding loopback and container interfaces.
 	Received uint64
@@ -127,6 +129,9 @@ func (h *HostStats) readDisk(ctx context.Context, path string) error {
 	}
 	// A database does not run as root, so its disk is full when df says so.
 	h.DiskTotal, h.DiskUsed = d.Used+d.Free, d.Used
+	if d.InodesFree <= d.InodesTotal {
+		h.inodes = d.InodesUsedPercent / 100
+	}
 	return nil
 }
 

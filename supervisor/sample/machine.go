@@ -14,6 +14,9 @@ import (
 // Machine samples this host. Its CPU usage covers the time since the previous
 // call.
 type Machine struct {
+	// ImageRoot returns the directory of Docker's images, whose file system then counts too. It may be nil.
+	ImageRoot func(context.Context) string
+
 	disk     string
 	dataRoot func(context.Context) (string, error)
 
@@ -42,13 +45,18 @@ func (m *Machine) Measure(ctx context.Context) (exchange.Machine, error) {
 	if err := h.takeFullerDisk(ctx, m.engineDir(ctx, h.At)); err != nil {
 		return exchange.Machine{}, err
 	}
+	if m.ImageRoot != nil {
+		if err := h.takeFullerDisk(ctx, m.ImageRoot(ctx)); err != nil {
+			return exchange.Machine{}, err
+		}
+	}
 	before := m.last
 	m.last = h
 	return exchange.Machine{
 		At: h.At, CPUs: h.CPUs, CPU: h.CPUSince(before),
 		MemoryBytes: h.MemoryTotal, MemoryUsed: h.MemoryUsed,
 		Load1: h.Load1, Load5: h.Load5, Load15: h.Load15,
-		DiskBytes: h.DiskTotal, DiskUsed: h.DiskUsed,
+		DiskBytes: h.DiskTotal, DiskUsed: h.DiskUsed, Inodes: h.inodes,
 		Uptime:        uint64(h.Uptime.Seconds()),
 		Network:       h.networkSince(before),
 		Pressure:      h.pressureSince(before),
@@ -81,8 +89,13 @@ func (h *HostStats) takeFullerDisk(ctx context.Context, path string) error {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, fs.ErrPermission):
 	case err != nil:
 		return fmt.Errorf("measure the host's disk of %s: %w", path, err)
-	case float64(other.DiskUsed)*float64(h.DiskTotal) > float64(h.DiskUsed)*float64(other.DiskTotal):
-		h.DiskTotal, h.DiskUsed = other.DiskTotal, other.DiskUsed
+	case other.fullness() > h.fullness():
+		h.DiskTotal, h.DiskUsed, h.inodes = other.DiskTotal, other.DiskUsed, other.inodes
 	}
 	return nil
+}
+
+// fullness returns the used fraction of the disk's space or of its inodes, whichever is higher.
+func (h *HostStats) fullness() float64 {
+	return max(float64(h.DiskUsed)/float64(max(1, h.DiskTotal)), h.inodes)
 }

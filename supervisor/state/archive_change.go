@@ -277,6 +277,7 @@ func (cmd FinishTask) replayTested(ch *change, t Task) {
 	if a.Service, a.Test = t.Service, a.Test.after(ch.now, cmd.Error); cmd.Error == "" {
 		a.Tested, e.Kind, e.Detail = ch.now, EventDrillPassed, cmd.Detail
 	}
+	a.Test.Needs = cmd.Needs
 	ch.Archives = ch.Archives.Put(t.Service, a)
 	ch.event(e)
 }

@@ -178,6 +178,8 @@ type Streak struct {
 	Last   time.Time `json:"last,omitzero"`
 	Retry  time.Time `json:"retry,omitzero"`
 	Reason string    `json:"reason,omitempty"`
+	// Needs is FinishTask.Needs of the last failure.
+	Needs int64 `json:"needs,omitempty"`
 }
 
 // The backoff after the nth consecutive task failure is taskBackoffBase ×

@@ -149,6 +149,9 @@ type FinishTask struct {
 	// Fallback is the backup that a recovery restored because the task's first
 	// choice was damaged. It requires stateformat.Lifecycle.
 	Fallback string `json:"fallback,omitempty"`
+	// Needs is the least disk space that another attempt needs, if a restore test had too little. It requires
+	// stateformat.DataFacts.
+	Needs int64 `json:"needs,omitempty"`
 }
 
 func (cmd BeginTask) format() int {
@@ -171,7 +174,7 @@ func (cmd BeginTask) format() int {
 }
 
 func (cmd FinishTask) format() int {
-	if cmd.Record != nil && cmd.Record.Store != "" {
+	if cmd.Record != nil && cmd.Record.Store != "" || cmd.Needs != 0 {
 		return stateformat.DataFacts
 	}
 	if cmd.Record != nil && cmd.Record.Unrestorable != "" {
@@ -393,6 +396,7 @@ func (cmd FinishTask) drill(ch *change, t Task, line BackupLine) BackupLine {
 		r.Damaged = cmd.Error
 	default:
 		line.Drill = line.Drill.failed(ch.now, cmd.Error)
+		line.Drill.Needs = cmd.Needs
 	}
 	ch.event(e)
 	if !ok {

@@ -9,10 +9,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump"
+	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/internal/storage/tempname"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -184,9 +186,14 @@ func (k dumpKind) load(ctx context.Context, db dump.Restorer, all []archive, int
 		}
 		w.progress.Enter("restore")
 		var notes []string
-		err = a.read(ctx, func(plain io.Reader) (err error) {
-			notes, err = db.Load(ctx, plain, content, into)
-			return err
+		// A database that was there before must not be dropped. Only a temporary name is known to be ours.
+		ours := strings.HasPrefix(into, dump.RestorePrefix)
+		err = k.withinDatabaseSpace(ctx, w, func(ctx context.Context) error {
+			return a.read(ctx, func(plain io.Reader) (err error) {
+				notes, err = db.Load(ctx, plain, content, into)
+				ours = !errors.Is(err, dump.ErrNotMade)
+				return err
+			})
 		})
 		if err == nil {
 			w.progress.Enter("check")
@@ -202,12 +209,26 @@ func (k dumpKind) load(ctx context.Context, db dump.Restorer, all []archive, int
 		if errors.Is(err, dump.ErrNotMade) {
 			break
 		}
-		errs = append(errs, db.Drop(context.WithoutCancel(ctx), into))
+		if ours {
+			errs = append(errs, dropPartial(ctx, db, into, err))
+		}
 		if !gone(err) {
 			break
 		}
 	}
 	return backup.Content{}, nil, errors.Join(errs...)
+}
+
+// dropPartial removes the databases of a load that has failed. A full disk may have crashed the server, so
+// that case gets more attempts.
+func dropPartial(ctx context.Context, db dump.Restorer, into string, failure error) error {
+	const attempts, delay = 12, 5 * time.Second
+	for n := 1; ; n++ {
+		err := db.Drop(context.WithoutCancel(ctx), into)
+		if err == nil || !errors.Is(failure, syscall.ENOSPC) || n == attempts || ctxtime.Sleep(ctx, delay) != nil {
+			return err
+		}
+	}
 }
 
 // selected returns the part of a backup that the task restores.

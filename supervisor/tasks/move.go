@@ -10,12 +10,15 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/google/renameio/v2"
 
 	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/internal/diskspace"
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/storage/footprint"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -234,6 +237,13 @@ func (m mover) reserveData(ctx context.Context, w *work) (spec state.Spec, again
 	if err := m.prepareEmpty(ctx, t, spec); err != nil {
 		return spec, false, err
 	}
+	if t.Kind == state.TaskMove {
+		// The measured size may be an hour old.
+		need := footprint.OfStorage(c, t.Service, t.Transfer.Storage) / 4 * 3
+		if err := diskspace.Check(m.disksOf(ctx, spec.DataOf(t.Service)), need); err != nil {
+			return spec, false, err
+		}
+	}
 	if err := writeNote(note, spec); err != nil {
 		return spec, false, fmt.Errorf("record the incoming data of %s: %w", t.Service, err)
 	}
@@ -361,13 +371,15 @@ func (m mover) copyData(ctx context.Context, w *work, spec state.Spec, have []by
 		// A truncated stream must not look complete.
 		sent <- errors.Join(err, to.CloseWithError(err))
 	}()
-	loaded := m.Data.Load(ctx, t.ID, spec, t.Service, counted{from, w.progress})
+	loaded := diskspace.Within(ctx, m.disksOf(ctx, spec.DataOf(t.Service)), 0, func(ctx context.Context) error {
+		return m.Data.Load(ctx, t.ID, spec, t.Service, counted{from, w.progress})
+	})
 	if loaded == nil {
 		// Only the rest of the stream shows whether the transfer was complete.
 		_, loaded = io.Copy(io.Discard, from)
 	}
 	from.CloseWithError(errUnwanted)
-	if err := <-sent; err != nil && !errors.Is(err, errUnwanted) {
+	if err := <-sent; err != nil && !errors.Is(err, errUnwanted) && !errors.Is(loaded, syscall.ENOSPC) {
 		return true, err
 	}
 	return false, loaded

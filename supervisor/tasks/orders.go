@@ -43,6 +43,9 @@ func (b Orders) BeginTask(ctx context.Context, o exchange.TaskOrder) (state.Task
 	if err != nil {
 		return state.Task{}, orderError(err)
 	}
+	if o.Kind == state.TaskDrill {
+		host = b.Runner.roomyTestHost(c, o.Backup, host)
+	}
 	if active := c.For(service).Spec.Revision; o.Before != 0 && o.Before <= active {
 		return state.Task{}, conflict("revision %d is already active", active)
 	}

@@ -117,7 +117,10 @@ func (k walKind) replay(ctx context.Context, c state.Cluster, w *work, r *pitr.R
 			err = errors.Join(err, k.Containers.RemoveScratch(ctx, container.id))
 		}
 	}()
-	if detail, err = r.Run(ctx, service, c.Spec.Backup.Identity, container); err != nil {
+	if err := k.withinDatabaseSpace(ctx, w, func(ctx context.Context) (err error) {
+		detail, err = r.Run(ctx, service, c.Spec.Backup.Identity, container)
+		return err
+	}); err != nil {
 		return "", err
 	}
 	w.progress.Enter("stop")

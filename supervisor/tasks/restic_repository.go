@@ -14,10 +14,12 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump"
 	"github.com/supervisord/supervisord/backup/sink"
+	"github.com/supervisord/supervisord/internal/diskspace"
 	"github.com/supervisord/supervisord/internal/excerpt"
 	"github.com/supervisord/supervisord/internal/helper/volumetool"
 	"github.com/supervisord/supervisord/supervisor/internal/redact"
@@ -315,7 +317,7 @@ func (r repository) forget(ctx context.Context, c state.Cluster, target backup.S
 			return err
 		}
 	}
-	if reserveError(target.String()) != nil {
+	if errors.Is(diskspace.Check(disksOfTarget(target.String()), 0), syscall.ENOSPC) {
 		// Repacking writes new files before it removes old ones.
 		return r.run(ctx, nil, "prune", "--max-repack-size=0")
 	}

@@ -10,11 +10,10 @@ import (
 	"path/filepath"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump"
 	"github.com/supervisord/supervisord/backup/sink"
+	"github.com/supervisord/supervisord/internal/diskspace"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -211,9 +210,6 @@ func (r *Runner) restoreFile(ctx context.Context, c state.Cluster, w *work, path
 	} else if !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	if err := checkFreeSpace(filepath.Dir(path), all[0].manifest.DumpSize); err != nil {
-		return err
-	}
 	partial := fmt.Sprintf("%s.%s.partial", path, serial(w.task))
 	if err := os.Remove(partial); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
@@ -228,7 +224,9 @@ func (r *Runner) restoreFile(ctx context.Context, c state.Cluster, w *work, path
 		}
 	}()
 	w.progress.Enter("restore")
-	if err := r.readDump(ctx, w, all[0], f); err != nil {
+	if err := diskspace.Within(ctx, diskspace.Visible(filepath.Dir(path)), all[0].manifest.DumpSize, func(ctx context.Context) error {
+		return r.readDump(ctx, w, all[0], f)
+	}); err != nil {
 		return err
 	}
 	if err := f.Sync(); err != nil {
@@ -242,17 +240,4 @@ func (r *Runner) restoreFile(ctx context.Context, c state.Cluster, w *work, path
 	size, err := f.Seek(0, io.SeekCurrent)
 	cmd.Detail = fmt.Sprintf("%d bytes written to %s on host %s", size, path, r.Host)
 	return errors.Join(err, f.Close(), os.Remove(partial))
-}
-
-// checkFreeSpace returns an error if the file system of dir has fewer than size bytes
-// free.
-func checkFreeSpace(dir string, size int64) error {
-	var fs unix.Statfs_t
-	if err := unix.Statfs(dir, &fs); err != nil {
-		return fmt.Errorf("check free space in %s: %w", dir, err)
-	}
-	if free := fs.Bavail * uint64(fs.Bsize); free < uint64(size) {
-		return fmt.Errorf("the dump needs %d bytes, but %s has only %d bytes free", size, dir, free)
-	}
-	return nil
 }

@@ -124,7 +124,9 @@ func (k storageKind) take(ctx context.Context, w *work, job backup.Job, cmd *sta
 
 // fill restores an archive into empty storage, which has one mount for each of r.places.
 func (k storageKind) fill(ctx context.Context, w *work, r restoration, a archive, storage []state.Mount) error {
-	err := k.format(r.content.Engine).extract(ctx, w, r, a, storage)
+	err := k.withinSpace(ctx, w, storage, func(ctx context.Context) error {
+		return k.format(r.content.Engine).extract(ctx, w, r, a, storage)
+	})
 	if err != nil || w.task.Kind != state.TaskDrill || !state.IsFilesEngine(r.content.Engine) || !r.service.Backup.OfFiles() {
 		return err
 	}

@@ -276,6 +276,20 @@ func TestRestoreElsewhereLeavesTheLiveData(t *testing.T) {
 	}
 }
 
+func TestFailedRestoreDropsNoExistingDatabase(t *testing.T) {
+	f := newRestoreFixture(t)
+	f.live.fail = map[string]error{"load": dump.ErrNotMade}
+	f.damage(0)
+	if cmd := f.run(state.TaskRestore, "database:shop"); cmd.Error == "" || !slices.Equal(f.live.steps, []string{"load"}) {
+		t.Errorf("with a damaged first copy: error %q, steps %q", cmd.Error, f.live.steps)
+	}
+	f.damage(1)
+	f.live.steps = nil
+	if cmd := f.run(state.TaskRestore, "database:shop"); cmd.Error == "" || len(f.live.steps) > 0 {
+		t.Errorf("without an intact copy: error %q, steps %q", cmd.Error, f.live.steps)
+	}
+}
+
 func TestInterruptedRestoreIsNotRepeated(t *testing.T) {
 	f := newRestoreFixture(t)
 	w := f.begin(state.TaskRestore, "")

@@ -16,8 +16,10 @@ import (
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump"
+	"github.com/supervisord/supervisord/internal/diskspace"
 	"github.com/supervisord/supervisord/internal/excerpt"
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/tick"
 )
@@ -93,6 +95,11 @@ type Options struct {
 	Notes string
 	// Cache is the directory of restic's cache for buckets. If it is "", each run starts without a cache.
 	Cache string
+	// Directories returns the directories that have some storage, or that have new volumes if there is none.
+	// Nil disables the checks of free space.
+	Directories func(ctx context.Context, storage []state.Mount) []string
+	// Spare maps host name to the bytes that its volumes may grow. It may be nil.
+	Spare func() map[string]int64
 	Log   *slog.Logger
 }
 
@@ -280,6 +287,9 @@ func (r *Runner) do(ctx context.Context, c state.Cluster, w *work) (cmd state.Fi
 	}
 	if err != nil {
 		cmd.Error = errorSummary(err)
+		if full, ok := errors.AsType[*diskspace.Error](err); ok && t.Kind == state.TaskDrill && c.Supports(stateformat.DataFacts) {
+			cmd.Needs = full.Needs
+		}
 		log.WarnContext(ctx, "task failed", "err", err)
 	} else {
 		log.InfoContext(ctx, "task completed", "detail", cmd.Detail)

@@ -168,7 +168,7 @@ func (k *Collector) View(c state.Cluster) (v plan.View, late time.Time) {
 	v.Connections, v.Queues = k.connectionUsage(c), k.watchQueues(c)
 	v.Traffic, v.Trials = k.clients(c)
 	v.NoEngine, v.Hosts, v.Clocks = k.withoutEngine(), k.hostUse(c), k.clocksOf()
-	v.BrokenLinks, v.QuietSince = k.brokenLinks(), k.quietSince(c)
+	v.BrokenLinks, v.QuietSince, v.SpareDisk = k.brokenLinks(), k.quietSince(c), k.spareDisk()
 	v.Responses = k.responsesOf(c, v.Hosts)
 	return v, late
 }
@@ -321,6 +321,12 @@ func (k *Collector) brokenLinks() map[string]map[string]string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return problems.BrokenLinks(k.facts)
+}
+
+func (k *Collector) spareDisk() map[string]int64 {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return problems.SpareDisk(k.facts)
 }
 
 // clocksOf returns the clock offset of each host.

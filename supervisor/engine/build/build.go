@@ -74,13 +74,18 @@ func Image(ctx context.Context, host string, o Options) (id string, err error) {
 	}
 	defer func() { err = errors.Join(err, s.close()) }()
 	request.SessionID = s.id
-	answer, err := api.ImageBuild(ctx, source, request)
-	if err != nil {
+	if err := withinSpace(ctx, api, o.Tell, func(ctx context.Context) (err error) {
+		answer, err := api.ImageBuild(ctx, source, request)
+		if err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, answer.Body.Close()) }()
+		if id, err = read(answer.Body, o.Tell); err != nil {
+			return errors.Join(err, s.failed())
+		}
+		return nil
+	}); err != nil {
 		return "", fmt.Errorf("build %s: %w", o.Context, err)
-	}
-	defer func() { err = errors.Join(err, answer.Body.Close()) }()
-	if id, err = read(answer.Body, o.Tell); err != nil {
-		return "", fmt.Errorf("build %s: %w", o.Context, errors.Join(err, s.failed()))
 	}
 	return id, nil
 }

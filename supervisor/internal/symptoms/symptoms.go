@@ -46,6 +46,7 @@ type Host struct {
 	// Metrics maps a service to the reason why its custom metric cannot be read.
 	Metrics map[string]string
 	Machine exchange.Machine
+	Disk    problems.Disk
 	// Stalled is the reason why the daemon's loop counts as stuck, if it does.
 	Stalled string
 	// CannotHold is as in problems.Facts.
@@ -63,7 +64,7 @@ type Link struct {
 func (h Host) Facts() problems.Facts {
 	return problems.Facts{
 		Checks: failedChecks(h.Reports), Links: brokenLinks(h.Links), Linked: linkedServices(h.Links),
-		Names: h.Names, Metrics: h.Metrics, Use: h.Machine.Use(), Stalled: h.Stalled, CannotHold: h.CannotHold,
+		Names: h.Names, Metrics: h.Metrics, Use: h.Machine.Use(), Disk: h.Disk, Stalled: h.Stalled, CannotHold: h.CannotHold,
 	}
 }
 

@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -20,7 +21,8 @@ func Volumes(e cli.Env) *cobra.Command {
 		Short: "List the volumes and directories that hold data",
 		Long: `volumes lists the storage of stateful services on all hosts: named volumes, volumes
 that an image declares, and mounted directories. Storage that no service uses is
-listed as unused; supervisord never deletes it. Sizes are up to an hour old.`,
+listed as unused, and earlier data that a restore or a standby has set aside as kept;
+supervisord never deletes either. Sizes are up to an hour old.`,
 		Example: "  supervisord volumes",
 		Args:    cli.Subcommand,
 	}
@@ -44,7 +46,7 @@ func printVolumes(s console.Screen, all api.Volumes) {
 		if v.Backup != "" {
 			backup = console.Ago(v.BackupAt, time.Now())
 		}
-		rows = append(rows, append(console.Cells(v.ShortName(), v.Service, v.Host, v.Target, size, backup), volumeStatus(v)))
+		rows = append(rows, append(console.Cells(v.ShortName(), v.Service, v.Host, cmp.Or(v.Target, "-"), size, backup), volumeStatus(v)))
 	}
 	s.Table(rows)
 }
@@ -57,6 +59,10 @@ func volumeStatus(v api.Volume) console.Cell {
 		return console.Cell{Text: "missing", As: console.Bad}
 	case v.InUse:
 		return console.Cell{Text: "in use"}
+	case v.Role == "standby":
+		return console.Cell{Text: v.Role}
+	case v.Role != "":
+		return console.Cell{Text: v.Role, As: console.Warn}
 	case v.Missing == state.StorageAbsent:
 		return console.Cell{Text: "removed", As: console.Faint}
 	}

@@ -15,6 +15,7 @@ func kinds() map[problems.Key]string {
 		problems.HostCPU:             "CPU usage of a host",
 		problems.HostMemory:          "memory usage of a host",
 		problems.HostDisk:            "usage of the disk that holds the daemon's state or Docker's data",
+		problems.DiskFilling:         "a disk will soon be full, or lacks the space to restore or test a backup",
 		problems.HostNeeded:          "CPU usage has been growing for days, and the cluster will soon run out",
 		problems.RemovalStuck:        "a live host has not finished removing a side project",
 		problems.PoolFailing:         "the host pool cannot add, list, drain or delete machines",

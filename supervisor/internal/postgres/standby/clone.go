@@ -12,6 +12,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup/dump"
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/internal/diskspace"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/admin"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/failover"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -57,10 +58,14 @@ func (w *worker) startClone(ctx context.Context, p state.Pair) *cloning {
 	ctx, cancel := context.WithCancel(ctx)
 	c := &cloning{serial: p.Serial, cancel: cancel}
 	c.running.Go(func() {
+		var need int64
 		for failures := 1; ; failures++ {
-			err := w.build(ctx, p)
+			err := w.build(ctx, p, need)
 			if ctx.Err() != nil {
 				return
+			}
+			if stopped, ok := errors.AsType[stoppedCopy](err); ok {
+				need = stopped.needs
 			}
 			c.mu.Lock()
 			if c.done = err == nil; !c.done && failures > quietFailures {
@@ -105,8 +110,8 @@ func (c *cloning) stop() {
 const removeTimeout = 30 * time.Second
 
 // build makes this host's storage a standby of the primary. Data that the primary may lack is
-// moved to a new volume first.
-func (w *worker) build(ctx context.Context, p state.Pair) error {
+// moved to a new volume first. need is the least disk space for which a copy is attempted.
+func (w *worker) build(ctx context.Context, p state.Pair, need int64) error {
 	c, _ := w.Cluster.Current()
 	c = c.For(w.service)
 	s := c.Spec.Services[w.service]
@@ -124,9 +129,61 @@ func (w *worker) build(ctx context.Context, p state.Pair) error {
 	if err := w.Engine.Prepare(ctx, c.Spec); err != nil {
 		return err
 	}
-	result, err := w.runScript(ctx, s, p, data)
-	if err != nil || result != "occupied" {
+	found, size, err := w.prepare(ctx, s, p, data)
+	if err == nil && found == occupied {
+		if err = w.keepEarlierData(ctx, c, p, data, size); err == nil {
+			found, size, err = w.prepare(ctx, s, p, data)
+		}
+	}
+	if err != nil || found == "" {
 		return err
+	}
+	disks := diskspace.Visible(w.Directories(ctx, data)...)
+	if err := diskspace.Check(disks, max(need, size)); err != nil {
+		return err
+	}
+	err = diskspace.Within(ctx, disks, 0, func(ctx context.Context) error {
+		result, err := w.runScript(ctx, s, p, data)
+		if err == nil && result == occupied {
+			err = errors.New("the storage is still in use")
+		}
+		return err
+	})
+	if full, ok := errors.AsType[*diskspace.Error](err); ok {
+		// This frees the space of the partial copy.
+		_, _, failed := w.prepare(ctx, s, p, data)
+		return errors.Join(stoppedCopy{full, full.Needs}, failed)
+	}
+	return err
+}
+
+// stoppedCopy is the error of a copy that has reached the disk's reserve, although it seemed to fit.
+type stoppedCopy struct {
+	error
+	needs int64
+}
+
+// occupied is the script's word for data that the primary may lack.
+const occupied = "occupied"
+
+// prepare does what takes no disk space. found is "" if the standby is then complete. Otherwise size bytes
+// must be copied: this host's own if found is occupied, or else the primary's.
+func (w *worker) prepare(ctx context.Context, s state.Service, p state.Pair, data []state.Mount) (found string, size int64, err error) {
+	result, err := w.runScript(ctx, s, p, data, "prepare")
+	if err != nil || result == "" {
+		return "", 0, err
+	}
+	if _, err := fmt.Sscan(result, &found, &size); err != nil {
+		return "", 0, fmt.Errorf("unexpected output %q: %w", result, err)
+	}
+	return found, size, nil
+}
+
+// keepEarlierData moves size bytes of data that the primary may lack to a new volume.
+func (w *worker) keepEarlierData(ctx context.Context, c state.Cluster, p state.Pair, data []state.Mount, size int64) error {
+	s, disks := c.Spec.Services[w.service], diskspace.Visible(w.Directories(ctx, nil)...)
+	if err := diskspace.Check(disks, size); err != nil {
+		return fmt.Errorf("%s may have commits that the primary lacks, so free space for a copy, or remove it: %w", data[0].Place(), err)
 	}
 	name := c.Spec.Project + "_" + s.LocalName()
 	if data[0].Type == "volume" {
@@ -140,18 +197,24 @@ func (w *worker) build(ctx context.Context, p state.Pair) error {
 			return err
 		}
 	}
-	if _, err := w.runScript(ctx, s, p, append(data, state.Mount{Type: "volume", Source: name, Target: keptDir, NoCopy: true}), "keep"); err != nil {
-		return fmt.Errorf("move the earlier data to volume %s: %w", name, err)
+	both := append(slices.Clone(data), state.Mount{Type: "volume", Source: name, Target: keptDir, NoCopy: true})
+	if err := diskspace.Within(ctx, disks, size, func(ctx context.Context) error {
+		_, err := w.runScript(ctx, s, p, both, "keep")
+		return err
+	}); err != nil {
+		// A copy that is still running could mark the original as disposable afterward.
+		failed := w.Engine.RemoveHelpers(ctx, tunnelName(w.service))
+		if failed == nil {
+			_, failed = w.runScript(ctx, s, p, both, "unkeep")
+		}
+		return fmt.Errorf("move the earlier data to volume %s: %w", name, errors.Join(err, failed))
 	}
 	w.log.InfoContext(ctx, "moved the earlier data to make room for a standby", "volume", name)
 	kept := state.Event{Kind: state.EventDataKept, Severity: state.SeverityWarning, Service: w.service, Host: w.Host, Object: name}
 	if err := w.Cluster.Propose(ctx, state.Note{Event: kept}); err != nil {
 		w.log.WarnContext(ctx, "cannot record where the earlier data is", "volume", name, "err", err)
 	}
-	if result, err = w.runScript(ctx, s, p, data); err == nil && result == "occupied" {
-		err = errors.New("the storage is still in use")
-	}
-	return err
+	return nil
 }
 
 // dataMounts returns the mounts of the storage that has the data directory.

@@ -1,6 +1,8 @@
 # Turns the data directory $DIR into a standby of the primary at $SOURCE. If it has data that
 # the primary may lack, this prints "occupied" and changes nothing. With the argument "keep",
-# it copies that data to $KEPT and marks it as disposable. It can be interrupted at any point.
+# it copies that data to $KEPT and marks it as disposable, and "unkeep" removes a partial copy.
+# With "prepare", it stops before any copying, and prints "occupied" or "empty" with the bytes
+# to copy. It can be interrupted at any point.
 set -eu
 export LC_ALL=C
 
@@ -36,11 +38,15 @@ disposable() {
 		{ [ -f "$DIR/standby.signal" ] && [ "$(cat "$marker" 2>/dev/null)" = "$SYSTEM $LINEAGE" ]; }
 }
 
-clone() {
+discard() {
 	mkdir -p "$work"
 	flush "$DIR"
 	each "$DIR" rm -rf
 	rm -rf "$work/data"
+}
+
+clone() {
+	discard
 	pg_basebackup -w -d "$SOURCE" -D "$work/data" -X stream -S "$SLOT" -c fast --no-manifest
 	each "$work/data" move_up
 }
@@ -61,6 +67,11 @@ configure() {
 	flush "$DIR"
 }
 
+if [ "${1:-}" = unkeep ]; then
+	[ -d "$work" ] || each "$KEPT" rm -rf
+	exit
+fi
+
 # Change nothing unless the primary is there to be copied, and has other storage than this host.
 running=$(psql -XAtw -d "$SOURCE dbname=postgres" -c "SELECT pg_read_file('postmaster.pid')")
 if [ -f "$DIR/postmaster.pid" ] && [ "$(head -n 3 "$DIR/postmaster.pid")" = "$(echo "$running" | head -n 3)" ]; then
@@ -74,6 +85,12 @@ if [ "${1:-}" = keep ]; then
 	mkdir "$work"
 elif reusable; then
 	configure
+elif [ "${1:-}" = prepare ] && disposable; then
+	discard
+	size=$(psql -XAtw -d "$SOURCE dbname=postgres" -c "SELECT sum(pg_database_size(oid)) FROM pg_database")
+	echo "empty $size"
+elif [ "${1:-}" = prepare ]; then
+	echo "occupied $(($(du -sk "$DIR" | cut -f 1) * 1024))"
 elif disposable; then
 	clone
 	configure

@@ -55,7 +55,24 @@ func TestCloneScriptKeepsOtherData(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect("an old primary", "a", "occupied")
+	prepared := func(want string) {
+		t.Helper()
+		out, err := script(dir, "a", "prepare")
+		size, _ := strconv.Atoi(strings.TrimPrefix(out, want+" "))
+		if err != nil || size < 10<<20 || exists(dir, "PG_VERSION") != (want == occupied) {
+			t.Fatalf("got %q and %v, want %s with the size of a database", out, err, want)
+		}
+	}
+	prepared(occupied)
+	if err := os.WriteFile(filepath.Join(kept, "partial"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if expect("removing a partial copy", "a", "", "unkeep"); exists(kept, "partial") {
+		t.Error("the partial copy remains")
+	}
 	expect("keeping it", "a", "", "keep")
+	expect("the only copy is never removed", "a", "", "unkeep")
+	prepared("empty")
 	if !exists(kept, ".rows") || !exists(kept, "global", "pg_control") {
 		t.Error("the old primary was not kept")
 	}
@@ -67,7 +84,7 @@ func TestCloneScriptKeepsOtherData(t *testing.T) {
 	}
 
 	live := filepath.Join(db.Dir, "data")
-	for _, args := range [][]string{nil, {"keep"}} {
+	for _, args := range [][]string{nil, {"keep"}, {"prepare"}} {
 		if out, err := script(live, "a", args...); err == nil || !strings.Contains(out, "needs its own") || exists(live, ".supervisord-clone") {
 			t.Errorf("on the primary's own storage: %q, %v", out, err)
 		}

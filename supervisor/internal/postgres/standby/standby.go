@@ -39,7 +39,9 @@ type Options struct {
 	Containers func() (all []tunnel.Local, listed bool)
 	// TunnelDir returns the directory that has the socket of a tunnel.
 	TunnelDir func(name string) string
-	Log       *slog.Logger
+	// Directories is as in tasks.Options.
+	Directories func(ctx context.Context, storage []state.Mount) []string
+	Log         *slog.Logger
 }
 
 // Standbys operates the pairs that have a server on this host.

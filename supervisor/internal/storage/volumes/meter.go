@@ -37,7 +37,9 @@ type Meter struct {
 	Host    string
 	Cluster Cluster
 	Engine  Engine
-	Log     *slog.Logger
+	// Urgent reports whether sizes must be as recent as possible. It may be nil.
+	Urgent func() bool
+	Log    *slog.Logger
 }
 
 const (
@@ -91,6 +93,9 @@ func (m Meter) check(ctx context.Context, s state.Storage) error {
 		dir, absent = path, !exists
 	}
 	age := min(max(s.Measured.Sub(s.Since), minSizeAge), maxSizeAge)
+	if m.Urgent != nil && m.Urgent() {
+		age = minSizeAge
+	}
 	if absent == (s.Missing == state.StorageAbsent) && (absent || m.Cluster.Now().Sub(s.Measured) < age) {
 		return nil
 	}
@@ -98,7 +103,7 @@ func (m Meter) check(ctx context.Context, s state.Storage) error {
 	if absent {
 		report.Missing = state.StorageAbsent
 	} else if dir != "" {
-		size, err := diskUsage(limited, dir)
+		size, err := DiskUsage(limited, dir)
 		if err == nil {
 			report.Size = &size
 		} else {
@@ -108,9 +113,9 @@ func (m Meter) check(ctx context.Context, s state.Storage) error {
 	return m.Cluster.Propose(ctx, report)
 }
 
-// diskUsage returns the bytes allocated to a file or directory tree. Files that
+// DiskUsage returns the bytes allocated to a file or directory tree. Files that
 // disappear during the walk are skipped.
-func diskUsage(ctx context.Context, root string) (size int64, err error) {
+func DiskUsage(ctx context.Context, root string) (size int64, err error) {
 	if root, err = filepath.EvalSymlinks(root); err != nil {
 		return 0, err
 	}
