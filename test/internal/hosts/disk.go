@@ -15,13 +15,13 @@ const diskSize = 8 << 30
 // newDisk creates an empty file system on a loop device and returns the device.
 // The device disappears once it is closed and unmounted, so a killed test
 // leaves none behind.
-func newDisk(ctx context.Context) (device *os.File, err error) {
+func newDisk(ctx context.Context, size int64) (device *os.File, err error) {
 	file, err := os.CreateTemp("", label+"-disk-")
 	if err != nil {
 		return nil, fmt.Errorf("make a disk: %w", err)
 	}
 	defer func() { err = errors.Join(err, file.Close(), os.Remove(file.Name())) }()
-	if err := file.Truncate(diskSize); err != nil {
+	if err := file.Truncate(size); err != nil {
 		return nil, fmt.Errorf("make a disk: %w", err)
 	}
 	// Reserve no blocks for root, so that the disk is full for all users at the
@@ -40,13 +40,13 @@ func newDisk(ctx context.Context) (device *os.File, err error) {
 	return device, errors.Join(err, detached)
 }
 
-// engineVolume returns the flag that mounts a host's Docker data volume.
-func (f *Fleet) engineVolume(ctx context.Context, ownDisk bool) (string, error) {
+// engineVolume returns the flag that mounts a host's Docker data volume, which has its own disk unless size is 0.
+func (f *Fleet) engineVolume(ctx context.Context, size int64) (string, error) {
 	const volume = "--mount=type=volume,dst=/var/lib/docker"
-	if !ownDisk {
+	if size == 0 {
 		return volume, nil
 	}
-	device, err := newDisk(ctx)
+	device, err := newDisk(ctx, size)
 	if err != nil {
 		return "", err
 	}

@@ -41,7 +41,19 @@ type Fleet struct {
 // removes leftovers of an earlier run, but does not touch the hosts of a run in
 // progress. With forFaults, hosts have the packages of a newer Docker and a
 // data disk that a test can fill. The caller must Close the fleet.
-func Start(ctx context.Context, n int, suite string, forFaults bool) (f *Fleet, err error) {
+func Start(ctx context.Context, n int, suite string, forFaults bool) (*Fleet, error) {
+	if forFaults {
+		return start(ctx, n, suite, true, diskSize)
+	}
+	return start(ctx, n, suite, false, 0)
+}
+
+// StartWithDisks is Start for hosts whose Docker has a disk of the given size.
+func StartWithDisks(ctx context.Context, n int, suite string, size int64) (*Fleet, error) {
+	return start(ctx, n, suite, false, size)
+}
+
+func start(ctx context.Context, n int, suite string, forFaults bool, disk int64) (f *Fleet, err error) {
 	f = &Fleet{}
 	if err := f.claim(); err != nil {
 		return nil, err
@@ -62,7 +74,7 @@ func Start(ctx context.Context, n int, suite string, forFaults bool) (f *Fleet, 
 		return f, err
 	}
 	for range n {
-		h, err := f.create(ctx, forFaults)
+		h, err := f.create(ctx, disk)
 		if err != nil {
 			return f, err
 		}
@@ -73,7 +85,7 @@ func Start(ctx context.Context, n int, suite string, forFaults bool) (f *Fleet, 
 
 // Spare boots a new host on the fleet's network without adding it to Hosts. It is safe for concurrent use.
 func (f *Fleet) Spare(ctx context.Context) (*Host, error) {
-	h, err := f.create(ctx, false)
+	h, err := f.create(ctx, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -81,12 +93,12 @@ func (f *Fleet) Spare(ctx context.Context) (*Host, error) {
 }
 
 // create starts the container of the next host.
-func (f *Fleet) create(ctx context.Context, ownDisk bool) (*Host, error) {
+func (f *Fleet) create(ctx context.Context, disk int64) (*Host, error) {
 	flags, systemd, err := setup()
 	if err != nil {
 		return nil, err
 	}
-	volume, err := f.engineVolume(ctx, ownDisk)
+	volume, err := f.engineVolume(ctx, disk)
 	if err != nil {
 		return nil, err
 	}
