@@ -65,7 +65,7 @@ func trimCache(ctx context.Context, api *client.Client, disk diskspace.Disk) err
 	}
 	ctx, cancel := context.WithTimeout(ctx, housekeepingTimeout)
 	defer cancel()
-	//lint:ignore SA1019 Engines before Docker 28 read only KeepStorage.
+	// Engines before Docker 28 read only KeepStorage.
 	_, err = api.BuildCachePrune(ctx, buildtypes.CachePruneOptions{All: true, KeepStorage: keep, ReservedSpace: keep})
 	return err
 }
