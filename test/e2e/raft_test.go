@@ -11,7 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/backup/dump/dbtest"
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // Deploys fill a segment of the Raft log while the disk has no space for the next one.
@@ -22,19 +24,19 @@ func TestDaemonStartsAfterItsDiskWasFull(t *testing.T) {
 	s := newSite(t, binary, "1s")
 	s.name = "filled"
 	s.smallDisk()
+	postgres := lastingDatabase(t)
 	file := func() string {
 		var noise strings.Builder
 		for range 4000 {
 			noise.WriteString(rand.Text())
 		}
 		return fmt.Sprintf("services:\n  filled: {image: %s, x-ingress: {hosts: [_], port: 4000}}\n"+
-			"  unused: {image: %[1]s, deploy: {replicas: 0}, labels: {noise: %s}}\n", image, &noise)
+			"  unused: {image: %[1]s, deploy: {replicas: 0}, labels: {noise: %s}}\n", image, &noise) + postgres
 	}
 	if err := errors.Join(s.WriteCompose(file()), s.Start(s.ctx)); err != nil {
 		t.Fatal(err)
 	}
-	s.ready(1)
-	serving := s.instances()[0]
+	serving, keepsRows := s.soleInstance("filled", state.Ready), s.writeRow()
 
 	ballast := filepath.Join(s.Dir, "state", "ballast")
 	var disk syscall.Statfs_t
@@ -62,8 +64,31 @@ func TestDaemonStartsAfterItsDiskWasFull(t *testing.T) {
 		t.Errorf("invariant: revision %d is active (%v), and %d was acknowledged", status.Spec.Revision, err, accepted)
 	}
 	s.deploys(file(), 0, "is healthy")
-	if now := s.instances()[0]; now.Container != serving.Container {
+	if now := s.soleInstance("filled", state.Ready); now.Container != serving.Container {
 		t.Errorf("%s has replaced %s", now.ID, serving.ID)
+	}
+	keepsRows()
+}
+
+// lastingDatabase returns the definition of a database, which ends a compose file.
+func lastingDatabase(t *testing.T) string {
+	return dbtest.ForPostgresImage(fmt.Sprintf(`  db:
+    image: %s
+    environment: {POSTGRES_PASSWORD: secret}
+    volumes: ["db:/var/lib/postgresql/data"]
+volumes: {db: {}}
+`, dbtest.PostgresImage(t)))
+}
+
+// writeRow writes to the database. The returned function checks that the same server still has the row.
+func (s *site) writeRow() (check func()) {
+	db := s.soleInstance("db", state.Ready)
+	s.psqlOn(db, "CREATE TABLE kept AS SELECT 7 AS n")
+	return func() {
+		now := s.soleInstance("db", state.Ready)
+		if rows := strings.TrimSpace(s.psqlOn(now, "SELECT n FROM kept")); now.Container != db.Container || rows != "7" {
+			s.t.Errorf("%s has the rows %q, and %s had one", now.ID, rows, db.ID)
+		}
 	}
 }
 
@@ -71,6 +96,8 @@ func TestDaemonStartsAfterItsDiskWasFull(t *testing.T) {
 func TestReturningHostFollowsTheLeader(t *testing.T) {
 	testenv.Full(t)
 	hosts := startThree(t)
+	hosts["a"].deploys("services:\n"+lastingDatabase(t), 0, "is healthy")
+	keepsRows := hosts["a"].writeRow()
 	signal := func(sig syscall.Signal) {
 		for _, s := range hosts {
 			if err := syscall.Kill(s.PID(), sig); err != nil {
@@ -98,4 +125,5 @@ func TestReturningHostFollowsTheLeader(t *testing.T) {
 			t.Errorf("%s follows %s, and %s leads", name, follows, leads)
 		}
 	}
+	keepsRows()
 }

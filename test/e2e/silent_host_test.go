@@ -3,8 +3,11 @@ package e2e_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
+	"github.com/supervisord/supervisord/backup/dump/dbtest"
 	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -62,6 +65,57 @@ func TestSilentHostKeepsWhatItRuns(t *testing.T) {
 	g.event(state.EventReleaseHealthy, "revision 3")
 	g.servedBy(3, "v2")
 	g.notes(started + ", end v2")
+}
+
+// The daemon on a migration's host is down while the migration is inside PostgreSQL.
+func TestMigrationOfPostgresOutlastsSilence(t *testing.T) {
+	testenv.Full(t)
+	hosts := startThree(t)
+	_, image := build(t)
+	a, postgres := hosts["a"], lastingDatabase(t)
+	a.deploys("services:\n"+postgres, 0, "is healthy")
+	db := a.soleInstance("db", state.Ready)
+	a.psqlOn(db, "CREATE TABLE steps (id serial, step text); CREATE TABLE gate (n int)")
+	a.deploys(fmt.Sprintf(`services:
+  app: {image: %s, depends_on: {migrate: {condition: service_completed_successfully}}}
+  migrate:
+    image: %s
+    x-database: false
+    restart: on-failure:3
+    tmpfs: [/var/lib/postgresql/data]
+    environment: {PGPASSWORD: secret, PGUSER: postgres, PGHOST: db}
+    entrypoint: [psql, -v, ON_ERROR_STOP=1]
+    command:
+      - --command=INSERT INTO steps (step) VALUES ('start')
+      - --command=DO 'BEGIN WHILE NOT EXISTS (SELECT FROM gate) LOOP PERFORM pg_sleep(0.2); END LOOP; END'
+      - --command=INSERT INTO steps (step) VALUES ('end')
+`, image, dbtest.PostgresImage(t))+postgres, 0, "revision 3", "--detach")
+	steps := func() string {
+		return strings.TrimSpace(a.psqlOn(db, "SELECT string_agg(step, ' ' ORDER BY id) FROM steps"))
+	}
+	a.eventually("wait for the migration's first step", func() string {
+		if steps() == "" {
+			return "there is none"
+		}
+		return ""
+	})
+	silent := a.soleInstance("migrate", state.Ready).Host
+	other := hosts[map[string]string{"a": "b", "b": "c", "c": "a"}[silent]]
+	if err := hosts[silent].Kill(); err != nil {
+		t.Fatal(err)
+	}
+	other.hostIs(silent, "lost")
+	// A second run would start within this time.
+	time.Sleep(12 * time.Second)
+	if err := hosts[silent].Start(other.ctx); err != nil {
+		t.Fatal(err)
+	}
+	other.hostIs(silent, "ready")
+	a.psqlOn(db, "INSERT INTO gate VALUES (1)")
+	other.event(state.EventReleaseHealthy, "revision 3")
+	if got := steps(); got != "start end" {
+		t.Errorf("invariant: the migration's steps are %q", got)
+	}
 }
 
 // hostIs waits until a host has a state.
