@@ -25,6 +25,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/internal/containers/removal"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/publish"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/wake"
+	"github.com/supervisord/supervisord/supervisor/internal/maintenance"
 	"github.com/supervisord/supervisord/supervisor/internal/names"
 	"github.com/supervisord/supervisord/supervisor/internal/pool"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/pitr"
@@ -154,6 +155,8 @@ type Parts struct {
 	health hostHealth
 	// disk reports on this host's disks. It may be nil.
 	disk func() problems.Disk
+	// system updates and reboots this host. Nil disables maintenance.
+	system maintenance.System
 	// recorded reads the history of all hosts. Nil disables forecasts.
 	recorded forecast.Recorder
 	// releases deploys compose files; Assemble fills in the cluster. Nil disables
@@ -225,8 +228,10 @@ type Node struct {
 // optionalLoops lists the loops of the components that a node may lack.
 type optionalLoops struct {
 	always, whileLeading []func(context.Context) error
-	// disk is Parts.disk.
-	disk func() problems.Disk
+	// disk and system are as in Parts.
+	disk        func() problems.Disk
+	system      maintenance.System
+	maintenance maintenance.Host
 }
 
 // addLoop adds a loop that runs as long as the node.
@@ -358,6 +363,7 @@ func (n *Node) assembleLeader(p Parts) {
 		n.addLeaderLoops(publisher.Lead)
 	}
 	n.assemblePool(p, proposer)
+	n.assembleMaintenance(p, proposer)
 	n.leader = lead.New(o)
 }
 

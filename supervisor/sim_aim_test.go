@@ -184,6 +184,9 @@ func operationsOf(c state.Cluster) (all []operation) {
 			all = append(all, operation{string(t.Kind), t.Host, home.Host})
 		}
 	}
+	if m := c.Maintenance; m.Phase != "" && m.Phase != state.MaintenanceWaiting {
+		all = append(all, operation{maintenanceKind, m.Host(), m.Hosts[(m.Done+1)%len(m.Hosts)]})
+	}
 	for p := range c.Pairs.Values() {
 		if p.Switch.Phase != "" {
 			all = append(all, operation{switchKind, p.Switch.To, p.Switch.From})

@@ -441,6 +441,12 @@ func (k *checker) drained(c, next state.Cluster, cmd state.Drain) {
 	if s.Autoscale != nil {
 		floor = max(floor, s.Autoscale.Min)
 	}
+	if c.Maintenance.Holds(i.Host) && (s.Placement.MaxPerHost > 0 || s.Container.PerHost() > 0) {
+		// The round has announced that the other hosts may not run this instance.
+		if _, ready, _ := k.count(next, i.Service); ready > 0 {
+			return
+		}
+	}
 	if w := k.sim.cfg.world; w != nil {
 		if floor = w.floor(c, s, i); time.Since(k.phaseAt[i.ID]) < w.roundDelay() && isOutdated(s, i) {
 			return // the instance was still starting when the round was planned

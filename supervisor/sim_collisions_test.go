@@ -70,6 +70,7 @@ func situations() []situation {
 		{switchKind, "db", with(needStandby, on("switch", "db"))},
 		{inOutage, "db", with(needStandby, step{action: "failover", service: "db", lasts: 30 * time.Second})},
 		{atRest, "db", with(drawContinuous)},
+		{maintenanceKind, "db", with(needStandby, step{action: "maintain"})},
 	}
 }
 
@@ -162,6 +163,7 @@ func intrusions() []intrusion {
 		{step{action: "congest", n: 1, lasts: long}, true},
 		one("deploy", 0, 0), one("rollback", 0, 0), one("rollback-with-data", 0, 0), one("restart", 0, 0), one("stop", 0, brief),
 		one("backup", 1, 0), one("restore", 0, 0), three("drain", long), three("move", 0),
+		three("planned-reboot", long),
 	}
 }
 

@@ -36,9 +36,10 @@ func unreached() map[string]string {
 		"the modeled CA needs no keys, ACME storage or renewal windows": {
 			"sealed", "set_seal_key", "put_blob", "delete_blob", "plan_renewal",
 		},
-		"it needs a worker with the record of a finished job, which is too rare": {"resume_worker"},
-		"too few seeds reach it to rely on, so TestSimDataOperations does":       {"switch_primary", "vacate_service"},
-		"it needs a DNS provider or a receiver":                                  {"plan_publication", "finish_publication", "claim_delivery", "finish_delivery"},
+		"it needs a worker with the record of a finished job, which is too rare":       {"resume_worker"},
+		"too few seeds reach it to rely on, so TestSimDataOperations does":             {"switch_primary", "vacate_service"},
+		"TestSimMaintenance has a schedule, and cancellations are too rare to rely on": {"schedule_maintenance", "cancel_maintenance"},
+		"it needs a DNS provider or a receiver":                                        {"plan_publication", "finish_publication", "claim_delivery", "finish_delivery"},
 	} {
 		for _, name := range names {
 			all[name] = reason

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/internal/maintenance/absence"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/admin"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/failover"
 	"github.com/supervisord/supervisord/supervisor/plan"
@@ -309,6 +310,9 @@ func unfinishedPair(c state.Cluster) string {
 		}
 		primary, _ := c.PrimaryOf(name)
 		possible := primary.Phase == state.Ready && primary.Revision == s.Hash && c.SurvivesHostLoss()
+		if h, _ := c.Hosts.Get(p.Standby.Host); h.Draining && absence.IsShort(c, h, time.Now()) {
+			continue
+		}
 		if !s.HasStandby() || p.Sync == state.SyncOn || p.Error != "" || !possible {
 			continue
 		}

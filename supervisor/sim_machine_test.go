@@ -48,6 +48,8 @@ type machine struct {
 	// balancers holds the load balancers of service names by definition.
 	balancers map[string]*nameBalancer
 	started   int
+	// boots counts the times that the host has lost power or rebooted.
+	boots int
 }
 
 func newMachine(w *world, h *simHost, size hostSize, dir string) *machine {

@@ -64,12 +64,14 @@ type world struct {
 	hurried uint64
 	// reached is the set of command kinds and planner passes that the run has used.
 	reached map[string]bool
+	events  []state.Event
 }
 
 // outcome is the result of a run.
 type outcome struct {
 	violations []violation
 	reached    map[string]bool
+	events     []state.Event
 	// took is the virtual time of the run, without its idle periods.
 	took time.Duration
 	hits faultCount
@@ -105,7 +107,7 @@ func play(t *testing.T, sc scenario, decisive func(invariant string) bool) (o ou
 			w.cloud.close()
 		}
 		w.close()
-		o.reached = w.reached
+		o.reached, o.events = w.reached, w.events
 	})
 	return o
 }
@@ -124,7 +126,7 @@ func newWorld(t *testing.T, sc scenario, dir string) *world {
 	w.actions = w.operatorActions()
 	maps.Copy(w.actions, w.faultActions())
 	maps.Copy(w.actions, w.timeActions())
-	features := append(allFeatures(), feature{attach: attachSideProjects}, feature{attach: attachSleep})
+	features := append(allFeatures(), feature{attach: attachSideProjects}, feature{attach: attachSleep}, feature{attach: attachMaintenance})
 	if sc.pooled {
 		features = append(features, feature{attach: attachCloud})
 	}
@@ -294,6 +296,9 @@ func (w *world) committed(before, after state.Cluster, cmd state.Command) {
 	w.guard.Lock()
 	w.latest = after.Main()
 	w.reached[state.Kind(cmd)] = true
+	if after.LastEvent != before.LastEvent {
+		w.events = append(w.events, after.EventsAfter(before.LastEvent)...)
+	}
 	if after.Spec.Revision != before.Spec.Revision || after.Canary.ID != before.Canary.ID {
 		for _, spec := range []state.Spec{after.Canary.Spec, after.Spec} {
 			for name, s := range spec.Services {

@@ -265,6 +265,7 @@ func (w *world) powerCut(h *simHost, lasts time.Duration) {
 func (w *world) powerOff(h *simHost, lasts time.Duration) {
 	w.cutOff(h, true)
 	h.end(agenttest.ErrKilled)
+	w.locked(func() { w.machines[h].boots++ })
 	for _, k := range h.engine.Own() {
 		// Docker reports this code after a power cut, so an interrupted run does not look complete.
 		if serviceIn(w.state(), k.Service).Once() {

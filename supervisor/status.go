@@ -55,6 +55,9 @@ func (n *Node) ownHealth() symptoms.Host {
 	if n.optional.disk != nil {
 		h.Disk = n.optional.disk()
 	}
+	if n.optional.system != nil {
+		h.System = n.optional.system.Facts()
+	}
 	// A daemon that has just started has not completed a round yet.
 	if err := n.alive(); err != nil && time.Since(n.started) > stuckAfter {
 		h.Stalled = err.Error()

@@ -27,6 +27,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/instances"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/direct"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/served"
+	"github.com/supervisord/supervisord/supervisor/internal/maintenance/hostos"
 	"github.com/supervisord/supervisord/supervisor/internal/pool/bootstrap"
 	"github.com/supervisord/supervisord/supervisor/internal/redact"
 	"github.com/supervisord/supervisord/supervisor/internal/storage/filling"
@@ -69,6 +70,7 @@ type Supervisor struct {
 	balance   *balance.Nginx
 	history   *history.Recorder
 	disks     *filling.Watcher
+	system    *hostos.Machine
 	// member and wire are nil in a single-host cluster that no host can join.
 	member *membership.Member
 	wire   *wire.Wire
@@ -250,7 +252,7 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 		Dir: filepath.Join(o.StateDir, "history"), Host: o.Host, Cluster: s.replica,
 		Machine: func() exchange.Machine { return s.health.MachineUse() }, Log: o.Log.With("part", "history"),
 	})
-	s.health = s.reporter(p)
+	s.health, s.system = s.reporter(p), s.newMachine()
 	s.disks = &filling.Watcher{
 		Host: o.Host, Cluster: s.replica, Engine: s.engine, History: s.history, Machine: s.health.MachineUse,
 		Log: o.Log.With("part", "disks"),
@@ -280,6 +282,7 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 		Logger:    o.Log,
 		health:    s.health,
 		disk:      s.disks.Facts,
+		system:    s.system,
 		recorded:  s.allHistory(),
 		names:     s.namesOptions(own),
 		archiver:  s.archiverOptions(own),
@@ -353,7 +356,7 @@ func (s *Supervisor) Run(ctx context.Context) error {
 		func(ctx context.Context) error { return s.listeners.Serve(ctx, s.backend()) },
 		func(ctx context.Context) error { return s.notify.Watchdog(ctx, s.node.alive) },
 		s.health.Run, s.history.Run, s.announce, s.store.Watch, s.engine.OneOffs().Sweep,
-		s.disks.Run, volumes.Meter{
+		s.system.Run, s.disks.Run, volumes.Meter{
 			Host: s.options.Host, Cluster: s.node.cluster, Engine: s.engine, Urgent: s.disks.Runaway, Log: log.With("part", "volumes"),
 		}.Run,
 		func(ctx context.Context) error { return s.unapplied().Run(ctx, s.node.cluster) },
@@ -366,7 +369,7 @@ func (s *Supervisor) Run(ctx context.Context) error {
 	if s.options.Idle != nil {
 		parts = append(parts, idle.Watcher{Cluster: s.replica, Machine: s.health.MachineUse, Set: s.options.Idle}.Run)
 	}
-	return runAll(ctx, parts...)
+	return s.runUntilLeft(ctx, parts...)
 }
 
 // serveHosts serves other hosts and joining hosts.

@@ -85,6 +85,11 @@ func (n *Notifier) Ready() error { return n.sendState("READY=1") }
 // Deprecated: The daemon stays ready during a reload. Use [Notifier.Status] to report progress.
 func (n *Notifier) Reloading() error { return n.sendState("RELOADING=1") }
 
+// ExtendTimeout asks systemd to wait for the given time from now before it kills a daemon that is starting or stopping.
+func (n *Notifier) ExtendTimeout(d time.Duration) error {
+	return n.sendState("EXTEND_TIMEOUT_USEC=" + strconv.FormatInt(d.Microseconds(), 10))
+}
+
 // Stopping reports that the daemon is shutting down intentionally.
 func (n *Notifier) Stopping() error { return n.sendState("STOPPING=1") }
 

@@ -29,13 +29,13 @@ func mayImport() map[string][]string {
 		"supervisor/compose/values":  nil,
 		// The replicated state holds policies and sites as values.
 		"supervisor/state":         {"autoscale", "backup", "internal/ctxtime", "lbconfig"},
-		"supervisor/plan":          {"supervisor/internal/storage/footprint", "autoscale", "backup", "lbconfig/accesslog", "supervisor/capacity", "supervisor/state"},
+		"supervisor/plan":          {"supervisor/internal/maintenance/absence", "supervisor/internal/storage/footprint", "autoscale", "backup", "lbconfig/accesslog", "supervisor/capacity", "supervisor/state"},
 		"supervisor/capacity":      {"autoscale"},
 		"supervisor/history":       {"internal/diskspace", "autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/ingress/served", "supervisor/state"},
 		"supervisor/forecast":      {"autoscale", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/ingress/served", "supervisor/state"},
 		"supervisor/notify":        {"internal/ctxtime", "internal/excerpt", "internal/textfile", "internal/quote", "supervisor/exchange", "supervisor/internal/redact", "supervisor/problems", "supervisor/state", "supervisor/tick", "supervisor/wording"},
 		"supervisor/wording":       {"supervisor/state"},
-		"supervisor/problems":      {"internal/diskspace", "supervisor/internal/storage/footprint", "supervisor/plan", "autoscale", "supervisor/capacity", "supervisor/internal/ingress/served", "supervisor/state"},
+		"supervisor/problems":      {"supervisor/internal/maintenance/absence", "internal/diskspace", "supervisor/internal/storage/footprint", "supervisor/plan", "autoscale", "supervisor/capacity", "supervisor/internal/ingress/served", "supervisor/state"},
 		"supervisor/sample":        {"autoscale", "lbconfig/accesslog", "lbconfig/logfile", "supervisor/exchange"},
 		"supervisor/compose":       {"internal/excerpt", "autoscale", "backup", "backup/sink", "internal/textfile", "lbconfig", "supervisor/compose/values", "supervisor/plan", "supervisor/problems", "supervisor/state"},
 		"supervisor/compose/watch": {"supervisor/compose", "supervisor/state"},
@@ -76,14 +76,14 @@ func mayImport() map[string][]string {
 		"supervisor/api/signin":                 nil,
 		"supervisor/api/runbook":                {"docs"},
 		"docs":                                  nil,
-		"supervisor/api":                        {"internal/excerpt", "internal/textfile", "autoscale", "internal/ctxtime", "internal/imagestream", "internal/logfilter", "lbconfig", "lbconfig/accesslog", "supervisor/api/page", "supervisor/api/runbook", "supervisor/api/series", "supervisor/api/signin", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/audit", "supervisor/internal/storage/dbversion", "supervisor/internal/diff", "supervisor/api/internal/openapi", "supervisor/api/internal/peercred", "supervisor/internal/redact", "supervisor/api/internal/scalekeys", "supervisor/internal/ingress/served", "supervisor/internal/symptoms", "supervisor/plan", "supervisor/problems", "supervisor/session", "supervisor/state", "supervisor/wording"},
+		"supervisor/api":                        {"supervisor/internal/maintenance/absence", "supervisor/internal/maintenance", "internal/excerpt", "internal/textfile", "autoscale", "internal/ctxtime", "internal/imagestream", "internal/logfilter", "lbconfig", "lbconfig/accesslog", "supervisor/api/page", "supervisor/api/runbook", "supervisor/api/series", "supervisor/api/signin", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/audit", "supervisor/internal/storage/dbversion", "supervisor/internal/diff", "supervisor/api/internal/openapi", "supervisor/api/internal/peercred", "supervisor/internal/redact", "supervisor/api/internal/scalekeys", "supervisor/internal/ingress/served", "supervisor/internal/symptoms", "supervisor/plan", "supervisor/problems", "supervisor/session", "supervisor/state", "supervisor/wording"},
 		"supervisor/listen":                     {"internal/durable", "internal/textfile", "raftstore/pki", "supervisor/api", "supervisor/api/signin", "supervisor/internal/audit"},
 		"supervisor/api/series":                 {"autoscale", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/ingress/served", "supervisor/api/internal/scalekeys", "supervisor/state", "supervisor/wording"},
 
 		"supervisor/api/internal/scalekeys": {"autoscale"},
 		"internal/logfilter":                nil,
 
-		"supervisor/internal/postgres/pitr":   {"internal/excerpt", "backup", "internal/ctxtime", "supervisor/internal/sidecar", "supervisor/internal/postgres/admin", "supervisor/internal/postgres/tunnel", "supervisor/internal/storage/witness", "supervisor/plan", "supervisor/state", "supervisor/tick"},
+		"supervisor/internal/postgres/pitr":   {"supervisor/internal/maintenance/absence", "internal/excerpt", "backup", "internal/ctxtime", "supervisor/internal/sidecar", "supervisor/internal/postgres/admin", "supervisor/internal/postgres/tunnel", "supervisor/internal/storage/witness", "supervisor/plan", "supervisor/state", "supervisor/tick"},
 		"supervisor/internal/storage/witness": {"backup", "internal/ctxtime", "supervisor/plan", "supervisor/state"},
 		"supervisor/internal/sidecar":         nil,
 		"supervisor/internal/postgres/tunnel": {"supervisor/internal/sidecar", "supervisor/plan", "supervisor/relay", "supervisor/state", "supervisor/tick"},
@@ -133,11 +133,19 @@ func mayImport() map[string][]string {
 		"supervisor/internal/ingress/served": {"autoscale", "lbconfig", "lbconfig/accesslog", "supervisor/state"},
 
 		"supervisor/internal/containers/ordered": {"supervisor/agent", "supervisor/state"},
-		"supervisor/internal/symptoms":           {"supervisor/exchange", "supervisor/problems", "supervisor/state"},
+		"supervisor/internal/maintenance": {
+			"backup", "internal/ctxtime", "internal/excerpt", "supervisor/internal/maintenance/absence", "supervisor/plan",
+			"supervisor/problems", "supervisor/state", "supervisor/tick",
+		},
+		"supervisor/internal/maintenance/absence": {"supervisor/state"},
+		"supervisor/internal/maintenance/hostos": {
+			"internal/ctxtime", "supervisor/internal/hook", "supervisor/internal/maintenance", "supervisor/problems",
+		},
+		"supervisor/internal/symptoms": {"supervisor/exchange", "supervisor/problems", "supervisor/state"},
 
 		"supervisor/internal/pool/bootstrap": {"internal/excerpt", "raftstore/pki", "raftstore/wire", "supervisor/state"},
 		"supervisor": {
-			"supervisor/internal/pool/bootstrap",
+			"supervisor/internal/maintenance", "supervisor/internal/maintenance/hostos", "supervisor/internal/pool/bootstrap",
 			"supervisor/internal/redact",
 			"autoscale", "backup", "backup/dump", "lbconfig/accesslog", "lbconfig/nginx", "raftstore", "raftstore/pki", "raftstore/wire", "systemd",
 			"supervisor/internal/names", "supervisor/internal/postgres/pitr", "supervisor/internal/postgres/tunnel", "supervisor/internal/storage/witness",

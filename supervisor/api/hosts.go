@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/maintenance/absence"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -36,6 +37,13 @@ func (v view) host(h state.Host) Host {
 		Leader: v.local.Raft.IsLeader && h.Name == v.local.Host || h.Name == v.local.Raft.Leader,
 		Role:   RoleNone, State: HostReady, RejectedSites: h.RejectedSites, SpecError: h.SpecError, Usage: v.usage(h),
 		Public: slices.Contains(v.Publication.Confirmed, h.Name), Pool: v.InPool(h.Name),
+	}
+	system := v.local.Facts[h.Name].System
+	out.Kernel, out.Docker, out.RebootDue = system.Kernel, system.Docker, system.RebootDue
+	if m := v.entire.Maintenance; m.Host() == h.Name && m.Phase != "" {
+		out.Maintenance = string(m.Phase)
+	} else if h.Reboot.InProgress() && absence.MayBeDown(v.entire, h, v.now) {
+		out.Maintenance = string(state.MaintenanceRebooting)
 	}
 	for _, m := range v.local.Members {
 		if m.Server == h.Server {
@@ -95,7 +103,7 @@ func (s *server) oneHost(r *http.Request) (any, error) {
 	if !ok {
 		return nil, noHost(r.PathValue("name"))
 	}
-	return v.host(h), nil
+	return v.withDrain(v.host(h)), nil
 }
 
 // RemoveHost is the body of POST /v1/hosts/{name}/remove; see
@@ -131,7 +139,7 @@ func (s *server) changeHost(make func(r *http.Request, v view, name string) (sta
 		// A machine can be removed although it is not a host.
 		out := v.host(before)
 		out.Name, out.Pool = name, pooled
-		return out, nil
+		return v.withDrain(out), nil
 	}
 }
 

@@ -136,6 +136,7 @@ func examples() map[string]example {
 		"POST /v1/hosts/{name}/remove":     {`{"force": true}`, drained},
 		"GET /v1/hosts":                    {prepare: pooled},
 		"POST /v1/hosts/rehearse":          {prepare: pooled},
+		"POST /v1/maintenance":             {body: `{"dry_run": true}`},
 		"POST /v1/tokens":                  {body: `{"hosts": 2}`},
 		"POST /v1/takeover/adopt":          {body: `{"services": ["backend"], "by": "root"}`},
 		"POST /v1/api-tokens":              {body: `{"name": "ci", "role": "deploy"}`},

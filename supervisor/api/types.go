@@ -194,6 +194,15 @@ type Host struct {
 	// nginx's error message. The site's previous configuration stays active.
 	RejectedSites map[string]string `json:"rejected_sites,omitempty"`
 	SpecError     string            `json:"spec_error,omitempty"`
+	// Kernel and Docker are versions, and RebootDue is when an update started to need a reboot. They are
+	// omitted if the host has not reported them.
+	Kernel    string    `json:"kernel,omitempty"`
+	Docker    string    `json:"docker,omitempty"`
+	RebootDue time.Time `json:"reboot_due,omitzero"`
+	// Maintenance is the host's phase in a round of maintenance, or "rebooting" during another planned reboot.
+	Maintenance string `json:"maintenance,omitempty"`
+	// Drain is set only in the response about one permanent host, while that host is drained.
+	Drain *HostDrain `json:"drain,omitempty"`
 	// Usage is omitted if the host is lost or has not reported yet.
 	Usage *HostUsage `json:"usage,omitempty"`
 }

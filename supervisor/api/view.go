@@ -359,7 +359,8 @@ func (v view) symptoms() problems.View {
 // FactsOf returns a host's health, derived from its reports, links and resource usage.
 func FactsOf(l Local, reports []HealthReport) problems.Facts {
 	h := symptoms.Host{Reports: reports, Names: l.Names, Metrics: l.Metrics, Machine: l.Machine, Stalled: l.Stalled}
-	h.CannotHold, h.Disk = l.Facts[l.Host].CannotHold, l.Facts[l.Host].Disk
+	own := l.Facts[l.Host]
+	h.CannotHold, h.Disk, h.System = own.CannotHold, own.Disk, own.System
 	for _, link := range l.Links {
 		h.Links = append(h.Links, symptoms.Link{Service: link.Service, Problem: link.Problem})
 	}

@@ -49,6 +49,7 @@ func (b *builder) spec(name string) state.Spec {
 	spec.StatusPage = readStatusPage(b.report, place{"x-supervisor", "status_page"}, b.root.get("x-supervisor").get("status_page"))
 	spec.PublicAddress = readPublicAddress(b.report, place{"x-supervisor", "public_address"}, b.root.get("x-supervisor").get("public_address"))
 	spec.HostPool = readHostPool(b.report, place{"x-supervisor", "host_pool"}, b.root.get("x-supervisor").get("host_pool"))
+	spec.Maintenance = readMaintenance(b.report, place{"x-supervisor", "maintenance"}, b.root.get("x-supervisor").get("maintenance"))
 	if b.root.get("version") != nil {
 		b.warn(place{"version"}, "obsolete, has no effect")
 	}

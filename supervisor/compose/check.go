@@ -257,6 +257,7 @@ func Keys() []Key {
 	(&builder{report: r, files: &files{seen: map[string]bool{}}}).readTLS(supervisor.child("tls"), probe)
 	readPublicAddress(r, supervisor.child("public_address"), probe)
 	readHostPool(r, supervisor.child("host_pool"), probe)
+	readMaintenance(r, supervisor.child("maintenance"), probe)
 	readAlerts(r, supervisor.child("alerts"), probe)
 	readNotify(r, supervisor.child("notify"), probe)
 	readStatusPage(r, supervisor.child("status_page"), probe)

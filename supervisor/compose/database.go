@@ -99,6 +99,8 @@ func readSupervisor(r *report, p place, v *value) (state.Nginx, []state.Database
 		"status_page": anything,
 		// checked by readPublicAddress
 		"public_address": anything,
+		// checked by readMaintenance
+		"maintenance": anything,
 	}}.check(r, p, v)
 	return nginx, databases, settings
 }

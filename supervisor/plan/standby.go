@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/maintenance/absence"
 	"github.com/supervisord/supervisord/supervisor/internal/storage/footprint"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -18,6 +19,8 @@ const (
 	standbyPatience = 30 * time.Second
 	// switchRetryDelay is the pause after a failed switch away from a draining host.
 	switchRetryDelay = 5 * time.Minute
+	// slotDelay is the time in which a standby that has started gets the slots of the WAL chains.
+	slotDelay = 5 * time.Second
 )
 
 // standby keeps a standby for a service on another host. The hosts of the primary and the
@@ -76,6 +79,9 @@ func (r *round) leaveDrainingHost(s state.Service) {
 		r.wake(retry)
 		return
 	}
+	if i, _ := r.Cluster.StandbyOf(s.Name); len(receiversOf(r.Cluster, s.Name)) > 0 && !r.elapsed(i.PhaseAt, slotDelay) {
+		return
+	}
 	r.do(state.SwitchPrimary{Service: s.Name, By: "the drain of " + from.Name}, "its host is being drained")
 }
 
@@ -124,7 +130,12 @@ func (r *round) assignStandby(s state.Service) {
 	}
 	roomy, left := maps.Clone(rooms), spare.AfterCopies(r.Cluster)
 	maps.DeleteFunc(roomy, func(name string, _ *Room) bool { return left.Lacks(name, size) })
-	host, _ := roomy.Choose(s, "", p.Standby.Host)
+	avoid := p.Standby.Host
+	if receivers := receiversOf(r.Cluster, s.Name); avoid == "" && len(receivers) > 0 {
+		// After a switch to the receiver's host, the receiver would move and need a base backup.
+		avoid = receivers[0]
+	}
+	host, _ := roomy.Choose(s, "", avoid)
 	if host == "" && cramped {
 		if room, ok := rooms[p.Standby.Host]; ok {
 			room.setAside(s)
@@ -142,13 +153,27 @@ func (r *round) assignStandby(s state.Service) {
 	}
 }
 
+// receiversOf returns the hosts that receive a service's WAL.
+func receiversOf(c state.Cluster, service string) (hosts []string) {
+	a, _ := c.Archives.Get(service)
+	for _, h := range a.Chains {
+		if h.Open() {
+			hosts = append(hosts, h.Receiver)
+		}
+	}
+	return hosts
+}
+
 // standbyReplaceReason returns why a standby should be built again, or "".
 func (r *round) standbyReplaceReason(s state.Service, p state.Pair) string {
 	h, known := r.Cluster.Hosts.Get(p.Standby.Host)
 	k, against := s.Placement.Against(h)
 	converted := p.Standby.Since.Add(standbyGrace)
+	primary, _ := r.Cluster.Hosts.Get(p.Primary)
+	// A primary can leave an operator's drain only through a standby that runs.
+	awaited := (h.IsLost() || h.Draining) && absence.IsShort(r.Cluster, h, r.Now) && (!primary.Draining || primary.AutoResume)
 	switch until := h.Lost.Add(standbyGrace); {
-	case !known:
+	case !known, awaited:
 	case h.IsLost() && r.Now.Before(until):
 		r.wake(until)
 	case h.IsLost():

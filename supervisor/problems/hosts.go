@@ -56,6 +56,7 @@ type Facts struct {
 	Metrics map[string]string `json:"metrics,omitempty"`
 	Use     Use               `json:"use,omitzero"`
 	Disk    Disk              `json:"disk,omitzero"`
+	System  System            `json:"system,omitzero"`
 	// Stalled is the reason the daemon's loop counts as stalled, or empty if it
 	// is not.
 	Stalled string `json:"stalled,omitempty"`

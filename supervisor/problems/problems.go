@@ -134,10 +134,11 @@ func conditions(v View) []Problem {
 	}
 	all := slices.Concat(v.hosts(), v.links(), hostUsageProblems(v), sleepObstacles(v), metrics(v), v.spec(), v.rollouts(), v.removals(),
 		v.services(), v.storage(), v.certificates(), v.backups(), v.archives(), v.databases(), v.standbys(), v.hostPool(),
-		v.disks(), publicAddress(v), receivers(v))
+		v.disks(), maintenance(v), publicAddress(v), receivers(v))
 	all = v.assignProjects(v.strandedDown(append(all, v.checks(all)...)))
 	v.attribute(all)
 	v.delayPoolAlerts(all)
+	excusePlannedReboots(v, all)
 	for k, p := range all {
 		all[k].Summary, all[k].Hint = shortenIDs(p.Summary), shortenIDs(p.Hint)
 	}

@@ -63,6 +63,9 @@ func rules() map[Key]Rule {
 		AdoptionPending: {},
 		RemovalStuck:    {For: removalTime, Measured: true},
 
+		MaintenanceFailed: {},
+		RebootNeeded:      {},
+
 		ServiceDown:        {For: 15 * time.Second},
 		ServiceIncomplete:  {For: time.Minute},
 		CrashLoop:          {},

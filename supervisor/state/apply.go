@@ -117,12 +117,12 @@ func setBack(c Cluster, was time.Time) Cluster {
 		c.Machines = shifted(s, c.Machines)
 	}
 	c.Projects, c.Pool = c.projectsSetBack(s), shiftedOne(s, c.Pool)
-	c.Access = c.Access.setBack(s)
+	c.Access, c.Maintenance = c.Access.setBack(s), c.Maintenance.setBack(s)
 	if c.Archives.Len() > 0 {
 		c.Archives = convert(c.Archives, func(a Archive) Archive { return a.setBack(s) })
 	}
 	c.Rollout, c.Canary, c.CertOrderTimes = shiftedOne(s, c.Rollout), shiftedOne(s, c.Canary), shiftedOne(s, c.CertOrderTimes)
-	c.Publication.ErrorSince = shiftedOne(s, c.Publication.ErrorSince)
+	c.Publication.ErrorSince, c.Publication.ConfirmedAt = shiftedOne(s, c.Publication.ErrorSince), shiftedOne(s, c.Publication.ConfirmedAt)
 	c.Certificates = convert(c.Certificates, func(old Certificate) Certificate {
 		k := shiftedOne(s, old)
 		k.NotBefore, k.NotAfter, k.RenewAt = old.NotBefore, old.NotAfter, old.RenewAt

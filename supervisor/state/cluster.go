@@ -103,6 +103,8 @@ type Cluster struct {
 	// Machines holds the machines of the host pool by name. Machines and Pool require stateformat.HostPool.
 	Machines Table[Machine] `json:"machines,omitzero"`
 	Pool     PoolStatus     `json:"pool,omitzero"`
+	// Maintenance is the current or last round of maintenance. It requires stateformat.Maintenance.
+	Maintenance Maintenance `json:"maintenance,omitzero"`
 	// LastEvent is the sequence number of the newest event.
 	LastEvent uint64 `json:"last_event"`
 	// Alerts holds the raised alerts by ID. Silences is keyed by subject and

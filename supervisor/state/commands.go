@@ -52,6 +52,13 @@ var definitions = []definition{
 	define[RemoveHost]("remove_host", stateformat.Initial),
 	define[ConfirmRoutes]("confirm_routes", stateformat.Initial),
 
+	define[ScheduleMaintenance]("schedule_maintenance", stateformat.Maintenance),
+	define[StartMaintenance]("start_maintenance", stateformat.Maintenance),
+	define[AdvanceMaintenance]("advance_maintenance", stateformat.Maintenance),
+	define[CancelMaintenance]("cancel_maintenance", stateformat.Maintenance),
+	define[AnnounceReboot]("announce_reboot", stateformat.Maintenance),
+	define[ReportBoot]("report_boot", stateformat.Maintenance),
+
 	define[RequestMachine]("request_machine", stateformat.HostPool),
 	define[OrderMachine]("order_machine", stateformat.HostPool),
 	define[ConfirmMachine]("confirm_machine", stateformat.HostPool),

@@ -21,7 +21,8 @@ func (c Cluster) EligibleHosts(s Service) (names []string) {
 // of eligible hosts after cmd has been applied.
 func (ch *change) followHosts(cmd Command) {
 	switch cmd.(type) {
-	case RegisterHost, LoseHost, HostReturned, DrainHost, RemoveHost, Hold, DrainMachine, ResumeMachine, DeleteMachine:
+	case RegisterHost, LoseHost, HostReturned, DrainHost, RemoveHost, Hold, DrainMachine, ResumeMachine, DeleteMachine,
+		AdvanceMaintenance, AnnounceReboot, ReportBoot:
 	default:
 		return
 	}

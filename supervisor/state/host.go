@@ -41,6 +41,11 @@ type Host struct {
 	// Draining hosts get no new instances, and their movable instances are
 	// moved away.
 	Draining bool `json:"draining,omitempty"`
+	// DrainedAt is the start of the drain. AutoResume is set if the drain belongs to a reboot and
+	// ends automatically. These fields and Reboot require stateformat.Maintenance.
+	DrainedAt  time.Time `json:"drained_at,omitzero"`
+	AutoResume bool      `json:"auto_resume,omitempty"`
+	Reboot     Reboot    `json:"reboot,omitzero"`
 	// Routes is the Raft log index up to which the host's nginx is known to
 	// serve the state. It sends no requests to instances that began draining
 	// earlier.
@@ -281,6 +286,10 @@ func (cmd HostReturned) apply(ch *change) error {
 	ch.event(Event{Kind: EventHostBack, Host: h.Name, Duration: away})
 	ch.reportSuperseded(h)
 	ch.followRecoveries(h)
+	if !h.DrainedAt.IsZero() && !h.Reboot.InProgress() {
+		// A drained host that is reset announces no reboot.
+		h.Reboot = Reboot{Began: h.Lost, Ended: ch.now}
+	}
 	h.Lost, h.Superseded = time.Time{}, nil
 	ch.Hosts = ch.Hosts.Put(h.Name, h)
 	return nil
@@ -294,17 +303,30 @@ func (cmd DrainHost) apply(ch *change) error {
 	if m, ok := ch.Machines.Get(h.Name); ok {
 		return ch.drainPoolHost(m, cmd.Off)
 	}
-	if h.Draining == !cmd.Off {
-		return nil
+	if cmd.Off && h.Draining && ch.Maintenance.Holds(h.Name) {
+		return refuse("host %s is under maintenance; wait, or run supervisord hosts maintain --cancel", h.Name)
 	}
-	h.Draining = !cmd.Off
-	ch.Hosts = ch.Hosts.Put(h.Name, h)
-	if cmd.Off {
-		ch.event(Event{Kind: EventHostResumed, Host: h.Name})
-	} else {
-		ch.event(Event{Kind: EventHostDraining, Host: h.Name})
-	}
+	// An operator's drain outlasts a reboot.
+	h.AutoResume = false
+	ch.setDraining(h, !cmd.Off)
 	return nil
+}
+
+// setDraining stores a permanent host, and starts or ends its drain.
+func (ch *change) setDraining(h Host, draining bool) {
+	switch {
+	case h.Draining == draining:
+	case draining:
+		if ch.Supports(stateformat.Maintenance) {
+			h.DrainedAt = ch.now
+		}
+		ch.event(Event{Kind: EventHostDraining, Host: h.Name})
+	default:
+		h.DrainedAt = time.Time{}
+		ch.event(Event{Kind: EventHostResumed, Host: h.Name})
+	}
+	h.Draining = draining
+	ch.Hosts = ch.Hosts.Put(h.Name, h)
 }
 
 func (cmd RemoveHost) apply(ch *change) error {

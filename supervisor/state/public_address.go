@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // Host labels with a meaning to supervisord.
@@ -101,6 +103,8 @@ type Publication struct {
 	// IP is being moved.
 	Hosts     []string `json:"hosts,omitempty"`
 	Confirmed []string `json:"confirmed,omitempty"`
+	// ConfirmedAt is when Confirmed last changed. It requires stateformat.Maintenance.
+	ConfirmedAt time.Time `json:"confirmed_at,omitzero"`
 	// Owned lists the IP addresses whose records the cluster may delete: those of its
 	// hosts, and earlier ones that may still be published.
 	Owned []netip.Addr `json:"owned,omitempty"`
@@ -151,6 +155,9 @@ func (cmd FinishPublication) apply(ch *change) error {
 	}
 	if !slices.Equal(p.Confirmed, cmd.Hosts) {
 		ch.event(Event{Kind: EventAddressPublished, Names: slices.Clone(cmd.Hosts)})
+		if ch.Supports(stateformat.Maintenance) {
+			p.ConfirmedAt = ch.now
+		}
 	}
 	p.Confirmed, p.Error, p.ErrorSince = slices.Clone(cmd.Hosts), "", time.Time{}
 	p.Owned = slices.DeleteFunc(slices.Clone(p.Owned), func(ip netip.Addr) bool { return slices.Contains(cmd.Released, ip) })

@@ -46,6 +46,8 @@ type Spec struct {
 	PublicAddress *PublicAddress `json:"public_address,omitempty"`
 	// HostPool is nil if the cluster has only permanent hosts.
 	HostPool *HostPool `json:"host_pool,omitempty"`
+	// Maintenance is nil without x-supervisor.maintenance.
+	Maintenance *MaintenanceSettings `json:"maintenance,omitempty"`
 }
 
 // Nginx is the x-supervisor.nginx key.

@@ -25,7 +25,10 @@ func Event(e state.Event) string {
 	if e.Message != "" {
 		return e.Message
 	}
-	for _, group := range []func(state.Event) string{cluster, project, machine, spec, instance, release, certificate, backup, continuous, data, standby, storage, adoption, sleep, problem} {
+	for _, group := range []func(state.Event) string{
+		cluster, maintenance, project, machine, spec, instance, release, certificate, backup, continuous, data, standby, storage,
+		adoption, sleep, problem,
+	} {
 		if sentence := group(e); sentence != "" {
 			return withProject(e, sentence)
 		}

@@ -105,18 +105,15 @@ func (p *pairScene) lacksSpace(h *hosts.Host, args ...string) {
 	}
 }
 
-// drainPrimaries drains the primary's host twice, so that the first one gets a standby again.
+// drainPrimaries drains the primary's host twice, so that each host has had a standby.
 func (p *pairScene) drainPrimaries() {
 	first := p.Hosts[0]
-	synchronous := func(without string) api.Standby {
-		return p.await(first, "a standby", func(s api.Standby) bool { return s.State == "synchronous" && s.Primary != without && s.Host != without })
-	}
-	s := synchronous("")
+	synchronous := func(s api.Standby) bool { return s.State == "synchronous" }
+	s := p.await(first, "a standby", synchronous)
 	for range 2 {
-		drained := s.Primary
-		p.exec(first, "supervisord", "hosts", "drain", drained)
-		s = synchronous(drained)
-		p.exec(first, "supervisord", "hosts", "resume", drained)
+		p.exec(first, "supervisord", "hosts", "drain", s.Primary, "--wait")
+		p.exec(first, "supervisord", "hosts", "resume", s.Primary)
+		s = p.await(first, "a standby", synchronous)
 	}
 	volumes := p.exec(first, "supervisord", "volumes")
 	if p.Log(volumes); !regexp.MustCompile(`(?m) ` + s.Host + ` .* standby$`).MatchString(volumes) {

@@ -62,6 +62,11 @@ type pairScene struct {
 
 // startPair forms a cluster of three hosts, and deploys pairFile.
 func startPair(t *testing.T) *pairScene {
+	return startPairWith(t, func(*pairScene) string { return pairFile })
+}
+
+// startPairWith is startPair for a variant of pairFile, which file returns once the daemon is installed.
+func startPairWith(t *testing.T, file func(*pairScene) string) *pairScene {
 	fleet, err := hosts.Start(t.Context(), 3, *suite, false)
 	if err != nil {
 		t.Fatal(err)
@@ -76,7 +81,7 @@ func startPair(t *testing.T) *pairScene {
 	postgres, archive := dbtest.PostgresImage(t), filepath.Join(p.dir, "postgres.tar")
 	p.command("docker", "save", "-o", archive, postgres)
 	p.onAll(func(ctx context.Context, h *hosts.Host) error { return h.Load(ctx, archive) })
-	p.file = strings.ReplaceAll(pairFile, "IMAGE", postgres)
+	p.file = strings.ReplaceAll(file(p), "IMAGE", postgres)
 	first := p.Hosts[0]
 	p.must(first.Write(t.Context(), "/etc/supervisord/docker-compose.prod.yml", p.file))
 	join := strings.Fields(p.exec(first, "supervisord", "init", "--token-hosts", "2"))

@@ -266,8 +266,10 @@ func drainPrimary(p *pairScene, primary, standby, third *hosts.Host) {
 	start := time.Now()
 	p.exec(third, "supervisord", "hosts", "drain", primary.Name, "--wait")
 	p.resumed(start, standby, third)
-	p.await(third, "a new standby", func(s api.Standby) bool { return s.Primary == standby.Name && s.Host == third.Name && s.Lag != nil })
 	p.exec(third, "supervisord", "hosts", "resume", primary.Name)
+	p.await(third, "the former primary follows", func(s api.Standby) bool {
+		return s.Primary == standby.Name && s.Host == primary.Name && s.Lag != nil
+	})
 	p.awaitWrites(primary)
 }
 

@@ -86,6 +86,7 @@ func TestVM(t *testing.T) {
 		{"memory runs out", exhaust},
 		{"limits change live", limit},
 		{"reboot", reboot},
+		{"maintenance", maintain},
 		{"upgrade", upgrade},
 		{"remove", remove},
 	} {
@@ -330,6 +331,36 @@ func reboot(l *life) {
 	if now.Spec.Revision != st.Spec.Revision || now.Spec.State != state.ReleaseHealthy {
 		l.Errorf("before the reboot revision %d was %s, now %d is %s", st.Spec.Revision, st.Spec.State, now.Spec.Revision, now.Spec.State)
 	}
+}
+
+// maintain checks that a single host runs its update command outside the daemon's sandbox, and reboots.
+func maintain(l *life) {
+	before, err := l.BootID(l.Context())
+	l.must(err)
+	text := l.exec("cat", path) + "\nx-supervisor:\n  maintenance: {exec: [/usr/bin/touch, /usr/local/updated]}\n"
+	l.must(l.Write(l.Context(), "/root/app/docker-compose.prod.yml", text))
+	l.Log(l.exec("sh", "-ec", "cd /root/app; supervisord up"))
+	l.eventually("the round starts", func() string {
+		out, err := l.Exec(l.Context(), "supervisord", "hosts", "maintain", "--detach")
+		if err != nil {
+			return err.Error()
+		}
+		l.Log(out)
+		return ""
+	})
+	l.must(l.Booted(l.Context(), before))
+	l.eventually("the round ends", func() string {
+		out, err := l.Exec(l.Context(), "supervisord", "events", "--limit", "30")
+		if strings.Contains(out, "maintenance failed") {
+			l.Fatal(out)
+		}
+		if !strings.Contains(out, "is finished") {
+			return fmt.Sprint(out, err)
+		}
+		return ""
+	})
+	l.Log(l.exec("sh", "-ec", "ls /usr/local/updated; supervisord hosts"))
+	l.serves(1, 3)
 }
 
 // upgrade installs a later version and checks that the containers are

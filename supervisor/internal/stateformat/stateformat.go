@@ -40,4 +40,6 @@ const (
 	// DataFacts adds the backups and migrations of a release, the queue of deploys, restores as a stage of
 	// a rollback, the server version that last wrote a volume, and the identity of a backup's store.
 	DataFacts = 13
+	// Maintenance adds rounds of maintenance, planned reboots, and the times of drains and of the public address.
+	Maintenance = 14
 )

@@ -47,6 +47,7 @@ type Host struct {
 	Metrics map[string]string
 	Machine exchange.Machine
 	Disk    problems.Disk
+	System  problems.System
 	// Stalled is the reason why the daemon's loop counts as stuck, if it does.
 	Stalled string
 	// CannotHold is as in problems.Facts.
@@ -64,7 +65,7 @@ type Link struct {
 func (h Host) Facts() problems.Facts {
 	return problems.Facts{
 		Checks: failedChecks(h.Reports), Links: brokenLinks(h.Links), Linked: linkedServices(h.Links),
-		Names: h.Names, Metrics: h.Metrics, Use: h.Machine.Use(), Disk: h.Disk, Stalled: h.Stalled, CannotHold: h.CannotHold,
+		Names: h.Names, Metrics: h.Metrics, Use: h.Machine.Use(), Disk: h.Disk, System: h.System, Stalled: h.Stalled, CannotHold: h.CannotHold,
 	}
 }
 

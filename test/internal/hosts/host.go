@@ -111,6 +111,11 @@ func (h *Host) ShutDown(ctx context.Context) error {
 	if _, err := run(ctx, nil, "docker", "kill", "--signal", systemdPowerOff, h.container); err != nil {
 		return err
 	}
+	return h.AwaitStop(ctx)
+}
+
+// AwaitStop waits until the host is off. A host that reboots also stays off until PowerOn.
+func (h *Host) AwaitStop(ctx context.Context) error {
 	_, err := run(ctx, nil, "docker", "wait", h.container)
 	return err
 }

@@ -19,7 +19,7 @@ import (
 func Hosts(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "hosts",
-		Short: "List, drain and remove hosts",
+		Short: "List, maintain, drain and remove hosts",
 		Example: `  supervisord hosts
   supervisord hosts drain web3 --wait`,
 		Args: cli.Subcommand,
@@ -33,7 +33,7 @@ func Hosts(e cli.Env) *cobra.Command {
 			}
 			return p.Print(api.Hosts{Hosts: a.Hosts, Pool: a.Pool}, func(s console.Screen) {
 				warnPartitioned(s, a)
-				s.Table(hostRows(a.Hosts, a.At))
+				s.Table(withVersions(hostRows(a.Hosts, a.At), a.Hosts))
 				printPool(s, a.Pool, a.At)
 			})
 		})
@@ -74,6 +74,16 @@ func hostRows(hosts []api.Host, now time.Time) [][]console.Cell {
 	return rows
 }
 
+// withVersions inserts the versions of the kernel and of Docker before the notes of hostRows.
+func withVersions(rows [][]console.Cell, hosts []api.Host) [][]console.Cell {
+	note := len(rows[0]) - 1
+	rows[0] = slices.Insert(rows[0], note, console.Cells("KERNEL", "DOCKER")...)
+	for n, h := range hosts {
+		rows[n+1] = slices.Insert(rows[n+1], note, console.Cells(console.OrDash(h.Kernel), console.OrDash(h.Docker))...)
+	}
+	return rows
+}
+
 // hostNote returns additional status details for a host.
 func hostNote(h api.Host, all []api.Host) string {
 	var notes []string
@@ -83,6 +93,11 @@ func hostNote(h api.Host, all []api.Host) string {
 		if h.State == api.HostReady && !slices.ContainsFunc(permanentHosts(all), sameVersion) {
 			notes = append(notes, "drain it to replace its version")
 		}
+	}
+	if h.Maintenance != "" {
+		notes = append(notes, "maintenance: "+h.Maintenance)
+	} else if !h.RebootDue.IsZero() {
+		notes = append(notes, "needs a reboot")
 	}
 	if h.ClockAhead != 0 {
 		notes = append(notes, fmt.Sprintf("clock is off by %s", time.Duration(h.ClockAhead*float64(time.Second)).Round(time.Second)))

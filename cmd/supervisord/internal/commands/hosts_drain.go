@@ -12,6 +12,7 @@ import (
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
+	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
@@ -30,14 +31,18 @@ func Drain(e cli.Env) *cobra.Command {
 		Long: `drain moves a host's instances to other hosts and stops placing new instances on
 it. Each replacement starts before the old instance stops. Stateful instances
 stay with their data, except that a database with a standby is switched to it.
-Services that read that data stay too. Run "hosts resume" to end the drain.
+Services that read that data stay too. drain lists what stays, and --wait
+returns once a reboot is safe. Run "hosts resume" to end the drain.
+
+A standby on the host is stopped, and catches up after the drain. If the drain
+lasts longer than 30 minutes, the standby is built again on another host.
 
 The host pool deletes a machine once it is drained, and replaces it if needed.`,
 		Example:           "  supervisord hosts drain web3 --wait",
 		Args:              cli.Want("HOST"),
 		ValidArgsFunction: cli.Names(e, cli.Hosts),
 	}
-	c.Flags().BoolVar(&wait, "wait", false, "wait until all movable instances have moved")
+	c.Flags().BoolVar(&wait, "wait", false, "wait until all movable instances have moved and a reboot is safe")
 	cli.RegisterTimeout(c, &timeout, defaultDrainTimeout)
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, args []string) (api.Host, error) {
 		if !wait && c.Flags().Changed("timeout") {
@@ -47,10 +52,7 @@ The host pool deletes a machine once it is drained, and replaces it if needed.`,
 		if err != nil || !wait {
 			return h, err
 		}
-		drained := h
-		if err = awaitEmpty(ctx, client, e, h.Name, timeout); err == nil {
-			drained, err = client.Host(ctx, h.Name)
-		}
+		drained, err := awaitDrained(ctx, client, e, h, timeout)
 		if h.Pool && errors.Is(err, api.ErrNotFound) {
 			// The pool has already removed the host.
 			return api.Host{Name: h.Name, Pool: true, Role: api.RoleNone, State: api.HostDraining}, nil
@@ -62,10 +64,47 @@ The host pool deletes a machine once it is drained, and replaces it if needed.`,
 		} else {
 			s.Printf("draining %s; %s left\n", h.Name, console.Counted(h.Instances, "instance"))
 		}
+		if h.Drain != nil {
+			s.Printf("%s", describeDowntime(h.Name, h.Drain.Downtime))
+		}
 		if h.Pool {
 			s.Printf("the host pool deletes the drained machine\n")
 		}
 	})
+}
+
+// awaitDrained waits until a host can be rebooted, and prints the progress.
+func awaitDrained(ctx context.Context, client *api.Client, e cli.Env, h api.Host, timeout time.Duration) (api.Host, error) {
+	if h.Drain == nil {
+		// This is a pool host, or the daemon has an earlier version or has not applied the drain yet.
+		err := awaitEmpty(ctx, client, e, h.Name, timeout)
+		if err == nil {
+			h, err = client.Host(ctx, h.Name)
+		}
+		if err != nil || h.Drain == nil {
+			return h, err
+		}
+	}
+	limited, cancel := cli.WithTimeout(ctx, timeout)
+	defer cancel()
+	for printed := ""; ; {
+		switch {
+		case h.Drain == nil:
+			return h, fmt.Errorf("the drain of %s was ended", h.Name)
+		case h.Drain.Waiting == "":
+			return h, nil
+		case h.Drain.Waiting != printed:
+			printed = h.Drain.Waiting
+			fmt.Fprintln(e.Err, printed)
+		}
+		err := ctxtime.Sleep(limited, drainPollInterval)
+		if err != nil {
+			return h, fmt.Errorf("after %s, %s; run supervisord status for details", timeout, printed)
+		}
+		if h, err = client.Host(ctx, h.Name); err != nil {
+			return h, err
+		}
+	}
 }
 
 // awaitEmpty waits until only stateful instances remain on a host, and prints

@@ -57,7 +57,7 @@ const mainGroups = 2
 // groups returns the commands in the order of the help. Cobra's own groups would sort them by name.
 func groups(e cli.Env) []group {
 	hosts := Hosts(e)
-	hosts.AddCommand(Drain(e), Resume(e), Remove(e), rehearsePool(e), Certificates(e))
+	hosts.AddCommand(maintain(e), Drain(e), Resume(e), Remove(e), rehearsePool(e), Certificates(e))
 	return []group{
 		{"Get started", []*cobra.Command{NewCompose(e), Validate(e), Install(e), Up(e), Demo(e)}},
 		{"Every day", []*cobra.Command{Status(e), Logs(e), Deploy(e), Rollback(e), Scale(e), Why(e), Page(e)}},

@@ -33,6 +33,7 @@ func gaps() map[string]gap {
 		"StatusPage": {"x-supervisor.status_page", noEquivalent},
 		"HostPool":   {"x-supervisor.host_pool", "use Cluster Autoscaler or Karpenter"},
 
+		"Maintenance":    {"x-supervisor.maintenance", "use kured or the provider's node upgrades"},
 		"PublicAddress":  {"x-supervisor.public_address", "use a LoadBalancer service or ExternalDNS"},
 		"Volumes.Labels": {"volumes", "labels are not converted"},
 	}

@@ -227,6 +227,9 @@ func meanings() map[string]string {
 		"x-supervisor.tls.dns.route53.hosted_zone_id":             "ID of the hosted zone, if several have its name",
 		"x-supervisor.tls.dns.route53.credentials_file":           "file with AWS credentials (default: the environment or the instance role)",
 
+		"x-supervisor.maintenance.schedule":                    "when the hosts are updated and rebooted, one at a time (default: only with hosts maintain)",
+		"x-supervisor.maintenance.timezone":                    "time zone of the schedule (default: UTC)",
+		"x-supervisor.maintenance.exec":                        "command that updates a host, run as root before its reboot",
 		"x-supervisor.public_address.names":                    "domains whose A and AAAA records list the healthy hosts",
 		"x-supervisor.public_address.ttl":                      "TTL of new records (default: 1m)",
 		"x-supervisor.public_address.hosts":                    "hosts that may get the address (default: all)",

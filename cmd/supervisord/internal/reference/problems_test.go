@@ -15,6 +15,8 @@ func kinds() map[problems.Key]string {
 		problems.HostCPU:             "CPU usage of a host",
 		problems.HostMemory:          "memory usage of a host",
 		problems.HostDisk:            "usage of the disk that holds the daemon's state or Docker's data",
+		problems.MaintenanceFailed:   "a round of updates and reboots has stopped at a host",
+		problems.RebootNeeded:        "an update has waited a week for a reboot",
 		problems.DiskFilling:         "a disk will soon be full, or lacks the space to restore or test a backup",
 		problems.HostNeeded:          "CPU usage has been growing for days, and the cluster will soon run out",
 		problems.RemovalStuck:        "a live host has not finished removing a side project",

@@ -33,7 +33,8 @@ func (t turn) needsSlot() bool {
 // standby connects only after it has replayed the WAL that it has, which is a lot after a long copy.
 func (t turn) mayBeCatchingUp() bool {
 	h, _ := t.Cluster.Hosts.Get(t.pair.Standby.Host)
-	return !h.IsLost() && !h.Draining && t.pair.Failures == 0 && t.unfit() == ""
+	// The planner limits how long a drained or rebooting host keeps the standby.
+	return (!h.IsLost() || h.Draining || h.Reboot.InProgress()) && t.pair.Failures == 0 && t.unfit() == ""
 }
 
 // limitSlots maintains max_slot_wal_keep_size, which also works while the daemon is down. It leaves

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/maintenance/absence"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -29,6 +30,9 @@ func Renewal(c state.Cluster, s state.Service, home string, open []state.Chain, 
 	for _, target := range targetsOf(s.Backup) {
 		next.Copies = append(next.Copies, state.ChainCopy{Target: target})
 	}
+	if len(open) > 0 && sameArchive(open[len(open)-1], next) && receiverStays(c, current, home, now) {
+		next.Receiver = current
+	}
 	closing, begin := renewal(c, open, next, s.Backup.Continuous.Keep, now)
 	if !begin {
 		return closing, nil
@@ -36,6 +40,16 @@ func Renewal(c state.Cluster, s state.Service, home string, open []state.Chain, 
 	// The state records the keys, once all hosts can.
 	next.Recipients = nil
 	return "", &next
+}
+
+// receiverStays reports whether a receiver's host is unsuitable only for a short time. A round of
+// maintenance that switches the primary to that host also switches it back.
+func receiverStays(c state.Cluster, receiver, home string, now time.Time) bool {
+	h, known := c.Hosts.Get(receiver)
+	if receiver == home {
+		return c.Maintenance.Phase != ""
+	}
+	return known && (h.IsLost() || h.Draining) && absence.IsShort(c, h, now)
 }
 
 // renewal decides how the open chains, oldest first, get to a single one like next. It returns the

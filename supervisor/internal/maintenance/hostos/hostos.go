@@ -1,0 +1,199 @@
+// Package hostos describes, updates and reboots this host. The daemon's sandbox allows neither an update
+// nor a reboot, so systemd carries out both.
+package hostos
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/internal/hook"
+	"github.com/supervisord/supervisord/supervisor/internal/maintenance"
+	"github.com/supervisord/supervisord/supervisor/problems"
+)
+
+// Options configures a Machine.
+type Options struct {
+	// Root is the root of the file system.
+	Root string
+	// Service is set if systemd has started the daemon.
+	Service bool
+	// Docker returns Docker's version.
+	Docker func(context.Context) (string, error)
+	// Responds implements maintenance.System.Works.
+	Responds func() bool
+	Log      *slog.Logger
+}
+
+// Machine implements maintenance.System.
+type Machine struct {
+	Options
+	facts atomic.Pointer[problems.System]
+}
+
+// New returns this host. Call Run to keep its facts current.
+func New(o Options) *Machine {
+	m := &Machine{Options: o}
+	facts := problems.System{Kernel: m.read("proc/sys/kernel/osrelease")}
+	if _, err := os.Stat(m.path("run/systemd/system")); err == nil && o.Service {
+		facts.Boot = m.boot()
+	}
+	m.facts.Store(&facts)
+	return m
+}
+
+func (m *Machine) path(name string) string { return filepath.Join(m.Root, name) }
+
+// read returns the text of a file of the kernel, or "" if there is none.
+func (m *Machine) read(name string) string {
+	text, err := os.ReadFile(m.path(name))
+	if err != nil {
+		m.Log.Debug("cannot read a file of the kernel", "err", err)
+	}
+	return strings.TrimSpace(string(text))
+}
+
+// boot identifies the current boot. A host in a container has the boot ID of the machine around it,
+// so the start time of its first process is added.
+func (m *Machine) boot() string {
+	const startTime = 19
+	_, rest, _ := strings.Cut(m.read("proc/1/stat"), ") ")
+	id, fields := m.read("proc/sys/kernel/random/boot_id"), strings.Fields(rest)
+	if len(fields) > startTime {
+		id += "-" + fields[startTime]
+	}
+	return id
+}
+
+// Facts implements maintenance.System.
+func (m *Machine) Facts() problems.System { return *m.facts.Load() }
+
+// Works implements maintenance.System.
+func (m *Machine) Works() bool { return m.Responds() }
+
+// Run refreshes the facts until ctx is canceled.
+func (m *Machine) Run(ctx context.Context) error {
+	for {
+		facts, pause := m.Facts(), 5*time.Minute
+		var info unix.Sysinfo_t
+		if unix.Sysinfo(&info) == nil {
+			facts.RebootDue = m.rebootDue(time.Now().Add(-time.Duration(info.Uptime) * time.Second))
+		}
+		// The health check reports an unreachable Docker.
+		if version, err := m.Docker(ctx); err == nil {
+			facts.Docker = version
+		} else {
+			pause = 10 * time.Second
+		}
+		m.facts.Store(&facts)
+		if err := ctxtime.Sleep(ctx, pause); err != nil {
+			return err
+		}
+	}
+}
+
+// rebootDue returns when an update first needed a reboot, or the zero time. Ubuntu marks that with a
+// file. Debian does so only with unattended-upgrades, so a kernel that was installed after the boot also counts.
+func (m *Machine) rebootDue(booted time.Time) (due time.Time) {
+	// The pattern is valid.
+	kernels, _ := filepath.Glob(m.path("boot/vmlinuz-*"))
+	for _, name := range append(kernels, m.path("run/reboot-required")) {
+		var s unix.Statx_t
+		if unix.Statx(unix.AT_FDCWD, name, 0, unix.STATX_BTIME|unix.STATX_CTIME, &s) != nil {
+			continue
+		}
+		// Each update touches the marker again, and a kernel has the modification time of its package.
+		created := s.Ctime
+		if s.Mask&unix.STATX_BTIME != 0 {
+			created = s.Btime
+		}
+		if at := time.Unix(created.Sec, 0); at.After(booted) && (due.IsZero() || at.Before(due)) {
+			due = at
+		}
+	}
+	return due
+}
+
+// unit returns the name of the systemd unit that runs a round's update command.
+func unit(round uint64) string { return fmt.Sprintf("supervisord-update-%d.service", round) }
+
+// run runs a program, and returns its standard output.
+func run(ctx context.Context, argv ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
+	defer cancel()
+	out, messages, err := hook.Output(ctx, argv, nil)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w: %s", argv[0], err, messages)
+	}
+	return out, nil
+}
+
+// StartUpdate implements maintenance.System. The unit remains after its command, so its result can be read.
+func (m *Machine) StartUpdate(ctx context.Context, round uint64, argv []string) error {
+	args := []string{
+		"systemd-run", "--quiet", "--no-block", "--unit", unit(round), "--description", "Update of the host by supervisord",
+		"--service-type=oneshot", "--remain-after-exit", "--property=User=root", "--", argv[0],
+	}
+	for _, arg := range argv[1:] {
+		// systemd would expand variables.
+		args = append(args, strings.ReplaceAll(arg, "$", "$$"))
+	}
+	_, err := run(ctx, args...)
+	return err
+}
+
+// Update implements maintenance.System.
+func (m *Machine) Update(ctx context.Context, round uint64) (maintenance.Update, error) {
+	if m.Facts().Boot == "" {
+		return maintenance.Update{}, nil
+	}
+	out, err := run(ctx, "systemctl", "show", unit(round), "--property=LoadState,ActiveState,Result,ExecMainStatus")
+	return parseUpdate(unit(round), out), err
+}
+
+// parseUpdate converts the properties of a unit. An inactive unit has yet to start, because a unit
+// that was stopped is unloaded.
+func parseUpdate(name, properties string) (u maintenance.Update) {
+	is := map[string]string{}
+	for line := range strings.Lines(properties) {
+		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
+		is[key] = value
+	}
+	u.Started = is["LoadState"] == "loaded"
+	switch is["ActiveState"] {
+	case "active":
+	case "failed":
+		how := "exited with code " + is["ExecMainStatus"]
+		if is["Result"] != "exit-code" {
+			how = "ended with the result " + is["Result"]
+		}
+		u.Failure = fmt.Sprintf("the update command %s; see journalctl -u %s", how, name)
+	default:
+		u.Running = u.Started
+	}
+	return u
+}
+
+// Reboot implements maintenance.System.
+func (m *Machine) Reboot(ctx context.Context) error {
+	_, err := run(ctx, "systemctl", "--no-block", "--job-mode=replace-irreversibly", "start", "reboot.target")
+	return err
+}
+
+// Rebooting implements maintenance.System.
+func (m *Machine) Rebooting(ctx context.Context) (bool, error) {
+	if m.Facts().Boot == "" {
+		return false, nil
+	}
+	jobs, err := run(ctx, "systemctl", "list-jobs", "--no-legend", "--full")
+	return slices.ContainsFunc(strings.Fields(jobs), func(unit string) bool { return unit == "reboot.target" || unit == "kexec.target" }), err
+}

@@ -1,0 +1,64 @@
+package supervisor
+
+import (
+	"context"
+	"slices"
+
+	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/maintenance"
+	"github.com/supervisord/supervisord/supervisor/internal/maintenance/hostos"
+)
+
+// assembleMaintenance adds the loops that update and reboot hosts.
+func (n *Node) assembleMaintenance(p Parts, log maintenance.Proposer) {
+	if p.system == nil || n.health == nil {
+		return
+	}
+	logger := p.Logger.With("part", "maintenance")
+	n.optional.system = p.system
+	n.optional.maintenance = maintenance.Host{Name: p.Self.Name, Cluster: n.cluster, System: p.system, Look: n.symptoms, Log: logger}
+	n.addLoop(n.optional.maintenance.Run)
+	n.addLeaderLoops(maintenance.Leader{Cluster: n.cluster, Look: n.symptoms, Log: log, Logger: logger}.Lead)
+}
+
+// newMachine returns this host's operating system.
+func (s *Supervisor) newMachine() *hostos.Machine {
+	return hostos.New(hostos.Options{
+		Root: "/", Service: s.options.Getenv("NOTIFY_SOCKET") != "", Log: s.options.Log.With("part", "maintenance"),
+		Docker: func(ctx context.Context) (string, error) {
+			info, err := s.engine.Info(ctx)
+			return info.Version, err
+		},
+		Responds: func() bool {
+			reports := s.health.Reports()
+			return len(reports) > 0 && !slices.ContainsFunc(reports[len(reports)-1].Components, func(c exchange.Component) bool {
+				return (c.Name == "engine" || c.Name == "nginx") && c.Status == exchange.Unhealthy
+			})
+		},
+	})
+}
+
+// runUntilLeft is runAll, except that the loops outlive ctx while the host prepares for a reboot.
+func (s *Supervisor) runUntilLeft(ctx context.Context, loops ...func(context.Context) error) error {
+	running, stop := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer stop(nil)
+	return runAll(running, append(loops, func(running context.Context) error {
+		select {
+		case <-running.Done():
+			return running.Err()
+		case <-ctx.Done():
+		}
+		log := s.options.Log
+		err := s.node.optional.maintenance.Leave(running, func() {
+			log.InfoContext(running, "the host is rebooting; moving its instances first")
+			if err := s.notify.ExtendTimeout(2 * maintenance.LeaveLimit); err != nil {
+				log.WarnContext(running, "cannot notify systemd", "err", err)
+			}
+		})
+		if err != nil {
+			log.WarnContext(running, "cannot prepare for a reboot", "err", err)
+		}
+		stop(context.Cause(ctx))
+		return ctx.Err()
+	})...)
+}
