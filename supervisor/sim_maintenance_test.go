@@ -205,7 +205,7 @@ func (m *maintenanceModel) unsettled(c state.Cluster) string {
 	})
 	for h := range c.Hosts.Values() {
 		if round.Phase == "" && !h.IsLost() && (h.AutoResume || h.Reboot.InProgress()) {
-			if time.Since(laterOf(calm, laterOf(h.DrainedAt, round.Since))) > patience {
+			if time.Since(laterOf(calm, laterOf(h.Reboot.Began, round.Since))) > patience {
 				m.w.fail("maintenance-progresses", "%s has not returned to service", h.Name)
 				return ""
 			}
