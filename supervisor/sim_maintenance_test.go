@@ -291,6 +291,10 @@ func TestSimMaintenance(t *testing.T) {
 		"a year":         {inTurn(3, monthly, year...), map[state.EventKind]int{finished: 12, state.EventPrimarySwitched: 12}, nil},
 		"elections":      {inTurn(3, pair, append([]step{round}, elections...)...), map[state.EventKind]int{finished: 1}, nil},
 		"operator drain": {inTurn(3, db, step{action: "drain", host: 2}, round), map[state.EventKind]int{finished: 1, state.EventHostResumed: 2}, nil},
+		"drained primary": {
+			inTurn(3, pair, step{action: "drain"}, round),
+			map[state.EventKind]int{finished: 1, state.EventStandbyDropped: 1, state.EventHostResumed: 2}, nil,
+		},
 		"failing update": {
 			inTurn(3, pair.with(composeKeys{"x-supervisor.maintenance.exec": "[" + failingUpdate + "]"}), round),
 			map[state.EventKind]int{failed: 1, state.EventHostRebooting: 0, state.EventHostResumed: 1}, []problems.Key{problems.MaintenanceFailed},
@@ -321,6 +325,11 @@ func TestSimMaintenance(t *testing.T) {
 			for kind, want := range c.want {
 				if counts[kind] != want {
 					t.Errorf("%d events of the kind %s, want %d", counts[kind], kind, want)
+				}
+			}
+			for _, e := range o.events {
+				if e.Kind == state.EventHostLost && e.Count > 0 {
+					t.Errorf("%s rebooted with %d stateless instances", e.Host, e.Count)
 				}
 			}
 			if slices.Sort(alerts); !slices.Equal(alerts, c.alerts) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strings"
 )
 
 // Host returns the named host, or ErrNotFound.
@@ -19,6 +20,16 @@ func (c *Client) Host(ctx context.Context, name string) (Host, error) {
 // ErrRefused, ErrForbidden or ErrUnavailable.
 func (c *Client) DrainHost(ctx context.Context, name string) (Host, error) {
 	return send[Host](ctx, c, http.MethodPost, "v1/hosts/"+url.PathEscape(name)+"/drain", struct{}{})
+}
+
+// DrainHostPermanently is DrainHost for a host that will be removed. Its standbys and WAL receivers move too.
+func (c *Client) DrainHostPermanently(ctx context.Context, name string) (Host, error) {
+	r, err := c.request(ctx, http.MethodPost, "v1/hosts/"+url.PathEscape(name)+"/drain", url.Values{"permanent": {"true"}}, strings.NewReader("{}"))
+	if err != nil {
+		return Host{}, err
+	}
+	r.Header.Set("Content-Type", "application/json")
+	return roundTrip[Host](c, r)
 }
 
 // ResumeHost makes a drained host available for placement again.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance/absence"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -145,7 +146,11 @@ func (s *server) changeHost(make func(r *http.Request, v view, name string) (sta
 
 // drainHost rejects the drain if no other host can take the instances. They
 // would wait forever, while the host would accept no new instances.
-func drainHost(_ *http.Request, v view, name string) (state.Command, error) {
+func drainHost(r *http.Request, v view, name string) (state.Command, error) {
+	permanent, err := boolParam(r, "permanent")
+	if err != nil {
+		return nil, err
+	}
 	if v.PoolSpec().HostPool != nil && !v.InPool(name) && len(v.PermanentHosts()) == 1 {
 		return nil, &Error{
 			Status:  http.StatusConflict,
@@ -161,7 +166,7 @@ func drainHost(_ *http.Request, v view, name string) (state.Command, error) {
 		case v.InPool(h.Name) && !v.InPool(name):
 			// A pool host cannot run every service.
 		case stands == HostReady:
-			return state.DrainHost{Name: name}, nil
+			return state.DrainHost{Name: name, Permanent: permanent && v.Supports(stateformat.Maintenance)}, nil
 		default:
 			others = append(others, h.Name+" is "+stands)
 		}

@@ -70,6 +70,8 @@ type HostDrain struct {
 	Downtime
 	// Waiting is what a reboot must wait for. It is omitted once a reboot is safe.
 	Waiting string `json:"waiting,omitempty"`
+	// AddressTTLSeconds is how long that may include waiting for DNS caches.
+	AddressTTLSeconds int `json:"address_ttl_seconds,omitempty"`
 }
 
 // MaintenanceOrder is the body of POST /v1/maintenance.
@@ -119,7 +121,7 @@ func (s *server) maintain(r *http.Request) (any, error) {
 	start := maintenance.Start(c, body.Hosts, by)
 	why := maintenance.Obstacle(v.symptoms(), start.Hosts)
 	if last.Phase != "" {
-		why = "a round is in progress, at host " + last.Host()
+		why = "a round is in progress, at host " + last.Host() + "; add --follow to watch it"
 	}
 	if body.DryRun {
 		plan := describeRound(c, state.Maintenance{By: by, Hosts: start.Hosts, Next: last.Next}, true)
@@ -207,6 +209,9 @@ func downtime(c state.Cluster, host string) Downtime {
 func (v view) withDrain(out Host) Host {
 	if h, _ := v.Hosts.Get(out.Name); h.Draining && !out.Pool {
 		out.Drain = &HostDrain{Downtime: downtime(v.entire.Main(), h.Name), Waiting: maintenance.Unsafe(v.symptoms(), h)}
+		if a := v.entire.Main().Spec.PublicAddress; a != nil {
+			out.Drain.AddressTTLSeconds = int(a.TTL.Seconds())
+		}
 	}
 	return out
 }

@@ -279,6 +279,7 @@ func (s *server) hostRoutes() []route {
 			response: Host{}, answer: s.oneHost},
 		{pattern: "POST /v1/hosts/{name}/drain", needs: needsAdmin, scope: scopeCluster,
 			summary:  "Move a host's instances to other hosts",
+			query:    []param{{"permanent", paramBool, "Also move its standbys and WAL receivers immediately"}},
 			response: Host{}, answer: s.changeHost(drainHost)},
 		{pattern: "POST /v1/hosts/{name}/resume", needs: needsAdmin, scope: scopeCluster,
 			summary:  "Let a drained host run instances again",

@@ -55,22 +55,22 @@ func maintenance(v View) (all []Problem) {
 	return all
 }
 
-// untilHostReturns is the minDuration of a problem that a planned reboot explains. It no longer
-// applies once the host is late.
-const untilHostReturns = 24 * time.Hour
-
-// excusePlannedReboots keeps the expected effects of a planned reboot from raising alerts.
+// excusePlannedReboots delays the alerts for the expected effects of a planned reboot, until the host is late.
 func excusePlannedReboots(v View, all []Problem) {
-	for h := range v.Cluster.Hosts.Values() {
-		if !absence.MayBeDown(v.Cluster, h, v.Now) {
-			continue
-		}
+	c := v.Cluster
+	for h := range c.Hosts.Values() {
+		down := absence.MayBeDown(c, h, v.Now)
 		for n, p := range all {
-			if !followsReboot(v, p, h.Name) {
+			pair, _ := c.Pairs.Get(p.Service)
+			if p.Key == StandbyNotReady && pair.Standby.Host == h.Name && !pair.PromotionFailed(c) && (down || c.Maintenance.Holds(h.Name)) {
+				// The standby has been stopped since the drain. The round and the reboot have their own limits.
+				all[n].minDuration = 24 * time.Hour
+			}
+			if !down || !followsReboot(v, p, h.Name) {
 				continue
 			}
-			all[n].minDuration = untilHostReturns
-			if h.IsLost() && slices.Contains([]Key{HostLost, ServiceDown, DatabaseDown, LinkDown}, p.Key) {
+			all[n].minDuration = max(all[n].minDuration, absence.RebootLimit)
+			if (h.IsLost() || p.Key == NoLeader) && slices.Contains([]Key{HostLost, NoLeader, ServiceDown, DatabaseDown, LinkDown}, p.Key) {
 				// Recovering or removing the host would give up data that is about to return.
 				all[n].Hint, all[n].Command = "wait for the planned reboot of "+h.Name, ""
 			}
@@ -84,6 +84,10 @@ func followsReboot(v View, p Problem, host string) bool {
 	switch p.Key {
 	case HostLost, EngineDown, NginxDown, NginxOutdated, CannotSleep:
 		return p.Subject == "host "+host
+	case NoLeader:
+		// Of two hosts, only one votes.
+		h, _ := c.Hosts.Get(host)
+		return h.Reboot.InProgress() && len(c.PermanentHosts()) == 2
 	case StandbyNotReady, StandbyLag:
 		pair, _ := c.Pairs.Get(p.Service)
 		h, _ := c.Hosts.Get(host)
@@ -107,8 +111,10 @@ func followsReboot(v View, p Problem, host string) bool {
 		return false
 	}
 	subject := v.definition(p.Service)
+	h, _ := c.Hosts.Get(host)
 	for name, s := range c.Services() {
-		if absence.Binds(c, s, host) != "" && (name == p.Service || failing(p.Key) && mayUse(subject, s)) {
+		interrupted := c.Working(name) == 0 || !c.Maintenance.Holds(host) || h.Reboot.InProgress()
+		if absence.Binds(c, s, host) != "" && interrupted && (name == p.Service || failing(p.Key) && mayUse(subject, s)) {
 			return true
 		}
 	}

@@ -51,7 +51,7 @@ type formatted interface {
 
 // formatOf finds these commands with a type assertion, which would fail silently.
 var _ = []formatted{
-	AddAPIToken{}, AddToken{}, Admit{}, AdvancePair{}, BeginTask{}, ClearAlert{}, Drain{}, Fail{}, FinishRollout{},
+	AddAPIToken{}, AddToken{}, Admit{}, AdvancePair{}, BeginTask{}, ClearAlert{}, Drain{}, DrainHost{}, Fail{}, FinishRollout{},
 	FinishTask{}, InProject{}, Park{}, Place{}, RaiseAlert{}, RegisterHost{}, ReportHealth{}, SetSpec{}, StartCanary{},
 	PruneNow{}, RollBack{},
 }

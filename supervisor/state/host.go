@@ -41,7 +41,7 @@ type Host struct {
 	// Draining hosts get no new instances, and their movable instances are
 	// moved away.
 	Draining bool `json:"draining,omitempty"`
-	// DrainedAt is the start of the drain. AutoResume is set if the drain belongs to a reboot and
+	// DrainedAt is the start of a drain that is not permanent. AutoResume is set if the drain belongs to a reboot and
 	// ends automatically. These fields and Reboot require stateformat.Maintenance.
 	DrainedAt  time.Time `json:"drained_at,omitzero"`
 	AutoResume bool      `json:"auto_resume,omitempty"`
@@ -168,6 +168,16 @@ type HostReturned struct {
 type DrainHost struct {
 	Name string `json:"name"`
 	Off  bool   `json:"off,omitempty"`
+	// Permanent means that the host will not return, so its standbys and WAL receivers move
+	// immediately. It requires stateformat.Maintenance; with earlier formats, every drain does that.
+	Permanent bool `json:"permanent,omitempty"`
+}
+
+func (cmd DrainHost) format() int {
+	if cmd.Permanent {
+		return stateformat.Maintenance
+	}
+	return stateformat.Initial
 }
 
 // RemoveHost permanently removes a host from the cluster. Without Force, it is
@@ -190,6 +200,9 @@ func (cmd RegisterHost) apply(ch *change) error {
 	}
 	if cmd.Format < stateformat.Checkouts && ch.storesCheckouts() {
 		return refuse("host %s runs %s, which cannot read the revisions; upgrade it first", cmd.Name, cmd.Version)
+	}
+	if cmd.Format < stateformat.Maintenance && ch.Maintenance.Phase != "" {
+		return refuse("host %s runs %s, which cannot follow the round of maintenance; upgrade it first", cmd.Name, cmd.Version)
 	}
 	if known && h.Server != "" && h.Server != cmd.Server {
 		return refuse("host %q already exists with a different identity; remove it first or choose another name (--host)", cmd.Name)
@@ -309,6 +322,10 @@ func (cmd DrainHost) apply(ch *change) error {
 	// An operator's drain outlasts a reboot.
 	h.AutoResume = false
 	ch.setDraining(h, !cmd.Off)
+	if h, _ = ch.Hosts.Get(h.Name); cmd.Permanent {
+		h.DrainedAt = time.Time{}
+		ch.Hosts = ch.Hosts.Put(h.Name, h)
+	}
 	return nil
 }
 

@@ -54,7 +54,7 @@ func Decide(v problems.View) []state.Command {
 		step.Error = "the host does not work after its reboot: " + why
 	case why != "" && age >= limit(v.Cluster):
 		step.Error = fmt.Sprintf("after %s, %s", state.Brief(limit(v.Cluster)), why)
-	case why != "" && m.Phase == state.MaintenanceDraining:
+	case why == stoppingSurplus:
 		return append(cmds, stopSurplus(v.Cluster, h)...)
 	case why != "":
 		return cmds
@@ -105,13 +105,13 @@ func Waiting(v problems.View) string {
 	case state.MaintenanceWaiting:
 		return Obstacle(v, []string{h.Name})
 	case state.MaintenanceDraining, state.MaintenanceUpdated:
-		return cmp.Or(unreported(v), Unsafe(v, h), surplus(c, h), releasing(c), unhealthyElsewhere(v, h.Name))
+		return cmp.Or(unreported(v), Unsafe(v, h), releasing(c), unhealthyElsewhere(v, h.Name), surplus(c, h))
 	case state.MaintenanceUpdating:
 		return "the update command is still running"
 	case state.MaintenanceRebooting:
 		return "the host has not returned from its reboot"
 	case state.MaintenanceChecking:
-		why := cmp.Or(unreported(v), unhealthy(v), resuming(c), staleArchive(c, m.Since))
+		why := cmp.Or(unreported(v), unhealthy(v, []string{h.Name}), resuming(c), staleArchive(c, m.Since))
 		if why == "" && v.Now.Sub(m.Since) < settleTime {
 			return "the host has only just returned"
 		}
@@ -123,10 +123,13 @@ func Waiting(v problems.View) string {
 // Obstacle returns why the maintenance of the hosts cannot start now, or "".
 func Obstacle(v problems.View, hosts []string) string {
 	c := v.Cluster
-	why := cmp.Or(unhealthy(v), unreported(v), resuming(c), releasing(c))
+	why := cmp.Or(unhealthy(v, hosts), unreported(v), resuming(c), releasing(c))
 	for _, name := range hosts {
 		if v.Facts[name].System.Boot == "" {
 			why = cmp.Or(why, "the daemon on "+name+" is not a systemd service, so it cannot reboot the host")
+		}
+		if spare := v.Facts[name].Disk.Spare; spare != nil && *spare <= 0 {
+			why = cmp.Or(why, "the disk of "+name+" is too full for an update")
 		}
 		serving := func(h state.Host) bool { return h.Name != name && !h.Draining }
 		if all := c.PermanentHosts(); len(all) > 1 && !slices.ContainsFunc(all, serving) {
@@ -154,9 +157,15 @@ func blockers(v problems.View) []problems.Problem {
 	})
 }
 
-func unhealthy(v problems.View) string {
-	if all := blockers(v); len(all) > 0 {
-		return all[0].Summary
+// unhealthy returns the worst of the blockers, or "". A standby on one of the given hosts may stay stopped
+// if an operator has drained that host. The planner moves the standby when the round is at another host.
+func unhealthy(v problems.View, hosts []string) string {
+	for _, p := range blockers(v) {
+		pair, _ := v.Cluster.Pairs.Get(p.Service)
+		h, _ := v.Cluster.Hosts.Get(pair.Standby.Host)
+		if p.Key != problems.StandbyNotReady || !h.Draining || h.AutoResume || !slices.Contains(hosts, h.Name) {
+			return p.Summary
+		}
 	}
 	return ""
 }
@@ -223,8 +232,9 @@ func staleArchive(c state.Cluster, since time.Time) string {
 func stopSurplus(c state.Cluster, h state.Host) (cmds []state.Command) {
 	staying := slices.DeleteFunc(Staying(c, h.Name), func(s Stay) bool { return s.Down })
 	for _, i := range c.OnHost(h.Name) {
+		s, _ := c.Service(i.Service)
 		elsewhere := slices.ContainsFunc(slices.Collect(c.Replicas(i.Service)), func(other state.Instance) bool {
-			return other.Host != h.Name && other.Unhealthy == "" && other.RoutedIn(c)
+			return other.Host != h.Name && other.Phase == state.Ready && other.Unhealthy == "" && (s.Ingress == nil || other.RoutedIn(c))
 		})
 		if h.Draining && i.Active() && i.Role == state.RoleServing && i.Owner == "" && stays(staying, i.Service) && elsewhere {
 			cmds = append(cmds, state.Drain{ID: i.ID, Why: "its host " + h.Name + " is about to reboot"})
@@ -233,9 +243,11 @@ func stopSurplus(c state.Cluster, h state.Host) (cmds []state.Command) {
 	return cmds
 }
 
+const stoppingSurplus = "instances that cannot move are being stopped"
+
 func surplus(c state.Cluster, h state.Host) string {
 	if len(stopSurplus(c, h)) > 0 && c.Maintenance.Phase == state.MaintenanceDraining {
-		return "instances that cannot move are being stopped"
+		return stoppingSurplus
 	}
 	return ""
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance/absence"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -91,7 +92,8 @@ func Unsafe(v problems.View, h state.Host) string {
 	if h.IsLost() || v.Cluster.InPool(h.Name) {
 		return ""
 	}
-	return cmp.Or(unmoved(v, h), unsafeDatabase(v.Cluster, h), runningTask(v.Cluster, h.Name), cachedAddress(v, h), neededVote(v, h))
+	return cmp.Or(unmoved(v, h), unsafeDatabase(v.Cluster, h), runningTask(v.Cluster, h.Name), cachedAddress(v, h), neededVote(v, h),
+		leavingReceiver(v.Cluster, h))
 }
 
 // unmoved returns the instances that have yet to leave a host, or "".
@@ -134,6 +136,21 @@ func unsafeDatabase(c state.Cluster, h state.Host) string {
 			return "the former primary of " + p.Service + " is becoming its standby"
 		case !here && c.Working(p.Service) == 0 && p.Standby.Host != "" && wanted(c, p.Service):
 			return "the primary of " + p.Service + " is still on " + h.Name
+		}
+	}
+	return ""
+}
+
+// leavingReceiver returns a WAL chain that a permanently drained host receives until its successor can be
+// restored, or "". Removing the host earlier would leave a gap in the archive.
+func leavingReceiver(c state.Cluster, h state.Host) string {
+	if !h.Draining || !h.DrainedAt.IsZero() || c.Maintenance.Holds(h.Name) || !c.Supports(stateformat.Maintenance) {
+		return ""
+	}
+	for a := range c.Archives.Values() {
+		here := func(k state.Chain) bool { return k.Open() && k.InBuckets() && k.Receiver == h.Name }
+		if home, _ := c.Homes.Get(a.Service); home.Host != h.Name && c.Working(a.Service) > 0 && slices.ContainsFunc(a.Chains, here) {
+			return "the WAL of " + a.Service + " is moving to another receiver"
 		}
 	}
 	return ""

@@ -22,6 +22,7 @@ type System interface {
 	Works() bool
 	// StartUpdate starts the update command of a round. The command outlives the daemon, but not a reboot.
 	StartUpdate(ctx context.Context, round uint64, argv []string) error
+	// Update returns the status of a round's command, which counts as running while an earlier round's command is.
 	Update(ctx context.Context, round uint64) (Update, error)
 	// Reboot starts a reboot, and Rebooting reports whether one has started.
 	Reboot(ctx context.Context) error

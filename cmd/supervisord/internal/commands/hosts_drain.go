@@ -23,7 +23,7 @@ const (
 
 // Drain returns the "hosts drain" command.
 func Drain(e cli.Env) *cobra.Command {
-	var wait bool
+	var wait, permanent bool
 	var timeout time.Duration
 	c := &cobra.Command{
 		Use:   "drain HOST",
@@ -35,7 +35,7 @@ Services that read that data stay too. drain lists what stays, and --wait
 returns once a reboot is safe. Run "hosts resume" to end the drain.
 
 A standby on the host is stopped, and catches up after the drain. If the drain
-lasts longer than 30 minutes, the standby is built again on another host.
+lasts 30 minutes or is --permanent, the standby is built on another host.
 
 The host pool deletes a machine once it is drained, and replaces it if needed.`,
 		Example:           "  supervisord hosts drain web3 --wait",
@@ -43,14 +43,22 @@ The host pool deletes a machine once it is drained, and replaces it if needed.`,
 		ValidArgsFunction: cli.Names(e, cli.Hosts),
 	}
 	c.Flags().BoolVar(&wait, "wait", false, "wait until all movable instances have moved and a reboot is safe")
+	c.Flags().BoolVar(&permanent, "permanent", false, "also move standbys and WAL receivers, because the host will be removed")
 	cli.RegisterTimeout(c, &timeout, defaultDrainTimeout)
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, args []string) (api.Host, error) {
 		if !wait && c.Flags().Changed("timeout") {
 			fmt.Fprintln(e.Err, "warning: --timeout has no effect without --wait")
 		}
-		h, err := client.DrainHost(ctx, args[0])
+		drain := client.DrainHost
+		if permanent {
+			drain = client.DrainHostPermanently
+		}
+		h, err := drain(ctx, args[0])
 		if err != nil || !wait {
 			return h, err
+		}
+		if h.Drain != nil && !c.Flags().Changed("timeout") {
+			timeout += time.Duration(h.Drain.AddressTTLSeconds) * time.Second
 		}
 		drained, err := awaitDrained(ctx, client, e, h, timeout)
 		if h.Pool && errors.Is(err, api.ErrNotFound) {

@@ -50,12 +50,14 @@ func TestMaintainPlansFollowsAndCancels(t *testing.T) {
 	prints(t, socket, "hosts maintain --cancel", "no round of maintenance is in progress")
 	prints(t, socket, "hosts maintain --dry-run old beta", "in this order: beta, old\nwhile old reboots, cache is down: its data is on old")
 
+	prints(t, socket, "hosts maintain --follow", "there has been no round")
 	b.Must(state.StartMaintenance{By: "root", Hosts: []string{"beta", "alpha"}})
-	prints(t, socket, "hosts maintain --timeout 1s", "beta: waiting: host old is lost")
+	prints(t, socket, "hosts maintain --follow --timeout 1s", "beta: waiting: host old is lost")
 	prints(t, socket, "hosts maintain alpha", "a round is in progress, at host beta")
 	prints(t, socket, "hosts", "maintenance: waiting")
 	c, _ := b.Current()
 	b.Must(state.AdvanceMaintenance{ID: c.Maintenance.ID, Host: "beta", Phase: state.MaintenanceWaiting, Error: "no luck"})
+	prints(t, socket, "hosts maintain --follow", "the maintenance failed at host beta: no luck")
 	prints(t, socket, "status", "the maintenance failed at host beta: no luck")
 	prints(t, socket, "hosts maintain --cancel", "the failure is dismissed")
 }

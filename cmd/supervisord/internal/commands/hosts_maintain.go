@@ -19,7 +19,7 @@ import (
 // maintain returns the "hosts maintain" command.
 func maintain(e cli.Env) *cobra.Command {
 	var order api.MaintenanceOrder
-	var detach bool
+	var detach, follow bool
 	var timeout time.Duration
 	c := &cobra.Command{
 		Use:   "maintain [HOST...]",
@@ -29,31 +29,35 @@ and waits until the cluster is healthy again. It starts only on a healthy
 cluster, and any failure stops the round. The default is all permanent hosts.
 
 The round continues if this command ends, for example because its own host
-reboots. If a round is in progress, maintain without hosts follows it.`,
+reboots. --follow shows its progress or its result, and never starts a round.`,
 		Example: `  supervisord hosts maintain --dry-run
   supervisord hosts maintain`,
 		ValidArgsFunction: cli.EveryName(e, cli.Hosts),
 	}
 	c.Flags().BoolVar(&order.DryRun, "dry-run", false, "show the order of the hosts and what will be down, and change nothing")
 	c.Flags().BoolVar(&order.Cancel, "cancel", false, "end the current round, or dismiss the failure of the last one")
+	c.Flags().BoolVar(&follow, "follow", false, "wait for the current round, or show the result of the last one")
 	c.Flags().BoolVarP(&detach, "detach", "d", false, "return once the round has started")
 	cli.RegisterTimeout(c, &timeout, 0)
 	c.Args = func(_ *cobra.Command, args []string) error {
-		if order.Cancel && (order.DryRun || len(args) > 0) {
-			return cli.Usage(errors.New("--cancel cannot be combined with hosts or --dry-run"))
+		if (order.Cancel || follow) && len(args) > 0 {
+			return cli.Usage(errors.New("--cancel and --follow cannot be combined with hosts"))
 		}
 		return nil
 	}
-	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, args []string) (api.Maintenance, error) {
-		m, err := client.Maintenance(ctx)
-		follows := m.State == api.MaintenanceRunning && len(args) == 0 && !order.DryRun && !order.Cancel
-		if order.Hosts = args; err == nil && !follows {
+	c.MarkFlagsMutuallyExclusive("dry-run", "cancel", "follow", "detach")
+	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, args []string) (m api.Maintenance, err error) {
+		if order.Hosts = args; follow {
+			m, err = client.Maintenance(ctx)
+		} else {
 			m, err = client.Maintain(ctx, order)
 		}
 		if err != nil || order.DryRun || order.Cancel || detach {
 			return m, err
 		}
-		fmt.Fprint(e.Err, describePlan(m))
+		if m.State == api.MaintenanceRunning {
+			fmt.Fprint(e.Err, describePlan(m))
+		}
 		return followMaintenance(ctx, client, e, m, timeout)
 	}, func(s console.Screen, m api.Maintenance) {
 		switch {
@@ -61,8 +65,10 @@ reboots. If a round is in progress, maintain without hosts follows it.`,
 			s.Printf("the failure is dismissed\n")
 		case order.Cancel:
 			s.Printf("the maintenance is canceled; an update or a reboot that has started continues\n")
+		case m.State == api.MaintenanceNone:
+			s.Printf("there has been no round of maintenance\n")
 		case m.State == api.MaintenanceFinished:
-			s.Printf("the maintenance of %s is finished\n", console.Counted(len(m.Hosts), "host"))
+			s.Printf("the maintenance of %s finished at %s\n", console.Counted(len(m.Hosts), "host"), m.Since.Format(time.RFC3339))
 		case order.DryRun && m.Waiting != "":
 			s.Printf("%sit could not start now: %s\n", describePlan(m), m.Waiting)
 		default:
@@ -124,7 +130,7 @@ func followMaintenance(
 			fmt.Fprintln(e.Err, line)
 		}
 		if err := ctxtime.Sleep(ctx, time.Second); err != nil {
-			return m, fmt.Errorf("the maintenance continues; run supervisord hosts maintain to follow it: %w", err)
+			return m, fmt.Errorf("the maintenance continues; run supervisord hosts maintain --follow: %w", err)
 		}
 		switch now, err := client.Maintenance(ctx); {
 		case err != nil && time.Since(reached) > outageLimit:

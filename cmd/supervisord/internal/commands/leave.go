@@ -46,7 +46,7 @@ permanent host cannot leave.`,
 			return removed{}, cli.Refused(status.Host+" belongs to the host pool",
 				"run supervisord hosts drain "+status.Host+"; the pool then saves its logs and deletes the machine")
 		}
-		if _, err := client.DrainHost(ctx, status.Host); err != nil {
+		if _, err := client.DrainHostPermanently(ctx, status.Host); err != nil {
 			return removed{}, err
 		}
 		if err := awaitEmpty(ctx, client, e, status.Host, timeout); err != nil {

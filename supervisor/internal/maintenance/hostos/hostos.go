@@ -156,6 +156,11 @@ func (m *Machine) Update(ctx context.Context, round uint64) (maintenance.Update,
 	if m.Facts().Boot == "" {
 		return maintenance.Update{}, nil
 	}
+	// The command of a round that has ended may still be running.
+	running, err := run(ctx, "systemctl", "list-units", "--no-legend", "--state=activating", "supervisord-update-*")
+	if err != nil || strings.TrimSpace(running) != "" {
+		return maintenance.Update{Started: true, Running: true}, err
+	}
 	out, err := run(ctx, "systemctl", "show", unit(round), "--property=LoadState,ActiveState,Result,ExecMainStatus")
 	return parseUpdate(unit(round), out), err
 }
