@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/internal/maintenance/absence"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -40,12 +39,7 @@ func (v view) host(h state.Host) Host {
 		Public: slices.Contains(v.Publication.Confirmed, h.Name), Pool: v.InPool(h.Name),
 	}
 	system := v.local.Facts[h.Name].System
-	out.Kernel, out.Docker, out.RebootDue = system.Kernel, system.Docker, system.RebootDue
-	if m := v.entire.Maintenance; m.Host() == h.Name && m.Phase != "" {
-		out.Maintenance = string(m.Phase)
-	} else if h.Reboot.InProgress() && absence.MayBeDown(v.entire, h, v.now) {
-		out.Maintenance = string(state.MaintenanceRebooting)
-	}
+	out.Kernel, out.Docker, out.RebootDue, out.Maintenance = system.Kernel, system.Docker, system.RebootDue, v.maintenancePhase(h)
 	for _, m := range v.local.Members {
 		if m.Server == h.Server {
 			out.Role = RoleNonVoter

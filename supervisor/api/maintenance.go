@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance"
+	"github.com/supervisord/supervisord/supervisor/internal/maintenance/absence"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -214,4 +215,15 @@ func (v view) withDrain(out Host) Host {
 		}
 	}
 	return out
+}
+
+// maintenancePhase returns Host.Maintenance.
+func (v view) maintenancePhase(h state.Host) string {
+	if m := v.entire.Maintenance; m.Host() == h.Name && m.Phase != "" {
+		return string(m.Phase)
+	}
+	if h.Reboot.InProgress() && absence.MayBeDown(v.entire, h, v.now) {
+		return string(state.MaintenanceRebooting)
+	}
+	return ""
 }

@@ -34,15 +34,19 @@ func hostDisks(ctx context.Context, api *client.Client) ([]diskspace.Disk, error
 		return nil, err
 	}
 	info, err := api.Info(ctx)
-	return diskspace.Visible(engine.ImageRootOf(info), info.DockerRootDir), err
+	if err != nil {
+		return nil, err
+	}
+	return diskspace.Visible(engine.ImageRootOf(info), info.DockerRootDir), nil
 }
 
 // withinSpace runs a build, and stops it at the reserve of a host's disk. Afterward, it removes the least
 // recently used build cache above the limit, or all unused cache if the disk is full.
 func withinSpace(ctx context.Context, api *client.Client, tell func(string), build func(context.Context) error) error {
 	disks, err := hostDisks(ctx, api)
-	if err != nil {
-		return err
+	if err != nil && tell != nil {
+		// A proxy in front of Docker may allow builds and nothing else.
+		tell(fmt.Sprintf("warning: cannot watch the disk during the build: %v", err))
 	}
 	err = diskspace.Within(ctx, disks, 0, build)
 	if len(disks) == 0 || ctx.Err() != nil {

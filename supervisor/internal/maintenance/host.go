@@ -20,10 +20,20 @@ type System interface {
 	Facts() problems.System
 	// Works reports whether Docker and nginx respond.
 	Works() bool
+	Updater
+	Rebooter
+}
+
+// Updater runs update commands.
+type Updater interface {
 	// StartUpdate starts the update command of a round. The command outlives the daemon, but not a reboot.
 	StartUpdate(ctx context.Context, round uint64, argv []string) error
 	// Update returns the status of a round's command, which counts as running while an earlier round's command is.
 	Update(ctx context.Context, round uint64) (Update, error)
+}
+
+// Rebooter reboots this host.
+type Rebooter interface {
 	// Reboot starts a reboot, and Rebooting reports whether one has started.
 	Reboot(ctx context.Context) error
 	Rebooting(ctx context.Context) (bool, error)
