@@ -70,7 +70,7 @@ func (v View) disks() (all []Problem) {
 
 func (v View) fillingDisk(host string, d Disk) Problem {
 	p := Problem{
-		Key: DiskFilling, Severity: state.SeverityWarning, Subject: "host " + host, Hint: v.cleanupHint(host),
+		Key: DiskFilling, Severity: state.SeverityWarning, Subject: "host " + host, Hint: v.cleanupHint(host, ""),
 		Summary: fmt.Sprintf("the disk of %s will be full in about %s", host, roughly(d.FullIn)),
 	}
 	switch {
@@ -97,12 +97,15 @@ func roughly(d time.Duration) string {
 	return fmt.Sprintf("%d minutes", max(2, d/time.Minute))
 }
 
-// cleanupHint lists what an operator can delete on a host.
-func (v View) cleanupHint(host string) string {
+// cleanupHint lists what an operator can delete on a host. The hint for a side project, which a project
+// token may read, names only that project's volumes.
+func (v View) cleanupHint(host, project string) string {
 	hint := "enlarge the disk; on " + host + ", docker builder prune and docker image prune are safe"
 	var copies []string
 	for _, k := range v.Facts[host].Disk.Kept {
-		copies = append(copies, k.Volume)
+		if project == "" || v.Cluster.ProjectOf(k.Service) == project {
+			copies = append(copies, k.Volume)
+		}
 	}
 	if len(copies) > 0 {
 		hint += "; if you do not need the earlier data in them, also run docker volume rm " + strings.Join(copies, " ")
@@ -138,7 +141,7 @@ func (v View) secondCopy(name string, spare footprint.Spare) (Problem, bool) {
 			break
 		}
 	}
-	p.Summary, p.Hint = strings.Join(faults, "; "), v.cleanupHint(host)
+	p.Summary, p.Hint = strings.Join(faults, "; "), v.cleanupHint(host, c.Scope())
 	return p, len(faults) > 0
 }
 
