@@ -345,6 +345,11 @@ func (w *world) floor(c state.Cluster, s state.Service, i state.Instance) int {
 	defer w.guard.Unlock()
 	scale, _ := c.Scales.Get(s.Name)
 	floor := scale.Desired
+	if h, _ := c.Hosts.Get(i.Host); h.Draining && c.Rollout.Of(s.Name) && i.Revision != s.Hash {
+		// A service whose release waits leaves a host in the order of its last good revision.
+		good, _ := lastGood(c, s.Name)
+		s.Update.StopFirst = s.Update.StopFirst || good.Update.StopFirst
+	}
 	switch {
 	case scale.Stopped() || scale.Asleep || s.Once() || isVacated(c, s.Name):
 		return 0
