@@ -91,8 +91,9 @@ func followsReboot(v View, p Problem, host string) bool {
 	case StandbyNotReady, StandbyLag:
 		pair, _ := c.Pairs.Get(p.Service)
 		h, _ := c.Hosts.Get(host)
+		away := h.IsLost() || h.Reboot.InProgress() || !h.Reboot.Ended.IsZero()
 		// Commits wait for a standby only while the cluster can lose another host.
-		return (pair.Standby.Host == host || pair.Standby.Streaming && (h.IsLost() || !h.Reboot.Ended.IsZero())) && !pair.PromotionFailed(c)
+		return (pair.Standby.Host == host || pair.Standby.Streaming && away) && !pair.PromotionFailed(c)
 	case ArchiveFailing:
 		a, _ := c.Archives.Get(p.Service)
 		home, _ := c.Homes.Get(p.Service)
