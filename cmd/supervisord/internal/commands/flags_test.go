@@ -41,7 +41,7 @@ func TestEveryCommandSupportsJSON(t *testing.T) {
 func TestOnlySettingsHaveVariables(t *testing.T) {
 	everyCommand(func(path string, c *cobra.Command) {
 		for _, name := range []string{"yes", "force", "file", "json", "timeout", "detach", "abandon-data", "to", "image", "no-backup"} {
-			if f := c.Flags().Lookup(name); f != nil && len(f.Annotations) > 0 {
+			if f := c.Flags().Lookup(name); f != nil && len(f.Annotations["setting"]) > 0 {
 				t.Errorf("supervisord %s: --%s has a variable", path, name)
 			}
 		}
