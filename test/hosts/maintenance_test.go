@@ -27,7 +27,7 @@ func TestMaintenance(t *testing.T) {
 		t.Errorf("the plan must list only uploads as down")
 	}
 	copies, used := m.footprint()
-	start, end := time.Now(), m.clients()
+	end := m.clients()
 	for range *rounds {
 		began := time.Now()
 		if e := m.round(); e.Kind != state.EventMaintenanceFinished {
@@ -45,7 +45,7 @@ func TestMaintenance(t *testing.T) {
 			t.Errorf("%s was updated %d times in %d rounds", h.Name, n, *rounds)
 		}
 	}
-	start = time.Now()
+	start := time.Now()
 	m.rebootByHand()
 	end()
 	m.Logf("RESULT by hand, the times without writes were %v", m.writeGaps(ofKind(m.events(start), state.EventPrimarySwitched)))
