@@ -42,4 +42,6 @@ const (
 	DataFacts = 13
 	// Maintenance adds rounds of maintenance, planned reboots, and the times of drains and of the public address.
 	Maintenance = 14
+	// Previews adds the declaration of previews, and what protects sleeping services. It shares the format of Maintenance.
+	Previews = Maintenance
 )
