@@ -3,6 +3,8 @@ package plan
 import (
 	"cmp"
 	"maps"
+	"strings"
+	"syscall"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -63,11 +65,13 @@ func fallbackFor(c state.Cluster, now time.Time, s state.Service) (state.Service
 	return def, true
 }
 
-// isUnstartable reports whether the containers of an earlier definition cannot be started.
+// isUnstartable reports whether the containers of an earlier definition cannot be started. A full disk
+// says nothing about a definition.
 func isUnstartable(c state.Cluster, now time.Time, def state.Service) bool {
 	f, failing := state.Failing(c, def.Name, now)
 	ready, _ := readyTimes(c, def)
-	return failing && f.Unstartable == def.Hash && f.Count >= unstartableAfter && ready.IsZero()
+	diskFull := strings.Contains(f.Reason, syscall.ENOSPC.Error())
+	return failing && f.Unstartable == def.Hash && f.Count >= unstartableAfter && ready.IsZero() && !diskFull
 }
 
 // mayBeOneShot reports whether a worker was not running when the release made it due. Its

@@ -311,6 +311,21 @@ func TestPausedReleaseUsesNewDefinitionIfTheGoodOneCannotStart(t *testing.T) {
 	w.wantRunning("web", "v2:1")
 }
 
+func TestFullDiskDoesNotBringBackAFailedRevision(t *testing.T) {
+	w := healthy(t, web("v1", 1))
+	w.release(pausing(web("v2", 1)))
+	w.round()
+	w.failNew("v2", "exit 1")
+	for range 4 {
+		w.round()
+		w.failNew("v1", "mkdir /var/lib/docker/overlay2/a: no space left on device")
+		w.gone()
+		w.now = w.now.Add(time.Minute)
+	}
+	w.round()
+	w.wantRunning("web", "v1:1")
+}
+
 func TestGoodRevisionFillsInWhileToleratedInstancesFail(t *testing.T) {
 	w := healthy(t, web("v1", 2))
 	next := web("v2", 2)
