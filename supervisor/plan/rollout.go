@@ -277,6 +277,7 @@ func (r *round) stopFirst(s state.Service, want int) {
 			r.displace(r.withSidecars(s), i)
 			continue
 		}
-		r.do(state.Drain{ID: i.ID, Why: r.unwanted(s, i)}, "outdated")
+		// Another instance may fail between the plan and its commit.
+		r.do(state.Drain{ID: i.ID, Why: r.unwanted(s, i), KeepReady: max(0, want-r.parallelism(s))}, "outdated")
 	}
 }
