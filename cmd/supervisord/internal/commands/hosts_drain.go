@@ -83,9 +83,11 @@ The host pool deletes a machine once it is drained, and replaces it if needed.`,
 
 // awaitDrained waits until a host can be rebooted, and prints the progress.
 func awaitDrained(ctx context.Context, client *api.Client, e cli.Env, h api.Host, timeout time.Duration) (api.Host, error) {
+	limited, cancel := cli.WithTimeout(ctx, timeout)
+	defer cancel()
 	if h.Drain == nil {
 		// This is a pool host, or the daemon has an earlier version or has not applied the drain yet.
-		err := awaitEmpty(ctx, client, e, h.Name, timeout)
+		err := awaitEmpty(limited, client, e, h.Name, timeout)
 		if err == nil {
 			h, err = client.Host(ctx, h.Name)
 		}
@@ -93,8 +95,6 @@ func awaitDrained(ctx context.Context, client *api.Client, e cli.Env, h api.Host
 			return h, err
 		}
 	}
-	limited, cancel := cli.WithTimeout(ctx, timeout)
-	defer cancel()
 	for printed := ""; ; {
 		switch {
 		case h.Drain == nil:
@@ -116,10 +116,8 @@ func awaitDrained(ctx context.Context, client *api.Client, e cli.Env, h api.Host
 }
 
 // awaitEmpty waits until only stateful instances remain on a host, and prints
-// the progress.
+// the progress. ctx ends after timeout.
 func awaitEmpty(ctx context.Context, client *api.Client, e cli.Env, name string, timeout time.Duration) error {
-	ctx, cancel := cli.WithTimeout(ctx, timeout)
-	defer cancel()
 	printed := -1
 	for {
 		left, err := movable(ctx, client, name)
