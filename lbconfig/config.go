@@ -49,6 +49,9 @@ type Config struct {
 	Wake string
 	// Fallback is the certificate for TLS requests to a name without a site.
 	Fallback Certificate
+	// Reserved lists the domains in which a name without a site gets 404, even if a site has
+	// a wider wildcard or AnyHost. A site for exactly that wildcard takes precedence.
+	Reserved []string
 	Sites    []Site
 }
 

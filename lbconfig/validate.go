@@ -87,6 +87,11 @@ func (c Config) Validate() error {
 	c.Supplement.validate(&p)
 	c.validateTLS(&p)
 	c.validateWake(&p)
+	for i, domain := range c.Reserved {
+		if err := hostname(strings.ToLower(domain)); err != nil {
+			p.add(index("reserved", i), "%q: %v", domain, err)
+		}
+	}
 	errs = append(errs, p.errs...)
 	names, hosts := map[string]string{}, map[string]string{}
 	sites := sortedSites(c.Sites)

@@ -40,6 +40,9 @@ func hostname(h string) error {
 		return errors.New("longer than 253 characters")
 	}
 	for label := range strings.SplitSeq(h, ".") {
+		if len(label) > 63 {
+			return errors.New("a label is longer than 63 characters")
+		}
 		if !labelForm.MatchString(label) {
 			return errors.New(`not a hostname: expected labels of letters, digits and inner "-" joined by ".", optionally starting with "*."`)
 		}

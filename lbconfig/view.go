@@ -48,6 +48,21 @@ type commonView struct {
 	Challenge  string
 	Wake       string
 	Supplement Supplement
+	// Reserved holds the wildcards that the default servers have.
+	Reserved []string
+}
+
+// reservedNames returns the sorted wildcards of Config.Reserved that no site has.
+func reservedNames(c Config) (names []string) {
+	for _, domain := range c.Reserved {
+		name := "*." + strings.ToLower(domain)
+		hasName := func(s Site) bool { return slices.Contains(serverNames(s.Ingress.Hosts), name) }
+		if !slices.ContainsFunc(c.Sites, hasName) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // siteView is the data for site.tmpl. All of it has been validated.

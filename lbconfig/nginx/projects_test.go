@@ -64,3 +64,23 @@ func TestSideProjectsNeverBlockTheMainProject(t *testing.T) {
 		}
 	}
 }
+
+func TestReservedDomainNeverReachesAWiderSite(t *testing.T) {
+	t.Parallel()
+	p := startNginx(t)
+	production, preview := site("web", backend(t, "production")), sideSite("pr-1", "web", backend(t, "preview"))
+	production.Ingress.Hosts, preview.Ingress.Hosts = []string{"*.shop.test", "*.own.test", lbconfig.AnyHost}, []string{"pr-1.preview.shop.test"}
+	cfg := p.config(production, preview)
+	cfg.Reserved = []string{"preview.shop.test", "previews.test", "preview.shop.test", "own.test"}
+	if out, err := p.applier().Apply(t.Context(), cfg); err != nil || len(out.Rejected) > 0 {
+		t.Fatal(out.Rejected, err)
+	}
+	for host, want := range map[string]string{
+		"pr-1.preview.shop.test": "preview", "www.shop.test": "production", "other.test": "production", "a.own.test": "production",
+		"pr-2.preview.shop.test": "no such site", "a.pr-1.preview.shop.test": "no such site", "pr-2.previews.test": "no such site",
+	} {
+		if a := p.do("GET /", "Host: "+host); strings.TrimSpace(a.body) != want {
+			t.Errorf("%s: got %q, want %q", host, a.body, want)
+		}
+	}
+}

@@ -19,6 +19,7 @@ func Sites(c state.Cluster, listen []string, status string, now time.Time) (cfg 
 	if len(c.Spec.Nginx.Listen) > 0 {
 		cfg.Listen = c.Spec.Nginx.Listen
 	}
+	cfg.Reserved = previewDomains(c)
 	for name, s := range c.Services() {
 		if s.Ingress == nil {
 			continue
@@ -34,6 +35,19 @@ func Sites(c state.Cluster, listen []string, status string, now time.Time) (cfg 
 		})
 	}
 	return cfg, next
+}
+
+// previewDomains returns the domains of all declared previews.
+func previewDomains(c state.Cluster) (domains []string) {
+	if d := c.Spec.Previews; d != nil {
+		domains = append(domains, d.Domain)
+	}
+	for p := range c.Projects.Values() {
+		if d := p.Spec.Previews; d != nil {
+			domains = append(domains, d.Domain)
+		}
+	}
+	return domains
 }
 
 // sleepOf returns the sleep settings of a service's site.

@@ -32,6 +32,11 @@ func (c *Client) Projects(ctx context.Context) (Projects, error) {
 	return get[Projects](ctx, c, "v1/projects", nil)
 }
 
+// ProjectKind reports whether a deploy under a name is a preview. The project need not exist.
+func (c *Client) ProjectKind(ctx context.Context, name string) (ProjectKind, error) {
+	return get[ProjectKind](ctx, c, "v1/projects/"+url.PathEscape(name)+"/kind", nil)
+}
+
 // RemoveProject starts the removal of a side project. The removal has finished when Projects
 // omits the project or reports ProjectRemoved.
 func (c *Client) RemoveProject(ctx context.Context, name string, how RemoveProject) (Project, error) {

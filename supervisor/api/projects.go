@@ -73,11 +73,32 @@ type RemoveProject struct {
 	By      string `json:"by,omitempty"`
 }
 
+// ProjectKind is the response to GET /v1/projects/{project}/kind.
+type ProjectKind struct {
+	// Preview is set if the project is a preview, or if a declaration covers its name.
+	Preview bool `json:"preview"`
+	// Domain and Allow are from x-supervisor.previews. Domain is empty if no declaration covers the name.
+	Domain string   `json:"domain,omitempty"`
+	Allow  []string `json:"allow,omitempty"`
+}
+
+func (s *server) projectKind(r *http.Request) (any, error) {
+	c := s.current(r)
+	if d, _ := c.Declaration(); d != nil {
+		return ProjectKind{Preview: true, Domain: d.Domain, Allow: d.Allow}, nil
+	}
+	p, _ := c.Projects.Get(c.Scope())
+	return ProjectKind{Preview: p.IsPreview()}, nil
+}
+
 func (s *server) projectRoutes() []route {
 	return []route{
 		{pattern: "GET /v1/projects", needs: needsView, scope: scopeCluster, projectToken: needsRead,
 			summary:  "List projects",
 			response: Projects{}, answer: s.projects},
+		{pattern: "GET /v1/projects/{project}/kind", needs: needsRead, scope: scopeNew, projectToken: needsRead,
+			summary:  "Find out whether a deploy under a name is a preview",
+			response: ProjectKind{}, answer: s.projectKind},
 		{pattern: "POST /v1/projects/{project}/remove", needs: needsAdmin, scope: scopeProject, projectToken: needsDeploy,
 			summary: "Start removing a side project",
 			request: RemoveProject{}, response: Project{}, answer: s.removeProject},

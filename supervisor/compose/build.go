@@ -50,6 +50,7 @@ func (b *builder) spec(name string) state.Spec {
 	spec.PublicAddress = readPublicAddress(b.report, place{"x-supervisor", "public_address"}, b.root.get("x-supervisor").get("public_address"))
 	spec.HostPool = readHostPool(b.report, place{"x-supervisor", "host_pool"}, b.root.get("x-supervisor").get("host_pool"))
 	spec.Maintenance = readMaintenance(b.report, place{"x-supervisor", "maintenance"}, b.root.get("x-supervisor").get("maintenance"))
+	spec.Previews = readPreviews(b.report, place{"x-supervisor", "previews"}, b.root.get("x-supervisor").get("previews"))
 	if b.root.get("version") != nil {
 		b.warn(place{"version"}, "obsolete, has no effect")
 	}
@@ -65,6 +66,7 @@ func (b *builder) spec(name string) state.Spec {
 		b.fileObjects()
 	}
 	b.checkSpec(spec)
+	b.checkPreviewDomain(spec)
 	b.advisePorts(spec)
 	b.advisePoolStorage(spec)
 	if b.used.exceeded {

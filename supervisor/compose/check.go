@@ -258,6 +258,7 @@ func Keys() []Key {
 	readPublicAddress(r, supervisor.child("public_address"), probe)
 	readHostPool(r, supervisor.child("host_pool"), probe)
 	readMaintenance(r, supervisor.child("maintenance"), probe)
+	readPreviews(r, supervisor.child("previews"), probe)
 	readAlerts(r, supervisor.child("alerts"), probe)
 	readNotify(r, supervisor.child("notify"), probe)
 	readStatusPage(r, supervisor.child("status_page"), probe)

@@ -17,7 +17,7 @@ var (
 	// quotedText matches what quote and the %q verb produce.
 	quotedText = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
 	// ownText matches the words that introduce a suggestion, an example or a service's name.
-	ownText = regexp.MustCompile(`(did you mean|such as|\bservice) $`)
+	ownText = regexp.MustCompile(`(did you mean|such as|starting with|\bservice) $`)
 	// onlyVariables matches a value that consists of references without defaults.
 	onlyVariables = regexp.MustCompile(`^(\$\{\w+\})+$`)
 	// namingKey matches the keys whose values name a file, a host or a part of the project.

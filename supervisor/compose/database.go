@@ -101,6 +101,7 @@ func readSupervisor(r *report, p place, v *value) (state.Nginx, []state.Database
 		"public_address": anything,
 		// checked by readMaintenance
 		"maintenance": anything,
+		"previews":    anything, // checked by readPreviews
 	}}.check(r, p, v)
 	return nginx, databases, settings
 }

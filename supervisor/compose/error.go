@@ -78,6 +78,8 @@ type report struct {
 	// dotEnv is as in Options.
 	dotEnv string
 	side   Side
+	// allowlist is nil if the project may use all keys.
+	allowlist *allowlist
 }
 
 // at reports a problem with the value v.

@@ -157,6 +157,9 @@ func newParser(file string, data []byte, g Gathering) (*parser, error) {
 		file: file, lines: lineCount(data), dir: filepath.Clean(g.Dir), usage: usage{gathering: true}, side: g.Side,
 		files: &files{fs: g.FS, seen: map[string]bool{}, cannotWrite: g.CannotWrite}, dotEnv: g.DotEnv,
 	}
+	if g.Side.Preview || g.Side.Restricted || g.Side.Declared != nil {
+		r.allowlist = newAllowlist(r)
+	}
 	p := &parser{report: r, text: data, options: g, identify: g.Identify}
 	if p.identify == nil {
 		p.identify = func([]byte) string { return "" }
@@ -225,7 +228,7 @@ func (r *report) read(ctx context.Context, node *yaml.Node, env variables, files
 	}
 
 	b := &builder{report: r, env: env, files: files, dir: dir, name: name, profiles: profiles(env)}
-	if r.side.Restricted {
+	if r.allowlist != nil {
 		b.restrictKeys()
 	}
 	b.project = r.load(ctx, written, name, dir, env)

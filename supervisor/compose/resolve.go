@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -110,7 +111,7 @@ func (r *resolver) mapping(p place, v *value, n *yaml.Node) {
 			continue
 		}
 		at := p.child(key.Value)
-		if why := r.side.ignores(at); why != "" {
+		if why := cmp.Or(r.side.ignores(at), r.allowlist.ignores(at)); why != "" {
 			file, line := k.pos().in(r.report)
 			r.warnings = append(r.warnings, Warning{file, line, k.col, at.shown().String(), "ignored: " + why})
 			continue

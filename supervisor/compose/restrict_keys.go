@@ -1,13 +1,8 @@
 package compose
 
-import (
-	"slices"
-	"strings"
-)
-
-// restrictedKeys maps each mapping of a compose file to the keys that a project token may use in it.
-// Paths are as in Keys, without "[]". All other keys are rejected, and restrictValues limits the
-// values of some allowed keys.
+// restrictedKeys maps each mapping of a compose file to the keys that previews and project tokens may use in it.
+// Paths are as in Keys, without "[]". The type allowlist handles all other keys, and
+// restrictValues limits the values of some allowed keys.
 func restrictedKeys() map[string]string {
 	all := map[string]string{
 		"":              "name version include services networks volumes secrets configs x-context x-supervisor",
@@ -103,60 +98,5 @@ func restrictedExtensionKeys() map[string]string {
 		"x-ingress.static":      "ignore_cookies max_age path",
 		"x-ingress.sticky":      "cookie",
 		"x-ingress.timeouts":    "connect read send websocket",
-	}
-}
-
-const notForTokens = "not allowed with a token that is limited to projects"
-
-// allowlist checks a tree against restrictedKeys.
-type allowlist struct {
-	*report
-	allowed map[string]string
-	// known is the set of the paths of all keys. Other tools' extensions and free-form keys are not in it.
-	known map[string]bool
-}
-
-func newAllowlist(r *report) allowlist {
-	a := allowlist{r, restrictedKeys(), map[string]bool{}}
-	for _, k := range Keys() {
-		a.known[strings.ReplaceAll(k.Path, "[]", "")] = true
-	}
-	return a
-}
-
-// restrictKeys rejects the keys that a project token may not use. The tree has all files, anchors,
-// variables and extended services resolved.
-func (b *builder) restrictKeys() {
-	root := b.root.withoutKeys()
-	if all := root.get("services"); all != nil {
-		// The loader resolves extends separately, so a disabled service may still contribute keys.
-		extends := slices.ContainsFunc(all.names, func(name string) bool { return all.get(name).get("extends") != nil })
-		root.set("services", mapped(all, func(name string, service *value) *value {
-			if extends || b.enabled(name) {
-				return service
-			}
-			return nil
-		}))
-	}
-	newAllowlist(b.report).check("", nil, root)
-}
-
-// check checks the value at p, whose path in restrictedKeys is path.
-func (a allowlist) check(path string, p place, v *value) {
-	for i, item := range v.items {
-		a.check(path, p.child(index(i)), item)
-	}
-	allowed := strings.Fields(a.allowed[path])
-	for _, name := range v.names {
-		key := name
-		if slices.Contains(allowed, anyName) {
-			key = anyName
-		}
-		switch child := strings.TrimPrefix(path+"."+key, "."); {
-		case slices.Contains(allowed, key):
-			a.check(child, p.child(name), v.fields[name])
-		case a.known[child], len(allowed) > 0 && !strings.HasPrefix(name, "x-"):
-			a.key(p.child(name), v.fields[name], notForTokens, "")
-		}
 	}
 }

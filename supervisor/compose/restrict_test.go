@@ -14,7 +14,7 @@ import (
 // deniedKeys lists the supported keys that a project token may not use, including their subkeys.
 func deniedKeys() (all []string) {
 	for parent, keys := range map[string]string{
-		"x-supervisor":  "alerts backup databases host_pool maintenance nginx notify public_address status_page tls",
+		"x-supervisor":  "alerts backup databases host_pool maintenance nginx notify previews public_address status_page tls",
 		"networks.NAME": "driver_opts enable_ipv6 external ipam name",
 		"volumes.NAME":  "driver_opts external name",
 		"secrets.NAME":  "driver_opts name x-local",
@@ -52,12 +52,12 @@ func TestEveryKeyIsClassifiedForProjectTokens(t *testing.T) {
 	for _, k := range Keys() {
 		key := strings.ReplaceAll(k.Path, "[]", "") + "."
 		want := k.Refused || slices.ContainsFunc(denied, func(d string) bool { return strings.HasPrefix(key, d+".") })
-		a.report = &report{}
+		a.report = &report{side: Side{Restricted: true}}
 		if a.check("", nil, treeWith(k.Path)); (len(a.errs) > 0) != want {
 			t.Errorf("%s must be in exactly one of restrictedKeys and deniedKeys", k.Path)
 		}
 		// A key under an allowed key without a row would pass as free-form.
-		if at := strings.LastIndex(key[:len(key)-1], "."); !want && a.allowed[key[:max(at, 0)]] == "" {
+		if at := strings.LastIndex(key[:len(key)-1], "."); !want && len(a.allowed[key[:max(at, 0)]]) == 0 {
 			t.Errorf("the parent of %s has no row in restrictedKeys", k.Path)
 		}
 	}
@@ -95,7 +95,7 @@ func TestSchemaKeysAreKnownOrRejectedForProjectTokens(t *testing.T) {
 		for name, field := range n.Properties {
 			key := p.child(name).String()
 			count++
-			a.report = &report{}
+			a.report = &report{side: Side{Restricted: true}}
 			if a.check("", nil, treeWith(key)); len(a.errs) == 0 && !a.known[key] {
 				t.Errorf("%s is neither classified nor rejected", key)
 			}
@@ -151,7 +151,7 @@ func TestProjectTokenRestrictions(t *testing.T) {
 			t.Errorf("%q is invalid without restrictions: %v", c, err)
 		}
 		_, err := gatherSide(t, Side{Name: "pr-1", Restricted: true}, c[0], c[1:]...)
-		if text := fmt.Sprint(err); !strings.Contains(text, notForTokens) && !strings.Contains(text, "is reserved") {
+		if text := fmt.Sprint(err); !strings.Contains(text, "not allowed with a token that is limited to projects") && !strings.Contains(text, "is reserved") {
 			t.Errorf("%q: got %v, want a restriction", c, err)
 		}
 	}

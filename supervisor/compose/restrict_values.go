@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"maps"
 	"path"
 	"regexp"
 	"slices"
@@ -19,7 +20,7 @@ var (
 	safeTmpfsOption = regexp.MustCompile(`^(|ro|rw|exec|noexec|nosuid|nodev|noatime|(size|mode|uid|gid)=\w+)$`)
 )
 
-// restrictValues rejects the values that a project token may not give to the allowed keys. It checks
+// restrictValues reports the values that the allowed keys must not have; see allowlist. It checks
 // the spec rather than the file, so it does not depend on how a value was written.
 func (p *parser) restrictValues() {
 	for key, n := range p.spec.Networks {
@@ -42,10 +43,19 @@ func (p *parser) restrictValues() {
 	}
 }
 
-// require rejects the value of a key unless allowed is set.
+// require reports the value of a key unless allowed is set or the key is granted.
 func (p *parser) require(allowed bool, at place, want string) {
-	if !allowed {
-		p.path(at, "this value is "+notForTokens, want)
+	if allowed {
+		return
+	}
+	// The limits of a key apply to everything below it.
+	path, _ := p.allowlist.pathOf(at)
+	path = strings.TrimSuffix(path, "."+anyName)
+	switch {
+	case !strings.Contains(path, "."):
+		p.allowlist.deny(at, nil, "this value is ", want, "")
+	case !p.allowlist.grants(path):
+		p.allowlist.deny(at, nil, "this value is ", want, grantFor(path))
 	}
 }
 
@@ -55,7 +65,9 @@ func (p *parser) restrictContainer(at place, c state.Container) {
 	p.require(c.Logging == nil || slices.Contains([]string{"", "json-file", "local", "none"}, c.Logging.Driver),
 		at.child("logging", "driver"), "json-file, local or none")
 	for _, a := range c.Networks {
-		own := strings.HasPrefix(a.Network, p.side.Name+"_") || strings.HasPrefix(a.Network, types.ServicePrefix)
+		// The keys that would make a network another project's have been checked.
+		defined := slices.ContainsFunc(slices.Collect(maps.Values(p.spec.Networks)), func(n state.Network) bool { return n.Name == a.Network })
+		own := defined && a.Network != "host" || strings.HasPrefix(a.Network, p.side.Name+"_") || strings.HasPrefix(a.Network, types.ServicePrefix)
 		p.require(own || a.Network == "none", at.child("network_mode"), "none or service:NAME")
 	}
 	for _, option := range c.SecurityOpt {
@@ -76,10 +88,12 @@ func (p *parser) restrictContainer(at place, c state.Container) {
 // could leave a setuid program, or a symbolic link for the next revision to mount.
 func (p *parser) restrictFiles(at place, c state.Container) {
 	for _, m := range c.Mounts {
-		stored := m.Copy.ID != "" && isIn(p.dir, path.Clean(m.Source))
-		if m.Type == types.VolumeTypeBind && !stored {
-			p.path(at.child("volumes"), "the mount at "+m.Target+" uses a host path, which is "+notForTokens,
-				"a named volume, or a read-only mount of files that are sent from the project directory")
+		// Only Gather stores files. Parse assumes that the daemon will.
+		copied := m.Copy.ID != "" || m.ReadOnly && !p.usage.gathering && !p.side.Restricted
+		stored := copied && isIn(p.dir, path.Clean(m.Source))
+		if m.Type == types.VolumeTypeBind && !stored && !p.grantsPath(m.Source) {
+			p.allowlist.deny(at.child("volumes"), nil, "the mount at "+m.Target+" uses a host path, which is ",
+				"a named volume, or a read-only mount of files that are sent from the project directory", "the path")
 		}
 	}
 	for _, f := range c.Files {

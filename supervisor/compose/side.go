@@ -21,6 +21,8 @@ type Side struct {
 	// Restricted rejects the keys that give access to a host or to another project. Bind mounts must
 	// then be stored with the revision, which only Gather does.
 	Restricted bool
+	// Declared is the declaration that covers a preview, or nil.
+	Declared *state.Previews
 }
 
 // ignores returns the reason why the key at p does not apply to the project, or "". Such a key is
@@ -30,8 +32,10 @@ func (s Side) ignores(p place) string {
 	inService := len(p) == 3 && p[0] == "services" || len(p) == 2 && strings.HasPrefix(p[0], "x-")
 	switch key := p[len(p)-1]; {
 	case s.Name == "":
-	case p[0] == "x-supervisor" && (s.Preview || len(p) == 2 && key != "backup"):
+	case p[0] == "x-supervisor" && (s.Preview || len(p) == 2 && key != "backup" && key != "previews"):
 		return "cluster settings come from the main project"
+	case s.Restricted && len(p) == 2 && p[0] == "x-supervisor" && key == "previews":
+		return "a token that is limited to projects cannot change the declaration"
 	case s.Preview && inService && key == "x-backup":
 		return "a preview has no backups"
 	case s.Restricted && inService && key == "develop":
@@ -52,7 +56,10 @@ func (p *parser) finishSide() {
 		p.shortenStops()
 	}
 	p.separateResources()
-	if p.side.Restricted {
+	if p.side.Declared != nil {
+		p.moveHostnames()
+	}
+	if p.allowlist != nil {
 		p.restrictValues()
 	}
 	services := map[string]state.Service{}

@@ -199,6 +199,9 @@ func (r *Releases) start(ctx context.Context, c state.Cluster, spec state.Spec, 
 	if err != nil {
 		return c.Spec.Revision, err
 	}
+	if err := r.removePreviews(ctx, c, spec); err != nil {
+		return c.Spec.Revision, err
+	}
 	if d.NoBackup {
 		set.Backups = map[string]string{}
 	} else if !later {

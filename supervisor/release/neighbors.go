@@ -19,7 +19,12 @@ const maxServices, maxPreviewServices = 200, 400
 // checkNeighbors returns an error if a spec cannot run alongside the other projects. It runs before
 // any image is pulled or backup is taken.
 func (r *Releases) checkNeighbors(c state.Cluster, spec state.Spec) error {
-	err := cmp.Or(c.CheckIsolation(spec), r.project.CheckIdle(spec), r.checkServiceCount(c, spec), checkDevices(c, spec))
+	if r.project.IsPreview() {
+		// The state does not have a new preview yet.
+		c.Projects = c.Projects.Put(r.project.Name, r.project)
+	}
+	declared, _ := c.Declaration()
+	err := cmp.Or(checkDevices(c, spec), c.CheckIsolation(spec), r.project.CheckIdle(spec), r.checkServiceCount(c, spec))
 	others := otherServices(c)
 	for _, name := range slices.Sorted(maps.Keys(spec.Services)) {
 		s := spec.Services[name]
@@ -29,7 +34,11 @@ func (r *Releases) checkNeighbors(c state.Cluster, spec state.Spec) error {
 		for _, other := range others {
 			err = cmp.Or(err, checkAliases(spec, s, other))
 			if r.target.Restricted {
-				err = cmp.Or(err, checkHostnames(s, other), checkImage(s, other))
+				err = cmp.Or(err, checkImage(s, other))
+			}
+			// No other site serves the domain of declared previews.
+			if r.target.Restricted && declared == nil {
+				err = cmp.Or(err, checkHostnames(s, other))
 			}
 		}
 	}
@@ -69,10 +78,11 @@ func (r *Releases) checkServiceCount(c state.Cluster, spec state.Spec) error {
 
 // checkDevices rejects a volume that has its own name, but another project's directory or network share.
 func checkDevices(c state.Cluster, spec state.Spec) error {
+	removed := c.PreviewsInTheWay(spec)
 	for other := range c.Views() {
 		for _, theirs := range other.Spec.Volumes {
 			device := theirs.Options["device"]
-			if other.Scope() == c.Scope() || !strings.Contains(device, "/") {
+			if other.Scope() == c.Scope() || removed[other.Scope()] != "" || !strings.Contains(device, "/") {
 				continue
 			}
 			for _, v := range spec.Volumes {

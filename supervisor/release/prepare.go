@@ -64,7 +64,7 @@ func (r *Releases) pinnedSpec(ctx context.Context, c state.Cluster, d exchange.D
 	if err := r.checkNeighbors(c, spec); err != nil {
 		return spec, nil, err
 	}
-	warnings = slices.Concat(warnings, notes, certificateWarnings(c, spec), r.unwantedPulls(ctx, c, spec))
+	warnings = slices.Concat(warnings, notes, certificateWarnings(c, spec), r.previewWarnings(c, spec), r.unwantedPulls(ctx, c, spec))
 	if spec, err = r.pin(ctx, c, spec, d); err != nil {
 		return spec, warnings, err
 	}

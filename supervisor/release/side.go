@@ -51,6 +51,10 @@ func (r *Releases) admit(c state.Cluster, d exchange.Deploy) (*Releases, exchang
 	}
 	side := *r
 	side.project, side.Projects = p, r.SideProjects(p, r.target.Restricted)
+	if p.IsPreview() {
+		// The project stays a preview if its declaration or the project itself is removed before the commit.
+		side.target.Options = state.ProjectOptions{Expire: &p.Expire, Idle: &p.Idle}
+	}
 	return &side, withQualifiedNames(p.Name, d), nil
 }
 

@@ -104,7 +104,7 @@ func (cmd AddAPIToken) Validate() error {
 	case cmd.Role != APIRead && cmd.Role != APIDeploy && cmd.Role != APIAdmin:
 		return fmt.Errorf("role %q: expected read, deploy or admin", cmd.Role)
 	case cmd.Projects != "" && !projectPatterns.MatchString(cmd.Projects):
-		return fmt.Errorf("projects %q: expected up to 20 comma-separated names, in which * matches any text", cmd.Projects)
+		return fmt.Errorf("projects %q: expected up to 20 names of lowercase letters, digits, hyphens and *, separated by commas without spaces", cmd.Projects)
 	case cmd.Projects != "" && cmd.Role == APIAdmin:
 		return errors.New("an admin token cannot be limited to projects; use the deploy role")
 	case cmd.Hash == "" || cmd.TTL <= 0:

@@ -40,6 +40,9 @@ func Apply(c Cluster, index uint64, p Proposal) (Cluster, []error) {
 		}
 		ch.followSleep()
 		ch.switchTo("")
+		if errs[i] == nil && ch.Projects.Len() > 0 {
+			ch.followClaims(c.Scoped(cmd))
+		}
 		ch.followHosts(cmd)
 		ch.followOwners(cmd)
 		ch.followPairs(cmd)

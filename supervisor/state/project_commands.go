@@ -90,6 +90,11 @@ func (c Cluster) ProjectWith(o ProjectOptions) (Project, error) {
 	}
 	p, exists := c.Projects.Get(c.Scope())
 	wasPreview := p.IsPreview()
+	p, err := c.withDeclaration(p, exists)
+	if err != nil {
+		return p, err
+	}
+	mustExpire := p.IsPreview()
 	p.Name = c.Scope()
 	if o.Expire != nil {
 		p.Expire = *o.Expire
@@ -104,8 +109,8 @@ func (c Cluster) ProjectWith(o ProjectOptions) (Project, error) {
 		return p, fmt.Errorf("project %s is being removed; supervisord projects shows what the removal is waiting for", p.Name)
 	case exists && !wasPreview && p.IsPreview():
 		return p, fmt.Errorf("project %s was created without --expire, which would delete its data; choose another name", p.Name)
-	case wasPreview && !p.IsPreview():
-		return p, fmt.Errorf("project %s was created with --expire and cannot become permanent; choose another name", p.Name)
+	case mustExpire && !p.IsPreview():
+		return p, fmt.Errorf("project %s is a preview and cannot become permanent; choose another name", p.Name)
 	}
 	return p, nil
 }

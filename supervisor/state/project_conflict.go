@@ -4,13 +4,16 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // CheckIsolation returns an error if next, as the spec of this view's project, would use a name,
-// storage, hostname or port of another project.
+// storage, hostname or port of another project. Previews give way to a permanent project; see PreviewsInTheWay.
 func (c Cluster) CheckIsolation(next Spec) error {
 	if c.view == nil && c.Projects.Len() == 0 {
 		return nil
@@ -21,7 +24,9 @@ func (c Cluster) CheckIsolation(next Spec) error {
 	if err := checkBackupNames(next); err != nil && c.view != nil {
 		return err
 	}
-	wanted := claimsOf(next)
+	wanted, displaces := claimsOf(next), c.displacesPreviews()
+	own, _ := c.Projects.Get(c.Scope())
+	strict := own.IsPreview() && c.Supports(stateformat.Previews)
 	for other := range c.Views() {
 		if other.Scope() == c.Scope() {
 			continue
@@ -30,7 +35,11 @@ func (c Cluster) CheckIsolation(next Spec) error {
 		if next.Project == owner {
 			return fmt.Errorf("another project already has the name %s", owner)
 		}
-		if what := wanted.conflict(other.claims()); what != "" {
+		theirs, _ := c.Projects.Get(other.Scope())
+		if displaces && theirs.IsPreview() {
+			continue
+		}
+		if what := wanted.conflict(other.claims(), strict && !theirs.IsPreview()); what != "" {
 			return fmt.Errorf("%s belongs to project %s; give each project its own, for example with ${COMPOSE_PROJECT_NAME} or another variable", what, owner)
 		}
 	}
@@ -81,6 +90,53 @@ type claims struct {
 	networks  []string
 	ports     []Port
 	mounts    []Mount
+	// fixed holds what permanent projects may share with each other, but not with a preview.
+	fixed []fixedClaim
+}
+
+// fixedClaim is a resource with a description that has no secret.
+type fixedClaim struct{ id, description string }
+
+func (c *claims) fix(description string, details ...string) {
+	c.fixed = append(c.fixed, fixedClaim{description + " " + strings.Join(details, " "), description})
+}
+
+// addFixed adds the resources that a spec reaches through other means than their names.
+func (c *claims) addFixed(spec Spec) {
+	for _, key := range slices.Sorted(maps.Keys(spec.Volumes)) {
+		v := spec.Volumes[key]
+		// Equal options lead to the same data if they name a location, and not only a size or the like.
+		options := fmt.Sprint(v.Options)
+		isLocation := func(value string) bool { return strings.ContainsAny(value, "/:") }
+		if device := v.Options["device"]; strings.Contains(device, "/") {
+			c.fix("volume device", path.Clean(device))
+		} else if slices.ContainsFunc(slices.Collect(maps.Values(v.Options)), isLocation) {
+			c.fix("storage of the volume driver "+cmp.Or(v.Driver, "local"), options)
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(spec.Networks)) {
+		n := spec.Networks[key]
+		for _, pool := range n.Pools {
+			if pool.Subnet != "" {
+				c.fix("subnet " + pool.Subnet)
+			}
+		}
+		if bridge := n.Options["com.docker.network.bridge.name"]; bridge != "" {
+			c.fix("bridge " + bridge)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(spec.Services)) {
+		for _, a := range spec.Services[name].Container.Networks {
+			if a.Network == "host" {
+				c.fix("network_mode host")
+			}
+			for _, address := range []string{a.IPv4, a.IPv6} {
+				if address != "" {
+					c.fix("address "+address, a.Network)
+				}
+			}
+		}
+	}
 }
 
 // claims returns the resources of this view's project: those of the specs that may be running or
@@ -102,6 +158,7 @@ func (c Cluster) claims() claims {
 
 func claimsOf(specs ...Spec) (all claims) {
 	for _, spec := range specs {
+		all.addFixed(spec)
 		all.hostnames = append(all.hostnames, spec.TLS.wildcards()...)
 		if spec.StatusPage != nil && spec.StatusPage.Host != "" {
 			all.hostnames = append(all.hostnames, spec.StatusPage.Host)
@@ -127,24 +184,29 @@ func claimsOf(specs ...Spec) (all claims) {
 	return all
 }
 
-// conflict describes a resource that both have, or returns "".
-func (a claims) conflict(b claims) string {
-	for _, name := range a.hostnames {
+// conflict describes a resource that both have, or returns "". The fixed resources count only if strict is set.
+func (c *claims) conflict(b claims, strict bool) string {
+	for _, f := range c.fixed {
+		if strict && slices.Contains(b.fixed, f) {
+			return f.description
+		}
+	}
+	for _, name := range c.hostnames {
 		if slices.ContainsFunc(b.hostnames, func(other string) bool { return strings.EqualFold(name, other) }) {
 			return "hostname " + name
 		}
 	}
-	for _, name := range a.networks {
+	for _, name := range c.networks {
 		if slices.Contains(b.networks, name) {
 			return "network " + name
 		}
 	}
-	for _, p := range a.ports {
+	for _, p := range c.ports {
 		if slices.ContainsFunc(b.ports, p.collides) {
 			return "port " + p.Published
 		}
 	}
-	for _, m := range a.mounts {
+	for _, m := range c.mounts {
 		shares := func(other Mount) bool {
 			if m.Type == "volume" {
 				return sameSource(m, other)

@@ -56,6 +56,11 @@ func (cmd RemoveProject) apply(ch *change) error {
 	case p.Removed() && (p.Removal.Volumes || !cmd.Volumes):
 		return nil
 	}
+	ch.beginRemoval(p, cmd)
+	return nil
+}
+
+func (ch *change) beginRemoval(p Project, cmd RemoveProject) {
 	ch.switchTo(p.Name)
 	if !p.Removed() {
 		old := ch.Spec
@@ -74,7 +79,6 @@ func (cmd RemoveProject) apply(ch *change) error {
 		e.Expires = p.Expires
 	}
 	ch.event(e)
-	return nil
 }
 
 // ConfirmRemoval records that a host has removed the containers, networks and files of a project,

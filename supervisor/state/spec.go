@@ -48,6 +48,8 @@ type Spec struct {
 	HostPool *HostPool `json:"host_pool,omitempty"`
 	// Maintenance is nil without x-supervisor.maintenance.
 	Maintenance *MaintenanceSettings `json:"maintenance,omitempty"`
+	// Previews is nil without x-supervisor.previews.
+	Previews *Previews `json:"previews,omitempty"`
 }
 
 // Nginx is the x-supervisor.nginx key.

@@ -39,7 +39,7 @@ func Revision(old, now state.Spec) string {
 		setting("x-supervisor.databases", old.Databases, now.Databases), setting("x-supervisor.backup", old.Backup, now.Backup),
 		setting("x-supervisor.alerts", old.Alerts, now.Alerts), setting("x-supervisor.notify", old.Notify, now.Notify),
 		setting("x-supervisor.status_page", old.StatusPage, now.StatusPage), setting("x-supervisor.public_address", old.PublicAddress, now.PublicAddress),
-		setting("x-supervisor.maintenance", old.Maintenance, now.Maintenance),
+		setting("x-supervisor.maintenance", old.Maintenance, now.Maintenance), setting("x-supervisor.previews", old.Previews, now.Previews),
 	)...)
 	switch {
 	case len(parts) > 0:

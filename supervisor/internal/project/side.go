@@ -18,12 +18,13 @@ import (
 type Side struct {
 	// own is the side project's directory, which follows no revision and has no edits.
 	main, own *Host
+	project   state.Project
 }
 
 // Side returns the resolver for a side project. restricted is as in compose.Side.
 func (h *Host) Side(p state.Project, restricted bool) Side {
 	dir := h.sideDir(p.Name)
-	return Side{main: h, own: &Host{
+	return Side{main: h, project: p, own: &Host{
 		file: compose.File{Path: filepath.Join(dir, filepath.Base(h.file.Path))}, dir: dir,
 		side: compose.Side{Name: p.Name, Preview: p.IsPreview(), Restricted: restricted},
 		// Equal files have different IDs in each project, so that projects share no copies.
@@ -34,8 +35,18 @@ func (h *Host) Side(p state.Project, restricted bool) Side {
 	}}
 }
 
+// in returns the resolver with the declaration that covers the project in its view c.
+func (s Side) in(c state.Cluster) Side {
+	s = s.main.Side(s.project, s.own.side.Restricted)
+	if s.project.IsPreview() {
+		s.own.side.Declared, _ = c.Declaration()
+	}
+	return s
+}
+
 // Resolve resolves a deployed compose file in the view c of the project. The bundle may be nil.
 func (s Side) Resolve(ctx context.Context, c state.Cluster, text []byte, b *state.Bundle) (state.Spec, []string, error) {
+	s = s.in(c)
 	fence := s.fence(c)
 	from := s.revisionSources(c.Spec)
 	from.visible = fence.visible
@@ -48,8 +59,15 @@ func (s Side) Resolve(ctx context.Context, c state.Cluster, text []byte, b *stat
 	if err != nil {
 		return spec, nil, errors.Join(err, fence.explain(from.files, consulted))
 	}
-	if !s.own.side.Restricted {
+	switch side := s.own.side; {
+	case !side.Restricted:
 		warnings = slices.Concat(warnings, s.own.keepData(c.Spec, spec.Inputs), s.hostPathWarnings(spec))
+	case c.Spec.Previews != nil:
+		// A project token can neither add a declaration nor remove one.
+		spec.Previews = c.Spec.Previews
+		if spec, err = compose.Rehash(spec); err != nil {
+			return spec, nil, err
+		}
 	}
 	if b != nil {
 		notes, err := s.own.unsent(*b, *spec.Inputs)
@@ -58,7 +76,7 @@ func (s Side) Resolve(ctx context.Context, c state.Cluster, text []byte, b *stat
 		}
 		warnings = append(warnings, notes...)
 	}
-	if err := fence.check(compose.HostPaths(spec)); err != nil {
+	if err := cmp.Or(fence.check(compose.HostPaths(spec)), s.checkIncludes(spec)); err != nil {
 		return spec, warnings, err
 	}
 	notes, err := s.checkSecrets(c, spec, b)

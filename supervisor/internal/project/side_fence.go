@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"regexp"
 	"slices"
 
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -85,6 +86,35 @@ func (f fence) checkBundle(b state.Bundle) error {
 func (f fence) explain(supplied view, consulted []string) error {
 	return f.check(slices.DeleteFunc(consulted, func(path string) bool { return supplied[path] != nil }))
 }
+
+// nginxInclude matches the pattern of an include directive.
+var nginxInclude = regexp.MustCompile(`(?m)(?:^|[;{}])\s*include\s+["']?([^\s;"']+)`)
+
+// checkIncludes rejects a preview's site that includes a file of this host with an upstream's name. Only the
+// names in the directives themselves are changed to the preview's, so the file would lead to production.
+func (s Side) checkIncludes(spec state.Spec) error {
+	for _, service := range spec.Services {
+		if !s.project.IsPreview() || service.Ingress == nil {
+			continue
+		}
+		for _, m := range nginxInclude.FindAllStringSubmatch(service.Ingress.Directives.Text, -1) {
+			if !filepath.IsAbs(m[1]) {
+				m[1] = filepath.Join("/etc/nginx", m[1])
+			}
+			files, err := filepath.Glob(m[1])
+			if err != nil {
+				return fmt.Errorf("x-ingress.nginx of %s includes %s: %w", service.LocalName(), m[1], err)
+			}
+			if at := slices.IndexFunc(files, func(file string) bool { return upstreamName.Match(readDisk(file).data) }); at >= 0 {
+				return fmt.Errorf("x-ingress.nginx of %s includes %s, which sends requests to another project; "+
+					"move its directives into the project's own file", service.LocalName(), files[at])
+			}
+		}
+	}
+	return nil
+}
+
+var upstreamName = regexp.MustCompile(`(?m)^[^#\n]*(://|_pass\s+["']?|\$\w+\s+["']?)service_`)
 
 // fencedView is a view that has only the visible files of the host.
 type fencedView struct {

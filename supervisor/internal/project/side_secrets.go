@@ -14,46 +14,100 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// checkSecrets rejects a spec that would give the side project a secret of the main project, as when one
-// checkout deploys both, unless the client confirms that. A secret that the side project has already is
-// only a warning. The bundle may be nil.
+// checkSecrets rejects a spec that would give a side project the values of another project, as when one
+// checkout deploys both. A permanent side project is compared with the secrets of the main project. A preview
+// is compared with the secrets and external databases of all permanent projects. A value that the side
+// project has already is only a warning. The bundle may be nil.
 func (s Side) checkSecrets(c state.Cluster, spec state.Spec, b *state.Bundle) (warnings []string, err error) {
 	var checkout state.Checkout
 	if b != nil && b.Checkout != nil {
 		checkout = *b.Checkout
 	}
-	main := c.Main().Spec.Inputs
-	// A project token could otherwise test its guesses of production's secrets.
-	if checkout.ShareSecrets || s.own.side.Restricted && !hasDeployed(checkout.ID, main) && !hasDeployed(checkout.Person, main) {
+	side, main := s.own.side, c.Main().Spec.Inputs
+	// The check confirms guesses, so a project token gets it only where unreviewed code runs.
+	if !side.Preview && side.Restricted && !hasDeployed(checkout.ID, main) && !hasDeployed(checkout.Person, main) {
 		return nil, nil
 	}
-	anyValue := func(string) bool { return true }
-	production, held := secretsOf(main, usedAsSecret(c.Main().Spec)), secretsOf(c.Spec.Inputs, anyValue)
-	var added, kept []string
-	for secret, names := range secretsOf(spec.Inputs, anyValue) {
-		switch {
-		case production[secret] == nil:
-		case held[secret] == nil:
-			added = append(added, names...)
-		default:
-			kept = append(kept, names...)
+	given, held, shared := s.valuesGiven(spec), s.valuesGiven(c.Spec), sharedValues(c)
+	for _, other := range s.protected(c) {
+		owner := "project " + other.Scope()
+		if other.Scope() == "" {
+			owner = "the main project"
+		}
+		var added, kept []string
+		for value := range valuesOwned(other.Spec) {
+			// A declaration shares by name. Without one, --share-secrets covers all but production's databases.
+			confirmed := checkout.ShareSecrets && (value.kind != externalDatabase || other.Scope() != "")
+			switch {
+			case shared[value] != nil:
+			case held[value] != nil, side.Declared == nil && (confirmed || value.kind == generatedValue):
+				kept = append(kept, given[value]...)
+			default:
+				added = append(added, given[value]...)
+			}
+		}
+		if len(added) > 0 {
+			return nil, s.denial(owner, added)
+		}
+		if len(kept) > 0 {
+			warnings = append(warnings, "this project shares secrets with "+owner+": "+listOf(kept))
 		}
 	}
-	list := func(names []string) string {
-		return strings.Join(slices.Compact(slices.Sorted(slices.Values(names))), ", ")
+	if len(warnings) == 0 && side.Declared == nil && !checkout.ShareSecrets {
+		warnings = copiedEnvFiles(main, spec.Inputs)
 	}
-	if len(added) > 0 {
-		return nil, &exchange.Error{
-			Status:  http.StatusConflict,
-			Message: "project " + s.own.side.Name + " would get secrets of the main project: " + list(added),
-			Hint: "nothing was changed; give the project its own values, for example with --env-file FILE, " +
-				"or add --share-secrets if both projects must have them",
+	return warnings, nil
+}
+
+func (s Side) denial(owner string, names []string) error {
+	hint := "give the project its own values, for example with --env-file FILE, or add --share-secrets if both projects must have them"
+	if s.own.side.Preview {
+		hint = "put the preview's own secrets and database addresses into .env.preview, or list the names in x-supervisor.previews.share " +
+			"if both projects must have the values"
+	}
+	return &exchange.Error{
+		Status: http.StatusConflict, Hint: "nothing was changed; " + hint,
+		Message: "project " + s.own.side.Name + " would get secrets of " + owner + ": " + listOf(names),
+	}
+}
+
+func listOf(names []string) string {
+	return strings.Join(slices.Compact(slices.Sorted(slices.Values(names))), ", ")
+}
+
+// protected returns the views of the projects whose values the side project must not get.
+func (s Side) protected(c state.Cluster) []state.Cluster {
+	views := []state.Cluster{c.Main()}
+	for name, p := range c.Projects.All() {
+		if s.own.side.Preview && !p.IsPreview() {
+			views = append(views, c.In(name))
 		}
 	}
-	if len(kept) > 0 {
-		return []string{"this project shares secrets with the main project: " + list(kept)}, nil
+	return views
+}
+
+// sharedValues returns the values that the declaration of a preview shares. The names are those in the
+// permanent project, so a preview cannot get another value by renaming it.
+func sharedValues(c state.Cluster) sensitiveValues {
+	shared := sensitiveValues{}
+	d, owner := c.Declaration()
+	if d == nil {
+		return shared
 	}
-	return copiedEnvFiles(main, spec.Inputs), nil
+	for _, name := range d.Share {
+		spec := c.In(owner).Spec
+		if project, rest, qualified := strings.Cut(name, "."); qualified {
+			if p, exists := c.Projects.Get(project); exists && !p.IsPreview() {
+				spec, name = p.Spec, rest
+			}
+		}
+		for value, names := range valuesOwned(spec) {
+			if slices.Contains(names, filepath.Clean(name)) {
+				shared[value] = names
+			}
+		}
+	}
+	return shared
 }
 
 // hasDeployed reports whether a checkout, whose ID cannot be guessed, has deployed one of a revision's values.
@@ -67,44 +121,105 @@ func hasDeployed(checkout string, in *state.Inputs) bool {
 	})
 }
 
+// valueKind is the reason why a value is sensitive.
+type valueKind int
+
+const (
+	credential valueKind = iota
+	// weakPassword is a password that is also an ordinary word, so it counts only where it is used as a password.
+	weakPassword
+	// generatedValue looks like a key, although its name does not say so.
+	generatedValue
+	externalDatabase
+)
+
+type sensitiveValue struct {
+	kind valueKind
+	text string
+}
+
+// sensitiveValues maps values to the names of the variables and files that have them.
+type sensitiveValues map[sensitiveValue][]string
+
+func (v sensitiveValues) add(kind valueKind, name string, found ...string) {
+	for _, text := range found {
+		// Windows changes how a file starts and how its lines end.
+		text = strings.TrimSpace(strings.ReplaceAll(strings.TrimPrefix(text, "\ufeff"), "\r\n", "\n"))
+		if key := (sensitiveValue{kind, text}); text != "" {
+			v[key] = append(v[key], name)
+		}
+	}
+}
+
+// valuesOwned returns the values that a permanent project keeps to itself.
+func valuesOwned(spec state.Spec) sensitiveValues {
+	values := secretsOf(spec.Inputs, usedAsSecret(spec))
+	public := spec.Source
+	for _, s := range spec.Services {
+		public += "\n" + s.Container.Image + "\n" + s.Container.Named
+	}
+	maps.DeleteFunc(values, func(v sensitiveValue, _ []string) bool {
+		return v.kind != credential && strings.Contains(public, v.text)
+	})
+	for _, e := range ownedEndpoints(spec) {
+		values.add(externalDatabase, e.name, e.id())
+	}
+	return values
+}
+
+// valuesGiven returns the values of a side project that may be another project's.
+func (s Side) valuesGiven(spec state.Spec) sensitiveValues {
+	values := secretsOf(spec.Inputs, func(string) bool { return true })
+	if !s.own.side.Preview {
+		maps.DeleteFunc(values, func(v sensitiveValue, _ []string) bool { return v.kind != credential })
+		return values
+	}
+	for _, e := range endpointsOf(spec) {
+		values.add(externalDatabase, e.name, e.id(), e.host+"/"+anyDatabase)
+	}
+	// A preview must not get what looks like a key under any name.
+	for value, names := range maps.Clone(values) {
+		if value.kind == credential {
+			values[sensitiveValue{generatedValue, value.text}] = names
+		}
+	}
+	return values
+}
+
 // secretName is a name under which every value counts as a secret, unless it is a plain word, a path or the like.
 const secretName = "secret"
 
-// secretsOf maps each secret in a revision's inputs to the names of the variables and files that have it.
-// isSecret reports whether a variable's value counts regardless of the variable's name. Values in the compose
-// file itself do not count, because all projects are meant to share that file.
-func secretsOf(in *state.Inputs, isSecret func(value string) bool) map[string][]string {
-	secrets := map[string][]string{}
+// secretsOf returns the secrets in a revision's inputs. isSecret reports whether a variable's value counts
+// regardless of the variable's name. Values in the compose file itself do not count, because all projects
+// are meant to share that file.
+func secretsOf(in *state.Inputs, isSecret func(value string) bool) sensitiveValues {
+	secrets := sensitiveValues{}
 	if in == nil {
 		return secrets
 	}
-	add := func(name string, found ...string) {
-		for _, secret := range found {
-			// Windows changes how a file starts and how its lines end.
-			secret = strings.TrimSpace(strings.ReplaceAll(strings.TrimPrefix(secret, "\ufeff"), "\r\n", "\n"))
-			if secret != "" {
-				secrets[secret] = append(secrets[secret], name)
-			}
-		}
-	}
-	credentials := func(name, value string) []string {
+	variable := func(name, value string, ignore func(string) bool) {
+		as := name
 		if isSecret(value) {
-			name = secretName
+			as = secretName
 		}
-		return redact.Credentials(name, value)
+		found := redact.Credentials(as, value)
+		secrets.add(credential, name, slices.DeleteFunc(slices.Clone(found), ignore)...)
+		secrets.add(weakPassword, name, slices.DeleteFunc(redact.WeakPasswords(name, value), ignore)...)
+		if len(found) == 0 && redact.LooksGenerated(name, value) && !ignore(value) {
+			secrets.add(generatedValue, name, value)
+		}
 	}
 	for _, v := range in.Variables {
-		add(v.Name, credentials(v.Name, v.Value)...)
+		variable(v.Name, v.Value, func(string) bool { return false })
 	}
-	isReference := func(value string) bool { return strings.Contains(value, "${") }
 	for _, f := range in.Files {
 		if isEnvFile(f) {
 			for name, value := range compose.EnvFileValues(f.Data) {
-				add(name, slices.DeleteFunc(credentials(name, value), isReference)...)
+				variable(name, value, func(value string) bool { return strings.Contains(value, "${") })
 			}
 		}
 		if isSecretFile(f) {
-			add(f.Name, append(redact.Credentials(secretName, string(f.Data)), string(f.Data))...)
+			secrets.add(credential, f.Name, append(redact.Credentials(secretName, string(f.Data)), string(f.Data))...)
 		}
 	}
 	return secrets

@@ -90,16 +90,16 @@ func TestCopiedEnvFileWithoutKnownSecretsIsAWarning(t *testing.T) {
 	}
 }
 
-func TestProjectTokenCannotProbeProductionSecrets(t *testing.T) {
+func TestPermanentProjectsTokenCannotProbeProductionSecrets(t *testing.T) {
 	h := withMain(t, secretFiles("shop"))
 	production := newDirectory(t, secretFiles("shop"))
 	h.deploy(production.request())
 	h.deploy(production.request("CI=true"))
-	h.wantRejected(preview(true), production.request(), "would get secrets of the main project")
+	h.wantRejected(state.DeployTarget{Project: "staging", Restricted: true}, production.request(), "would get secrets of the main project")
 
 	for n, id := range []string{"0123456789", state.PlaceCI, "host", ""} {
-		target, guess := preview(true), newDirectory(t, secretFiles("shop")).request()
-		target.Project, guess.Project.Checkout.ID, guess.Project.Checkout.Person = fmt.Sprint("pr-", n), id, id
+		target, guess := state.DeployTarget{Restricted: true}, newDirectory(t, secretFiles("shop")).request()
+		target.Project, guess.Project.Checkout.ID, guess.Project.Checkout.Person = fmt.Sprint("staging-", n), id, id
 		if done, err := h.releases.In(target).Deploy(t.Context(), guess); err != nil || strings.Contains(fmt.Sprint(done.Warnings), "main project") {
 			t.Errorf("checkout %q learns that it guessed right: %v, %v", id, done.Warnings, err)
 		}

@@ -15,6 +15,11 @@ var (
 	// base64Key matches a generated key, which may start with a slash.
 	base64Key = regexp.MustCompile(`^[A-Za-z0-9+/]{22,}={0,2}$`)
 	urlOrigin = regexp.MustCompile(`^[\w+.-]+://[^/?]*`)
+	// passwordName matches the names whose value is a password, whatever its form.
+	passwordName = regexp.MustCompile(`(?i)(passw(or)?d|(^|_)(pass|pwd?|secret|secret_key))$`)
+	flagValue    = regexp.MustCompile(`(?i)^(true|false|yes|no|on|off|none|null|\d?)$`)
+	// identifierName matches the names whose value looks random, but only identifies something.
+	identifierName = regexp.MustCompile(`(?i)(commit|sha\d*|hash|rev|revision|version|tag|digest|image|release|build|ref|(^|_)(s?id|pk|arn))$`)
 )
 
 // Credentials returns the passwords, keys and tokens in a variable. Unlike Of, it ignores values that
@@ -28,6 +33,22 @@ func Credentials(name, value string) []string {
 		found = []string{value}
 	}
 	return slices.Compact(slices.DeleteFunc(found, isOrdinary))
+}
+
+// WeakPasswords returns the passwords in a variable that Credentials ignores, because they are short or plain words.
+func WeakPasswords(name, value string) []string {
+	value = strings.TrimSpace(value)
+	found, _ := passwordsIn(value)
+	if passwordName.MatchString(name) && !publicName.MatchString(name) && !flagValue.MatchString(value) {
+		found = append(found, value)
+	}
+	return slices.DeleteFunc(found, func(password string) bool { return !isOrdinary(password) })
+}
+
+// LooksGenerated reports whether a variable may be a key although its name does not say so.
+func LooksGenerated(name, value string) bool {
+	public := publicName.MatchString(name) || settingName.MatchString(name) || identifierName.MatchString(name)
+	return !public && !strings.ContainsAny(value, " \n") && !isLocation(value) && len(generated(value)) > 0
 }
 
 // isLocation reports whether a value is a path, or a URL without a token in its path or query.

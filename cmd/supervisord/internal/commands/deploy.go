@@ -49,6 +49,8 @@ type deployFlags struct {
 	expire, idle             optionalDuration
 	envFile                  string
 	shareSecrets             bool
+	// kind is what the cluster knows about the side project.
+	kind api.ProjectKind
 	// invalid holds the problems that up found, if the cluster's files may solve them.
 	invalid error
 	// local holds the project's warnings with this machine's paths.
@@ -75,11 +77,7 @@ func Deploy(e cli.Env) *cobra.Command {
 			if needsFile && !cmd.Flags().Changed("file") && exists(defaultFile) {
 				f.file = defaultFile
 			}
-			d, err := f.request(cmd.Context())
-			if err != nil {
-				return err
-			}
-			return f.withCluster(cmd.Context(), d.Text, func(client *api.Client) error {
+			return f.withRequest(cmd.Context(), f.request, func(client *api.Client, d api.Deploy) error {
 				if err := f.prepareImages(cmd.Context(), client, d.Images); err != nil {
 					return err
 				}

@@ -2,18 +2,19 @@ package commands
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
-	"strconv"
 	"strings"
 	"time"
 
+	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/spf13/cobra"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
+	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/compose"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/systemd"
@@ -72,14 +73,79 @@ func (f *deployFlags) projectOptions() state.ProjectOptions {
 
 func (f *deployFlags) composeOptions() compose.Options {
 	o := composeOptions(f.Env, f.overrides)
-	o.Side.Preview, o.DotEnv = f.expire.value != nil, f.envFile
+	o.Side.Preview, o.DotEnv = f.kind.Preview || f.expire.value != nil, f.envFile
+	if f.kind.Domain != "" {
+		o.Side.Declared = &state.Previews{Domain: f.kind.Domain, Allow: f.kind.Allow}
+	}
 	return o
 }
 
-// optionalDuration is a duration flag that also accepts days. Its value is nil unless the flag is set.
-type optionalDuration struct{ value *time.Duration }
+// withRequest builds a deploy's request, and calls do with a client for its cluster. A side project first
+// asks the cluster whether it is a preview, because that decides which files are read.
+func (f *deployFlags) withRequest(
+	ctx context.Context, request func(context.Context) (api.Deploy, error), do func(*api.Client, api.Deploy) error,
+) error {
+	text, err := "", error(nil)
+	if f.To.Project() != "" {
+		if text, err = composeText(f.In, f.file); f.file == "-" {
+			if f.In = strings.NewReader(text); err != nil {
+				return cli.Usage(err)
+			}
+		}
+	}
+	if text == "" || err != nil {
+		d, err := request(ctx)
+		if err != nil {
+			return err
+		}
+		return f.withCluster(ctx, d.Text, func(client *api.Client) error { return do(client, d) })
+	}
+	return f.withCluster(ctx, text, func(client *api.Client) (unanswered error) {
+		if f.kind, unanswered = client.ProjectKind(ctx, f.To.Project()); errors.Is(unanswered, api.ErrNotFound) {
+			// The daemon is from before declarations.
+			unanswered = nil
+		}
+		if err := f.selectEnvFile(); err != nil {
+			return err
+		}
+		d, err := request(ctx)
+		if err = cmp.Or(err, unanswered); err != nil {
+			return err
+		}
+		return do(client, d)
+	})
+}
 
-var leadingDays = regexp.MustCompile(`^(\d{1,4})d(\d.*)?$`)
+// selectEnvFile sets the file that a preview reads in place of .env, unless --env-file has.
+func (f *deployFlags) selectEnvFile() (err error) {
+	if f.envFile != "" || !f.composeOptions().Side.Preview {
+		return nil
+	}
+	path, found, err := previewEnvFile(f.file, f.To.Project())
+	if found || f.kind.Domain != "" {
+		f.envFile = path
+	}
+	if err == nil && !found && f.envFile != "" && exists(filepath.Join(filepath.Dir(path), ".env")) {
+		fmt.Fprintln(f.Err, "warning: a preview does not read .env; put its variables into .env.preview")
+	}
+	return err
+}
+
+// previewEnvFile returns the absolute path of .env.PROJECT next to a compose file if that exists, and
+// otherwise that of .env.preview.
+func previewEnvFile(file, project string) (path string, found bool, err error) {
+	dir, err := filepath.Abs(filepath.Dir(file))
+	if err != nil {
+		return "", false, fmt.Errorf("find the project directory: %w", err)
+	}
+	if path = filepath.Join(dir, ".env."+project); !exists(path) {
+		path = filepath.Join(dir, ".env.preview")
+	}
+	return path, exists(path), nil
+}
+
+// optionalDuration is a duration flag that also accepts days and weeks. Its value is nil unless the flag is set.
+type optionalDuration struct{ value *time.Duration }
 
 func (d *optionalDuration) Type() string { return "duration" }
 
@@ -91,14 +157,10 @@ func (d *optionalDuration) String() string {
 }
 
 func (d *optionalDuration) Set(text string) error {
-	if m := leadingDays.FindStringSubmatch(text); m != nil {
-		days, err := strconv.Atoi(m[1])
-		if err != nil {
-			return err
-		}
-		text = fmt.Sprintf("%dh%s", 24*days, m[2])
-	}
-	value, err := time.ParseDuration(text)
+	// This accepts the same forms as the x- keys of a compose file.
+	var parsed types.Duration
+	err := parsed.DecodeMapstructure(text)
+	value := time.Duration(parsed)
 	if err != nil || value < 0 {
 		return errors.New("expected a duration such as 15m, 12h or 3d")
 	}

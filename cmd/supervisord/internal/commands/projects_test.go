@@ -24,6 +24,11 @@ func cmdProject(ts *testscript.TestScript, _ bool, args []string) {
 	switch args[0] {
 	case "add":
 		b.AddProject(name, state.ProjectOptions{Idle: new(time.Minute)})
+	case "declares":
+		c, _ := b.Current()
+		spec := c.Spec
+		spec.Hash, spec.Previews = "declares", &state.Previews{Names: name, Domain: "preview.test", Expire: time.Hour}
+		b.Must(state.SetSpec{Spec: spec, Base: c.Spec.Revision})
 	case "sleeps":
 		b.Advance(2 * time.Minute)
 		b.Must(state.SleepService{Service: name + ".web", Project: true, Why: "1m without requests"})

@@ -41,9 +41,10 @@ If supervisord is installed on this host but has no compose file yet, up starts 
 daemon first. Otherwise the daemon must already be running.
 
 With --project, up creates or updates a side project, which has its own revisions,
-variables, networks and volumes. --expire and --idle stay set for later deploys.
-A password or key of the main project is rejected, so give the side project its
-own with --env-file FILE, or confirm with --share-secrets.
+variables, networks and volumes. A name that matches x-supervisor.previews is a
+preview, which reads .env.NAME or .env.preview in place of .env. A password or key
+of the main project is rejected, so give any other side project its own with
+--env-file FILE, or confirm with --share-secrets.
 
 With --restore-from, up rebuilds a lost cluster on new hosts. It restores every
 service that has x-backup from its newest data, and only then starts any service.
@@ -51,7 +52,7 @@ LOCATION is a backup target, or TARGET/CLUSTER if several clusters wrote there.`
 		Example: `  supervisord up
   supervisord up -f docker-compose.prod.yml --build
   supervisord up --project staging --env-file .env.staging
-  supervisord up --project pr-12 --build --expire 3d --idle 15m
+  supervisord up --project pr-12 --build
   supervisord up --restore-from s3://bucket/prod --signed-by KEY`,
 		Args: cli.Want(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -59,11 +60,13 @@ LOCATION is a backup target, or TARGET/CLUSTER if several clusters wrote there.`
 			if err != nil {
 				return err
 			}
-			d, spec, err := f.upRequest(cmd.Context())
-			if d.Restore = source; err != nil {
-				return err
+			var spec *state.Spec
+			request := func(ctx context.Context) (d api.Deploy, err error) {
+				d, spec, err = f.upRequest(ctx)
+				d.Restore = source
+				return d, err
 			}
-			return f.withCluster(cmd.Context(), d.Text, func(client *api.Client) error { return f.up(cmd.Context(), client, d, spec) })
+			return f.withRequest(cmd.Context(), request, func(client *api.Client, d api.Deploy) error { return f.up(cmd.Context(), client, d, spec) })
 		},
 	}
 	c.Flags().StringVarP(&f.file, "file", "f", defaultFile, fileUsage)

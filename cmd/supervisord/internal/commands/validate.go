@@ -85,6 +85,14 @@ also reported.`,
 		if options.DotEnv, err = findEnvFile(*envFile); err != nil {
 			return err
 		}
+		if *preview && *envFile == "" {
+			path, found, err := previewEnvFile(args[0], options.Side.Name)
+			if err != nil {
+				return err
+			} else if found {
+				options.DotEnv = path
+			}
+		}
 		options.CannotWrite, options.WarnUnstored = installedService(cmd.Context()).cannotWrite, true
 		options.Side.Preview = *preview
 		project, err := loadProject(cmd.Context(), e.In, args[0], options)

@@ -31,6 +31,7 @@ func gaps() map[string]gap {
 		"Alerts":     {"x-supervisor.alerts", "write Prometheus alerting rules"},
 		"Notify":     {"x-supervisor.notify", "configure receivers in Alertmanager"},
 		"StatusPage": {"x-supervisor.status_page", noEquivalent},
+		"Previews":   {"x-supervisor.previews", "use a namespace for each preview"},
 		"HostPool":   {"x-supervisor.host_pool", "use Cluster Autoscaler or Karpenter"},
 
 		"Maintenance":    {"x-supervisor.maintenance", "use kured or the provider's node upgrades"},

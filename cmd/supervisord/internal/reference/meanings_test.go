@@ -227,6 +227,12 @@ func meanings() map[string]string {
 		"x-supervisor.tls.dns.route53.hosted_zone_id":             "ID of the hosted zone, if several have its name",
 		"x-supervisor.tls.dns.route53.credentials_file":           "file with AWS credentials (default: the environment or the instance role)",
 
+		"x-supervisor.previews.names":                          "names of the side projects that are previews of this project",
+		"x-supervisor.previews.domain":                         "domain that has the hostnames of all previews",
+		"x-supervisor.previews.expire":                         "lifetime of a preview after its last deploy (default: 3d)",
+		"x-supervisor.previews.idle":                           "time without requests after which a preview sleeps (default: never)",
+		"x-supervisor.previews.share":                          "variables and files of this project whose values a preview may have too",
+		"x-supervisor.previews.allow":                          "keys and host paths that a preview may use in addition to the allowlist",
 		"x-supervisor.maintenance.schedule":                    "when the hosts are updated and rebooted, one at a time (default: only with hosts maintain)",
 		"x-supervisor.maintenance.timezone":                    "time zone of the schedule (default: UTC)",
 		"x-supervisor.maintenance.exec":                        "command that updates a host, run as root before its reboot",

@@ -1,0 +1,77 @@
+package release
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// removalWait limits how long a deploy waits for the previews that it has removed.
+const removalWait = 2 * time.Minute
+
+// removePreviews removes the previews that hold a resource of spec, and waits until the hosts have
+// released it. The release would otherwise fail on a port or a volume that is still taken.
+func (r *Releases) removePreviews(ctx context.Context, c state.Cluster, spec state.Spec) error {
+	blocking := c.PreviewsInTheWay(spec)
+	for _, name := range slices.Sorted(maps.Keys(blocking)) {
+		err := r.propose(ctx, state.RemoveProject{Project: name, By: "a release that needs its " + blocking[name]})
+		if _, exists := r.current().Projects.Get(name); err != nil && exists {
+			return fmt.Errorf("remove preview %s: %w", name, err)
+		}
+	}
+	limit := time.NewTimer(removalWait)
+	defer limit.Stop()
+	for {
+		now, changed := r.Cluster.Current()
+		if !slices.ContainsFunc(slices.Collect(maps.Keys(blocking)), func(name string) bool { return awaitsLiveHost(now, name) }) {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-limit.C:
+			// A removal that is stuck must not block production.
+			return nil
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+func awaitsLiveHost(c state.Cluster, project string) bool {
+	p, _ := c.Projects.Get(project)
+	return slices.ContainsFunc(c.UnconfirmedHosts(p), func(name string) bool {
+		h, _ := c.Hosts.Get(name)
+		return !h.IsLost()
+	})
+}
+
+// previewWarnings announces what a deploy means for previews, or for a project that may have been meant as one.
+func (r *Releases) previewWarnings(c state.Cluster, spec state.Spec) (warnings []string) {
+	for name, what := range c.PreviewsInTheWay(spec) {
+		warnings = append(warnings, fmt.Sprintf("preview %s is removed with its data, because this revision needs its %s", name, what))
+	}
+	for name, p := range c.Projects.All() {
+		if name != c.Scope() && !p.IsPreview() && !p.Removed() && spec.Previews.Matches(name) {
+			warnings = append(warnings, "x-supervisor.previews.names matches the permanent project "+name+", which therefore cannot be deployed")
+		}
+	}
+	declared, _ := c.Declaration()
+	switch {
+	case r.target.Restricted && !r.project.IsPreview() && c.Spec.Revision == 0:
+		warnings = append(warnings, "project "+c.Scope()+" is new and permanent; if it is a preview, remove it and declare x-supervisor.previews")
+	case r.project.IsPreview() && declared == nil:
+		others := otherServices(c)
+		for _, s := range spec.Services {
+			if at := slices.IndexFunc(others, func(other state.Service) bool { return checkHostnames(s, other) != nil }); at >= 0 {
+				warnings = append(warnings, fmt.Sprintf("once this preview is removed, %s serves the hostnames of %s; "+
+					"declare x-supervisor.previews to prevent that", others[at].Name, s.Name))
+			}
+		}
+	}
+	slices.Sort(warnings)
+	return warnings
+}
