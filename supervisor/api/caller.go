@@ -115,15 +115,32 @@ func (s *server) socketCaller(r *http.Request) *caller {
 // authenticate identifies the caller of a request. A caller whose credential is
 // missing or invalid is anonymous.
 func (s *server) authenticate(r *http.Request) *caller {
+	from := addressOf(r.RemoteAddr)
 	if s.Trusted {
-		return s.socketCaller(r)
+		socket := s.socketCaller(r)
+		if !s.limitsSocket(r) {
+			return socket
+		}
+		from = socket.from
 	}
 	c, err := s.identify(r)
 	if err != nil {
 		c = caller{kind: kindAnonymous, denied: err}
 	}
-	c.from, c.secrets = addressOf(r.RemoteAddr), &redact.Cache{}
+	c.from, c.secrets = from, &redact.Cache{}
 	return &c
+}
+
+// limitsSocket reports whether the token of a request applies although the socket needs none, as over SSH.
+// A project token does. So does an invalid token in a side project, because it may have been a project token.
+func (s *server) limitsSocket(r *http.Request) bool {
+	sent := bearer(r)
+	if !strings.HasPrefix(sent, tokenPrefix) {
+		return false
+	}
+	c, _ := s.backend.Current()
+	t, valid := s.validToken(c, hashToken(sent))
+	return t.Projects != "" || !valid && (r.URL.Query().Has("project") || strings.HasPrefix(r.URL.Path, "/v1/projects/"))
 }
 
 func (s *server) identify(r *http.Request) (caller, error) {

@@ -218,3 +218,25 @@ func TestProjectTokenIsToldWhatADeniedRequestNeeds(t *testing.T) {
 		}
 	}
 }
+
+// An SSH connection ends at the socket.
+func TestProjectTokenAppliesOnTheSocket(t *testing.T) {
+	d, _ := withProjects(t)
+	limited, unlimited := d.projectToken(state.APIDeploy, "pr-*"), d.projectToken(state.APIRead, "")
+	for _, test := range []struct {
+		token, path string
+		want        int
+	}{
+		{limited, "/v1/revisions?project=pr-1", http.StatusOK},
+		{limited, "/v1/revisions?project=vault", http.StatusForbidden},
+		{limited, "/v1/revisions", http.StatusForbidden},
+		{"svd_revoked", "/v1/revisions/1?project=pr-1", http.StatusForbidden},
+		{"svd_revoked", "/v1/api-tokens", http.StatusOK},
+		{unlimited, "/v1/api-tokens", http.StatusOK},
+		{"a join token", "/v1/revisions/1?project=pr-1", http.StatusOK},
+	} {
+		if w := respond(d.socket, request(t, http.MethodGet, test.path, "", test.token, false)); w.Code != test.want {
+			t.Errorf("%s with %.12s: got %d %.200s, want %d", test.path, test.token, w.Code, w.Body, test.want)
+		}
+	}
+}
