@@ -9,12 +9,17 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/supervisor/agent"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // Every invariant of the generated simulation holds in each project. Side projects add these:
 //
 //   - isolation: a command for one project changes nothing of another, and no volume has another project's writes.
+//   - production-wins: no preview changes which service a hostname of the main project leads to, or keeps the main
+//     project from deploying what the preview has.
 //   - eviction: only previews and stateless instances of other side projects are evicted, and only from a
 //     host that is short of memory. Only the main project evicts the latter.
 //   - expiry: a preview is removed when its lifetime ends, and not before.
@@ -108,6 +113,9 @@ func (k *checker) accepted(before, after state.Cluster, outer state.Command) {
 		}
 	}
 	before, after = before.In(project), after.In(project)
+	if _, deploys := cmd.(state.SetSpec); deploys && after.InPreview(state.Qualify(project, "any")) {
+		k.checkProductionWins(before.Main(), after)
+	}
 	if !isEviction(cmd) {
 		k.command(before, after, cmd)
 		k.lifecycle(before, after, cmd)
@@ -115,6 +123,32 @@ func (k *checker) accepted(before, after state.Cluster, outer state.Command) {
 	if w := k.sim.cfg.world; w != nil {
 		w.locked(func() { w.reached[state.Kind(outer)] = true })
 		w.committed(before, after, cmd)
+	}
+}
+
+// checkProductionWins checks the view of a preview after its deploy, given the main project's view before.
+func (k *checker) checkProductionWins(main, preview state.Cluster) {
+	routes := func(c state.Cluster) lbconfig.Router {
+		cfg, _ := agent.Sites(c, nil, "", c.Time)
+		return lbconfig.NewRouter(cfg.Sites)
+	}
+	was, is := routes(main), routes(preview.Main())
+	for name, s := range main.Spec.Services {
+		if s.Ingress != nil && slices.ContainsFunc(s.Ingress.Hosts, func(host string) bool { return was.Service(host, "/") != is.Service(host, "/") }) {
+			k.sim.fail("production-wins", "%s takes a hostname of %s", preview.Scope(), name)
+		}
+	}
+	// This is production's revision after the branch is merged.
+	merged := state.Spec{Project: main.Spec.Project, Services: map[string]state.Service{}, Networks: preview.Spec.Networks, Volumes: preview.Spec.Volumes}
+	declared, _ := preview.Declaration()
+	for _, s := range preview.Spec.Services {
+		merged.Services[s.LocalName()] = s
+		if declared != nil && s.Ingress != nil && slices.ContainsFunc(s.Ingress.Hosts, func(host string) bool { return !strings.HasSuffix(host, "."+declared.Domain) }) {
+			k.sim.fail("production-wins", "%s has %v outside of %s", s.Name, s.Ingress.Hosts, declared.Domain)
+		}
+	}
+	if err := preview.Main().CheckIsolation(merged); err != nil && preview.Supports(stateformat.Previews) {
+		k.sim.fail("production-wins", "%s blocks a deploy: %v", preview.Scope(), err)
 	}
 }
 
@@ -313,6 +347,7 @@ func TestSimProjects(t *testing.T) {
 	project.set("web", "x-ingress", "{hosts: [web.test], port: 4000}")
 	project.set("web", keyReplicas, "2")
 	image := func(name string) composeKeys { return composeKeys{"services.web.image": name} }
+	admin := composeKeys{"services.web.x-ingress": "{hosts: [admin.example, web.test], port: 4000}"}
 	for name, test := range map[string]struct {
 		hosts    int
 		spareMiB int64
@@ -321,6 +356,14 @@ func TestSimProjects(t *testing.T) {
 	}{
 		"a preview fails during a rollout": {1, 4096, "roll_back", []step{
 			{action: "deploy", settled: true, edit: image("web:2")}, {action: "deploy", project: "pr-1", edit: image("web:3-errors")},
+		}},
+		"production needs the hostname of a preview": {3, 4096, "confirm_removal", []step{
+			{action: "deploy", project: "pr-1", settled: true, edit: admin}, {action: "deploy", settled: true, edit: admin},
+		}},
+		"a declared preview has production's next hostname": {3, 4096, "confirm_removal", []step{
+			{action: "deploy", settled: true, edit: composeKeys{"x-supervisor.previews": `{names: "pr-*", domain: preview.test}`}},
+			{action: "deploy", project: "pr-2", settled: true, edit: admin}, {action: "deploy", settled: true, edit: admin},
+			{action: "remove-project", project: "pr-2", settled: true},
 		}},
 		"a surge on a full host": {1, 384, "eviction", []step{{action: "deploy", settled: true, edit: image("web:2")}}},
 		"a full host is lost":    {3, 128, "eviction", []step{{action: "lose-host", settled: true, host: 1}}},

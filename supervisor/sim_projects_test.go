@@ -107,7 +107,8 @@ type sideFiles struct {
 }
 
 // Resolve implements release.Projects.
-func (f sideFiles) Resolve(ctx context.Context, _ state.Cluster, text []byte, _ *state.Bundle) (state.Spec, []string, error) {
+func (f sideFiles) Resolve(ctx context.Context, c state.Cluster, text []byte, _ *state.Bundle) (state.Spec, []string, error) {
+	f.side.Declared, _ = c.Declaration()
 	p, err := compose.Parse(ctx, composeFile().Path, text, compose.Options{Dir: "/etc/supervisord", FS: fstest.MapFS{}, Side: f.side})
 	if err != nil {
 		return state.Spec{}, nil, err
