@@ -57,7 +57,7 @@ func TestPreviewWithProjectToken(t *testing.T) {
 	}
 }
 
-// TestPreviewWorkflowOfTheCIGuide runs the steps in docs/ci.md with the workflow's variables.
+// TestPreviewWorkflowOfTheCIGuide runs the steps in docs/ci.md over the API.
 func TestPreviewWorkflowOfTheCIGuide(t *testing.T) {
 	testenv.Full(t)
 	t.Parallel()
@@ -73,9 +73,10 @@ func TestPreviewWorkflowOfTheCIGuide(t *testing.T) {
     build: .
     environment: [SECRET_KEY]
     x-deploy: {ready_within: 10m}
-    x-ingress: {hosts: ["${SITE}"], port: 4000, health: {path: /admin/monitoring/health}}
+    x-ingress: {hosts: [shop.example.com], port: 4000, health: {path: /admin/monitoring/health}}
 `,
 		"Dockerfile": "FROM IMAGE\nCOPY code.txt /code.txt\n", "code.txt": "code of PROJECT",
+		"main.yml": frontFile + "    image: IMAGE\nx-supervisor: {previews: {names: pr-*, domain: preview.example.com}}\n",
 	})
 	name := "pr-" + strings.ReplaceAll(l.address, ".", "-")
 	front := state.Qualify(name, "front")
@@ -87,7 +88,7 @@ func TestPreviewWorkflowOfTheCIGuide(t *testing.T) {
 	environ := append(os.Environ(), "CI=true", "PATH="+filepath.Dir(l.Binary)+":"+os.Getenv("PATH"),
 		"SUPERVISORD_URL=https://"+strings.Replace(l.API, "127.0.0.1", "localhost", 1), "SUPERVISORD_CA="+l.Dir+"/api.pem",
 		"SUPERVISORD_TOKEN="+l.previewToken(), "SUPERVISORD_PROJECT="+name,
-		"SITE="+name+".preview.example.com", "SECRET_KEY=key-of-previews")
+		"SECRET_KEY=key-of-previews")
 	run := func(script, want string) {
 		t.Helper()
 		cmd := exec.CommandContext(l.ctx, "sh", "-ec", script)
@@ -106,6 +107,7 @@ func TestPreviewWorkflowOfTheCIGuide(t *testing.T) {
 			return l.docker("ps", "-aq", "--filter", "label=io.supervisord.service="+front) + l.docker("images", "-q", front)
 		})
 	}
+	run("env -u SUPERVISORD_URL -u SUPERVISORD_TOKEN -u SUPERVISORD_PROJECT supervisord up -f main.yml --socket "+l.Socket(), "healthy")
 	run(deploy, "http://"+name+".preview.example.com")
 	run(remove, name)
 	awaitRemoval()
