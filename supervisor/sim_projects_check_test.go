@@ -107,8 +107,14 @@ func rowsOf(c state.Cluster, project string) projectRows {
 // accepted checks an accepted command in the view of its project.
 func (k *checker) accepted(before, after state.Cluster, outer state.Command) {
 	project, cmd, scoped := unwrap(before, outer)
+	var displaced map[string]string
+	if set, ok := cmd.(state.SetSpec); ok {
+		displaced = before.In(project).PreviewsInTheWay(set.Spec)
+	}
 	for view := range before.Views() {
-		if other := view.Scope(); scoped && other != project && !reflect.DeepEqual(rowsOf(before, other), rowsOf(after, other)) {
+		if other := view.Scope(); displaced[other] != "" && k.sim.cfg.world != nil {
+			k.sim.cfg.world.committed(view, after.In(other), state.RemoveProject{Project: other})
+		} else if scoped && other != project && !reflect.DeepEqual(rowsOf(before, other), rowsOf(after, other)) {
 			k.sim.fail("isolation", "%s in project %q changes project %q", short(cmd), project, other)
 		}
 	}
@@ -348,6 +354,8 @@ func TestSimProjects(t *testing.T) {
 	project.set("web", keyReplicas, "2")
 	image := func(name string) composeKeys { return composeKeys{"services.web.image": name} }
 	admin := composeKeys{"services.web.x-ingress": "{hosts: [admin.example, web.test], port: 4000}"}
+	media := composeKeys{"volumes.media": "{name: " + sharedVolumeName + "}", "services.media.volumes": "[media:/data]"}
+	addService(media, "media", "files:1")
 	for name, test := range map[string]struct {
 		hosts    int
 		spareMiB int64
@@ -359,6 +367,9 @@ func TestSimProjects(t *testing.T) {
 		}},
 		"production needs the hostname of a preview": {3, 4096, "confirm_removal", []step{
 			{action: "deploy", project: "pr-1", settled: true, edit: admin}, {action: "deploy", settled: true, edit: admin},
+		}},
+		"an edit takes the volume of a preview": {1, 4096, "confirm_removal", []step{
+			{action: "deploy", project: "pr-2", settled: true, edit: media}, {action: "edit", settled: true, edit: media},
 		}},
 		"a declared preview has production's next hostname": {3, 4096, "confirm_removal", []step{
 			{action: "deploy", settled: true, edit: composeKeys{"x-supervisor.previews": `{names: "pr-*", domain: preview.test}`}},

@@ -136,9 +136,17 @@ func attachSideProjects(w *world) hooks {
 	}
 }
 
+// sharedVolumeName is the name of a volume that is the same in all projects.
+const sharedVolumeName = "media"
+
 // removeProject is a removal.Step that deletes a project's volumes.
-func (h *dataHost) removeProject(_ context.Context, _ state.Cluster, p state.Project) error {
+func (h *dataHost) removeProject(_ context.Context, c state.Cluster, p state.Project) error {
 	defer h.model.lock()()
+	for _, s := range c.Storage.Prefix(state.Qualify(p.Name, "")) {
+		if p.IsPreview() && s.Type == "volume" && s.Source == sharedVolumeName {
+			maps.DeleteFunc(h.local, func(path string, _ directory) bool { return strings.HasPrefix(path, volumeRoot+s.Source) })
+		}
+	}
 	maps.DeleteFunc(h.local, func(path string, _ directory) bool {
 		return p.Removal.Volumes && strings.HasPrefix(path, volumeRoot+p.Name+"_")
 	})

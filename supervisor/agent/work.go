@@ -157,7 +157,7 @@ func (a *Agent) launch(ctx context.Context, c state.Cluster, i state.Instance) e
 		return err
 	}
 	container, err := a.create(ctx, c, s, i)
-	if errors.Is(err, ErrCutOff) || errors.Is(err, errOwnerNotRunning) || migration && errors.Is(err, ErrUnavailable) {
+	if errors.Is(err, ErrCutOff) || errors.Is(err, errOwnerNotRunning) || errors.Is(err, errPreviewData) || migration && errors.Is(err, ErrUnavailable) {
 		return err
 	}
 	if err != nil && migration {
@@ -206,6 +206,9 @@ func observed(i state.Instance, phase state.Phase, c Container) state.Observe {
 
 // ensure creates the networks and volumes that an instance's spec needs.
 func (a *Agent) ensure(ctx context.Context, c state.Cluster, s state.Service, i state.Instance) error {
+	if name := previewWithDataOf(c, s, a.Host); name != "" {
+		return fmt.Errorf("%w: %s", errPreviewData, name)
+	}
 	spec := c.Canary.Spec
 	switch {
 	case i.Role == state.RoleCanary:

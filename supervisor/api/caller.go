@@ -132,15 +132,15 @@ func (s *server) authenticate(r *http.Request) *caller {
 }
 
 // limitsSocket reports whether the token of a request applies although the socket needs none, as over SSH.
-// A project token does. So does an invalid token in a side project, because it may have been a project token.
+// A project token does. So does an unknown token in a side project, because it may be a revoked project token.
 func (s *server) limitsSocket(r *http.Request) bool {
 	sent := bearer(r)
 	if !strings.HasPrefix(sent, tokenPrefix) {
 		return false
 	}
 	c, _ := s.backend.Current()
-	t, valid := s.validToken(c, hashToken(sent))
-	return t.Projects != "" || !valid && (r.URL.Query().Has("project") || strings.HasPrefix(r.URL.Path, "/v1/projects/"))
+	t, _ := s.validToken(c, hashToken(sent))
+	return t.Projects != "" || t.Hash == "" && (r.URL.Query().Has("project") || strings.HasPrefix(r.URL.Path, "/v1/projects/"))
 }
 
 func (s *server) identify(r *http.Request) (caller, error) {

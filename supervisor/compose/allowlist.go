@@ -51,18 +51,30 @@ func (a *allowlist) pathOf(p place) (path string, allowed bool) {
 	return path, allowed
 }
 
+// logOptions starts the paths of free-form keys of which only some are allowed.
+const logOptions = "services." + anyName + ".logging.options."
+
 // grantFor returns the name by which a declaration grants the key with a path.
 func grantFor(path string) string {
+	if strings.HasPrefix(path, logOptions) {
+		return "logging.options"
+	}
 	return strings.ReplaceAll(strings.TrimPrefix(path, "services."+anyName+"."), "."+anyName, "")
 }
 
 func (a *allowlist) grants(path string) bool {
-	return a.side.Declared != nil && slices.Contains(a.side.Declared.Allow, grantFor(path))
+	if a.side.Declared == nil {
+		return false
+	}
+	grant := grantFor(path)
+	// The name of an external network or volume says which one it is.
+	resource, named := strings.CutSuffix(grant, ".name")
+	return slices.Contains(a.side.Declared.Allow, grant) || named && slices.Contains(a.side.Declared.Allow, resource+".external")
 }
 
 // checkGrants checks x-supervisor.previews.allow.
 func (a *allowlist) checkGrants(p place, grants []string) {
-	names := map[string]bool{}
+	names := map[string]bool{grantFor(logOptions): true}
 	for key := range a.known {
 		first, _ := a.pathOf(strings.Split(key, "."))
 		names[grantFor(first)] = true
@@ -79,7 +91,7 @@ func (a *allowlist) ignores(p place) string {
 	if a == nil || a.side.Declared == nil {
 		return ""
 	}
-	if path, allowed := a.pathOf(p); !allowed && a.known[path] && !a.grants(path) {
+	if path, allowed := a.pathOf(p); !allowed && (a.known[path] || strings.HasPrefix(path, logOptions)) && !a.grants(path) {
 		return "a preview has this key only with " + grantFor(path) + " in x-supervisor.previews.allow"
 	}
 	return ""

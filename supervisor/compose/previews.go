@@ -117,7 +117,7 @@ func (p *parser) moveHostnames() {
 		for n, host := range in.Hosts {
 			in.Hosts[n] = move(host)
 		}
-		in.Canonical = move(in.Canonical)
+		in.Canonical, in.Health.Host = move(in.Canonical), move(in.Health.Host)
 	}
 }
 

@@ -7,6 +7,7 @@ func restrictedKeys() map[string]string {
 	all := map[string]string{
 		"":              "name version include services networks volumes secrets configs x-context x-supervisor",
 		"include":       "path env_file project_directory",
+		"x-supervisor":  "previews",
 		"services":      anyName,
 		"networks":      anyName,
 		"volumes":       anyName,
@@ -16,6 +17,8 @@ func restrictedKeys() map[string]string {
 		"volumes.NAME":  "driver labels x-shared",
 		"secrets.NAME":  "environment file labels",
 		"configs.NAME":  "content environment file labels",
+		// The daemon reads a token's declaration, but does not apply it.
+		"x-supervisor.previews": "allow domain expire idle names share",
 		"services.NAME": `attach build cap_drop command configs container_name cpu_period cpu_quota cpus depends_on
 			deploy develop dns_opt dns_search domainname entrypoint env_file environment expose extends extra_hosts
 			group_add healthcheck hostname image init labels links logging mem_limit mem_reservation memswap_limit

@@ -14,7 +14,7 @@ import (
 // deniedKeys lists the supported keys that a project token may not use, including their subkeys.
 func deniedKeys() (all []string) {
 	for parent, keys := range map[string]string{
-		"x-supervisor":  "alerts backup databases host_pool maintenance nginx notify previews public_address status_page tls",
+		"x-supervisor":  "alerts backup databases host_pool maintenance nginx notify public_address status_page tls",
 		"networks.NAME": "driver_opts enable_ipv6 external ipam name",
 		"volumes.NAME":  "driver_opts external name",
 		"secrets.NAME":  "driver_opts name x-local",

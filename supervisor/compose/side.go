@@ -34,8 +34,6 @@ func (s Side) ignores(p place) string {
 	case s.Name == "":
 	case p[0] == "x-supervisor" && (s.Preview || len(p) == 2 && key != "backup" && key != "previews"):
 		return "cluster settings come from the main project"
-	case s.Restricted && len(p) == 2 && p[0] == "x-supervisor" && key == "previews":
-		return "a token that is limited to projects cannot change the declaration"
 	case s.Preview && inService && key == "x-backup":
 		return "a preview has no backups"
 	case s.Restricted && inService && key == "develop":

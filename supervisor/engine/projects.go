@@ -50,6 +50,11 @@ func (r Projects) Remove(ctx context.Context, c state.Cluster, p state.Project) 
 // has created them: the external ones, and the ones that another project uses.
 func sharedResources(c state.Cluster, project string) (networks, volumes map[string]bool) {
 	networks, volumes = map[string]bool{}, map[string]bool{}
+	// A project that has taken the name of a preview's volume waits until that volume is deleted.
+	discarded := map[string]bool{}
+	for _, s := range c.Storage.Prefix(state.Qualify(project, "")) {
+		discarded[s.Source] = c.InPreview(s.Service)
+	}
 	for view := range c.Views() {
 		other := view.Scope() != project
 		for _, spec := range view.RetainedSpecs() {
@@ -57,7 +62,7 @@ func sharedResources(c state.Cluster, project string) (networks, volumes map[str
 				networks[n.Name] = networks[n.Name] || other || n.External
 			}
 			for _, v := range spec.Volumes {
-				volumes[v.Name] = volumes[v.Name] || other || v.External
+				volumes[v.Name] = volumes[v.Name] || other && !discarded[v.Name] || v.External
 			}
 		}
 	}

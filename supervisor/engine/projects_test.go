@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/docker/docker/api/types/network"
 
@@ -22,6 +23,36 @@ func projectSpec(project string, volumes ...string) state.Spec {
 		spec.Volumes[name] = state.Volume{Name: name}
 	}
 	return spec
+}
+
+func TestPreviewsVolumeIsDeletedAlthoughProductionHasTakenItsName(t *testing.T) {
+	env, ctx := kit.New(t), t.Context()
+	e, err := engine.Dial(ctx, engine.Options{Cluster: env.Cluster, Log: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer e.Close()
+	p := state.Project{Name: enginetest.Name("pr"), Expire: time.Hour, Removal: state.ProjectRemoval{Index: 1, Volumes: true}}
+	taken, used := p.Name+"_taken", p.Name+"_used"
+	spec := projectSpec(p.Name, taken, used)
+	spec.Networks = nil
+	if err := e.Prepare(ctx, spec); err != nil {
+		t.Fatal(err)
+	}
+	c := state.New()
+	c.Spec = state.Spec{Revision: 1, Volumes: map[string]state.Volume{"taken": {Name: taken}, "used": {Name: used}}}
+	c.Projects = c.Projects.Put(p.Name, p)
+	for _, s := range []state.Storage{{Service: p.Name + ".a", Source: taken}, {Service: p.Name + ".b", Source: used}, {Service: "b", Source: used}} {
+		c.Storage = c.Storage.Put(s.Key(), s)
+	}
+	if err := (engine.Projects{Engine: e}).Remove(ctx, c, p); err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]bool{taken: false, used: true} {
+		if _, exists, err := e.VolumePath(ctx, name); err != nil || exists != want {
+			t.Errorf("%s exists: %v, %v", name, exists, err)
+		}
+	}
 }
 
 func TestProjectRemovalDeletesOnlyWhatTheProjectOwns(t *testing.T) {

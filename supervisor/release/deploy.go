@@ -199,9 +199,6 @@ func (r *Releases) start(ctx context.Context, c state.Cluster, spec state.Spec, 
 	if err != nil {
 		return c.Spec.Revision, err
 	}
-	if err := r.removePreviews(ctx, c, spec); err != nil {
-		return c.Spec.Revision, err
-	}
 	if d.NoBackup {
 		set.Backups = map[string]string{}
 	} else if !later {
@@ -210,6 +207,9 @@ func (r *Releases) start(ctx context.Context, c state.Cluster, spec state.Spec, 
 		if set.Backups, err = r.backUp(ctx, c, r.author(d)); err != nil && r.current().Spec.Revision <= c.Spec.Revision {
 			return c.Spec.Revision, err
 		}
+	}
+	if err := r.removePreviews(ctx, c, spec); err != nil {
+		return c.Spec.Revision, err
 	}
 	if d.Canary > 0 {
 		return c.Spec.Revision, r.propose(ctx, cmd)

@@ -19,13 +19,11 @@ const maxServices, maxPreviewServices = 200, 400
 // checkNeighbors returns an error if a spec cannot run alongside the other projects. It runs before
 // any image is pulled or backup is taken.
 func (r *Releases) checkNeighbors(c state.Cluster, spec state.Spec) error {
-	if r.project.IsPreview() {
-		// The state does not have a new preview yet.
-		c.Projects = c.Projects.Put(r.project.Name, r.project)
-	}
+	c = r.withProject(c)
 	declared, _ := c.Declaration()
 	err := cmp.Or(checkDevices(c, spec), c.CheckIsolation(spec), r.project.CheckIdle(spec), r.checkServiceCount(c, spec))
 	others := otherServices(c)
+	err = cmp.Or(err, r.checkPreviews(c, spec, others))
 	for _, name := range slices.Sorted(maps.Keys(spec.Services)) {
 		s := spec.Services[name]
 		if r.target.Restricted {

@@ -5,10 +5,39 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
 )
+
+// withProject returns c with the side project as the deploy will leave it, because the state does not have a new one yet.
+func (r *Releases) withProject(c state.Cluster) state.Cluster {
+	if r.project.Name != "" {
+		c.Projects = c.Projects.Put(r.project.Name, r.project)
+	}
+	return c
+}
+
+// checkPreviews rejects a project token's deploy that would remove a preview, and a side project's declaration
+// whose domain another project serves.
+func (r *Releases) checkPreviews(c state.Cluster, spec state.Spec, others []state.Service) error {
+	if r.target.Restricted {
+		if blocking := c.PreviewsInTheWay(spec); len(blocking) > 0 {
+			name := slices.Min(slices.Collect(maps.Keys(blocking)))
+			return fmt.Errorf("%s belongs to project %s, which a token that is limited to projects cannot displace", blocking[name], name)
+		}
+	}
+	if at := slices.IndexFunc(others, func(s state.Service) bool { return servesDomain(s, spec.Previews) }); at >= 0 && c.Scope() != "" {
+		return fmt.Errorf("%s serves *.%s; give the previews another domain", others[at].Name, spec.Previews.Domain)
+	}
+	return nil
+}
+
+// servesDomain reports whether a service would get the requests for removed previews of a declaration, which may be nil.
+func servesDomain(s state.Service, d *state.Previews) bool {
+	return d != nil && s.Ingress != nil && slices.ContainsFunc(s.Ingress.Hosts, func(host string) bool { return strings.EqualFold(host, "*."+d.Domain) })
+}
 
 // removalWait limits how long a deploy waits for the previews that it has removed.
 const removalWait = 2 * time.Minute
@@ -16,7 +45,7 @@ const removalWait = 2 * time.Minute
 // removePreviews removes the previews that hold a resource of spec, and waits until the hosts have
 // released it. The release would otherwise fail on a port or a volume that is still taken.
 func (r *Releases) removePreviews(ctx context.Context, c state.Cluster, spec state.Spec) error {
-	blocking := c.PreviewsInTheWay(spec)
+	blocking := r.withProject(c).PreviewsInTheWay(spec)
 	for _, name := range slices.Sorted(maps.Keys(blocking)) {
 		err := r.propose(ctx, state.RemoveProject{Project: name, By: "a release that needs its " + blocking[name]})
 		if _, exists := r.current().Projects.Get(name); err != nil && exists {
@@ -51,12 +80,20 @@ func awaitsLiveHost(c state.Cluster, project string) bool {
 
 // previewWarnings announces what a deploy means for previews, or for a project that may have been meant as one.
 func (r *Releases) previewWarnings(c state.Cluster, spec state.Spec) (warnings []string) {
-	for name, what := range c.PreviewsInTheWay(spec) {
+	for name, what := range r.withProject(c).PreviewsInTheWay(spec) {
 		warnings = append(warnings, fmt.Sprintf("preview %s is removed with its data, because this revision needs its %s", name, what))
 	}
 	for name, p := range c.Projects.All() {
 		if name != c.Scope() && !p.IsPreview() && !p.Removed() && spec.Previews.Matches(name) {
 			warnings = append(warnings, "x-supervisor.previews.names matches the permanent project "+name+", which therefore cannot be deployed")
+		}
+		for _, s := range spec.Services {
+			if name != c.Scope() && servesDomain(s, p.Spec.Previews) {
+				warnings = append(warnings, s.Name+" serves the domain of the previews of "+name+", so a removed preview's hostname leads to it")
+			}
+		}
+		if c.Scope() == "" && c.Spec.Previews != nil && spec.Previews == nil && p.Spec.Previews != nil {
+			warnings = append(warnings, "project "+name+" still has x-supervisor.previews, which now applies to the names that it matches")
 		}
 	}
 	declared, _ := c.Declaration()

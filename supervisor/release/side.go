@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"reflect"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
@@ -101,6 +102,9 @@ func (r *Releases) checkRollback(ctx context.Context, c state.Cluster, to state.
 	r, _, err := r.admit(c, exchange.Deploy{})
 	if err != nil || !r.target.Restricted {
 		return err
+	}
+	if !reflect.DeepEqual(to.Previews, c.Spec.Previews) {
+		return conflict(errors.New("a token that is limited to projects cannot change x-supervisor.previews"))
 	}
 	earlier := c
 	earlier.Spec = to

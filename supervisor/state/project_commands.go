@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // InProject applies a command that concerns revisions to a side project. The first SetSpec creates
@@ -123,7 +125,13 @@ func (ch *change) deployProject(cmd SetSpec) error {
 	if err != nil {
 		return refuse("%v", err)
 	}
+	before := ch.Projects
+	if ch.Supports(stateformat.Previews) {
+		// The check for conflicts depends on the kind of the project, which may be new.
+		ch.Projects = ch.Projects.Put(p.Name, p)
+	}
 	if err := cmd.apply(ch); err != nil {
+		ch.Projects = before
 		return err
 	}
 	if p.Created.IsZero() || p.Removed() {

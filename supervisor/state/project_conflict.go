@@ -25,6 +25,7 @@ func (c Cluster) CheckIsolation(next Spec) error {
 		return err
 	}
 	wanted, displaces := claimsOf(next), c.displacesPreviews()
+	wanted.sparesSideDirs = c.Supports(stateformat.Previews)
 	own, _ := c.Projects.Get(c.Scope())
 	strict := own.IsPreview() && c.Supports(stateformat.Previews)
 	for other := range c.Views() {
@@ -92,7 +93,11 @@ type claims struct {
 	mounts    []Mount
 	// fixed holds what permanent projects may share with each other, but not with a preview.
 	fixed []fixedClaim
+	// sparesSideDirs lets a mount of the main project's directory contain the directories of side projects.
+	sparesSideDirs bool
 }
+
+const hostNetworkClaim = "network_mode host"
 
 // fixedClaim is a resource with a description that has no secret.
 type fixedClaim struct{ id, description string }
@@ -128,7 +133,7 @@ func (c *claims) addFixed(spec Spec) {
 	for _, name := range slices.Sorted(maps.Keys(spec.Services)) {
 		for _, a := range spec.Services[name].Container.Networks {
 			if a.Network == "host" {
-				c.fix("network_mode host")
+				c.fix(hostNetworkClaim)
 			}
 			for _, address := range []string{a.IPv4, a.IPv6} {
 				if address != "" {
@@ -210,6 +215,10 @@ func (c *claims) conflict(b claims, strict bool) string {
 		shares := func(other Mount) bool {
 			if m.Type == "volume" {
 				return sameSource(m, other)
+			}
+			const sideDirs = "/.projects/"
+			if c.sparesSideDirs && strings.Contains(m.Source+"/", sideDirs) != strings.Contains(other.Source+"/", sideDirs) {
+				return false
 			}
 			return m.Overlaps(other) && !(m.ReadOnly && other.ReadOnly)
 		}

@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
@@ -74,6 +75,9 @@ func (c Cluster) PreviewsInTheWay(next Spec) map[string]string {
 		return nil
 	}
 	wanted, found := claimsOf(next), map[string]string{}
+	wanted.sparesSideDirs = true
+	// Two projects can use the host's network, so production loses nothing to a preview that does.
+	wanted.fixed = slices.DeleteFunc(wanted.fixed, func(f fixedClaim) bool { return f.description == hostNetworkClaim })
 	for name, p := range c.Projects.All() {
 		if !p.IsPreview() {
 			continue

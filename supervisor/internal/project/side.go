@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"path/filepath"
+	"reflect"
 	"slices"
 
 	"github.com/supervisord/supervisord/supervisor/compose"
@@ -60,10 +62,14 @@ func (s Side) Resolve(ctx context.Context, c state.Cluster, text []byte, b *stat
 		return spec, nil, errors.Join(err, fence.explain(from.files, consulted))
 	}
 	switch side := s.own.side; {
+	case !side.Preview && len(c.Spec.Services) == 0 && spec.Previews.Matches(side.Name):
+		// Production has not deployed the declaration yet, or has rolled it back.
+		return spec, nil, fmt.Errorf("the file declares %s as a preview, but no active revision does, so it would be permanent; "+
+			"first deploy x-supervisor.previews in the project that it copies, or add --expire", side.Name)
 	case !side.Restricted:
 		warnings = slices.Concat(warnings, s.own.keepData(c.Spec, spec.Inputs), s.hostPathWarnings(spec))
-	case c.Spec.Previews != nil:
-		// A project token can neither add a declaration nor remove one.
+	case !reflect.DeepEqual(spec.Previews, c.Spec.Previews):
+		warnings = append(warnings, "x-supervisor.previews: ignored: a token that is limited to projects cannot change the declaration")
 		spec.Previews = c.Spec.Previews
 		if spec, err = compose.Rehash(spec); err != nil {
 			return spec, nil, err

@@ -17,14 +17,20 @@ var (
 	databaseURL = regexp.MustCompile(`(?i)\b(?:postgres(?:ql)?|postgis|pgsql|mysql2?|mariadb|rediss?|valkeys?|mongodb|amqps?|nats|kafka|` +
 		`clickhouse|sqlserver|mssql|memcached|cockroachdb)(?:\+\w+)?://(?:[^\s,]*@)?([^/?\s"';]+)(?:/([\w-]*))?`)
 	// hostVariable matches a name such as DB_HOST, and the prefix that its siblings have.
-	hostVariable = regexp.MustCompile(`(?i)^((?:.*_)?(?:db|database|pg|postgres|postgresql|mysql|mariadb|redis|mongo|mongodb)_*)host(?:name)?$`)
+	hostVariable = regexp.MustCompile(`(?i)^((?:.*_)?(?:db|database|pg|postgres|postgresql|mysql|mariadb|redis|mongo|mongodb|` +
+		`rabbitmq|amqp|kafka|nats)_*)(?:host|hosts|hostname|server|addr|address|brokers)$`)
+	// driverAddress matches the server and the database in the Go driver's form for MySQL.
+	driverAddress = regexp.MustCompile(`@tcp\(([^)]+)\)/([\w-]*)`)
+	// anyAddress matches a host with a port.
+	anyAddress = regexp.MustCompile(`[\w.-]+:\d+\b`)
 	// hostKeyword and nameKeyword match the parts of a connection string that is not a URL.
 	hostKeyword = regexp.MustCompile(`(?i)(?:^|[\s;:])(?:host|server)=([^\s;]+)`)
 	nameKeyword = regexp.MustCompile(`(?i)(?:^|[\s;:])(?:dbname|database)=([^\s;]+)`)
 )
 
-// anyDatabase stands for all databases of a server.
-const anyDatabase = "*"
+// anyDatabase stands for all databases of a server. A permanent project has unknownDatabase on each of its servers,
+// which a preview has if its settings name the server but no database.
+const anyDatabase, unknownDatabase = "*", "?"
 
 // endpoint is a database outside of the project, and the variable or service that names it.
 type endpoint struct{ name, host, port, database string }
@@ -32,7 +38,7 @@ type endpoint struct{ name, host, port, database string }
 // id is equal for two endpoints that have the same data. Another database on the same server is
 // separate. A named database is the same through a connection pooler's port.
 func (e endpoint) id() string {
-	if strings.Trim(e.database, "0123456789") != "" {
+	if strings.Trim(e.database, "0123456789"+unknownDatabase) != "" {
 		return e.host + "/" + e.database
 	}
 	if slices.Contains([]string{"3306", "4222", "5432", "5672", "6379", "9092", "11211", "27017"}, e.port) {
@@ -45,15 +51,15 @@ func newEndpoint(name, address, port, database string) endpoint {
 	if host, own, err := net.SplitHostPort(address); err == nil {
 		address, port = host, own
 	}
-	return endpoint{name, strings.ToLower(strings.Trim(address, "[].")), port, database}
+	return endpoint{name, strings.ToLower(strings.Trim(address, "[]. ")), port, database}
 }
 
-// endpointsOf returns the external databases that a spec's containers are told to connect to.
-func endpointsOf(spec state.Spec) (all []endpoint) {
-	own := map[string]bool{"": true}
-	// The usual names of services are often left in settings that nothing uses.
-	for name := range strings.FieldsSeq("localhost db database postgres pgsql mysql mariadb redis valkey cache memcached mongo mongodb rabbitmq") {
-		own[name] = true
+// endpointsOf returns the external databases that a spec's containers are told to connect to. If mentions is set,
+// every other host with a port counts as a server.
+func endpointsOf(spec state.Spec, mentions bool) (all []endpoint) {
+	own, mapped, joinsOthers := map[string]bool{"": true, "localhost": true}, map[string]string{}, false
+	for _, n := range spec.Networks {
+		joinsOthers = joinsOthers || n.External
 	}
 	for _, s := range spec.Services {
 		own[s.LocalName()], own["tasks."+s.LocalName()], own[state.ReadOnlyName(s.LocalName())] = true, true, true
@@ -62,41 +68,62 @@ func endpointsOf(spec state.Spec) (all []endpoint) {
 				own[strings.ToLower(alias)] = true
 			}
 		}
+		for _, pair := range s.Container.ExtraHosts {
+			name, address, _ := strings.Cut(pair, ":")
+			mapped[strings.ToLower(name)] = strings.Trim(address, "[]")
+		}
 		env := map[string]string{"the command of " + s.LocalName(): strings.Join(slices.Concat(s.Container.Entrypoint, s.Container.Command), " ")}
 		for _, pair := range s.Container.Environment {
 			name, value, _ := strings.Cut(pair, "=")
 			env[name] = value
 		}
-		all = append(all, endpointsIn(env)...)
+		all = append(all, endpointsIn(env, mentions)...)
 	}
 	if spec.Inputs != nil {
 		for _, f := range spec.Inputs.Files {
 			if isEnvFile(f) && f.Kind != state.InputEnv {
-				all = append(all, endpointsIn(compose.EnvFileValues(f.Data))...)
+				all = append(all, endpointsIn(compose.EnvFileValues(f.Data), mentions)...)
 			} else if f.Kind == state.InputSecret {
-				all = append(all, endpointsIn(map[string]string{f.Name: string(f.Data)})...)
+				all = append(all, endpointsIn(map[string]string{f.Name: string(f.Data)}, false)...)
 			}
 		}
 	}
-	return slices.DeleteFunc(all, func(e endpoint) bool {
+	var external []endpoint
+	for _, e := range all {
+		address, isMapped := mapped[e.host]
+		// Without a dot, a name is a service's or is left in settings that nothing uses, such as REDIS_HOST=redis.
+		isService := own[e.host] || !strings.ContainsAny(e.host, ".:") && !joinsOthers
+		e.host = cmp.Or(address, e.host)
 		ip, err := netip.ParseAddr(e.host)
-		return own[e.host] || strings.ContainsAny(e.host, "/$%{") || err == nil && (ip.IsLoopback() || ip.IsUnspecified())
-	})
+		if (isMapped || !isService) && !strings.ContainsAny(e.host, "/$%{") && (err != nil || !ip.IsLoopback() && !ip.IsUnspecified()) {
+			external = append(external, e)
+		}
+	}
+	return external
 }
 
-func endpointsIn(env map[string]string) (all []endpoint) {
+func endpointsIn(env map[string]string, mentions bool) (all []endpoint) {
 	for name, value := range env {
-		for _, m := range databaseURL.FindAllStringSubmatch(value, -1) {
-			for address := range strings.SplitSeq(m[1], ",") {
-				all = append(all, newEndpoint(name, address, "", m[2]))
+		before := len(all)
+		add := func(addresses, port, database string) {
+			// SQL Server has the form tcp:HOST,PORT.
+			for address := range strings.SplitSeq(strings.TrimPrefix(addresses, "tcp:"), ",") {
+				all = append(all, newEndpoint(name, address, port, database))
 			}
 		}
-		if host, database := hostKeyword.FindStringSubmatch(value), nameKeyword.FindStringSubmatch(value); host != nil && database != nil {
-			all = append(all, newEndpoint(name, host[1], "", database[1]))
+		for _, m := range slices.Concat(databaseURL.FindAllStringSubmatch(value, -1), driverAddress.FindAllStringSubmatch(value, -1)) {
+			add(m[1], "", m[2])
 		}
-		if m := hostVariable.FindStringSubmatch(name); m != nil && !strings.Contains(value, "://") {
+		if host, database := hostKeyword.FindStringSubmatch(value), nameKeyword.FindStringSubmatch(value); host != nil && database != nil {
+			server, _, _ := strings.Cut(host[1], ",")
+			add(server, "", database[1])
+		}
+		if m := hostVariable.FindStringSubmatch(name); m != nil && !strings.Contains(value, "://") && len(all) == before {
 			sibling := func(suffix string) string { return env[m[1]+suffix] }
-			all = append(all, newEndpoint(name, value, sibling("PORT"), cmp.Or(sibling("NAME"), sibling("DATABASE"), sibling("DB"))))
+			add(value, sibling("PORT"), cmp.Or(sibling("NAME"), sibling("DATABASE"), sibling("DB"), sibling("VHOST"), unknownDatabase))
+		}
+		if mentions && len(all) == before {
+			add(strings.Join(anyAddress.FindAllString(value, -1), ","), "", unknownDatabase)
 		}
 	}
 	return all
@@ -105,12 +132,21 @@ func endpointsIn(env map[string]string) (all []endpoint) {
 // ownedEndpoints returns the external databases of a permanent project. A server in x-supervisor.databases
 // counts as a whole, unless the containers' settings show which of its databases the project uses.
 func ownedEndpoints(spec state.Spec) []endpoint {
-	all := endpointsOf(spec)
+	all := endpointsOf(spec, false)
 	for _, d := range spec.Databases {
 		server := newEndpoint(d.Name, d.Address, "", anyDatabase)
 		if !slices.ContainsFunc(all, func(e endpoint) bool { return e.host == server.host }) {
 			all = append(all, server)
 		}
+	}
+	for _, e := range slices.Clone(all) {
+		if e.database == unknownDatabase {
+			// A client of Redis then uses database 0.
+			e.database = ""
+		} else {
+			e.database = unknownDatabase
+		}
+		all = append(all, e)
 	}
 	return all
 }

@@ -1,6 +1,7 @@
 package project_test
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -78,7 +79,7 @@ func TestDeclaredPreviewRunsProductionsFile(t *testing.T) {
 func TestDeclaredNameIsAlwaysAPreview(t *testing.T) {
 	files := declaring(webWith(""), "")
 	h := withMain(t, map[string]string{composeFile: "name: shop\n" + webWith("")})
-	h.warningsOf(state.DeployTarget{Project: "pr-old"}, files)
+	h.warningsOf(state.DeployTarget{Project: "pr-old"}, map[string]string{composeFile: webWith("")})
 	if got := h.warningsOf(state.DeployTarget{}, files); !strings.Contains(got, "matches the permanent project pr-old") {
 		t.Errorf("the declaration warns %q", got)
 	}
@@ -233,7 +234,8 @@ func TestPreviewGetsNothingOfPermanentProjects(t *testing.T) {
 		"MYSQL_HOST": "mysql.provider.test", "MYSQL_DATABASE": "shop", "DSN": "host=pg.provider.test dbname=shop",
 	}
 	ordinary := "LOG_LEVEL=warning\nCOMMIT=0123456789abcdef0123456789abcdef01234567\nCACHE_URL=redis://web/0\nSMTP_HOST=smtp.provider.test\n" +
-		"PASSWORD_POLICY=strict\nSTRIPE_PK=pk_live_51Habc0123456789defGHI\nAPI_URL=https://api.provider.test/v1\nLOCAL=redis://127.0.0.1\n"
+		"PASSWORD_POLICY=strict\nSTRIPE_PK=pk_live_51Habc0123456789defGHI\nAPI_URL=https://api.provider.test/v1\nLOCAL=redis://127.0.0.1\n" +
+		"MSSQL=Server=tcp:web,1433;Database=shop\nMONGO_HOST=redis-cache,web\nALLOW_RESET_PASSWORD=enabled\nSEARCH=http://10.0.0.5:9200\n"
 	project := func(keys, env string) map[string]string {
 		files := declaring(webWith("env_file: .env"), keys)
 		files[".env"] = ordinary + env
@@ -255,6 +257,8 @@ func TestPreviewGetsNothingOfPermanentProjects(t *testing.T) {
 			"POSTGRES_PASSWORD=supersecret": "POSTGRES_PASSWORD", "PAYMENTS=" + stripe: "PAYMENTS", "SENTRY_DSN=" + stripe: "SENTRY_DSN",
 			"QUEUE=redis://10.0.0.5": "QUEUE", "DB=postgresql://other:own-password@DB.provider.test:6432/shop?sslmode=require": "DB",
 			"DB_HOST=mysql.provider.test:3306\nDB_NAME=shop": "DB_HOST", "PGHOST=pg.provider.test\nPGDATABASE=shop": "PGHOST",
+			"REDIS_ADDR=10.0.0.5:6379": "REDIS_ADDR", "BROKER=tcp://10.0.0.5:6379": "BROKER", "DB_HOST=pg.provider.test": "DB_HOST",
+			"POSTGRES_SERVER=pg.provider.test\nPOSTGRES_DB=shop": "POSTGRES_SERVER", "DB=app:own-password@tcp(mysql.provider.test:3306)/shop": "DB",
 			all: "DATABASE_URL, DSN, MYSQL_HOST, POSTGRES_PASSWORD, REDIS_URL, STRIPE_SK",
 		}
 		if owner == "" {
@@ -289,5 +293,69 @@ func TestShareSecretsNamesWhatItCoversAndSparesDatabases(t *testing.T) {
 	done, err := h.releases.In(preview(false)).Deploy(t.Context(), d)
 	if err != nil || !slices.Contains(done.Warnings, "this project shares secrets with the main project: API_TOKEN") {
 		t.Errorf("the deploy gives %v, %v", done.Warnings, err)
+	}
+}
+
+func TestPreviewFindsProductionsDatabaseBehindAName(t *testing.T) {
+	for _, file := range []string{
+		webWith(`extra_hosts: ["db:10.0.0.5"], environment: {DB: "postgres://app@db/shop"}`),
+		webWith(`networks: [edge], environment: {DB: "postgres://app@postgres/shop"}`) + "networks: {edge: {name: shared, external: true}}\n",
+	} {
+		files := declaring(file, ", allow: [networks.external]")
+		withMain(t, files).wantRejected(declared(true), newDirectory(t, files).request(), "would get secrets of the main project: DB")
+	}
+}
+
+func TestDenialNamesTheEntryThatSharesAValue(t *testing.T) {
+	h := withMain(t, declaring(webWith(""), ""))
+	staging := map[string]string{composeFile: webWith("env_file: .env"), ".env": "SMTP_PASSWORD=mailhog"}
+	h.warningsOf(state.DeployTarget{Project: "staging"}, staging)
+	_, err := h.releases.In(declared(true)).Deploy(t.Context(), newDirectory(t, staging).request())
+	if e, ok := errors.AsType[*exchange.Error](err); !ok || !strings.Contains(e.Hint, "add staging.SMTP_PASSWORD to") {
+		t.Errorf("got %#v", err)
+	}
+	h.warningsOf(state.DeployTarget{}, declaring(webWith(""), ", share: [staging.SMTP_PASSWORD]"))
+	h.warningsOf(declared(true), staging)
+}
+
+// Production may have rolled its declaration back.
+func TestOwnDeclarationKeepsAProjectFromBecomingPermanent(t *testing.T) {
+	h := withMain(t, map[string]string{composeFile: "name: shop\n" + webWith("")})
+	for _, restricted := range []bool{false, true} {
+		h.wantRejected(declared(restricted), newDirectory(t, declaring(webWith(""), "")).request(), "so it would be permanent")
+	}
+}
+
+func TestDeclaredPreviewsLogOptionsAndHealthHost(t *testing.T) {
+	file := webWith("logging: {options: {labels: app}}, x-ingress: {hosts: [shop.test], port: 80, health: {path: /up, host: shop.test}}")
+	for grant, want := range map[string]int{"cap_add": 0, "logging.options": 1} {
+		files := declaring(file, ", allow: ["+grant+"]")
+		h := withMain(t, files)
+		h.warningsOf(declared(true), files)
+		web, options := h.view("pr-1").Spec.Services["pr-1.web"], 0
+		if web.Container.Logging != nil && web.Container.Logging.Options["labels"] != "" {
+			options++
+		}
+		if options != want || web.Ingress.Health.Host != "pr-1.preview.test" {
+			t.Errorf("%s: got %+v and %+v", grant, web.Container.Logging, web.Ingress.Health)
+		}
+	}
+}
+
+func TestWhichPermanentProjectsDisplaceAPreview(t *testing.T) {
+	h := withMain(t, map[string]string{composeFile: "name: shop\n" + webWith(`x-ingress: {hosts: ["*.preview.test"], port: 80}`)})
+	blog := map[string]string{composeFile: webWith(`volumes: ["./data:/data"], x-ingress: {hosts: [blog.test], port: 80}`)}
+	h.warningsOf(preview(false), map[string]string{composeFile: strings.Replace(blog[composeFile], "}}}", "}}, ddns: {image: web, network_mode: host}}", 1)})
+	h.wantRejected(state.DeployTarget{Project: "blog"}, newDirectory(t, declaring(webWith(""), "")).request(), "give the previews another domain")
+	site := map[string]string{composeFile: webWith("x-ingress: {hosts: [blog.test], port: 80}")}
+	h.wantRejected(state.DeployTarget{Project: "blog", Restricted: true}, newDirectory(t, site).request(), "cannot displace")
+	_, warnings, err := h.releases.In(state.DeployTarget{Project: "blog"}).Preview(t.Context(), h.view(""), newDirectory(t, site).request(), tags{}.pins())
+	if err != nil || !strings.Contains(fmt.Sprint(warnings), "preview pr-1 is removed") {
+		t.Errorf("a new permanent project gets %v, %v", warnings, err)
+	}
+	harmless := webWith("network_mode: host, volumes: [{type: bind, source: ., target: /app, read_only: true, x-local: true}]")
+	h.warningsOf(state.DeployTarget{}, map[string]string{composeFile: "name: shop\n" + harmless})
+	if p, _ := h.view("").Projects.Get("pr-1"); !p.IsPreview() || p.Removed() {
+		t.Errorf("the preview is %+v", p.Removal)
 	}
 }

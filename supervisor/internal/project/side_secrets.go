@@ -2,6 +2,7 @@ package project
 
 import (
 	"bytes"
+	"cmp"
 	"maps"
 	"net/http"
 	"path/filepath"
@@ -34,20 +35,20 @@ func (s Side) checkSecrets(c state.Cluster, spec state.Spec, b *state.Bundle) (w
 		if other.Scope() == "" {
 			owner = "the main project"
 		}
-		var added, kept []string
-		for value := range valuesOwned(other.Spec) {
+		var added, kept, entries []string
+		for value, names := range valuesOwned(other.Spec) {
 			// A declaration shares by name. Without one, --share-secrets covers all but production's databases.
 			confirmed := checkout.ShareSecrets && (value.kind != externalDatabase || other.Scope() != "")
 			switch {
-			case shared[value] != nil:
+			case shared[value] != nil, given[value] == nil:
 			case held[value] != nil, side.Declared == nil && (confirmed || value.kind == generatedValue):
 				kept = append(kept, given[value]...)
 			default:
-				added = append(added, given[value]...)
+				added, entries = append(added, given[value]...), append(entries, shareEntry(c, other.Scope(), names))
 			}
 		}
 		if len(added) > 0 {
-			return nil, s.denial(owner, added)
+			return nil, s.denial(owner, added, entries)
 		}
 		if len(kept) > 0 {
 			warnings = append(warnings, "this project shares secrets with "+owner+": "+listOf(kept))
@@ -59,11 +60,21 @@ func (s Side) checkSecrets(c state.Cluster, spec state.Spec, b *state.Bundle) (w
 	return warnings, nil
 }
 
-func (s Side) denial(owner string, names []string) error {
+// shareEntry returns what x-supervisor.previews.share must list to allow a value that a project has under the names.
+func shareEntry(c state.Cluster, project string, names []string) string {
+	if _, owner := c.Declaration(); project != owner {
+		return cmp.Or(project, c.Main().Spec.Project) + "." + slices.Min(names)
+	}
+	return slices.Min(names)
+}
+
+func (s Side) denial(owner string, names, entries []string) error {
 	hint := "give the project its own values, for example with --env-file FILE, or add --share-secrets if both projects must have them"
-	if s.own.side.Preview {
-		hint = "put the preview's own secrets and database addresses into .env.preview, or list the names in x-supervisor.previews.share " +
-			"if both projects must have the values"
+	if side := s.own.side; side.Declared != nil {
+		hint = "put the preview's own secrets and database addresses into .env.preview; if both projects must have them, add " +
+			listOf(entries) + " to x-supervisor.previews.share"
+	} else if side.Preview {
+		hint += "; only x-supervisor.previews.share allows a database of the main project"
 	}
 	return &exchange.Error{
 		Status: http.StatusConflict, Hint: "nothing was changed; " + hint,
@@ -99,6 +110,8 @@ func sharedValues(c state.Cluster) sensitiveValues {
 		if project, rest, qualified := strings.Cut(name, "."); qualified {
 			if p, exists := c.Projects.Get(project); exists && !p.IsPreview() {
 				spec, name = p.Spec, rest
+			} else if main := c.Main().Spec; project == main.Project {
+				spec, name = main, rest
 			}
 		}
 		for value, names := range valuesOwned(spec) {
@@ -174,7 +187,7 @@ func (s Side) valuesGiven(spec state.Spec) sensitiveValues {
 		maps.DeleteFunc(values, func(v sensitiveValue, _ []string) bool { return v.kind != credential })
 		return values
 	}
-	for _, e := range endpointsOf(spec) {
+	for _, e := range endpointsOf(spec, true) {
 		values.add(externalDatabase, e.name, e.id(), e.host+"/"+anyDatabase)
 	}
 	// A preview must not get what looks like a key under any name.

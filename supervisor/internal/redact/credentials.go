@@ -17,7 +17,7 @@ var (
 	urlOrigin = regexp.MustCompile(`^[\w+.-]+://[^/?]*`)
 	// passwordName matches the names whose value is a password, whatever its form.
 	passwordName = regexp.MustCompile(`(?i)(passw(or)?d|(^|_)(pass|pwd?|secret|secret_key))$`)
-	flagValue    = regexp.MustCompile(`(?i)^(true|false|yes|no|on|off|none|null|\d?)$`)
+	flagValue    = regexp.MustCompile(`(?i)^(true|false|yes|no|on|off|enabled|disabled|required|optional|none|null|\d?)$`)
 	// identifierName matches the names whose value looks random, but only identifies something.
 	identifierName = regexp.MustCompile(`(?i)(commit|sha\d*|hash|rev|revision|version|tag|digest|image|release|build|ref|(^|_)(s?id|pk|arn))$`)
 )
