@@ -144,14 +144,18 @@ const SocketName = "supervisord.sock"
 // Socket returns the path of the API's Unix socket.
 func (o Options) Socket() string { return filepath.Join(o.RunDir, SocketName) }
 
-func (o Options) listeners(r *replica.Replica) listen.Options {
+func (o Options) listeners(r *replica.Replica, member bool) listen.Options {
 	l := listen.Options{
 		Socket: o.Socket(), Address: o.Listen, TLSCert: o.TLSCert, TLSKey: o.TLSKey, Token: o.Token,
 		Names: o.AllowHosts, Challenge: o.Nginx.Challenge, Now: r.Now, Log: o.Log,
 		CombinedMetrics: o.CombinedMetrics, SocketGroup: o.SocketGroup, RequireToken: o.RequireToken,
 	}
 	if o.Listen != "" && !strings.HasPrefix(o.Listen, "localhost:") && loopback(o.Listen) != nil {
-		l.Own = &listen.Own{Dir: o.StateDir, Host: o.Host, Now: r.Now, Authority: authorityOf(r)}
+		l.Own = &listen.Own{Dir: o.StateDir, Host: o.Host, Now: r.Now, Authority: authorityOf(r), Member: member}
+		l.Own.Changed = func() <-chan struct{} {
+			_, changed := r.Current()
+			return changed
+		}
 	}
 	return l
 }

@@ -101,7 +101,7 @@ func New(ctx context.Context, o Options) (s *Supervisor, err error) {
 		}
 	}()
 	s.project = s.newProject()
-	if s.listeners, err = listen.Open(o.listeners(s.replica)); err != nil {
+	if s.listeners, err = listen.Open(o.listeners(s.replica, m != nil)); err != nil {
 		return s, err
 	}
 	if err := s.openLog(ctx, m); err != nil {

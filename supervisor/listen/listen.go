@@ -243,6 +243,10 @@ func (l *Listeners) Serve(ctx context.Context, b api.Backend) error {
 			return err
 		}
 		log.InfoContext(ctx, "the API is served over TLS; clients can verify it with this CA file", "ca", own.CAFile())
+		g.Go(func() error {
+			own.follow(ctx, log)
+			return nil
+		})
 	}
 	g.Go(func() error {
 		trail.Run(ctx)

@@ -2,11 +2,13 @@ package listen
 
 import (
 	"bytes"
+	"context"
 	"crypto/tls"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -35,6 +37,11 @@ type Own struct {
 	// Authority returns the cluster's CA. A host that others cannot join has
 	// none, and gets a dedicated CA that is stored in Dir.
 	Authority func() pki.Authority
+	// Member is set if the host belongs to a cluster with a CA. Until the state is loaded, the dedicated
+	// CA then signs the certificate, but does not replace the cluster's CA in the file.
+	Member bool
+	// Changed returns a channel that is closed when Authority may have changed. It may be nil.
+	Changed func() <-chan struct{}
 	// Now is the clock for issuing certificates.
 	Now func() time.Time
 
@@ -54,6 +61,7 @@ func (o *Own) get(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	defer o.mu.Unlock()
 	at := localIP(hello)
 	a := o.Authority()
+	provisional := len(a.Cert) == 0 && o.Member
 	if len(a.Cert) == 0 {
 		var err error
 		if a, err = o.authority(); err != nil {
@@ -63,10 +71,35 @@ func (o *Own) get(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	if now := o.Now(); o.current != nil && now.After(o.current.Leaf.NotBefore) && now.Before(o.renewAt) && bytes.Equal(a.Cert, o.issuer) && o.covers(at) {
 		return o.current, nil
 	}
+	if !provisional && !bytes.Equal(a.Cert, o.issuer) {
+		if err := durable.WriteFile(o.CAFile(), a.Cert, 0o644); err != nil {
+			return nil, fmt.Errorf("CA of the API: %w", err)
+		}
+	}
 	if err := o.issue(a, at); err != nil {
 		return nil, fmt.Errorf("certificate of the API: %w", err)
 	}
 	return o.current, nil
+}
+
+// follow rewrites the CA file whenever the cluster's CA changes, until ctx is canceled. Clients need
+// the file before their first connection.
+func (o *Own) follow(ctx context.Context, log *slog.Logger) {
+	for written := []byte(nil); o.Changed != nil; {
+		changed := o.Changed()
+		if ca := o.Authority().Cert; !bytes.Equal(ca, written) {
+			if _, err := o.get(nil); err != nil {
+				log.WarnContext(ctx, "cannot update the CA file of the API", "err", err)
+			} else {
+				written = ca
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		}
+	}
 }
 
 // localIP returns the local address that a client connected to, or nil if there
@@ -117,11 +150,6 @@ func (o *Own) issue(a pki.Authority, at net.IP) error {
 	renewAt, err := issued.RenewAt()
 	if err != nil {
 		return err
-	}
-	if !bytes.Equal(a.Cert, o.issuer) {
-		if err := durable.WriteFile(o.CAFile(), a.Cert, 0o644); err != nil {
-			return err
-		}
 	}
 	o.current, o.issuer, o.renewAt = &pair, a.Cert, renewAt
 	return nil

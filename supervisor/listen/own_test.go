@@ -9,7 +9,9 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/supervisord/supervisord/internal/wait"
@@ -118,5 +120,47 @@ func TestTheCertificateOfTheAPIIsRenewedAndFollowsTheCluster(t *testing.T) {
 	authority = func() pki.Authority { return cluster }
 	if get(); !bytes.Equal(ca(), cluster.Cert) {
 		t.Error("it is not of the cluster's authority")
+	}
+}
+
+func TestCAFileHasTheClustersCAWithoutAConnection(t *testing.T) {
+	cluster, err := pki.NewAuthority("shop", time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, restarted := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			var loaded atomic.Bool
+			changed := make(chan struct{})
+			own := &Own{Dir: t.TempDir(), Host: "a", Now: time.Now, Member: true, Changed: func() <-chan struct{} { return changed }}
+			own.Authority = func() pki.Authority {
+				if loaded.Load() {
+					return cluster
+				}
+				return none()
+			}
+			var want []byte
+			if restarted {
+				want = cluster.Cert
+				if err := os.WriteFile(own.CAFile(), want, 0o644); err != nil {
+					t.Fatal(err)
+				}
+			}
+			expect := func(when string) {
+				synctest.Wait()
+				if got, err := os.ReadFile(own.CAFile()); !bytes.Equal(got, want) {
+					t.Errorf("restarted=%t: %s, the file has another CA (%v):\n%s", restarted, when, err, got)
+				}
+			}
+			if _, err := own.get(nil); err != nil {
+				t.Fatal(err)
+			}
+			go own.follow(t.Context(), slog.New(slog.DiscardHandler))
+			expect("before the state is loaded")
+			loaded.Store(true)
+			changed <- struct{}{}
+			want = cluster.Cert
+			expect("once the state is loaded")
+		})
 	}
 }
