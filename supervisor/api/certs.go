@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/allowance"
 	"github.com/supervisord/supervisord/supervisor/internal/symptoms"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -174,6 +175,9 @@ func (v view) cert(h state.SecureHost) Cert {
 		}
 		if left, again := v.CertOrdersLeft(h.Name, v.now); left == 0 && !out.Ordering && again.After(out.NextAttempt) {
 			out.NextAttempt, out.Waits = again, "the daily order limit has been reached"
+		}
+		if until, why := allowance.Wait(v.entire, h.Name, v.now); why != "" && !out.Ordering && until.After(out.NextAttempt) {
+			out.NextAttempt, out.Waits = until, why
 		}
 	}
 	return out

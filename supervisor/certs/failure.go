@@ -5,7 +5,9 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
+	"time"
 
 	"github.com/mholt/acmez/v3/acme"
 )
@@ -19,6 +21,8 @@ type Failure struct {
 	Unreachable bool
 	// Limited reports whether the CA rate-limited the order.
 	Limited bool
+	// retryAt is the end of the rate limit, or zero if the CA has not reported it.
+	retryAt time.Time
 	err     error
 }
 
@@ -38,6 +42,9 @@ func asFailure(err error) error {
 	if errors.As(err, &p) {
 		f.Detail = problemText(p)
 		f.Limited = p.Status == http.StatusTooManyRequests || p.Type == acme.ProblemTypeRateLimited
+		if f.Limited {
+			f.retryAt = retryTime(f.Detail)
+		}
 		f.Unreachable = p.Status >= http.StatusInternalServerError
 		return f
 	}
@@ -55,6 +62,23 @@ func asFailure(err error) error {
 		f.Detail = "the CA cannot be reached: " + rootText(err)
 	}
 	return f
+}
+
+// retryAfter matches the time in a rate limit's message. The ACME client does not expose Retry-After.
+var retryAfter = regexp.MustCompile(`(?i)retry after (\d{4}-\d\d-\d\d)[ T](\d\d:\d\d:\d\d)(?: UTC|Z)`)
+
+// retryTime returns the time from which the CA accepts the order again, or zero if the message has no valid time.
+func retryTime(detail string) time.Time {
+	m := retryAfter.FindStringSubmatch(detail)
+	if m == nil {
+		return time.Time{}
+	}
+	at, err := time.Parse(time.DateTime, m[1]+" "+m[2])
+	if err != nil {
+		return time.Time{}
+	}
+	// The message omits the fraction of the second.
+	return at.Add(time.Second)
 }
 
 func problemText(p acme.Problem) string {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -128,6 +129,9 @@ func (k *Certifier) order(ctx context.Context, t state.TLS, o plan.CertOrder) bo
 	if f, ok := errors.AsType[*Failure](err); ok {
 		c, _ := k.cluster.Current()
 		fail.Error, fail.Unreachable, fail.Limited = f.Detail, f.Unreachable, f.Limited
+		if c.Supports(stateformat.Previews) {
+			fail.RetryAt = f.retryAt
+		}
 		if !f.Unreachable {
 			fail.At = hostInError(c, f.Detail)
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/allowance"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -35,7 +36,8 @@ const siteTimeout = 3 * time.Second
 // certificate, fewest failures first. That keeps working sites working, and
 // makes misconfigured names the last to use up the daily order limit.
 //
-// Side projects come after the main project, and order nothing that a wildcard covers.
+// Side projects come after the main project, order nothing that a wildcard covers, and leave most of
+// the CA's allowance to the main project.
 func Certificates(c state.Cluster, now time.Time) (due []CertOrder, next time.Time) {
 	if c = c.Main(); c.Spec.TLS == nil {
 		return nil, time.Time{}
@@ -71,6 +73,11 @@ func Certificates(c state.Cluster, now time.Time) (due []CertOrder, next time.Ti
 			look(again)
 			continue
 		}
+		if until, why := allowance.Wait(c, o.Name, now); why != "" {
+			look(until)
+			continue
+		}
+		c = allowance.Reserve(c, o.Name, now)
 		due = append(due, o.CertOrder)
 	}
 	return due, next

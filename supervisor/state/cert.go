@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // Certificate is the certificate that all hosts serve for a host name.
@@ -73,6 +75,8 @@ type CertOrder struct {
 	Next time.Time `json:"next,omitzero"`
 	// Demanded reports whether an operator has requested an immediate order.
 	Demanded bool `json:"demanded,omitempty"`
+	// Limited reports whether the last failure was a rate limit of the CA. It requires stateformat.Previews.
+	Limited bool `json:"limited,omitempty"`
 }
 
 // Fence identifies a lock and the fencing token under which an operation
@@ -102,6 +106,15 @@ type FailCertOrder struct {
 	Unreachable bool `json:"unreachable,omitempty"`
 	// Limited means that the CA rate-limited the order.
 	Limited bool `json:"limited,omitempty"`
+	// RetryAt is the end of the rate limit, if the CA has reported it. It requires stateformat.Previews.
+	RetryAt time.Time `json:"retry_at,omitzero"`
+}
+
+func (cmd FailCertOrder) format() int {
+	if cmd.RetryAt.IsZero() {
+		return stateformat.Initial
+	}
+	return stateformat.Previews
 }
 
 // KeepCertificate activates a certificate. If Fence is set, it is rejected if
@@ -206,6 +219,7 @@ func (cmd BeginCertOrder) apply(ch *change) error {
 	o.Name, o.Host, o.Began, o.Ended, o.Demanded = cmd.Name, cmd.Host, ch.now, time.Time{}, false
 	ch.CertOrders = ch.CertOrders.Put(cmd.Name, o)
 	ch.CertOrderTimes = append(slices.Clone(recentOrders(ch.CertOrderTimes, ch.now)), ch.now)
+	ch.countSideOrder(cmd.Name)
 	ch.forgetCertificates()
 	return nil
 }
@@ -225,9 +239,13 @@ func (cmd FailCertOrder) apply(ch *change) error {
 		if n := slices.IndexFunc(ch.CertOrderTimes, o.Began.Equal); n >= 0 {
 			ch.CertOrderTimes = slices.Delete(slices.Clone(ch.CertOrderTimes), n, n+1)
 		}
+	case !cmd.RetryAt.IsZero():
+		wait = min(max(cmd.RetryAt.Sub(ch.now), CertBackoff(1)), CertWeek)
 	case cmd.Limited:
 		wait = max(wait, minLimitedDelay)
 	}
+	o.Limited = cmd.Limited && ch.Supports(stateformat.Previews)
+	ch.dropSideOrders(func(side SideOrder) bool { return side.Name == o.Name && side.At.Equal(o.Began) })
 	o.Next = ch.now.Add(wait)
 	ch.CertOrders = ch.CertOrders.Put(cmd.Name, o)
 	had, _ := ch.Certificates.Get(o.Name)

@@ -85,6 +85,8 @@ type Cluster struct {
 	CertOrderTimes []time.Time        `json:"cert_order_times,omitempty"`
 	Blobs          Table[Blob]        `json:"blobs,omitzero"`
 	Locks          Table[Lock]        `json:"locks,omitzero"`
+	// SideOrders lists the last week's orders that have not failed, oldest first. It requires stateformat.Previews.
+	SideOrders []SideOrder `json:"side_orders,omitempty"`
 	// Backups holds the existing backups by BackupKey, and BackupLines holds
 	// each service's backup status. Tasks holds the current task of each
 	// service, and TaskResults holds the results of recent tasks.

@@ -1,8 +1,11 @@
 package state
 
 import (
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 func (t *TLS) wildcards() []string {
@@ -67,4 +70,30 @@ func (ch *change) dropCertificates(releases Table[Release]) {
 func (c Cluster) orderDropped(name string) bool {
 	_, ordered := c.CertOrders.Get(name)
 	return c.ProjectChanges > 0 && !ordered && !c.CertificateNames()[name]
+}
+
+// CertWeek is the window over which a CA counts the new certificates of a registered domain.
+const CertWeek = 7 * certDay
+
+// SideOrder is a side project's order of a hostname's first certificate. It outlives the project.
+type SideOrder struct {
+	Name string    `json:"name"`
+	At   time.Time `json:"at"`
+}
+
+// countSideOrder records an order if it uses up the CA's weekly allowance. A renewal does not.
+func (ch *change) countSideOrder(name string) {
+	ch.dropSideOrders(func(o SideOrder) bool { return ch.now.Sub(o.At) >= CertWeek })
+	_, renews := ch.Certificates.Get(name)
+	counted := slices.ContainsFunc(ch.SideOrders, func(o SideOrder) bool { return o.Name == name })
+	if !renews && !counted && ch.ProjectOfHostname(name) != "" && ch.Supports(stateformat.Previews) {
+		ch.SideOrders = append(slices.Clip(ch.SideOrders), SideOrder{Name: name, At: ch.now})
+	}
+}
+
+func (ch *change) dropSideOrders(matches func(SideOrder) bool) {
+	if ch.SideOrders = slices.DeleteFunc(slices.Clone(ch.SideOrders), matches); len(ch.SideOrders) == 0 {
+		// A snapshot restores an empty list as nil.
+		ch.SideOrders = nil
+	}
 }
