@@ -1,6 +1,8 @@
 package supervisor
 
 import (
+	"slices"
+
 	"github.com/supervisord/supervisord/supervisor/replica"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -20,7 +22,9 @@ func (r storageRecords) Expected() []state.Storage {
 // Keeps implements engine.Records.
 func (r storageRecords) Keeps(service, revision string, m state.Mount) bool {
 	c, _ := r.replica.Current()
-	if p, _ := c.Projects.Get(c.ProjectOf(service)); p.Removing() && p.Removal.Volumes {
+	self, _ := c.Hosts.Get(r.host)
+	leftover := slices.ContainsFunc(self.Leftovers, func(l state.Leftover) bool { return c.In(l.Project).Owns(service) })
+	if p, _ := c.Projects.Get(c.ProjectOf(service)); leftover || p.Removing() && p.Removal.Volumes {
 		// If the volume is not recorded yet, nothing identifies it once its container is gone.
 		return false
 	}

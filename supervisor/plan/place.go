@@ -216,6 +216,8 @@ func (r *Room) lacks(s state.Service, home string) string {
 		return "does not hold its data"
 	case h.IsLost():
 		return "is lost"
+	case h.HasLeftover(s.Project):
+		return "has yet to delete an earlier project with this name"
 	case h.Draining && home == "":
 		return "is being drained"
 	case r.NoEngine != "":

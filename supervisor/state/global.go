@@ -3,7 +3,7 @@ package state
 // Eligible reports whether a host should run an instance of a global service.
 func (s Service) Eligible(h Host) bool {
 	_, against := s.Placement.Against(h)
-	return h.Name != "" && !h.IsLost() && !h.Draining && !against
+	return h.Name != "" && !h.IsLost() && !h.Draining && !against && !h.HasLeftover(s.Project)
 }
 
 // EligibleHosts returns the sorted names of the hosts that should run an instance
@@ -23,9 +23,11 @@ func (ch *change) followHosts(cmd Command) {
 	switch cmd.(type) {
 	case RegisterHost, LoseHost, HostReturned, DrainHost, RemoveHost, Hold, DrainMachine, ResumeMachine, DeleteMachine,
 		AdvanceMaintenance, AnnounceReboot, ReportBoot:
-	default:
-		return
+		ch.countGlobalInstances()
 	}
+}
+
+func (ch *change) countGlobalInstances() {
 	for name, s := range ch.Services() {
 		if !s.Global {
 			continue

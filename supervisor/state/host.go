@@ -68,6 +68,8 @@ type Host struct {
 	// Superseded is the data on a lost host that a recovery has replaced. It is
 	// reported and cleared when the host returns. It requires stateformat.Lifecycle.
 	Superseded []SupersededData `json:"superseded,omitempty"`
+	// Leftovers lists the previews that were removed while the host was lost. It requires stateformat.Previews.
+	Leftovers []Leftover `json:"leftovers,omitempty"`
 }
 
 // IsLost reports whether the leader has declared the host lost.
@@ -183,7 +185,8 @@ func (cmd DrainHost) format() int {
 // RemoveHost permanently removes a host from the cluster. Without Force, it is
 // rejected while the host is in contact and has instances. Without AbandonData,
 // it is rejected while the host holds data. Services whose data is abandoned
-// restart empty on another host. The machine of a pool host is deleted.
+// restart empty on another host. The machine of a pool host is deleted. From
+// stateformat.Previews on, the instances and data of previews prevent nothing.
 type RemoveHost struct {
 	Name        string `json:"name"`
 	Force       bool   `json:"force,omitempty"`
@@ -361,8 +364,8 @@ func (cmd RemoveHost) apply(ch *change) error {
 			homes = append(homes, home.Service)
 		}
 	}
-	data := slices.DeleteFunc(slices.Clone(homes), ch.deletesDataOf)
-	here := ch.OnHost(h.Name)
+	data := slices.DeleteFunc(slices.Clone(homes), func(name string) bool { return ch.deletesDataOf(name) || ch.isDisposable(name) })
+	here := slices.DeleteFunc(ch.OnHost(h.Name), func(i Instance) bool { return ch.isDisposable(i.Service) })
 	switch {
 	case len(data) > 0 && !cmd.AbandonData && h.IsLost():
 		return refuse("host %s holds the data of %s; recover it first (%s), or give it up with --abandon-data", h.Name, strings.Join(data, ", "), ch.RecoverCommand(h.Name))
@@ -404,4 +407,9 @@ func (ch *change) dropHost(h Host, data []string) {
 		}
 	}
 	ch.event(Event{Kind: EventHostRemoved, Host: h.Name, Names: data})
+	ch.eachProject(func() {
+		if slices.ContainsFunc(data, ch.Owns) && len(jobs{ch}.repeatInPreview("the removal of host "+h.Name)) > 0 {
+			ch.followSleep()
+		}
+	})
 }

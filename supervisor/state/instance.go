@@ -77,6 +77,8 @@ func (ch *change) place(s Service, cmd Place) (Instance, error) {
 		return Instance{}, refuse("the primary of %s is being switched", cmd.Service)
 	case h.IsLost():
 		return Instance{}, refuse("host %s is lost", h.Name)
+	case h.HasLeftover(s.Project):
+		return Instance{}, errLeftover(h, s.Project)
 	case h.Draining && home == "" && cmd.Owner == "":
 		return Instance{}, refuse("host %s is being drained", h.Name)
 	case ch.InPool(h.Name) && ch.NeedsPermanentHost(s):

@@ -150,6 +150,22 @@ func (ch jobs) markDue(old Spec, back bool) {
 	}
 }
 
+// repeatInPreview makes the jobs that run with each release due again, because the data that they have
+// prepared was replaced. It returns their names, and does nothing unless the view's project is a preview.
+func (ch jobs) repeatInPreview(by string) (names []string) {
+	for _, name := range slices.Sorted(maps.Keys(ch.Spec.Services)) {
+		scale, _ := ch.Scales.Get(name)
+		if s := ch.Spec.Services[name]; !s.Once() || s.Scheduled() || scale.Desired == 0 || scale.Stopped() || !ch.isDisposable(name) {
+			continue
+		}
+		ch.Jobs = ch.Jobs.Put(name, JobRun{Service: name, Revision: ch.Spec.Revision, Due: ch.now})
+		ch.Failures = ch.Failures.Delete(name)
+		ch.event(Event{Kind: EventJobDue, Service: name, By: by})
+		names = append(names, name)
+	}
+	return names
+}
+
 // reusableRun returns the run in progress, if its result also holds for the new spec: neither
 // the job nor anything that it works on has changed.
 func (ch jobs) reusableRun(s Service, old Spec) (JobRun, bool) {

@@ -3,6 +3,8 @@ package state
 import (
 	"slices"
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // ProjectRemoval is the status of the removal of a side project.
@@ -25,7 +27,8 @@ func (p Project) Removed() bool { return p.Removal.Index != 0 }
 // Removing reports whether the project's removal is in progress.
 func (p Project) Removing() bool { return p.Removed() && !p.Removal.Done }
 
-// UnconfirmedHosts returns the hosts that a removal is waiting for. That includes lost hosts.
+// UnconfirmedHosts returns the hosts that a removal is waiting for. That includes lost hosts, unless
+// the project is a preview and no other host is left; see Leftover.
 func (c Cluster) UnconfirmedHosts(p Project) (names []string) {
 	for name := range c.Hosts.All() {
 		if p.Removing() && !slices.Contains(p.Removal.Confirmed, name) {
@@ -33,6 +36,25 @@ func (c Cluster) UnconfirmedHosts(p Project) (names []string) {
 		}
 	}
 	return names
+}
+
+// Leftover is what a lost host may still have of a removed preview. The host deletes it when it returns.
+// Until then, it runs nothing of a later project with the same name.
+type Leftover struct {
+	Project string `json:"project"`
+	// Index is the ProjectRemoval.Index of the preview.
+	Index uint64 `json:"index"`
+	// Storage lists the anonymous volumes, which no label identifies.
+	Storage []Storage `json:"storage,omitempty"`
+}
+
+// HasLeftover reports whether the host has yet to delete an earlier project with the name.
+func (h Host) HasLeftover(project string) bool {
+	return slices.ContainsFunc(h.Leftovers, func(l Leftover) bool { return l.Project == project })
+}
+
+func errLeftover(h Host, project string) error {
+	return refuse("host %s has yet to delete an earlier project named %s", h.Name, project)
 }
 
 // RemoveProject replaces the spec of a side project with an empty one. Each host then removes
@@ -90,6 +112,15 @@ type ConfirmRemoval struct {
 }
 
 func (cmd ConfirmRemoval) apply(ch *change) error {
+	h, _ := ch.Hosts.Get(cmd.Host)
+	if at := slices.IndexFunc(h.Leftovers, func(l Leftover) bool { return l.Project == cmd.Project && l.Index == cmd.Index }); at >= 0 {
+		if h.Leftovers = slices.Delete(slices.Clone(h.Leftovers), at, at+1); len(h.Leftovers) == 0 {
+			h.Leftovers = nil
+		}
+		ch.Hosts = ch.Hosts.Put(h.Name, h)
+		ch.countGlobalInstances()
+		return nil
+	}
 	p, _ := ch.Projects.Get(cmd.Project)
 	switch {
 	case p.Removal.Index != cmd.Index || !slices.Contains(ch.UnconfirmedHosts(p), cmd.Host):
@@ -121,12 +152,51 @@ func (c Cluster) ProjectActiveOn(project, host string) bool {
 func (ch *change) followRemovals(cmd Command) {
 	switch cmd.(type) {
 	case ConfirmRemoval, RemoveHost, DeleteMachine, ForgetMachine:
-		for p := range ch.Projects.Values() {
-			if p.Removing() && len(ch.UnconfirmedHosts(p)) == 0 {
-				ch.finishRemoval(p)
-			}
+	case RemoveProject, LoseHost:
+		if !ch.Supports(stateformat.Previews) {
+			return
+		}
+	default:
+		return
+	}
+	for p := range ch.Projects.Values() {
+		if !p.Removing() {
+			continue
+		}
+		hosts := ch.UnconfirmedHosts(p)
+		if slices.ContainsFunc(hosts, func(name string) bool {
+			h, _ := ch.Hosts.Get(name)
+			return !h.IsLost() || !p.IsPreview() || !ch.Supports(stateformat.Previews)
+		}) {
+			continue
+		}
+		for _, name := range hosts {
+			ch.recordLeftover(p, name)
+		}
+		ch.finishRemoval(p)
+	}
+}
+
+// recordLeftover lets the removal of a preview finish without a lost host.
+func (ch *change) recordLeftover(p Project, host string) {
+	for _, i := range ch.OnHost(host) {
+		if ch.projectOf(i.Service) == p.Name {
+			ch.Instances = ch.Instances.Delete(i.ID)
 		}
 	}
+	h, _ := ch.Hosts.Get(host)
+	if h.HasLeftover(p.Name) {
+		// This preview has never run on the host.
+		return
+	}
+	l := Leftover{Project: p.Name, Index: p.Removal.Index}
+	for _, s := range ch.Storage.Prefix(Qualify(p.Name, "")) {
+		if s.Anonymous && s.Host == host && ch.projectOf(s.Service) == p.Name {
+			l.Storage = append(l.Storage, s)
+		}
+	}
+	h.Leftovers = append(slices.Clip(h.Leftovers), l)
+	ch.Hosts = ch.Hosts.Put(host, h)
 }
 
 func (ch *change) finishRemoval(p Project) {
@@ -172,6 +242,11 @@ func (s Spec) mayStoreData() bool {
 func (c Cluster) deletesDataOf(service string) bool {
 	p, _ := c.Projects.Get(c.projectOf(service))
 	return p.Removing() && p.Removal.Volumes
+}
+
+// isDisposable reports whether a service's instances and data are given up with their host.
+func (c Cluster) isDisposable(service string) bool {
+	return c.InPreview(service) && c.Supports(stateformat.Previews)
 }
 
 // postponeExpiry keeps the remaining lifetime of each preview if the time is set forward.

@@ -35,13 +35,13 @@ func TestRemovalIsNoRollbackTarget(t *testing.T) {
 
 func TestRemovalWithVolumesRetainsNoHostOrAnonymousVolume(t *testing.T) {
 	l := newPoolLog(t)
-	l.accept(poolRegistration("b", "b"), deploySide(l.Cluster, sideSpec("pr-1", "1"), time.Hour))
-	l.startSide("pr-1")
+	l.accept(poolRegistration("b", "b"), deploySide(l.Cluster, sideSpec("staging", "1"), 0))
+	l.startSide("staging")
 	l.accept(state.LoseHost{Name: "a"})
 	l.reject(state.RemoveHost{Name: "a"}, "holds the data")
-	l.accept(state.RemoveProject{Project: "pr-1"})
+	l.accept(state.RemoveProject{Project: "staging", Volumes: true})
 	unrecorded := anonymous(1)
-	if unrecorded.Target = "/uploads"; l.KeepsVolume("pr-1.web", "1", unrecorded) {
+	if unrecorded.Target = "/uploads"; l.KeepsVolume("staging.web", "1", unrecorded) {
 		t.Error("a volume that the removal cannot find outlives its container")
 	}
 	if l.accept(state.RemoveHost{Name: "a"}); l.Homes.Len() != 0 {

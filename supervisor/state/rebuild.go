@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // A rebuild fills a new cluster from the backups of a lost one. It starts with the first revision.
@@ -47,8 +49,12 @@ func (c Cluster) Unrestored() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(c.Spec.Services)), func(name string) bool { return !c.AwaitsRebuild(name) })
 }
 
-// CanRebuild returns an error unless the cluster is new or is being rebuilt.
+// CanRebuild returns an error unless the main project is new or is being rebuilt. Before
+// stateformat.Previews, side projects must have no instances or data either.
 func (c Cluster) CanRebuild() error {
+	if c.Supports(stateformat.Previews) {
+		c = c.Only("")
+	}
 	if used := len(c.Spec.Services) + c.Instances.Len() + c.Homes.Len() + c.Storage.Len(); used > 0 && !c.Rebuild.Active() {
 		return errors.New("only a new cluster can be rebuilt, and this one already has services or their data")
 	}

@@ -130,7 +130,9 @@ func (c Cluster) Recoverable(service string) bool {
 // RecoverCommand returns the command that recovers all services of a lost host.
 func (c Cluster) RecoverCommand(host string) string {
 	command := "supervisord data recover --from " + host
-	if slices.ContainsFunc(c.Stranded(host), func(service string) bool { return !c.Recoverable(service) && !c.RecoverableByOwners(service) }) {
+	if slices.ContainsFunc(c.Stranded(host), func(service string) bool {
+		return !c.InPreview(service) && !c.Recoverable(service) && !c.RecoverableByOwners(service)
+	}) {
 		command += " --empty"
 	}
 	return command

@@ -251,7 +251,12 @@ func (ch *change) retire(dropped Spec) {
 		limit = maxRetiredWithProjects
 	}
 	for _, name := range slices.Sorted(maps.Keys(dropped.Services)) {
-		for _, image := range dropped.Services[name].Container.Calls() {
+		s := dropped.Services[name]
+		if s.Project != "" && s.Container.Digest == "" && ch.Supports(stateformat.Previews) {
+			// No registry has this image. An operator may have loaded it for the main project's next deploy.
+			s.Container.Named = ""
+		}
+		for _, image := range s.Container.Calls() {
 			if image != "" && !ch.Keeps(image) && !slices.Contains(ch.Retired, image) {
 				retired := append(slices.Clone(ch.Retired), image)
 				ch.Retired = retired[max(0, len(retired)-limit):]

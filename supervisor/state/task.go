@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
@@ -101,6 +102,14 @@ type TaskResult struct {
 	// Error is empty on success. Detail is an additional description.
 	Error  string `json:"error,omitempty"`
 	Detail string `json:"detail,omitempty"`
+	// Jobs lists the jobs, such as migrations, that run again because the task has replaced a
+	// preview's data. It requires stateformat.Previews.
+	Jobs []string `json:"jobs,omitempty"`
+}
+
+// replacesData reports whether the task replaces the live data of a service.
+func (t Task) replacesData() bool {
+	return t.Kind == TaskRecover || t.Kind == TaskRestore && (t.To == "" || strings.HasPrefix(t.To, "service:"))
 }
 
 // maxTaskResults is the number of results retained.
@@ -203,6 +212,9 @@ func (cmd BeginTask) apply(ch *change) error {
 	}
 	if h.IsLost() {
 		return refuse("host %s is lost", h.Name)
+	}
+	if h.HasLeftover(ch.Scope()) {
+		return errLeftover(h, ch.Scope())
 	}
 	if t, busy := ch.taskOn(cmd.Service); busy && !(cmd.Kind == TaskRecover && ch.strandedSwap(t)) {
 		return refuse("a %s of %s is in progress (%s)", t.Kind, t.Service, t.ID)
@@ -317,7 +329,11 @@ func (cmd FinishTask) apply(ch *change) error {
 		cmd.Error = ch.endRelocation(t, cmd)
 		ch.pauseRebuild(t, cmd.Error)
 	}
-	ch.TaskResults = ch.TaskResults.Put(eventKey(ch.index)+t.ID, TaskResult{Task: t, Ended: ch.now, Error: cmd.Error, Detail: cmd.Detail})
+	result := TaskResult{Task: t, Ended: ch.now, Error: cmd.Error, Detail: cmd.Detail}
+	if cmd.Error == "" && t.replacesData() {
+		result.Jobs = jobs{ch}.repeatInPreview(t.Kind.Of(t.Uses()))
+	}
+	ch.TaskResults = ch.TaskResults.Put(eventKey(ch.index)+t.ID, result)
 	for ch.TaskResults.Len() > maxTaskResults {
 		oldest, _, _ := ch.TaskResults.First()
 		ch.TaskResults = ch.TaskResults.Delete(oldest)

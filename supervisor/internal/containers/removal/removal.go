@@ -49,7 +49,6 @@ const (
 
 // progress is the status of one removal on this host.
 type progress struct {
-	index uint64
 	// deleted keeps the steps from running again. A confirmation that seems to have failed may
 	// be committed, and the name may then belong to a new project at any time.
 	deleted  bool
@@ -58,24 +57,25 @@ type progress struct {
 	retryAt  time.Time
 }
 
+// key identifies a removal. A host may have those of two projects with the same name.
+type key struct {
+	project string
+	index   uint64
+}
+
 // Run follows the state until ctx is canceled.
 func (r Remover) Run(ctx context.Context) error {
-	pending := map[string]*progress{}
+	pending := map[key]*progress{}
 	for {
 		c, changed := r.Cluster.Current()
-		maps.DeleteFunc(pending, func(name string, at *progress) bool {
-			p, _ := c.Projects.Get(name)
-			return !r.awaited(c, p) || p.Removal.Index != at.index
-		})
+		due := r.awaited(c)
+		maps.DeleteFunc(pending, func(k key, _ *progress) bool { return !slices.Contains(due, k) })
 		var poll <-chan time.Time
-		for name, p := range c.Projects.All() {
-			if !r.awaited(c, p) {
-				continue
+		for _, k := range due {
+			if pending[k] == nil {
+				pending[k] = &progress{}
 			}
-			if pending[name] == nil {
-				pending[name] = &progress{index: p.Removal.Index}
-			}
-			r.advance(ctx, name, pending[name])
+			r.advance(ctx, k, pending[k])
 			poll = time.After(pollInterval)
 		}
 		select {
@@ -87,21 +87,50 @@ func (r Remover) Run(ctx context.Context) error {
 	}
 }
 
-func (r Remover) awaited(c state.Cluster, p state.Project) bool {
-	return p.Removing() && slices.Contains(c.UnconfirmedHosts(p), r.Host)
+// awaited returns the removals that this host has yet to confirm.
+func (r Remover) awaited(c state.Cluster) (all []key) {
+	self, _ := c.Hosts.Get(r.Host)
+	for _, l := range self.Leftovers {
+		all = append(all, key{l.Project, l.Index})
+	}
+	for name, p := range c.Projects.All() {
+		if p.Removing() && slices.Contains(c.UnconfirmedHosts(p), r.Host) {
+			all = append(all, key{name, p.Removal.Index})
+		}
+	}
+	return all
+}
+
+// subject returns the project of an awaited removal, and the state that the steps need. For a leftover, the
+// state no longer has the project or its storage, and may have a successor that runs on other hosts.
+func (r Remover) subject(c state.Cluster, k key) (state.Cluster, state.Project) {
+	self, _ := c.Hosts.Get(r.Host)
+	for _, l := range self.Leftovers {
+		if k == (key{l.Project, l.Index}) {
+			p := state.Project{Name: l.Project, Removal: state.ProjectRemoval{Index: l.Index, Volumes: true}}
+			c.Projects = c.Projects.Put(p.Name, p)
+			for _, s := range l.Storage {
+				c.Storage = c.Storage.Put(s.Key(), s)
+			}
+			return c, p
+		}
+	}
+	p, _ := c.Projects.Get(k.project)
+	return c, p
 }
 
 // advance makes one attempt at a removal, if it is due.
-func (r Remover) advance(ctx context.Context, name string, at *progress) {
+func (r Remover) advance(ctx context.Context, k key, at *progress) {
 	if time.Now().Before(at.retryAt) || !r.Cluster.Connected() {
 		return
 	}
 	// Only a state that is read after the check is known to be current.
 	c, _ := r.Cluster.Current()
-	p, _ := c.Projects.Get(name)
-	if !r.awaited(c, p) || p.Removal.Index != at.index || r.active(c, name) {
+	name := k.project
+	if !slices.Contains(r.awaited(c), k) || r.active(c, name) {
 		return
 	}
+	c, p := r.subject(c, k)
 	err := r.remove(ctx, c, p, at)
 	if err == nil || ctx.Err() != nil {
 		return
@@ -139,7 +168,7 @@ func (r Remover) remove(ctx context.Context, c state.Cluster, p state.Project, a
 		}
 		at.deleted = true
 	}
-	if err := r.Cluster.Propose(ctx, state.ConfirmRemoval{Project: p.Name, Host: r.Host, Index: at.index}); err != nil {
+	if err := r.Cluster.Propose(ctx, state.ConfirmRemoval{Project: p.Name, Host: r.Host, Index: p.Removal.Index}); err != nil {
 		return fmt.Errorf("confirm the removal: %w", err)
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -82,4 +83,41 @@ func TestRemovalWaitsUntilItIsSafeAndDeletesOnce(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestReturningHostDeletesAPreviewThatWasRemovedWithoutIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := &host{Cluster: replicatest.New(t, "a", "b")}
+		h.obstacle.Store("container")
+		db := state.Service{Name: "pr.web", Project: "pr", Hash: "1", Replicas: 1, Stateful: true}
+		spec := state.Spec{Project: "pr", Hash: "1", Services: map[string]state.Service{db.Name: db}}
+		deploy := state.InProject{Project: "pr", Command: state.SetSpec{Spec: spec, Options: state.ProjectOptions{Expire: new(time.Hour)}}}
+		h.Must(t, deploy, state.Place{Service: db.Name, Slot: 1, Host: "a", Revision: "1"})
+		c, _ := h.Current()
+		id, volume := c.OnHost("a")[0].ID, state.Mount{Type: "volume", Source: strings.Repeat("0", 64), Target: "/data"}
+		h.Must(t, state.Observe{ID: id, Phase: state.Starting, Container: "c"}, state.RecordStorage{ID: id, Mounts: []state.Mount{volume}})
+		h.Must(t, state.LoseHost{Name: "a"}, state.RemoveProject{Project: "pr"})
+		c, _ = h.Current()
+		h.Must(t, state.ConfirmRemoval{Project: "pr", Host: "b", Index: c.Index}, deploy, state.HostReturned{Name: "a"})
+
+		deleted := make(chan string, 10)
+		step := func(_ context.Context, c state.Cluster, p state.Project) error {
+			for s := range c.Storage.Values() {
+				if p.Removal.Volumes && c.ProjectOf(s.Service) == p.Name {
+					deleted <- s.Source
+				}
+			}
+			return nil
+		}
+		r := removal.Remover{Host: "a", Cluster: h, Services: h.services, Steps: []removal.Step{step}, Log: slog.New(slog.DiscardHandler)}
+		go func() { _ = r.Run(t.Context()) }()
+		if time.Sleep(time.Minute); len(deleted) > 0 {
+			t.Fatal("the volume was deleted while its container existed")
+		}
+		h.obstacle.Store("")
+		if time.Sleep(time.Minute); len(deleted) != 1 || <-deleted != volume.Source {
+			t.Fatal("the anonymous volume was not deleted exactly once")
+		}
+		h.Must(t, state.Place{Service: db.Name, Slot: 1, Host: "a", Revision: "1"})
+	})
 }
