@@ -29,7 +29,7 @@ func mayImport() map[string][]string {
 		"supervisor/compose/values":  nil,
 		// The replicated state holds policies and sites as values.
 		"supervisor/state":         {"autoscale", "backup", "internal/ctxtime", "lbconfig"},
-		"supervisor/plan":          {"supervisor/internal/maintenance/absence", "supervisor/internal/storage/footprint", "autoscale", "backup", "lbconfig/accesslog", "supervisor/capacity", "supervisor/state"},
+		"supervisor/plan":          {"supervisor/internal/ingress/allowance", "supervisor/internal/maintenance/absence", "supervisor/internal/storage/footprint", "autoscale", "backup", "lbconfig/accesslog", "supervisor/capacity", "supervisor/state"},
 		"supervisor/capacity":      {"autoscale"},
 		"supervisor/history":       {"internal/diskspace", "autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/ingress/served", "supervisor/state"},
 		"supervisor/forecast":      {"autoscale", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/ingress/served", "supervisor/state"},
@@ -62,12 +62,12 @@ func mayImport() map[string][]string {
 		"supervisor/certs":                      {"internal/durable", "internal/textfile", "lbconfig", "supervisor/exchange", "supervisor/internal/ingress/dnszone", "supervisor/internal/hook", "supervisor/plan", "supervisor/seal", "supervisor/state"},
 		"supervisor/adoption":                   {"supervisor/exchange", "supervisor/state"},
 		"supervisor/balance":                    {"internal/excerpt", "lbconfig", "lbconfig/accesslog", "lbconfig/logfile", "lbconfig/nginx", "supervisor/exchange", "supervisor/state"},
-		"supervisor/instances":                  {"internal/diskspace", "internal/ctxtime", "supervisor/exchange", "supervisor/session", "supervisor/state"},
+		"supervisor/instances":                  {"supervisor/internal/containers/priority", "internal/diskspace", "internal/ctxtime", "supervisor/exchange", "supervisor/session", "supervisor/state"},
 		"supervisor/idle":                       {"supervisor/exchange", "supervisor/state", "supervisor/tick"},
 		"supervisor/images":                     {"supervisor/exchange", "supervisor/state"},
 		"supervisor/release":                    {"backup/sink", "lbconfig", "supervisor/exchange", "supervisor/internal/storage/dbversion", "supervisor/plan", "supervisor/state"},
 		"supervisor/health":                     {"lbconfig", "supervisor/exchange", "supervisor/probe", "supervisor/state", "supervisor/tick"},
-		"supervisor/agent":                      {"internal/excerpt", "internal/ctxtime", "lbconfig", "supervisor/internal/redact", "supervisor/state", "supervisor/tick"},
+		"supervisor/agent":                      {"supervisor/internal/containers/priority", "internal/excerpt", "internal/ctxtime", "lbconfig", "supervisor/internal/redact", "supervisor/state", "supervisor/tick"},
 		"supervisor/network":                    {"internal/ctxtime", "supervisor/plan", "supervisor/relay", "supervisor/state", "supervisor/tick"},
 		"supervisor/engine/relays":              {"internal/helper/selfimage", "internal/helper/vip", "supervisor/engine", "supervisor/engine/internal/helper", "supervisor/internal/names", "supervisor/internal/sidecar", "supervisor/network", "supervisor/relay", "supervisor/state"},
 		"supervisor/engine":                     {"internal/diskspace", "supervisor/internal/storage/tempname", "internal/ctxtime", "supervisor/internal/redact", "internal/imagestream", "internal/quote", "internal/helper/volumetool", "supervisor/adoption", "supervisor/agent", "supervisor/engine/internal/helper", "supervisor/engine/progress", "supervisor/exchange", "supervisor/release", "supervisor/session", "supervisor/state"},
@@ -76,7 +76,7 @@ func mayImport() map[string][]string {
 		"supervisor/api/signin":                 nil,
 		"supervisor/api/runbook":                {"docs"},
 		"docs":                                  nil,
-		"supervisor/api":                        {"supervisor/internal/maintenance/absence", "supervisor/internal/maintenance", "internal/excerpt", "internal/textfile", "autoscale", "internal/ctxtime", "internal/imagestream", "internal/logfilter", "lbconfig", "lbconfig/accesslog", "supervisor/api/page", "supervisor/api/runbook", "supervisor/api/series", "supervisor/api/signin", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/audit", "supervisor/internal/storage/dbversion", "supervisor/internal/diff", "supervisor/api/internal/openapi", "supervisor/api/internal/peercred", "supervisor/internal/redact", "supervisor/api/internal/scalekeys", "supervisor/internal/ingress/served", "supervisor/internal/symptoms", "supervisor/plan", "supervisor/problems", "supervisor/session", "supervisor/state", "supervisor/wording"},
+		"supervisor/api":                        {"supervisor/internal/ingress/allowance", "supervisor/internal/maintenance/absence", "supervisor/internal/maintenance", "internal/excerpt", "internal/textfile", "autoscale", "internal/ctxtime", "internal/imagestream", "internal/logfilter", "lbconfig", "lbconfig/accesslog", "supervisor/api/page", "supervisor/api/runbook", "supervisor/api/series", "supervisor/api/signin", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/audit", "supervisor/internal/storage/dbversion", "supervisor/internal/diff", "supervisor/api/internal/openapi", "supervisor/api/internal/peercred", "supervisor/internal/redact", "supervisor/api/internal/scalekeys", "supervisor/internal/ingress/served", "supervisor/internal/symptoms", "supervisor/plan", "supervisor/problems", "supervisor/session", "supervisor/state", "supervisor/wording"},
 		"supervisor/listen":                     {"internal/durable", "internal/textfile", "raftstore/pki", "supervisor/api", "supervisor/api/signin", "supervisor/internal/audit"},
 		"supervisor/api/series":                 {"autoscale", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/ingress/served", "supervisor/api/internal/scalekeys", "supervisor/state", "supervisor/wording"},
 
@@ -103,6 +103,7 @@ func mayImport() map[string][]string {
 		"internal/helper/vip":       nil,
 		"supervisor/internal/names": {"internal/ctxtime", "internal/helper/vip", "supervisor/plan", "supervisor/state", "supervisor/tick"},
 
+		"supervisor/internal/containers/priority":  {"supervisor/state"},
 		"supervisor/internal/containers/removal":   {"internal/ctxtime", "internal/excerpt", "supervisor/state"},
 		"supervisor/internal/containers/unapplied": {"supervisor/state"},
 		"internal/composebuild":                    {"supervisor/compose", "supervisor/engine/build"},
@@ -128,9 +129,10 @@ func mayImport() map[string][]string {
 
 		"supervisor/engine/internal/helper": nil,
 
-		"supervisor/internal/ingress/direct": {"lbconfig", "lbconfig/accesslog", "supervisor/agent", "supervisor/internal/ingress/served", "supervisor/state"},
-		"supervisor/internal/ingress/wake":   {"internal/ctxtime", "lbconfig", "supervisor/state"},
-		"supervisor/internal/ingress/served": {"autoscale", "lbconfig", "lbconfig/accesslog", "supervisor/state"},
+		"supervisor/internal/ingress/allowance": {"supervisor/state"},
+		"supervisor/internal/ingress/direct":    {"lbconfig", "lbconfig/accesslog", "supervisor/agent", "supervisor/internal/ingress/served", "supervisor/state"},
+		"supervisor/internal/ingress/wake":      {"internal/ctxtime", "lbconfig", "supervisor/state"},
+		"supervisor/internal/ingress/served":    {"autoscale", "lbconfig", "lbconfig/accesslog", "supervisor/state"},
 
 		"supervisor/internal/containers/ordered": {"supervisor/agent", "supervisor/state"},
 		"supervisor/internal/maintenance": {

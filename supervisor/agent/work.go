@@ -11,6 +11,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/internal/excerpt"
+	"github.com/supervisord/supervisord/supervisor/internal/containers/priority"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -252,7 +253,7 @@ func (a *Agent) create(ctx context.Context, c state.Cluster, s state.Service, i 
 	if err := a.ensure(ctx, c, s, i); err != nil {
 		return Container{}, err
 	}
-	l := Launch{Cluster: c.ID, Instance: i.ID, Name: i.Name, Service: i.Service, Revision: i.Revision, Spec: s.Container, Project: c.Spec.Project, OwnsData: s.Stateful || s.Global && s.Update.StopFirst}
+	l := Launch{Cluster: c.ID, Instance: i.ID, Name: i.Name, Service: i.Service, Revision: i.Revision, Spec: priority.Container(c, s), Project: c.Spec.Project, OwnsData: s.Stateful || s.Global && s.Update.StopFirst}
 	l.SideProject, l.Once = s.Project, isMigration(c, i)
 	l.Storage, l.Spec.Networks = c.NeededStorage(a.Host, s), a.networksOf(c, s)
 	if p, _ := c.Pairs.Get(i.Service); i.Role == state.RoleStandby {
@@ -298,7 +299,7 @@ func (a *Agent) resize(ctx context.Context, c state.Cluster, op Op) error {
 		return err
 	}
 	done := state.InstanceResized{ID: op.Instance.ID, Revision: op.Instance.Revision}
-	container, err := a.Engine.Limit(ctx, op.Container.ID, c.Spec.Services[op.Instance.Service].Container.Resources)
+	container, err := a.Engine.Limit(ctx, op.Container.ID, priority.Container(c, c.Spec.Services[op.Instance.Service]).Resources)
 	switch {
 	case errors.Is(err, ErrCannotResize):
 		done.Problem = err.Error()

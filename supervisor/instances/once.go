@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/supervisord/supervisord/supervisor/internal/containers/priority"
 	"github.com/supervisord/supervisord/supervisor/session"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -58,6 +59,7 @@ func oneOffOf(c state.Cluster, o session.Once) (one OneOff, readOnly []string, e
 	c = c.For(o.Service)
 	s, ok := c.Spec.Services[o.Service]
 	t, vacated := state.Vacated(c, o.Service)
+	host, _ := c.Hosts.Get(o.Host)
 	switch {
 	case !ok:
 		return one, nil, fmt.Errorf("service %q not found", o.Service)
@@ -67,10 +69,12 @@ func oneOffOf(c state.Cluster, o session.Once) (one OneOff, readOnly []string, e
 		return one, nil, fmt.Errorf("the data of %s is being restored; try again afterward", o.Service)
 	case vacated:
 		return one, nil, fmt.Errorf("the data of %s is being moved to %s; try again afterward", o.Service, t.Host)
+	case host.HasLeftover(s.Project):
+		return one, nil, fmt.Errorf("%s has yet to delete an earlier project named %s; try again afterward", o.Host, s.Project)
 	case s.HasHome() && c.HomeOf(s) != o.Host:
 		return one, nil, fmt.Errorf("the data of %s is not on %s", o.Service, o.Host)
 	}
-	one = OneOff{Spec: c.Spec, Service: s.Name, Container: s.Container, Command: o.Command}
+	one = OneOff{Spec: c.Spec, Service: s.Name, Container: priority.Container(c, s), Command: o.Command}
 	one.Storage = c.NeededStorage(o.Host, s)
 	if s.SidecarOf() != "" {
 		if one.Container.Networks, err = ownerNetwork(c, s, o.Host); err != nil {

@@ -1,0 +1,24 @@
+// Package priority makes the kernel prefer permanent projects to previews.
+package priority
+
+import "github.com/supervisord/supervisord/supervisor/state"
+
+const (
+	// previewShares is the kernel's minimum, and becomes a weight of 1 with cgroup v2. The weights of all
+	// previews add up, and compete with the default of 100 that nginx and the daemon have.
+	previewShares = 2
+	// previewOOMScore is the kernel's maximum, which outweighs the memory usage of any other process.
+	previewOOMScore = 1000
+)
+
+// Container returns the definition with which a service's containers are created and resized. The
+// priority is not part of the spec, so it changes no hash and replaces no instance.
+func Container(c state.Cluster, s state.Service) state.Container {
+	k := s.Container
+	if c.InPreview(s.Name) {
+		// A resize would turn a CPU reservation into a weight.
+		k.Resources.CPUReservation = 0
+		k.Settings.CPUShares, k.Settings.OOMScoreAdjust, k.Settings.OOMKillDisable = previewShares, previewOOMScore, false
+	}
+	return k
+}
