@@ -12,6 +12,8 @@ type Sleep struct {
 	// Since and Why describe the last time that the service fell asleep or woke.
 	Since time.Time `json:"since,omitzero"`
 	Why   string    `json:"why,omitempty"`
+	// Failed reports whether the last start has failed.
+	Failed bool `json:"failed,omitempty"`
 	// IdleSeconds is the idle time after which the service sleeps.
 	IdleSeconds float64 `json:"idle_seconds"`
 	// KeptAwakeBy names what currently prevents sleep, other than load.
@@ -25,7 +27,7 @@ func (v view) sleep(name string) *Sleep {
 		return nil
 	}
 	last, asleep := v.SleepOf(name)
-	out := &Sleep{Asleep: asleep, Since: last.Since, Why: last.Why, IdleSeconds: v.IdleTime(name).Seconds()}
+	out := &Sleep{Asleep: asleep, Since: last.Since, Why: last.Why, Failed: v.WakeFailed(name), IdleSeconds: v.IdleTime(name).Seconds()}
 	switch owner := cmp.Or(s.SidecarOf(), name); {
 	case asleep, v.KeepsProjectAwake() == "":
 	case v.Spec.Services[owner].Idle > 0:

@@ -251,6 +251,8 @@ type Service struct {
 	Sleep *Sleep `json:"sleep,omitempty"`
 	// Stateful services own data and are never duplicated.
 	Stateful bool `json:"stateful"`
+	// Preview reports whether the service belongs to a preview, whose data is disposable.
+	Preview bool `json:"preview,omitempty"`
 	// Phases counts the instances by phase. Outdated counts the instances that
 	// run an older definition.
 	Phases   Phases `json:"phases"`

@@ -127,7 +127,7 @@ func (v view) service(name string) Service {
 	out.Backup = v.backupStatus(name)
 	out.Recovery = v.recovery(name)
 	// A preview ignores x-backup, and its data is disposable.
-	if !v.InPreview(name) {
+	if out.Preview = v.InPreview(name); !out.Preview {
 		out.Exposure, out.Unprotected = v.ExposureOf(name), v.Unprotected(name)
 	}
 	if out.Exposure != "" {

@@ -29,6 +29,9 @@ The command fails unless the services become ready again.
 --to service:NAME    replace the data of another service, such as pr-12.db
 --to file:/PATH      write the decrypted dump to a file on the backup's host
 
+After a restore into a preview, its migrations and other jobs run again, and the
+command fails unless they complete. In any other project, use run-job.
+
 With --at, name a PostgreSQL service that has x-backup.continuous instead of a
 backup. Its server is restored to that time, and its previous data is kept.
 

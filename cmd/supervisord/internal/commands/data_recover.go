@@ -44,7 +44,8 @@ the next older one is used. Any other failure is retried on the next host.
 A service with x-backup.continuous is replayed to the end of its archive, or to --at.
 
 With a service name, --empty starts that service without data. With --from, it applies
-only to services that have no backup on another host.
+only to services that have no backup on another host. --from also starts the services
+of previews without data, after all others, and only warns if that fails.
 
 If the lost host returns during the recovery, its data stays in use. If it returns
 later, its old data is kept but not used.`,
@@ -130,35 +131,52 @@ func (f *recoverFlags) run(ctx context.Context, client *api.Client, args []strin
 	if err != nil {
 		return err
 	}
-	var plans []*recovery
+	var plans, previews []*recovery
 	var errs []error
 	for _, s := range services {
-		if r, err := f.plan(s, withPoints(backups, f.backup)); err != nil {
+		switch r, err := f.plan(s, withPoints(backups, f.backup)); {
+		case err != nil && f.isOptional(s):
+			fmt.Fprintf(f.Err, "warning: %v\n", err)
+		case err != nil:
 			errs = append(errs, err)
-		} else {
+		case f.isOptional(s):
+			previews = append(previews, r)
+		default:
 			plans = append(plans, r)
 		}
 	}
-	if len(plans) == 0 {
+	if len(plans)+len(previews) == 0 {
 		return errors.Join(errs...)
 	}
 	if !f.yes {
-		if err := f.Confirm(recoveryQuestion(plans, errs, backups.At)); err != nil {
+		if err := f.Confirm(recoveryQuestion(slices.Concat(plans, previews), errs, backups.At)); err != nil {
 			return err
 		}
 	}
-	var recovered []*recovery
-	for len(plans) > 0 {
-		var wave []*recovery
-		wave, plans = nextWave(plans)
-		done, err := f.execute(ctx, client, wave)
-		recovered, errs = append(recovered, done...), append(errs, err)
-	}
+	recovered, err := f.executeInWaves(ctx, client, plans)
+	errs = append(errs, err)
 	since := time.Now()
 	for _, r := range recovered {
 		errs = append(errs, f.awaitReady(ctx, client, r, since))
 	}
+	if _, err := f.executeInWaves(ctx, client, previews); err != nil {
+		fmt.Fprintf(f.Err, "warning: %v\n", err)
+	}
 	return errors.Join(errs...)
+}
+
+// isOptional reports whether a service starts empty, and does not affect the command's result.
+func (f *recoverFlags) isOptional(s api.Service) bool { return s.Preview && f.from != "" }
+
+// executeInWaves runs recoveries in the order of their dependencies, and returns those that have completed.
+func (f *recoverFlags) executeInWaves(ctx context.Context, client *api.Client, plans []*recovery) (recovered []*recovery, err error) {
+	for len(plans) > 0 {
+		var wave []*recovery
+		wave, plans = nextWave(plans)
+		done, failed := f.execute(ctx, client, wave)
+		recovered, err = append(recovered, done...), errors.Join(err, failed)
+	}
+	return recovered, err
 }
 
 // nextWave splits off the recoveries to run next. Restores come first, because they need empty
@@ -222,7 +240,7 @@ func (f *recoverFlags) plan(s api.Service, backups []api.Backup) (*recovery, err
 	if len(r.hosts) == 0 {
 		return nil, cli.Refused(fmt.Sprintf("cannot recover %s: %s", s.Name, s.Recovery.Obstacle), "")
 	}
-	if r.shared && f.backup == "" || f.empty && (f.from == "" || !s.Recovery.Restorable) {
+	if f.isOptional(s) || r.shared && f.backup == "" || f.empty && (f.from == "" || !s.Recovery.Restorable) {
 		return r, nil
 	}
 	at := slices.IndexFunc(backups, func(b api.Backup) bool {

@@ -131,3 +131,24 @@ func TestDataRecover(t *testing.T) {
 		})
 	}
 }
+
+func TestDataRecoverStartsPreviewsEmptyAndNeverFailsForThem(t *testing.T) {
+	for broken, want := range map[string]string{"": "pr-1.db starts on alpha with NO DATA", "alpha": "warning: pr-1.db was not recovered"} {
+		b := recoveringBackend{apitest.Example(), broken, make(chan string, 10)}
+		socket := serveLostHost(t, b)
+		db := state.Service{Name: "pr-1.db", Project: "pr-1", Hash: "1", Replicas: 1, Stateful: true}
+		spec := state.Spec{Project: "pr-1", Hash: "1", Services: map[string]state.Service{db.Name: db}}
+		b.Must(state.InProject{Project: "pr-1", Command: state.SetSpec{Spec: spec, Options: state.ProjectOptions{Expire: new(time.Hour)}}})
+		b.Must(state.RegisterHost{Name: "gone", CPUs: 1, Memory: 1 << 30, Format: state.Format})
+		startInstance(b.Backend, db.Name, "gone")
+		b.Must(state.LoseHost{Name: "gone"})
+		var out bytes.Buffer
+		code := Program{
+			Args: strings.Fields("data recover --from gone --on alpha"), Environ: []string{"SUPERVISORD_SOCKET=" + socket},
+			Stdin: strings.NewReader("yes\n"), Stdout: &out, Stderr: &out,
+		}.Run(t.Context())
+		if code != 0 || len(b.orders) != 1 || <-b.orders != "pr-1.db on alpha empty=true" || !strings.Contains(out.String(), want) {
+			t.Errorf("exit code %d, want 0 after an empty recovery and %q:\n%s", code, want, &out)
+		}
+	}
+}

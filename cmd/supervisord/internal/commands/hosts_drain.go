@@ -166,9 +166,15 @@ func movable(ctx context.Context, client *api.Client, host string) ([]string, er
 	if err != nil {
 		return nil, err
 	}
+	services, err := client.Services(ctx)
+	if err != nil {
+		return nil, err
+	}
 	var left []string
 	for _, i := range instances.Instances {
-		if i.Host == host && !data[i.Service] && !slices.Contains(h.Readers, i.Service) {
+		// A preview that fits nowhere else does not hold up a drain.
+		stuck := slices.ContainsFunc(services.Services, func(s api.Service) bool { return s.Name == i.Service && s.Preview && s.Pending != "" })
+		if i.Host == host && !stuck && !data[i.Service] && !slices.Contains(h.Readers, i.Service) {
 			left = append(left, i.Name)
 		}
 	}

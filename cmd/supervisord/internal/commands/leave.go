@@ -28,8 +28,8 @@ func Leave(e cli.Env) *cobra.Command {
 		Long: `leave drains this host, waits until its instances have moved, and removes it
 from the cluster. The daemon then stops permanently. A host that holds data
 cannot leave: first move the data with "data move", or run "hosts remove
---abandon-data" on another host. If you interrupt leave, the host stays drained
-until you run "hosts resume".
+--abandon-data" on another host. The data of previews is dropped. If you
+interrupt leave, the host stays drained until you run "hosts resume".
 
 The remaining permanent hosts continue to manage a host pool's machines. The last
 permanent host cannot leave.`,
@@ -66,7 +66,7 @@ func Remove(e cli.Env) *cobra.Command {
 		Long: `remove permanently removes a host that is drained, or that is lost and will not
 return. Its certificate is no longer accepted. A host that holds data is removed
 only with --abandon-data; the affected services then restart on another host
-with no data.
+with no data. The data of previews is always dropped.
 
 Removing a machine of the host pool also deletes it at the provider. If that
 keeps failing, delete the machine yourself, and remove it again with --force.`,

@@ -141,6 +141,9 @@ func (f *deployFlags) up(ctx context.Context, client *api.Client, d api.Deploy, 
 			return err
 		}
 	}
+	if err := f.AwaitPreview(ctx, client); err != nil {
+		return err
+	}
 	if f.JSON || f.Detach || spec == nil {
 		return nil
 	}

@@ -9,8 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/supervisor/api"
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 const (
@@ -70,6 +72,73 @@ func (w *Task) AwaitReady(ctx context.Context, client *api.Client, service strin
 		}
 		if err := ctxtime.Sleep(ctx, pollInterval); err != nil {
 			return false, err
+		}
+	}
+}
+
+// awaitJobs waits for the jobs that run again after a restore. It returns as soon as one has failed,
+// because others may be waiting for it.
+func (w *Task) awaitJobs(ctx context.Context, client *api.Client, jobs []string) error {
+	timeout := cmp.Or(w.ReadyTimeout, defaultReadyTimeout)
+	for since := time.Now(); len(jobs) > 0; {
+		var open []string
+		for _, name := range jobs {
+			switch s, err := client.Service(ctx, name); {
+			case errors.Is(err, api.ErrUnreachable), errors.Is(err, api.ErrUnavailable), err == nil && s.Job != nil && s.Job.State == "":
+				open = append(open, name)
+			case err != nil:
+				return fmt.Errorf("wait for %s: %w", name, err)
+			case s.Job == nil:
+				return fmt.Errorf("the data is restored, but %s is no longer a job", name)
+			case s.Job.State == state.JobFailed:
+				return fmt.Errorf("the data is restored, but %[1]s failed: %[2]s; run supervisord logs %[1]s", name, s.Job.Why)
+			case !w.JSON:
+				w.Screen().Printf("%s has run again\n", name)
+			}
+		}
+		if jobs = open; len(jobs) == 0 {
+			break
+		}
+		if time.Since(since) >= timeout {
+			return fmt.Errorf("the data is restored, but %s has not completed after %s; run supervisord status", jobs[0], timeout)
+		}
+		if err := ctxtime.Sleep(ctx, pollInterval); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// AwaitPreview waits until the services of a preview have started, and returns an error if one is down,
+// has failed, or has fallen asleep after a failed start. It does nothing for other projects.
+func (w *Watch) AwaitPreview(ctx context.Context, client *api.Client) error {
+	if w.Detach || client.Project() == "" {
+		return nil
+	}
+	ctx, cancel := cli.WithTimeout(ctx, w.Timeout)
+	defer cancel()
+	for {
+		all, err := client.Services(ctx)
+		if err != nil {
+			return fmt.Errorf("check the services of %s: %w", client.Project(), err)
+		}
+		starting := ""
+		for _, s := range all.Services {
+			switch {
+			case !s.Preview, s.Job != nil && s.Job.Again:
+			case s.State == api.ServiceAsleep && s.Sleep != nil && s.Sleep.Failed:
+				return fmt.Errorf("%s fell asleep after a failed start; to try again, run supervisord --project %s restart", s.Name, client.Project())
+			case s.State == api.ServiceDown, s.State == api.ServiceFailed:
+				return fmt.Errorf("%s is not ready: %s; run supervisord --project %s status", s.Name, notReadyReason(s), client.Project())
+			case s.State == api.ServiceStarting:
+				starting = s.Name
+			}
+		}
+		if starting == "" {
+			return nil
+		}
+		if err := ctxtime.Sleep(ctx, pollInterval); err != nil {
+			return w.unfinished(starting, err, "supervisord status")
 		}
 	}
 }

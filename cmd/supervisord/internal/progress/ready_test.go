@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -37,5 +38,48 @@ func TestAwaitReady(t *testing.T) {
 				t.Errorf("got %t, %v; want %t, %q", running, err, tc.running, tc.failure)
 			}
 		})
+	}
+}
+
+// clientOf returns a client of the project pr-1, whose daemon sends the responses in turn and repeats the last one.
+func clientOf(t *testing.T, responses ...string) *api.Client {
+	var served atomic.Int64
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		w.Header().Set("Supervisord-Projects", "1")
+		fmt.Fprint(w, responses[min(int(served.Add(1)), len(responses))-1])
+	}))
+	t.Cleanup(s.Close)
+	client := api.NewClientWithDialer("a context", &hostList{addresses: []string{s.Listener.Addr().String()}})
+	t.Cleanup(func() { client.Close() })
+	return client.InProject("pr-1")
+}
+
+func TestRestoreWaitsForMigrations(t *testing.T) {
+	for outcome, failure := range map[string]string{
+		`{"job": {"state": "completed"}}`:                 "<nil>",
+		`{"job": {"state": "failed", "why": "exited 1"}}`: "migrate failed: exited 1",
+	} {
+		err := (&Task{JSON: true}).awaitJobs(t.Context(), clientOf(t, `{"job": {}}`, outcome), []string{"migrate"})
+		if !strings.Contains(fmt.Sprint(err), failure) {
+			t.Errorf("%s: got %v, want %s", outcome, err, failure)
+		}
+	}
+}
+
+func TestAwaitPreview(t *testing.T) {
+	for service, failure := range map[string]string{
+		`"preview": true, "state": "healthy"`:                        "<nil>",
+		`"preview": true, "state": "asleep", "sleep": {}`:            "<nil>",
+		`"preview": true, "state": "failed", "job": {"again": true}`: "<nil>",
+		`"state": "down"`: "<nil>",
+		`"preview": true, "state": "down", "pending": "a has no memory"`: "a has no memory",
+		`"preview": true, "state": "failed", "job": {}`:                  "is not ready",
+		`"preview": true, "state": "asleep", "sleep": {"failed": true}`:  "after a failed start",
+	} {
+		client := clientOf(t, `{"services": [{"name": "pr-1.web", "preview": true, "state": "starting"}]}`, `{"services": [{`+service+`}]}`)
+		if err := (&Watch{}).AwaitPreview(t.Context(), client); !strings.Contains(fmt.Sprint(err), failure) {
+			t.Errorf("%s: got %v, want %s", service, err, failure)
+		}
 	}
 }

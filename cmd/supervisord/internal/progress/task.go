@@ -35,13 +35,17 @@ func (w *Task) Register(c *cobra.Command) {
 }
 
 // Follow prints the progress of a task until it finishes, and returns an error
-// if the task fails. After a restore, it also waits until the services are ready.
+// if the task fails. After a restore, it also waits until the services are ready
+// and the jobs that run again have completed.
 func (w *Task) Follow(ctx context.Context, client *api.Client, begun api.TaskAnswer) error {
 	end, err := w.Result(ctx, client, begun)
 	if err != nil {
 		return err
 	}
-	return w.AwaitRestored(ctx, client, end.Restored)
+	if err := w.AwaitRestored(ctx, client, end.Restored); err != nil || len(end.Restored) == 0 {
+		return err
+	}
+	return w.awaitJobs(ctx, client, end.Result.Jobs)
 }
 
 // Result is Follow without the wait for services. With Detach, it returns begun.
