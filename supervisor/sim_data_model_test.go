@@ -30,6 +30,8 @@ type dataModel struct {
 	// claims holds the data that services must find again.
 	claims  []*claim
 	givenUp writeSet
+	// deleted holds the writes of the projects that were removed with their data.
+	deleted writeSet
 	// writers maps a stateful service to the containers that have acknowledged its writes, in order.
 	writers map[string][]string
 	backups backupModel
@@ -157,6 +159,7 @@ func (d *dataModel) deed(h *simHost, deed agenttest.Deed) {
 		host.mount(k.mounts)
 		d.checkContents(k)
 		d.checkVolumeOwner(k)
+		d.checkNothingInherited(k)
 		d.checkServerVersion(k)
 		d.checkDumps()
 		d.migrate(k)
@@ -399,6 +402,8 @@ func (d *dataModel) commit(before, after state.Cluster, cmd state.Command) {
 	case state.RemoveHost:
 		if h := d.hosts[cmd.Name]; cmd.AbandonData {
 			d.giveUp(h.local.contents("").union(h.unmounted.contents("")))
+		} else {
+			d.giveUp(h.local.contents("").union(h.unmounted.contents("")).intersect(d.writesOf(before.InPreview)))
 		}
 	case state.SwitchPrimary:
 		if cmd.Force {

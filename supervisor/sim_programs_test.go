@@ -116,6 +116,7 @@ func (w *world) behave(h *simHost, l agent.Launch) agenttest.Behaviour {
 	w.guard.Lock()
 	s := w.definitions[[2]string{l.Service, l.Revision}]
 	w.guard.Unlock()
+	w.checkPriority(l)
 	between := func(low, high time.Duration) time.Duration {
 		return w.dice.Between(h.name+"/behave/"+l.Name, low, high)
 	}

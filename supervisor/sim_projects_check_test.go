@@ -285,6 +285,7 @@ func (w *world) checkProjects(c state.Cluster) {
 			}
 		}
 	}
+	w.checkLeftoversEnd(c)
 	for _, what := range w.leftovers {
 		w.owe("nothing-left", what, 5*time.Second, func() string { return what + " has been left" })
 	}
@@ -301,7 +302,11 @@ func (w *world) findLeftovers(c state.Cluster) {
 			found = append(found, what+" of "+project)
 		}
 	}
-	for name := range c.Hosts.All() {
+	for name, self := range c.Hosts.All() {
+		if len(self.Leftovers) > 0 {
+			// See checkLeftoversEnd.
+			continue
+		}
 		h := w.hostNamed(name)
 		for _, project := range h.engine.Projects() {
 			note(project, "on "+name+", a network")

@@ -157,5 +157,6 @@ func (h *dataHost) removeProject(_ context.Context, c state.Cluster, p state.Pro
 func (d *dataModel) giveUpProject(c state.Cluster) {
 	if p, _ := c.Projects.Get(c.Scope()); p.Removal.Volumes {
 		d.claims = slices.DeleteFunc(d.claims, func(k *claim) bool { return c.Owns(k.service) })
+		d.deleted = d.deleted.union(d.writesOf(c.Owns))
 	}
 }
