@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/supervisord/supervisord/lbconfig"
 )
@@ -83,4 +84,35 @@ func TestReservedDomainNeverReachesAWiderSite(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", host, a.body, want)
 		}
 	}
+}
+
+func TestOnlyAPreviewsSiteReloadsNginxWithLua(t *testing.T) {
+	t.Parallel()
+	bothWays(t, func(t *testing.T, p *private) {
+		production, lua := site("web", backend(t, "production")), len(p.change) > 0
+		preview := func(backends ...string) []lbconfig.Site {
+			s := sideSite("pr-1", "web", backends...)
+			s.Sleep = lbconfig.Sleep{Timeout: time.Minute, Hold: len(backends) == 0, Healthy: len(backends) == 0}
+			return []lbconfig.Site{production, s}
+		}
+		old, next := backend(t, "old"), backend(t, "next")
+		p.serve(production)
+		for _, step := range []struct {
+			event   string
+			sites   []lbconfig.Site
+			reloads bool
+		}{
+			{"first deploy", preview(), true},
+			{"first instance", preview(old), !lua},
+			{"surge of a redeploy", preview(old, next), !lua},
+			{"end of a redeploy", preview(next), !lua},
+			{"sleep or eviction", preview(), !lua},
+			{"wake", preview(next), !lua},
+			{"removal", []lbconfig.Site{production}, true},
+		} {
+			if got := p.serve(step.sites...).Reloaded; got != step.reloads {
+				t.Errorf("%s: reloaded is %t", step.event, got)
+			}
+		}
+	})
 }
