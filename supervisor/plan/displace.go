@@ -7,7 +7,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// The main project has the first claim on memory. As a last resort (see freeMemory), it displaces
+// The main project has the first claim on memory. As a last resort (see remedies), it displaces
 // stateless instances of permanent side projects.
 
 // displacement is a way to free memory for an instance of the main project.

@@ -1,38 +1,40 @@
 package plan
 
-import (
-	"cmp"
+import "github.com/supervisord/supervisord/supervisor/state"
 
-	"github.com/supervisord/supervisord/supervisor/state"
-)
+// remedy is a way to free memory for an instance that fits on no host.
+type remedy struct {
+	// try reports whether the instance now waits for the remedy. It may replace the reason in Pending.
+	try func(*round, state.Service) bool
+	// counts is set if try counts the instance as placed, so that the next one may follow.
+	counts bool
+}
 
-// freeMemory finds memory for an instance that fits on no host, and reports whether the next instance
-// may follow. noHost is the reason that no host fits. The ways to free memory are, least harmful first:
-//
-//	Way                                     File           Where it is tried
-//	Evict previews                          eviction.go    In place, because choose counts their memory as free
-//	Remove parked instances                 parking.go     Here
-//	Stop the instances that are outdated    room.go        Here
-//	Add a machine, or move workloads to it  pool.go        In sizePool, for the services in blocked
-//	Stop instances of other side projects   displace.go    Here, unless the host pool is expected to help
-//
-// Afterward, reserveForMain keeps side projects out of the memory that the main project is waiting for.
+// remedies returns the ways to free memory, least harmful first. Previews precede them all: their memory
+// counts as free, and reclaim evicts them from the chosen host.
+func remedies() []remedy {
+	return []remedy{
+		{try: (*round).evictParked},
+		{try: (*round).stopOutdated},
+		{try: func(r *round, s state.Service) bool { return r.awaitsPool(s) && r.block(s) }},
+		{try: func(r *round, s state.Service) bool { return !r.surgeCanWait(s) && r.displace(s) }, counts: true},
+		{try: (*round).block},
+	}
+}
+
+// freeMemory applies the first remedy that helps, and reports whether the next instance may follow.
 func (r *round) freeMemory(s state.Service, noHost string) (next bool) {
-	unit := r.withSidecars(s)
-	if host := r.evictParked(unit); host != "" {
-		r.Pending[s.Name] = "parked instances on " + host + " are being removed to free memory"
-		return false
-	}
-	why := noHost
-	if s.Hash == r.Cluster.Spec.Services[s.Name].Hash {
-		why = cmp.Or(r.makeRoom(unit), noHost)
-	}
-	if !r.makingRoom[s.Name] {
-		if !r.surgeCanWait(s) && r.displace(unit) {
-			return !s.Global
+	r.Pending[s.Name] = noHost
+	for _, m := range remedies() {
+		if m.try(r, r.withSidecars(s)) {
+			return m.counts && !s.Global
 		}
-		r.blocked[s.Name] = unit
 	}
-	r.Pending[s.Name] = why
 	return false
+}
+
+// block leaves an instance to sizePool, and to reserveForMain, which keeps side projects out of its memory.
+func (r *round) block(s state.Service) bool {
+	r.blocked[s.Name] = s
+	return true
 }

@@ -3,7 +3,6 @@ package plan
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -51,13 +50,8 @@ func (r *round) unpark(s state.Service) bool {
 // keptParked returns a service's instances that are parked or are starting as
 // spares.
 func keptParked(c state.Cluster, s state.Service) []state.Instance {
-	return slices.Collect(func(yield func(state.Instance) bool) {
-		for i := range c.InRole(s.Name, state.RoleSpare) {
-			if (i.Active() || i.Phase == state.Parked) && !yield(i) {
-				return
-			}
-		}
-	})
+	spares := slices.Collect(c.InRole(s.Name, state.RoleSpare))
+	return slices.DeleteFunc(spares, func(i state.Instance) bool { return !i.Active() && i.Phase != state.Parked })
 }
 
 // comingParked counts the kept instances plus those draining to be parked.
@@ -176,36 +170,33 @@ func (r *round) startSpares(s state.Service, n int) {
 	}
 }
 
-// evictParked removes parked instances if only their memory prevents placing
-// another instance of a service. It returns the host, or "" if that would not
-// help.
-func (r *round) evictParked(s state.Service) (host string) {
+// evictParked removes parked instances if only their memory prevents placing an instance.
+func (r *round) evictParked(s state.Service) bool {
+	hosts := r.candidateHosts(s)
 	if s.Global {
-		return r.evictParkedOn(s, r.shortOfMemory(s)...)
+		hosts = r.shortOfMemory(s)
 	}
-	return r.evictParkedOn(s, slices.Sorted(maps.Keys(r.free))...)
+	host := r.evictParkedOn(s, hosts...)
+	if host != "" {
+		r.Pending[s.Name] = "parked instances on " + host + " are being removed to free memory"
+	}
+	return host != ""
 }
 
-// evictParkedOn is evictParked on one of the given hosts.
+// evictParkedOn is evictParked on one of the given hosts. It returns that host, or "" if none would help.
 func (r *round) evictParkedOn(s state.Service, hosts ...string) (host string) {
 	_, need := Need(s)
 	best, least := "", 0
 	for _, name := range hosts {
 		held, n := r.free[name].available(s.Project)+leavingMemory(r.Cluster, name), 0
-		for _, i := range parkedOn(r.Cluster, name) {
-			if held >= need {
-				break
-			}
-			held, n = held+memoryOf(r.Cluster, i), n+1
+		for parked := parkedOn(r.Cluster, name); n < len(parked) && held < need; n++ {
+			held += memoryOf(r.Cluster, parked[n])
 		}
 		roomy := *r.free[name]
 		roomy.Memory, roomy.shares = need, shares{}
 		if held >= need && roomy.lacks(s, r.requiredHost(s)) == "" && (best == "" || n < least) {
 			best, least = name, n
 		}
-	}
-	if best == "" {
-		return ""
 	}
 	for _, i := range parkedOn(r.Cluster, best)[:least] {
 		needs := s.Name

@@ -9,12 +9,10 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// makeRoom frees capacity for an update whose next instance fits on no host, by stopping
-// instances that the update replaces anyway. It returns what the service now waits for, or
-// "" if no room can be made.
-func (r *round) makeRoom(s state.Service) string {
-	if !r.mayReplace(s) || s.Stateful && !s.Once() {
-		return ""
+// stopOutdated frees capacity for an update's next instance by stopping instances that the update replaces anyway.
+func (r *round) stopOutdated(s state.Service) bool {
+	if s.Hash != r.Cluster.Spec.Services[s.Name].Hash || !r.mayReplace(s) || s.Stateful && !s.Once() {
+		return r.makingRoom[s.Name]
 	}
 	host := r.roomComing(s)
 	// A stop-first service reports the wait for its own predecessor.
@@ -22,16 +20,14 @@ func (r *round) makeRoom(s state.Service) string {
 	if host == "" {
 		host = r.drainForRoom(s)
 	}
-	if host == "" {
-		return ""
+	if host != "" {
+		// Reserve the room, so that no other placement of this round takes it.
+		r.free[host].take(s.Name, s)
+		if r.makingRoom[s.Name] = true; !silent {
+			r.Pending[s.Name] = "waiting for instances on " + host + " to stop, to make room"
+		}
 	}
-	// Reserve the room, so that no other placement of this round takes it.
-	r.free[host].take(s.Name, s)
-	r.makingRoom[s.Name] = true
-	if silent {
-		return ""
-	}
-	return "waiting for instances on " + host + " to stop, to make room"
+	return r.makingRoom[s.Name]
 }
 
 // drainForRoom drains the instances in the way of a service's next one. It returns their
@@ -148,8 +144,7 @@ func (r *round) roomWithout(host string, gone []state.Instance) *Room {
 	if !known {
 		return nil
 	}
-	room := *now
-	room.Instances = maps.Clone(room.Instances)
+	room := now.clone()
 	for _, i := range gone {
 		room.hold(r.Cluster.ProjectOf(i.Service), -memoryOf(r.Cluster, i))
 		room.Instances[i.Service]--
@@ -162,7 +157,7 @@ func (r *round) roomWithout(host string, gone []state.Instance) *Room {
 	for _, i := range parkedOn(r.Cluster, host) {
 		room.hold(r.Cluster.ProjectOf(i.Service), -memoryOf(r.Cluster, i))
 	}
-	return &room
+	return room
 }
 
 // fitsInTheEnd reports whether replacing all outdated instances would leave a service with as
@@ -214,7 +209,7 @@ func (r *round) replaceable(s state.Service, i state.Instance) (unfit string, di
 	if s.Global {
 		why = i.Host + " " + r.roomWithout(i.Host, []state.Instance{i}).lacks(s, "")
 	}
-	r.blocked[s.Name] = s
+	r.block(s)
 	return fmt.Sprintf("%s keeps running, because its replacement would not fit: %s", i.Name, why), false
 }
 
