@@ -145,12 +145,12 @@ func (f FileCopy) Name() string { return fmt.Sprintf("%s-%o-%d-%d", f.ID, f.Mode
 
 // File returns the file with the given name. The receiver may be nil.
 func (in *Inputs) File(name string) (InputFile, bool) {
-	for _, f := range in.orZero().Files {
-		if f.Name == name {
-			return f, true
-		}
+	files := in.orZero().Files
+	at, found := slices.BinarySearchFunc(files, name, func(f InputFile, name string) int { return strings.Compare(f.Name, name) })
+	if !found {
+		return InputFile{}, false
 	}
-	return InputFile{}, false
+	return files[at], true
 }
 
 func (in *Inputs) orZero() Inputs {

@@ -26,12 +26,22 @@ func directoriesOf(spec state.Spec) []state.InputFile {
 
 // rootOf returns the outermost stored directory that contains a file, or "".
 func (h *Host) rootOf(dirs []state.InputFile, name string) string {
-	for _, d := range dirs {
-		if within(h.path(name), h.path(d.Name)) {
-			return d.Name
+	first := len(dirs)
+	find := func(name string) {
+		if at, ok := slices.BinarySearchFunc(dirs, name, func(d state.InputFile, name string) int { return strings.Compare(d.Name, name) }); ok {
+			first = min(first, at)
 		}
 	}
-	return ""
+	for path, last := h.path(name), ""; path != last; path, last = filepath.Dir(path), path {
+		find(path)
+		if relative, err := filepath.Rel(h.dir, path); err == nil {
+			find(relative)
+		}
+	}
+	if first == len(dirs) {
+		return ""
+	}
+	return dirs[first].Name
 }
 
 // list returns the paths of the files and subdirectories below a directory. What cannot be read is
@@ -118,10 +128,7 @@ func (h *Host) editDirectories(v view, spec state.Spec, r record) {
 // addDirectories merges a client's directories into a view that has the client's files. It removes
 // the files that the client lacks and may remove; the others stay, as files that are not sent do.
 func (h *Host) addDirectories(v view, b state.Bundle, directories []state.BundleFile, mayRemove func(name string) bool) {
-	sent := map[string]bool{}
-	for _, f := range b.Files {
-		sent[h.path(f.Name)] = true
-	}
+	sent := h.sentPaths(&b)
 	for _, d := range directories {
 		sent[h.path(d.Name)] = true
 		h.putDirectory(v, d)
@@ -160,10 +167,10 @@ func (h *Host) checkOutgrown(c state.Cluster, b state.Bundle, in state.Inputs) e
 	if b.Checkout == nil || !c.Supports(stateformat.Checkouts) {
 		return nil
 	}
+	sent := h.sentPaths(&b)
 	for _, f := range slices.Concat(in.Directories, in.Files) {
-		sent := slices.ContainsFunc(b.Files, func(sent state.BundleFile) bool { return sent.Name == f.Name })
 		own := b.Checkout.Mounts[f.Name]
-		if own.HasContent() && !sent && !h.sendsDirectory(&b, h.path(f.Name)) && own != compose.Fingerprint(h.path(f.Name)) {
+		if own.HasContent() && !sent[h.path(f.Name)] && !h.sendsDirectory(&b, h.path(f.Name)) && own != compose.Fingerprint(h.path(f.Name)) {
 			return fmt.Errorf("your copy of %s cannot be sent, and differs from the cluster's; "+
 				"copy it to %s on every host, and set x-local: true", f.Name, h.path(f.Name))
 		}

@@ -88,8 +88,9 @@ func (h *Host) Follow(c state.Cluster) (conflicts []string, err error) {
 	if r.Revision != c.Spec.Revision || r.Deferred {
 		errs = append(errs, f.followDirectories())
 	}
+	sorted := slices.Sorted(slices.Values(names))
 	for name, was := range r.Files {
-		if !slices.Contains(names, name) {
+		if _, tracked := slices.BinarySearch(sorted, name); !tracked {
 			errs = append(errs, f.retire(name, was))
 		}
 	}

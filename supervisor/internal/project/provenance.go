@@ -90,6 +90,10 @@ type tracer struct {
 	// bundle is nil if no client sent anything. place is where the change comes from.
 	bundle *state.Bundle
 	place  string
+	// paths is the set of the paths of the bundle's files.
+	paths map[string]bool
+	// slots maps the name of a file to its slots in the active revision's provenance.
+	slots map[string][]slot
 
 	next map[string]state.Provenance
 	// dotEnv has the provenance of the cluster's variables in .env.
@@ -109,6 +113,13 @@ func (h *Host) newTracer(c state.Cluster, r record, base view, b *state.Bundle, 
 	t := &tracer{
 		Host: h, cluster: c, record: r, base: maps.Clone(base), bundle: b, place: unknownPlace, identify: identify,
 		next: map[string]state.Provenance{}, dotEnv: map[string]state.Provenance{}, fragments: map[slot]bool{},
+		paths: h.sentPaths(b), slots: map[string][]slot{},
+	}
+	if in := c.Spec.Inputs; in != nil {
+		for key := range in.Provenance {
+			variable, file, _ := strings.Cut(key, "=")
+			t.slots[file] = append(t.slots[file], slot{variable, file})
+		}
 	}
 	switch {
 	case b == nil, b.Checkout != nil && resolved(b.Checkout.Dir) == resolved(h.dir):
@@ -263,11 +274,9 @@ func (t *tracer) fileProvenance(name string, kind state.InputKind) map[slot]stat
 		active = t.valuesOf(name, kind, append([]byte{}, stored.Data...))
 	}
 	slots := slices.Concat(slices.Collect(maps.Keys(active)), slices.Collect(maps.Keys(now)))
-	if in := t.cluster.Spec.Inputs; in != nil {
-		for key := range in.Provenance {
-			if variable, file, _ := strings.Cut(key, "="); file == name && (variable != "") == (kind == state.InputEnv) {
-				slots = append(slots, slot{variable, file})
-			}
+	for _, s := range t.slots[name] {
+		if (s.variable != "") == (kind == state.InputEnv) {
+			slots = append(slots, s)
 		}
 	}
 	all, byHand := map[slot]state.Provenance{}, isStored && t.editedOnHost(stored)
@@ -284,10 +293,7 @@ func (t *tracer) mayRemove(name string) bool {
 	return t.overwrites(t.bundle, name) || t.knows(s, t.fileProvenance(name, state.InputMount)[s])
 }
 
-func (t *tracer) sent(name string) bool {
-	return t.bundle != nil &&
-		slices.ContainsFunc(t.bundle.Files, func(f state.BundleFile) bool { return t.path(f.Name) == t.path(name) })
-}
+func (t *tracer) sent(name string) bool { return t.paths[t.path(name)] }
 
 // traceFile follows a file of the next revision. root is the stored directory that contains it, if any.
 func (t *tracer) traceFile(f state.InputFile, root string) {

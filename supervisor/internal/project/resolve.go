@@ -227,13 +227,24 @@ func (h *Host) addBundle(s *sources, b state.Bundle, active state.Spec, r record
 	return nil
 }
 
+// sentPaths returns the set of the paths of a bundle's files. The bundle may be nil.
+func (h *Host) sentPaths(b *state.Bundle) map[string]bool {
+	sent := map[string]bool{}
+	if b != nil {
+		for _, f := range b.Files {
+			sent[h.path(f.Name)] = true
+		}
+	}
+	return sent
+}
+
 // unsent returns a warning about the files that did not come from the client.
 func (h *Host) unsent(b state.Bundle, in state.Inputs) (warnings []string, err error) {
 	var taken, unseen, kept []string
+	sent := h.sentPaths(&b)
 	for _, f := range in.Files {
 		is := func(name string) bool { return h.path(name) == h.path(f.Name) }
-		sent := slices.ContainsFunc(b.Files, func(sent state.BundleFile) bool { return is(sent.Name) })
-		if sent || f.Kind == state.InputSeed || f.Kind == state.InputKey || filepath.IsAbs(f.Name) || slices.ContainsFunc(h.file.Overrides, is) {
+		if sent[h.path(f.Name)] || f.Kind == state.InputSeed || f.Kind == state.InputKey || filepath.IsAbs(f.Name) || slices.ContainsFunc(h.file.Overrides, is) {
 			continue
 		}
 		if root := h.rootOf(in.Directories, f.Name); root != "" && f.Kind == state.InputMount {

@@ -56,8 +56,9 @@ func (v view) ReadDir(name string) ([]fs.DirEntry, error) {
 		_, replaced := v[path.Join("/", name, e.Name())]
 		return replaced
 	})
+	prefix := "/" + name + "/"
 	for at, f := range v {
-		if f != nil && path.Dir(at) == "/"+name {
+		if base, below := strings.CutPrefix(at, prefix); below && f != nil && !strings.Contains(base, "/") {
 			named := *f
 			named.Name = at
 			entries = append(entries, fs.FileInfoToDirEntry(fileInfo{named}))
