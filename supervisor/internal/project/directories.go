@@ -26,22 +26,19 @@ func directoriesOf(spec state.Spec) []state.InputFile {
 
 // rootOf returns the outermost stored directory that contains a file, or "".
 func (h *Host) rootOf(dirs []state.InputFile, name string) string {
-	first := len(dirs)
-	find := func(name string) {
-		if at, ok := slices.BinarySearchFunc(dirs, name, func(d state.InputFile, name string) int { return strings.Compare(d.Name, name) }); ok {
-			first = min(first, at)
+	// This runs for every file, so the loop only compares the names, which are clean.
+	path := h.path(name)
+	relative := h.name(path)
+	contains := func(dir, name string) bool {
+		rest, ok := strings.CutPrefix(name, dir)
+		return ok && (rest == "" || rest[0] == '/' || dir == "/")
+	}
+	for n := range dirs {
+		if dir := dirs[n].Name; contains(dir, path) || contains(dir, relative) || dir == "." && !filepath.IsAbs(relative) {
+			return dir
 		}
 	}
-	for path, last := h.path(name), ""; path != last; path, last = filepath.Dir(path), path {
-		find(path)
-		if relative, err := filepath.Rel(h.dir, path); err == nil {
-			find(relative)
-		}
-	}
-	if first == len(dirs) {
-		return ""
-	}
-	return dirs[first].Name
+	return ""
 }
 
 // list returns the paths of the files and subdirectories below a directory. What cannot be read is
