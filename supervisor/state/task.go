@@ -206,15 +206,8 @@ func (c Cluster) TaskResultOf(id string) (TaskResult, bool) {
 }
 
 func (cmd BeginTask) apply(ch *change) error {
-	h, err := ch.permanentHost(cmd.Host)
-	if err != nil {
+	if err := cmd.checkHost(ch); err != nil {
 		return err
-	}
-	if h.IsLost() {
-		return refuse("host %s is lost", h.Name)
-	}
-	if h.HasLeftover(ch.Scope()) {
-		return errLeftover(h, ch.Scope())
 	}
 	if t, busy := ch.taskOn(cmd.Service); busy && !(cmd.Kind == TaskRecover && ch.strandedSwap(t)) {
 		return refuse("a %s of %s is in progress (%s)", t.Kind, t.Service, t.ID)
@@ -263,6 +256,20 @@ func (cmd BeginTask) apply(ch *change) error {
 	ch.Tasks = ch.Tasks.Put(t.Service, t)
 	if t.Kind == TaskRestore && !isRestoreCheck(t.To) {
 		ch.event(ch.withSwapTarget(t.restoreBegun()))
+	}
+	return nil
+}
+
+// checkHost rejects a host that cannot run a task of the view's project.
+func (cmd BeginTask) checkHost(ch *change) error {
+	h, err := ch.permanentHost(cmd.Host)
+	switch {
+	case err != nil:
+		return err
+	case h.IsLost():
+		return refuse("host %s is lost", h.Name)
+	case h.HasLeftover(ch.Scope()):
+		return errLeftover(h, ch.Scope())
 	}
 	return nil
 }
