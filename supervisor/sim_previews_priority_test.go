@@ -15,6 +15,7 @@ import (
 //
 //   - priority: exactly the containers of previews have the lowest CPU weight and the highest OOM score.
 //   - fresh-start: no container finds the data of an earlier project that was removed with its data.
+//   - migrates-again: if a preview's data is replaced or dropped, its migrations are due again.
 //   - removal-ends: a preview's removal waits for no lost host, and that host cleans up when it returns.
 
 func (w *world) checkPriority(l agent.Launch) {
@@ -32,6 +33,36 @@ func (w *world) checkLeftoversEnd(c state.Cluster) {
 				w.owe("removal-ends", "leftover "+l.Project+" "+name, stallLimit, func() string { return name + " still has " + l.Project })
 			}
 		}
+	}
+}
+
+// checkPreviewMigrations expects another run of the migrations of each preview whose data a command has
+// replaced or dropped. The caller must hold the guard.
+func (w *world) checkPreviewMigrations(before, after state.Cluster, cmd state.Command) {
+	replaced := map[string]bool{}
+	switch cmd := cmd.(type) {
+	case state.FinishTask:
+		r, _ := after.TaskResultOf(cmd.ID)
+		live := r.To == "" || strings.HasPrefix(r.To, "service:")
+		replaced[projectIn(cmd.Service)] = r.Error == "" && (r.Kind == state.TaskRecover || r.Kind == state.TaskRestore && live)
+	case state.RemoveHost:
+		for home := range before.Homes.Values() {
+			replaced[projectIn(home.Service)] = replaced[projectIn(home.Service)] || home.Host == cmd.Name
+		}
+	default:
+		return
+	}
+	for name, s := range after.Services() {
+		scale, _ := after.Scales.Get(name)
+		if !replaced[s.Project] || !after.InPreview(name) || !isMigration(s) || scale.Desired == 0 || scale.Stopped() {
+			continue
+		}
+		if after.Completed(name) {
+			w.fail("migrates-again", "%s is not due after %s", name, short(cmd))
+		}
+		run := w.completed[name]
+		run.rerun = true
+		w.completed[name] = run
 	}
 }
 
