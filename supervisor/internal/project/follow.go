@@ -161,11 +161,19 @@ func (f *follower) follow(name string) error {
 		return err
 	}
 	err := writeFile(path, want.Data, hostPermissions(want, disk))
-	e.stamp = readDisk(path).stamp
-	if err == nil {
+	if err != nil {
+		e.stamp = readDisk(path).stamp
+	} else {
+		e.stamp = writtenStamp(path, want.Data)
 		e.Stored, e.Written, e.Created = true, true, e.Created || !disk.exists()
 	}
 	return err
+}
+
+// writtenStamp returns the stamp of a file that the daemon has just written. An edit may have followed the
+// write already, and must differ from the stamp.
+func writtenStamp(path string, data []byte) stamp {
+	return stamp{Sum: checksum(data), Perm: readDisk(path).Perm}
 }
 
 // preserve moves a file aside if its content would be lost.
@@ -313,7 +321,7 @@ func (h *Host) Edits(c state.Cluster) (string, error) {
 			if err := writeFile(path, want.Data, hostPermissions(want, diskFile{stamp: was.stamp})); err != nil {
 				return "", fmt.Errorf("restore %s: %w", path, err)
 			}
-			was.stamp, was.Stored, was.Written = readDisk(path).stamp, true, true
+			was.stamp, was.Stored, was.Written = writtenStamp(path, want.Data), true, true
 			r.Files = maps.Clone(r.Files)
 			r.Files[name] = was
 			if err := h.save(r); err != nil {
