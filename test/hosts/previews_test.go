@@ -115,9 +115,12 @@ func TestPreviews(t *testing.T) {
 			return leader.Exec(s.Context(), "supervisord", "projects", "remove", fmt.Sprint("pr-", n), "--yes", "--detach")
 		}))
 	}
-	if out := s.exec(leader, "supervisord", "projects"); strings.Count(out, absent.Name) <= *previewCount {
-		t.Errorf("not every removal waits for %s:\n%s", absent.Name, out)
-	}
+	s.eventually("the removals finish without "+absent.Name, projectWait, func() string {
+		if out := s.exec(leader, "supervisord", "projects"); strings.Contains(out, "pr-") {
+			return out
+		}
+		return ""
+	})
 	s.must(absent.PowerOn(s.Context()))
 	s.awaitNoTrace("pr-")
 	s.eventually("production is healthy, and nothing else runs", projectWait, s.healthy(s.Hosts...))
