@@ -151,6 +151,8 @@ type Ingress struct {
 	// Once all near servers are, requests also go to the others. 0 disables the
 	// preference, and nil means DefaultZoneLimit.
 	ZoneLimit *int `json:"zone_limit,omitempty"`
+	// IdleIgnore selects requests that do not count as activity of a site that may sleep. It may be nil.
+	IdleIgnore *IdleIgnore `json:"idle_ignore,omitempty"`
 	Access
 	Part
 	Own

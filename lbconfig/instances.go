@@ -50,6 +50,9 @@ func Instances(c Config) []byte {
 		}
 		if site.Sleep.Timeout > 0 {
 			list(c.sleepEntry(site), nil)
+			for _, rule := range sleepRules(site) {
+				list(rule, nil)
+			}
 		}
 	}
 	// So do the direct routes.

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -21,16 +22,51 @@ type Sleep struct {
 	Hold bool
 	// Healthy makes nginx respond to the health path meanwhile with 200 instead of 503.
 	Healthy bool
+	// PerInstance makes held requests wait until a server has fewer requests in flight, so that some
+	// are left for the servers that are still starting. 0 releases all of them to the first server.
+	PerInstance int
+}
+
+// IdleIgnore selects GET and HEAD requests that neither wake a site nor keep it awake. While the site
+// sleeps, nginx responds to them as it does to the health path.
+type IdleIgnore struct {
+	// Paths match exactly, or as a prefix if they end in "*". A browser's navigation still counts.
+	Paths []string `json:"paths,omitempty"`
+	// UserAgents match any part of the User-Agent header, regardless of case.
+	UserAgents []string `json:"user_agents,omitempty"`
+}
+
+func (i *IdleIgnore) validate(p *problems) {
+	if i == nil {
+		return
+	}
+	const most, longest = 100, 256
+	if len(i.Paths)+len(i.UserAgents) > most {
+		p.add("idle_ignore", "has more than %d paths and user agents", most)
+	}
+	for _, path := range i.Paths {
+		if !strings.HasPrefix(path, "/") || len(path) > longest || strings.ContainsAny(strings.TrimSuffix(path, "*"), "*?") {
+			p.add("idle_ignore.paths", "%q is not a path such as /robots.txt or /feeds/*, without a query", path)
+		}
+	}
+	for _, agent := range i.UserAgents {
+		if strings.TrimSpace(agent) == "" || len(agent) > longest || strings.Contains(agent, "*") {
+			p.add("idle_ignore.user_agents", "%q is not a part of a user agent, such as UptimeRobot, without wildcards", agent)
+		}
+	}
 }
 
 // SiteActivity is the status server's report on a site that may sleep.
 type SiteActivity struct {
-	// Requests rises with every request that needs a server, except for requests to the health path.
+	// Requests rises with every request that needs a server, except for requests to the health path
+	// and those of Ingress.IdleIgnore.
 	Requests uint64 `json:"requests"`
 	// Open is the number of requests in flight to the servers, including requests to the health path.
 	Open int `json:"open"`
-	// Waiting reports whether a request is being held.
+	// Waiting reports whether a request is being held, or has given up before the site was woken.
 	Waiting bool `json:"waiting"`
+	// Held is the number of requests that are being held.
+	Held int `json:"held,omitempty"`
 	// Conflict reports that nginx cannot hold the site's requests, because it might have to
 	// replace the operator's access_by_lua handler.
 	Conflict bool `json:"conflict"`
@@ -59,6 +95,27 @@ func (c Config) sleepEntry(s Site) string {
 		path, query, _ = strings.Cut(s.Ingress.Health.Path, "?")
 	}
 	return fmt.Sprintf("_sleep.%s.%d.%x.%x.%s", mode, s.Sleep.Timeout.Milliseconds(), decoded(path), query, s.Service)
+}
+
+// sleepRules returns the names under which the instance list has a site's further sleep settings.
+func sleepRules(s Site) (names []string) {
+	add := func(kind, value string) { names = append(names, fmt.Sprintf("_rule.%s.%x.%s", kind, value, s.Service)) }
+	if s.Sleep.PerInstance > 0 {
+		add("limit", strconv.Itoa(s.Sleep.PerInstance))
+	}
+	if ignore := s.Ingress.IdleIgnore; ignore != nil {
+		for _, path := range ignore.Paths {
+			if prefix, ok := strings.CutSuffix(path, "*"); ok {
+				add("prefix", decoded(prefix))
+			} else {
+				add("path", decoded(path))
+			}
+		}
+		for _, agent := range ignore.UserAgents {
+			add("agent", agent)
+		}
+	}
+	return names
 }
 
 var (

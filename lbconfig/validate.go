@@ -233,6 +233,7 @@ func (i Ingress) validate(p *problems) {
 	if i.SlowStart != 0 && (i.StickyCookie != "" || i.Balance == BalanceIPHash) {
 		p.add("slow_start", "cannot be combined with sticky or ip_hash: each step would move clients to other instances")
 	}
+	i.IdleIgnore.validate(p)
 	i.validateTLS(p)
 	i.validateAccess(p)
 	i.validatePaths(p)

@@ -27,7 +27,17 @@ local function unhex(text)
     end))
 end
 
--- attach reads the sites named "_sleep.MODE.TIMEOUT.HEALTH_PATH.HEALTH_QUERY.NAME" of a list.
+local function add_rule(sleep, kind, value)
+    if kind == "limit" then
+        sleep.limit = tonumber(value)
+        return
+    end
+    sleep.ignored = sleep.ignored or { path = {}, prefix = {}, agent = {} }
+    table.insert(sleep.ignored[kind] or {}, kind == "agent" and value:lower() or value)
+end
+
+-- attach reads the sites named "_sleep.MODE.TIMEOUT.HEALTH_PATH.HEALTH_QUERY.NAME" and
+-- "_rule.KIND.VALUE.NAME" of a list.
 function M.attach(all)
     for entry in pairs(all) do
         local mode, timeout, path, query, name = entry:match("^_sleep%.(%l+)%.(%d+)%.(%x*)%.(%x*)%.(.+)$")
@@ -36,19 +46,63 @@ function M.attach(all)
                 name = name, mode = mode, timeout = tonumber(timeout) / 1000,
                 path = path ~= "" and unhex(path), query = query ~= "" and unhex(query),
                 requests = "requests " .. name, waiting = "waiting " .. name,
+                -- The time of the first request that has found the site asleep and reported as healthy.
+                wanted = "wanted " .. name,
             }
+            if mode ~= "healthy" then
+                shared:delete(all[name].sleep.wanted)
+            end
+        end
+    end
+    for entry in pairs(all) do
+        local kind, value, name = entry:match("^_rule%.(%l+)%.(%x+)%.(.+)$")
+        if name and all[name] and all[name].sleep then
+            add_rule(all[name].sleep, kind, unhex(value))
         end
     end
 end
 
--- is_check reports whether the request comes from a monitor. The health path may also be a
--- page that people visit, such as /login.
+local function is_ignored_path(sleep)
+    local uri = ngx.var.uri
+    if uri == sleep.path and (not sleep.query or ngx.var.args == sleep.query) then
+        return true
+    elseif not sleep.ignored then
+        return false
+    end
+    for _, path in ipairs(sleep.ignored.path) do
+        if uri == path then
+            return true
+        end
+    end
+    for _, prefix in ipairs(sleep.ignored.prefix) do
+        if uri:sub(1, #prefix) == prefix then
+            return true
+        end
+    end
+    return false
+end
+
+local function is_ignored_agent(sleep)
+    if not sleep.ignored then
+        return false
+    end
+    local agent = (ngx.var.http_user_agent or ""):lower()
+    for _, part in ipairs(sleep.ignored.agent) do
+        if agent:find(part, 1, true) then
+            return true
+        end
+    end
+    return false
+end
+
+-- is_check reports whether the request comes from a monitor or a crawler. An ignored path may
+-- also be a page that people visit, such as /login.
 local function is_check(sleep)
-    if not sleep.path or ngx.var.uri ~= sleep.path or sleep.query and ngx.var.args ~= sleep.query then
+    if not (is_ignored_path(sleep) and ngx.var.http_sec_fetch_mode ~= "navigate" or is_ignored_agent(sleep)) then
         return false
     end
     local method = ngx.req.get_method()
-    return (method == "GET" or method == "HEAD") and ngx.var.http_sec_fetch_mode ~= "navigate"
+    return method == "GET" or method == "HEAD"
 end
 
 local function count(sleep)
@@ -77,6 +131,30 @@ local function holds(site)
     return mode == "healthy" or mode == "unhealthy"
 end
 
+local function in_flight(s)
+    return (instances:get(s.address) or 0) + (s.peer ~= s and instances:get(s.peer.address) or 0)
+end
+
+-- crowded reports whether more instances are starting, and the ready ones have no free capacity.
+local function crowded(site)
+    local limit = site and site.sleep and #site.servers > 0 and site.sleep.limit
+    if not limit then
+        return false
+    end
+    for _, s in ipairs(site.servers) do
+        if in_flight(s) < limit then
+            return false
+        end
+    end
+    return true
+end
+
+-- is_healthy reports whether a sleeping site can be expected to wake. The mode alone is not enough,
+-- because it does not change while the daemon is down or has no leader.
+local function is_healthy(sleep)
+    return sleep.mode == "healthy" and ngx.now() - (shared:get(sleep.wanted) or ngx.now()) < sleep.timeout
+end
+
 -- notify makes the daemon poll now. Otherwise it finds the request within a second.
 local function notify()
     local socket = ngx.socket.tcp()
@@ -101,19 +179,33 @@ local function reserve(prefix, limit, timeout)
     end
 end
 
--- wait holds a request within the limits, and returns the site's latest entry.
-local function wait(site)
+-- wait holds a request within the limits, and returns the site's latest entry. If watched is set,
+-- the location detects clients that hang up.
+local function wait(site, watched)
     local sleep, began = site.sleep, ngx.now()
+    if sleep.mode == "healthy" then
+        shared:add(sleep.wanted, began)
+    end
     local site_slot = reserve("slot " .. sleep.name .. " ", PER_SITE, sleep.timeout)
     if not site_slot then
         return site
     end
     local host_slot, position = reserve("slot ", PER_HOST, sleep.timeout)
     if host_slot then
-        while holds(site) and ngx.now() - began < sleep.timeout do
-            if shared:add(sleep.waiting, true, 1) and daemon_host then
+        if watched then
+            ngx.on_abort(function()
+                shared:delete(host_slot)
+                shared:delete(site_slot)
+                ngx.exit(499)
+            end)
+        end
+        -- With a limit, each request may call for another instance.
+        local counts = sleep.limit
+        while (holds(site) or crowded(site)) and ngx.now() - began < sleep.timeout do
+            if (shared:add(sleep.waiting, true, 1) or counts) and daemon_host then
                 notify()
             end
+            counts = false
             -- Workers cannot signal each other. Polling slows down as the wait and the queue grow.
             ngx.sleep(math.min(0.1, 0.004 + (ngx.now() - began) / 100 + position / 10000))
             site = find(sleep.name)
@@ -123,19 +215,21 @@ local function wait(site)
     shared:delete(site_slot)
     if not holds(site) then
         shared:delete(sleep.waiting)
+        shared:delete(sleep.wanted)
     end
     return site
 end
 
 -- await returns a site's entry once it has an instance, or nil if the request cannot wait.
 -- It does not return if it responds to a monitor.
-local function await(site)
+local function await(site, watched)
     if holds(site) and not ngx.is_subrequest then
         if not is_check(site.sleep) then
-            site = wait(site)
-        elseif site.sleep.mode == "healthy" then
+            site = wait(site, watched)
+        elseif is_healthy(site.sleep) then
             ngx.status = ngx.HTTP_OK
             ngx.header["Content-Type"], ngx.header["Cache-Control"] = "text/plain", "no-store"
+            ngx.header["X-Robots-Tag"] = "noindex"
             ngx.say("asleep")
             return ngx.exit(ngx.HTTP_OK)
         end
@@ -145,7 +239,7 @@ end
 
 -- hold handles nginx's own 502. The suffix is that of the site's named locations.
 function M.hold(name, suffix)
-    if ngx.var.supervisord_missing == name and await(find(name)) then
+    if ngx.var.supervisord_missing == name and await(find(name), true) then
         ngx.var.supervisord_missing = ""
         return ngx.exec("@resume" .. suffix)
     end
@@ -166,6 +260,14 @@ function M.hold_in_place(name)
     return ngx.exit(ngx.DECLINED)
 end
 
+local function count_held(sleep)
+    local held = 0
+    for n = 1, PER_SITE do
+        held = held + (shared:get("slot " .. sleep.name .. " " .. n) and 1 or 0)
+    end
+    return held
+end
+
 -- report responds with the activity of the sites in a list, as JSON.
 function M.report(all)
     local entries = {}
@@ -174,10 +276,11 @@ function M.report(all)
         if sleep then
             local open = 0
             for _, s in ipairs(site.servers) do
-                open = open + (instances:get(s.address) or 0) + (s.peer ~= s and instances:get(s.peer.address) or 0)
+                open = open + in_flight(s)
             end
-            entries[#entries + 1] = string.format('"%s":{"requests":%d,"open":%d,"waiting":%s,"conflict":%s}',
-                name, shared:get(sleep.requests) or 0, open, shared:get(sleep.waiting) ~= nil, sleep.mode == "conflict")
+            local waiting = shared:get(sleep.waiting) ~= nil or sleep.mode == "healthy" and shared:get(sleep.wanted) ~= nil
+            entries[#entries + 1] = string.format('"%s":{"requests":%d,"open":%d,"waiting":%s,"held":%d,"conflict":%s}',
+                name, shared:get(sleep.requests) or 0, open, waiting, waiting and count_held(sleep) or 0, sleep.mode == "conflict")
         end
     end
     ngx.say("{", table.concat(entries, ","), "}")

@@ -12,7 +12,7 @@ import (
 // Sites returns a host's load balancer configuration for a state and a cluster
 // time: every service with an ingress, with its ready instances on all hosts.
 // The generation is the state's index. next is when slow start next changes the
-// weights, or zero if it does not.
+// weights or a wake times out, or zero if neither happens.
 func Sites(c state.Cluster, listen []string, status string, now time.Time) (cfg lbconfig.Config, next time.Time) {
 	cfg = lbconfig.Config{Generation: c.Index, Listen: listen, Status: status}
 	cfg.Frontend = c.Spec.Nginx.Frontend
@@ -25,13 +25,16 @@ func Sites(c state.Cluster, listen []string, status string, now time.Time) (cfg 
 			continue
 		}
 		servers, at := serversOf(c.In(s.Project), s, now)
-		if !at.IsZero() && (next.IsZero() || at.Before(next)) {
-			next = at
+		sleep, until := sleepOf(c, s, len(servers) > 0, now)
+		for _, at := range []time.Time{at, until} {
+			if !at.IsZero() && (next.IsZero() || at.Before(next)) {
+				next = at
+			}
 		}
 		scale, _ := c.Scales.Get(name)
 		cfg.Sites = append(cfg.Sites, lbconfig.Site{
 			Service: name, Ingress: *s.Ingress, Servers: servers, Closed: s.Ingress.Maintenance.On || scale.Stopped(),
-			Project: s.Project, Sleep: sleepOf(c, s, len(servers) > 0),
+			Project: s.Project, Sleep: sleep,
 		})
 	}
 	return cfg, next
@@ -50,13 +53,45 @@ func previewDomains(c state.Cluster) (domains []string) {
 	return domains
 }
 
-// sleepOf returns the sleep settings of a service's site.
-func sleepOf(c state.Cluster, s state.Service, hasServers bool) lbconfig.Sleep {
+// sleepOf returns the sleep settings of a service's site. until is when they change with time, or zero.
+func sleepOf(c state.Cluster, s state.Service, hasServers bool, now time.Time) (sleep lbconfig.Sleep, until time.Time) {
 	if !c.MaySleep(s.Name) {
-		return lbconfig.Sleep{}
+		return sleep, until
 	}
-	hold := !hasServers && c.HoldsRequests(s.Name)
-	return lbconfig.Sleep{Timeout: s.StartTimeout(), Hold: hold, Healthy: hold && !c.WakeFailed(s.Name)}
+	sleep = lbconfig.Sleep{Timeout: s.StartTimeout(), Hold: !hasServers && c.HoldsRequests(s.Name)}
+	last, asleep := c.SleepOf(s.Name)
+	deadline := last.Since.Add(sleep.Timeout)
+	inTime := asleep || now.Before(deadline)
+	sleep.Healthy = sleep.Hold && inTime && !c.WakeFailed(s.Name) && !lacksData(c.In(s.Project), s, last)
+	if inTime && (sleep.Hold || isStarting(c, s.Name)) {
+		sleep.PerInstance = s.InFlightLimit()
+		if !asleep {
+			until = deadline
+		}
+	}
+	return sleep, until
+}
+
+// lacksData reports whether a service, or another that sleeps with it, has its data on a lost host.
+func lacksData(c state.Cluster, s state.Service, last state.Sleep) bool {
+	for name, other := range c.Spec.Services {
+		if name != s.Name && !(last.Project && c.Asleep(name)) {
+			continue
+		}
+		if home, _ := c.Hosts.Get(c.HomeOf(other)); home.IsLost() {
+			return true
+		}
+	}
+	return false
+}
+
+func isStarting(c state.Cluster, service string) bool {
+	for i := range c.Replicas(service) {
+		if i.Phase == state.Assigned || i.Phase == state.Starting {
+			return true
+		}
+	}
+	return false
 }
 
 // backendsOf returns the instances that may serve a service's site: its own, and those of

@@ -36,6 +36,7 @@ type ingress struct {
 //	timeouts: {connect: 2s, read: 60s, send: 60s, websocket: 1h}
 //	static: [{path: /assets/, max_age: 1h, ignore_cookies: true}]
 //	slow_start: 30s
+//	idle_ignore: {paths: [/robots.txt], user_agents: [UptimeRobot]}
 //	drain: 10s
 //	tls: auto
 //	hsts: 8760h
@@ -91,6 +92,7 @@ func readIngress(r *report, p place, v *value, own ownFiles) *ingress {
 		}}.check,
 		"files": own.directories(&in.Own.Files),
 
+		"idle_ignore":      readIdleIgnore(&in.Ingress),
 		"strip_prefix":     into(&in.StripPrefix, readBool),
 		"canonical_host":   into(&in.Canonical, readText),
 		"request_headers":  readHeaders(&in.RequestHeaders),

@@ -183,12 +183,13 @@ func checkParking(r *report, p place, s state.Service) {
 // name, unless the name is a stable address, which skips parked instances.
 // Docker's DNS still resolves to paused containers, which do not respond.
 func checkParkedNames(b *builder, spec state.Spec) {
+	callers := b.callers(spec)
 	for _, name := range b.serviceNames() {
 		if spec.Services[name].Parking == nil || plan.Balanced(spec, name) {
 			continue
 		}
-		for _, other := range b.serviceNames() {
-			if other != name && connects(spec.Services[other], name) {
+		for _, other := range callers[name] {
+			if other != name {
 				b.path(place{"services", name, "x-autoscale"},
 					"service "+quote(other)+" connects to "+quote(name)+" by name, and without a stable address that name resolves to paused instances",
 					"deploy.endpoint_mode: vip, connections through nginx (x-ingress.hosts), or neither park nor spares")
@@ -196,17 +197,6 @@ func checkParkedNames(b *builder, spec state.Spec) {
 			}
 		}
 	}
-}
-
-// connects reports whether s appears to connect to the named service by name:
-// it depends on the service or uses the name as a host name.
-func connects(s state.Service, name string) bool {
-	if slices.ContainsFunc(s.DependsOn, func(d state.Dependency) bool { return d.Service == name && !d.Completed }) {
-		return true
-	}
-	quoted := regexp.QuoteMeta(name)
-	host := regexp.MustCompile(`(//|@)` + quoted + `([:/]|$)|(^|[=,])` + quoted + `:[0-9]|^\w*(HOST|ADDR|URL|UPSTREAM)\w*=` + quoted + `$`)
-	return slices.ContainsFunc(slices.Concat(s.Container.Environment, s.Container.Command), host.MatchString)
 }
 
 func (b *builder) checkReservations(p place, res state.Resources) {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -38,6 +39,7 @@ func checkIdle(r *report, p place, v *value, policy *autoscale.Policy, idle time
 
 // checkSleep rejects min: 0 if a client could not wake the service, and a metric that could not be read.
 func (b *builder) checkSleep(spec state.Spec) {
+	callers := b.callersOfOwners(spec)
 	for _, name := range b.serviceNames() {
 		s, p := spec.Services[name], place{"services", name, "x-autoscale"}
 		if problem := metricSourceProblem(spec, s); problem != "" {
@@ -46,7 +48,7 @@ func (b *builder) checkSleep(spec state.Spec) {
 		if s.Idle == 0 {
 			continue
 		}
-		switch caller := b.callerOf(spec, name); {
+		switch caller := callers[name]; {
 		case s.Ingress == nil && s.MetricIn() == "":
 			b.path(p.child("min"), "nothing could wake the service", "x-ingress, a metric with command and in, or min: 1")
 		case len(s.Container.Ports) > 0:
@@ -76,16 +78,28 @@ func metricSourceProblem(spec state.Spec, s state.Service) string {
 	return ""
 }
 
-// callerOf returns another service that needs a service or one of its sidecars, or "".
-func (b *builder) callerOf(spec state.Spec, service string) string {
-	members := append(spec.Sidecars(service), spec.Services[service])
-	for _, name := range b.serviceNames() {
-		other := spec.Services[name]
-		for _, member := range members {
-			if name != service && other.SidecarOf() != service && connects(other, member.Name) {
-				return name
+// callersOfOwners maps a service to the first other service that needs it or one of its sidecars.
+func (b *builder) callersOfOwners(spec state.Spec) map[string]string {
+	first := map[string]string{}
+	for name, callers := range b.callers(spec) {
+		owner := cmp.Or(spec.Services[name].SidecarOf(), name)
+		for _, caller := range callers {
+			if caller != owner && spec.Services[caller].SidecarOf() != owner {
+				first[owner] = min(caller, cmp.Or(first[owner], caller))
 			}
 		}
 	}
-	return ""
+	return first
+}
+
+// readIdleIgnore reads x-ingress.idle_ignore. It is no error on a site that never sleeps, because a
+// preview of the same file may.
+func readIdleIgnore(in *lbconfig.Ingress) shape {
+	return func(r *report, p place, v *value) {
+		in.IdleIgnore = &lbconfig.IdleIgnore{}
+		rules{closed: true, known: map[string]shape{
+			"paths":       into(&in.IdleIgnore.Paths, readStrings),
+			"user_agents": into(&in.IdleIgnore.UserAgents, readStrings),
+		}}.check(r, p, v)
+	}
 }

@@ -28,6 +28,13 @@ func TestScaleToZero(t *testing.T) {
 		{web: sleeps + `, ports: ["81"]`, want: "published port"},
 		{web: sleeps, other: "depends_on: [web]", want: "cannot wake it"},
 		{web: sleeps, other: `environment: ["API=http://web:80"]`, want: "cannot wake it"},
+		{web: sleeps, other: `environment: ["PEERS=a:1,web:80"]`, want: "cannot wake it"},
+		{web: sleeps, other: `environment: ["API_HOST=web"]`, want: "cannot wake it"},
+		{web: sleeps, other: `command: [ssh, me@web]`, want: "cannot wake it"},
+		{web: sleeps, other: `environment: ["ROLE=web", "A=http://web.test/web:1", "B=cobweb:80"]`, want: "idle 15m0s"},
+		{web: "x-ingress: {hosts: [web.test], port: 80, idle_ignore: {paths: [robots.txt]}}", want: "is not a path"},
+		{web: "x-ingress: {hosts: [web.test], port: 80, idle_ignore: {user_agents: ['*bot*']}}", want: "without wildcards"},
+		{web: `x-ingress: {hosts: [web.test], port: 80, idle_ignore: {paths: ["/a/*"], user_agents: [bot]}}, x-autoscale: {min: 0, max: 1}`, want: "idle 15m0s"},
 		{web: fmt.Sprintf(queue, "web"), want: "the service itself"},
 		{web: fmt.Sprintf(queue, "redis"), want: `"redis" not found`},
 		{web: fmt.Sprintf(queue, "other"), other: sleeps, want: "may be asleep"},
@@ -44,5 +51,22 @@ func TestScaleToZero(t *testing.T) {
 		if !strings.Contains(got, tc.want) {
 			t.Errorf("%sgot %q, want %q", text, got, tc.want)
 		}
+	}
+}
+
+func TestCheckingSleepingServicesIsLinear(t *testing.T) {
+	allocations := func(minimum int) float64 {
+		text := "services:\n"
+		for n := range 100 {
+			text += fmt.Sprintf("  s%d: {image: web, cpus: 1, x-ingress: {hosts: [s%[1]d.test], port: 80}, x-autoscale: {min: %d, max: 2}}\n", n, minimum)
+		}
+		return testing.AllocsPerRun(1, func() {
+			if _, err := Parse(t.Context(), "/acme/compose.yml", []byte(text), Options{FS: fstest.MapFS{}}); err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+	if sleeping, running := allocations(0), allocations(1); sleeping > 1.2*running {
+		t.Errorf("%.0f allocations with min: 0, and %.0f with min: 1", sleeping, running)
 	}
 }

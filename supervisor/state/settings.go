@@ -154,6 +154,8 @@ func (s Spec) format() int {
 		return stateformat.Previews
 	case s.Maintenance != nil:
 		return stateformat.Maintenance
+	case slices.ContainsFunc(services, Service.ignoresRequests):
+		return stateformat.Previews
 	case slices.ContainsFunc(services, func(s Service) bool { return s.Idle > 0 || s.MetricIn() != "" }):
 		return stateformat.Projects
 	case len(s.TLS.wildcards()) > 0:

@@ -23,6 +23,9 @@ type WakeService struct {
 	Service string `json:"service"`
 	// Why is as in Sleep.
 	Why string `json:"why"`
+	// Held is the number of requests that a host holds for the service. A service with an in_flight
+	// threshold starts enough instances for them. It requires stateformat.Previews.
+	Held int `json:"held,omitempty"`
 }
 
 func (cmd SleepService) apply(ch *change) error {
@@ -74,6 +77,7 @@ func (cmd WakeService) apply(ch *change) error {
 		return err
 	}
 	ch.wake(cmd.Service, cmd.Why)
+	ch.scaleForHeld(cmd.Service, cmd.Held)
 	return nil
 }
 

@@ -124,6 +124,9 @@ func spec(e state.Event) string {
 		if e.Decision != nil {
 			return e.Decision.Sentence(e.Service)
 		}
+		if e.Reason != "" {
+			return fmt.Sprintf("%s scales from %d to %d: %s", e.Service, e.Was, e.Count, e.Reason)
+		}
 		return fmt.Sprintf("%s scales from %d to %d", e.Service, e.Was, e.Count)
 	case state.EventHeld:
 		if e.By == "" {

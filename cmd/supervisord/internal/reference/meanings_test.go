@@ -107,6 +107,8 @@ func meanings() map[string]string {
 		"x-ingress.static[].max_age":        "how long clients may cache the responses",
 		"x-ingress.static[].ignore_cookies": "also cache responses to requests with cookies; use only if they are the same for all users",
 		"x-ingress.zone_limit":              "requests in flight per instance above which nginx also uses other zones; 0 ignores zones (default: 4)",
+		"x-ingress.idle_ignore.paths":       "paths whose `GET` and `HEAD` requests neither wake a sleeping site nor keep it awake; a final `*` matches any rest",
+		"x-ingress.idle_ignore.user_agents": "parts of `User-Agent`, in any case, whose `GET` and `HEAD` requests neither wake a sleeping site nor keep it awake",
 		"x-ingress.slow_start":              "time over which a new instance ramps up to its full share of requests (default: none)",
 		"x-ingress.drain":                   fmt.Sprintf("time a stopping instance has to finish in-flight requests (default %s)", state.DefaultDrain),
 		"x-ingress.tls":                     "`auto` obtains a certificate, `manual` uses one that you import (default: off)",

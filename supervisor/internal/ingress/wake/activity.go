@@ -71,7 +71,7 @@ func (w *Waker) Obstacle() string {
 // findings is the result of a poll. Its fields are as in Waker and Waker.Quiet.
 type findings struct {
 	quiet    map[string]time.Duration
-	pending  map[string]string
+	pending  map[string]state.WakeService
 	obstacle string
 }
 
@@ -99,21 +99,23 @@ func (w *Waker) poll(ctx context.Context) findings {
 	if err == nil {
 		return w.record(c, sites, time.Now())
 	}
-	found := findings{pending: map[string]string{}, obstacle: err.Error()}
+	found := findings{pending: map[string]state.WakeService{}, obstacle: err.Error()}
 	if errors.Is(err, errors.ErrUnsupported) {
 		for name, s := range c.Services() {
 			if s.Ingress != nil {
-				found.pending[name] = w.cannotHold()
+				found.pending[name] = w.cannotHold(name)
 			}
 		}
 	}
 	return found
 }
 
-func (w *Waker) cannotHold() string { return "an nginx on " + w.Host + " that cannot hold requests" }
+func (w *Waker) cannotHold(service string) state.WakeService {
+	return state.WakeService{Service: service, Why: "an nginx on " + w.Host + " that cannot hold requests"}
+}
 
 func (w *Waker) record(c state.Cluster, sites map[string]lbconfig.SiteActivity, now time.Time) findings {
-	found := findings{quiet: map[string]time.Duration{}, pending: map[string]string{}}
+	found := findings{quiet: map[string]time.Duration{}, pending: map[string]state.WakeService{}}
 	maps.DeleteFunc(w.sites, func(name string, _ usage) bool { _, listed := sites[name]; return !listed })
 	host, _ := c.Hosts.Get(w.Host)
 	for _, name := range slices.Sorted(maps.Keys(sites)) {
@@ -122,12 +124,12 @@ func (w *Waker) record(c state.Cluster, sites map[string]lbconfig.SiteActivity, 
 		w.sites[name] = u
 		switch scale, _ := c.Scales.Get(name); {
 		case before.needed(u.SiteActivity), u.overlooked(c, name, now):
-			found.pending[name] = "a request"
+			found.pending[name] = state.WakeService{Service: name, Why: "a request", Held: u.Held}
 		case !u.busy && !u.Conflict && !scale.Sleep.Project && !outdated(c, host, name):
 			found.quiet[name] = now.Sub(u.used)
 		}
 		if u.Conflict {
-			found.pending[name] = w.cannotHold()
+			found.pending[name] = w.cannotHold(name)
 			found.obstacle = "custom access_by_lua or include directives prevent nginx from holding the requests of " + name
 		}
 	}

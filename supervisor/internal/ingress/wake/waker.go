@@ -47,8 +47,8 @@ type Waker struct {
 	sites map[string]usage
 
 	mu sync.Mutex
-	// pending maps the services that must be woken to the reason.
-	pending  map[string]string
+	// pending maps the services that must be woken to the command.
+	pending  map[string]state.WakeService
 	obstacle string
 }
 
@@ -56,7 +56,7 @@ type Waker struct {
 func New(o Options) *Waker {
 	return &Waker{
 		Options: o, notified: make(chan struct{}, 1), turn: make(chan struct{}, 1),
-		sites: map[string]usage{}, pending: map[string]string{},
+		sites: map[string]usage{}, pending: map[string]state.WakeService{},
 	}
 }
 
@@ -96,12 +96,23 @@ func (w *Waker) notify() {
 	}
 }
 
-// due returns the pending wakes of the services that are still asleep.
-func (w *Waker) due() map[string]string {
+// due returns the pending wakes of the services that are still asleep, or that need more instances
+// for their held requests.
+func (w *Waker) due() map[string]state.WakeService {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	c, _ := w.Cluster.Current()
-	maps.DeleteFunc(w.pending, func(service, _ string) bool { return !c.Asleep(service) })
+	for service, cmd := range w.pending {
+		switch {
+		case c.ScalesForHeld(service, cmd.Held):
+		case c.Asleep(service):
+			// Hosts of an earlier version cannot apply a command with a count.
+			cmd.Held = 0
+			w.pending[service] = cmd
+		default:
+			delete(w.pending, service)
+		}
+	}
 	return maps.Clone(w.pending)
 }
 
@@ -112,7 +123,7 @@ func (w *Waker) propose(ctx context.Context) error {
 	}
 	var cmds []state.Command
 	for _, service := range slices.Sorted(maps.Keys(due)) {
-		cmds = append(cmds, state.WakeService{Service: service, Why: due[service]})
+		cmds = append(cmds, due[service])
 	}
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
@@ -122,7 +133,7 @@ func (w *Waker) propose(ctx context.Context) error {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	maps.DeleteFunc(w.pending, func(service, _ string) bool { return due[service] != "" })
+	maps.DeleteFunc(w.pending, func(service string, cmd state.WakeService) bool { return due[service] == cmd })
 	return nil
 }
 

@@ -10,8 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/wake"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -24,6 +26,7 @@ type host struct {
 	// elected is the time until which proposals hang.
 	elected time.Time
 	wakes   int
+	last    state.Command
 }
 
 func newHost(t *testing.T, asleep bool) *host {
@@ -45,7 +48,7 @@ func (h *host) Propose(ctx context.Context, cmds ...state.Command) error {
 		<-ctx.Done()
 		return ctx.Err()
 	}
-	h.wakes += len(cmds)
+	h.wakes, h.last = h.wakes+len(cmds), cmds[len(cmds)-1]
 	return nil
 }
 
@@ -139,4 +142,20 @@ func TestOnlyNginxNotifies(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestHeldRequestsAreReportedOnceEveryHostSupportsThat(t *testing.T) {
+	for format, held := range map[int]int{stateformat.Projects: 0, stateformat.Previews: 6} {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHost(t, true)
+			web := h.c.Spec.Services["web"]
+			web.Autoscale = &autoscale.Policy{Min: 1, Max: 4, Bands: autoscale.Bands{autoscale.InFlight: autoscale.UpTo(1)}}
+			h.c.Spec.Services["web"], h.c.Hosts = web, h.c.Hosts.Put("a", state.Host{Name: "a", Format: format})
+			h.activity = lbconfig.SiteActivity{Waiting: true, Held: 6}
+			h.Quiet(t.Context())
+			if synctest.Wait(); h.last != (state.WakeService{Service: "web", Why: "a request", Held: held}) {
+				t.Errorf("format %d: proposed %+v", format, h.last)
+			}
+		})
+	}
 }
