@@ -26,3 +26,24 @@ func TestDeployWarnsAboutImageVolumeThatIsNotKept(t *testing.T) {
 		}
 	}
 }
+
+func TestDeployWarnsAboutDataThatSleepErases(t *testing.T) {
+	const sleeps = "x-autoscale: {min: 0, max: 1}, "
+	for keys, want := range map[string]string{
+		sleeps + "image: web, tmpfs: [/data, /tmp]":                                       "its tmpfs at /data,",
+		sleeps + "image: web, volumes: [{type: tmpfs, target: /data}]":                    "its tmpfs at /data,",
+		sleeps + `image: web, environment: ["DB=sqlite:///app/db.sqlite3"]`:               "the SQLite database in DB,",
+		sleeps + "image: elasticsearch":                                                   "its data directory",
+		sleeps + "image: web, tmpfs: [/tmp, /run/app]":                                    "",
+		sleeps + `image: web, environment: ["DB=sqlite://:memory:", "PEER=http://x.db"]`:  "",
+		sleeps + `image: web, environment: ["DB=/data/app.db"], volumes: ["files:/data"]`: "",
+		"image: web, tmpfs: [/data]":                                                      "",
+	} {
+		r, _ := deployer(t, "web", "elasticsearch")
+		file := "volumes: {files: {x-shared: host}}\nservices:\n  web: {cpus: 1, x-ingress: {hosts: [web.test], port: 80}, " + keys + "}\n"
+		_, warnings := deploy(t, r, exchange.Deploy{Text: file})
+		if strings.Contains(warnings, "sleep erases "+want) != (want != "") {
+			t.Errorf("%s: the warnings are %q", keys, warnings)
+		}
+	}
+}
