@@ -23,6 +23,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/engine/relays"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/images"
+	"github.com/supervisord/supervisord/supervisor/internal/containers/keep"
 	"github.com/supervisord/supervisord/supervisor/membership"
 	"github.com/supervisord/supervisord/supervisor/network"
 	"github.com/supervisord/supervisord/supervisor/relay"
@@ -57,8 +58,8 @@ func measure(r *replica.Replica, containers func() []agent.Container, s Sampler)
 
 // obtain returns the function that Docker's client uses to fetch missing images
 // from other hosts or a registry.
-func obtain(f *images.Fetcher) func(ctx context.Context, ref string) error {
-	shared := &sharedFetch{fetch: f.Fetch, active: map[string]*imageTransfer{}}
+func obtain(fetch func(context.Context, string) error) func(ctx context.Context, ref string) error {
+	shared := &sharedFetch{fetch: fetch, active: map[string]*imageTransfer{}}
 	return func(ctx context.Context, ref string) error {
 		err := shared.do(ctx, ref)
 		if errors.Is(err, images.ErrSilent) {
@@ -256,6 +257,7 @@ func localContainers(all []agent.Container) []network.Local {
 type imageSource struct {
 	*engine.Engine
 	*images.Tracker
+	copies keep.Store
 }
 
 // releaseBackend deploys compose files and reports the progress of image pulls.

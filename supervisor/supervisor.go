@@ -59,6 +59,7 @@ type Supervisor struct {
 	binary    *bootstrap.Binary
 	logs      *instances.SavedLogs
 	jobImages *images.JobImages
+	data      engine.Data
 	sampler   *sample.Sampler
 	access    sample.AccessLogs
 	listeners *listen.Listeners
@@ -189,7 +190,7 @@ func (s *Supervisor) openEngine(ctx context.Context, cluster string) error {
 	}
 	subnets.Avoid = s.hostAddresses
 	s.engine, err = engine.Dial(ctx, engine.Options{
-		Host: s.options.Docker, Cluster: cluster, Obtain: obtain(fetch), Subnets: subnets, Log: log,
+		Host: s.options.Docker, Cluster: cluster, Obtain: obtain(s.fromCopyOr(fetch.Fetch)), Subnets: subnets, Log: log,
 		Adopted: agent.AdoptedOn(s.replica, s.options.Host),
 		Records: storageRecords{s.replica, s.options.Host},
 		Source:  s.project.copies.Source,
@@ -258,6 +259,7 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 		Log: o.Log.With("part", "disks"),
 	}
 	own, responses := s.relays(), &served.Counter{Logs: traffic, Current: s.replica.Current}
+	s.data = engine.NewData(s.engine, own.Image)
 	parts := Parts{
 		Self: self, Listen: o.Nginx.Listen, Status: o.Nginx.Status, Grace: o.HostGrace,
 		Log: s.store, Replica: s.replica, Peers: s.peers(),
@@ -269,7 +271,7 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 			Challenges: s.listeners.Challenge, Pages: s.publicPage(),
 		},
 		Tasks: &tasks.Options{
-			Containers: databaseContainers{s.engine}, Data: engine.NewData(s.engine, own.Image), Getenv: o.Getenv,
+			Containers: databaseContainers{s.engine}, Data: s.data, Getenv: o.Getenv,
 			Notes: filepath.Join(o.StateDir, "tasks"), Cache: filepath.Join(o.StateDir, "cache"),
 			Machine: witness.Fingerprint(), HasProject: s.project.host.Follows, Directories: s.engine.Directories,
 		},
@@ -360,7 +362,7 @@ func (s *Supervisor) Run(ctx context.Context) error {
 			Host: s.options.Host, Cluster: s.node.cluster, Engine: s.engine, Urgent: s.disks.Runaway, Log: log.With("part", "volumes"),
 		}.Run,
 		func(ctx context.Context) error { return s.unapplied().Run(ctx, s.node.cluster) },
-		images.NewGC(s.replica, removeImage(s.engine), log.With("part", "images")).Run, s.jobImages.Run,
+		images.NewGC(s.replica, removeImage(s.engine), log.With("part", "images")).Run, s.jobImages.Run, s.keepForSleep,
 		engine.NetworkGC{Engine: s.engine, Current: s.replica.Current, Connected: s.node.cluster.Connected}.Run,
 	)
 	if s.member != nil {
@@ -375,7 +377,7 @@ func (s *Supervisor) Run(ctx context.Context) error {
 // serveHosts serves other hosts and joining hosts.
 func (s *Supervisor) serveHosts(ctx context.Context) error {
 	log := s.options.Log.With("part", "peer")
-	services := s.node.services(s.store, imageSource{s.engine, &s.pulls}, s.instances(), s.balance)
+	services := s.node.services(s.store, imageSource{s.engine, &s.pulls, s.imageCopies()}, s.instances(), s.balance)
 	services.History, services.Project = s.history, s.project.host
 	services.SavedLogs = instances.All{Host: s.options.Host, Local: s.instances()}
 	sealKey := func(id string) []byte {

@@ -105,6 +105,7 @@ func mayImport() map[string][]string {
 
 		"supervisor/internal/containers/priority":  {"supervisor/state"},
 		"supervisor/internal/containers/removal":   {"internal/ctxtime", "internal/excerpt", "supervisor/state"},
+		"supervisor/internal/containers/keep":      {"internal/ctxtime", "internal/diskspace", "internal/durable", "supervisor/state"},
 		"supervisor/internal/containers/unapplied": {"supervisor/state"},
 		"internal/composebuild":                    {"supervisor/compose", "supervisor/engine/build"},
 
@@ -158,7 +159,7 @@ func mayImport() map[string][]string {
 			"supervisor/exchange", "supervisor/forecast", "supervisor/health", "supervisor/history", "supervisor/idle", "supervisor/images", "supervisor/instances", "supervisor/internal/symptoms", "supervisor/lead", "supervisor/listen", "supervisor/membership", "supervisor/network", "supervisor/notify", "supervisor/peer",
 			"supervisor/plan", "supervisor/probe", "supervisor/problems", "supervisor/relay", "supervisor/release", "supervisor/replica", "supervisor/sample", "supervisor/seal", "supervisor/session",
 			"supervisor/internal/postgres/standby",
-			"supervisor/internal/containers/unapplied", "supervisor/internal/containers/removal",
+			"supervisor/internal/containers/unapplied", "supervisor/internal/containers/removal", "supervisor/internal/containers/keep",
 			"supervisor/internal/project", "supervisor/internal/storage/filling",
 			"supervisor/internal/storage/volumes", "supervisor/specsync", "supervisor/state", "supervisor/statuspage", "supervisor/tasks", "supervisor/telemetry",
 		},

@@ -233,10 +233,11 @@ func (r *Rig) removeBalancers(ctx context.Context) error {
 	return err
 }
 
-// removeSidecars removes the tunnels and the WAL receivers.
+// removeSidecars removes the tunnels, the WAL receivers and the container that holds volumes.
 func (r *Rig) removeSidecars(ctx context.Context) (err error) {
-	for _, dir := range []string{"tunnels", "wal"} {
-		out, failed := Docker(ctx, "ps", "-aq", "--filter", "label=io.supervisord.sidecar="+filepath.Join(r.Dir, "state", dir))
+	sidecar := "sidecar=" + filepath.Join(r.Dir, "state")
+	for _, label := range []string{sidecar + "/tunnels", sidecar + "/wal", "holder=" + r.cluster} {
+		out, failed := Docker(ctx, "ps", "-aq", "--filter", "label=io.supervisord."+label)
 		if ids := strings.Fields(out); failed == nil && len(ids) > 0 {
 			_, failed = Docker(ctx, append([]string{"rm", "-f", "-v"}, ids...)...)
 		}

@@ -224,7 +224,7 @@ func (d Data) renew(ctx context.Context, name string) error {
 		return nil
 	}
 	if err == nil {
-		err = d.engine.api().VolumeRemove(short, name, false)
+		err = d.engine.removeVolume(short, name)
 	}
 	if err == nil {
 		_, err = d.engine.api().VolumeCreate(short, volume.CreateOptions{Name: v.Name, Driver: v.Driver, DriverOpts: v.Options, Labels: v.Labels})

@@ -68,6 +68,8 @@ type Engine struct {
 	roots   atomic.Pointer[roots]
 	// preparing prevents concurrent calls from creating the same network twice.
 	preparing sync.Mutex
+	// holding orders the changes of the container that holds volumes.
+	holding sync.Mutex
 	// run tells this Engine's one-off containers from those of an earlier process.
 	run string
 }

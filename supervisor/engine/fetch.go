@@ -100,11 +100,15 @@ func (e *Engine) Has(ctx context.Context, ref string) (bool, error) {
 }
 
 // HasPinned returns a function like Has for a revision's pinned image,
-// NAME:TAG@DIGEST.
+// NAME:TAG@DIGEST. The function restores the tag if only that is missing, as after
+// a prune of an image that has several tags.
 func HasPinned(e *Engine) func(ctx context.Context, ref string) (bool, error) {
 	return func(ctx context.Context, ref string) (bool, error) {
 		name, _ := nameAndDigest(ref)
-		return e.Has(ctx, name)
+		if has, err := e.Has(ctx, name); err != nil || has {
+			return has, err
+		}
+		return e.tagByID(ctx, name)
 	}
 }
 
@@ -280,10 +284,7 @@ func (e *Engine) RemoveImage(ctx context.Context, ref string) error {
 // agent.ErrNoImage if the image is not on this host.
 func (e *Engine) Save(ctx context.Context, ref string, to io.Writer) (err error) {
 	ref, _ = nameAndDigest(ref)
-	has, err := e.Has(ctx, ref)
-	if err == nil && !has {
-		has, err = e.tagByID(ctx, ref)
-	}
+	has, err := HasPinned(e)(ctx, ref)
 	if err != nil {
 		return err
 	}

@@ -120,3 +120,19 @@ func TestPinnedImageIsFoundByID(t *testing.T) {
 		t.Errorf("an unknown ID gives %v, want ErrNoImage", err)
 	}
 }
+
+// A prune removes all tags but one from an image that a container uses.
+func TestLookingForAPinnedImageRestoresItsTag(t *testing.T) {
+	e := kit.New(t)
+	i, err := e.Docker.ImageInspect(t.Context(), e.Image)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ref := engine.Unique("127.0.0.1:1/"+enginetest.Name("image"), i.ID)
+	if has, err := engine.HasPinned(e.Engine)(t.Context(), ref); !has || err != nil {
+		t.Fatalf("the image was not found by its ID: %v", err)
+	}
+	if _, err := e.Docker.ImageRemove(t.Context(), ref, image.RemoveOptions{}); err != nil {
+		t.Errorf("the tag was not restored: %v", err)
+	}
+}

@@ -139,7 +139,7 @@ func (r Projects) removeVolumes(ctx context.Context, c state.Cluster, project st
 		if shared[name] {
 			continue
 		}
-		if err := r.Engine.api().VolumeRemove(short, name, false); err != nil && !cerrdefs.IsNotFound(err) {
+		if err := r.Engine.removeVolume(short, name); err != nil && !cerrdefs.IsNotFound(err) {
 			errs = append(errs, fmt.Errorf("remove volume %s: %w", name, err))
 		}
 	}

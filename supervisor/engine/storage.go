@@ -74,7 +74,7 @@ func (e *Engine) removeInstance(ctx context.Context, c container.InspectResponse
 	short, cancel := e.withTimeout(ctx)
 	defer cancel()
 	for _, m := range scratch {
-		if err := e.api().VolumeRemove(short, m.Source, false); err != nil && !cerrdefs.IsNotFound(err) {
+		if err := e.removeVolume(short, m.Source); err != nil && !cerrdefs.IsNotFound(err) {
 			return fmt.Errorf("remove scratch volume %s: %w", m.Source, err)
 		}
 	}

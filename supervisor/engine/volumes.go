@@ -207,7 +207,7 @@ func mountsOf(c container.Summary) (all []state.Mount) {
 }
 
 // runningContainers lists the containers that are running or paused, except for this
-// cluster's scratch containers.
+// cluster's scratch containers and holders.
 func (e *Engine) runningContainers(ctx context.Context) ([]container.Summary, error) {
 	short, cancel := e.withTimeout(ctx)
 	defer cancel()
@@ -215,7 +215,9 @@ func (e *Engine) runningContainers(ctx context.Context) ([]container.Summary, er
 	if err != nil {
 		return nil, failure(ctx, err, "list containers")
 	}
-	return slices.DeleteFunc(list, func(c container.Summary) bool { return c.Labels[LabelScratch] == e.cluster }), nil
+	return slices.DeleteFunc(list, func(c container.Summary) bool {
+		return c.Labels[LabelScratch] == e.cluster || c.Labels[labelHolder] == e.cluster
+	}), nil
 }
 
 // Users returns the names of the running containers that mount the storage or a part of it.

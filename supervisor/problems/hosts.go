@@ -288,7 +288,7 @@ func failed(host string, c Check) Problem {
 	case kind == "image":
 		p.Key, p.Subject = ImageMissing, "image "+name
 		p.Summary = fmt.Sprintf("image %s is missing on %s: %s", name, host, c.Detail)
-		p.Hint = "run supervisord deploy to distribute the images to all hosts"
+		p.Hint = restoreImageHint
 	case kind == "nginx" && c.Severity == state.SeverityError:
 		p.Key, p.Summary, p.Hint = NginxDown, fmt.Sprintf("nginx on %s is not responding: %s", host, c.Detail), "on "+host+", run: systemctl status nginx"
 	case p.Key == NginxFull:

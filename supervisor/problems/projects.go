@@ -46,7 +46,7 @@ func (v View) linkSubject(host, service string) string {
 
 // projectCommand matches the commands in hints that apply to one project.
 var projectCommand = regexp.MustCompile(`\bsupervisord ((?:backup (?:acknowledge|prune|restore)|certs|data|databases|` +
-	`deploy|logs|restart|rollback|run-job|start|stop|volumes)\b|why \S+\.)`)
+	`deploy|logs|restart|rollback|run-job|start|stop|up|volumes)\b|why \S+\.)`)
 
 // assignProjects sets the project of each problem and adds it to the commands in the hints. It drops
 // the problems of removed projects, and the failures to reach a sleeping service.

@@ -206,7 +206,7 @@ func crashing(v View, name string) []Problem {
 	}
 	return []Problem{{
 		Key: CrashLoop, Severity: state.SeverityWarning, Subject: "service " + name, Since: v.failingSince(name),
-		Summary: fmt.Sprintf("%s failed %d times in a row: %s", name, f.Count, f.Reason), Hint: "supervisord logs " + name,
+		Summary: fmt.Sprintf("%s failed %d times in a row: %s", name, f.Count, f.Reason), Hint: failureHint(name, f),
 	}}
 }
 
@@ -245,7 +245,17 @@ func (v View) missing(name string) (why, hint string) {
 		}
 		why += ")"
 	}
-	return why, "supervisord logs " + name
+	return why, failureHint(name, f)
+}
+
+const restoreImageHint = "if the image is built from source, run supervisord up --build; otherwise check that its registry has it"
+
+// failureHint returns the hint for a service's last failure. An instance without an image has no logs.
+func failureHint(name string, f state.FailureStreak) string {
+	if strings.Contains(f.Reason, "image is not on this host") {
+		return restoreImageHint
+	}
+	return "supervisord logs " + name
 }
 
 // recovered reports whether an instance has become ready since a failure.

@@ -1,0 +1,119 @@
+// Package keep protects services that may sleep from docker system prune. Docker spares only what a
+// running container uses, and a sleeping service has no container.
+//
+// One idle container on each host mounts all their volumes. A container can hold only one image,
+// so the images are copied to the daemon's state directory instead.
+package keep
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// Cluster is the replicated state.
+type Cluster interface {
+	Current() (state.Cluster, <-chan struct{})
+	// Connected reports whether the state is current.
+	Connected() bool
+}
+
+const (
+	// recheckInterval is the interval between checks while the state does not change.
+	recheckInterval = time.Minute
+	// settleTime lets a series of changes share one check.
+	settleTime = 250 * time.Millisecond
+)
+
+// follow calls check after each change of the state, and with due set every recheckInterval. It
+// skips an outdated state, which could lack a service that needs protection.
+func follow(ctx context.Context, cluster Cluster, check func(c state.Cluster, due bool)) error {
+	recheck := time.NewTicker(recheckInterval)
+	defer recheck.Stop()
+	for due := true; ; {
+		if cluster.Connected() {
+			c, changed := cluster.Current()
+			check(c, due)
+			select {
+			case <-ctx.Done():
+			case <-changed:
+				due = false
+			case <-recheck.C:
+				due = true
+			}
+		}
+		if err := ctxtime.Sleep(ctx, settleTime); err != nil {
+			return err
+		}
+	}
+}
+
+// Volumes keeps the volumes of the services that may sleep in use on one host. It holds them while
+// the services are awake too, so that there is no gap when they fall asleep.
+type Volumes struct {
+	Host    string
+	Cluster Cluster
+	// Hold keeps exactly those of the volumes in use that exist.
+	Hold func(ctx context.Context, volumes []string) error
+	Log  *slog.Logger
+}
+
+// Run follows the state until ctx is canceled.
+func (v Volumes) Run(ctx context.Context) error {
+	var held, users []string
+	failed := true
+	return follow(ctx, v.Cluster, func(c state.Cluster, due bool) {
+		// Docker creates a volume with its first container, so a new container needs a check too.
+		volumes, containers := volumesOn(c, v.Host), containersOn(c, v.Host)
+		unchanged := slices.Equal(volumes, held) && slices.Equal(containers, users)
+		if unchanged && (!due || !failed && len(volumes) == 0) {
+			return
+		}
+		err := v.Hold(ctx, volumes)
+		held, users, failed = volumes, containers, err != nil
+		if failed && ctx.Err() == nil {
+			v.Log.WarnContext(ctx, "cannot protect the volumes of sleeping services from a prune, retrying", "err", err)
+		}
+	})
+}
+
+// volumesOn returns the sorted names of the volumes that a host must hold if it has them.
+func volumesOn(c state.Cluster, host string) (names []string) {
+	holds := func(service string) bool {
+		scale, _ := c.Scales.Get(service)
+		return c.MaySleep(service) && !scale.Stopped()
+	}
+	add := func(m state.Mount) {
+		if m.Type == "volume" && m.Source != "" {
+			names = append(names, m.Source)
+		}
+	}
+	for name, s := range c.Services() {
+		if holds(name) {
+			for _, m := range s.Container.Mounts {
+				add(m)
+			}
+		}
+	}
+	for _, s := range c.ExpectedStorage(host) {
+		if s.Anonymous && holds(s.Service) {
+			add(s.Mount())
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// containersOn returns a host's containers of the services that may sleep.
+func containersOn(c state.Cluster, host string) (ids []string) {
+	for i := range c.Instances.Values() {
+		if i.Host == host && i.Container != "" && c.MaySleep(i.Service) {
+			ids = append(ids, i.Container)
+		}
+	}
+	return ids
+}
