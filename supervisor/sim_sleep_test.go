@@ -133,7 +133,9 @@ func (h sleepHost) activity(context.Context) (map[string]lbconfig.SiteActivity, 
 				continue
 			}
 			a.Requests++
-			a.Waiting = a.Waiting || d.waiting() && site.Sleep.Hold
+			if d.waiting() && site.Sleep.Hold {
+				a.Waiting, a.Held = true, a.Held+1
+			}
 			if d.ended.IsZero() {
 				a.Open++
 			}
@@ -216,6 +218,9 @@ func (m *sleepModel) checkSleep(before, after state.Cluster, _ state.Command) {
 	m.guard.Lock()
 	defer m.guard.Unlock()
 	for name, s := range after.Spec.Services {
+		if scale, _ := after.Scales.Get(name); scale.Sleep.Waking && scale.Desired > 1 && s.Idle > 0 {
+			m.reached[name+" wakes with several instances"] = true
+		}
 		if before.Asleep(name) == after.Asleep(name) {
 			continue
 		}
@@ -274,5 +279,24 @@ func TestSimSleep(t *testing.T) {
 		if !o.reached[want] {
 			t.Errorf("the scenario does not reach %q", want)
 		}
+	}
+}
+
+func TestSimBurstFromZero(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
+	keys := sleepers()
+	keys.set("wiki", "x-autoscale.in_flight", "{per_instance: 1}")
+	request := step{action: "request", service: "wiki", lasts: time.Second}
+	sc := scenario{hosts: slices.Repeat([]hostSize{roomyHost()}, 3), project: keys, steps: []step{
+		{action: "mute-nginx", lasts: time.Second, settled: true},
+		{action: "mute-nginx", lasts: 5 * time.Second, after: 4 * simIdle}, request, request, request,
+	}}
+	o := play(t, sc, isDecisive)
+	for _, v := range o.violations {
+		t.Errorf("%s\nThe end of the trace:%s", v, v.history())
+	}
+	if !o.reached["wiki wakes with several instances"] {
+		t.Errorf("the burst did not size the wake: %v", o.reached)
 	}
 }

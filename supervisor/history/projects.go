@@ -191,11 +191,14 @@ func withoutRemovedProjects(c state.Cluster, events []state.Event) []state.Event
 // has nothing to measure.
 func recordedServices(c state.Cluster) iter.Seq2[string, state.Service] {
 	return func(yield func(string, state.Service) bool) {
-		for view := range c.Views() {
-			if c.ProjectAsleep(view.Scope()) && !hasInstances(c, view.Scope()) {
-				continue
+		projects := []string{""}
+		for name := range c.Projects.All() {
+			if !c.ProjectAsleep(name) || hasInstances(c, name) {
+				projects = append(projects, name)
 			}
-			for name, s := range view.Spec.Services {
+		}
+		for _, project := range projects {
+			for name, s := range c.In(project).Spec.Services {
 				if !yield(name, s) {
 					return
 				}

@@ -105,6 +105,8 @@ type Leader struct {
 	// poolHistory and previewHistory hold the observations of this leadership term.
 	poolHistory    plan.PoolHistory
 	previewHistory plan.PreviewHistory
+	// settled is the last complete round that had no steps.
+	settled settledRound
 
 	mu    sync.Mutex
 	round plan.Result
@@ -286,7 +288,10 @@ func (l *Leader) plan(ctx context.Context, c state.Cluster) (r plan.Result, late
 	if v.Cluster.PoolSpec().HostPool != nil {
 		v.Samples, v.Expected, v.PoolHistory = l.Telemetry.Measured().Samples, l.Expected, l.poolHistory
 	}
-	r = plan.Round(v)
+	v.SkipDormant = l.settled.covers(v)
+	if r = plan.Round(v); !v.SkipDormant {
+		l.settled = settledBy(v, r)
+	}
 	l.poolHistory, l.previewHistory = r.NextPoolHistory, r.NextPreviewHistory
 	l.keep(r)
 	l.yield(ctx, v)

@@ -73,6 +73,9 @@ type View struct {
 	PoolHistory PoolHistory
 	// PreviewHistory is the NextPreviewHistory of this leader's previous round.
 	PreviewHistory PreviewHistory
+	// SkipDormant omits the projects that sleep and have nothing scheduled. Only a change of the state gives
+	// them work, so it may be set if a round without it has found nothing to do in the same state.
+	SkipDormant bool
 }
 
 // Step is a command with its reason.
@@ -172,6 +175,9 @@ func newRound(v View) *round {
 func Round(v View) Result {
 	r := newRound(v)
 	all, held := slices.Concat(projectNames(v.Cluster)), map[string]bool{}
+	if v.SkipDormant {
+		all = slices.DeleteFunc(all, func(project string) bool { return isDormant(&v.Cluster, project) })
+	}
 	for passes := Passes(); len(passes) > 0; {
 		n, projects := 1, all[:1]
 		if !passes[0].clusterWide {

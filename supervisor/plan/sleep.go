@@ -189,6 +189,25 @@ func idleFor(idle time.Duration, site bool) string {
 	return text + " without work"
 }
 
+// isDormant reports whether a project sleeps without instances, backups and scheduled jobs.
+func isDormant(c *state.Cluster, project string) bool {
+	if !c.ProjectAsleep(project) {
+		return false
+	}
+	for _, i := range c.Instances.Prefix(state.Qualify(project, "")) {
+		if i.Phase != state.Done {
+			return false
+		}
+	}
+	p, _ := c.Projects.Get(project)
+	for _, s := range p.Spec.Services {
+		if s.Backup != nil || s.Scheduled() {
+			return false
+		}
+	}
+	return true
+}
+
 // notWanted returns why a stopped or sleeping service has no instances, and "" for other services.
 func notWanted(c state.Cluster, service string) string {
 	if c.Asleep(service) {

@@ -2,6 +2,7 @@ package problems
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -69,12 +70,12 @@ func (v View) certificates() (all []Problem) {
 // certifiedNames returns the hostnames with TLS, except those that are reported under the name of
 // a wildcard. A wildcard that no compose file lists belongs to the cluster if a side project uses it.
 func (v View) certifiedNames() (all []state.SecureHost) {
-	listed := map[string]bool{}
-	for h := range v.Cluster.SecureHosts() {
+	listed, hosts := map[string]bool{}, slices.Collect(v.Cluster.SecureHosts())
+	for _, h := range hosts {
 		// The main project must not rely on the problems of a side project.
 		listed[h.Name] = v.Cluster.Owns(h.Service)
 	}
-	for h := range v.Cluster.SecureHosts() {
+	for _, h := range hosts {
 		c, has := v.Cluster.CertificateOf(h)
 		switch inMain, inAny := listed[c.Name]; {
 		case !has || c.Name == h.Name || v.Cluster.Owns(h.Service) && !inMain:

@@ -367,14 +367,17 @@ func (s Spec) ExternalDatabase(name string) (Database, bool) {
 
 // BackedUp returns the sorted names of the services and external databases that
 // have backups.
-func (s Spec) BackedUp() []string {
-	names := map[string]bool{}
+func (s Spec) BackedUp() (names []string) {
 	for name, service := range s.Services {
-		names[name] = service.Backup != nil
+		if service.Backup != nil {
+			names = append(names, name)
+		}
 	}
 	for _, db := range s.Databases {
-		names[db.Name] = names[db.Name] || db.Backup != nil
+		if db.Backup != nil {
+			names = append(names, db.Name)
+		}
 	}
-	maps.DeleteFunc(names, func(_ string, backedUp bool) bool { return !backedUp })
-	return slices.Sorted(maps.Keys(names))
+	slices.Sort(names)
+	return slices.Compact(names)
 }

@@ -43,10 +43,13 @@ func (p *responses) look(c state.Cluster, now time.Time, hosts map[string]plan.H
 		p.byService[of.service] = appendSecond(p.byService[of.service], *second, c.For(of.service).Rollout)
 	}
 	var all map[string][]plan.Second
-	for view := range c.Views() {
-		if view.Rollout.Revision != 0 {
-			all = map[string][]plan.Second{}
-		}
+	main := c.Main()
+	releasing := main.Rollout.Revision != 0
+	for project := range main.Projects.Values() {
+		releasing = releasing || project.Rollout.Revision != 0
+	}
+	if releasing {
+		all = map[string][]plan.Second{}
 	}
 	for name, seconds := range p.byService {
 		if all != nil && c.For(name).Rollout.Revision != 0 {
