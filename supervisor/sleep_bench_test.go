@@ -48,7 +48,9 @@ func BenchmarkSleepingPreviews(b *testing.B) {
 			b.ReportMetric(100*(processCPU(b)-before).Seconds()/b.Elapsed().Seconds(), "%core")
 			b.ReportMetric(0, "ns/op")
 			if c, _ := s.replica.Current(); c.Instances.Len() > 0 || c.Projects.Len() != size.previews || c.LastEvent != settled.LastEvent {
-				b.Errorf("the cluster was not idle: %d instances, %d projects", c.Instances.Len(), c.Projects.Len())
+				last, _ := c.SleepOf("pr-0.web")
+				b.Errorf("the cluster was not idle: %d instances, %d projects, pr-0 changed for %q, %s",
+					c.Instances.Len(), c.Projects.Len(), last.Why, s.node.waker.Obstacle())
 			}
 		})
 	}

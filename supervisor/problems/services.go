@@ -107,8 +107,11 @@ func (v View) service(name string) (all []Problem) {
 // is not known to be broken.
 func (v View) resting(name string) bool {
 	last, asleep := v.Cluster.SleepOf(name)
+	if asleep {
+		return !last.Failed
+	}
 	inTime := last.Waking && v.Now.Sub(last.Since) < v.definition(name).StartTimeout()
-	return (asleep || inTime) && !v.Cluster.WakeFailed(name)
+	return inTime && !v.Cluster.WakeFailed(name)
 }
 
 // availability compares the working instances of a service with its desired count. Any

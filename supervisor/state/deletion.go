@@ -1,6 +1,7 @@
 package state
 
 import (
+	"iter"
 	"slices"
 	"time"
 )
@@ -130,6 +131,21 @@ func (c Cluster) RetainedSpecs() []Spec {
 		all = append(all, r.Spec)
 	}
 	return all
+}
+
+// activeSpecs iterates over the active specs in the order of Views, but allocates no views.
+func (c Cluster) activeSpecs() iter.Seq[Spec] {
+	return func(yield func(Spec) bool) {
+		main := c.Main()
+		if !yield(main.Spec) {
+			return
+		}
+		for p := range main.Projects.Values() {
+			if !yield(p.Spec) {
+				return
+			}
+		}
+	}
 }
 
 // AllSpecs returns the retained specs of all projects.

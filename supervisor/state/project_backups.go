@@ -16,8 +16,8 @@ func (c Cluster) BackupSettingsOf(service string) BackupSettings {
 
 // BackedUp returns the services and external databases of all projects that have backups.
 func (c Cluster) BackedUp() (names []string) {
-	for view := range c.Views() {
-		names = append(names, view.Spec.BackedUp()...)
+	for spec := range c.activeSpecs() {
+		names = append(names, spec.BackedUp()...)
 	}
 	return names
 }

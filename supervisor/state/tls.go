@@ -124,8 +124,8 @@ func (s Spec) SecureHosts() iter.Seq[SecureHost] {
 // SecureHosts iterates over the hostnames with TLS of all projects, starting with the main project.
 func (c Cluster) SecureHosts() iter.Seq[SecureHost] {
 	return func(yield func(SecureHost) bool) {
-		for view := range c.Views() {
-			for h := range view.Spec.SecureHosts() {
+		for spec := range c.activeSpecs() {
+			for h := range spec.SecureHosts() {
 				if !yield(h) {
 					return
 				}

@@ -67,10 +67,13 @@ type WorkerExit struct {
 // ExitOf returns how a worker exited. It returns false if the service is not a
 // worker or is still supervised.
 func (c Cluster) ExitOf(service string) (WorkerExit, bool) {
+	s, _ := c.Service(service)
+	if !s.Worker() {
+		return WorkerExit{}, false
+	}
 	c = c.For(service)
-	s := c.Spec.Services[service]
 	run, _ := c.Jobs.Get(service)
-	if !s.Worker() || !c.workerExited(s, run) {
+	if !c.workerExited(s, run) {
 		return WorkerExit{}, false
 	}
 	exit := WorkerExit{At: run.Ended, Uptime: run.Uptime}

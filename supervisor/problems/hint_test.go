@@ -1,0 +1,21 @@
+package problems
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/supervisord/supervisord/supervisor/agent"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+func TestAnInstanceWithoutItsImageNeedsABuild(t *testing.T) {
+	for reason, want := range map[string]string{
+		fmt.Sprintf("create web-1: %v: pull web: denied", agent.ErrNoImage): "supervisord up --build",
+		"exited with code 1": "supervisord logs web",
+	} {
+		if got := failureHint("web", state.FailureStreak{Reason: reason}); !strings.Contains(got, want) {
+			t.Errorf("%s: the hint is %q", reason, got)
+		}
+	}
+}
