@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"strings"
 )
 
 // Dialer opens connections to a daemon's unix socket by other means, such as SSH.
@@ -21,4 +22,14 @@ func NewClientWithDialer(where string, d Dialer) *Client {
 		DialContext:           func(ctx context.Context, _, _ string) (net.Conn, error) { return d.Dial(ctx) },
 	}
 	return &Client{base: &url.URL{Scheme: "http", Host: "localhost"}, http: &http.Client{Transport: transport}, where: where, dialer: d}
+}
+
+// WithToken returns a client that sends an API token, whose limits to projects also apply on the socket.
+// Any other text is ignored, because the socket needs no credential. The client shares c's connections.
+func (c *Client) WithToken(token string) *Client {
+	limited := *c
+	if token = strings.TrimSpace(strings.TrimPrefix(token, "\ufeff")); strings.HasPrefix(token, tokenPrefix) {
+		limited.token = token
+	}
+	return &limited
 }

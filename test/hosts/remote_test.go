@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -124,7 +125,9 @@ func checkPreviewOverSSH(l *laptop, url string) {
 	l.write("preview.yml", "x-context: prod\nservices: {web: {image: "+l.repository+":1, build: ., x-deploy: {ready_within: 10m}}}")
 	l.expect(0, "pr-1.web", url, "--project", "pr-1", "up", "-f", "preview.yml", "--build", "--expire", "1h")
 	l.expect(0, "pr-1.web", url, "--project", "pr-1", "status")
-	l.expect(0, "pr-1 is removed", url, "projects", "remove", "pr-1", "--yes")
+	token := regexp.MustCompile(`svd_\S+`).FindString(l.expect(0, "svd_", url, "api-token", "create", "ci", "--role", "deploy", "--projects", "pr-*"))
+	l.expect(0, "token ci", url, "--token", token, "whoami")
+	l.expect(0, "pr-1 is removed", url, "--token", token, "projects", "remove", "pr-1", "--yes")
 }
 
 // TestRemoteCluster deploys to a cluster through a context, over connections that break,

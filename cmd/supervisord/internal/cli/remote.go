@@ -73,7 +73,7 @@ func (e Env) sshClient() (*api.Client, error) {
 		return nil, err
 	}
 	e.To.dialer = d
-	return api.NewClientWithDialer(where, d).InProject(e.To.project), nil
+	return api.NewClientWithDialer(where, d).WithToken(e.To.token).InProject(e.To.project), nil
 }
 
 // Hostname returns the name under which this machine reaches the daemon's host.
