@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -70,7 +69,7 @@ func fallbackFor(c state.Cluster, now time.Time, s state.Service) (state.Service
 func isUnstartable(c state.Cluster, now time.Time, def state.Service) bool {
 	f, failing := state.Failing(c, def.Name, now)
 	ready, _ := readyTimes(c, def)
-	diskFull := strings.Contains(f.Reason, syscall.ENOSPC.Error())
+	diskFull := strings.Contains(f.Reason, "no space left on device")
 	return failing && f.Unstartable == def.Hash && f.Count >= unstartableAfter && ready.IsZero() && !diskFull
 }
 

@@ -54,7 +54,7 @@ func newEndpoint(name, address, port, database string) endpoint {
 	return endpoint{name, strings.ToLower(strings.Trim(address, "[]. ")), port, database}
 }
 
-// endpointsOf returns the external databases that a spec's containers are told to connect to. If mentions is set,
+// endpointsOf returns the external databases in the settings of a spec's containers. If mentions is set,
 // every other host with a port counts as a server.
 func endpointsOf(spec state.Spec, mentions bool) (all []endpoint) {
 	own, mapped, joinsOthers := map[string]bool{"": true, "localhost": true}, map[string]string{}, false

@@ -7,10 +7,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
-	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/spf13/cobra"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
@@ -147,6 +148,8 @@ func previewEnvFile(file, project string) (path string, found bool, err error) {
 // optionalDuration is a duration flag that also accepts days and weeks. Its value is nil unless the flag is set.
 type optionalDuration struct{ value *time.Duration }
 
+var daysOrWeeks = regexp.MustCompile(`[\d.]+[dw]`)
+
 func (d *optionalDuration) Type() string { return "duration" }
 
 func (d *optionalDuration) String() string {
@@ -157,10 +160,16 @@ func (d *optionalDuration) String() string {
 }
 
 func (d *optionalDuration) Set(text string) error {
-	// This accepts the same forms as the x- keys of a compose file.
-	var parsed types.Duration
-	err := parsed.DecodeMapstructure(text)
-	value := time.Duration(parsed)
+	value, err := time.ParseDuration(daysOrWeeks.ReplaceAllStringFunc(text, func(part string) string {
+		hours, err := strconv.ParseFloat(part[:len(part)-1], 64)
+		if hours *= 24; strings.HasSuffix(part, "w") {
+			hours *= 7
+		}
+		if err != nil {
+			return part
+		}
+		return strconv.FormatFloat(hours, 'f', -1, 64) + "h"
+	}))
 	if err != nil || value < 0 {
 		return errors.New("expected a duration such as 15m, 12h or 3d")
 	}
