@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -144,6 +145,8 @@ func TestPreviewWorkflow(t *testing.T) {
 
 // startCA starts a CA that each host reaches on its loopback interface, and that validates through the first host.
 func (s *scene) startCA() *certstest.Pebble {
+	// The CA ends with the thread that starts it, and Host.Listen ends the threads that it uses.
+	runtime.LockOSThread()
 	challenges, err := net.Listen("tcp", "127.0.0.1:0")
 	s.must(err)
 	s.relayTo(challenges, s.Hosts[0].IP+":80")
