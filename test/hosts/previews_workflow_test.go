@@ -242,17 +242,17 @@ services:
 		}
 		return l.Run(ctx)
 	}
-	served := func() float64 {
+	served := func(clients int) float64 {
 		ctx, cancel := context.WithTimeout(s.Context(), 10*time.Second)
 		defer cancel()
-		r := send(ctx, "shop.example.com", "10", 8)
+		r := send(ctx, "shop.example.com", "10", clients)
 		if r.OK == 0 || len(r.NonOK) > 0 {
 			t.Errorf("production responds with %+v", r)
 		}
 		return float64(r.OK)
 	}
-	for range 3 {
-		before := served()
+	for _, clients := range []int{8, 64, 64} {
+		before := served(clients)
 		ctx, stop := context.WithCancel(s.Context())
 		var previews sync.WaitGroup
 		for n := 1; n <= 10; n++ {
@@ -265,10 +265,11 @@ services:
 			}
 			return ""
 		})
-		during := served()
+		during := served(clients)
 		stop()
 		previews.Wait()
-		after := served()
-		t.Logf("production served %.0f, %.0f and %.0f requests: %.1f%% while the previews spun", before, during, after, 200*during/(before+after))
+		after := served(clients)
+		t.Logf("%d clients got %.0f, %.0f and %.0f responses: %.1f%% while the previews spun",
+			clients, before, during, after, 200*during/(before+after))
 	}
 }
