@@ -90,8 +90,9 @@ func withQualifiedNames(project string, d exchange.Deploy) exchange.Deploy {
 }
 
 // renew applies the options of a deploy that creates no revision, and restarts a preview's lifetime.
+// A preview always has options; see admit.
 func (r *Releases) renew(ctx context.Context, c state.Cluster) error {
-	if r.target.Options == (state.ProjectOptions{}) && !r.project.IsPreview() {
+	if r.target.Options == (state.ProjectOptions{}) {
 		return nil
 	}
 	return r.propose(ctx, state.SetSpec{Spec: c.Spec, Base: c.Spec.Revision, Options: r.target.Options})

@@ -20,13 +20,12 @@ import (
 type Side struct {
 	// own is the side project's directory, which follows no revision and has no edits.
 	main, own *Host
-	project   state.Project
 }
 
 // Side returns the resolver for a side project. restricted is as in compose.Side.
 func (h *Host) Side(p state.Project, restricted bool) Side {
 	dir := h.sideDir(p.Name)
-	return Side{main: h, project: p, own: &Host{
+	return Side{main: h, own: &Host{
 		file: compose.File{Path: filepath.Join(dir, filepath.Base(h.file.Path))}, dir: dir,
 		side: compose.Side{Name: p.Name, Preview: p.IsPreview(), Restricted: restricted},
 		// Equal files have different IDs in each project, so that projects share no copies.
@@ -37,18 +36,11 @@ func (h *Host) Side(p state.Project, restricted bool) Side {
 	}}
 }
 
-// in returns the resolver with the declaration that covers the project in its view c.
-func (s Side) in(c state.Cluster) Side {
-	s = s.main.Side(s.project, s.own.side.Restricted)
-	if s.project.IsPreview() {
-		s.own.side.Declared, _ = c.Declaration()
-	}
-	return s
-}
-
 // Resolve resolves a deployed compose file in the view c of the project. The bundle may be nil.
 func (s Side) Resolve(ctx context.Context, c state.Cluster, text []byte, b *state.Bundle) (state.Spec, []string, error) {
-	s = s.in(c)
+	if s.own.side.Preview {
+		s.own.side.Declared, _ = c.Declaration()
+	}
 	fence := s.fence(c)
 	from := s.revisionSources(c.Spec)
 	from.visible = fence.visible

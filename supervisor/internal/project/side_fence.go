@@ -94,7 +94,7 @@ var nginxInclude = regexp.MustCompile(`(?m)(?:^|[;{}])\s*include\s+["']?([^\s;"'
 // names in the directives themselves are changed to the preview's, so the file would lead to production.
 func (s Side) checkIncludes(spec state.Spec) error {
 	for _, service := range spec.Services {
-		if !s.project.IsPreview() || service.Ingress == nil {
+		if !s.own.side.Preview || service.Ingress == nil {
 			continue
 		}
 		for _, m := range nginxInclude.FindAllStringSubmatch(service.Ingress.Directives.Text, -1) {

@@ -105,17 +105,21 @@ func sharedValues(c state.Cluster) sensitiveValues {
 	if d == nil {
 		return shared
 	}
+	byProject := map[string][]string{}
 	for _, name := range d.Share {
-		spec := c.In(owner).Spec
+		from := owner
 		if project, rest, qualified := strings.Cut(name, "."); qualified {
 			if p, exists := c.Projects.Get(project); exists && !p.IsPreview() {
-				spec, name = p.Spec, rest
-			} else if main := c.Main().Spec; project == main.Project {
-				spec, name = main, rest
+				from, name = project, rest
+			} else if project == c.Main().Spec.Project {
+				from, name = "", rest
 			}
 		}
-		for value, names := range valuesOwned(spec) {
-			if slices.Contains(names, filepath.Clean(name)) {
+		byProject[from] = append(byProject[from], filepath.Clean(name))
+	}
+	for project, listed := range byProject {
+		for value, names := range valuesOwned(c.In(project).Spec) {
+			if slices.ContainsFunc(names, func(name string) bool { return slices.Contains(listed, name) }) {
 				shared[value] = names
 			}
 		}

@@ -86,15 +86,11 @@ func (f *deployFlags) composeOptions() compose.Options {
 func (f *deployFlags) withRequest(
 	ctx context.Context, request func(context.Context) (api.Deploy, error), do func(*api.Client, api.Deploy) error,
 ) error {
-	text, err := "", error(nil)
-	if f.To.Project() != "" {
-		if text, err = composeText(f.In, f.file); f.file == "-" {
-			if f.In = strings.NewReader(text); err != nil {
-				return cli.Usage(err)
-			}
-		}
+	text, err := f.peekSideFile()
+	if err != nil {
+		return err
 	}
-	if text == "" || err != nil {
+	if text == "" {
 		d, err := request(ctx)
 		if err != nil {
 			return err
@@ -115,6 +111,24 @@ func (f *deployFlags) withRequest(
 		}
 		return do(client, d)
 	})
+}
+
+// peekSideFile returns the text of a side project's compose file, or "", and leaves standard input for the request.
+func (f *deployFlags) peekSideFile() (string, error) {
+	if f.To.Project() == "" {
+		return "", nil
+	}
+	text, err := composeText(f.In, f.file)
+	switch {
+	case f.file == "-" && err != nil:
+		return "", cli.Usage(err)
+	case f.file == "-":
+		f.In = strings.NewReader(text)
+	case err != nil:
+		// The request reads the file again, and reports the error.
+		return "", nil
+	}
+	return text, nil
 }
 
 // selectEnvFile sets the file that a preview reads in place of .env, unless --env-file has.

@@ -57,7 +57,7 @@ func follow(ctx context.Context, cluster Cluster, check func(c state.Cluster, du
 type Volumes struct {
 	Host    string
 	Cluster Cluster
-	// Hold keeps exactly those of the volumes in use that exist.
+	// Hold keeps the volumes in use, and releases all others. It skips volumes that do not exist.
 	Hold func(ctx context.Context, volumes []string) error
 	Log  *slog.Logger
 }
