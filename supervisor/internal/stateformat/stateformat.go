@@ -44,4 +44,6 @@ const (
 	Maintenance = 14
 	// Previews adds the declaration of previews, and what protects sleeping services. It shares the format of Maintenance.
 	Previews = Maintenance
+	// Work adds lifecycle hooks, reports of work in progress, and exits that count as no failure.
+	Work = 15
 )

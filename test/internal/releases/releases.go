@@ -17,7 +17,7 @@ import (
 const (
 	// Latest is the release that the API and upgrade tests compare with. Advance it
 	// after each release, and keep the previous value in Compatible.
-	Latest = "96254393"
+	Latest = "971d9ea2"
 	// Format8 is the last release with state format 8, before releases recorded their stages and
 	// backups had ledgers.
 	Format8 = "f2c5d376"
@@ -38,6 +38,8 @@ const (
 	revertsKeep = "94040741"
 	// lastFormat12 is the last release before the facts of backups and releases were recorded.
 	lastFormat12 = "c8281344"
+	// format13 is the last release before rounds of maintenance and declared previews.
+	format13 = "96254393"
 	// Baseline is the first release with a compatibility promise.
 	Baseline = "c7aaaa7"
 	// Oldest is the oldest release with certificates and backups.
@@ -50,7 +52,9 @@ func Compatible() []string {
 	if !testenv.IsFull() {
 		return []string{Baseline, Latest}
 	}
-	return []string{Baseline, Format7, Format8, Format9, Format10, Format11, firstFormat12, secretsDenied, revertsKeep, lastFormat12, Latest}
+	return []string{
+		Baseline, Format7, Format8, Format9, Format10, Format11, firstFormat12, secretsDenied, revertsKeep, lastFormat12, format13, Latest,
+	}
 }
 
 // Root returns the root directory of the checkout.
