@@ -92,6 +92,9 @@ type Server struct {
 	// Near marks a server in this host's zone, which is preferred up to
 	// Ingress.ZoneLimit. It has no effect without Config.Instances.
 	Near bool
+	// Joining marks a server of a sticky site that other hosts may lack. It gets only the clients
+	// that are bound to it, unless all servers are joining. It has no effect without Config.Instances.
+	Joining bool
 	// Definition identifies what the server runs. If the servers of a site differ in
 	// it, a GET or HEAD of a script, style sheet, font or image that gets a 404 is
 	// retried on a server of each other definition.
@@ -110,8 +113,9 @@ type Ingress struct {
 	// Balance is BalanceLeastConn (the default), BalanceRoundRobin,
 	// BalanceIPHash or BalanceRandom.
 	Balance string `json:"balance,omitempty"`
-	// StickyCookie pins clients that send this cookie to one instance, as long
-	// as the set of instances is unchanged.
+	// StickyCookie makes nginx bind each client to a server with a cookie of its own.
+	// It is the name of the application's session cookie, whose hash selects the server
+	// of a client that is not bound.
 	StickyCookie string     `json:"sticky_cookie,omitempty"`
 	RateLimit    *RateLimit `json:"rate_limit,omitempty"`
 	CORS         *CORS      `json:"cors,omitempty"`
@@ -259,7 +263,7 @@ type Timeouts struct {
 
 // Static is a path prefix whose responses are cached by nginx and by clients.
 //
-// A request with a cookie bypasses the cache, because its response may be
+// A request with an application's cookie bypasses the cache, because its response may be
 // specific to that user. So do requests with Authorization, responses with
 // Set-Cookie, and paths that an application may interpret differently from
 // nginx.

@@ -33,7 +33,7 @@ func Instances(c Config) []byte {
 		}
 	}
 	for _, site := range sortedSites(c.Sites) {
-		list(site.Service, site.Servers)
+		list(site.Service, forNewClients(site))
 		limit := DefaultZoneLimit
 		if site.Ingress.ZoneLimit != nil {
 			limit = *site.Ingress.ZoneLimit
@@ -44,7 +44,10 @@ func Instances(c Config) []byte {
 			// an earlier version reads the list until nginx is reloaded.
 			list(fmt.Sprintf("_%d.%s", limit, site.Service), near)
 		}
-		// The definitions and the sleep settings have that form for the same reason.
+		// The pins, the definitions and the sleep settings have that form for the same reason.
+		for _, p := range pinsOf(site) {
+			list(fmt.Sprintf("_p%s.%s", p.Token, site.Service), []Server{p.Server})
+		}
 		for n, servers := range definitions(site) {
 			list(fmt.Sprintf("_d%d.%s", n, site.Service), servers)
 		}

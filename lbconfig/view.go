@@ -132,6 +132,8 @@ type siteView struct {
 	RetriesMissing bool
 	// Assets is nil if the site has one definition or is Dynamic.
 	Assets *assetsView
+	// Sticky is nil unless Cookie is set.
+	Sticky *stickyView
 }
 
 type corsView struct {
@@ -178,6 +180,7 @@ func viewOf(site Site, l listeners, c Config) siteView {
 	if v.Dynamic = c.Instances != ""; !v.Dynamic {
 		v.Next, v.Assets = ring(v.Servers, sortedServers(site.Leaving)), viewOfAssets(site)
 	}
+	v.Sticky = viewOfSticky(site, v.Dynamic)
 	v.MaySleep = v.Dynamic && c.canHold(site)
 	v.RetriesMissing = v.Dynamic && !v.GRPC
 	// A location has only one header filter, so a custom filter takes precedence.
@@ -376,11 +379,11 @@ func (v siteView) Sockets() siteView {
 	return v
 }
 
-// Pick returns the arguments for the Lua balancer: the method and, if there is
-// one, the client's key.
+// Pick returns the arguments for the Lua balancer: the method and, for a sticky
+// site, the application's cookie and nginx's own.
 func (v siteView) Pick() string {
 	if v.Cookie != "" {
-		return `"hash", ngx.var.sticky_` + v.ID
+		return `"sticky", ngx.var.cookie_` + v.Cookie + ", ngx.var.cookie_supervisord_" + v.Sticky.Tag
 	}
 	return `"` + v.Balance + `"`
 }
@@ -394,5 +397,5 @@ func (s Static) Personal() string {
 	if s.IgnoreCookies {
 		return "$http_authorization$supervisord_odd_path"
 	}
-	return "$http_cookie$http_authorization$supervisord_odd_path"
+	return "$supervisord_cookies$http_authorization$supervisord_odd_path"
 }

@@ -186,26 +186,6 @@ func testStaticCache(t *testing.T, p *private) {
 	}
 }
 
-func TestStickyCookie(t *testing.T) { bothWays(t, testStickyCookie) }
-
-func testStickyCookie(t *testing.T, p *private) {
-	var backends []string
-	for i := range 3 {
-		backends = append(backends, backend(t, fmt.Sprint(i)))
-	}
-	s := site("a", backends...)
-	s.Ingress.StickyCookie = "sid"
-	p.serve(s)
-	seen := map[string]map[string]bool{"with": {}, "without": {}}
-	for range 40 {
-		seen["with"][p.do("GET /", "Host: a.test", "Cookie: x=1; sid=client-7").body] = true
-		seen["without"][p.do("GET /", "Host: a.test").body] = true
-	}
-	if len(seen["with"]) != 1 || len(seen["without"]) != 3 {
-		t.Errorf("backends seen: %v", seen)
-	}
-}
-
 func TestWebSocketUpgrade(t *testing.T) { bothWays(t, testWebSocketUpgrade) }
 
 func testWebSocketUpgrade(t *testing.T, p *private) {

@@ -83,6 +83,15 @@ local function parse(text)
             table.insert(whole.definitions, definition)
         end
     end
+    -- The site "_pTOKEN.NAME" lists the instance of NAME that a cookie with TOKEN names.
+    for name, one in pairs(all) do
+        local token, service = name:match("^_p(%x+)%.(.+)$")
+        local whole, s = service and all[service], one.servers[1]
+        if whole and s then
+            whole.pinned, whole.tokens = whole.pinned or {}, whole.tokens or {}
+            whole.pinned[token], whole.tokens[s.address] = whole.by_address[s.address] or s, token
+        end
+    end
     return all
 end
 
@@ -334,6 +343,17 @@ local function exited(instance)
     return instance.avoided and ngx.now() < instance.avoided
 end
 
+-- sticky returns the instance that nginx's cookie names. If that instance is gone, a hash gives
+-- the concurrent requests of a client the same successor. key is the application's cookie.
+function choose.sticky(site, key, cookie)
+    local s = cookie and site.pinned and site.pinned[cookie:sub(1, -3)]
+    if s and not exited(s) then
+        return s
+    end
+    key = key ~= "" and key or cookie ~= "" and cookie
+    return key and choose.hash(site, key) or least(split(site))
+end
+
 -- running returns s, or another instance if the container of s has just exited.
 local function running(site, s)
     if exited(s) then
@@ -346,8 +366,11 @@ local function running(site, s)
     return s
 end
 
-local function send(instance)
+local function send(site, instance)
     exited(instance)
+    if site.tokens then
+        ngx.var.supervisord_instance = site.tokens[instance.address] or ""
+    end
     local s = instance.peer
     -- A subrequest, such as a background update of the cache, has no log phase that
     -- would remove it from the count.
@@ -424,7 +447,7 @@ end
 
 -- pick chooses the instance that a request is sent to first. nginx calls it again
 -- after a 404 for an asset.
-function M.pick(name, method, key)
+function M.pick(name, method, key, cookie)
     local site = find(name)
     if site and site.sleep then
         site = sleep.admit(site)
@@ -434,19 +457,19 @@ function M.pick(name, method, key)
     end
     if wants_asset(site) then
         -- A retry does not advance the rotation, which would skew the shares.
-        local first = not balancer.get_last_failure() and choose[method](site, key) or nil
-        return send(for_asset(site, first) or choose[method](site, key))
+        local first = not balancer.get_last_failure() and choose[method](site, key, cookie) or nil
+        return send(site, for_asset(site, first) or choose[method](site, key, cookie))
     end
-    return send(running(site, choose[method](site, key)))
+    return send(site, running(site, choose[method](site, key, cookie)))
 end
 
 -- call is pick for gRPC, whose requests nginx retries itself.
-function M.call(name, method, key)
+function M.call(name, method, key, cookie)
     if balancer.get_last_failure() then
         return M.again(name)
     end
     balancer.set_more_tries(2)
-    return M.pick(name, method, key)
+    return M.pick(name, method, key, cookie)
 end
 
 -- again chooses the instance after the one that was tried last, of those that have not
@@ -472,7 +495,7 @@ function M.again(name)
     if not chosen then
         return ngx.exit(ngx.DECLINED)
     end
-    return send(chosen)
+    return send(site, chosen)
 end
 
 local function leave(address)

@@ -102,6 +102,7 @@ const minReloadInterval = 500 * time.Millisecond
 func (r *router) follow(ctx context.Context, c state.Cluster, force bool) (wait time.Duration, err error) {
 	sites, next := Sites(c, r.Listen, r.Status, r.Now())
 	sites = withZone(withoutForeignLoopback(sites, c, r.Host), c, r.Host)
+	sites, joined := withJoining(sites, c, r.Host, r.Now())
 	if site, ok := c.Spec.StatusSite(r.Pages); ok {
 		sites.Sites = append(sites.Sites, site)
 	}
@@ -111,8 +112,10 @@ func (r *router) follow(ctx context.Context, c state.Cluster, force bool) (wait 
 	cfg := r.certified(ctx, c, r.reach.reachable(sites))
 	cfg, r.leavers = r.leavers.update(c, r.applied, cfg, time.Now())
 	wait = recheck
-	if !next.IsZero() {
-		wait = min(wait, max(time.Millisecond, next.Sub(r.Now())))
+	for _, at := range []time.Time{next, joined} {
+		if !at.IsZero() {
+			wait = min(wait, max(time.Millisecond, at.Sub(r.Now())))
+		}
 	}
 	if force || !r.known || !sameSites(cfg, r.applied) {
 		if left := minReloadInterval - time.Since(r.at); left > 0 && r.known && onlyAddsServers(r.applied, cfg) {
