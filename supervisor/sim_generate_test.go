@@ -169,6 +169,7 @@ func generate(seed uint64, forced []string) scenario {
 	sc = withOutgrownService(sc, *g)
 	sc = withMaintenance(sc, *g, slices.Contains(forced, "maintenance"))
 	sc = withSideProjects(sc, *g, slices.Contains(forced, "side projects"))
+	sc = withSticky(sc, *g, slices.Contains(forced, "sticky"))
 	return withSleep(sc, *g, slices.Contains(forced, "sleep"))
 }
 

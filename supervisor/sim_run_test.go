@@ -276,6 +276,7 @@ func (w *world) tickEverySecond(ctx context.Context) {
 		}
 		w.guard.Lock()
 		w.serveClients(c)
+		w.checkSticky(c)
 		w.checkLiveness(seen)
 		w.guard.Unlock()
 	}

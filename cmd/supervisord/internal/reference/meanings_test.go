@@ -73,7 +73,7 @@ func meanings() map[string]string {
 		"x-ingress.health.rise":             "consecutive successes before an instance is healthy again (default 2)",
 		"x-ingress.health.ignore_errors":    "do not replace an instance that returns errors to clients",
 		"x-ingress.balance":                 "load balancing method (default " + in.Balance + ")",
-		"x-ingress.sticky.cookie":           "cookie that pins a client to an instance",
+		"x-ingress.sticky.cookie":           "the application's session cookie, or any name; nginx then binds each client to an instance",
 		"x-ingress.rate_limit.rate":         "maximum request rate per client address",
 		"x-ingress.rate_limit.burst":        "requests above the rate that are still accepted",
 		"x-ingress.cors.origins":            "allowed origins; `\"*\"` allows all",
