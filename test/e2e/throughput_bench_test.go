@@ -43,18 +43,19 @@ const (
     deploy: {replicas: 2}
     x-ingress: {hosts: [https.localhost], port: 4000, tls: manual}
 `
-	// The other proxies get keep-alive connections and access logs, and nothing else.
-	plainNginxConf = `daemon off; worker_processes auto; pid DIR/pid;
+	// The bare proxies get keep-alive connections and their usual access logs. EXTRA is for the equal proxies.
+	plainNginxConf = `daemon off; worker_processes auto; pid DIR/NAME.pid;
 events { worker_connections 4096; }
 http {
-    access_log DIR/access.log combined buffer=64k flush=100ms;
+    EXTRA
+    proxy_set_header Connection "";
     keepalive_requests 10000;
     proxy_buffer_size 16k; proxy_buffers 16 16k;
     upstream app { server FIRST; server SECOND; keepalive 64; }
     server {
         listen LISTEN SSL;
         ssl_certificate DIR/both.pem; ssl_certificate_key DIR/both.pem; ssl_protocols TLSv1.2 TLSv1.3;
-        location / { proxy_pass http://app; proxy_http_version 1.1; proxy_set_header Connection ""; }
+        location / { proxy_pass http://app; proxy_http_version 1.1; }
     }
 }
 `
@@ -63,7 +64,7 @@ http {
 listen app
     mode http
     log stdout format raw local0
-    option httplog
+    EXTRA
     timeout connect 2s
     timeout client 60s
     timeout server 60s
@@ -72,6 +73,45 @@ listen app
     server first FIRST
     server second SECOND
 `
+	bareNginx   = "access_log DIR/bare.log combined buffer=64k flush=100ms;"
+	bareHAProxy = "option httplog"
+	// The equal proxies write the log fields and send the headers of supervisord, in the cheapest usual way.
+	equalNginx = `log_format json escape=json
+        '{"time":"$time_iso8601","request_id":"$request_id","remote_addr":"$remote_addr",'
+        '"host":"$host","method":"$request_method","uri":"$request_uri","protocol":"$server_protocol",'
+        '"status":"$status","bytes":"$body_bytes_sent","request_time":"$request_time",'
+        '"upstream":"$upstream_addr","upstream_status":"$upstream_status",'
+        '"upstream_connect_time":"$upstream_connect_time","upstream_header_time":"$upstream_header_time",'
+        '"upstream_response_time":"$upstream_response_time","cache":"$upstream_cache_status",'
+        '"referer":"$http_referer","user_agent":"$http_user_agent"}';
+    access_log DIR/equal.log json buffer=64k flush=100ms;
+    proxy_set_header Host $http_host;
+    proxy_set_header X-Request-ID $request_id;
+    proxy_set_header X-Real-IP $remote_addr;
+    proxy_set_header X-Forwarded-For $remote_addr;
+    proxy_set_header X-Forwarded-Proto $scheme;
+    proxy_set_header X-Forwarded-Host $http_host;
+    proxy_set_header X-Forwarded-Port $server_port;
+    add_header X-Content-Type-Options nosniff always;
+    add_header X-Frame-Options SAMEORIGIN always;
+    add_header Referrer-Policy strict-origin-when-cross-origin always;`
+	equalHAProxy = `unique-id-format %[uuid]
+    unique-id-header X-Request-ID
+    capture request header Host len 256
+    capture request header Referer len 256
+    capture request header User-Agent len 256
+    log-format '{"time":"%t","request_id":"%ID","remote_addr":"%ci","host":"%[capture.req.hdr(0),json]",` +
+		`"method":"%HM","uri":"%[capture.req.uri,json]","protocol":"%HV","status":"%ST","bytes":"%B","request_time":"%Ta",` +
+		`"upstream":"%si:%sp","upstream_status":"%ST","upstream_connect_time":"%Tc","upstream_header_time":"%Tr",` +
+		`"upstream_response_time":"%Td","cache":"","referer":"%[capture.req.hdr(1),json]","user_agent":"%[capture.req.hdr(2),json]"}'
+    http-request set-header X-Real-IP %[src]
+    http-request set-header X-Forwarded-For %[src]
+    http-request set-header X-Forwarded-Proto SCHEME
+    http-request set-header X-Forwarded-Host %[req.hdr(host)]
+    http-request set-header X-Forwarded-Port %[dst_port]
+    http-response set-header X-Content-Type-Options nosniff
+    http-response set-header X-Frame-Options SAMEORIGIN
+    http-response set-header Referrer-Policy strict-origin-when-cross-origin`
 )
 
 // throughputRig holds the proxies that BenchmarkThroughput compares.
@@ -101,6 +141,9 @@ func BenchmarkThroughput(b *testing.B) {
 		for _, p := range r.proxies[scheme] {
 			r.awaitProxy(p, scheme, &tls.Config{ServerName: "https.localhost", RootCAs: authority.Pool()})
 		}
+	}
+	// The reload for the certificate has ended, so no connection is reset.
+	for _, scheme := range []string{"http", "https"} {
 		for _, size := range []string{"small", "large"} {
 			b.Run(scheme+"/"+size, func(b *testing.B) { compareProxies(b, r.proxies[scheme], scheme, size) })
 		}
@@ -137,17 +180,21 @@ func (r *throughputRig) startOthers(scheme string) {
 	if scheme == "https" {
 		ssl, crt = "ssl", "crt "+dir+"/both.pem"
 	}
-	configure := func(name, text string) string {
+	configure := func(name, text, extra string) string {
 		address := testenv.FreeAddress(r.t)
 		r.proxies[scheme] = append(r.proxies[scheme], measuredProxy{name, address})
-		values := strings.NewReplacer(
+		text = strings.Replace(text, "EXTRA", extra, 1)
+		values := strings.NewReplacer("NAME", name, "SCHEME", scheme,
 			"DIR", dir, "LISTEN", address, "SSL", ssl, "CRT", crt, "FIRST", servers[0], "SECOND", servers[1])
 		testenv.WriteFiles(r.t, dir, map[string]string{name: values.Replace(text)})
 		return filepath.Join(dir, name)
 	}
 	testenv.WriteFiles(r.t, dir, map[string]string{"both.pem": r.cert + r.key})
-	r.spawn(exec.Command(testenv.Tool(r.t, "nginx"), "-e", "stderr", "-c", configure("nginx", plainNginxConf)))
-	r.spawn(exec.Command(testenv.Tool(r.t, "haproxy"), "-f", configure("haproxy", haproxyConf)))
+	nginx, haproxy := testenv.Tool(r.t, "nginx"), testenv.Tool(r.t, "haproxy")
+	r.spawn(exec.Command(nginx, "-e", "stderr", "-c", configure("nginx", plainNginxConf, bareNginx)))
+	r.spawn(exec.Command(nginx, "-e", "stderr", "-c", configure("equal-nginx", plainNginxConf, equalNginx)))
+	r.spawn(exec.Command(haproxy, "-f", configure("haproxy", haproxyConf, bareHAProxy)))
+	r.spawn(exec.Command(haproxy, "-f", configure("equal-haproxy", haproxyConf, equalHAProxy)))
 	if *throughputKamal != "" {
 		r.startKamal(scheme, dir, servers)
 	}
