@@ -20,6 +20,9 @@ var balancer string
 //go:embed templates/downloads.lua
 var downloads string
 
+//go:embed templates/inflight.lua
+var inflight string
+
 //go:embed templates/sleep.lua
 var sleep string
 
@@ -27,7 +30,7 @@ var templates = template.Must(template.New("").
 	Funcs(template.FuncMap{
 		"q": quote, "time": nginxTime, "in": in, "of": of, "lookalikes": lookalikes, "list": list,
 		"balancer": func() string { return balancer }, "downloads": func() string { return downloads },
-		"sleep": func() string { return sleep }, "holdInPlace": holdInPlace,
+		"sleep": func() string { return sleep }, "inflight": func() string { return inflight }, "holdInPlace": holdInPlace,
 	}).
 	ParseFS(templateFiles, "templates/*.tmpl"))
 

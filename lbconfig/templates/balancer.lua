@@ -4,6 +4,7 @@
 -- incomplete list is rejected, and the previous list stays active.
 local balancer = require "ngx.balancer"
 local ffi = require "ffi"
+local inflight = require "supervisord_inflight"
 local sleep = require "supervisord_sleep"
 local shared = ngx.shared.supervisord_instances
 local M = {}
@@ -14,6 +15,9 @@ local COMPARED = 8
 local POINTS = 160
 -- The seconds for which an instance is avoided after its container has exited.
 local AVOIDED = 5
+-- The seconds for which a direct route is trusted after a check. Docker takes many times longer to
+-- give an address to another container.
+local TRUSTED = 0.005
 
 local file
 local version, sites = nil, {}
@@ -115,9 +119,9 @@ local function load()
     return ngx.crc32_long(text)
 end
 
--- attach_routes points instances at their direct routes. The site "_rPID.INTERFACE" lists
+-- attach gives instances their counters and their direct routes. The site "_rPID.INTERFACE" lists
 -- the published address of an instance, and then the address of its container.
-local function attach_routes(all)
+local function attach(all)
     local routes = {}
     published = {}
     for name, pair in pairs(all) do
@@ -128,10 +132,12 @@ local function attach_routes(all)
             routes[address], published[route.address] = route, address
         end
     end
+    local counters = {}
     for _, site in pairs(all) do
         for _, of in ipairs({ site, site.groups.server, site.groups.canary }) do
             for _, s in ipairs(of.servers) do
-                s.peer = routes[s.address] or s
+                counters[s.address] = counters[s.address] or inflight.counter(s.address)
+                s.peer, s.counter = routes[s.address] or s, counters[s.address]
             end
         end
     end
@@ -139,10 +145,10 @@ end
 
 -- intact reports whether a route's container still has its address. Docker releases the
 -- address only after it has deleted the interface. The process exits earlier, and
--- connections would hang in between. The result holds until nginx updates its clock.
+-- connections would hang in between.
 local function intact(route)
     local now = ngx.now()
-    if route.checked ~= now then
+    if not route.checked or math.abs(now - route.checked) >= TRUSTED then
         if ffi.C.supervisord_access(route.process, 0) ~= 0 or ffi.C.supervisord_access(route.interface, 0) ~= 0 then
             return false
         end
@@ -158,7 +164,7 @@ local function find(name)
         local all = parse(shared:get("list") or "")
         if all then
             sites, version = all, now
-            attach_routes(all)
+            attach(all)
             sleep.attach(all)
             for _, site in pairs(all) do
                 -- Workers must not all begin with the same instance.
@@ -214,7 +220,7 @@ end
 
 -- weigh looks up the requests in flight of an instance, by its weight.
 local function weigh(s)
-    s.load = (shared:get(s.peer.address) or 0) / s.weight
+    s.load = inflight.count(s.counter) / s.weight
     return s.load
 end
 
@@ -258,7 +264,7 @@ local function in_turn(site)
 end
 
 local function full(s, limit)
-    return (shared:get(s.peer.address) or 0) >= limit
+    return inflight.count(s.counter) >= limit
 end
 
 -- zoned applies a method to the instances in this host's zone, or to all if those are full.
@@ -372,11 +378,7 @@ local function send(site, instance)
         ngx.var.supervisord_instance = site.tokens[instance.address] or ""
     end
     local s = instance.peer
-    -- A subrequest, such as a background update of the cache, has no log phase that
-    -- would remove it from the count.
-    if not ngx.is_subrequest then
-        shared:incr(s.address, 1, 0)
-    end
+    inflight.enter(instance.counter)
     local ok, err = balancer.set_current_peer(s.host, s.port)
     if not ok then
         ngx.log(ngx.ERR, "cannot send to ", s.address, ": ", err)
@@ -498,32 +500,14 @@ function M.again(name)
     return send(site, chosen)
 end
 
-local function leave(address)
-    local left = shared:incr(address, -1)
-    if left and left < 0 then
-        shared:incr(address, 1)
-    end
-end
-
--- done removes a finished request from the in-flight count.
-function M.done()
-    local addresses = ngx.var.upstream_addr
-    if not addresses or addresses == "" or ngx.is_subrequest then
-        return
-    end
-    -- LuaJIT does not compile patterns, and hardly any request has two addresses.
-    if not addresses:find(" ", 1, true) then
-        return leave(addresses)
-    end
-    for address in addresses:gmatch("[%[%]%x:.]+:%d+") do
-        leave(address)
-    end
-end
+-- done is called by the sites that versions before 0.16 wrote.
+function M.done() end
 
 -- start is called when nginx reads its configuration: an active list
 -- is kept.
 function M.start(path, daemon)
     file = path
+    inflight.start()
     sleep.start(find, daemon)
     if shared:get("version") then
         return
@@ -541,6 +525,8 @@ function M.begin(generation)
     if shared:add(key, true) then
         return
     end
+    inflight.reset()
+    -- The workers of versions before 0.16 count in the dictionary.
     for _, name in ipairs(shared:get_keys(0)) do
         if name:match("^[%[%]%x:.]+:%d+$") then
             shared:delete(name)

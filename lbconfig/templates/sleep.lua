@@ -4,6 +4,7 @@
 -- Most requests are held only after the balancer has found no instance. That is free while the
 -- site is awake, and covers an upload during which the site fell asleep.
 local instances, shared = ngx.shared.supervisord_instances, ngx.shared.supervisord_sleep
+local inflight = require "supervisord_inflight"
 local M = {}
 
 -- The limits of held requests, which leave most of nginx's connections to the other sites.
@@ -131,8 +132,9 @@ local function holds(site)
     return mode == "healthy" or mode == "unhealthy"
 end
 
+-- in_flight includes the workers of versions before 0.16, which count in the dictionary.
 local function in_flight(s)
-    return (instances:get(s.address) or 0) + (s.peer ~= s and instances:get(s.peer.address) or 0)
+    return inflight.count(s.counter) + (instances:get(s.address) or 0) + (s.peer ~= s and instances:get(s.peer.address) or 0)
 end
 
 -- crowded reports whether more instances are starting, and the ready ones have no free capacity.
