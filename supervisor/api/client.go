@@ -65,8 +65,11 @@ const (
 // NewClient returns a client for t. It does not connect yet. Close releases the
 // client's idle connections.
 func NewClient(t Target) (*Client, error) {
-	// A shell copies the byte order mark of a token file, which the daemon ignores.
-	c := &Client{token: strings.TrimPrefix(t.Token, "\ufeff"), where: t.URL}
+	// A shell copies the byte order mark of a token file, which the daemon ignores, as it does a final line break.
+	c := &Client{token: strings.TrimSpace(strings.TrimPrefix(t.Token, "\ufeff")), where: t.URL}
+	if strings.ContainsAny(c.token, "\r\n") {
+		return nil, errors.New("the API token has several lines: expected only the token")
+	}
 	dialer := &net.Dialer{Timeout: dialWithin}
 	transport := &http.Transport{ResponseHeaderTimeout: responseHeaderTimeout, DialContext: dialer.DialContext}
 	c.http = &http.Client{Transport: transport}

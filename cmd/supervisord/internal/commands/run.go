@@ -92,6 +92,9 @@ func (f *runFlags) complete(e cli.Env) error {
 		if o.Token = strings.TrimSpace(string(token)); len(o.Token) < 16 {
 			return fmt.Errorf("--token-file: the token in %s is too short: it must have at least 16 characters", f.tokenFile)
 		}
+		if strings.ContainsAny(o.Token, "\r\n") {
+			return fmt.Errorf("--token-file: %s has several lines: it must contain only the token, without comments", f.tokenFile)
+		}
 	}
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(f.logLevel)); err != nil {
