@@ -54,7 +54,7 @@ func savedLogOf(c state.Cluster, e state.Event) (part, bool) {
 	switch e.Kind {
 	case state.EventInstanceFailed:
 		return failedLog(e.Instance, e.Host), c.Supports(stateformat.Names)
-	case state.EventInstanceGone, state.EventInstanceKilled, state.EventInstanceParked:
+	case state.EventInstanceGone, state.EventInstanceKilled, state.EventInstanceParked, state.EventInstanceExited:
 		return part{name: e.Instance, log: LogQuery{Stopped: e.Instance, Host: e.Host}}, c.Supports(stateformat.Capacity)
 	}
 	return part{}, false

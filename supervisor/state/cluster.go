@@ -268,6 +268,8 @@ type Instance struct {
 	SlowStart string `json:"slow_start,omitempty"`
 	// Killed reports whether the instance was killed while stopping. It requires stateformat.Lifecycle.
 	Killed bool `json:"killed,omitempty"`
+	// Exited reports whether the instance is draining because it has exited cleanly. It requires stateformat.Work.
+	Exited bool `json:"exited,omitempty"`
 	// Reusable is set on a healthy instance that has failed because its host was lost; see
 	// Cluster.MayReuse. It requires stateformat.DataFacts.
 	Reusable bool `json:"reusable,omitempty"`

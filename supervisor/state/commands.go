@@ -105,6 +105,7 @@ var definitions = []definition{
 	define[ResumeWorker]("resume_worker", stateformat.Lifecycle),
 	define[ReportSlowStart]("report_slow_start", stateformat.Lifecycle),
 	define[ReportKill]("report_kill", stateformat.Lifecycle),
+	define[ReportExit]("report_exit", stateformat.Work),
 	define[Suspect]("suspect", stateformat.Tasks),
 	define[ResizeInstance]("relimit", stateformat.Tasks),
 	define[InstanceResized]("relimited", stateformat.Tasks),
@@ -212,7 +213,7 @@ func subjectOf(cmd Command) string {
 	field := "Service"
 	switch cmd.(type) {
 	case Observe, Fail, Drain, Gone, Park, Unpark, Complete, ResizeInstance, InstanceResized,
-		ReportHealth, ReportSlowStart, ReportKill, RecordStorage, ReuseInstance:
+		ReportHealth, ReportSlowStart, ReportKill, ReportExit, RecordStorage, ReuseInstance:
 		field = "ID"
 	}
 	if value := reflect.Indirect(reflect.ValueOf(cmd)).FieldByName(field); value.IsValid() {

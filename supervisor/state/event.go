@@ -188,6 +188,10 @@ const (
 	EventProcessKilled EventKind = "process_killed"
 	// EventJobWaiting reports that a job waits for the backup or restore task in Object.
 	EventJobWaiting EventKind = "job_waiting"
+	// EventInstanceExited reports that an instance has exited with code 0 after running for Duration.
+	EventInstanceExited EventKind = "instance_exited"
+	// EventWorkInterrupted reports that an instance was stopped with Count open connections, or with the jobs in Names.
+	EventWorkInterrupted EventKind = "work_interrupted"
 )
 
 // Event kinds for the stages of a release.
@@ -322,7 +326,8 @@ func SeverityOf(k EventKind) Severity {
 		EventCanaryFailed, EventCertFailed, EventBackupFailed, EventDrillFailed, EventRestoreFailed, EventWALGap, EventDataStays:
 		return SeverityError
 	case EventClockSkew, EventTimeCorrected, EventSpecConflict, EventInstanceUnhealthy, EventCheckSuspected, EventReleasePaused, EventMachineFailed,
-		EventRolledBack, EventBackupSkipped, EventBackupPartial, EventPruneFailed, EventChainClosed, EventDataSuperseded, EventAdoptionPending, EventProblemRaised:
+		EventRolledBack, EventBackupSkipped, EventBackupPartial, EventPruneFailed, EventChainClosed, EventDataSuperseded, EventAdoptionPending, EventProblemRaised,
+		EventWorkInterrupted:
 		return SeverityWarning
 	}
 	return SeverityInfo
@@ -361,10 +366,15 @@ func (ch *change) displacedEvent() string {
 		count int
 	}
 	most, all := maxRepeats, map[series]*tally{}
+	recycling := recyclingServices(ch.Cluster)
 	for key, e := range ch.Events.All() {
 		s := series{kind: e.Kind, service: e.Service, host: e.Host}
 		if e.Alert != nil {
 			s.alert = e.Alert.ID()
+		}
+		if recycling[e.Service] && (e.Kind == EventInstanceExited || e.Kind == EventInstanceReady) {
+			// These are routine, so all services and hosts share one series.
+			s = series{kind: EventInstanceExited}
 		}
 		t := all[s]
 		if t == nil {

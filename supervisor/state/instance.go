@@ -321,7 +321,7 @@ func (cmd Gone) apply(ch *change) error {
 	if i.IsAdopted() {
 		ch.goneAdopted(i)
 	}
-	if i.Phase == Draining && !i.Killed && !i.Adopted.Return && i.Role != RoleSpare {
+	if i.Phase == Draining && !i.Killed && !i.Exited && !i.Adopted.Return && i.Role != RoleSpare {
 		e := instanceEvent(EventInstanceGone, i)
 		e.Duration = ch.now.Sub(i.PhaseAt)
 		ch.event(e)

@@ -56,6 +56,8 @@ type Progress struct {
 	Left int `json:"left,omitempty"`
 	// Since is when the update last advanced. Deadlines count from it.
 	Since time.Time `json:"since"`
+	// Recycles reports whether an instance has exited cleanly during the update. It requires stateformat.Work.
+	Recycles bool `json:"recycles,omitempty"`
 }
 
 // Updating reports whether a release or a restart of a service is open.
@@ -90,7 +92,8 @@ func (cmd AdvanceStage) apply(ch *change) error {
 		// The failures were those of the fallback. Try the new definition immediately.
 		ch.Failures = ch.Failures.Delete(cmd.Service)
 	}
-	ch.Progress = ch.Progress.Put(cmd.Service, Progress{Service: cmd.Service, Stage: cmd.Stage, Left: cmd.Left, Since: ch.now})
+	now := Progress{Service: cmd.Service, Stage: cmd.Stage, Left: cmd.Left, Since: ch.now, Recycles: was.Recycles}
+	ch.Progress = ch.Progress.Put(cmd.Service, now)
 	if ch.Rollout.Stalled && ch.Rollout.Of(cmd.Service) {
 		ch.reopenRelease("")
 	}

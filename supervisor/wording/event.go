@@ -197,7 +197,8 @@ func instance(e state.Event) string {
 		return withReason(e.Instance+" is draining", e.Reason)
 	case state.EventInstanceGone:
 		return fmt.Sprintf("%s drained and stopped in %s", e.Instance, state.Brief(e.Duration))
-	case state.EventInstanceSlow, state.EventInstanceKilled, state.EventProcessKilled, state.EventJobWaiting:
+	case state.EventInstanceSlow, state.EventInstanceKilled, state.EventProcessKilled, state.EventJobWaiting,
+		state.EventInstanceExited, state.EventWorkInterrupted:
 		return lifecycle(e)
 	case state.EventInstanceParked:
 		if e.Bytes == 0 {

@@ -104,6 +104,8 @@ func examples() []state.Event {
 		web(state.Event{Kind: state.EventInstanceFailed, Reason: "exit code 137", Role: state.RoleCanary}),
 		web(state.Event{Kind: state.EventInstanceGone, Duration: 3 * time.Second}),
 		web(state.Event{Kind: state.EventInstanceSlow, Severity: state.SeverityWarning, Duration: time.Minute, Reason: "connection refused"}),
+		web(state.Event{Kind: state.EventInstanceExited, Duration: 11 * time.Second}),
+		web(state.Event{Kind: state.EventWorkInterrupted, Names: []string{"invoice-7", "mail-8"}, Count: 1}),
 		web(state.Event{Kind: state.EventProcessKilled, Severity: state.SeverityWarning}),
 		web(state.Event{Kind: state.EventInstanceKilled, Severity: state.SeverityWarning, Reason: "it did not exit within its grace period of 10s"}),
 		web(state.Event{Kind: state.EventInstanceKilled, Severity: state.SeverityError, Reason: "it ran out of memory while it was stopping"}),

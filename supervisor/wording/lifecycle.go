@@ -2,17 +2,22 @@ package wording
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// lifecycle returns the sentence for a slow start, a kill or a delayed job.
+// lifecycle returns the sentence for a slow start, an exit, a kill or a delayed job.
 func lifecycle(e state.Event) string {
 	switch e.Kind {
 	case state.EventInstanceSlow:
 		return fmt.Sprintf("%s is still starting after %s and is left running because it is stateful: %s", e.Instance, state.Brief(e.Duration), e.Reason)
 	case state.EventProcessKilled:
 		return "a process in " + e.Instance + " ran out of memory and was killed; the instance keeps running"
+	case state.EventInstanceExited:
+		return fmt.Sprintf("%s exited with code 0 after %s and is being replaced", e.Instance, state.Brief(e.Duration))
+	case state.EventWorkInterrupted:
+		return interrupted(e)
 	case state.EventInstanceKilled:
 		sentence := withReason(e.Instance+" was killed", e.Reason)
 		if e.Severity == state.SeverityError {
@@ -21,4 +26,16 @@ func lifecycle(e state.Event) string {
 		return sentence
 	}
 	return e.Service + " is " + e.Reason
+}
+
+// interrupted names the work that the stop of an instance has cut off.
+func interrupted(e state.Event) string {
+	var lost []string
+	if len(e.Names) > 0 {
+		lost = append(lost, "unfinished jobs ("+strings.Join(e.Names, ", ")+")")
+	}
+	if e.Count > 0 {
+		lost = append(lost, count(e.Count, "open connection", "open connections")+" at the end of its drain time")
+	}
+	return e.Instance + " was stopped with " + strings.Join(lost, " and ")
 }
