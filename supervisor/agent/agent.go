@@ -77,6 +77,8 @@ type Options struct {
 	// Leave blocks until other containers no longer use an instance through its service's
 	// name, or until end. It may be nil.
 	Leave func(ctx context.Context, instance string, end time.Time) error
+	// Work reads what the stop of an instance interrupts. It may be nil.
+	Work WorkReader
 	// HasFiles reports whether a directory of a container has any files. If it is nil,
 	// emptied storage is not detected.
 	HasFiles func(ctx context.Context, container, dir string) (bool, error)

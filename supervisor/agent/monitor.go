@@ -176,6 +176,9 @@ func (a *Agent) awaitReady(ctx context.Context, s state.Service, i state.Instanc
 			return
 		case err == nil:
 			cmd = observed(i, state.Ready, c)
+		case a.outage.on(time.Now()):
+			// Neither published ports nor health checks work without Docker.
+			deadline = time.Now().Add(limit)
 		case isLocalResourceError(err), !time.Now().After(deadline), extended:
 			// It may be ready, or still has time.
 		case slow:

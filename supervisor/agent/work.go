@@ -29,7 +29,7 @@ func (a *Agent) work(ctx context.Context, c state.Cluster, op Op) error {
 	case OpRecord:
 		return a.recordStorage(ctx, c, op)
 	case OpFail:
-		return a.commit(ctx, state.Fail{ID: op.Instance.ID, Reason: op.Why, Stopped: (op.Container.Stopped || op.Container.Unseen) && c.Supports(stateformat.Operations)})
+		return a.commit(ctx, exitReport(c, op))
 	case OpComplete:
 		if err := a.commit(ctx, state.Complete{ID: op.Instance.ID}); err != nil {
 			return err
@@ -157,8 +157,10 @@ func (a *Agent) launch(ctx context.Context, c state.Cluster, i state.Instance) e
 	if err := a.cutOff(); err != nil {
 		return err
 	}
+	began := time.Now()
 	container, err := a.create(ctx, c, s, i)
-	if errors.Is(err, ErrCutOff) || errors.Is(err, errOwnerNotRunning) || errors.Is(err, errPreviewData) || migration && errors.Is(err, ErrUnavailable) {
+	engineDown := migration && errors.Is(err, ErrUnavailable) || a.engineWasDown(ctx, began, err)
+	if errors.Is(err, ErrCutOff) || errors.Is(err, errOwnerNotRunning) || errors.Is(err, errPreviewData) || engineDown {
 		return err
 	}
 	if err != nil && migration {
@@ -358,7 +360,7 @@ func (a *Agent) end(ctx context.Context, c state.Cluster, op Op) error {
 			if err := a.stillUnrouted(c, op); err != nil {
 				return err
 			}
-			if err := a.stop(ctx, c, op); err != nil {
+			if err := a.stopAndReport(ctx, c, op); err != nil {
 				return err
 			}
 		} else if reason := killReason(op.Container); reason != "" && op.Instance.Phase == state.Draining {

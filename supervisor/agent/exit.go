@@ -1,0 +1,45 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// usefulRun is how long a container must have run for an exit with code 0 not to be a failure.
+// Docker resets its own restart delay after the same time.
+const usefulRun = 10 * time.Second
+
+// exitReport returns the command that reports an OpFail.
+func exitReport(c state.Cluster, op Op) state.Command {
+	i, k := op.Instance, op.Container
+	stopped := k.Stopped || k.Unseen
+	clean := !stopped && !k.Running && k.ExitCode == 0 && !k.OOMKilled && !k.StartedAt.IsZero()
+	served := i.Phase == state.Ready && i.Unhealthy == "" && (i.Role == state.RoleServing || i.Role == state.RoleCanary)
+	// No database exits by design.
+	database := definitionOf(c, i, k).Database != nil
+	if uptime := k.EndedAt.Sub(k.StartedAt); clean && served && !database && uptime >= usefulRun && c.Supports(stateformat.Work) {
+		return state.ReportExit{ID: i.ID, Uptime: uptime}
+	}
+	return state.Fail{ID: i.ID, Reason: op.Why, Stopped: stopped && c.Supports(stateformat.Operations)}
+}
+
+// engineWasDown reports whether a launch that started at began has failed because Docker is down or has
+// restarted. ErrUnavailable alone can also mean that the host with the image is unreachable.
+func (a *Agent) engineWasDown(ctx context.Context, began time.Time, launch error) bool {
+	if !errors.Is(launch, ErrUnavailable) {
+		return false
+	}
+	// The list also shows whether the container has started after all.
+	return errors.Is(a.relist(ctx), ErrUnavailable) || a.view.reconnectedSince(began)
+}
+
+// reconnectedSince reports whether the current event stream started after a time.
+func (v *view) reconnectedSince(at time.Time) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.watching.After(at)
+}

@@ -1,0 +1,91 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"sync"
+	"time"
+
+	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// WorkReader reads the work in progress of a process's container. The errors wrap fs.ErrNotExist
+// if the process has exited.
+type WorkReader interface {
+	// Jobs returns the names of the jobs that the application has declared.
+	Jobs(pid int) ([]string, error)
+	// Clients counts the open connections that the container has accepted.
+	Clients(pid int) (int, error)
+}
+
+const (
+	// jobsEvery is the interval at which the jobs of a stopping container are read.
+	jobsEvery = 100 * time.Millisecond
+	// maxNamedJobs is the number of jobs that an event names.
+	maxNamedJobs = 10
+)
+
+// stopAndReport stops an instance, and records an event if that has interrupted any work.
+func (a *Agent) stopAndReport(ctx context.Context, c state.Cluster, op Op) error {
+	i, k := op.Instance, op.Container
+	// A sidecar has the sockets of its owner, and the connections to a database are mostly idle.
+	if a.Work == nil || k.PID == 0 || i.Owner != "" || definitionOf(c, i, k).Database != nil {
+		return a.stop(ctx, c, op)
+	}
+	e := state.Event{Kind: state.EventWorkInterrupted, Service: i.Service, Instance: i.Name, Host: a.Host}
+	if !time.Now().Before(op.End) {
+		var err error
+		e.Count, err = a.Work.Clients(k.PID)
+		a.warnUnreadWork(ctx, k, err)
+	}
+	jobs, err := a.lastJobs(ctx, k, func() error { return a.stop(ctx, c, op) })
+	if err != nil {
+		return err
+	}
+	if len(jobs) > 0 {
+		// After a clean exit, the jobs may have finished since they were last read.
+		after, err := a.Engine.Inspect(ctx, k.ID)
+		a.warnUnreadWork(ctx, k, err)
+		if after.ExitCode != 0 {
+			e.Names = jobs[:min(len(jobs), maxNamedJobs)]
+		}
+	}
+	if e.Count == 0 && len(e.Names) == 0 {
+		return nil
+	}
+	return a.report(ctx, state.Note{Event: e})
+}
+
+// lastJobs runs stop, and returns the jobs that a container had just before it exited.
+func (a *Agent) lastJobs(ctx context.Context, k Container, stop func() error) ([]string, error) {
+	jobs, err := a.Work.Jobs(k.PID)
+	if err != nil {
+		a.warnUnreadWork(ctx, k, err)
+		return nil, stop()
+	}
+	var reader sync.WaitGroup
+	stopping, stopped := context.WithCancel(ctx)
+	reader.Go(func() {
+		for ctxtime.Sleep(stopping, jobsEvery) == nil {
+			now, err := a.Work.Jobs(k.PID)
+			if err != nil {
+				a.warnUnreadWork(ctx, k, err)
+				return
+			}
+			jobs = now
+		}
+	})
+	err = stop()
+	stopped()
+	reader.Wait()
+	return jobs, err
+}
+
+// warnUnreadWork logs an error, unless it is nil or the container is gone. No such error may delay a stop.
+func (a *Agent) warnUnreadWork(ctx context.Context, k Container, err error) {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, ErrNoContainer) && ctx.Err() == nil {
+		a.Log.WarnContext(ctx, "cannot determine whether a stop interrupts work", "instance", k.Name, "err", err)
+	}
+}

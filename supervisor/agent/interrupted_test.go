@@ -1,0 +1,64 @@
+package agent_test
+
+import (
+	"io/fs"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/agent"
+	"github.com/supervisord/supervisord/supervisor/agent/agenttest"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// declaredWork is a container with one job until a given time, and with a fixed number of clients.
+type declaredWork struct {
+	engine  *agenttest.Engine
+	until   time.Time
+	clients int
+}
+
+func (w declaredWork) Jobs(pid int) ([]string, error) {
+	switch {
+	case !slices.ContainsFunc(w.engine.Own(), func(k agent.Container) bool { return k.PID == pid }):
+		return nil, fs.ErrNotExist
+	case time.Now().Before(w.until):
+		return []string{"invoice-7"}, nil
+	}
+	return nil, nil
+}
+
+func (w declaredWork) Clients(int) (int, error) { return w.clients, nil }
+
+func TestEventNamesInterruptedWork(t *testing.T) {
+	for name, tc := range map[string]struct {
+		stopTakes, jobTakes time.Duration
+		clients             int
+		lost                []string
+	}{
+		"killed during the job":     {stopTakes: time.Hour, jobTakes: time.Hour, lost: []string{"invoice-7"}},
+		"killed after the job":      {stopTakes: time.Hour, jobTakes: 5 * time.Second},
+		"finishes the job and ends": {stopTakes: 5 * time.Second, jobTakes: time.Hour},
+		"connections stay open":     {stopTakes: time.Second, clients: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onHost(t, behaving(agenttest.Behaviour{StopTakes: tc.stopTakes}), agenttest.BalancerOptions{}, func(r *rig) {
+				i := r.ready("web", 1)
+				r.stop(nil)
+				r.work = declaredWork{r.engine, time.Now().Add(tc.jobTakes), tc.clients}
+				r.start()
+				time.Sleep(time.Second)
+				r.connect(i.Address, tc.clients)
+				r.remove(i)
+				got := r.events(state.EventWorkInterrupted)
+				if tc.lost == nil && tc.clients == 0 {
+					if len(got) > 0 {
+						t.Errorf("nothing was interrupted: %+v", got)
+					}
+				} else if len(got) != 1 || !slices.Equal(got[0].Names, tc.lost) || got[0].Count != tc.clients {
+					t.Errorf("got %+v, want the jobs %v and %d connections", got, tc.lost, tc.clients)
+				}
+			})
+		})
+	}
+}
