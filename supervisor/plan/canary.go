@@ -85,6 +85,7 @@ func (r *round) placeCanariesOf(k state.Canary, s state.Service) {
 		r.free[host].take(s.Name, s)
 	}
 	slices.SortFunc(have, func(a, b state.Instance) int { return b.PlacedAt.Compare(a.PlacedAt) })
+	sortByStake(r.draft, s, have)
 	for _, i := range have[:max(0, len(have)-want)] {
 		r.do(state.Drain{ID: i.ID, Why: "the canary needs fewer instances"}, "canary")
 	}

@@ -10,9 +10,10 @@ import (
 
 // mayPark reports whether an instance removed by a scale-in should be parked.
 // Adopted containers are never parked, so that they can be returned unchanged.
+// Neither is an instance with a job, which needs the stop signal and its grace period to finish.
 func (r *round) mayPark(s state.Service, i state.Instance) bool {
 	return s.Parking != nil && !r.held(s) && (s.Parking.For > 0 || comingParked(r.Cluster, s) < s.Parking.Spares) &&
-		!s.Stateful && i.Phase == state.Ready &&
+		!s.Stateful && i.Phase == state.Ready && r.Work[i.ID].Jobs == 0 &&
 		!i.IsAdopted() && i.Unhealthy == "" && r.unwanted(s, i) == "" && r.Cluster.CanPropose(state.Drain{Park: true}) == nil
 }
 

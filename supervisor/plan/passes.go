@@ -2,6 +2,7 @@ package plan
 
 import (
 	"slices"
+	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -22,6 +23,7 @@ const (
 	FactDays     Fact = "earlier days"
 	FactHosts    Fact = "hosts"
 	FactActivity Fact = "activity"
+	FactWork     Fact = "work"
 	FactClocks   Fact = "clocks"
 	// FactRoom is the free capacity of each host.
 	FactRoom Fact = "room"
@@ -143,19 +145,19 @@ func actingPasses() []Pass {
 			run:      each((*round).health),
 		}, {
 			Name: "demand", clusterWide: true,
-			Reads:    []Fact{FactHosts, FactEngines, FactDays, FactDecisions, FactRoom, FactSuspects, FactStages},
+			Reads:    []Fact{FactHosts, FactEngines, FactDays, FactWork, FactDecisions, FactRoom, FactSuspects, FactStages},
 			Writes:   []Fact{FactDemand, FactRoom},
 			Commands: []state.Command{state.Drain{}},
 			run:      (*round).measureDemand,
 		}, {
-			Name: "jobs", Reads: []Fact{FactRoom, FactSuspects, FactStages}, Writes: []Fact{FactRoom, FactPending},
+			Name: "jobs", Reads: []Fact{FactWork, FactRoom, FactSuspects, FactStages}, Writes: []Fact{FactRoom, FactPending},
 			Commands: []state.Command{
 				state.Place{}, state.Drain{}, state.RunJob{}, state.ScheduleJob{}, state.ResumeWorker{}, state.Fail{}, state.Note{},
 			},
 			run: each(func(r *round, s state.Service) { r.runJob(s) }),
 		}, {
 			Name:  "replicas",
-			Reads: []Fact{FactDays, FactRoom, FactSuspects, FactDoubts, FactStages}, Writes: []Fact{FactRoom, FactPending},
+			Reads: []Fact{FactDays, FactWork, FactRoom, FactSuspects, FactDoubts, FactStages}, Writes: []Fact{FactRoom, FactPending},
 			Commands: []state.Command{state.Place{}, state.Unpark{}, state.Drain{}, state.ResizeInstance{}},
 			run:      (*round).reconcileAll,
 		}, {
@@ -163,7 +165,7 @@ func actingPasses() []Pass {
 			Commands: []state.Command{state.SwitchPrimary{}, state.AssignStandby{}, state.PlaceStandby{}, state.Drain{}},
 			run:      each((*round).standby),
 		}, {
-			Name: "canary", Reads: []Fact{FactRoom}, Writes: []Fact{FactRoom, FactPending},
+			Name: "canary", Reads: []Fact{FactWork, FactRoom}, Writes: []Fact{FactRoom, FactPending},
 			Commands: []state.Command{state.PlaceCanary{}, state.Drain{}},
 			run:      (*round).placeCanaries,
 		}, {
@@ -229,6 +231,9 @@ func (v View) only(reads []Fact) View {
 	}
 	if !slices.Contains(reads, FactActivity) {
 		v.QuietSince, v.Queues = nil, nil
+	}
+	if !slices.Contains(reads, FactWork) {
+		v.Work, v.WorkDue = nil, time.Time{}
 	}
 	if !slices.Contains(reads, FactClocks) {
 		v.Clocks = nil

@@ -12,6 +12,7 @@ import (
 // A pass reads only facts from the view or from an earlier pass.
 func TestPassesReadOnlyWhatIsThere(t *testing.T) {
 	there := []plan.Fact{plan.FactContact, plan.FactFrames, plan.FactTraffic, plan.FactTrials, plan.FactEngines, plan.FactLinks, plan.FactDays, plan.FactHosts, plan.FactActivity, plan.FactClocks}
+	there = append(there, plan.FactWork)
 	seen := map[string]bool{}
 	for _, p := range plan.Passes() {
 		if p.Name == "" || seen[p.Name] {

@@ -38,7 +38,7 @@ func (r *round) balance() {
 	}
 	idle := func(w *workload) bool { return moves[w.Name].id == "" && r.atRest(w.Service) }
 	start := func(w *workload, host, why string) {
-		id := youngestOnFullestHost(r.Cluster, w.Service, map[string]int{host: 1}).ID
+		id := nextToMove(r.draft, w.Service, map[string]int{host: 1}).ID
 		moves[w.Name] = move{id, why, r.Now.Add(w.StartTimeout() + progressDeadline)}
 	}
 	if room, claimed := rooms[k.host]; claimed && room.Memory < k.memory {

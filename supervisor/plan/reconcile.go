@@ -294,6 +294,9 @@ func (r *round) shrink(s state.Service, want int) {
 			return
 		}
 		victim := r.victim(s, n.ready > want)
+		if want > 0 && victim.Phase == state.Ready && awaitsWork(r.draft, s.Name) {
+			return
+		}
 		why := cmp.Or(notWanted(r.Cluster, s.Name), r.unwanted(s, victim), fmt.Sprintf("%s needs only %d", s.Name, want))
 		if r.held(s) && victim.Revision != s.Hash {
 			why += ", and its release is not ready for the new version"
@@ -316,7 +319,8 @@ func (r *round) shrink(s state.Service, want int) {
 
 // victim returns the instance to remove first. It prefers unhealthy instances,
 // then unwanted ones, then those of another definition than s, then those not
-// serving, then those on the host with the most instances, then the youngest.
+// serving, then those with the fewest jobs, then those on the host and in the zone with the most
+// instances, then those with the least load, then the youngest.
 // With a host pool, busy hosts come first and pool hosts lose ties. There must be a candidate.
 func (r *round) victim(s state.Service, mayServe bool) state.Instance {
 	var candidates []state.Instance
@@ -330,6 +334,7 @@ func (r *round) victim(s state.Service, mayServe bool) state.Instance {
 		}
 	}
 	separates := func(i state.Instance) bool { return perHost[i.Host] == 1 && r.separates(s, i.Host, perHost) }
+	stake, crowds := stakes(r.draft, s, candidates), zoneCrowds(r.Cluster, s, perHost)
 	return slices.MinFunc(candidates, func(a, b state.Instance) int {
 		return cmp.Or(
 			cmpBool(surplusOn(r.Cluster, s, a.Host, perHost[a.Host]), surplusOn(r.Cluster, s, b.Host, perHost[b.Host])),
@@ -340,10 +345,13 @@ func (r *round) victim(s state.Service, mayServe bool) state.Instance {
 			// Keep adopted containers, which cannot be returned once removed.
 			cmpBool(!a.IsAdopted(), !b.IsAdopted()),
 			cmpBool(!r.free[a.Host].anchors(&s, perHost[a.Host] == 1), !r.free[b.Host].anchors(&s, perHost[b.Host] == 1)),
+			cmp.Compare(stake[a.ID].jobs, stake[b.ID].jobs),
 			cmpBool(!separates(a), !separates(b)),
 			cmp.Compare(r.free[b.Host].pressure(s.Name, 0), r.free[a.Host].pressure(s.Name, 0)),
 			cmp.Compare(perHost[b.Host], perHost[a.Host]),
 			cmpBool(r.free[a.Host].inPool(), r.free[b.Host].inPool()),
+			slices.Compare(crowds[b.Host], crowds[a.Host]),
+			cmp.Compare(stake[a.ID].load, stake[b.ID].load),
 			b.PlacedAt.Compare(a.PlacedAt),
 			cmp.Compare(b.Slot, a.Slot),
 			cmp.Compare(a.ID, b.ID),

@@ -235,6 +235,10 @@ func (r *round) inUpdateDelay(s state.Service) bool {
 	if s.Update.Delay == 0 {
 		return false
 	}
+	// The successors of instances that exit by design would extend the delay forever.
+	if p, _ := r.Cluster.Progress.Get(s.Name); p.Recycles && r.elapsed(p.Since, s.Update.Delay) {
+		return false
+	}
 	for i := range r.Cluster.Replicas(s.Name) {
 		if i.Phase != state.Ready || i.Revision != s.Hash || since(i).Before(r.Cluster.Rollout.Began) {
 			continue
@@ -272,6 +276,9 @@ func (r *round) stopFirst(s state.Service, want int) {
 	}
 	n := min(len(outdated), r.parallelism(s)-max(0, missing))
 	slices.SortFunc(outdated, func(a, b state.Instance) int { return cmp.Compare(a.Slot, b.Slot) })
+	if sortByStake(r.draft, s, outdated); 0 < n && n < len(outdated) && awaitsWork(r.draft, s.Name) {
+		return
+	}
 	for _, i := range outdated[:max(0, n)] {
 		if displacing[i.ID] {
 			r.displace(r.withSidecars(s), i)

@@ -108,7 +108,10 @@ func (r *round) expendable(services []state.Service, host string) (all []state.I
 			}
 		}
 		slices.SortFunc(here, func(a, b state.Instance) int {
-			return cmp.Or(cmpBool(a.Unhealthy != "", b.Unhealthy != ""), b.PlacedAt.Compare(a.PlacedAt), cmp.Compare(b.Slot, a.Slot))
+			return cmp.Or(
+				cmpBool(a.Unhealthy != "", b.Unhealthy != ""), cmp.Compare(r.Work[a.ID].Jobs, r.Work[b.ID].Jobs),
+				b.PlacedAt.Compare(a.PlacedAt), cmp.Compare(b.Slot, a.Slot),
+			)
 		})
 		all = append(all, here[:min(len(here), max(0, r.count(s).ready-r.floor(s)))]...)
 	}

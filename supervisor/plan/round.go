@@ -43,6 +43,10 @@ type View struct {
 	// Queues maps each service whose metric is read in another service to its work. It also has the
 	// other workers of projects that may sleep, whose metric counts as 0.
 	Queues map[string]Queue
+	// Work maps instance ID to its work in progress, and omits the instances without a recent sample.
+	// WorkDue is the time until which a new leader waits for those samples.
+	Work    map[string]Work
+	WorkDue time.Time
 	// Contact maps host name to the time of last contact. It is nil if hosts
 	// are not monitored. Grace is how long a host may be silent.
 	Contact map[string]time.Time

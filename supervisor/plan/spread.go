@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -15,7 +16,7 @@ const settledFor = 5 * time.Second
 // spread moves an instance if its host has at least two more instances of the
 // service than another eligible host. A new or returned host thereby takes its
 // part, so that losing one host does not take the service down. Instances move
-// one at a time, and only while nothing else is changing.
+// one at a time, and only while nothing else is changing. An instance with a job is not moved.
 func (r *round) spread(s state.Service, want int) {
 	if s.HasHome() || s.Global || r.Cluster.Hosts.Len() < 2 || hasAdopted(r.Cluster, s.Name) || r.follows(s) != "" {
 		return
@@ -24,8 +25,8 @@ func (r *round) spread(s state.Service, want int) {
 	if !settled {
 		return
 	}
-	most := youngestOnFullestHost(r.Cluster, s, serving)
-	if most.ID == "" {
+	most := nextToMove(r.draft, s, serving)
+	if most.ID == "" || r.Work[most.ID].Jobs > 0 {
 		return
 	}
 	to := ""
@@ -72,16 +73,18 @@ func (r *round) distribution(s state.Service) (serving map[string]int, starting 
 	return serving, starting, active, true
 }
 
-// youngestOnFullestHost returns the youngest serving instance on the host with the most
-// instances of a service, or the zero Instance if there is none.
-func youngestOnFullestHost(c state.Cluster, s state.Service, serving map[string]int) state.Instance {
+// nextToMove returns a serving instance on the host with the most instances of a service: the one with
+// the fewest jobs, and then the youngest. It returns the zero Instance if there is none.
+func nextToMove(d *draft, s state.Service, serving map[string]int) state.Instance {
 	var best state.Instance
-	for i := range c.Replicas(s.Name) {
-		if i.Phase != state.Ready {
-			continue
-		}
-		switch a, b := serving[i.Host], serving[best.Host]; {
-		case best.ID == "", a > b, a == b && i.Host < best.Host, i.Host == best.Host && i.PlacedAt.After(best.PlacedAt):
+	for i := range d.Cluster.Replicas(s.Name) {
+		order := cmp.Or(
+			cmp.Compare(serving[best.Host], serving[i.Host]),
+			cmp.Compare(d.Work[i.ID].Jobs, d.Work[best.ID].Jobs),
+			cmp.Compare(i.Host, best.Host),
+			best.PlacedAt.Compare(i.PlacedAt),
+		)
+		if i.Phase == state.Ready && (best.ID == "" || order < 0) {
 			best = i
 		}
 	}
