@@ -21,6 +21,10 @@ type Sample struct {
 	// Queued is the number of connections in the instance's accept queue, or
 	// nil if unknown. Their requests count as in flight.
 	Queued *int `json:"queued,omitempty"`
+	// Jobs is the number of jobs that the application has declared, and Sockets is the number of its
+	// TCP sockets. They do not affect the count, but which instance leaves. Both are 0 if not measured.
+	Jobs    int `json:"jobs,omitempty"`
+	Sockets int `json:"sockets,omitempty"`
 	// CPU and Memory are used if Use is zero.
 	//
 	// Deprecated: Use Use.

@@ -50,10 +50,26 @@ func measure(r *replica.Replica, containers func() []agent.Container, s Sampler)
 			if service, _ := c.Service(k.Service); service.Ingress != nil {
 				t.Port = service.Ingress.Port
 			}
+			t.Work = mayBeChosen(c, k.Service)
 			targets = append(targets, t)
 		}
 		return s.Sample(ctx, now, targets)
 	}
+}
+
+// The agent finds this interface with a type assertion, which would fail silently.
+var _ agent.WorkReader = (*sample.Sampler)(nil)
+
+// mayBeChosen reports whether the work of a service's instances can decide which one leaves, or whether they sleep.
+func mayBeChosen(c state.Cluster, service string) bool {
+	instances := 0
+	for range c.Of(service) {
+		if instances++; instances > 1 {
+			return true
+		}
+	}
+	s, _ := c.Service(service)
+	return s.Autoscale != nil || s.Project != ""
 }
 
 // obtain returns the function that Docker's client uses to fetch missing images

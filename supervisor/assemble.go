@@ -386,6 +386,7 @@ func (n *Node) agentOptions(p Parts, log *slog.Logger) agent.Options {
 		Replica: n.cluster, Report: n.cluster, Connected: n.cluster.Connected, Now: n.cluster.Now,
 		Log: log,
 	}
+	o.Work, _ = p.Sampler.(agent.WorkReader)
 	if p.logs != nil {
 		o.SaveLog, o.SaveStoppedLog = p.logs.SaveFailed, p.logs.SaveStopped
 	}

@@ -29,6 +29,8 @@ type Target struct {
 	MemoryLimit int64
 	// Port is the container port whose listen queue is measured, or 0 for none.
 	Port int
+	// Work enables the counting of jobs and sockets.
+	Work bool
 }
 
 // Options configures a Sampler. All fields are optional.
@@ -153,6 +155,9 @@ func (s *Sampler) Sample(ctx context.Context, now time.Time, targets []Target) (
 		if err := s.readQueue(e, now); err != nil {
 			errs = append(errs, &TargetError{targets[i].Instance, err})
 		}
+		if err := s.readWork(e); err != nil {
+			errs = append(errs, &TargetError{targets[i].Instance, err})
+		}
 		if sample, ok := s.advance(e, f); ok {
 			samples = append(samples, sample)
 		}
@@ -168,6 +173,7 @@ type entry struct {
 	group  *group
 	stream *stream
 	queue  queue
+	work   work
 	// last is the reading that the next one is compared with.
 	last figures
 	read bool
@@ -291,7 +297,7 @@ func (s *Sampler) advance(e *entry, f figures) (autoscale.Sample, bool) {
 			autoscale.CPU:    cores / s.cpuLimit(f.cpuLimit),
 			autoscale.Memory: float64(f.Memory) / float64(s.memoryLimit(f.MemoryLimit)),
 		},
-		CPUCores: cores, MemoryBytes: f.Memory, Queued: e.queue.length,
+		CPUCores: cores, MemoryBytes: f.Memory, Queued: e.queue.length, Jobs: e.work.jobs, Sockets: e.work.sockets,
 	}
 	if periods := f.Periods - e.last.Periods; periods > 0 {
 		e.sample.Throttled = float64(f.Throttled-e.last.Throttled) / float64(periods)

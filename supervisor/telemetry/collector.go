@@ -169,6 +169,7 @@ func (k *Collector) View(c state.Cluster) (v plan.View, late time.Time) {
 	v.Traffic, v.Trials = k.clients(c)
 	v.NoEngine, v.Hosts, v.Clocks = k.withoutEngine(), k.hostUse(c), k.clocksOf()
 	v.BrokenLinks, v.QuietSince, v.SpareDisk = k.brokenLinks(), k.quietSince(c), k.spareDisk()
+	v.Work, v.WorkDue = k.work(c)
 	v.Responses = k.responsesOf(c, v.Hosts)
 	return v, late
 }

@@ -78,7 +78,7 @@ func (k *Collector) cpuIdle(now time.Time, c state.Cluster, s state.Service) boo
 		if !i.Active() || c.OnLostHost(i) {
 			continue
 		}
-		if sample := k.latest[i.ID]; now.Sub(sample.At) > clientsStale || sample.CPUCores > threshold {
+		if sample := k.latest[i.ID]; now.Sub(sample.At) > clientsStale || sample.CPUCores > threshold || sample.Jobs > 0 {
 			return false
 		}
 	}
