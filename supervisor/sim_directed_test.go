@@ -33,6 +33,8 @@ func directedScenarios() map[string]scenario {
 		"services.web.x-ingress.tls": "auto", "x-supervisor.tls.ca": "https://127.0.0.1:1/directory", "x-supervisor.tls.email": "ops@web.test",
 	}
 	return map[string]scenario{
+		"busy and recycling workers": workScenario(8),
+
 		"bad canary": on(1, 30, web(keyReplicas, "2"), step{action: "canary", n: 30, lasts: time.Minute, edit: web("image", "web:2-errors")}),
 		"good canary of a busy site": on(1, 130, web(keyReplicas, "7"),
 			step{action: "canary-promote", n: 20, lasts: time.Minute, edit: web("image", "web:2")}),

@@ -29,6 +29,9 @@ func main() {
 	if os.Getenv("LEAK") != "" {
 		leak()
 	}
+	if job := os.Getenv("JOB"); job != "" {
+		takeJobOnSignal(job)
+	}
 	if os.Getenv("PLAIN") != "" {
 		log.Fatal(servePlain(name))
 	}
