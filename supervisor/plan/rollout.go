@@ -235,9 +235,9 @@ func (r *round) inUpdateDelay(s state.Service) bool {
 	if s.Update.Delay == 0 {
 		return false
 	}
-	// The successors of instances that exit by design would extend the delay forever.
-	if p, _ := r.Cluster.Progress.Get(s.Name); p.Recycles && r.elapsed(p.Since, s.Update.Delay) {
-		return false
+	// If instances exit by design, their age does not show when the last replacement was.
+	if p, _ := r.Cluster.Progress.Get(s.Name); p.Recycles {
+		return !r.elapsed(p.Since, s.Update.Delay)
 	}
 	for i := range r.Cluster.Replicas(s.Name) {
 		if i.Phase != state.Ready || i.Revision != s.Hash || since(i).Before(r.Cluster.Rollout.Began) {
