@@ -2,6 +2,7 @@ package supervisor
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"time"
 
@@ -151,6 +152,8 @@ type Parts struct {
 	Record  func(exchange.Report)
 	Logger  *slog.Logger
 
+	// runHook is agent.Options.RunHook.
+	runHook func(ctx context.Context, container string, h state.Hook, output io.Writer) (int, error)
 	// health reports on this host. Nil disables alerts and notifications.
 	health hostHealth
 	// disk reports on this host's disks. It may be nil.
@@ -382,7 +385,7 @@ func (n *Node) newSync(p Parts) *specsync.Sync {
 func (n *Node) agentOptions(p Parts, log *slog.Logger) agent.Options {
 	o := agent.Options{
 		Host: p.Self.Name, Address: p.Self.Address, Listen: p.Listen, Status: p.Status,
-		Balance: p.Balance, Prober: p.Prober, Connections: p.Connections, HasFiles: p.HasFiles,
+		Balance: p.Balance, Prober: p.Prober, Connections: p.Connections, HasFiles: p.HasFiles, RunHook: p.runHook,
 		Replica: n.cluster, Report: n.cluster, Connected: n.cluster.Connected, Now: n.cluster.Now,
 		Log: log,
 	}

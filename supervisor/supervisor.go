@@ -263,7 +263,7 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 	parts := Parts{
 		Self: self, Listen: o.Nginx.Listen, Status: o.Nginx.Status, Grace: o.HostGrace,
 		Log: s.store, Replica: s.replica, Peers: s.peers(),
-		Engine: s.engine, HasFiles: s.engine.HasFiles, Balance: s.balance,
+		Engine: s.engine, HasFiles: s.engine.HasFiles, runHook: engine.Hooks{Engine: s.engine}.Run, Balance: s.balance,
 		Prober: prober{p, routes}, Sampler: s.sampler, Access: responses.Read, Connections: s.connections, InFlight: traffic.InFlight,
 		File: specsync.NewDiskFile(o.Config, o.StateDir), Others: s.engine,
 		Certs: &certs.CertifierOptions{

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/containers/hooks"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -25,6 +26,8 @@ const (
 	OpMeet OpKind = "meet"
 	// OpRecord: the state lacks facts about a container's storage; report them.
 	OpRecord OpKind = "record"
+	// OpPostStart runs the post_start hooks of a starting instance.
+	OpPostStart OpKind = "post_start"
 	// OpFail reports that the container of an active instance has exited.
 	OpFail OpKind = "fail"
 	// OpComplete reports that the container of a job has exited with code 0.
@@ -225,6 +228,8 @@ func diffRunning(want state.Cluster, here Local, op Op) (Op, bool) {
 	case here.detached(i, c):
 		// Like a manual stop, this does not count against the sidecar.
 		op.Kind, op.Why, op.Container.Stopped = OpFail, ownerRestarted, true
+	case hooks.AwaitsPostStart(want, i):
+		op.Kind = OpPostStart
 	case i.Returning():
 		op.Kind = OpUnpark
 	case i.Role == state.RoleSpare && i.Phase != state.Starting:

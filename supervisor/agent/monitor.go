@@ -11,6 +11,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/supervisor/internal/containers/hooks"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/tick"
@@ -63,7 +64,7 @@ func (m *monitors) follow(ctx context.Context, c state.Cluster, l Local) {
 		if !ok || !container.Running || i.Host != l.Host || i.Container != container.ID {
 			continue
 		}
-		if i.Phase != state.Starting && i.Phase != state.Ready {
+		if i.Phase != state.Starting && i.Phase != state.Ready || hooks.AwaitsPostStart(c, i) {
 			continue
 		}
 		if i.Returning() || i.Role == state.RoleSpare && i.Phase == state.Ready {

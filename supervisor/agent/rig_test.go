@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"slices"
 	"strings"
@@ -128,7 +129,9 @@ type rig struct {
 	deeds       []agenttest.Deed
 
 	// work is passed to the next agent that starts.
-	work  agent.WorkReader
+	work    agent.WorkReader
+	runHook func(context.Context, string, state.Hook, io.Writer) (int, error)
+
 	agent *agent.Agent
 	stop  func(cause error)
 	// closed holds the published addresses that Docker does not forward.
@@ -163,7 +166,7 @@ func newRig(t *testing.T, e agenttest.Options, b agenttest.BalancerOptions) *rig
 func (r *rig) start() {
 	ctx, cancel := context.WithCancelCause(r.t.Context())
 	a := agent.New(agent.Options{
-		Host: "a", Address: "10.0.0.1", Engine: r.engine, Balance: r.balance, Prober: r, Work: r.work,
+		Host: "a", Address: "10.0.0.1", Engine: r.engine, Balance: r.balance, Prober: r, RunHook: r.runHook, Work: r.work,
 		Replica: r.state, Report: r.state, Listen: []string{"80"}, Status: "127.0.0.1:9371",
 		Connections: func(address string) (int, error) {
 			r.mu.Lock()

@@ -35,6 +35,11 @@ func definitionOf(c state.Cluster, i state.Instance, k Container) state.Service 
 // and reports if the container had to be killed.
 func (a *Agent) stop(ctx context.Context, c state.Cluster, op Op) error {
 	s := definitionOf(c, op.Instance, op.Container)
+	recorded, err := a.preStopOnce(ctx, s, op)
+	if err != nil {
+		return err
+	}
+	defer recorded()
 	grace := s.GracePeriod()
 	var resignaler sync.WaitGroup
 	stopping, stopped := context.WithCancel(ctx)
@@ -114,6 +119,13 @@ func (a *Agent) resignal(ctx context.Context, s state.Service, k Container) {
 // stopOrphan stops a container that belongs to no instance, with the grace period that
 // it was created with.
 func (a *Agent) stopOrphan(ctx context.Context, k Container) error {
+	// A stateful orphan may have been replaced elsewhere, so nothing may delay its stop.
+	c, _ := a.Replica.Current()
+	if s, _ := c.Definition(k.Service, k.Revision); len(s.Container.PreStop) > 0 && !s.Stateful {
+		if err := a.preStop(ctx, s, Op{Container: k}); err != nil {
+			return err
+		}
+	}
 	reason, err := a.stopContainer(ctx, k, cmp.Or(k.StopGrace, state.DefaultStopGrace))
 	if err != nil || reason == "" {
 		return err

@@ -28,6 +28,8 @@ func (a *Agent) work(ctx context.Context, c state.Cluster, op Op) error {
 		return a.meet(ctx, op)
 	case OpRecord:
 		return a.recordStorage(ctx, c, op)
+	case OpPostStart:
+		return a.postStart(ctx, c, op)
 	case OpFail:
 		return a.commit(ctx, exitReport(c, op))
 	case OpComplete:
@@ -490,5 +492,5 @@ func (a *Agent) revive(ctx context.Context, c state.Cluster, op Op) error {
 	if err := a.Engine.Start(ctx, op.Container.ID); err != nil {
 		return fmt.Errorf("start %s again: %w", op.Instance.Name, err)
 	}
-	return nil
+	return a.postRestart(ctx, c, op)
 }

@@ -44,6 +44,8 @@ func (b *builder) container(p place, s types.ServiceConfig) state.Container {
 		Healthcheck: healthcheck(s.HealthCheck),
 		Resources:   b.limits(p, s),
 		Settings:    b.settings(s),
+		PostStart:   b.hooks(p.child("post_start"), s.PostStart),
+		PreStop:     b.hooks(p.child("pre_stop"), s.PreStop),
 	}
 	if s.StopGracePeriod != nil {
 		c.StopGrace = time.Duration(*s.StopGracePeriod)

@@ -65,7 +65,7 @@ func serviceRules() rules {
 }
 
 func serviceKeys() map[string]shape {
-	words := forms{scalar: text, list: each(text), null: true, want: "a command line or a list of words"}
+	words := forms{scalar: text, list: each(text), null: true, want: wantCommand}
 	return map[string]shape{
 		"image":             str,
 		"build":             anything, // see checkImage
@@ -89,6 +89,8 @@ func serviceKeys() map[string]shape {
 		"cap_drop":          each(dockerString(values.Capability())),
 		"security_opt":      each(dockerString(values.SecurityOption())),
 		"ulimits":           every(ulimit),
+		"post_start":        each(hook),
+		"pre_stop":          each(hook),
 		"stop_signal":       signal,
 		"stop_grace_period": duration,
 		"restart":           restart,

@@ -22,7 +22,7 @@ func restrictedKeys() map[string]string {
 		"services.NAME": `attach build cap_drop command configs container_name cpu_period cpu_quota cpus depends_on
 			deploy develop dns_opt dns_search domainname entrypoint env_file environment expose extends extra_hosts
 			group_add healthcheck hostname image init labels links logging mem_limit mem_reservation memswap_limit
-			network_mode networks pids_limit platform profiles pull_policy pull_refresh_after read_only restart scale
+			network_mode networks pids_limit platform post_start pre_stop profiles pull_policy pull_refresh_after read_only restart scale
 			secrets security_opt shm_size stdin_open stop_grace_period stop_signal tmpfs tty ulimits user volumes
 			volumes_from working_dir x-autoscale x-database x-deploy x-ingress x-schedule`,
 	}
@@ -50,6 +50,8 @@ func restrictedServiceKeys() map[string]string {
 		"logging.options": "max-size max-file compress mode tag",
 		"networks":        anyName,
 		"networks.NAME":   "aliases priority gw_priority use_service_name_alias",
+		"post_start":      "command environment user working_dir",
+		"pre_stop":        "command environment user working_dir",
 		"ulimits":         anyName,
 		"ulimits.NAME":    "soft hard",
 		"volumes":         "type source target read_only consistency bind volume tmpfs x-shared",

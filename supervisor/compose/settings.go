@@ -68,10 +68,7 @@ func settingKeys() map[string]shape {
 // refusedServiceKeys maps the unsupported docker compose keys to the reason and
 // an alternative.
 func refusedServiceKeys() map[string]string {
-	const (
-		windows = "it applies only to Windows containers: remove it"
-		hook    = "start and stop hooks are not run: use the image's entrypoint, or a job that completes before this service starts"
-	)
+	const windows = "it applies only to Windows containers: remove it"
 	return map[string]string{
 		"blkio_config":    "I/O limits are not applied: set them on a systemd slice and reference it in cgroup_parent",
 		"cpu_count":       windows,
@@ -88,9 +85,7 @@ func refusedServiceKeys() map[string]string {
 		"dockerfile":      "use build.dockerfile",
 		"models":          "AI models are not managed: run the model as a service and pass its address in environment",
 		"provider":        "only docker compose runs providers: use image",
-		"post_start":      hook,
-		"pre_start":       hook,
-		"pre_stop":        hook,
+		"pre_start":       "init containers are not run: use the image's entrypoint, or a job that completes before this service starts",
 		"umask":           "set it in the image's entrypoint",
 		"use_api_socket":  "mount the engine's socket: /var/run/docker.sock:/var/run/docker.sock",
 		"volume_driver":   "use driver of the volume in volumes",

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/containers/hooks"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -111,7 +112,7 @@ func awaitsStart(c state.Cluster, s state.Service) string {
 			word = "is not ready"
 		}
 		for i := range c.Replicas(d.Service) {
-			up = up || i.Phase == state.Ready || !d.Healthy && i.Phase == state.Starting
+			up = up || i.Phase == state.Ready || !d.Healthy && i.Phase == state.Starting && !hooks.AwaitsPostStart(c, i)
 		}
 		if why := stopped(c, d.Service); !up && why != "" {
 			return "waiting for " + d.Service + ": " + why

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/containers/hooks"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -94,6 +95,6 @@ func rollbackIsStuck(d *draft, s state.Service) bool {
 	if failed(s.Name) || p.Stage == state.StageDependencies && slices.ContainsFunc(dependencies(d.Cluster.Spec, s.Name), failed) {
 		return true
 	}
-	timeouts := s.StartTimeout() + s.Update.Delay + s.Drain + s.GracePeriod()
+	timeouts := s.StartTimeout() + s.Update.Delay + s.Drain + s.GracePeriod() + hooks.PostStartTimeout(s) + hooks.PreStopTimeout(s)
 	return d.elapsed(later(later(ro.Began, ro.Resumed), p.Since), restorePatience+timeouts)
 }

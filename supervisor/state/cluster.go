@@ -270,6 +270,9 @@ type Instance struct {
 	Killed bool `json:"killed,omitempty"`
 	// Exited reports whether the instance is draining because it has exited cleanly. It requires stateformat.Work.
 	Exited bool `json:"exited,omitempty"`
+	// PostStartDone and PreStopDone are set by FinishHooks.
+	PostStartDone bool `json:"post_start_done,omitempty"`
+	PreStopDone   bool `json:"pre_stop_done,omitempty"`
 	// Reusable is set on a healthy instance that has failed because its host was lost; see
 	// Cluster.MayReuse. It requires stateformat.DataFacts.
 	Reusable bool `json:"reusable,omitempty"`

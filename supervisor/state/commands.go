@@ -173,6 +173,7 @@ var definitions = []definition{
 	define[PlaceStandby]("place_standby", stateformat.Sealed),
 	define[SwitchPrimary]("switch_primary", stateformat.Sealed),
 	define[AdvancePair]("advance_pair", stateformat.Sealed),
+	define[FinishHooks]("finish_hooks", stateformat.Work),
 	define[RecordStorage]("record_storage", stateformat.Lifecycle),
 	define[ReportStorage]("report_storage", stateformat.Lifecycle),
 	define[ForgetStorage]("forget_storage", stateformat.Lifecycle),
@@ -213,7 +214,7 @@ func subjectOf(cmd Command) string {
 	field := "Service"
 	switch cmd.(type) {
 	case Observe, Fail, Drain, Gone, Park, Unpark, Complete, ResizeInstance, InstanceResized,
-		ReportHealth, ReportSlowStart, ReportKill, ReportExit, RecordStorage, ReuseInstance:
+		ReportHealth, ReportSlowStart, ReportKill, ReportExit, RecordStorage, ReuseInstance, FinishHooks:
 		field = "ID"
 	}
 	if value := reflect.Indirect(reflect.ValueOf(cmd)).FieldByName(field); value.IsValid() {

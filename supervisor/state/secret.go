@@ -22,6 +22,7 @@ func (c Container) Redacted() Container {
 	for i := range c.Files {
 		c.Files[i].Text = redacted
 	}
+	c.PostStart, c.PreStop = redactedHooks(c.PostStart), redactedHooks(c.PreStop)
 	if c.Environment == nil {
 		return c
 	}

@@ -150,6 +150,8 @@ func (s Spec) format() int {
 	hasAddressing := func(n Network) bool { return len(n.Pools) > 0 || n.IPAMDriver != "" || n.IPv6 }
 
 	switch {
+	case slices.ContainsFunc(services, Service.hasHooks):
+		return stateformat.Work
 	case s.Previews != nil:
 		return stateformat.Previews
 	case s.Maintenance != nil:

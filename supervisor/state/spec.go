@@ -330,6 +330,9 @@ type Container struct {
 	Healthcheck *Healthcheck `json:"healthcheck,omitempty"`
 	Resources   Resources    `json:"resources"`
 	Settings    Settings     `json:"settings,omitzero"`
+	// PostStart and PreStop require stateformat.Work.
+	PostStart []Hook `json:"post_start,omitempty"`
+	PreStop   []Hook `json:"pre_stop,omitempty"`
 }
 
 // HasHome reports whether the service's data ties it to a host.

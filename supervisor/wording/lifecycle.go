@@ -7,7 +7,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// lifecycle returns the sentence for a slow start, an exit, a kill or a delayed job.
+// lifecycle returns the sentence for a slow start, an exit, a kill, a failed hook or a delayed job.
 func lifecycle(e state.Event) string {
 	switch e.Kind {
 	case state.EventInstanceSlow:
@@ -18,6 +18,8 @@ func lifecycle(e state.Event) string {
 		return fmt.Sprintf("%s exited with code 0 after %s and is being replaced", e.Instance, state.Brief(e.Duration))
 	case state.EventWorkInterrupted:
 		return interrupted(e)
+	case state.EventHookFailed:
+		return e.Instance + ": " + e.Reason + "; " + e.Detail
 	case state.EventInstanceKilled:
 		sentence := withReason(e.Instance+" was killed", e.Reason)
 		if e.Severity == state.SeverityError {

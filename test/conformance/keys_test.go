@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"io"
 	"log/slog"
 	"maps"
 	"os"
@@ -249,6 +250,11 @@ func requestsFor(t *testing.T, spec state.Spec, builds []compose.Build) string {
 	for _, name := range slices.Sorted(maps.Keys(spec.Services)) {
 		if _, err := e.Launch(t.Context(), agent.Launch{Cluster: mockCluster, Name: name + "-1", Service: name, Spec: spec.Services[name].Container}); err != nil {
 			t.Fatal(err)
+		}
+		for _, h := range slices.Concat(spec.Services[name].Container.PostStart, spec.Services[name].Container.PreStop) {
+			if _, err := (engine.Hooks{Engine: e}).Run(t.Context(), "1", h, io.Discard); err != nil {
+				t.Fatal(err)
+			}
 		}
 	}
 	return log.String()

@@ -34,6 +34,10 @@ func mockEngine(t *testing.T, log *testenv.Log) (host string, stop func()) {
 			t.Errorf("%s: %v", r.URL, err)
 		}
 		fmt.Fprintf(log, "%s %s?%s %s\n", r.Method, path, query, body)
+		if path == "/exec/1/start" {
+			acceptSession(t, w)
+			return
+		}
 		status, response := mockResponse(r.Method, path, query)
 		w.WriteHeader(status)
 		fmt.Fprint(w, response)
@@ -78,7 +82,7 @@ func readBody(r *http.Request) (string, error) {
 	}
 }
 
-// acceptSession accepts the connection that a build opens for BuildKit's calls.
+// acceptSession accepts the connection that a build opens for BuildKit's calls, or a command for its output.
 func acceptSession(t *testing.T, w http.ResponseWriter) {
 	conn, _, err := http.NewResponseController(w).Hijack()
 	if err != nil {

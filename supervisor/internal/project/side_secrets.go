@@ -246,7 +246,11 @@ func secretsOf(in *state.Inputs, isSecret func(value string) bool) sensitiveValu
 func usedAsSecret(spec state.Spec) func(value string) bool {
 	var used []string
 	for _, s := range spec.Services {
-		for _, pair := range s.Container.Environment {
+		pairs := s.Container.Environment
+		for _, h := range slices.Concat(s.Container.PostStart, s.Container.PreStop) {
+			pairs = slices.Concat(pairs, h.Environment)
+		}
+		for _, pair := range pairs {
 			name, value, _ := strings.Cut(pair, "=")
 			used = append(used, redact.Credentials(name, value)...)
 		}

@@ -329,6 +329,13 @@ func (k *collector) service(s state.Service) {
 		k.lines(f.Text, strings.HasPrefix(f.Path, "/run/secrets/"))
 	}
 	k.arguments(slices.Concat(c.Entrypoint, c.Command))
+	for _, h := range slices.Concat(c.PostStart, c.PreStop) {
+		k.arguments(h.Command)
+		for _, v := range h.Environment {
+			name, value, _ := strings.Cut(v, "=")
+			k.variable(name, value)
+		}
+	}
 	k.named(c.Labels)
 	if c.Logging != nil {
 		k.named(c.Logging.Options)

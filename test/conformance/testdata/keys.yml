@@ -84,9 +84,9 @@
     platform: [linux/arm64, sent, platform=linux/arm64]
     ports: [["8080:80"], sent, '"80/tcp":[{"HostIp":"","HostPort":"8080"}]']
     ports.[].target: [80, sent, '"PortBindings":{"80/tcp"']
-    post_start: [[{command: a}], rejected]
+    post_start.[].command: [a "b c", sent, '"Cmd":["a","b c"]']
     pre_start: [[{command: a}], rejected]
-    pre_stop: [[{command: a}], rejected]
+    pre_stop.[].command: [a "b c", sent, '"Cmd":["a","b c"]']
     privileged: [true, sent, '"Privileged":true']
     profiles: [[debug], rejected, "no services"]
     provider: [{type: a}, rejected]
@@ -407,3 +407,19 @@
     labels: [{a: b}, inert]
     name: [shop, inert]
     template_driver: [golang, rejected]
+
+# Hooks.
+- under: services.*.post_start.[]
+  with: {services: {web: {post_start: [{command: a}]}}}
+  keys:
+    environment: [{A: b}, sent, '"Env":["A=b"]']
+    privileged: [true, sent, '"Privileged":true']
+    user: ["7", sent, '"User":"7"']
+    working_dir: [/app, sent, '"WorkingDir":"/app"']
+- under: services.*.pre_stop.[]
+  with: {services: {web: {pre_stop: [{command: a}]}}}
+  keys:
+    environment: [{A: b}, sent, '"Env":["A=b"]']
+    privileged: [true, sent, '"Privileged":true']
+    user: ["7", sent, '"User":"7"']
+    working_dir: [/app, sent, '"WorkingDir":"/app"']

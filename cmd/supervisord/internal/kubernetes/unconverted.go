@@ -88,6 +88,8 @@ func serviceGaps() map[string]gap {
 		"Container.Logging":             {"logging", byNode},
 		"Container.Resources.PidsLimit": {"pids_limit", byNode},
 		"Container.StopSignal":          {"stop_signal", "set STOPSIGNAL in the image"},
+		"Container.PostStart":           {"post_start", "add the command to the container's lifecycle.postStart"},
+		"Container.PreStop":             {"pre_stop", "add the command to the container's lifecycle.preStop"},
 		"Container.Files.UID":           {"secrets", "root owns the files from a Secret; check that the user can read them"},
 		"Container.Files.GID":           {"secrets", "root owns the files from a Secret; check that the user can read them"},
 		"Container.Mounts.SELinux":      {"volumes", "set SELinux labels in the securityContext"},

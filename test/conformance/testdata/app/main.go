@@ -4,6 +4,7 @@
 //	migrate     write /shared/schema and exit
 //	health      fail unless this container listens
 //	write TEXT  append TEXT to each file in $DATA
+//	describe F  append $OWN to the file F
 //	look        print facts about $DATA, $FILES and $NAMES as JSON
 package main
 
@@ -33,7 +34,9 @@ func main() {
 	case "health":
 		_, _, err = call("127.0.0.1")
 	case "write":
-		err = write(os.Args[2])
+		err = write(os.Getenv("DATA"), os.Args[2])
+	case "describe":
+		err = write(os.Args[2], "own="+os.Getenv("OWN"))
 	case "look":
 		err = look()
 	}
@@ -91,8 +94,8 @@ func call(host string) (service, since string, err error) {
 	return service, since, err
 }
 
-func write(text string) error {
-	for _, name := range strings.Fields(os.Getenv("DATA")) {
+func write(files, text string) error {
+	for name := range strings.FieldsSeq(files) {
 		f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 		if err != nil {
 			return err

@@ -1,0 +1,114 @@
+// Package hooks decides when the post_start and pre_stop commands of a service are due, and runs them.
+package hooks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/supervisord/supervisord/internal/excerpt"
+	"github.com/supervisord/supervisord/internal/quote"
+	"github.com/supervisord/supervisord/supervisor/internal/redact"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// AwaitsPostStart reports whether an instance has started and its post_start hooks have yet to finish.
+// docker compose has run the hooks of an adopted container, and a standby is read-only.
+func AwaitsPostStart(c state.Cluster, i state.Instance) bool {
+	if i.Phase != state.Starting || i.PostStartDone || i.Returning() || i.Role == state.RoleStandby {
+		return false
+	}
+	own, _ := c.OwnDefinition(i)
+	return len(own.Container.PostStart) > 0
+}
+
+// AwaitsPreStop reports whether the pre_stop hooks of the definition s must run before an instance stops. A stateful
+// instance that has failed may have been replaced elsewhere, so nothing may delay its stop.
+func AwaitsPreStop(s state.Service, i state.Instance) bool {
+	return len(s.Container.PreStop) > 0 && !i.PreStopDone && i.Role != state.RoleStandby && (!s.Stateful || i.Phase != state.Failed)
+}
+
+// PostStartTimeout returns the time that all post_start hooks of an instance have together, or 0 if it has none.
+func PostStartTimeout(s state.Service) time.Duration {
+	if len(s.Container.PostStart) == 0 {
+		return 0
+	}
+	return s.StartTimeout()
+}
+
+// minPreStop is the shortest timeout of pre_stop. It equals the longest grace period of a preview, for whose
+// memory production may be waiting.
+const minPreStop = 30 * time.Second
+
+// PreStopTimeout is like PostStartTimeout. The grace period starts afterward, as in docker compose.
+func PreStopTimeout(s state.Service) time.Duration {
+	if len(s.Container.PreStop) == 0 {
+		return 0
+	}
+	return max(s.GracePeriod(), minPreStop)
+}
+
+// Exec runs a hook in a container and returns its exit code. If ctx is canceled, the command keeps running.
+type Exec func(ctx context.Context, container string, h state.Hook, output io.Writer) (exitCode int, err error)
+
+// ErrFailed is wrapped by the error of a hook that has exited with an error or has timed out.
+var ErrFailed = errors.New("hook failed")
+
+// List holds the hooks of one compose key that have yet to succeed in a container.
+type List struct {
+	exec        Exec
+	key         string
+	container   string
+	environment []string
+	hooks       []state.Hook
+	// Timeout limits each call of Run, unless it is 0.
+	Timeout time.Duration
+}
+
+// PostStart returns the post_start hooks of a container.
+func (exec Exec) PostStart(s state.Service, container string) *List {
+	return &List{exec, "post_start", container, s.Container.Environment, s.Container.PostStart, PostStartTimeout(s)}
+}
+
+// PreStop returns the pre_stop hooks of a container.
+func (exec Exec) PreStop(s state.Service, container string) *List {
+	return &List{exec, "pre_stop", container, s.Container.Environment, s.Container.PreStop, PreStopTimeout(s)}
+}
+
+// Run runs the hooks in order until one fails. The next call starts with that hook.
+func (l *List) Run(ctx context.Context) error {
+	limited := ctx
+	if l.Timeout > 0 {
+		var cancel context.CancelFunc
+		limited, cancel = context.WithTimeout(ctx, l.Timeout)
+		defer cancel()
+	}
+	for ; len(l.hooks) > 0; l.hooks = l.hooks[1:] {
+		if l.exec == nil {
+			return fmt.Errorf("its %s %w: this host's engine cannot run hooks", l.key, ErrFailed)
+		}
+		h := l.hooks[0]
+		var output excerpt.TailWriter
+		code, err := l.exec(limited, l.container, h, &output)
+		problem := fmt.Sprintf("exited with code %d", code)
+		switch {
+		case err == nil && code == 0:
+			continue
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case err != nil && limited.Err() != nil:
+			problem = "did not finish within " + state.Brief(l.Timeout)
+		case err != nil:
+			return fmt.Errorf("%s: %w", l.key, err)
+		}
+		if text := redact.Output(output.String(), slices.Concat(l.environment, h.Environment, h.Command)); text != "" {
+			problem += ": " + quote.Tail(text, len(text))
+		}
+		// The arguments may be secret.
+		return fmt.Errorf("its %s %w: %s %s", l.key, ErrFailed, h.Command[0], problem)
+	}
+	return nil
+}
