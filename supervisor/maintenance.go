@@ -2,9 +2,12 @@ package supervisor
 
 import (
 	"context"
+	"errors"
 	"slices"
 
+	"github.com/supervisord/supervisord/supervisor/engine"
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/containers/ordered"
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance"
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance/hostos"
 )
@@ -42,6 +45,7 @@ func (s *Supervisor) newMachine() *hostos.Machine {
 func (s *Supervisor) runUntilLeft(ctx context.Context, loops ...func(context.Context) error) error {
 	running, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)
+	defer s.stopInOrder(ctx)
 	return runAll(running, append(loops, func(running context.Context) error {
 		select {
 		case <-running.Done():
@@ -61,4 +65,23 @@ func (s *Supervisor) runUntilLeft(ctx context.Context, loops ...func(context.Con
 		stop(context.Cause(ctx))
 		return ctx.Err()
 	})...)
+}
+
+// stopInOrder stops dependents before their dependencies, and runs their pre_stop hooks, if the daemon has
+// stopped because the host is shutting down. systemd stops Docker afterward.
+func (s *Supervisor) stopInOrder(ctx context.Context) {
+	if ctx.Err() == nil {
+		return
+	}
+	ctx, log := context.WithoutCancel(ctx), s.options.Log
+	down, err := s.system.ShuttingDown(ctx)
+	c, _ := s.replica.Current()
+	shutdown := ordered.Shutdown{Engine: s.engine, RunHook: engine.Hooks{Engine: s.engine}.Run}
+	if down && shutdown.Plan(c, s.node.agent.Containers()) {
+		log.InfoContext(ctx, "the host is shutting down; stopping its containers in order")
+		err = errors.Join(s.notify.ExtendTimeout(ordered.ShutdownLimit+maintenance.LeaveLimit), shutdown.Run(ctx))
+	}
+	if err != nil {
+		log.WarnContext(ctx, "cannot stop the containers in order", "err", err)
+	}
 }

@@ -32,7 +32,7 @@ func directedScenarios() map[string]scenario {
 	withTLS := composeKeys{
 		"services.web.x-ingress.tls": "auto", "x-supervisor.tls.ca": "https://127.0.0.1:1/directory", "x-supervisor.tls.email": "ops@web.test",
 	}
-	return map[string]scenario{
+	all := map[string]scenario{
 		"busy and recycling workers": workScenario(8),
 
 		"bad canary": on(1, 30, web(keyReplicas, "2"), step{action: "canary", n: 30, lasts: time.Minute, edit: web("image", "web:2-errors")}),
@@ -65,4 +65,6 @@ func directedScenarios() map[string]scenario {
 		"job changes as its run is assigned": on(1, 0, withReport,
 			step{action: "deploy-when-due", service: "report", lasts: 3 * time.Second, edit: composeKeys{"services.report.image": "report:2"}}),
 	}
+	maps.Copy(all, hookScenarios(on))
+	return all
 }

@@ -170,7 +170,8 @@ func generate(seed uint64, forced []string) scenario {
 	sc = withMaintenance(sc, *g, slices.Contains(forced, "maintenance"))
 	sc = withSideProjects(sc, *g, slices.Contains(forced, "side projects"))
 	sc = withSticky(sc, *g, slices.Contains(forced, "sticky"))
-	return withSleep(sc, *g, slices.Contains(forced, "sleep"))
+	sc = withSleep(sc, *g, slices.Contains(forced, "sleep"))
+	return withHooks(sc, *g, slices.Contains(forced, "hooks"))
 }
 
 // withOutgrownService ends some scenarios that are short of memory with an edit that does not fit. Unlike a

@@ -127,7 +127,7 @@ func newWorld(t *testing.T, sc scenario, dir string) *world {
 	maps.Copy(w.actions, w.faultActions())
 	maps.Copy(w.actions, w.timeActions())
 	features := append(allFeatures(), feature{attach: attachSideProjects}, feature{attach: attachSleep}, feature{attach: attachMaintenance})
-	features = append(features, feature{attach: attachWork})
+	features = append(features, feature{attach: attachWork}, feature{attach: attachHooks})
 	if sc.pooled {
 		features = append(features, feature{attach: attachCloud})
 	}

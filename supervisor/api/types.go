@@ -364,6 +364,8 @@ type Definition struct {
 	Mounts      []state.Mount      `json:"mounts,omitempty"`
 	Networks    []state.Attachment `json:"networks,omitempty"`
 	Resources   state.Resources    `json:"resources"`
+	// DependsOn lists the services in depends_on.
+	DependsOn []string `json:"depends_on,omitempty"`
 	// StopGraceSeconds is the time between the stop signal and the kill.
 	// DrainSeconds is the time a draining instance has to finish its requests.
 	StopGraceSeconds float64 `json:"stop_grace_seconds"`

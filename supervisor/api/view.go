@@ -212,8 +212,12 @@ func policyOf(s state.Service) *autoscale.Policy {
 
 func definitionOf(s state.Service) Definition {
 	c := s.Container.Redacted()
+	var dependsOn []string
+	for _, d := range s.DependsOn {
+		dependsOn = append(dependsOn, d.Service)
+	}
 	return Definition{
-		Revision: s.Hash, User: c.User, ReadOnly: c.ReadOnly, Environment: c.Environment,
+		DependsOn: dependsOn, Revision: s.Hash, User: c.User, ReadOnly: c.ReadOnly, Environment: c.Environment,
 		Ports: c.Ports, Mounts: c.Mounts, Networks: c.Networks, Resources: c.Resources,
 		StopGraceSeconds: c.StopGrace.Seconds(), DrainSeconds: s.Drain.Seconds(),
 	}

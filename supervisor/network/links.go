@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/supervisord/supervisord/supervisor/internal/containers/depends"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/relay"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -26,8 +27,7 @@ func (n *Network) localProxy(c state.Cluster, l plan.Link) Relay {
 	}
 	r := Relay{Service: l.Service, Identity: n.Identity, Networks: networks, Definition: definition(c, l.Service, networks)}
 	r.Name = "supervisord-link-" + l.Service + "-" + r.Definition
-	service, _ := c.Service(l.Service)
-	r.Direct = service.Database != nil
+	r.Direct = depends.Definition(c, l.Service).Database != nil
 	return r
 }
 
@@ -42,9 +42,12 @@ func definition(c state.Cluster, service string, networks []state.Attachment) st
 	return hex.EncodeToString(h.Sum(nil)[:6])
 }
 
+// GatewayDefinition returns the definition of every host's gateway.
+func GatewayDefinition(c state.Cluster) string { return definition(c, "", nil) }
+
 // gateway returns this host's gateway, which can join networks while it runs.
 func (n *Network) gateway(c state.Cluster) Relay {
-	r := Relay{Definition: definition(c, "", nil), Identity: n.Identity}
+	r := Relay{Definition: GatewayDefinition(c), Identity: n.Identity}
 	r.Name = "supervisord-gateway-" + r.Definition
 	return r
 }
@@ -288,8 +291,7 @@ func (n *Network) gatewayFor(c state.Cluster, services []string) (Relay, error) 
 	}
 	r.Publish = at.String()
 	for _, name := range services {
-		s, _ := c.Service(name)
-		for _, a := range s.Container.Networks {
+		for _, a := range depends.Definition(c, name).Container.Networks {
 			if len(a.Aliases) > 0 && !slices.ContainsFunc(r.Networks, func(b state.Attachment) bool { return b.Network == a.Network }) {
 				r.Networks = append(r.Networks, state.Attachment{Network: a.Network})
 			}

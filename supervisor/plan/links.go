@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/supervisord/supervisord/supervisor/internal/containers/depends"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -46,7 +47,7 @@ func Links(c state.Cluster) map[string][]Link {
 	}
 	// An older daemon would not open its gateway for a shared link.
 	hosts, upgraded := residents(c), c.Supports(stateformat.Names)
-	for name, s := range c.Services() {
+	for name, s := range namedServices(c) {
 		networks := named(s)
 		if len(networks) == 0 || !callable(s) || paired(c, s) {
 			continue
@@ -210,7 +211,7 @@ func (r resident) uses(c state.Cluster, service string, networks []state.Attachm
 		shares := func(a state.Attachment) bool {
 			return slices.ContainsFunc(networks, func(n state.Attachment) bool { return n.Network == a.Network })
 		}
-		if other != service && slices.ContainsFunc(named(serviceOf(c, other)), shares) {
+		if other != service && slices.ContainsFunc(named(depends.Definition(c, other)), shares) {
 			return true
 		}
 	}

@@ -297,6 +297,9 @@ func (r *round) shrink(s state.Service, want int) {
 		if want > 0 && victim.Phase == state.Ready && awaitsWork(r.draft, s.Name) {
 			return
 		}
+		if want > 0 && r.outlastsDependents(victim) {
+			return
+		}
 		why := cmp.Or(notWanted(r.Cluster, s.Name), r.unwanted(s, victim), fmt.Sprintf("%s needs only %d", s.Name, want))
 		if r.held(s) && victim.Revision != s.Hash {
 			why += ", and its release is not ready for the new version"

@@ -264,7 +264,7 @@ func (r *round) stopFirst(s state.Service, want int) {
 			continue
 		}
 		missing--
-		if r.unwanted(s, i) == "" {
+		if r.unwanted(s, i) == "" || r.outlastsDependents(i) {
 			continue
 		}
 		why, displaces := r.replaceable(s, i)

@@ -277,7 +277,7 @@ func paired(c state.Cluster, s state.Service) bool {
 // pairLinks adds the links to the primaries and standbys.
 func pairLinks(c state.Cluster, links map[string][]Link) {
 	var hosts map[string]resident
-	for name, s := range c.Services() {
+	for name, s := range namedServices(c) {
 		if !paired(c, s) {
 			continue
 		}

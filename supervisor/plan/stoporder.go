@@ -1,9 +1,12 @@
 package plan
 
 import (
+	"cmp"
+	"iter"
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/containers/depends"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -26,19 +29,84 @@ func (r *round) awaitsDependents(service string, since time.Time) bool {
 	}
 	for i := range owned(r.Cluster, r.Cluster.Instances) {
 		_, defined := r.Cluster.Spec.Services[i.Service]
-		leaving := i.Phase == state.Draining || i.Active() && (!defined || notWanted(r.Cluster, i.Service) != "")
-		if h, _ := r.Cluster.Hosts.Get(i.Host); !leaving || h.IsLost() {
-			continue
-		}
-		own, _ := r.Cluster.OwnDefinition(i)
-		// A sidecar stops after its owner, even if it depends on the owner.
-		if own.SidecarOf() == service {
-			continue
-		}
-		if slices.ContainsFunc(own.DependsOn, func(d state.Dependency) bool { return d.Service == service }) {
+		leaving := i.Phase == state.Draining || i.Active() && (!defined || notWanted(r.Cluster, i.Service) != "") ||
+			i.Phase == state.Parked && (!defined || stopped(r.Cluster, i.Service) != "")
+		if leaving && !r.Cluster.OnLostHost(i) && depends.On(r.Cluster, i, service) {
 			r.wake(until)
 			return true
 		}
 	}
 	return false
+}
+
+// namedServices yields the services whose names must resolve: the active ones, and the removed ones that
+// keep running for a dependent.
+func namedServices(c state.Cluster) iter.Seq2[string, state.Service] {
+	return func(yield func(string, state.Service) bool) {
+		for name, s := range c.Services() {
+			if !yield(name, s) {
+				return
+			}
+		}
+		seen := map[string]bool{}
+		for i := range c.Instances.Values() {
+			if _, defined := c.Service(i.Service); defined || i.Phase != state.Ready || seen[i.Service] {
+				continue
+			}
+			seen[i.Service] = true
+			needs := func(other state.Instance) bool { return other.Phase != state.Done && depends.On(c, other, i.Service) }
+			if slices.ContainsFunc(slices.Collect(c.Instances.Values()), needs) && !yield(i.Service, depends.Definition(c, i.Service)) {
+				return
+			}
+		}
+	}
+}
+
+// maxRebootOrderWait is maxStopOrderWait for a host that is already shutting down. Its daemon waits for
+// only a minute, and the dependencies need a part of that to drain.
+const maxRebootOrderWait = 30 * time.Second
+
+// outlastsDependents reports whether an instance on a draining host must keep serving, because its
+// dependents there are leaving too.
+func (r *round) outlastsDependents(i state.Instance) bool {
+	h, _ := r.Cluster.Hosts.Get(i.Host)
+	if !h.Draining || i.Phase != state.Ready || i.Unhealthy != "" || h.IsLost() || !r.free.hasEngine(h.Name) {
+		return false
+	}
+	limit := maxStopOrderWait
+	if h.Reboot.InProgress() {
+		limit = maxRebootOrderWait
+	}
+	for _, other := range r.Cluster.OnHost(h.Name) {
+		if !depends.On(r.Cluster, other, i.Service) {
+			continue
+		}
+		// A permanent drain has no start time.
+		if since, leaves := r.leavesSince(other); leaves && !r.elapsed(cmp.Or(h.DrainedAt, since), limit) {
+			r.pend(i.Service, "waiting for "+other.Name+", which depends on it, to leave "+h.Name)
+			return true
+		}
+	}
+	return false
+}
+
+// leavesSince reports whether an instance is leaving its draining host, and when its current step has started.
+func (r *round) leavesSince(i state.Instance) (since time.Time, leaves bool) {
+	if i.Phase == state.Draining {
+		return i.PhaseAt, true
+	}
+	s, defined := r.Cluster.Spec.Services[i.Service]
+	_, failing := r.Cluster.Failures.Get(i.Service)
+	if !defined || failing || i.Phase != state.Ready || i.Role != state.RoleServing || s.HasHome() || r.unwanted(s, i) == "" {
+		return since, false
+	}
+	if scale, _ := r.Cluster.Scales.Get(s.Name); r.count(s).active > scale.Wanted() {
+		for replacement := range r.Cluster.Replicas(s.Name) {
+			since = later(since, replacement.PlacedAt)
+		}
+		return since, true
+	}
+	// The service's turn in this round may be yet to come.
+	elsewhere, _ := r.choose(s)
+	return r.Now, elsewhere != "" && !r.held(s) && awaitsStart(r.Cluster, s) == ""
 }

@@ -39,15 +39,18 @@ func (w *Watch) Operate(ctx context.Context, client *api.Client, o api.Operation
 // operate applies an operation to several services concurrently.
 func (w *Watch) operate(ctx context.Context, client *api.Client, o api.Operation, names []string) ([]api.Service, error) {
 	begun := make([]api.Operated, len(names))
-	for n, name := range names {
-		var err error
-		if begun[n], err = api.Operate(ctx, client, o, name, w.User()); err != nil {
-			return nil, cli.AboutService(ctx, client, name, err)
+	order, err := requestOrder(ctx, client, o, names)
+	if err != nil {
+		return nil, err
+	}
+	for _, n := range order {
+		if begun[n], err = api.Operate(ctx, client, o, names[n], w.User()); err != nil {
+			return nil, cli.AboutService(ctx, client, names[n], err)
 		}
 	}
 	ctx, cancel := cli.WithTimeout(ctx, w.Timeout)
 	defer cancel()
-	p := &events{Watch: w, client: client, after: begun[0].LastEvent}
+	p := &events{Watch: w, client: client, after: begun[order[0]].LastEvent}
 	services := make([]api.Service, len(names))
 	for n, b := range begun {
 		services[n] = b.Service

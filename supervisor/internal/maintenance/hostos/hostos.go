@@ -196,9 +196,19 @@ func (m *Machine) Reboot(ctx context.Context) error {
 
 // Rebooting implements maintenance.System.
 func (m *Machine) Rebooting(ctx context.Context) (bool, error) {
+	return m.reaches(ctx, "reboot.target", "kexec.target")
+}
+
+// ShuttingDown reports whether a reboot or a power-off has started.
+func (m *Machine) ShuttingDown(ctx context.Context) (bool, error) {
+	return m.reaches(ctx, "shutdown.target")
+}
+
+// reaches reports whether systemd has a job for one of the targets.
+func (m *Machine) reaches(ctx context.Context, targets ...string) (bool, error) {
 	if m.Facts().Boot == "" {
 		return false, nil
 	}
 	jobs, err := run(ctx, "systemctl", "list-jobs", "--no-legend", "--full")
-	return slices.ContainsFunc(strings.Fields(jobs), func(unit string) bool { return unit == "reboot.target" || unit == "kexec.target" }), err
+	return slices.ContainsFunc(strings.Fields(jobs), func(unit string) bool { return slices.Contains(targets, unit) }), err
 }

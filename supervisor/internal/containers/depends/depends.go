@@ -1,0 +1,47 @@
+// Package depends derives the order in which instances stop from depends_on.
+package depends
+
+import (
+	"slices"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// Definition returns the active definition of a service, or else the last one that a retained release has.
+func Definition(c state.Cluster, service string) state.Service {
+	s, defined := c.Service(service)
+	if defined {
+		return s
+	}
+	for r := range c.For(service).Releases.Values() {
+		if old, ok := r.Spec.Services[service]; ok {
+			s = old
+		}
+	}
+	return s
+}
+
+// On reports whether an instance needs a service until the instance has stopped. The dependency may be
+// indirect, as it is if a worker lists only the migration of its database.
+func On(c state.Cluster, i state.Instance, service string) bool {
+	own, known := c.OwnDefinition(i)
+	if !known {
+		own = Definition(c, i.Service)
+	}
+	// A sidecar stops after its owner, even if it depends on the owner.
+	if i.Service == service || own.SidecarOf() == service {
+		return false
+	}
+	var found []string
+	for n, next := 0, own.DependsOn; ; n++ {
+		for _, d := range next {
+			if !slices.Contains(found, d.Service) {
+				found = append(found, d.Service)
+			}
+		}
+		if n == len(found) {
+			return slices.Contains(found, service)
+		}
+		next = Definition(c, found[n]).DependsOn
+	}
+}
