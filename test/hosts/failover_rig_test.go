@@ -21,7 +21,7 @@ import (
 // pairFile has a database with a standby, and a writer on each host. A writer logs the rows
 // that were acknowledged. Its second session does not wait for the standby, so only the lease
 // keeps a replaced primary from acknowledging its rows.
-const pairFile = `volumes: {db: {}, plain: {}}
+const pairFile = `volumes: {db: {}, plain: {}, floor: {}}
 services:
   db:
     image: IMAGE

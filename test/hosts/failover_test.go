@@ -5,9 +5,7 @@ package hosts_test
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -313,45 +311,5 @@ func removeStandbyKey(p *pairScene, primary, standby, third *hosts.Host) {
 		p.poll("the helpers are removed", func() string {
 			return strings.TrimSpace(p.exec(h, "docker", "ps", "-a", "--format", "{{.Names}}", "-f", "name=supervisord-(lease|tap|tunnel|link-db-ro)"))
 		})
-	}
-}
-
-// measureThroughput compares pgbench on the database with pgbench on a database without a
-// standby. The client and both primaries are on one host.
-func measureThroughput(p *pairScene, primary, _, third *hosts.Host) {
-	image := regexp.MustCompile(`image: (.*)`).FindStringSubmatch(p.file)[1]
-	p.deployText(third, p.file+fmt.Sprintf(`  plain:
-    image: %s
-    environment: {POSTGRES_PASSWORD: secret, POSTGRES_USER: shop}
-    volumes: ["plain:/var/lib/postgresql/data"]
-    deploy: {placement: {constraints: [node.hostname == %s]}}
-`, image, primary.Name))
-	pgbench := func(name string, args ...string) string {
-		out, err := p.inWriter(primary, append([]string{"pgbench", "-h", name}, args...)...)
-		p.must(err)
-		return out
-	}
-	tps := func(name string, args []string) float64 {
-		found := regexp.MustCompile(`tps = ([\d.]+)`).FindStringSubmatch(pgbench(name, append(args, "-n", "-T", "3")...))
-		if found == nil {
-			p.Fatal("pgbench reported no throughput")
-		}
-		n, err := strconv.ParseFloat(found[1], 64)
-		p.must(err)
-		return n
-	}
-	pgbench("plain", "-i", "-s", "4", "-q")
-	pgbench("db", "-i", "-s", "4", "-q")
-	p.settle()
-	for _, args := range [][]string{{"-S", "-c", "4"}, {"-c", "8"}} {
-		var ratios []float64
-		for range 7 {
-			plain, paired := tps("plain", args), tps("db", args)
-			p.Logf("%.0f transactions per second with a standby, %.0f without", paired, plain)
-			ratios = append(ratios, paired/plain)
-		}
-		slices.Sort(ratios)
-		p.Logf("RESULT pgbench %s with a standby has %.2f of the throughput without (%.2f to %.2f)",
-			args, ratios[3], ratios[0], ratios[6])
 	}
 }
