@@ -22,6 +22,7 @@ func (s *Supervisor) tunnelOptions(e *relays.Engine) *tunnel.Options {
 	dir := filepath.Join(s.options.StateDir, "tunnels")
 	o := &tunnel.Options{Engine: e.Sidecars(dir), Root: dir}
 	if s.wire != nil {
+		o.GatewayDir = func(c state.Cluster) string { return e.Dirs.Path(network.GatewayDefinition(c)) }
 		o.Identity = membership.IdentityPath(s.options.StateDir)
 	}
 	return o

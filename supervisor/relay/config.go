@@ -41,6 +41,8 @@ type Config struct {
 	Direct bool `json:"direct,omitempty"`
 	// Forwards lists the hops of a relay that runs with Options.Tunnel.
 	Forwards []Forward `json:"forwards,omitempty"`
+	// Lend is the Unix socket on which such a relay hands connections to Instances to this host's gateway.
+	Lend string `json:"lend,omitempty"`
 }
 
 // Instance is an instance on this host.

@@ -14,6 +14,8 @@ import (
 type request struct {
 	Instance string `json:"instance"`
 	Port     int    `json:"port,omitempty"`
+	// Loopback is the loopback port that the client will request from the relay at Port.
+	Loopback int `json:"loopback,omitempty"`
 }
 
 // answer is the gateway's response. It is sent once before the connection's
@@ -21,6 +23,8 @@ type request struct {
 type answer struct {
 	Error string `json:"error,omitempty"`
 	Ports []int  `json:"ports,omitempty"`
+	// Loopback reports that the connection already leads to request.Loopback.
+	Loopback bool `json:"loopback,omitempty"`
 }
 
 // maxFrame is large enough for a list of 65535 ports.

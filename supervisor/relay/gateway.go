@@ -36,6 +36,8 @@ type gateway struct {
 	trust *trust
 	log   *slog.Logger
 	stats *stats
+	// dir has the sockets of the relays that lend connections.
+	dir string
 
 	mu      sync.Mutex
 	config  Config
@@ -207,6 +209,12 @@ func (g *gateway) connect(ctx context.Context, c *tls.Conn, r request) error {
 		return errors.Join(err, send(c, answer{Error: err.Error()}))
 	}
 	defer to.Close()
+	if r.Loopback != 0 {
+		// The instance's relay is running. If it lends nothing, it is of an earlier version.
+		if lender, err := g.awaitLender(ctx, r.Instance); err == nil {
+			return errors.Join(to.Close(), g.connectLoopback(ctx, c, r, lender))
+		}
+	}
 	if err := send(c, answer{}); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -110,7 +111,7 @@ func (r *records) Write(p []byte) (int, error) {
 		r.out = append(r.out, p...)
 		return len(p), nil
 	}
-	return r.TCPConn.Write(p)
+	return writeAll(r.raw, p)
 }
 
 // together sends everything that write writes in a single batch.
@@ -128,7 +129,7 @@ func (r *records) together(write func() error) error {
 	if err != nil {
 		return err
 	}
-	_, err = r.TCPConn.Write(out)
+	_, err = writeAll(r.raw, out)
 	return err
 }
 
@@ -139,7 +140,7 @@ func readPiece(c syscall.RawConn) (got *piece, n int, err error) {
 	err = c.Read(func(fd uintptr) bool {
 		got = pieces.Get().(*piece)
 		for {
-			if n, failed = syscall.Read(int(fd), got[:maxBatch]); !errors.Is(failed, syscall.EINTR) {
+			if n, failed = readNow(fd, got[:maxBatch]); !errors.Is(failed, syscall.EINTR) {
 				break
 			}
 		}
@@ -159,4 +160,25 @@ func readPiece(c syscall.RawConn) (got *piece, n int, err error) {
 		return nil, 0, io.EOF
 	}
 	return got, n, nil
+}
+
+// writeAll is like the Write method of the connection.
+func writeAll(c syscall.RawConn, p []byte) (written int, err error) {
+	var failed error
+	err = c.Write(func(fd uintptr) bool {
+		for written < len(p) {
+			n, err := writeNow(fd, p[written:])
+			switch {
+			case err == nil:
+				written += n
+			case errors.Is(err, syscall.EAGAIN):
+				return false
+			case !errors.Is(err, syscall.EINTR):
+				failed = &net.OpError{Op: "write", Net: "tcp", Err: err}
+				return true
+			}
+		}
+		return true
+	})
+	return written, cmp.Or(err, failed)
 }

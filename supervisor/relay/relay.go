@@ -58,6 +58,7 @@ func Run(ctx context.Context, o Options) error {
 			return errors.Join(fmt.Errorf("listen for other hosts: %w", err), status.Close())
 		}
 		gate := newGateway(t, o.Log, stats)
+		gate.dir = o.Dir
 		g.Go(func() error { return follow(ctx, o.Dir, o.Log, gate.apply) })
 		g.Go(func() error { return gate.serve(ctx, on) })
 		g.Go(func() error { return serveStatus(ctx, status, stats.status) })

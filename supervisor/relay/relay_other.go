@@ -17,3 +17,7 @@ func gone(syscall.Conn) bool { return false }
 func watchPeer(*net.TCPConn) {}
 
 func awaitSent(context.Context, *net.TCPConn) error { return nil }
+
+func readNow(fd uintptr, p []byte) (int, error) { return syscall.Read(int(fd), p) }
+
+func writeNow(fd uintptr, p []byte) (int, error) { return syscall.Write(int(fd), p) }

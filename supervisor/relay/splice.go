@@ -38,6 +38,9 @@ func plainSide(c *net.TCPConn) (plain, error) {
 
 func (p plain) take() (*piece, int, error) { return readPiece(p.raw) }
 
+// Write implements io.Writer.
+func (p plain) Write(b []byte) (int, error) { return writeAll(p.raw, b) }
+
 // abort resets the connection, so that the peer does not mistake partial data
 // for complete.
 func (p plain) abort() error { return errors.Join(p.SetLinger(0), p.Close()) }

@@ -36,6 +36,8 @@ type Forward struct {
 	Via     Endpoint `json:"via,omitzero"`
 	TapPort int      `json:"tap_port,omitempty"`
 	Port    int      `json:"port,omitempty"`
+	// lends marks Config.Lend.
+	lends bool
 }
 
 // runTunnel serves the configured forwards until ctx is canceled. If o.Listen is set, it
@@ -55,6 +57,7 @@ func runTunnel(ctx context.Context, o Options) (err error) {
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	gate := newGateway(f.trust, o.Log, &stats{})
+	f.gate = gate
 	if f.trust != nil {
 		g.Go(func() error { return f.trust.follow(ctx, o.Log) })
 	}
@@ -65,6 +68,9 @@ func runTunnel(ctx context.Context, o Options) (err error) {
 		defer f.apply(ctx, nil)
 		return follow(ctx, o.Dir, o.Log, func(c Config) {
 			gate.apply(c)
+			if c.Lend != "" {
+				c.Forwards = append(c.Forwards, Forward{Listen: c.Lend, lends: true})
+			}
 			f.apply(ctx, c.Forwards)
 		})
 	})
@@ -75,6 +81,7 @@ func runTunnel(ctx context.Context, o Options) (err error) {
 type forwarder struct {
 	trust *trust
 	log   *slog.Logger
+	gate  *gateway
 	// active maps each forward to a function that stops it and closes its connections.
 	active map[Forward]func()
 }
@@ -108,30 +115,56 @@ func (f *forwarder) apply(ctx context.Context, wanted []Forward) {
 	}
 }
 
-// serve accepts the connections of a forward until ctx is canceled or the listener fails.
+// serve accepts the connections of a forward until ctx is canceled or a listener fails.
 func (f *forwarder) serve(ctx context.Context, w Forward, running *sync.WaitGroup) error {
-	on, err := listenLocal(ctx, w.Listen)
-	if err != nil {
-		return err
-	}
-	defer on.Close()
-	stop := context.AfterFunc(ctx, func() { _ = on.Close() })
-	defer stop()
-	for {
-		c, err := on.Accept()
-		if err != nil {
-			return err
-		}
-		running.Go(func() {
-			defer c.Close()
-			there, err := f.dial(ctx, w)
+	g, listening := errgroup.WithContext(ctx)
+	accept := func(address string, handle func(net.Conn) error) {
+		on, err := listenLocal(listening, address, w.lends)
+		g.Go(func() error {
 			if err != nil {
-				f.log.WarnContext(ctx, "cannot reach the destination of a tunnel", "address", w.Listen, "err", err)
-				return
+				return err
 			}
-			join(ctx, c, there)
+			defer on.Close()
+			defer context.AfterFunc(listening, func() { _ = on.Close() })()
+			for {
+				c, err := on.Accept()
+				if err != nil {
+					return err
+				}
+				running.Go(func() {
+					defer c.Close()
+					if err := handle(c); err != nil {
+						f.log.WarnContext(ctx, "cannot reach the destination of a tunnel", "address", w.Listen, "err", err)
+					}
+				})
+			}
 		})
 	}
+	if w.lends {
+		accept(w.Listen, func(c net.Conn) error { return f.gate.lendLoopback(ctx, c.(*net.UnixConn)) })
+		return g.Wait()
+	}
+	// This listener comes first, or a client could settle for the slower path.
+	if w.To == "" && networkOf(w.Listen) == "unix" {
+		accept(w.Listen+loanSuffix, func(c net.Conn) error { return f.carryLoan(ctx, w, c.(*net.UnixConn)) })
+	}
+	accept(w.Listen, func(c net.Conn) error { return f.carry(ctx, w, c) })
+	return g.Wait()
+}
+
+// carry forwards a client's connection, or lends it to the relay at the destination.
+func (f *forwarder) carry(ctx context.Context, w Forward, c net.Conn) error {
+	if tcp, ok := c.(*net.TCPConn); ok && networkOf(w.To) == "unix" {
+		if borrower, err := dialUnix(ctx, w.To+loanSuffix); err == nil {
+			defer borrower.Close()
+			return lend(ctx, borrower, tcp)
+		}
+	}
+	there, err := f.dial(ctx, w)
+	if err == nil {
+		join(ctx, c, there)
+	}
+	return err
 }
 
 func networkOf(address string) string {
@@ -141,9 +174,9 @@ func networkOf(address string) string {
 	return "tcp"
 }
 
-// listenLocal listens on a forward's address. Any account may use a socket, so its
-// directory must restrict access.
-func listenLocal(ctx context.Context, address string) (net.Listener, error) {
+// listenLocal listens on a forward's address. Any account may use a socket that is not
+// private, so its directory must restrict access.
+func listenLocal(ctx context.Context, address string, private bool) (net.Listener, error) {
 	if networkOf(address) == "tcp" {
 		return listen(ctx, address)
 	}
@@ -157,15 +190,19 @@ func listenLocal(ctx context.Context, address string) (net.Listener, error) {
 	}
 	// Another relay may have taken over the path by the time that this one closes it.
 	on.(*net.UnixListener).SetUnlinkOnClose(false)
-	if err := os.Chmod(address, 0o666); err != nil {
+	mode := fs.FileMode(0o666)
+	if private {
+		mode = 0o600
+	}
+	if err := os.Chmod(address, mode); err != nil {
 		return nil, errors.Join(err, on.Close())
 	}
 	return on, nil
 }
 
-// dial connects to the destination of a forward. The connection to another host has two
-// layers of TLS: the outer one ends at the gateway, and the inner one at the relay in the
-// instance's network namespace.
+// dial connects to the destination of a forward. The TLS connection to another host ends at its
+// gateway. If the gateway cannot borrow a connection to the loopback port, a second layer of TLS
+// leads to the relay in the instance's network namespace.
 func (f *forwarder) dial(ctx context.Context, w Forward) (net.Conn, error) {
 	if w.To != "" {
 		d := net.Dialer{Timeout: handshakeTimeout}
@@ -182,20 +219,23 @@ func (f *forwarder) dial(ctx context.Context, w Forward) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	layer, err := c, c.SetDeadline(time.Now().Add(2*handshakeTimeout))
-	for _, port := range []int{w.TapPort, w.Port} {
-		if err == nil {
-			layer, err = f.enter(ctx, layer, w.Via, port)
-		}
+	below, err := recordsOf(c.(*net.TCPConn))
+	t := tunneled{below: c}
+	if err = errors.Join(err, c.SetDeadline(time.Now().Add(2*handshakeTimeout))); err == nil {
+		t.Conn, t.single, err = f.enter(ctx, below, w.Via, request{Port: w.TapPort, Loopback: w.Port})
+	}
+	if err == nil && !t.single {
+		t.Conn, _, err = f.enter(ctx, t.Conn, w.Via, request{Port: w.Port})
 	}
 	if err = errors.Join(err, c.SetDeadline(time.Time{})); err != nil {
 		return nil, errors.Join(fmt.Errorf("%s, instance %s, port %d: %w", w.Via.Gateway, w.Via.Instance, w.Port, err), c.Close())
 	}
-	return tunneled{layer.(*tls.Conn), c}, nil
+	return t, nil
 }
 
 // enter authenticates the gateway at the other end of c and requests a port of an instance.
-func (f *forwarder) enter(ctx context.Context, c net.Conn, e Endpoint, port int) (net.Conn, error) {
+// It also returns answer.Loopback.
+func (f *forwarder) enter(ctx context.Context, c net.Conn, e Endpoint, r request) (*tls.Conn, bool, error) {
 	config := f.trust.config(x509.ExtKeyUsageServerAuth, func(p pki.Peer) error {
 		if p.Server != e.Server {
 			return fmt.Errorf("it is server %s, expected %s", p.Server, e.Server)
@@ -206,19 +246,20 @@ func (f *forwarder) enter(ctx context.Context, c net.Conn, e Endpoint, port int)
 	config.ClientSessionCache = nil
 	private := tls.Client(c, config)
 	if err := private.HandshakeContext(ctx); err != nil {
-		return nil, err
+		return nil, false, err
 	}
-	if err := send(private, request{Instance: e.Instance, Port: port}); err != nil {
-		return nil, err
+	r.Instance = e.Instance
+	if err := send(private, r); err != nil {
+		return nil, false, err
 	}
 	var a answer
 	if err := receive(private, &a); err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	if a.Error != "" {
-		return nil, errors.New(a.Error)
+		return nil, false, errors.New(a.Error)
 	}
-	return private, nil
+	return private, a.Loopback, nil
 }
 
 // batched is a connection that pauses whenever its reader has caught up. A backlog is read at
@@ -255,6 +296,8 @@ func closeWrite(c net.Conn) error {
 type tunneled struct {
 	*tls.Conn
 	below net.Conn
+	// single is set if the connection has only one layer of TLS.
+	single bool
 }
 
 // Close implements net.Conn.

@@ -7,7 +7,8 @@
 // A tap is a relay in the network namespace of the target. It serves clients on its own
 // host directly. Clients on another host connect to the inlet of their host, a relay that
 // reaches the tap through the gateway of the target's host, with mutual TLS. Both are
-// containers, so connections outlive the daemons.
+// containers, so connections outlive the daemons. A tap hands its connections to the inlet
+// or the gateway, so that only those two copy the data.
 package tunnel
 
 import (
@@ -79,6 +80,8 @@ type Options struct {
 	// Identity is the directory of this host's certificate. It is empty in a single-host
 	// cluster that no host can join.
 	Identity string
+	// GatewayDir returns the directory of this host's gateway, on the file system of Root. It may be nil.
+	GatewayDir func(state.Cluster) string
 	// Wanted returns the tunnels of all hosts. It must be a pure function.
 	Wanted func(state.Cluster) []Tunnel
 	// Containers returns the possible targets on this host. listed is false until Docker
@@ -93,6 +96,8 @@ type Tunnels struct {
 	// synced describes the containers of the last pass, and syncedAt is its time.
 	synced   string
 	syncedAt time.Time
+	// unlinked is the last result of linkLenders, which is logged once.
+	unlinked string
 }
 
 // New returns the tunnels of a host. Call Run to start them.
@@ -170,6 +175,13 @@ func (t *Tunnels) reconcile(ctx context.Context, c state.Cluster, wanted []Tunne
 		}
 		specs, dirs = append(specs, r.spec), append(dirs, filepath.Base(r.dir))
 	}
+	lenders := lendersOf(wanted, t.Host)
+	names = append(names, lenders...)
+	err := t.linkLenders(c, lenders)
+	if err != nil && err.Error() != t.unlinked {
+		t.Log.WarnContext(ctx, "database replication takes a slower path", "err", err)
+	}
+	t.unlinked = fmt.Sprint(err)
 	all := fmt.Sprint(specs, names)
 	if all == t.synced && time.Since(t.syncedAt) < listEvery {
 		return nil
@@ -267,6 +279,7 @@ func (t *Tunnels) tap(c state.Cluster, wanted []Tunnel, l Local) (tap planned, n
 			tap.config.Forwards = append(tap.config.Forwards, local)
 		} else {
 			tap.config.Instances, tap.config.Denied = []relay.Instance{{ID: l.Instance, IP: "127.0.0.1"}}, denied(c)
+			tap.config.Lend = path.Join(socketsDir, relay.LenderSocket(l.Instance))
 		}
 	}
 	return tap, needed
