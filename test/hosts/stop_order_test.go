@@ -73,7 +73,7 @@ func TestStopOrder(t *testing.T) {
 
 	s.deployText(first, file(second))
 	s.must(first.Write(t.Context(), "/etc/supervisord/next.yml", strings.ReplaceAll(other, "IMAGE", postgres)))
-	s.exec(first, "supervisord", "deploy", "-f", "/etc/supervisord/next.yml", "--change-storage")
+	s.exec(first, "supervisord", "deploy", "-f", "/etc/supervisord/next.yml", "--change-storage", "db")
 	finished(second)
 
 	s.deployText(first, file(first))
