@@ -77,13 +77,13 @@ func TestRecordingsMatchDockerCompose(t *testing.T) {
 	if !*update {
 		testenv.Full(t)
 	}
-	names := scenarios(t)
-	binary := composeBinary(t)
-	version, err := output(exec.CommandContext(t.Context(), binary, "version"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range names {
+	for _, name := range scenarios(t) {
+		// The downloads must not run concurrently.
+		binary := composeBinary(t, name)
+		version, err := output(exec.CommandContext(t.Context(), binary, "version"))
+		if err != nil {
+			t.Fatal(err)
+		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			newTool := func() tool { return dockerCompose(t, binary) }

@@ -41,14 +41,19 @@ func cleanupContext() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.Background(), 5*time.Minute)
 }
 
-// composeBinary returns the path of docker compose v2.
-func composeBinary(t *testing.T) string {
+// composeBinary returns the path of docker compose v2 for a scenario. Debian 13's version does not change,
+// which suits recordings, but it has no hooks.
+func composeBinary(t *testing.T, scenario string) string {
 	t.Helper()
 	if path := os.Getenv("SUPERVISORD_COMPOSE"); path != "" {
 		return path
 	}
+	suite := "trixie"
+	if scenario == "hooks" {
+		suite = "forky"
+	}
 	var stderr strings.Builder
-	cmd := exec.CommandContext(t.Context(), "../../.ci/compose")
+	cmd := exec.CommandContext(t.Context(), "../../.ci/compose", suite)
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
