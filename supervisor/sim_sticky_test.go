@@ -11,7 +11,7 @@ import (
 
 // withSticky makes web sticky in some scenarios, from a separate random stream.
 func withSticky(sc scenario, g generator, forced bool) scenario {
-	if g.random = rand.New(rand.NewPCG(sc.seed, 7)); g.chance(0.3) || forced {
+	if g.random = rand.New(rand.NewPCG(sc.seed, 8)); g.chance(0.3) || forced {
 		keys := composeKeys{}
 		keys.set("web", "x-ingress.sticky.cookie", "session")
 		sc.project = sc.project.with(keys)
