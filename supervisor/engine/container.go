@@ -84,6 +84,9 @@ func (e *Engine) find(ctx context.Context, ref string) (container.InspectRespons
 	if err == nil && !e.owns(c) {
 		return container.InspectResponse{}, fmt.Errorf("%w of cluster %s", agent.ErrNoContainer, e.cluster)
 	}
+	if err == nil {
+		e.rememberStopSignal(c)
+	}
 	return c, err
 }
 

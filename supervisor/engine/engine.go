@@ -70,6 +70,8 @@ type Engine struct {
 	preparing sync.Mutex
 	// holding orders the changes of the container that holds volumes.
 	holding sync.Mutex
+	// stopSignals maps container ID to the number of its stop signal, if that is unusual.
+	stopSignals sync.Map
 	// run tells this Engine's one-off containers from those of an earlier process.
 	run string
 }

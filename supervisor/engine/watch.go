@@ -76,7 +76,8 @@ func (e *Engine) watch(ctx context.Context, f func(agent.Event)) (err error) {
 		if err := messages.Decode(&m); err != nil {
 			return err
 		}
-		if event, ok := translateEvent(m); ok && e.claims(&event, m) {
+		stops := e.sendsOwnStopSignal(m)
+		if event, ok := translateEvent(m); (ok || stops) && e.claims(&event, m) {
 			f(event)
 		}
 	}
