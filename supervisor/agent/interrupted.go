@@ -34,7 +34,8 @@ func (a *Agent) stopAndReport(ctx context.Context, c state.Cluster, op Op) error
 	if a.Work == nil || k.PID == 0 || i.Owner != "" || definitionOf(c, i, k).Database != nil {
 		return a.stop(ctx, c, op)
 	}
-	e := state.Event{Kind: state.EventWorkInterrupted, Service: i.Service, Instance: i.Name, Host: a.Host}
+	// The severity is explicit, because earlier versions have another default for this kind.
+	e := state.Event{Kind: state.EventWorkInterrupted, Severity: state.SeverityWarning, Service: i.Service, Instance: i.Name, Host: a.Host}
 	if !time.Now().Before(op.End) {
 		var err error
 		e.Count, err = a.Work.Clients(k.PID)

@@ -62,3 +62,23 @@ func TestEventNamesInterruptedWork(t *testing.T) {
 		})
 	}
 }
+
+// An earlier version does not know the kind of the event, and would record another default severity.
+func TestInterruptedWorkHasTheSameSeverityOnEveryHost(t *testing.T) {
+	onHost(t, behaving(agenttest.Behaviour{StopTakes: time.Hour}), agenttest.BalancerOptions{}, func(r *rig) {
+		i := r.ready("web", 1)
+		r.stop(nil)
+		r.work = declaredWork{r.engine, time.Now().Add(time.Hour), 0}
+		r.start()
+		time.Sleep(time.Second)
+		r.remove(i)
+		r.state.mu.Lock()
+		defer r.state.mu.Unlock()
+		if !slices.ContainsFunc(r.state.commands, func(cmd state.Command) bool {
+			note, _ := cmd.(state.Note)
+			return note.Event.Kind == state.EventWorkInterrupted && note.Event.Severity == state.SeverityWarning
+		}) {
+			t.Error("no command has the event with its severity")
+		}
+	})
+}
