@@ -276,3 +276,19 @@ func TestStickyClientStaysAfterARetryOfAReceivedRequest(t *testing.T) {
 		}
 	})
 }
+
+// With buckets of 64 bytes, the name of a variable may have 46 characters.
+func TestStickySiteWithALongNameFitsSmallHashBuckets(t *testing.T) {
+	t.Parallel()
+	bothWays(t, func(t *testing.T, p *private) {
+		p.stop()
+		p.writeConf(p.stock("variables_hash_bucket_size 64;\nvariables_hash_max_size 4096;\n"))
+		p.start()
+		s := stickySite(t, strings.Repeat("a", 39), 2)
+		s.Ingress.Hosts = []string{"a.test"}
+		p.serve(s)
+		if a := (visitor{}).get(p, "/"); len(a.Cookies()) != 1 {
+			t.Errorf("got %d with the cookies %v", a.StatusCode, a.Cookies())
+		}
+	})
+}
