@@ -2,6 +2,7 @@ package project
 
 import (
 	"cmp"
+	"maps"
 	"net"
 	"net/netip"
 	"regexp"
@@ -78,6 +79,16 @@ func endpointsOf(spec state.Spec, mentions bool) (all []endpoint) {
 			env[name] = value
 		}
 		all = append(all, endpointsIn(env, mentions)...)
+		for _, h := range slices.Concat(s.Container.PostStart, s.Container.PreStop) {
+			// A hook inherits the container's variables, which may complete an address.
+			inHook := maps.Clone(env)
+			inHook["a hook of "+s.LocalName()] = strings.Join(h.Command, " ")
+			for _, pair := range h.Environment {
+				name, value, _ := strings.Cut(pair, "=")
+				inHook[name] = value
+			}
+			all = append(all, endpointsIn(inHook, mentions)...)
+		}
 	}
 	if spec.Inputs != nil {
 		for _, f := range spec.Inputs.Files {

@@ -359,3 +359,13 @@ func TestWhichPermanentProjectsDisplaceAPreview(t *testing.T) {
 		t.Errorf("the preview is %+v", p.Removal)
 	}
 }
+
+func TestPreviewFindsProductionsDatabaseInAHook(t *testing.T) {
+	for keys, want := range map[string]string{
+		`post_start: [{command: [migrate], environment: {DB: "postgres://app@db.provider.test/shop"}}]`: "DB",
+		`pre_stop: [{command: [psql, "postgres://app@db.provider.test/shop"]}]`:                         "a hook of web",
+	} {
+		files := declaring(webWith(keys), "")
+		withMain(t, files).wantRejected(declared(true), newDirectory(t, files).request(), "would get secrets of the main project: "+want)
+	}
+}
