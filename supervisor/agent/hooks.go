@@ -150,15 +150,26 @@ func (a *Agent) preStopOnce(ctx context.Context, s state.Service, op Op) (wait f
 	return recorder.Wait, nil
 }
 
-// postRestart runs the post_start hooks of a container that this host has restarted without a leader.
+// postRestart runs the post_start hooks of a container that this host has restarted without a leader. A stateful
+// instance may be recovering its data, so its hook is retried until the timeout.
 func (a *Agent) postRestart(ctx context.Context, c state.Cluster, op Op) error {
 	if op.Instance.Role == state.RoleStandby || hooks.AwaitsPostStart(c, op.Instance) {
 		return nil
 	}
-	if err := hooks.Exec(a.RunHook).PostStart(definitionOf(c, op.Instance, op.Container), op.Container.ID).Run(ctx); err != nil {
-		return fmt.Errorf("%s runs again, but: %w", op.Instance.Name, err)
+	list := hooks.Exec(a.RunHook).PostStart(definitionOf(c, op.Instance, op.Container), op.Container.ID)
+	for failures, end := 1, time.Now().Add(list.Timeout); ; failures++ {
+		failure := list.Run(ctx)
+		if failure == nil {
+			return nil
+		}
+		runs, err := a.outlivesHook(ctx, op.Container)
+		if !runs || !c.HoldsData(op.Instance) || !time.Now().Before(end) {
+			return fmt.Errorf("%s runs again, but: %w", op.Instance.Name, errors.Join(failure, err))
+		}
+		if err := ctxtime.Sleep(ctx, ctxtime.Backoff(failures, retryAfter, hookRetryLongest)); err != nil {
+			return err
+		}
 	}
-	return nil
 }
 
 // reportHook records a failed hook and its consequence as an event.

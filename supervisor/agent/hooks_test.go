@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -178,5 +179,28 @@ func TestPreStopDoesNotRunAfterAnExit(t *testing.T) {
 		r.engine.StopByHand(i.Container)
 		r.until(time.Minute, "gone", func() bool { return r.phase(i.ID) == "" })
 		wants("")
+	})
+}
+
+func TestPostStartOfARevivedStatefulInstanceIsRetried(t *testing.T) {
+	withHooks(t, "db", "a 1s", "", func(r *rig, _ func(string)) {
+		i := r.ready("db", 1)
+		r.stop(nil)
+		var partitioned, succeeded atomic.Bool
+		accepts := time.Now().Add(20 * time.Second)
+		r.connected = func() bool { return !partitioned.Load() }
+		r.runHook = func(context.Context, string, state.Hook, io.Writer) (int, error) {
+			if time.Now().Before(accepts) {
+				return 1, nil
+			}
+			succeeded.Store(true)
+			return 0, nil
+		}
+		r.start()
+		time.Sleep(time.Second)
+		partitioned.Store(true)
+		time.Sleep(time.Second)
+		r.engine.Crash(i.Container, 1)
+		r.until(time.Minute, "the hook has succeeded", succeeded.Load)
 	})
 }

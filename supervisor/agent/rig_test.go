@@ -131,6 +131,8 @@ type rig struct {
 	// work is passed to the next agent that starts.
 	work    agent.WorkReader
 	runHook func(context.Context, string, state.Hook, io.Writer) (int, error)
+	// connected is Options.Connected of the next agent.
+	connected func() bool
 
 	agent *agent.Agent
 	stop  func(cause error)
@@ -167,7 +169,7 @@ func (r *rig) start() {
 	ctx, cancel := context.WithCancelCause(r.t.Context())
 	a := agent.New(agent.Options{
 		Host: "a", Address: "10.0.0.1", Engine: r.engine, Balance: r.balance, Prober: r, RunHook: r.runHook, Work: r.work,
-		Replica: r.state, Report: r.state, Listen: []string{"80"}, Status: "127.0.0.1:9371",
+		Replica: r.state, Report: r.state, Connected: r.connected, Listen: []string{"80"}, Status: "127.0.0.1:9371",
 		Connections: func(address string) (int, error) {
 			r.mu.Lock()
 			defer r.mu.Unlock()
