@@ -73,6 +73,10 @@ func (r *round) outlastsDependents(i state.Instance) bool {
 	if !h.Draining || i.Phase != state.Ready || i.Unhealthy != "" || h.IsLost() || !r.free.hasEngine(h.Name) {
 		return false
 	}
+	// An update replaces the instance regardless of the drain, and its deadline does not allow for this wait.
+	if s := r.Cluster.Spec.Services[i.Service]; !r.held(s) && (i.Revision != s.Hash || i.Restart != "") {
+		return false
+	}
 	limit := maxStopOrderWait
 	if h.Reboot.InProgress() {
 		limit = maxRebootOrderWait

@@ -132,3 +132,35 @@ func TestDependentStartsAfterPostStart(t *testing.T) {
 	w.round()
 	w.newest("worker")
 }
+
+func TestUpdateDoesNotWaitForTheDependentsOnADrainingHost(t *testing.T) {
+	queue, worker := plainService("queue"), needing(plainService("worker"), "queue")
+	changed := queue
+	changed.Hash, changed.Container.Image = "queue2", "queue:2"
+	for name, update := range map[string]func(*world){
+		"a release": func(w *world) { w.release(changed, worker) },
+		"a restart": func(w *world) { w.must(state.RestartService{Service: "queue", By: "root"}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.release(queue, worker)
+			w.converge()
+			dependency, dependent := w.newest("queue"), w.newest("worker")
+			w.registerPeers()
+			w.must(state.DrainHost{Name: "a"})
+			for range 3 {
+				w.round()
+				w.ready()
+			}
+			w.wantPhase(dependency.ID, state.Ready)
+			update(w)
+			for range 5 {
+				w.round()
+				w.ready()
+				w.now = w.now.Add(state.DefaultMonitor)
+			}
+			w.wantPhase(dependent.ID, state.Draining)
+			w.wantPhase(dependency.ID, state.Draining)
+		})
+	}
+}
