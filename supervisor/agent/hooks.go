@@ -53,11 +53,12 @@ func (a *Agent) postStart(ctx context.Context, c state.Cluster, op Op) error {
 
 // runPostStart runs the post_start hooks and returns the command that reports the result, or nil if the
 // container has exited. A failure fails the instance, with two exceptions. A job is judged by its exit
-// code alone. A stateful instance may be initializing its data, so its hook is retried and has no timeout.
+// code alone. A stateful instance may be initializing its data, so its hook has no timeout, and is retried until
+// it has failed in a healthy instance after the timeout.
 func (a *Agent) runPostStart(ctx context.Context, c state.Cluster, op Op) (state.Command, error) {
 	i, s := op.Instance, definitionOf(c, op.Instance, op.Container)
 	list := hooks.Exec(a.RunHook).PostStart(s, op.Container.ID)
-	patient := c.HoldsData(i) && !s.Once()
+	patient, due := c.HoldsData(i) && !s.Once(), time.Now().Add(list.Timeout)
 	if patient {
 		limit := list.Timeout
 		list.Timeout = 0
@@ -74,6 +75,7 @@ func (a *Agent) runPostStart(ctx context.Context, c state.Cluster, op Op) (state
 		})
 	}
 	for failures := 1; ; failures++ {
+		last := patient && !time.Now().Before(due) && a.check(ctx, s, op.Container) == nil
 		failure := list.Run(ctx)
 		if failure == nil {
 			return state.FinishHooks{ID: i.ID}, nil
@@ -89,6 +91,9 @@ func (a *Agent) runPostStart(ctx context.Context, c state.Cluster, op Op) (state
 			return state.FinishHooks{ID: i.ID}, nil
 		case !patient:
 			return state.Fail{ID: i.ID, Reason: failure.Error()}, nil
+		case last:
+			a.reportHook(ctx, op, failure, "the instance is healthy, and continues without its remaining hooks")
+			return state.FinishHooks{ID: i.ID}, nil
 		case failures == 1:
 			a.reportHook(ctx, op, failure, "the hook is retried")
 		}

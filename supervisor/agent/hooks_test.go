@@ -124,19 +124,66 @@ func TestFailedPostStartFailsAStatelessInstance(t *testing.T) {
 }
 
 func TestPostStartNeverKillsAStatefulInstance(t *testing.T) {
-	for hook, failures := range map[string]int{"b fail": 1, "b 1h": 0} {
-		withHooks(t, "db", "a 1s,"+hook, "", func(r *rig, _ func(string)) {
-			id := r.place("db", 1)
-			time.Sleep(10 * time.Minute)
-			i, events := r.instance(id), r.events(state.EventHookFailed)
-			if i.Phase != state.Starting || !strings.Contains(i.SlowStart, "post_start") || len(events) != failures {
-				t.Errorf("%s: %+v, with the events %+v", hook, i, events)
-			}
-			// The hook does not delay a stop.
-			r.state.must(t, state.Drain{ID: id})
-			r.until(10*time.Second, "gone", func() bool { return r.phase(id) == "" })
-		})
+	withHooks(t, "db", "a 1s,b 1h", "", func(r *rig, _ func(string)) {
+		id := r.place("db", 1)
+		time.Sleep(10 * time.Minute)
+		i, events := r.instance(id), r.events(state.EventHookFailed)
+		if i.Phase != state.Starting || !strings.Contains(i.SlowStart, "post_start") || len(events) != 0 {
+			t.Errorf("%+v, with the events %+v", i, events)
+		}
+		// The hook does not delay a stop.
+		r.state.must(t, state.Drain{ID: id})
+		r.until(10*time.Second, "gone", func() bool { return r.phase(id) == "" })
+	})
+}
+
+// A hook such as createdb fails at every start but the first.
+func TestFailingPostStartIsRetriedUntilAStatefulInstanceIsHealthy(t *testing.T) {
+	withHooks(t, "db", "a fail", "", func(r *rig, _ func(string)) {
+		r.recovering.Store(true)
+		id := r.place("db", 1)
+		time.Sleep(10 * time.Minute)
+		if events := r.events(state.EventHookFailed); r.phase(id) != state.Starting || len(events) != 1 {
+			t.Errorf("during its recovery, the instance is %s, with the events %+v", r.phase(id), events)
+		}
+		r.recovering.Store(false)
+		r.until(time.Minute, "ready", func() bool { return r.phase(id) == state.Ready })
+		if events := r.events(state.EventHookFailed); len(events) != 2 || len(r.did(agenttest.Stopping)) > 0 {
+			t.Errorf("events %+v\n%s", events, r.dump())
+		}
+	})
+}
+
+// closedByHook is a container whose pre_stop hook closes its connections.
+type closedByHook struct{ closed *atomic.Bool }
+
+func (closedByHook) Jobs(int) ([]string, error) { return nil, nil }
+
+func (w closedByHook) Clients(int) (int, error) {
+	if w.closed.Load() {
+		return 0, nil
 	}
+	return 1, nil
+}
+
+func TestConnectionsThatPreStopClosesAreNotInterrupted(t *testing.T) {
+	withHooks(t, "web", "", "a 1s", func(r *rig, _ func(string)) {
+		i := r.ready("web", 1)
+		r.stop(nil)
+		var closed atomic.Bool
+		r.work = closedByHook{&closed}
+		r.runHook = func(context.Context, string, state.Hook, io.Writer) (int, error) {
+			closed.Store(true)
+			return 0, nil
+		}
+		r.start()
+		time.Sleep(time.Second)
+		r.connect(i.Address, 1)
+		r.remove(i)
+		if got := r.events(state.EventWorkInterrupted); len(got) > 0 || !closed.Load() {
+			t.Errorf("the hook has run: %v, events: %+v", closed.Load(), got)
+		}
+	})
 }
 
 func TestFailedPreStopDoesNotPreventTheStop(t *testing.T) {

@@ -32,16 +32,19 @@ func (a *Agent) stopAndReport(ctx context.Context, c state.Cluster, op Op) error
 	i, k := op.Instance, op.Container
 	// A sidecar has the sockets of its owner, and the connections to a database are mostly idle.
 	if a.Work == nil || k.PID == 0 || i.Owner != "" || definitionOf(c, i, k).Database != nil {
-		return a.stop(ctx, c, op)
+		return a.stop(ctx, c, op, func() {})
 	}
 	// The severity is explicit, because earlier versions have another default for this kind.
 	e := state.Event{Kind: state.EventWorkInterrupted, Severity: state.SeverityWarning, Service: i.Service, Instance: i.Name, Host: a.Host}
-	if !time.Now().Before(op.End) {
-		var err error
-		e.Count, err = a.Work.Clients(k.PID)
-		a.warnUnreadWork(ctx, k, err)
+	overdue := !time.Now().Before(op.End)
+	countClients := func() {
+		if overdue {
+			var err error
+			e.Count, err = a.Work.Clients(k.PID)
+			a.warnUnreadWork(ctx, k, err)
+		}
 	}
-	jobs, err := a.lastJobs(ctx, k, func() error { return a.stop(ctx, c, op) })
+	jobs, err := a.lastJobs(ctx, k, func() error { return a.stop(ctx, c, op, countClients) })
 	if err != nil {
 		return err
 	}

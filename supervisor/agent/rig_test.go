@@ -140,11 +140,16 @@ type rig struct {
 	closed sync.Map
 	// probed is the container of the last health check.
 	probed atomic.Pointer[agent.Container]
+	// recovering makes all health checks fail.
+	recovering atomic.Bool
 }
 
 // Probe implements agent.Prober.
 func (r *rig) Probe(ctx context.Context, s state.Service, c agent.Container) (applies bool, err error) {
 	r.probed.Store(&c)
+	if r.recovering.Load() {
+		return true, errors.New("it is recovering")
+	}
 	return r.engine.Probe(ctx, s, c)
 }
 

@@ -32,14 +32,15 @@ func definitionOf(c state.Cluster, i state.Instance, k Container) state.Service 
 }
 
 // stop stops an instance's container by the settings of the instance's own revision,
-// and reports if the container had to be killed.
-func (a *Agent) stop(ctx context.Context, c state.Cluster, op Op) error {
+// and reports if the container had to be killed. It calls beforeSignal after the pre_stop hooks.
+func (a *Agent) stop(ctx context.Context, c state.Cluster, op Op, beforeSignal func()) error {
 	s := definitionOf(c, op.Instance, op.Container)
 	recorded, err := a.preStopOnce(ctx, s, op)
 	if err != nil {
 		return err
 	}
 	defer recorded()
+	beforeSignal()
 	grace := s.GracePeriod()
 	var resignaler sync.WaitGroup
 	stopping, stopped := context.WithCancel(ctx)
