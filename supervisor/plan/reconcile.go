@@ -279,8 +279,11 @@ func worksOnData(c state.Cluster, i state.Instance) bool {
 // they would be restarted moments later, which an overloaded host cannot
 // afford.
 func (r *round) shrink(s state.Service, want int) {
+	// waiting holds the IDs of the ready instances that leave after their dependents.
+	var waiting []string
 	for {
 		n := r.count(s)
+		n.active, n.ready = n.active-len(waiting), n.ready-len(waiting)
 		// Each replacement that becomes ready lets an old instance go.
 		limit := want
 		if want > 0 {
@@ -293,12 +296,13 @@ func (r *round) shrink(s state.Service, want int) {
 		if n.active <= limit {
 			return
 		}
-		victim := r.victim(s, n.ready > want)
+		victim := r.victim(s, n.ready > want, waiting)
 		if want > 0 && victim.Phase == state.Ready && awaitsWork(r.draft, s.Name) {
 			return
 		}
 		if want > 0 && r.outlastsDependents(victim) {
-			return
+			waiting = append(waiting, victim.ID)
+			continue
 		}
 		why := cmp.Or(notWanted(r.Cluster, s.Name), r.unwanted(s, victim), fmt.Sprintf("%s needs only %d", s.Name, want))
 		if r.held(s) && victim.Revision != s.Hash {
@@ -324,15 +328,16 @@ func (r *round) shrink(s state.Service, want int) {
 // then unwanted ones, then those of another definition than s, then those not
 // serving, then those with the fewest jobs, then those on the host and in the zone with the most
 // instances, then those with the least load, then the youngest.
-// With a host pool, busy hosts come first and pool hosts lose ties. There must be a candidate.
-func (r *round) victim(s state.Service, mayServe bool) state.Instance {
+// With a host pool, busy hosts come first and pool hosts lose ties. There must be a candidate that is not spared.
+func (r *round) victim(s state.Service, mayServe bool, spared []string) state.Instance {
 	var candidates []state.Instance
 	perHost := map[string]int{}
 	for i := range r.Cluster.Replicas(s.Name) {
-		if i.Active() {
-			perHost[i.Host]++
+		if !i.Active() || slices.Contains(spared, i.ID) {
+			continue
 		}
-		if i.Active() && (mayServe || i.Phase != state.Ready) {
+		perHost[i.Host]++
+		if mayServe || i.Phase != state.Ready {
 			candidates = append(candidates, i)
 		}
 	}

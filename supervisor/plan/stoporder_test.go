@@ -164,3 +164,24 @@ func TestUpdateDoesNotWaitForTheDependentsOnADrainingHost(t *testing.T) {
 		})
 	}
 }
+
+func TestInstanceThatWaitsForItsDependentsBlocksNoScaleIn(t *testing.T) {
+	queue := plainService("queue")
+	w := newWorld(t)
+	w.release(queue, needing(plainService("worker"), "queue"))
+	w.converge()
+	dependency := w.newest("queue")
+	w.registerPeers()
+	w.must(state.DrainHost{Name: "a"})
+	for _, want := range []int{4, 1} {
+		w.must(state.Hold{Service: "queue", Count: &want})
+		for range 6 {
+			w.round()
+			w.ready()
+		}
+		w.wantPhase(dependency.ID, state.Ready)
+		if got := w.Working("queue"); got != want+1 {
+			t.Errorf("%d instances are ready, want %d and the one that waits", got, want)
+		}
+	}
+}
