@@ -27,8 +27,9 @@ import (
 const (
 	// loanSuffix turns the socket of a forward into the one that accepts loans.
 	loanSuffix = ".loans"
-	// lenderWait is how long a gateway waits for the socket of a relay that has just started.
-	lenderWait = 3 * time.Second
+	// lenderWait is how long a gateway waits for the socket of a relay that has just started. Each connection to a
+	// relay of an earlier version waits this long, so a longer wait could make a reconnecting standby count as silent.
+	lenderWait = 1500 * time.Millisecond
 )
 
 // LenderSocket returns the name that Config.Lend of an instance's relay must also have in the gateway's directory.
