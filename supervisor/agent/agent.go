@@ -129,6 +129,8 @@ type Agent struct {
 	// sideLaunches does the same for side projects, whose image pulls must not delay the main project.
 	sideLaunches *starter
 	prepare      preparer
+	// interrupted is the set of the instance names whose last launch has met an outage of Docker.
+	interrupted sync.Map
 	// reach tracks which instances on other hosts are unreachable.
 	reach *reacher
 	// suspects holds the instances to check ahead of schedule.

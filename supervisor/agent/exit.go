@@ -29,12 +29,16 @@ func exitReport(c state.Cluster, op Op) state.Command {
 
 // engineWasDown reports whether a launch that started at began has failed because Docker is down or has
 // restarted. ErrUnavailable alone can also mean that the host with the image is unreachable.
-func (a *Agent) engineWasDown(ctx context.Context, began time.Time, launch error) bool {
+func (a *Agent) engineWasDown(ctx context.Context, i state.Instance, began time.Time, launch error) bool {
 	if !errors.Is(launch, ErrUnavailable) {
 		return false
 	}
 	// The list also shows whether the container has started after all.
-	return errors.Is(a.relist(ctx), ErrUnavailable) || a.view.reconnectedSince(began)
+	down := errors.Is(a.relist(ctx), ErrUnavailable) || a.view.reconnectedSince(began)
+	if down {
+		a.interrupted.Store(i.Name, true)
+	}
+	return down
 }
 
 // reconnectedSince reports whether the current event stream started after a time.

@@ -61,3 +61,21 @@ func TestRestartOfDockerCountsAgainstNoService(t *testing.T) {
 		}
 	})
 }
+
+// With live-restore, the container of a launch that an outage has interrupted may be running.
+func TestLaunchAfterARestartOfDockerKeepsTheStartedContainer(t *testing.T) {
+	for at := time.Duration(0); at < 400*time.Millisecond; at += 2 * time.Millisecond {
+		onHost(t, agenttest.Options{}, agenttest.BalancerOptions{}, func(r *rig) {
+			r.ready("worker", 1)
+			id := r.place("worker", 2)
+			time.Sleep(at)
+			r.engine.Restart(6700*time.Millisecond, true)
+			r.until(time.Minute, "ready", func() bool { return r.phase(id) == state.Ready })
+			for _, d := range r.did(agenttest.Stopping) {
+				if d.By == agenttest.ByClean {
+					t.Errorf("after an outage at %s, the next launch stopped %s", at, d.Container.Name)
+				}
+			}
+		})
+	}
+}

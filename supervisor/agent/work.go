@@ -124,12 +124,13 @@ func (p *preparer) again() { p.set(0) }
 var errNewerDefinition = errors.New("the service has a newer definition; the instance will be replaced")
 
 func (a *Agent) launch(ctx context.Context, c state.Cluster, i state.Instance) error {
-	// An outage of Docker can hide that a migration has started, so it neither fails nor starts again.
+	// An outage of Docker can hide that a container has started, so it neither fails nor starts again.
 	migration := isMigration(c, i)
-	if migration {
+	if _, interrupted := a.interrupted.Load(i.Name); migration || interrupted {
 		if started, err := a.hasStarted(ctx, i); started || err != nil {
 			return err
 		}
+		a.interrupted.Delete(i.Name)
 	}
 	s, ok := c.Startable(i)
 	if !ok && i.Role == state.RoleJob {
@@ -161,7 +162,7 @@ func (a *Agent) launch(ctx context.Context, c state.Cluster, i state.Instance) e
 	}
 	began := time.Now()
 	container, err := a.create(ctx, c, s, i)
-	engineDown := migration && errors.Is(err, ErrUnavailable) || a.engineWasDown(ctx, began, err)
+	engineDown := migration && errors.Is(err, ErrUnavailable) || a.engineWasDown(ctx, i, began, err)
 	if errors.Is(err, ErrCutOff) || errors.Is(err, errOwnerNotRunning) || errors.Is(err, errPreviewData) || engineDown {
 		return err
 	}
