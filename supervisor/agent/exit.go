@@ -41,6 +41,19 @@ func (a *Agent) engineWasDown(ctx context.Context, i state.Instance, began time.
 	return down
 }
 
+// startedUnseen reports whether an outage of Docker has hidden that an earlier launch started the container,
+// which then must not start again. A migration is checked even if this daemon has seen no outage.
+func (a *Agent) startedUnseen(ctx context.Context, i state.Instance, migration bool) (bool, error) {
+	if _, interrupted := a.interrupted.Load(i.Name); !interrupted && !migration {
+		return false, nil
+	}
+	started, err := a.hasStarted(ctx, i)
+	if !started && err == nil {
+		a.interrupted.Delete(i.Name)
+	}
+	return started, err
+}
+
 // reconnectedSince reports whether the current event stream started after a time.
 func (v *view) reconnectedSince(at time.Time) bool {
 	v.mu.Lock()

@@ -124,13 +124,9 @@ func (p *preparer) again() { p.set(0) }
 var errNewerDefinition = errors.New("the service has a newer definition; the instance will be replaced")
 
 func (a *Agent) launch(ctx context.Context, c state.Cluster, i state.Instance) error {
-	// An outage of Docker can hide that a container has started, so it neither fails nor starts again.
 	migration := isMigration(c, i)
-	if _, interrupted := a.interrupted.Load(i.Name); migration || interrupted {
-		if started, err := a.hasStarted(ctx, i); started || err != nil {
-			return err
-		}
-		a.interrupted.Delete(i.Name)
+	if started, err := a.startedUnseen(ctx, i, migration); started || err != nil {
+		return err
 	}
 	s, ok := c.Startable(i)
 	if !ok && i.Role == state.RoleJob {
