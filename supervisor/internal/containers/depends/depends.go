@@ -21,13 +21,18 @@ func Definition(c state.Cluster, service string) state.Service {
 	return s
 }
 
+// DefinitionOf returns the definition that an instance runs, or else the Definition of its service.
+func DefinitionOf(c state.Cluster, i state.Instance) state.Service {
+	if own, known := c.OwnDefinition(i); known {
+		return own
+	}
+	return Definition(c, i.Service)
+}
+
 // On reports whether an instance needs a service until the instance has stopped. The dependency may be
 // indirect, as it is if a worker lists only the migration of its database.
 func On(c state.Cluster, i state.Instance, service string) bool {
-	own, known := c.OwnDefinition(i)
-	if !known {
-		own = Definition(c, i.Service)
-	}
+	own := DefinitionOf(c, i)
 	// A sidecar stops after its owner, even if it depends on the owner.
 	if i.Service == service || own.SidecarOf() == service {
 		return false

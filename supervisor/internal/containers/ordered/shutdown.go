@@ -40,11 +40,7 @@ func (s *Shutdown) Plan(c state.Cluster, containers []agent.Container) bool {
 	var all []*stop
 	for _, k := range containers {
 		if i, ok := c.Instances.Get(k.Instance); ok && k.Running && !k.Adopted {
-			own, known := c.OwnDefinition(i)
-			if !known {
-				own = depends.Definition(c, i.Service)
-			}
-			all = append(all, &stop{instance: i, container: k, service: own, done: make(chan struct{})})
+			all = append(all, &stop{instance: i, container: k, service: depends.DefinitionOf(c, i), done: make(chan struct{})})
 		}
 	}
 	for _, first := range all {
