@@ -46,4 +46,6 @@ const (
 	Previews = Maintenance
 	// Work adds lifecycle hooks, reports of work in progress, and exits that count as no failure.
 	Work = 15
+	// Billing adds the host pool's own ID, the machines that were billed without serving, and the C library of a database's image.
+	Billing = 16
 )

@@ -17,7 +17,7 @@ import (
 const (
 	// Latest is the release that the API and upgrade tests compare with. Advance it
 	// after each release, and keep the previous value in Compatible.
-	Latest = "971d9ea2"
+	Latest = "9aa82bbe"
 	// Format8 is the last release with state format 8, before releases recorded their stages and
 	// backups had ledgers.
 	Format8 = "f2c5d376"
@@ -40,6 +40,8 @@ const (
 	lastFormat12 = "c8281344"
 	// format13 is the last release before rounds of maintenance and declared previews.
 	format13 = "96254393"
+	// format14 is the last release before hooks and reports of work.
+	format14 = "971d9ea2"
 	// Baseline is the first release with a compatibility promise.
 	Baseline = "c7aaaa7"
 	// Oldest is the oldest release with certificates and backups.
@@ -53,7 +55,8 @@ func Compatible() []string {
 		return []string{Baseline, Latest}
 	}
 	return []string{
-		Baseline, Format7, Format8, Format9, Format10, Format11, firstFormat12, secretsDenied, revertsKeep, lastFormat12, format13, Latest,
+		Baseline, Format7, Format8, Format9, Format10, Format11, firstFormat12, secretsDenied, revertsKeep, lastFormat12, format13,
+		format14, Latest,
 	}
 }
 
