@@ -145,7 +145,16 @@ func (s *service) dns() Object {
 		s.note("dns", "a pod accepts only %d servers, so the others are omitted", maxNameServers)
 		set.DNS = set.DNS[:maxNameServers]
 	}
-	return obj("nameservers", s.texts("dns", set.DNS), "searches", s.texts("dns_search", set.DNSSearch), "options", options)
+	var searches []string
+	for _, domain := range set.DNSSearch {
+		switch domain = strings.TrimSuffix(strings.ToLower(domain), "."); {
+		case domainForm.MatchString(domain):
+			searches = append(searches, s.text("dns_search", domain))
+		case domain != "":
+			s.note("dns_search", "%q is omitted, because it is not a valid domain", s.text("dns_search", domain))
+		}
+	}
+	return obj("nameservers", s.texts("dns", set.DNS), "searches", searches, "options", options)
 }
 
 var annotationForm = regexp.MustCompile(`^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$`)
@@ -240,6 +249,18 @@ func (s *service) containerSecurity() Object {
 // nodeLabel is the label that holds a node's name.
 const nodeLabel = "kubernetes.io/hostname"
 
+var labelValueForm = regexp.MustCompile(`^[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$`)
+
+// nodeLabelPart returns the key or the value of a host's label in a form that Kubernetes accepts.
+func (s *service) nodeLabelPart(part string, form *regexp.Regexp) string {
+	text := s.text("deploy", part)
+	if form.MatchString(part) {
+		return text
+	}
+	s.note("deploy.placement", "%q is not valid in a node's label, so the manifests use %q", text, label(text))
+	return label(text)
+}
+
 // affinity returns the rules for the pod's node. shared lists the claims that
 // all their pods must use from the same node.
 func (s *service) affinity(shared []string) Object {
@@ -247,7 +268,8 @@ func (s *service) affinity(shared []string) Object {
 	var conditions, together []Object
 	for _, k := range s.Placement.Constraints {
 		conditions = append(conditions, obj(
-			"key", s.text("deploy", cmp.Or(k.Label, nodeLabel)), "operator", when(k.Not, "Not")+"In", "values", []string{s.text("deploy", k.Value)},
+			"key", s.nodeLabelPart(cmp.Or(k.Label, nodeLabel), annotationForm), "operator", when(k.Not, "Not")+"In",
+			"values", []string{s.nodeLabelPart(k.Value, labelValueForm)},
 		))
 		s.note("deploy.placement.constraints", "give the nodes the same labels and names as the hosts")
 	}
@@ -266,7 +288,9 @@ func (s *service) affinity(shared []string) Object {
 
 func (s *service) spread() (all []Object) {
 	for _, key := range s.Placement.Spread {
-		all = append(all, obj("maxSkew", 1, "topologyKey", s.text("deploy", key), "whenUnsatisfiable", "ScheduleAnyway", "labelSelector", s.selector()))
+		all = append(all, obj(
+			"maxSkew", 1, "topologyKey", s.nodeLabelPart(key, annotationForm), "whenUnsatisfiable", "ScheduleAnyway", "labelSelector", s.selector(),
+		))
 	}
 	return all
 }
