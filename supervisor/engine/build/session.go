@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"os"
 	"strconv"
+	"strings"
 	"sync"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -63,6 +64,10 @@ func open(ctx context.Context, api dialer, secrets, values map[string]string) (*
 		"X-Docker-Expose-Session-Name":        {"supervisord"},
 		"X-Docker-Expose-Session-Grpc-Method": {callCredentials, callSecret, callHealth},
 	})
+	// The client reports the status only as text. Docker has deprecated the endpoint in API 1.53.
+	if err != nil && strings.HasSuffix(err.Error(), "received 404") {
+		return nil, errors.New("this Docker has no /session endpoint; build the image with docker build, and deploy it without --build")
+	}
 	if err != nil {
 		return nil, fmt.Errorf("open a session: %w", err)
 	}
