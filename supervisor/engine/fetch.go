@@ -206,10 +206,8 @@ func (n Names) Look(ctx context.Context, name string) (found release.Named, ok b
 		return found, false, failure(ctx, err, "tag image %s", found.Pin.Image)
 	}
 	repository := found.Pin.Image[:strings.LastIndex(found.Pin.Image, ":")]
-	for _, known := range i.RepoDigests {
-		if in, digest, _ := strings.Cut(known, "@"); in == repository {
-			found.Pin.Digest = digest
-		}
+	if found.Pin.Digest, err = registryDigest(short, n.Engine, i, repository); err != nil {
+		return found, false, failure(ctx, err, "find the origin of image %s", name)
 	}
 	// An image without a valid creation time is never newer than another.
 	found.Created, _ = time.Parse(time.RFC3339Nano, i.Created)
