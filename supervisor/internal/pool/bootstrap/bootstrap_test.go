@@ -54,7 +54,7 @@ func newBoot(t *testing.T) *boot {
 		b.name = name
 	}
 	b.cluster.Must(t, state.OrderMachine{Name: b.name, Revision: 1, Token: b.token.ID, Hash: b.token.Hash()})
-	for _, tool := range strings.Fields("curl cat chmod cut mktemp rm sha256sum tail") {
+	for _, tool := range strings.Fields("curl cat chmod cut ls mktemp rm sha256sum tail") {
 		path := testenv.Tool(t, tool)
 		b.program(tool, `exec `+path+` "$@"`)
 	}
@@ -115,7 +115,7 @@ func (b *boot) run(joinWithin time.Duration) (output string, err error) {
 	settings := Settings{WAN: true, HostGrace: time.Minute, NginxListen: []string{"8080", "192.0.2.1:81"}}
 	data, err := Source{Host: "a", Binary: b.binary, Settings: settings}.UserData(c, b.name, b.token)
 	must(b.T, err)
-	text := strings.NewReplacer("/var/lib/", "./", "/etc/default/supervisord", "settings").Replace(string(data))
+	text := strings.NewReplacer("/var/lib/", "./", "/var/run/", "./", "/etc/default/supervisord", "settings").Replace(string(data))
 	must(b.T, os.WriteFile(filepath.Join(b.dir, "user-data"), []byte(text), 0o600))
 	cmd := exec.CommandContext(b.Context(), "/bin/sh", "user-data")
 	cmd.Dir, cmd.Env = b.dir, []string{"PATH=" + b.dir}
@@ -199,6 +199,24 @@ func TestMachineReportsWhyItCannotJoin(t *testing.T) {
 			t.Errorf("the machine is %s after %v:\n%s", m.Phase, err, out)
 		}
 		b.expect(b.state().Pool.Error, want)
+	}
+}
+
+func TestUnusableImageDoesNotJoin(t *testing.T) {
+	for _, tc := range []struct{ file, systemctl, want string }{
+		{"supervisord/membership.json", "", "the image has a host's state"},
+		{"supervisord/log/1.wal", "", "the image has a host's state"},
+		{"supervisord/unrelated", `[ "$2" != docker.service ]`, "cannot start Docker: unable to configure the Docker daemon"},
+	} {
+		b := newBoot(t)
+		b.host("a", b.handler(b.binary))
+		testenv.WriteFiles(t, b.dir, map[string]string{tc.file: "x"})
+		b.program("systemctl", tc.systemctl)
+		b.program("journalctl", "echo unable to configure the Docker daemon")
+		if out, err := b.run(0); err == nil || strings.Contains(b.read("calls"), "build join") {
+			t.Errorf("with %s, the machine joined: %v\n%s", tc.file, err, out)
+		}
+		b.expect(b.state().Pool.Error, tc.want)
 	}
 }
 

@@ -68,7 +68,10 @@ step() {
 install_packages() {
 	# One unreachable repository must not prevent installing from the others.
 	apt-get -c "$work/apt.conf" --quiet update || log "cannot update all package lists"
-	apt-get -c "$work/apt.conf" --quiet --yes --no-remove --no-install-recommends install $packages
+	# Since Debian 13, the docker command has its own package.
+	cli=
+	if ! has dockerd && ! has docker && apt-cache show docker-cli >/dev/null 2>&1; then cli=docker-cli; fi
+	apt-get -c "$work/apt.conf" --quiet --yes --no-remove --no-install-recommends install $packages $cli
 }
 
 download() {
@@ -81,6 +84,15 @@ download() {
 		return 1
 	fi
 	chmod 755 "$work/supervisord"
+}
+
+# A host without Docker would join, take no instance, and be billed until it is replaced.
+start_docker() {
+	curl --disable --silent --fail --max-time 20 --noproxy '*' --unix-socket /var/run/docker.sock \
+		--output "$work/docker" http://docker/info && return 0
+	systemctl start docker.service && return 0
+	journalctl --unit docker.service --identifier dockerd --lines 3 --output cat --no-pager
+	return 1
 }
 
 # The install command also adds nginx's Lua module, if the distribution has it.
@@ -101,6 +113,12 @@ armv*) found=arm ;;
 i?86) found=386 ;;
 esac
 
+if [ -e /var/lib/supervisord/membership.json ] || [ -n "$(ls -A /var/lib/supervisord/log 2>/dev/null)" ]; then
+	# The snapshot's daemon would act as the host that it was taken from.
+	systemctl stop supervisord.service || log "cannot stop the daemon"
+	fail "the image has a host's state in /var/lib/supervisord; use an image on which supervisord has never run"
+fi
+
 packages=
 has curl || packages="$packages curl"
 if [ "$found" = "$architecture" ]; then
@@ -115,6 +133,7 @@ fi
 [ "$found" = "$architecture" ] ||
 	fail "the machine is $found, but the leader's binary is for $architecture; choose an $architecture server type"
 
+step "start Docker" start_docker
 step "download supervisord" on_any_peer download
 printf '\n%s' "$settings" >>/etc/default/supervisord || fail "cannot write the daemon's settings"
 step "install supervisord" install_daemon
