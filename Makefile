@@ -73,13 +73,13 @@ SUITE ?= bookworm
 
 # Three real hosts on this machine, each with its own systemd, engine and nginx, and
 # their failures under load. These tests of the full tier depend the most on the platform.
-PLATFORM_TESTS := Hosts|Faults|Clocks|Engine|Install|Shop|Links|Stacks|RequestPath|DrainWaitsForRequestsFromOtherHosts|BalancedNames|SleepAcrossHosts|DeployOverSSH|RestoreAcrossFailover
+PLATFORM_TESTS := Hosts|Faults|Clocks|Engine|Nginx|Protocols|Install|Shop|Links|Stacks|RequestPath|DrainWaitsForRequestsFromOtherHosts|BalancedNames|SleepAcrossHosts|DeployOverSSH|RestoreAcrossFailover
 test-hosts: deb
-	./.ci/install ci
+	./.ci/install full
 	SUPERVISORD_DEB=$(CURDIR)/$(DEB) $(FULL) $(GO) test -tags hosts -v -count=1 -timeout 3h $(HOSTS) -run '^Test($(PLATFORM_TESTS))$$' -hosts.suite=$(SUITE)
 
-# Tests the package from installation to removal in a virtual machine with its own
-# kernel and cgroup v2. Without KVM it takes ten minutes or more.
+# Tests the package from installation to removal in a virtual machine with its own kernel and
+# cgroup v2, and the host pool's boot script under cloud-init. Without KVM it takes twenty minutes or more.
 test-vm: deb
 	./.ci/install vm
 	SUPERVISORD_DEB=$(CURDIR)/$(DEB) $(FULL) $(GO) test -tags hosts -v -count=1 -timeout 6h ./test/vm -vm.suite=$(SUITE)

@@ -38,21 +38,34 @@ func bootWith(t *testing.T, n int, forFaults bool) *scene {
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Logf("%d hosts are up after %s", n, time.Since(begin).Round(time.Second))
+	return sceneOf(t, fleet)
+}
+
+// addDockerSetting returns a command that adds a member to the object in a host's daemon.json.
+func addDockerSetting(member string) string {
+	return `sed -i 's/^{/{` + member + `, /' /etc/docker/daemon.json`
+}
+
+// sceneOf selects Docker's image store on a new fleet, which is removed when the test ends.
+func sceneOf(t *testing.T, fleet *hosts.Fleet) *scene {
+	t.Helper()
 	t.Cleanup(func() {
 		if err := fleet.Close(context.WithoutCancel(t.Context())); err != nil {
 			t.Error(err)
 		}
 	})
-	t.Logf("%d hosts are up after %s", n, time.Since(begin).Round(time.Second))
 	s := &scene{T: t, Fleet: fleet, dir: t.TempDir()}
+	configure := `echo '{"features": {}}' >/etc/docker/daemon.json`
 	if *containerd {
-		s.onAll(func(ctx context.Context, h *hosts.Host) error {
-			const enable = `echo '{"features": {"containerd-snapshotter": true}}' >/etc/docker/daemon.json
+		configure = `echo '{"features": {"containerd-snapshotter": true}}' >/etc/docker/daemon.json
 systemctl restart docker; docker info | grep io.containerd.snapshotter`
-			_, err := h.Exec(ctx, "sh", "-ec", enable)
-			return err
-		})
 	}
-	t.Logf("they have %s", s.exec(s.Hosts[0], "sh", "-c", `systemctl --version | head -n 1; docker version -f 'engine {{.Server.Version}}'; nginx -v 2>&1; runc --version | head -n 1`))
+	s.onAll(func(ctx context.Context, h *hosts.Host) error {
+		_, err := h.Exec(ctx, "sh", "-ec", "mkdir -p /etc/docker; "+configure)
+		return err
+	})
+	t.Logf("they have %s", s.exec(s.Hosts[0], "sh", "-c", `systemctl --version | head -n 1
+docker info -f 'engine {{.ServerVersion}} with {{.Driver}}'; nginx -v 2>&1; runc --version | head -n 1`))
 	return s
 }

@@ -3,7 +3,6 @@
 package hosts_test
 
 import (
-	"context"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -43,12 +42,7 @@ func TestSmallDisks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		if err := fleet.Close(context.WithoutCancel(t.Context())); err != nil {
-			t.Error(err)
-		}
-	})
-	p := &pairScene{scene: &scene{T: t, Fleet: fleet, dir: t.TempDir()}}
+	p := &pairScene{scene: sceneOf(t, fleet)}
 	p.startPostgres(largeDatabase)
 	first, others := p.Hosts[0], p.Hosts[1:]
 	p.awaitSQL(first, "SELECT 1", "1")

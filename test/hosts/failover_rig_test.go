@@ -67,16 +67,7 @@ func startPair(t *testing.T) *pairScene {
 
 // startPairWith is startPair for a variant of pairFile, which file returns once the daemon is installed.
 func startPairWith(t *testing.T, file func(*pairScene) string) *pairScene {
-	fleet, err := hosts.Start(t.Context(), 3, *suite, false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := fleet.Close(context.WithoutCancel(t.Context())); err != nil {
-			t.Error(err)
-		}
-	})
-	p := &pairScene{scene: &scene{T: t, Fleet: fleet, dir: t.TempDir()}}
+	p := &pairScene{scene: bootWith(t, 3, false)}
 	p.installDaemon()
 	postgres, archive := dbtest.PostgresImage(t), filepath.Join(p.dir, "postgres.tar")
 	p.command("docker", "save", "-o", archive, postgres)
@@ -91,7 +82,7 @@ func startPairWith(t *testing.T, file func(*pairScene) string) *pairScene {
 	t.Log("the cluster is formed")
 	p.await(first, "synchronous", func(s api.Standby) bool { return s.State == "synchronous" })
 	p.awaitQuery(first, "db", "SELECT 1", "1")
-	_, err = p.query(first, "db", salesTable)
+	_, err := p.query(first, "db", salesTable)
 	p.must(err)
 	p.onAll(func(ctx context.Context, h *hosts.Host) error { return h.Write(ctx, "/var/lib/writer/start", "") })
 	return p

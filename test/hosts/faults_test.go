@@ -61,8 +61,8 @@ var faults = []fault{
 		name: "the engine restarts", begin: `systemctl restart docker`, lossy: 0.03,
 	}, {
 		name: "the engine restarts and spares the containers", keeps: true,
-		begin: `mkdir -p /etc/docker; echo '{"live-restore": true}' > /etc/docker/daemon.json; systemctl reload docker; sleep 1; systemctl restart docker`,
-		end:   `rm /etc/docker/daemon.json; systemctl reload docker`,
+		begin: addDockerSetting(`"live-restore": true`) + `; systemctl reload docker; sleep 1; systemctl restart docker`,
+		end:   `sed -i 's/"live-restore": true, //' /etc/docker/daemon.json; systemctl reload docker`,
 	}, {
 		name: "the daemon starts before the engine", lossy: 0.03, lasts: 20 * time.Second,
 		begin: engineStops + `; systemctl kill -s KILL supervisord`, end: engineStarts, during: quietVoter,

@@ -3,7 +3,6 @@
 package hosts_test
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -17,7 +16,6 @@ import (
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
 	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/test/internal/hosts"
 )
 
 var (
@@ -110,12 +108,7 @@ func tutorialHosts(t *testing.T) *scene {
 		}
 	}
 	begin := time.Now()
-	fleet, err := hosts.Start(t.Context(), 3, *suite, false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := &scene{T: t, Fleet: fleet, dir: t.TempDir()}
-	t.Cleanup(func() { s.must(fleet.Close(context.WithoutCancel(t.Context()))) })
+	s := bootWith(t, 3, false)
 
 	var stderr strings.Builder
 	build := exec.CommandContext(t.Context(), "testdata/notes-image", "../../examples/notes")

@@ -111,6 +111,12 @@ func (f *Fleet) create(ctx context.Context, disk int64) (*Host, error) {
 	return h, err
 }
 
+// Outlet returns the bridge of the fleet's network, and a free address in CIDR notation, for a virtual machine.
+func (f *Fleet) Outlet(ctx context.Context) (bridge, address string, err error) {
+	id, err := run(ctx, nil, "docker", "network", "inspect", "-f", `{{printf "%.12s" .Id}}`, f.network())
+	return "br-" + strings.TrimSpace(id), f.address(250) + "/24", err
+}
+
 func (f *Fleet) network() string { return fmt.Sprintf("%s-%d", label, f.number) }
 
 func (f *Fleet) address(n int) string { return fmt.Sprintf("198.18.%d.%d", 77+f.number, n) }

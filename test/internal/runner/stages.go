@@ -108,7 +108,8 @@ func ciStages(c catalog, cores int) []stage {
 		{name: "crashes", tier: tier, tests: c.where(named("TestCrashPoints.*")), parallel: 1},
 		raceStage("race", tier, c, 1, cores),
 		{name: "e2e", tier: tier, tests: c.where(in(endToEnd), of(testenv.TierUnit, tier)), parallel: cores + 1},
-		{name: "hosts", tier: tier, tests: c.where(in(machines), of(tier))},
+		// The other stages cover the oldest Docker and nginx, which this machine has.
+		{name: "hosts", tier: tier, tests: c.where(in(machines), of(tier)), flags: []string{"-hosts.suite=trixie", "-hosts.containerd"}},
 	}
 }
 
@@ -152,8 +153,11 @@ func fullStages(c catalog, cores int) (all []stage) {
 	for n, part := range slices.Collect(slices.Chunk(c.where(in(endToEnd), not(onRequest)), 10)) {
 		add(stage{name: fmt.Sprint("e2e-race-", n+1), tests: part, race: true, parallel: cores})
 	}
-	for _, t := range c.where(in(machines), not(of(testenv.TierUnit)), not(named("TestChaos|TestYear|TestVM"))) {
+	for _, t := range c.where(in(machines), not(of(testenv.TierUnit)), not(named("TestChaos|TestYear|TestNginx")), not(in("test/vm"))) {
 		add(stage{name: "hosts-" + strings.TrimPrefix(t.name, "Test"), setup: []string{deb}, tests: catalog{t}})
+	}
+	for _, t := range c.where(in(machines), named("TestProtocols|TestNginx|TestEngine")) {
+		add(stage{name: "newest-" + strings.TrimPrefix(t.name, "Test"), tests: catalog{t}, flags: []string{"-hosts.suite=sid", "-hosts.containerd"}})
 	}
 	for _, s := range []struct{ name, test, flags string }{
 		{"soak", "TestSoak", "-soak.scales=10 -soak.deploys=6 -soak.kills=3"},
@@ -164,7 +168,8 @@ func fullStages(c catalog, cores int) (all []stage) {
 	} {
 		add(stage{name: s.name, tests: c.where(in(endToEnd+"|"+machines), named(s.test)), flags: strings.Fields(s.flags)})
 	}
-	add(stage{name: "vm", setup: []string{".ci/install vm", deb}, tests: c.where(in("test/vm"))})
+	add(stage{name: "vm", setup: []string{".ci/install vm", deb}, tests: c.where(in("test/vm"), not(named("TestCloudInit")))})
+	add(stage{name: "cloud-init", setup: []string{".ci/install vm"}, tests: c.where(named("TestCloudInit")), flags: []string{"-vm.suite=trixie"}})
 	for _, image := range []string{"debian13", "newest", "redis8", "postgres18", "across"} {
 		add(stage{name: "databases-" + image, setup: []string{".ci/databases " + image}})
 	}

@@ -13,14 +13,19 @@ import (
 	"github.com/supervisord/supervisord/test/internal/hosts"
 )
 
-// recipeOf returns the recipe for a default Debian server with Debian's Docker
-// and nginx packages.
-func recipeOf(suite string) hosts.Recipe {
+// image describes a disk. The script runs after the recipe, with the arguments of settings.
+type image struct {
+	recipe hosts.Recipe
+	script string
+}
+
+// serverImage is a default Debian server with Debian's Docker and nginx packages.
+func serverImage(suite string) image {
 	packages := "initramfs-tools,zstd,systemd-sysv,dbus,udev,openssh-server,apparmor,docker.io,nginx-light,libnginx-mod-http-lua,iproute2,iptables,ca-certificates,procps,curl"
 	if suite != hosts.Bookworm {
 		packages += ",docker-cli"
 	}
-	return hosts.Recipe{
+	recipe := hosts.Recipe{
 		Suite: suite, Packages: packages,
 		// Include only the modules needed to boot. By default, all are
 		// included.
@@ -30,6 +35,8 @@ func recipeOf(suite string) hosts.Recipe {
 		},
 		Later: []string{"linux-image-amd64"},
 	}
+	// All packages are there, and long lists of others take minutes to read.
+	return image{recipe, settings + ": > $1/etc/apt/sources.list\n"}
 }
 
 // Files in a disk's directory.
@@ -45,13 +52,13 @@ const diskSize = "8G"
 
 // disk returns the directory with a disk image, its kernel and its SSH key. It
 // builds them if necessary, which takes about three minutes.
-func disk(ctx context.Context, suite string) (dir string, err error) {
+func disk(ctx context.Context, i image) (dir string, err error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return "", fmt.Errorf("find a place for the disk: %w", err)
 	}
-	recipe := recipeOf(suite)
-	dir = filepath.Join(cache, "supervisord-test-vm", fmt.Sprintf("%s-%s-%08x", suite, recipe.Hash(), crc32.ChecksumIEEE([]byte(settings))))
+	recipe := i.recipe
+	dir = filepath.Join(cache, "supervisord-test-vm", fmt.Sprintf("%s-%s-%08x", recipe.Suite, recipe.Hash(), crc32.ChecksumIEEE([]byte(i.script))))
 	if _, err := os.Stat(dir); err == nil {
 		return dir, nil
 	}
@@ -72,7 +79,7 @@ func disk(ctx context.Context, suite string) (dir string, err error) {
 	}
 	for _, argv := range [][]string{
 		{"ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "supervisord-test-vm", "-f", filepath.Join(made, keyFile)},
-		{"sh", "-ec", settings, "sh", root, filepath.Join(made, keyFile)},
+		{"sh", "-ec", i.script, "sh", root, filepath.Join(made, keyFile)},
 		{"sh", "-ec", "cp -L $1/boot/vmlinuz-* $2; cp -L $1/boot/initrd.img-* $3", "sh", root, filepath.Join(made, kernelFile), filepath.Join(made, initrdFile)},
 		{"mkfs.ext4", "-q", "-d", root, filepath.Join(made, diskFile), diskSize},
 	} {
@@ -96,8 +103,6 @@ echo 'SYSTEMD_BUS_TIMEOUT=3600' > $1/etc/environment
 mkdir -p $1/etc/systemd/system.conf.d $1/etc/systemd/system/supervisord.service.d
 printf '[Manager]\nDefaultTimeoutStartSec=1h\nDefaultTimeoutStopSec=1h\n' > $1/etc/systemd/system.conf.d/patient.conf
 printf '[Service]\nWatchdogSec=1h\n' > $1/etc/systemd/system/supervisord.service.d/patient.conf
-# All packages are there, and long lists of others take minutes to read.
-: > $1/etc/apt/sources.list
 rm -rf $1/var/lib/apt/lists/*
 rm -f $1/etc/resolv.conf
 echo 'nameserver 10.0.2.3' > $1/etc/resolv.conf

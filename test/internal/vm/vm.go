@@ -35,8 +35,17 @@ type Machine struct {
 
 // Start boots a machine with a Debian suite. Writes to its disk are discarded
 // at the end. The caller must Close it.
-func Start(ctx context.Context, suite string) (m *Machine, err error) {
-	disk, err := disk(ctx, suite)
+func Start(ctx context.Context, suite string) (*Machine, error) {
+	m, err := start(ctx, serverImage(suite), "")
+	if err == nil {
+		m.settle(ctx)
+	}
+	return m, err
+}
+
+// start boots an image with additional kernel parameters, and returns when SSH works.
+func start(ctx context.Context, i image, parameters string) (m *Machine, err error) {
+	disk, err := disk(ctx, i)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +62,7 @@ func Start(ctx context.Context, suite string) (m *Machine, err error) {
 	}
 	m.Host = &hosts.Host{Name: "vm", IP: "127.0.0.1", Shell: m.shell(ssh, filepath.Join(disk, keyFile))}
 	// Close stops the machine, so it does not outlive the test.
-	m.qemu = exec.CommandContext(context.WithoutCancel(ctx), "qemu-system-x86_64", m.arguments(disk, ssh)...)
+	m.qemu = exec.CommandContext(context.WithoutCancel(ctx), "qemu-system-x86_64", m.arguments(disk, ssh, parameters)...)
 	m.qemu.Stdout, m.qemu.Stderr = &m.output, &m.output
 	if err := m.qemu.Start(); err != nil {
 		return nil, errors.Join(fmt.Errorf("start the virtual machine: %w", err), os.RemoveAll(m.dir))
@@ -62,7 +71,7 @@ func Start(ctx context.Context, suite string) (m *Machine, err error) {
 		_ = m.qemu.Wait() // The result is in ProcessState.
 		close(m.ended)
 	}()
-	if err := m.Booted(ctx, ""); err != nil {
+	if err := m.reachable(ctx, ""); err != nil {
 		return nil, errors.Join(err, m.Close())
 	}
 	return m, nil
@@ -76,7 +85,7 @@ func freePort() (string, error) {
 	return l.Addr().String(), l.Close()
 }
 
-func (m *Machine) arguments(disk, ssh string) []string {
+func (m *Machine) arguments(disk, ssh, parameters string) []string {
 	accelerate, processor := "kvm", "host"
 	if f, err := os.OpenFile("/dev/kvm", os.O_RDWR, 0); err != nil {
 		m.Emulated = true
@@ -86,9 +95,9 @@ func (m *Machine) arguments(disk, ssh string) []string {
 	}
 	return []string{
 		"-accel", accelerate, "-cpu", processor, "-smp", "2", "-m", "2560",
-		"-nodefaults", "-display", "none", "-serial", "file:" + m.console(),
+		"-nodefaults", "-display", "none", "-serial", "file:" + m.console(), "-monitor", "unix:" + m.monitor() + ",server,nowait",
 		"-kernel", filepath.Join(disk, kernelFile), "-initrd", filepath.Join(disk, initrdFile),
-		"-append", "root=/dev/vda rw console=ttyS0 net.ifnames=0 mitigations=off",
+		"-append", "root=/dev/vda rw console=ttyS0 net.ifnames=0 mitigations=off " + parameters,
 		"-drive", "file=" + filepath.Join(disk, diskFile) + ",if=virtio,format=raw,snapshot=on",
 		"-netdev", "user,id=lan,hostfwd=tcp:" + ssh + "-:22,hostfwd=tcp:" + m.Web + "-:80",
 		"-device", "virtio-net-pci,netdev=lan", "-device", "virtio-rng-pci",
@@ -126,6 +135,20 @@ func (m *Machine) BootID(ctx context.Context) (string, error) {
 // Booted waits until the machine has booted with a boot ID other than before.
 // It fails if the machine exits or ctx is done.
 func (m *Machine) Booted(ctx context.Context, before string) error {
+	err := m.reachable(ctx, before)
+	if err == nil {
+		m.settle(ctx)
+	}
+	return err
+}
+
+// settle waits for systemd's units. It ignores the result; the test decides whether "degraded" is acceptable.
+func (m *Machine) settle(ctx context.Context) {
+	_, _ = m.Exec(ctx, "systemctl", "is-system-running", "--wait")
+}
+
+// reachable waits until SSH reports a boot ID other than before.
+func (m *Machine) reachable(ctx context.Context, before string) error {
 	// An emulated machine boots slowly.
 	err := wait.Poll(ctx, "boot the virtual machine", func(ctx context.Context) error {
 		select {
@@ -139,8 +162,6 @@ func (m *Machine) Booted(ctx context.Context, before string) error {
 	if err != nil {
 		return fmt.Errorf("%w; its console says:\n%s", err, m.Console())
 	}
-	// Ignore the result; the test decides whether "degraded" is acceptable.
-	_, _ = m.Exec(ctx, "systemctl", "is-system-running", "--wait")
 	return nil
 }
 
