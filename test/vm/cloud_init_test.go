@@ -59,7 +59,7 @@ func TestCloudInit(t *testing.T) {
 	seed := httptest.NewServer(http.FileServerFS(fstest.MapFS{
 		"user-data":   {Data: []byte(leader.exec("cat", orders+"/"+name) + "\n")},
 		"meta-data":   {Data: fmt.Appendf(nil, "instance-id: i-1\nlocal-hostname: %s\n", name)},
-		"vendor-data": {},
+		"vendor-data": {Data: []byte("#cloud-config\nresize_rootfs: false\n")},
 	}))
 	defer seed.Close()
 	machine, err := vm.StartBare(t.Context(), *suite, seed.Listener.Addr().(*net.TCPAddr).Port)
