@@ -1,5 +1,6 @@
 // Package dbversion finds the changes of a spec that would start a database server on data
-// that it cannot open, such as PostgreSQL 17 on the files of PostgreSQL 16.
+// that it cannot open, such as PostgreSQL 17 on the files of PostgreSQL 16, or that it would
+// damage, such as PostgreSQL on Debian on the files of PostgreSQL on Alpine.
 package dbversion
 
 import (
@@ -31,10 +32,16 @@ func (e *Error) Hint() string {
 		// Since 18, the official image does not start with a volume at the earlier path.
 		volume += " at /var/lib/postgresql"
 	}
-	return fmt.Sprintf("to change the version and keep the old volume: stop the services that write to %[1]s, "+
+	goal, exception := "to change the version", "the image can open the data after all"
+	if changesLibrary(e.from, e.to) {
+		// The server does open the data, so a trial proves nothing.
+		goal = "choose an image that is based on " + e.from.library.base() + ", or, to change the C library"
+		exception = "all databases use the C locale, or you will run REINDEX before any client connects"
+	}
+	return fmt.Sprintf("%[3]s and keep the old volume: stop the services that write to %[1]s, "+
 		"run supervisord backup now %[1]s, give %[1]s %[2]s, deploy the file with --change-storage %[1]s, "+
 		"and restore the last backup from before that deploy with supervisord backup restore ID; "+
-		"if the image can open the data after all, pass --no-version-check", e.service, volume)
+		"if %[4]s, pass --no-version-check", e.service, volume, goal, exception)
 }
 
 // Check returns an *Error if a database of next cannot open the data that it would get. It

@@ -11,7 +11,23 @@ import (
 func TestObstacle(t *testing.T) {
 	// Each side is an image, followed by its variables.
 	for _, tc := range []struct{ from, to, want string }{
-		{"postgres:16.2", "postgres:16.1-alpine", ""},
+		{"postgres:16.2", "postgres:16.1", ""},
+		{"postgres:16.2", "postgres:16.1-alpine", "musl (Alpine) instead of glibc (Debian)"},
+		{"postgres:16-alpine3.20", "docker.io/library/postgres:16@sha256:00", "glibc (Debian) instead of musl (Alpine)"},
+		{"postgres:16-alpine", "postgres:16-alpine3.22", ""},
+		{"postgres:16-bookworm", "postgres:16-trixie", ""},
+		{"postgres:16-alpine", "registry.test:5000/postgres:16-bookworm", "C library"},
+		{"postgres:16-alpine", "pgvector/pgvector:pg16", "C library"},
+		{"postgres:16-alpine", "postgis/postgis:16-3.4-alpine", ""},
+		{"postgres:16-alpine", "timescale/timescaledb:2.17.0-pg16", ""},
+		{"postgres:16-alpine", "timescale/timescaledb-ha:pg16", "C library"},
+		{"postgres:16-alpine", "db BITNAMI_APP_NAME=postgresql APP_VERSION=16.2.0", "C library"},
+		{"db PG_MAJOR=16 DOCKER_PG_LLVM_DEPS=llvm19-dev", "db PG_MAJOR=16 PG_VERSION=16.4-1.pgdg120+1", "C library"},
+		{"postgres:16 PG_MAJOR=16 DOCKER_PG_LLVM_DEPS=llvm19-dev", "postgres:16-alpine", ""},
+		{"postgres:16-alpine", "postgres:16 PG_MAJOR=16", ""},
+		{"postgres:16-alpine", "acme/postgres:16", ""},
+		{"acme/postgres:16", "postgres:16-alpine", ""},
+		{"redis:7.4-alpine", "redis:7.4-bookworm", ""},
 		{"postgres:16", "postgres:17", "own file format"},
 		{"postgres:17", "registry.test:5000/postgres:16@sha256:00", "own file format"},
 		{"postgres:9.5", "postgres:9.6", "own file format"},
@@ -19,7 +35,7 @@ func TestObstacle(t *testing.T) {
 		{"postgres:16", "acme/db:17 PG_MAJOR=16", ""},
 		{"postgres:16", "postgis/postgis:16-3.4", ""},
 		{"postgres:16", "pgvector/pgvector:0.8.0-pg17", "own file format"},
-		{"postgres:16", "timescale/timescaledb:2.17.0-pg16", ""},
+		{"postgres:16", "timescale/timescaledb:2.17.0-pg16", "C library"},
 		{"postgres:16", "postgres:latest", ""},
 		{"postgres:16", "postgres:123456789abc", ""},
 		{"postgres:16", "db BITNAMI_APP_NAME=postgresql APP_VERSION=17.2.0", "own file format"},
@@ -29,6 +45,11 @@ func TestObstacle(t *testing.T) {
 		{"mysql:8 MYSQL_VERSION=8.4.3-1.el9", "mysql:8.0.40", "downgrades"},
 		{"mysql:5.7", "mysql:8.4", "through MySQL 8.0"},
 		{"mysql:8.0", "mysql:9", "through MySQL 8.4"},
+		{"mysql:8.4", "mysql:9.7", ""},
+		{"mysql:8.4", "mysql:26.7", "through MySQL 9.7"},
+		{"mysql:9.6", "mysql MYSQL_VERSION=26.7.0-1.el9", "through MySQL 9.7"},
+		{"mysql:9.7", "mysql:26.7", ""},
+		{"mysql:26.10", "mysql:26.7", "downgrades"},
 		{"mysql:5.7", "mariadb:10.11", ""},
 		{"mysql:8.0", "mariadb:11.4", "incompatible"},
 		{"mariadb:10.6", "mariadb:11.4", ""},
@@ -40,6 +61,14 @@ func TestObstacle(t *testing.T) {
 		{"redis:6.2", "redis:5.0", ""},
 		{"redis:7", "redis:7.2", ""},
 		{"redis:7 REDIS_VERSION=7.4.1", "redis:7.2", "snapshot format"},
+		{"redis:8.8", "redis:8.6", "newer snapshot format"},
+		{"redis:8 REDIS_VERSION=8.10.0", "redis:8 REDIS_VERSION=8.8.1", "newer snapshot format"},
+		{"redis:8.4", "redis:8.0", ""},
+		{"redis:8.10", "redis:8.12", ""},
+		{"redis:8.12.1", "redis:8.12.0", ""},
+		{"redis:8.12", "redis:8.10", "does not know"},
+		{"redis:9", "redis:8", "does not know"},
+		{"valkey/valkey:9.2", "valkey/valkey:9.1", "does not know"},
 		{"redis:7.2", "valkey/valkey:8", ""},
 		{"redis:7.4", "valkey/valkey:8.1", "snapshot format"},
 		{"valkey/valkey:9.0", "redis:8.0", "snapshot format"},
@@ -67,6 +96,7 @@ func database(name, image, volume string) state.Spec {
 
 func TestCheck(t *testing.T) {
 	old, newer, moved := database("db", "postgres:15", "a"), database("db", "postgres:16", "a"), database("db", "postgres:16", "b")
+	alpine := database("db", "postgres:15-alpine", "a")
 	with := func(spec state.Spec, change func(*state.Service)) state.Spec {
 		s := spec.Services["db"]
 		change(&s)
@@ -105,16 +135,21 @@ func TestCheck(t *testing.T) {
 		"downgrade of a cache with a log": {
 			healthy: []state.Spec{cache("redis:7.4", "--save", "", "--appendonly", "yes")}, next: cache("redis:7.2"), rejected: true,
 		},
-		"upgrade":                         {healthy: []state.Spec{old}, next: newer, rejected: true},
-		"upgrade with a new volume":       {healthy: []state.Spec{old}, next: moved},
-		"upgrade of a renamed service":    {healthy: []state.Spec{old}, next: database("pg", "postgres:16", "a"), rejected: true},
-		"upgrade after a removal":         {healthy: []state.Spec{old, {}}, next: newer, rejected: true},
-		"upgrade without data":            {healthy: []state.Spec{old}, forgotten: true, next: newer},
-		"rollback to the old volume":      {healthy: []state.Spec{old, moved}, next: old},
-		"new image on the old volume":     {healthy: []state.Spec{old, moved}, next: newer, rejected: true},
-		"rollback after a conversion":     {healthy: []state.Spec{old, newer}, next: old, rejected: true},
-		"rollback before the first start": {healthy: []state.Spec{old}, open: &newer, next: old},
-		"rollback after the first start":  {healthy: []state.Spec{old}, open: &newer, ready: true, next: old, rejected: true},
+		"upgrade":                           {healthy: []state.Spec{old}, next: newer, rejected: true},
+		"another library":                   {healthy: []state.Spec{alpine}, next: old, rejected: true},
+		"another library after a removal":   {healthy: []state.Spec{alpine, {}}, next: old, rejected: true},
+		"another library with a new volume": {healthy: []state.Spec{alpine}, next: database("db", "postgres:15", "b")},
+		"rollback to another library":       {healthy: []state.Spec{alpine}, open: &old, ready: true, next: alpine, rejected: true},
+		"rollback of an unused library":     {healthy: []state.Spec{alpine}, open: &old, next: alpine},
+		"upgrade with a new volume":         {healthy: []state.Spec{old}, next: moved},
+		"upgrade of a renamed service":      {healthy: []state.Spec{old}, next: database("pg", "postgres:16", "a"), rejected: true},
+		"upgrade after a removal":           {healthy: []state.Spec{old, {}}, next: newer, rejected: true},
+		"upgrade without data":              {healthy: []state.Spec{old}, forgotten: true, next: newer},
+		"rollback to the old volume":        {healthy: []state.Spec{old, moved}, next: old},
+		"new image on the old volume":       {healthy: []state.Spec{old, moved}, next: newer, rejected: true},
+		"rollback after a conversion":       {healthy: []state.Spec{old, newer}, next: old, rejected: true},
+		"rollback before the first start":   {healthy: []state.Spec{old}, open: &newer, next: old},
+		"rollback after the first start":    {healthy: []state.Spec{old}, open: &newer, ready: true, next: old, rejected: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := state.New()
@@ -148,5 +183,13 @@ func TestHintNamesTheMountPointOfPostgres18(t *testing.T) {
 		if strings.Contains(e.Hint(), "at /var/lib/postgresql,") != want {
 			t.Errorf("the hint for %s: %s", image, e.Hint())
 		}
+	}
+}
+
+func TestHintForAnotherLibraryDoesNotSuggestATrial(t *testing.T) {
+	e := Error{service: "db", from: Identify("postgres:16-alpine", nil), to: Identify("postgres:16", nil)}
+	hint := e.Hint()
+	if !strings.Contains(hint, "based on Alpine") || !strings.Contains(hint, "backup restore") || strings.Contains(hint, "can open") {
+		t.Errorf("the hint: %s", hint)
 	}
 }

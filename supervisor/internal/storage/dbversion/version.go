@@ -3,6 +3,7 @@ package dbversion
 import (
 	"cmp"
 	"fmt"
+	"path"
 	"regexp"
 	"slices"
 	"strconv"
@@ -23,6 +24,8 @@ const (
 type Server struct {
 	product string
 	series  series
+	// library is set only for PostgreSQL.
+	library library
 }
 
 // series is the part of a version number that determines the format of the data.
@@ -71,7 +74,7 @@ func parse(product, version string) Server {
 	if minor, err := strconv.Atoi(found[2]); err == nil && (product != postgres || s.major < 10) {
 		s.minor = minor
 	}
-	return Server{product, s}
+	return Server{product: product, series: s}
 }
 
 // Identify returns the server in an image. It prefers the variables that the official and
@@ -82,6 +85,20 @@ func Identify(image string, env []string) Server {
 		name, value, _ := strings.Cut(v, "=")
 		values[name] = value
 	}
+	repository, _, _ := strings.Cut(image, "@")
+	tag := ""
+	if at := strings.LastIndex(repository, ":"); at > strings.LastIndex(repository, "/") {
+		repository, tag = repository[:at], repository[at+1:]
+	}
+	s := versionOf(path.Base(repository), tag, values)
+	if s.product == postgres {
+		s.library = libraryOf(repository, tag, values)
+	}
+	return s
+}
+
+// versionOf returns the product and series in an image. name is the last element of its repository.
+func versionOf(name, tag string, values map[string]string) Server {
 	for _, s := range []Server{
 		parse(postgres, values["PG_MAJOR"]),
 		parse(mariaDB, values["MARIADB_VERSION"]),
@@ -95,8 +112,6 @@ func Identify(image string, env []string) Server {
 			return s
 		}
 	}
-	name, _, _ := strings.Cut(image, "@")
-	name, tag, _ := strings.Cut(name[strings.LastIndex(name, "/")+1:], ":")
 	if slices.Contains([]string{"pgvector", "timescaledb", "timescaledb-ha"}, name) {
 		if found := postgresInTag.FindStringSubmatch(tag); found != nil {
 			return parse(postgres, found[1])
@@ -114,29 +129,28 @@ func productOf(repository string) string {
 	}[repository]
 }
 
-// obstacle returns why a server cannot open the data of the server from, or "" if it can or
+// obstacle returns why a server cannot safely open the data of the server from, or "" if it can or
 // if one of them is unknown.
 func obstacle(from, to Server) string {
 	order := to.series.compare(from.series)
 	switch {
 	case !from.Known() || !to.Known():
 	case from.snapshotFormat() > 0 && to.snapshotFormat() > 0:
-		vague := from.series.minor == anyMinor || to.series.minor == anyMinor
-		forked := from.product == redis && to.product == valkey && from.snapshotFormat() > lastCommonSnapshot
-		if forked || to.snapshotFormat() < from.snapshotFormat() && !(vague && order == 0) {
-			return "it cannot read the newer snapshot format"
-		}
+		return snapshotObstacle(from, to)
 	case from.product == mysql && from.series.major < 8 && to.product == mariaDB:
 	case from.product != to.product:
 		return "their files are incompatible"
 	case from.product == postgres && order != 0:
 		return "each major version has its own file format"
+	case changesLibrary(from, to):
+		return fmt.Sprintf("its C library is %s (%s) instead of %s (%s), which sorts text differently and would corrupt the indexes",
+			to.library, to.library.base(), from.library, from.library.base())
 	case order < 0:
 		return from.product + " does not support downgrades"
 	default:
 		for _, step := range requiredSteps(from.product) {
 			if from.series.compare(step) < 0 && step.compare(to.series) < 0 {
-				return fmt.Sprintf("an upgrade in place must go through %s first", Server{from.product, step})
+				return fmt.Sprintf("an upgrade in place must go through %s first", Server{product: from.product, series: step})
 			}
 		}
 	}
@@ -147,11 +161,31 @@ func obstacle(from, to Server) string {
 func requiredSteps(product string) []series {
 	switch product {
 	case mysql:
-		return []series{{5, 6}, {5, 7}, {8, 0}, {8, 4}}
+		return []series{{5, 6}, {5, 7}, {8, 0}, {8, 4}, {9, 7}}
 	case mongoDB:
 		return []series{{3, 6}, {4, 0}, {4, 2}, {4, 4}, {5, 0}, {6, 0}, {7, 0}, {8, 0}}
 	}
 	return nil
+}
+
+// snapshotObstacle is obstacle for Redis and Valkey.
+func snapshotObstacle(from, to Server) string {
+	order := to.series.compare(from.series)
+	vague := from.series.minor == anyMinor || to.series.minor == anyMinor
+	forked := from.product == redis && to.product == valkey && from.snapshotFormat() > lastCommonSnapshot
+	switch {
+	case forked || to.snapshotFormat() < from.snapshotFormat() && !(vague && order == 0):
+		return "it cannot read the newer snapshot format"
+	case from.product == to.product && order < 0 && !from.hasKnownSnapshotFormat():
+		return fmt.Sprintf("supervisord does not know the snapshot format of %s, so a downgrade is unsafe", from)
+	}
+	return ""
+}
+
+// hasKnownSnapshotFormat reports whether snapshotFormat covers the series. A later series may have a newer format.
+func (s Server) hasKnownSnapshotFormat() bool {
+	newest := map[string]series{redis: {8, 10}, valkey: {9, 1}}
+	return s.series.compare(newest[s.product]) <= 0
 }
 
 // lastCommonSnapshot is the last RDB version of Redis that Valkey reads.
@@ -168,6 +202,10 @@ func (s Server) snapshotFormat() int {
 		return 11
 	case s.product != redis:
 		return 0
+	case since(8, 10):
+		return 15
+	case since(8, 8):
+		return 14
 	case since(8, 6):
 		return 13
 	case since(7, 4):
