@@ -31,6 +31,8 @@ type label struct {
 	Diverged bool `json:"diverged,omitempty"`
 	// Architecture is the server's CPU architecture. Backups of earlier versions have none.
 	Architecture string `json:"architecture,omitempty"`
+	// Library is the server's C library. It is empty if it is unknown, as in backups of earlier versions.
+	Library string `json:"library,omitempty"`
 }
 
 // labelKey is the key of the label in backup.Content.Settings.
@@ -47,6 +49,11 @@ func (*baseDumper) Extension() string { return ".tar" }
 
 // Dump implements backup.Dumper.
 func (d *baseDumper) Dump(ctx context.Context, to io.Writer) (backup.Content, error) {
+	library, err := ask[string](ctx, d.server, "SELECT to_json(coalesce("+libraryExpression+", ''));")
+	if err != nil {
+		return backup.Content{}, err
+	}
+	d.label.Library = library
 	before, after, err := d.server.baseBackup(ctx, to)
 	if err != nil {
 		return backup.Content{}, err

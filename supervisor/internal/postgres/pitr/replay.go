@@ -138,6 +138,8 @@ type replayJob struct {
 	// stop is the end of the last record to replay.
 	stop      state.LSN
 	container string
+	// library is the C library in the label of the base backup.
+	library string
 }
 
 // start fills and starts the scratch container from the newest intact base backup. An
@@ -163,6 +165,9 @@ func (r *Replay) start(ctx context.Context, s state.Service, scratch Scratch, fo
 		for _, t := range r.targets(job.base.Copies) {
 			used := false
 			m, err := r.manifest(ctx, t, job.base)
+			if err == nil {
+				job.library, err = libraryIn(m)
+			}
 			if r.Progress.Enter("restore"); err == nil {
 				err = backup.Read(ctx, t, r.place, m, r.keys, r.Progress, func(base io.Reader) (err error) {
 					used = true
@@ -247,10 +252,15 @@ type outcome struct {
 	Last time.Time `json:"last"`
 	// Invalid lists the databases whose DROP DATABASE has started but not committed.
 	Invalid []string `json:"invalid"`
+	// Library is the server's C library. Localized is set if a database has a locale that depends on it.
+	Library   string `json:"library"`
+	Localized bool   `json:"localized"`
 }
 
 const outcomeQuery = `SELECT json_build_object('system', (SELECT system_identifier::text FROM pg_control_system()),
 	'recovering', pg_is_in_recovery(), 'replayed', pg_last_wal_replay_lsn() - '0/0', 'last', pg_last_xact_replay_timestamp(),
+	'library', ` + libraryExpression + `,
+	'localized', EXISTS (SELECT FROM pg_database WHERE datcollate NOT IN ('C', 'POSIX')),
 	'invalid', (SELECT json_agg(datname ORDER BY datname) FROM pg_database WHERE datconnlimit = -2));`
 
 // resetQuery removes the settings of the replay, and those that would make the server
@@ -289,7 +299,7 @@ func (r *Replay) finish(ctx context.Context, s state.Service, scratch Scratch, j
 			return "", fmt.Errorf("the server did not complete the replay: %w", errors.Join(late, err))
 		}
 	}
-	if err := r.check(got, job); err != nil {
+	if err := errors.Join(r.check(got, job), checkLibrary(got, job)); err != nil {
 		return "", err
 	}
 	if _, err := p.Query(ctx, checkpointTimeout, resetQuery); err != nil {
