@@ -143,12 +143,17 @@ const (
 	sizeCostPerPoll = 150 * time.Millisecond
 )
 
-// Look polls the server. After an error, the next call starts over.
-func (m *Monitor) Look(ctx context.Context) (Activity, error) {
+// start starts the shell unless it is running.
+func (m *Monitor) start() {
 	if m.session == nil {
 		own, end := m.ctx()
 		m.session, m.end, m.untilSize = m.open(own), end, 0
 	}
+}
+
+// Look polls the server. After an error, the next call starts over.
+func (m *Monitor) Look(ctx context.Context) (Activity, error) {
+	m.start()
 	what := "some"
 	if m.untilSize == 0 {
 		what = "all"

@@ -163,6 +163,7 @@ func (w *Watcher) watch(ctx context.Context, id string, s server) {
 			m.Close()
 		}
 	}()
+	var checked collations
 	for failures := 0; ; {
 		d := s.Database
 		var err error
@@ -172,10 +173,13 @@ func (w *Watcher) watch(ctx context.Context, id string, s server) {
 		if err == nil {
 			err = w.look(ctx, m, &d)
 		}
+		if err == nil {
+			w.checkCollations(ctx, m, d.Name, &checked)
+		}
 		if ctx.Err() != nil {
 			return
 		}
-		d.At = w.Cluster.Now()
+		d.At, d.StaleCollations = w.Cluster.Now(), checked.stale
 		if err != nil {
 			d.Error = excerpt.Line(err.Error())
 		}

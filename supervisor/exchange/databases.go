@@ -35,6 +35,18 @@ type Database struct {
 	// if the database is not a replica.
 	Lag      *float64          `json:"replication_lag_seconds,omitempty"`
 	Replicas []DatabaseReplica `json:"replicas,omitempty"`
+	// StaleCollations is the result of the last check of a PostgreSQL server. A very long list is truncated.
+	StaleCollations []StaleCollation `json:"stale_collations,omitempty"`
+}
+
+// StaleCollation is a collation whose version differs from the version that a database has recorded.
+type StaleCollation struct {
+	Database string `json:"database"`
+	// Collation is omitted for the default collation of the database.
+	Collation string `json:"collation,omitempty"`
+	// Recorded or Actual is omitted if that library has no versions, like musl.
+	Recorded string `json:"recorded_version,omitempty"`
+	Actual   string `json:"actual_version,omitempty"`
 }
 
 // Limit returns the number of connections available to applications, or 0 if it

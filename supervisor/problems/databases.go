@@ -1,9 +1,11 @@
 package problems
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -15,9 +17,11 @@ const (
 	// PoolsTooLarge means that a database would exceed its connection limit if
 	// a service scaled out to its maximum.
 	PoolsTooLarge Key = "database_pools"
+	// CollationChanged means that a PostgreSQL server may sort text differently than when its indexes were built.
+	CollationChanged Key = "database_collation"
 )
 
-// Database is a database's connection usage.
+// Database is a database server's connection usage and the state of its collations.
 type Database struct {
 	Name string
 	// Connections is the number of open connections. Limit is the number
@@ -25,7 +29,13 @@ type Database struct {
 	Connections, Limit int
 	// Pools maps service name to its connections.
 	Pools map[string]Pool
+	// StaleCollations lists the collations whose version has changed.
+	StaleCollations []StaleCollation
 }
+
+// StaleCollation is a collation whose version differs from the version that a database has recorded.
+// Collation is empty for the default collation, and a version is empty if the library has none.
+type StaleCollation struct{ Database, Collation, Recorded, Actual string }
 
 // Pool is the total connections of those instances of a service that the
 // database can tell apart.
@@ -36,7 +46,12 @@ type Pool struct{ Instances, Connections int }
 const connectionsHigh = 0.8
 
 func (v View) databases() (all []Problem) {
+	// A standby has the same collations as its primary.
+	stale := map[string]bool{}
 	for _, d := range v.Databases {
+		if len(d.StaleCollations) > 0 && !stale[d.Name] {
+			stale[d.Name], all = true, append(all, d.collationChanged())
+		}
 		if d.Limit == 0 {
 			continue
 		}
@@ -51,6 +66,36 @@ func (v View) databases() (all []Problem) {
 		}
 	}
 	return all
+}
+
+func (d Database) collationChanged() Problem {
+	var names []string
+	for _, s := range d.StaleCollations {
+		if !slices.Contains(names, s.Database) {
+			names = append(names, s.Database)
+		}
+	}
+	first := d.StaleCollations[0]
+	return Problem{
+		Key: CollationChanged, Severity: state.SeverityWarning, Subject: "database " + d.Name,
+		Summary: fmt.Sprintf("database %s may have corrupt text indexes in %s: the version of %s has changed from %s to %s",
+			d.Name, strings.Join(names, ", "), cmp.Or(first.Collation, "the default collation"),
+			cmp.Or(first.Recorded, "none"), cmp.Or(first.Actual, "none")),
+		Hint: "in each of these databases, run REINDEX DATABASE NAME, and then " + first.refresh(),
+	}
+}
+
+// refresh returns the statement that records the actual version.
+func (s StaleCollation) refresh() string {
+	// REFRESH rejects a change from or to a library without versions.
+	versioned := s.Recorded != "" && s.Actual != ""
+	switch {
+	case !versioned:
+		return "record the new version as the runbook describes"
+	case s.Collation != "":
+		return "ALTER COLLATION " + s.Collation + " REFRESH VERSION"
+	}
+	return "ALTER DATABASE NAME REFRESH COLLATION VERSION"
 }
 
 func (d Database) high() (Problem, bool) {

@@ -1,6 +1,7 @@
 package problems_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -47,5 +48,22 @@ func TestConnectionsOfADatabase(t *testing.T) {
 				t.Errorf("(-want +got):\n%s", diff)
 			}
 		})
+	}
+}
+
+func TestStaleCollationIsReportedOnceWithItsRemedy(t *testing.T) {
+	for stale, want := range map[problems.StaleCollation][2]string{
+		{Database: "shop", Recorded: "2.36", Actual: "2.41"}:                    {"default collation has changed from 2.36 to 2.41", "REFRESH COLLATION VERSION"},
+		{Database: "shop", Actual: "2.41"}:                                      {"from none to 2.41", "as the runbook describes"},
+		{Database: "shop", Collation: "public.own", Recorded: "1", Actual: "2"}: {"in shop: the version of public.own", "public.own REFRESH"},
+	} {
+		v := healthy()
+		primary := problems.Database{Name: "db", StaleCollations: []problems.StaleCollation{stale}}
+		v.Databases = []problems.Database{primary, primary}
+		got := problems.Find(v)
+		if len(got) != 1 || got[0].Key != problems.CollationChanged || !strings.Contains(got[0].Summary, want[0]) ||
+			!strings.Contains(got[0].Hint, "REINDEX") || !strings.Contains(got[0].Hint, want[1]) {
+			t.Errorf("got %+v, want one problem with %q", got, want)
+		}
 	}
 }

@@ -89,10 +89,13 @@ func hasInstance(c state.Cluster, nameOrID string) bool {
 	return false
 }
 
-// databaseLoads returns the connection counts of databases, by client service.
+// databaseLoads returns the connection counts of databases, by client service, and their stale collations.
 func databaseLoads(databases []exchange.Database) (all []problems.Database) {
 	for _, d := range databases {
 		b := problems.Database{Name: d.Name, Connections: d.Connections, Limit: d.Limit(), Pools: map[string]problems.Pool{}}
+		for _, s := range d.StaleCollations {
+			b.StaleCollations = append(b.StaleCollations, problems.StaleCollation(s))
+		}
 		for _, k := range d.Clients {
 			if k.Service != "" {
 				pool := b.Pools[k.Service]
