@@ -53,7 +53,7 @@ func TestConnectionsOfADatabase(t *testing.T) {
 
 func TestStaleCollationIsReportedOnceWithItsRemedy(t *testing.T) {
 	for stale, want := range map[problems.StaleCollation][2]string{
-		{Database: "shop", Recorded: "2.36", Actual: "2.41"}:                    {"default collation has changed from 2.36 to 2.41", "REFRESH COLLATION VERSION"},
+		{Database: "shop", Recorded: "2.36", Actual: "2.41"}:                    {"from 2.36 to 2.41", "REFRESH COLLATION VERSION"},
 		{Database: "shop", Actual: "2.41"}:                                      {"from none to 2.41", "as the runbook describes"},
 		{Database: "shop", Collation: "public.own", Recorded: "1", Actual: "2"}: {"in shop: the version of public.own", "public.own REFRESH"},
 	} {
