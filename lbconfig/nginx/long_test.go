@@ -361,7 +361,7 @@ func TestLastGoodInstanceListKeepsServing(t *testing.T) {
 func TestWithoutTheLuaModule(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct{ name, from, to, why string }{
-		{"no module", "include /etc/nginx/modules-enabled", "include /none", "it has no Lua module"},
+		{"no module", "include /etc/nginx/modules-enabled", "include /none", "no Lua module (package libnginx-mod-http-lua, which"},
 		{"taken", "http {", "http {\n    init_by_lua_block { }\n", "rejects the Lua module"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

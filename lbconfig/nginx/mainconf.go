@@ -139,7 +139,7 @@ func (m mainConf) whyNoLua() string {
 	// Debian's packages put a file there that loads their module.
 	dir := filepath.Join(filepath.Dir(m.file), "modules-enabled")
 	if len(matches(dir, "*http-lua*.conf")) == 0 {
-		return "it has no Lua module (package libnginx-mod-http-lua)"
+		return "it has no Lua module (package libnginx-mod-http-lua, which requires the nginx of Debian, or of Ubuntu 24.04 or later)"
 	}
 	return fmt.Sprintf(`its Lua module is installed but not loaded: add "include %s/*.conf;" to the top of %s, or run supervisord install`, dir, m.file)
 }

@@ -220,17 +220,32 @@ func (i installation) nginx(ctx context.Context) error {
 	return command(ctx, "systemctl", "reload-or-restart", "nginx")
 }
 
+// withoutLua lists the features that need nginx's Lua module, and where to get it.
+const withoutLua = "nginx reloads whenever instances change, idle sites and previews never sleep on any host, slow downloads occupy " +
+	"application workers, and requests ignore zones and the direct route to containers; " +
+	"the nginx packages of Debian, and of Ubuntu 24.04 or later, have the module"
+
 // luaModule installs nginx's Lua module from the system packages, if nginx also
-// came from them. Without the module, nginx works but reloads more often.
+// came from them. Otherwise it reports what is lost without the module.
 func (i installation) luaModule(ctx context.Context) {
-	const module, pkg = "/usr/lib/nginx/modules/ngx_http_lua_module.so", "libnginx-mod-http-lua"
-	if i.root != "" || exists(module) || !exists("/usr/bin/apt-get") {
+	if i.root == "" && !exists("/usr/lib/nginx/modules/ngx_http_lua_module.so") {
+		i.addLuaModule(ctx, "/usr/bin/apt-get")
+	}
+}
+
+// addLuaModule installs the module with the program apt, which may not exist.
+func (i installation) addLuaModule(ctx context.Context, apt string) {
+	const pkg = "libnginx-mod-http-lua"
+	if !exists(apt) {
+		// Such an nginx may have the module built in.
+		i.say("unless nginx already has its Lua module, %s", withoutLua)
 		return
 	}
 	// Use --no-remove so that an nginx from another source is not replaced.
-	err := command(ctx, "env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "install", "--yes", "--quiet", "--no-remove", "--no-install-recommends", pkg)
+	err := command(ctx, "env", "DEBIAN_FRONTEND=noninteractive", apt,
+		"install", "--yes", "--quiet", "--no-remove", "--no-install-recommends", pkg)
 	if err != nil {
-		i.say("nginx will reload whenever instances change, because its Lua module cannot be installed: %v", err)
+		i.say("cannot install nginx's Lua module: %v\nwithout that module, %s", err, withoutLua)
 		return
 	}
 	i.say("installed %s: instances change without a reload of nginx", pkg)
