@@ -29,12 +29,22 @@ func Identities(file string) (Keys, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoKey, err)
 	}
-	ids, err := age.ParseIdentities(bytes.NewReader(textfile.TrimLines(text)))
+	ids, err := parseIdentities(text)
 	if err != nil {
 		// The parser's error may quote part of the secret file.
 		return nil, fmt.Errorf("%w: %s is not an age identity file", ErrNoKey, file)
 	}
 	return ids, nil
+}
+
+// IsIdentity reports whether Identities accepts a file with this text.
+func IsIdentity(text []byte) bool {
+	_, err := parseIdentities(text)
+	return err == nil
+}
+
+func parseIdentities(text []byte) (Keys, error) {
+	return age.ParseIdentities(bytes.NewReader(textfile.TrimLines(text)))
 }
 
 // Read passes the dump of a backup to f. Before f gets the first byte, Read

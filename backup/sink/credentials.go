@@ -35,6 +35,14 @@ func ReadCredentials(file string) (Credentials, error) {
 	if err != nil {
 		return c, fmt.Errorf("S3 credentials: %w", err)
 	}
+	c = parseCredentials(text)
+	return c, c.complete("from " + file)
+}
+
+// HasCredentials reports whether ReadCredentials accepts a file with this text.
+func HasCredentials(text []byte) bool { return parseCredentials(text).complete("") == nil }
+
+func parseCredentials(text []byte) (c Credentials) {
 	section := "default"
 	for line := range strings.Lines(string(text)) {
 		line = strings.TrimSpace(line)
@@ -48,7 +56,7 @@ func ReadCredentials(file string) (Credentials, error) {
 		}
 		c.set(strings.TrimSpace(strings.TrimPrefix(name, "export ")), unquoted(strings.TrimSpace(value)))
 	}
-	return c, c.complete("from " + file)
+	return c
 }
 
 // valueForm matches a value in double quotes, in single quotes or without quotes, and a comment.

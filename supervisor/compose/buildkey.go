@@ -43,6 +43,10 @@ type Build struct {
 	NoCache, Pull bool
 	// Unknown lists the unsupported build keys, sorted.
 	Unknown []string
+	// Sensitive lists the project's sensitive files, in the context or not. At has the position of the build key,
+	// for warnings. Gather sets neither.
+	Sensitive []SensitiveFile `json:"-"`
+	At        Warning         `json:"-"`
 }
 
 // readBuild reads a service's build key, which is a directory or a mapping.

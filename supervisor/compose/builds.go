@@ -25,6 +25,9 @@ func LoadBuilds(ctx context.Context, file string, opts Options) ([]Build, error)
 			return nil, err
 		}
 	}
+	if err := p.markSensitive(ctx, opts); err != nil {
+		return nil, err
+	}
 	return p.builds, nil
 }
 

@@ -105,6 +105,10 @@ secrets: {npm: {file: ./npm}, key: {file: /srv/key}}
 			Args: map[string]string{"A": "b=c", "TOKEN": "secret"}, Unknown: []string{"ssh"}, NoCache: true,
 			Secrets: map[string]string{"npm": "/etc/app/npm", "id": "/srv/key"}, Labels: map[string]string{"a": "b"}, ExtraHosts: []string{"db:10.0.0.1"}, SharedMemory: 64 << 20},
 	}
+	for n, at := range [][2]int{{2, 39}, {5, 5}, {12, 5}} {
+		want[n].Sensitive = []compose.SensitiveFile{{Path: "/etc/app/npm"}, {Path: "/srv/key"}}
+		want[n].At = compose.Warning{File: "/etc/app/f.yml", Line: at[0], Col: at[1], Key: "services." + want[n].Service + ".build"}
+	}
 	if diff := cmp.Diff(want, p.Builds); diff != "" {
 		t.Errorf("builds (-want +got):\n%s", diff)
 	}
@@ -127,6 +131,8 @@ secrets: {npm: {file: ~/.npmrc}, key: {file: "${HOME}/key"}, token: {environment
 	want := []compose.Build{{
 		Service: "web", Image: "app-web", Context: "/home/ann/src", Dockerfile: "Dockerfile", Args: map[string]string{}, Platform: "linux/arm64",
 		Secrets: map[string]string{"npm": "/home/ann/.npmrc", "key": "/home/ann/key"}, SecretValues: map[string]string{"id": "secret"},
+		Sensitive: []compose.SensitiveFile{{Path: "/home/ann/.npmrc"}, {Path: "/home/ann/key"}},
+		At:        compose.Warning{File: "f.yml", Line: 5, Col: 5, Key: "services.web.build"},
 	}}
 	if diff := cmp.Diff(want, p.Builds); diff != "" || len(p.Warnings) > 0 {
 		t.Errorf("warnings %v, builds (-want +got):\n%s", p.Warnings, diff)

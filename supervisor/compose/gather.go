@@ -41,6 +41,9 @@ type Gathering struct {
 	Directories func(path string) bool
 	// Expected reports whether a path outside the project directory belongs to the project. It may be nil.
 	Expected func(path string) bool
+	// Deployed reports whether the active revision has a key file with this content. CheckKeys only warns
+	// about such a file, which must not block other changes. It may be nil.
+	Deployed func(path string, content []byte) bool
 }
 
 // Gather is like Parse, and also stores the project's files and variables in
@@ -77,6 +80,9 @@ type usage struct {
 	local map[string]bool
 	// references holds the secrets and configs from files, by service and target.
 	references map[[2]string]types.FileReferenceConfig
+	// keyFiles lists the files of readKeyFile, and userFiles the paths in basic_auth.
+	keyFiles  []keyFile
+	userFiles []string
 }
 
 // ask records that a variable was looked up.
@@ -101,6 +107,7 @@ func readKeyFile(r *report, p place, v *value) string {
 	if r.isBad(p) || r.files == nil {
 		return v.text
 	}
+	r.usage.keyFiles = append(r.usage.keyFiles, keyFile{p, absolute(r.dir, v.text)})
 	if filepath.IsAbs(v.text) {
 		r.usage.use(v.text, state.InputKey)
 		return v.text

@@ -56,6 +56,9 @@ type Options struct {
 	// WarnUnstored adds a warning for each secret, mounted file or directory that cannot be part of a
 	// revision.
 	WarnUnstored bool
+	// CheckKeys rejects a token or key in the project directory that the daemon could not use. Leave it
+	// unset for a revision that is already stored.
+	CheckKeys bool
 	// DotEnv is the absolute path of a file that is read in place of the project's .env. It may be empty.
 	DotEnv string
 	// Side is zero for the main project.
@@ -119,6 +122,9 @@ func parse(ctx context.Context, file string, data []byte, opts Options) (*Projec
 	}
 	p.usage.gathering = false
 	p.run(ctx)
+	if err := p.markSensitive(ctx, opts); err != nil {
+		return nil, p.files.list(), err
+	}
 	if opts.WarnUnstored {
 		p.warnUnstored()
 	}
@@ -176,6 +182,9 @@ func (p *parser) run(ctx context.Context) {
 		return
 	}
 	p.spec, p.builds = p.read(ctx, node, env, p.files, p.options.Options)
+	if p.options.CheckKeys {
+		p.checkKeyFiles()
+	}
 }
 
 func (p *parser) project() (*Project, error) {

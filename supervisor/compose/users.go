@@ -13,6 +13,7 @@ import (
 func (o ownFiles) users(at *lbconfig.Access) shape {
 	return func(r *report, p place, v *value) {
 		str(r, p, v)
+		r.usage.userFiles = append(r.usage.userFiles, v.text)
 		if at.BasicAuth = v.text; r.isBad(p) || filepath.IsAbs(v.text) {
 			return
 		}

@@ -108,7 +108,7 @@ func TestProjectTravelsWithRevision(t *testing.T) {
 	for name, text := range map[string]string{
 		"docker-compose.prod.yml": strings.NewReplacer("PROJECT", l.project(), "IMAGE", image).Replace(travelingProject),
 		".env":                    "COLOR=red-m4rker\n", "front.env": "KEY=one-m4rker\n", "my.conf": "conf-1-m4rker",
-		"password.txt": "first-m4rker", "s3.env": "AWS_SECRET_ACCESS_KEY=m4rker\n",
+		"password.txt": "first-m4rker", "s3.env": "AWS_ACCESS_KEY_ID=k\nAWS_SECRET_ACCESS_KEY=m4rker\n",
 	} {
 		l.save(l.dir, name, text)
 	}

@@ -28,6 +28,8 @@ type Options struct {
 	// Dockerfile's path relative to it.
 	Context    string
 	Dockerfile string
+	// Omit lists further files to exclude from the context, by their ContextFile.Name.
+	Omit []string
 	// Inline is the text of a Dockerfile, used instead of Dockerfile.
 	Inline string
 	// Tags lists the names for the image.
@@ -129,13 +131,13 @@ func (o Options) source(request *buildtypes.ImageBuildOptions) (io.ReadCloser, e
 		request.RemoteContext = o.Context
 		return io.NopCloser(strings.NewReader("")), nil
 	}
-	recipe := filepath.Join(o.Context, o.Dockerfile)
-	if filepath.IsAbs(o.Dockerfile) {
-		recipe = o.Dockerfile
-	}
+	recipe := o.recipe()
 	excluded, err := ignored(o.Context, recipe)
 	if err != nil {
 		return nil, err
+	}
+	for _, name := range o.Omit {
+		excluded = append(excluded, literalPattern(name))
 	}
 	// Like docker build, follow links to the context and to the Dockerfile.
 	dir, err := filepath.EvalSymlinks(o.Context)
@@ -162,6 +164,14 @@ func (o Options) source(request *buildtypes.ImageBuildOptions) (io.ReadCloser, e
 	// The Dockerfile is outside the context.
 	request.Dockerfile = inlineName
 	return withFile(all, inlineName, text), nil
+}
+
+// recipe returns the path of the Dockerfile.
+func (o Options) recipe() string {
+	if filepath.IsAbs(o.Dockerfile) {
+		return o.Dockerfile
+	}
+	return filepath.Join(o.Context, o.Dockerfile)
 }
 
 // locate returns the path of a Dockerfile within the context, or else its text.

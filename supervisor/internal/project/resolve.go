@@ -30,6 +30,8 @@ type sources struct {
 	directories, expected func(path string) bool
 	// visible reports whether a path that files lacks may be read on this host. If it is nil, all may.
 	visible func(path string) bool
+	// replaces is the active spec if the result is a new revision, whose key files must be usable.
+	replaces *state.Spec
 }
 
 // identifier returns the function that computes the IDs of files and variables.
@@ -51,6 +53,13 @@ func (h *Host) gather(ctx context.Context, text []byte, s sources) (spec state.S
 	g := compose.Gathering{
 		Options:  compose.Options{Environ: pairsOf(s.environ), Dir: h.dir, FS: s.files, Side: h.side},
 		Defaults: pairsOf(s.defaults), Directories: s.directories, Expected: s.expected,
+	}
+	if active := s.replaces; active != nil {
+		g.CheckKeys, g.Deployed = true, func(path string, content []byte) bool {
+			f, stored := active.Inputs.File(h.name(path))
+			// A revision without inputs has no record of the files that it used.
+			return stored && bytes.Equal(f.Data, content) || active.Inputs == nil && len(active.Services) > 0
+		}
 	}
 	if s.visible != nil {
 		g.FS = fencedView{s.files, s.visible}
@@ -91,7 +100,7 @@ func (keyError) Temporary() bool { return true }
 
 // hostSources returns the active revision's files and variables, with this host's edits.
 func (h *Host) hostSources(spec state.Spec, r record) sources {
-	s := sources{files: h.editedView(spec, r), environ: variablesOf(h.file.Environ)}
+	s := sources{files: h.editedView(spec, r), environ: variablesOf(h.file.Environ), replaces: &spec}
 	if spec.Inputs == nil {
 		return s
 	}

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"filippo.io/age"
+
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/internal/diff"
 	"github.com/supervisord/supervisord/supervisor/internal/redact"
@@ -146,7 +148,10 @@ func TestSideProjectDirectory(t *testing.T) {
 	h := withMain(t, sideFiles("shop"))
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	for _, key := range []string{"first", "second"} {
+	identity, err := age.GenerateX25519Identity()
+	must(t, err)
+	first, second := "# first\n"+identity.String(), "# second\n"+identity.String()
+	for _, key := range []string{first, second} {
 		c := h.deployTo(state.DeployTarget{Project: "staging"}, newDirectory(t, map[string]string{
 			composeFile: webWith(`volumes: ["./data:/data"]`) + "x-supervisor: {backup: {age_identity_file: key}}", "key": key,
 		}).request())
@@ -158,7 +163,7 @@ func TestSideProjectDirectory(t *testing.T) {
 		}
 	}
 	must(t, h.project.RemoveSide("staging", false))
-	if got := h.saved(".projects/staging/key*"); !slices.Equal(got, []string{"second", "first"}) {
+	if got := h.saved(".projects/staging/key*"); !slices.Equal(got, []string{second, first}) {
 		t.Errorf("the keys are %q", got)
 	}
 	must(t, errors.Join(h.project.RemoveSide("staging", true), h.project.RemoveSide("staging", true)))

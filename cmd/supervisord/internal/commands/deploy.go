@@ -191,6 +191,7 @@ func (f *deployFlags) resumeRelease(ctx context.Context) error {
 func (f *deployFlags) buildImages(ctx context.Context, images map[string]string, docker, platform string) error {
 	built, err := buildAll(ctx, buildOptions{
 		File: f.file, Options: f.composeOptions(), NoCache: f.noCache, Docker: docker, Platform: platform,
+		Warn: func(w compose.Warning) { fmt.Fprintln(f.Err, "warning:", console.Printable(w.String())) },
 		Tell: func(service, text string) {
 			if text = strings.TrimSpace(text); text != "" {
 				fmt.Fprintf(f.Err, "%s | %s\n", service, console.Printable(text))

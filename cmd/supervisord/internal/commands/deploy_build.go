@@ -27,6 +27,8 @@ type buildOptions struct {
 	NoCache bool
 	// Tell receives progress messages.
 	Tell func(service, text string)
+	// Warn receives the warnings about secrets in build contexts, before any build starts.
+	Warn func(compose.Warning)
 }
 
 // buildAll builds the images of the services that have a build key, using this
@@ -41,6 +43,9 @@ func buildAll(ctx context.Context, o buildOptions) (map[string]string, error) {
 	if len(builds) == 0 {
 		return nil, fmt.Errorf("%s has no service with a build key", o.File)
 	}
+	for _, w := range composebuild.Warnings(builds) {
+		o.Warn(w)
+	}
 	images := map[string]string{}
 	for _, b := range builds {
 		if len(b.Unknown) > 0 {
@@ -54,6 +59,11 @@ func buildAll(ctx context.Context, o buildOptions) (map[string]string, error) {
 		if o.Side.Name != "" {
 			// Only unique tags are removed with the project.
 			options.Tags = nil
+		}
+		if options.Omit, _, err = composebuild.Screen(b); err != nil {
+			return nil, fmt.Errorf("%s: %w", b.Service, err)
+		} else if len(options.Omit) > 0 {
+			o.Tell(b.Service, "omitting supervisord's key files from the build context: "+strings.Join(options.Omit, ", "))
 		}
 		options.NoCache = options.NoCache || o.NoCache
 		options.Platform = cmp.Or(options.Platform, o.Platform)

@@ -1,6 +1,8 @@
 package commands
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -8,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/supervisor/compose"
 	"github.com/supervisord/supervisord/supervisor/engine"
 )
 
@@ -97,5 +100,28 @@ func TestBuildReadsTheContextAndLeavesOutWhatIsIgnored(t *testing.T) {
 	write()
 	if _, err := buildAll(t.Context(), buildOptions{File: filepath.Join(dir, "compose.yml"), Tell: func(string, string) {}}); err == nil || !strings.Contains(err.Error(), "nowhere") {
 		t.Errorf("a recipe that fails: %v", err)
+	}
+}
+
+func TestBuildReportsSecretsBeforeItSendsTheContext(t *testing.T) {
+	dir := t.TempDir()
+	for name, text := range map[string]string{
+		"compose.yml": "name: shop\nservices: {web: {build: ., env_file: web.env}}\nx-supervisor: {backup: {age_identity_file: age.key}}",
+		"Dockerfile":  "FROM scratch\nCOPY . /\n", "web.env": "A=b", "age.key": "",
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	docker := httptest.NewServer(http.NotFoundHandler())
+	defer docker.Close()
+	var said []string
+	_, err := buildAll(t.Context(), buildOptions{
+		File: filepath.Join(dir, "compose.yml"), Docker: "tcp://" + docker.Listener.Addr().String(),
+		Warn: func(w compose.Warning) { said = append(said, w.Text) }, Tell: func(_, text string) { said = append(said, text) },
+	})
+	if err == nil || len(said) != 2 || !strings.HasSuffix(said[0], ".dockerignore in "+dir+": web.env") ||
+		!strings.HasSuffix(said[1], ": age.key") {
+		t.Errorf("got the messages %q and the error %v", said, err)
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
+	"github.com/supervisord/supervisord/internal/composebuild"
 	"github.com/supervisord/supervisord/supervisor/compose"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -94,8 +95,11 @@ also reported.`,
 			}
 		}
 		options.CannotWrite, options.WarnUnstored = installedService(cmd.Context()).cannotWrite, true
-		options.Side.Preview = *preview
+		options.Side.Preview, options.CheckKeys = *preview, true
 		project, err := loadProject(cmd.Context(), e.In, args[0], options)
+		if err == nil {
+			project.Warnings = append(project.Warnings, composebuild.Warnings(project.Builds)...)
+		}
 		if err == nil && options.Side.Name != "" {
 			err = checkSidePaths(mainComposeFile(e), args[0], project, options)
 		}

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/hetznercloud/hcloud-go/v2/hcloud"
@@ -80,14 +79,11 @@ func readToken(inputs *state.Inputs, path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if data, err = textfile.Decode(data); err != nil {
-		return "", fmt.Errorf("%s: %w", path, err)
-	}
-	words := strings.Fields(string(data))
-	if len(words) != 1 || strings.ContainsAny(words[0], `="'`) {
+	token, ok := textfile.Token(data)
+	if !ok {
 		return "", fmt.Errorf("%s must contain the token and nothing else", path)
 	}
-	return words[0], nil
+	return token, nil
 }
 
 // readFile prefers the revision's copy of a file, which every leader has.

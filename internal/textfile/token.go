@@ -1,0 +1,14 @@
+package textfile
+
+import "strings"
+
+// Token returns the API token in a file's content, and reports whether the content is a token and nothing
+// else. It rejects an assignment, quotes and a comment.
+func Token(data []byte) (string, bool) {
+	text, err := Decode(data)
+	words := strings.Fields(string(text))
+	if err != nil || len(words) != 1 || strings.ContainsAny(words[0], `="'#`) {
+		return "", false
+	}
+	return words[0], true
+}

@@ -1,0 +1,71 @@
+package compose
+
+import (
+	"encoding/base64"
+	"errors"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/backup/sink"
+	"github.com/supervisord/supervisord/internal/textfile"
+)
+
+// keyFile is a file with a token or key that the daemon reads, and the compose key that names it.
+type keyFile struct {
+	at   place
+	name string
+}
+
+// checkKeyFiles reports the key files whose content the daemon could not use.
+func (p *parser) checkKeyFiles() {
+	for _, f := range p.usage.keyFiles {
+		// A file outside the project directory can differ on each host, and a side project must not examine it.
+		own := isIn(p.dir, f.name)
+		if p.isBad(f.at) || !own && p.side.Name != "" || !p.files.isRegular(f.name) {
+			continue
+		}
+		data, err := p.files.content(f.name)
+		if err != nil && !errors.Is(err, errTooLarge) {
+			// Only the daemon needs permission to read the file.
+			continue
+		}
+		const problem = "the content of the file is unusable"
+		switch want, usable := keyFormat(f.at, data); {
+		case usable && err == nil:
+		case !own || p.options.Deployed != nil && p.options.Deployed(f.name, data):
+			p.warn(f.at, problem+"; it must be "+want)
+		default:
+			p.path(f.at, problem, want)
+		}
+	}
+}
+
+// keyFormat describes the content that a compose key expects in its file, and reports whether data has that form.
+func keyFormat(at place, data []byte) (want string, usable bool) {
+	decoded, err := textfile.Decode(data)
+	text, key := strings.TrimSpace(string(decoded)), at[len(at)-1]
+	switch {
+	case key == "url_file":
+		u, err := url.Parse(text)
+		return "an http or https URL and nothing else", err == nil && u.Host != "" && (u.Scheme == "http" || u.Scheme == "https")
+	case key == "token_file" && slices.Contains(at, "notify"):
+		return "the token on a single line", (err != nil || text != "") && !strings.ContainsAny(text, "\r\n")
+	case key == "token_file":
+		_, ok := textfile.Token(data)
+		return "the token and nothing else, without a name, quotes or comments", ok
+	case key == "key_file" && slices.Contains(at, "eab"):
+		_, err := base64.RawURLEncoding.DecodeString(strings.TrimRight(text, "="))
+		return "the key in base64url and nothing else", text != "" && err == nil
+	case key == "key_file":
+		_, err := base64.StdEncoding.DecodeString(text)
+		return "the key in base64 and nothing else", len(strings.Fields(text)) == 1 && err == nil
+	case key == "age_identity_file":
+		return "a private age key, as written by age-keygen", backup.IsIdentity(decoded)
+	case key == "credentials_file" && !slices.Contains(at, "databases"):
+		return "aws_access_key_id and aws_secret_access_key, as in ~/.aws/credentials", sink.HasCredentials(decoded)
+	}
+	// A signing key may be binary.
+	return "a password or key, not an empty file", err != nil || text != ""
+}
