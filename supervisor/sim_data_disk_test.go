@@ -57,6 +57,8 @@ type directory struct {
 	postgres postgresFiles
 	// server is the newest version of MySQL that has written the directory.
 	server string
+	// library is the base system of the PostgreSQL server that has written the directory.
+	library string
 }
 
 // fileTree maps paths to directories. The paths of a disk are absolute. In a copy of a subtree

@@ -8,28 +8,41 @@ import (
 )
 
 // The service "ledger" is a MySQL server. A newer version upgrades the data files as it becomes
-// ready, and an older version cannot open them afterward. The invariant is server-opens-data.
+// ready, and an older version cannot open them afterward. In some scenarios it is a PostgreSQL server,
+// whose files belong to the C library that first wrote them. The invariant is server-opens-data.
 
-const mysqlDirectory = "/var/lib/mysql"
+const (
+	mysqlDirectory = "/var/lib/mysql"
+	// ledgerPostgresDirectory is not the directory that the model of standbys and archives follows.
+	ledgerPostgresDirectory = "/var/lib/ledger"
+)
 
 func drawLedger(g *generator) {
-	g.add("ledger", "mysql:8.0")
+	images, dir := []string{"mysql:8.0", "mysql:8.4", "mysql:8.4", "mysql:8.4"}, mysqlDirectory
+	if g.chance(0.3) {
+		images, dir = []string{"postgres:16-alpine", "postgres:16-alpine", "postgres:16-bookworm"}, ledgerPostgresDirectory
+	}
+	g.add("ledger", images[0])
+	if dir == ledgerPostgresDirectory {
+		g.project.set("ledger", "environment.PGDATA", dir)
+	}
 	g.project["volumes.ledger"] = "{}"
-	g.project.set("ledger", "volumes", "[ledger:"+mysqlDirectory+"]")
+	g.project.set("ledger", "volumes", "[ledger:"+dir+"]")
 	g.project.set("ledger", keyCheck, passingTest)
 	g.project.set("web", "depends_on.ledger.condition", "service_healthy")
-	favor(g, ledgerStep)
-	favor(g, ledgerStep)
+	change := func(g *generator) step { return ledgerStep(g, images) }
+	favor(g, change)
+	favor(g, change)
 }
 
 // ledgerStep deploys a version of the server and often a new application, either of which may crash.
-func ledgerStep(g *generator) step {
+func ledgerStep(g *generator, images []string) step {
 	if g.some("ledger") == "" || g.chance(0.15) {
 		return step{action: "rollback"}
 	}
 	mayCrash := func() string { return pick(g, "", "-"+string(crashes)) }
 	g.versions++
-	edit := composeKeys{"services.ledger.image": fmt.Sprintf("mysql:%s-%d%s", pick(g, "8.0", "8.4", "8.4", "8.4"), g.versions, mayCrash())}
+	edit := composeKeys{"services.ledger.image": fmt.Sprintf("%s-%d%s", pick(g, images...), g.versions, mayCrash())}
 	if g.chance(0.6) {
 		edit.set("web", "image", fmt.Sprintf("web:1-%d%s", g.versions, mayCrash()))
 	}
@@ -45,16 +58,39 @@ func (k *dataContainer) serverVersion() string {
 	return ""
 }
 
+// serverLibrary returns the base system of the ledger's PostgreSQL server, or "" for any other container.
+func (k *dataContainer) serverLibrary() string {
+	variant, isPostgres := strings.CutPrefix(k.launch.Spec.Image, "postgres:16-")
+	if system, _, _ := strings.Cut(variant, "-"); isPostgres && mountAt(k.mounts, ledgerPostgresDirectory).Target != "" {
+		return system
+	}
+	return ""
+}
+
 // checkServerVersion checks that a server that starts can open its data.
 func (d *dataModel) checkServerVersion(k *dataContainer) {
 	if own, files := k.serverVersion(), k.host.local[pathOf(mountAt(k.mounts, mysqlDirectory))].server; own != "" && own < files {
 		d.fail("server-opens-data", "%s starts MySQL %s on the files of MySQL %s", k.launch.Instance, own, files)
 	}
+	own, files := k.serverLibrary(), k.host.local[pathOf(mountAt(k.mounts, ledgerPostgresDirectory))].library
+	if own != "" && files != "" && own != files {
+		d.fail("server-opens-data", "%s starts PostgreSQL for %s on the files of PostgreSQL for %s", k.launch.Instance, own, files)
+	}
 }
 
 // upgradeFiles lets a server that has become ready upgrade its data.
 func (d *dataModel) upgradeFiles(cmd state.Observe) {
-	if k := d.containers[cmd.Container]; k != nil && cmd.Phase == state.Ready && k.serverVersion() != "" {
+	k := d.containers[cmd.Container]
+	if k == nil || cmd.Phase != state.Ready {
+		return
+	}
+	if library := k.serverLibrary(); library != "" {
+		path := pathOf(mountAt(k.mounts, ledgerPostgresDirectory))
+		dir := k.host.local[path]
+		dir.library = library
+		k.host.local[path] = dir
+	}
+	if k.serverVersion() != "" {
 		path := pathOf(mountAt(k.mounts, mysqlDirectory))
 		dir := k.host.local[path]
 		dir.server = max(dir.server, k.serverVersion())

@@ -316,3 +316,10 @@
   find: "!needed && h.Open()"
   with: "false"
   survives: The modeled archive takes a base backup in no time, and deletes no WAL.
+
+- name: library-change-accepted
+  harm: PostgreSQL starts on files that were written with another C library, which corrupts its text indexes.
+  file: supervisor/internal/storage/dbversion/library.go
+  func: changesLibrary
+  find: from.library != to.library
+  with: "false"
