@@ -3,6 +3,7 @@ package supervisor
 import (
 	"fmt"
 	"strings"
+	"testing"
 
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -95,5 +96,24 @@ func (d *dataModel) upgradeFiles(cmd state.Observe) {
 		dir := k.host.local[path]
 		dir.server = max(dir.server, k.serverVersion())
 		k.host.local[path] = dir
+	}
+}
+
+// TestSimDataLibrary tries to change the C library under a PostgreSQL server, which few generated scenarios do.
+func TestSimDataLibrary(t *testing.T) {
+	project := dataProject(map[string]string{"ledger": "[data:" + ledgerPostgresDirectory + "]"})
+	project.set("ledger", "image", "postgres:16-alpine")
+	project.set("ledger", "environment.PGDATA", ledgerPostgresDirectory)
+	for _, action := range []string{"deploy", "edit"} {
+		t.Run(action, func(t *testing.T) {
+			change := step{action: action, edit: composeKeys{"services.ledger.image": "postgres:16-bookworm"}}
+			o := play(t, inTurn(1, project, change), func(string) bool { return true })
+			for _, v := range o.violations {
+				t.Errorf("%s%s", v, v.history())
+			}
+			if !o.reached["record_storage"] {
+				t.Error("the server has not written its files")
+			}
+		})
 	}
 }
