@@ -63,6 +63,11 @@ func TestSimDataOperations(t *testing.T) {
 	crashing := composeKeys{"services.db.image": "postgres:16-2-" + string(crashes)}
 	backUps, hotfixed := step{action: "backup", service: "db", n: 2}, step{action: "regret", service: "db", edit: regret.edit, n: 1}
 	unmounted := func(action string) step { return step{action: action, service: "db", lasts: 40 * time.Second} }
+	migrated := paired.with(composeKeys{
+		"services.migrate.image": "migrate:1", "services.migrate.restart": `"no"`, "services.migrate.environment.RUNS_FOR": "1m",
+		"services.migrate.depends_on.db.condition": "service_healthy",
+	})
+	midMigration := step{action: "failover", service: "db", n: 1, after: 10 * time.Second, lasts: 25 * time.Second}
 	for name, c := range map[string]struct {
 		scenario
 		// want is the event or the command kind that shows the effect.
@@ -83,6 +88,7 @@ func TestSimDataOperations(t *testing.T) {
 		"recover":                          {inTurn(3, db, on("backup"), on("recover")), eventReached(state.EventDataRecovered)},
 		"switch":                           {inTurn(3, paired, on("switch")), eventReached(state.EventPrimarySwitched)},
 		"failover":                         {inTurn(3, paired, unmounted("failover")), eventReached(state.EventPrimarySwitched)},
+		"failover during a migration":      {inTurn(3, migrated, deployOf(regret.edit), midMigration), eventReached(state.EventPrimarySwitched)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
