@@ -68,6 +68,9 @@ func (t *term) advance(ctx context.Context, m state.Machine) state.Command {
 	if m.Created.IsZero() && !p.create.running && (p.create.succeeded() || t.isListed(m.Name) && t.listedSince(p.create.ended)) {
 		return state.ConfirmMachine{Name: m.Name}
 	}
+	if m.Rehearsal && m.Phase != state.MachineDeleting {
+		return t.rehearse(ctx, m, p)
+	}
 	switch m.Phase {
 	case state.MachineRequested:
 		return t.awaitJoin(m, p)
@@ -158,12 +161,6 @@ func (t *term) awaitJoin(m state.Machine, p *progress) state.Command {
 // watchHost removes a pool host that is lost, drained or unusable.
 func (t *term) watchHost(ctx context.Context, m state.Machine, p *progress) state.Command {
 	h, _ := t.c.Hosts.Get(m.Name)
-	// Joining needs only outgoing connections, so it does not prove that the machine is reachable.
-	unreachable := p.probe.err != nil && (h.IsLost() || p.probe.attempts >= giveUpAfter)
-	if m.Rehearsal && unreachable && !t.c.MayShareMachines() {
-		reason := excerpt.Error(p.probe.err, maxError) + "; check the machine's firewall"
-		return state.DeleteMachine{Name: m.Name, Reason: reason, Failed: true}
-	}
 	if h.IsLost() {
 		switch {
 		case t.c.MayShareMachines():
