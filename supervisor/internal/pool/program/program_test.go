@@ -1,6 +1,7 @@
 package program
 
 import (
+	"encoding/json"
 	"fmt"
 	"log/slog"
 	"os"
@@ -107,9 +108,41 @@ func testExample(t *testing.T, p Provider) {
 	wantError(t, p.Delete(ctx, ""), "exit status 2")
 	wantList(t, p, "m-10", "slow")
 
+	wantError(t, p.Create(ctx, "gateway-timeout", nil), "exit status")
+	if made, err := filepath.Glob(cloud + "/machines/gateway-timeout.*"); err != nil || len(made) != 1 {
+		t.Errorf("one order made the machines %q, %v", made, err)
+	}
+
 	wantError(t, os.WriteFile(cloud+"/down", nil, 0o600), "")
 	_, err := p.List(ctx)
 	wantError(t, err, "exit status")
 	wantError(t, p.Create(ctx, "m-2", nil), "exit status")
 	wantError(t, p.Delete(ctx, "m-10"), "exit status")
+}
+
+func TestAWSPolicyLimitsEveryChange(t *testing.T) {
+	text, err := os.ReadFile("../../../../examples/host-pool/aws-policy.json")
+	wantError(t, err, "")
+	var policy struct {
+		Statement []struct {
+			Action    string
+			Resource  json.RawMessage
+			Condition json.RawMessage
+		}
+	}
+	wantError(t, json.Unmarshal(text, &policy), "")
+	limits := map[string]string{
+		"ec2:RunInstances": "ec2:LaunchTemplate", "ec2:CreateTags": "ec2:CreateAction",
+		"ec2:TerminateInstances": "aws:ResourceTag/supervisord-pool", "ec2:DescribeInstances": "aws:RequestedRegion",
+	}
+	granted := map[string]bool{}
+	for _, s := range policy.Statement {
+		granted[s.Action] = true
+		if limit, known := limits[s.Action]; !known || !strings.Contains(string(s.Condition), limit) {
+			t.Errorf("%s on %s is not limited by %q", s.Action, s.Resource, limit)
+		}
+	}
+	if len(granted) != len(limits) {
+		t.Errorf("the policy grants %v", granted)
+	}
 }
