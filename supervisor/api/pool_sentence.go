@@ -58,7 +58,7 @@ func (v view) poolCause(d plan.PoolDecision) string {
 	case plan.PoolBottleneck:
 		return "more instances of " + service + " did not serve more requests, so another host would not help"
 	case plan.PoolUnsuitable:
-		return service + " lacks capacity, but its size, storage or placement rules keep it from using another pool host"
+		return service + " lacks capacity, but " + v.unsuitable(d.Service)
 	case plan.PoolSurplus:
 		return peak + " fits without " + d.Host
 	case plan.PoolAboveMax:
@@ -84,6 +84,15 @@ func (v view) poolCause(d plan.PoolDecision) string {
 	}
 	// The leader runs a later version.
 	return strings.ReplaceAll(string(d.Reason), "_", " ")
+}
+
+// unsuitable returns the reason that another pool host would not help a service.
+func (v view) unsuitable(service string) string {
+	s, _ := v.Cluster.Service(service)
+	if what := v.For(service).Spec.HostDependency(s, v.Main().Spec.HostPool); what != "" {
+		return "it stays on the permanent hosts because it uses " + what
+	}
+	return "its size, storage or placement rules keep it from using another pool host"
 }
 
 // phaseCause returns a clause with the planner's reason for putting a machine into a phase, or "".

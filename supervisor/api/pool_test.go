@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"maps"
 	"net/http"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/api/apitest"
 	"github.com/supervisord/supervisord/supervisor/plan"
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 func TestPoolSentence(t *testing.T) {
@@ -51,5 +53,21 @@ func TestPoolMetrics(t *testing.T) {
 		if !strings.Contains(text, "\nsupervisord_pool_"+want+"\n") {
 			t.Errorf("missing: %s", want)
 		}
+	}
+}
+
+func TestPoolSentenceNamesAHostDependency(t *testing.T) {
+	b := apitest.Example()
+	b.AddPool()
+	c, _ := b.Current()
+	s := state.Service{Name: "scanner", Hash: "1", Replicas: 2}
+	s.Container.Settings.Devices = []state.Device{{Host: "/dev/dri"}}
+	c.Spec.Hash, c.Spec.Services = "scanner", maps.Clone(c.Spec.Services)
+	c.Spec.Services[s.Name] = s
+	b.Must(state.SetSpec{Host: "alpha", Spec: c.Spec, Base: c.Spec.Revision})
+	b.SetLocal(func(l *api.Local) { l.Pool = &plan.PoolDecision{Reason: plan.PoolUnsuitable, Service: s.Name} })
+	got := decoded[api.Hosts](t, ask(handler(b), http.MethodGet, "/v1/hosts", "")).Pool.Sentence
+	if !strings.HasSuffix(got, "stays on the permanent hosts because it uses the device /dev/dri") {
+		t.Errorf("got %q", got)
 	}
 }

@@ -69,6 +69,7 @@ func (b *builder) spec(name string) state.Spec {
 	b.checkPreviewDomain(spec)
 	b.advisePorts(spec)
 	b.advisePoolStorage(spec)
+	b.advisePoolDependencies(spec)
 	if b.used.exceeded {
 		return spec
 	}

@@ -68,6 +68,40 @@ func (b *builder) advisePoolStorage(spec state.Spec) {
 	}
 }
 
+// advisePoolDependencies warns of the services that could use the pool, except that they depend on their host.
+func (b *builder) advisePoolDependencies(spec state.Spec) {
+	if spec.HostPool == nil {
+		return
+	}
+	c := state.New()
+	c.Spec = spec
+	for _, name := range b.serviceNames() {
+		s := spec.Services[name]
+		what := spec.HostDependency(s, spec.HostPool)
+		switch p := (place{"services", name}); {
+		case what == "" || c.NeedsPermanentHost(s) || !s.Eligible(state.Host{Name: "pool", Labels: spec.HostPool.Labels}):
+		case s.Global:
+			b.warn(p, "this global service also runs on pool hosts, although it uses "+what+
+				"; to keep it off them, set host_pool.labels and a placement constraint")
+		default:
+			b.warn(p, "stays on the permanent hosts because it uses "+what+
+				"; to confirm that, or to run it on the pool, set host_pool.labels and a placement constraint")
+		}
+	}
+}
+
+// adviseZones warns of locations that no one network spans. It ignores the locations that it does not know.
+func adviseZones(r *report, p place, locations []string) {
+	zones := map[string]string{
+		"fsn1": "eu-central", "nbg1": "eu-central", "hel1": "eu-central", "ash": "us-east", "hil": "us-west", "sin": "ap-southeast",
+	}
+	known := slices.DeleteFunc(slices.Clone(locations), func(name string) bool { return zones[name] == "" })
+	if n := slices.IndexFunc(known, func(name string) bool { return zones[name] != zones[known[0]] }); n > 0 {
+		r.warn(p, fmt.Sprintf("%s is in the zone %s and %s is in %s, but a network spans only one zone; "+
+			"remove the locations outside the network's zone", known[0], zones[known[0]], known[n], zones[known[n]]))
+	}
+}
+
 // durationBetween returns the shape of a duration in a range, which span describes.
 func durationBetween(at *time.Duration, least, most time.Duration, span string) shape {
 	want := "a duration from " + span
@@ -113,6 +147,7 @@ func readHetzner(r *report, p place, v *value) *state.Hetzner {
 		r.warn(p, "has no firewalls, so the sites, published ports and SSH of its servers are open to the internet; "+
 			"set firewalls: [] if that is intended")
 	}
+	adviseZones(r, p.child("locations"), h.Locations)
 	// A new host runs the leader's binary, so a fallback to another architecture could never join.
 	isARM := func(serverType string) bool { return strings.HasPrefix(serverType, "cax") }
 	isX86 := func(serverType string) bool { return strings.HasPrefix(serverType, "c") && !isARM(serverType) }

@@ -8,6 +8,21 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
+// takesNoDependent starts the reason for a service that depends on its host.
+const takesNoDependent = "is a pool host, which takes no service that uses "
+
+// poolEvicts returns the reason that a pool host cannot keep an instance of a service, or "". An instance that
+// depends on its host was placed by an earlier version, and an upgrade moves nothing.
+func (r *Room) poolEvicts(s state.Service) string {
+	if !r.inPool() {
+		return ""
+	}
+	if why := r.poolRule(s); !strings.HasPrefix(why, takesNoDependent) {
+		return why
+	}
+	return ""
+}
+
 func (r *Room) inPool() bool { return r != nil && r.poolRule != nil }
 
 // markPool restricts the rooms of pool hosts to the services that may run there.
@@ -35,7 +50,7 @@ func poolRule(c state.Cluster, platform string) func(state.Service) string {
 		replicas   int
 		autoscaled bool
 	}
-	permanent := map[definition]bool{}
+	permanent, dependencies := map[definition]bool{}, map[definition]string{}
 	return func(s state.Service) string {
 		if s.Project != "" && !s.Global && s.SidecarOf() == "" && c.InPreview(s.Name) {
 			return "is a pool host, which takes no previews"
@@ -47,10 +62,16 @@ func poolRule(c state.Cluster, platform string) func(state.Service) string {
 		if permanent[key] {
 			return "is a pool host, which takes no service with storage or a single replica"
 		}
+		if _, known := dependencies[key]; !known && !s.Global {
+			dependencies[key] = c.For(s.Name).Spec.HostDependency(s, c.Main().Spec.HostPool)
+		}
 		// An image that is in no registry was built for the permanent hosts.
 		pin, wanted := s.Pin(), s.Container.Settings.Platform
 		if !native && !strings.HasPrefix(wanted, platform) && (wanted != "" || pin.Image != "" && pin.Digest == "") {
 			return "runs " + platform + ", which the image is not built for"
+		}
+		if what := dependencies[key]; what != "" {
+			return takesNoDependent + what
 		}
 		return ""
 	}

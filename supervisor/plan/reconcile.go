@@ -177,8 +177,8 @@ func (r *round) unwanted(s state.Service, i state.Instance) string {
 	if h.Draining {
 		return "its host " + h.Name + " is being drained"
 	}
-	if room := r.free[h.Name]; room.inPool() && room.poolRule(s) != "" {
-		return "its host " + h.Name + " " + room.poolRule(s)
+	if why := r.free[h.Name].poolEvicts(s); why != "" {
+		return "its host " + h.Name + " " + why
 	}
 	if k, against := s.Placement.Against(h); against {
 		return "its host " + h.Name + " does not meet " + k.String()
