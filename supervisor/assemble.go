@@ -189,6 +189,8 @@ type Parts struct {
 	openProvider func(spec state.Spec, cluster string) (pool.Provider, error)
 	userData     func(c state.Cluster, name string, token pki.Token) ([]byte, error)
 	handOver     func(ctx context.Context, host string) error
+	// checkMachine is pool.Manager.Check.
+	checkMachine func(ctx context.Context, c state.Cluster, machine state.Host, check state.MachineCheck) (string, error)
 }
 
 // Node is one host's part of the cluster, without the edges that only a real

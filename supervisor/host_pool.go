@@ -17,7 +17,7 @@ func (n *Node) assemblePool(p Parts, log pool.Log) {
 	}
 	m := pool.Manager{
 		Host: p.Self.Name, Cluster: n.cluster, Log: log, Logger: p.Logger.With("part", "pool"),
-		Open: p.openProvider, UserData: p.userData, HandOver: p.handOver, Probe: n.probePoolHost,
+		Open: p.openProvider, UserData: p.userData, HandOver: p.handOver, Probe: n.probePoolHost, Check: p.checkMachine,
 	}
 	if p.Tasks != nil {
 		m.Fingerprint = p.Tasks.Machine

@@ -6,11 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"sync"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/engine"
+	"github.com/supervisord/supervisord/supervisor/engine/relays"
+	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/internal/pool/bootstrap"
+	"github.com/supervisord/supervisord/supervisor/internal/pool/checks"
 	"github.com/supervisord/supervisord/supervisor/peer"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -27,6 +31,30 @@ func (s *Supervisor) bootstrapSource() bootstrap.Source {
 		WAN: o.WAN, HostGrace: o.HostGrace, ProjectSubnets: o.ProjectSubnets,
 		NginxReload: o.Nginx.AlwaysReload, NginxListen: o.Nginx.Listen, NginxListenTLS: o.Nginx.ListenTLS,
 	}}
+}
+
+// newChecks returns this host's part in a rehearsal. It needs the cluster port.
+func (s *Supervisor) newChecks(own *relays.Engine) *checks.Host {
+	return &checks.Host{
+		Name: s.options.Host, Engine: relays.Checks{Relays: own}, Ping: s.engine.Ping, Fetch: s.engine.Fetch,
+		Dial: func(ctx context.Context, address string) error {
+			c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+			if err != nil {
+				return err
+			}
+			return c.Close()
+		},
+		Call: func(ctx context.Context, address string, step peer.CheckStep) error {
+			client := s.wire.Client()
+			defer client.CloseIdleConnections()
+			err := peer.NewClient(client).Check(ctx, address, step)
+			// The message names the host that failed, which need not be the host that responded.
+			if remote, ok := errors.AsType[*exchange.RemoteError](err); ok {
+				return errors.New(remote.Message)
+			}
+			return err
+		},
+	}
 }
 
 // handOverPoolHost copies a drained pool host's logs and images to this host. It can be repeated.

@@ -100,6 +100,7 @@ func attachCloud(w *world) hooks {
 		p.Tasks.Machine = "hardware of " + h.name
 		p.openProvider = func(state.Spec, string) (pool.Provider, error) { return k, nil }
 		p.userData = func(_ state.Cluster, _ string, token pki.Token) ([]byte, error) { return []byte(token.String()), nil }
+		p.checkMachine = func(context.Context, state.Cluster, state.Host, state.MachineCheck) (string, error) { return "", nil }
 		p.handOver = func(ctx context.Context, host string) error {
 			return k.call(ctx, "handover", func() { k.locked(func() { k.handedOver[host] = true }) })
 		}

@@ -29,6 +29,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/served"
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance/hostos"
 	"github.com/supervisord/supervisord/supervisor/internal/pool/bootstrap"
+	"github.com/supervisord/supervisord/supervisor/internal/pool/checks"
 	"github.com/supervisord/supervisord/supervisor/internal/redact"
 	"github.com/supervisord/supervisord/supervisor/internal/storage/filling"
 	"github.com/supervisord/supervisord/supervisor/internal/storage/volumes"
@@ -72,6 +73,7 @@ type Supervisor struct {
 	history   *history.Recorder
 	disks     *filling.Watcher
 	system    *hostos.Machine
+	checks    *checks.Host
 	// member and wire are nil in a single-host cluster that no host can join.
 	member *membership.Member
 	wire   *wire.Wire
@@ -301,6 +303,8 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 	if s.wire != nil {
 		parts.Network, parts.pairs = s.networkOptions(own), s.pairOptions(own)
 		parts.Tasks.FetchImage = s.engine.Fetch
+		s.checks = s.newChecks(own)
+		parts.checkMachine = s.checks.Run
 	}
 	s.node = Assemble(parts)
 	if s.wire != nil {
@@ -378,7 +382,7 @@ func (s *Supervisor) Run(ctx context.Context) error {
 func (s *Supervisor) serveHosts(ctx context.Context) error {
 	log := s.options.Log.With("part", "peer")
 	services := s.node.services(s.store, imageSource{s.engine, &s.pulls, s.imageCopies()}, s.instances(), s.balance)
-	services.History, services.Project = s.history, s.project.host
+	services.History, services.Project, services.Checks = s.history, s.project.host, s.checks
 	services.SavedLogs = instances.All{Host: s.options.Host, Local: s.instances()}
 	sealKey := func(id string) []byte {
 		key, err := s.keys.Key(id)

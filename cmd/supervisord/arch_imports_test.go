@@ -148,10 +148,12 @@ func mayImport() map[string][]string {
 		},
 		"supervisor/internal/symptoms": {"supervisor/exchange", "supervisor/problems", "supervisor/state"},
 
+		"supervisor/internal/pool/checks": {"internal/ctxtime", "supervisor/peer", "supervisor/plan", "supervisor/state"},
+
 		"supervisor/internal/pool/bootstrap": {"internal/excerpt", "raftstore/pki", "raftstore/wire", "supervisor/state"},
 		"supervisor": {
 			"supervisor/internal/maintenance", "supervisor/internal/maintenance/hostos", "supervisor/internal/pool/bootstrap",
-			"supervisor/internal/redact",
+			"supervisor/internal/redact", "supervisor/internal/pool/checks",
 			"autoscale", "backup", "backup/dump", "lbconfig/accesslog", "lbconfig/nginx", "raftstore", "raftstore/pki", "raftstore/wire", "systemd",
 			"supervisor/internal/names", "supervisor/internal/postgres/pitr", "supervisor/internal/postgres/tunnel", "supervisor/internal/storage/witness",
 			"supervisor/internal/containers/ordered", "supervisor/internal/ingress/publish",
@@ -171,7 +173,7 @@ func mayImport() map[string][]string {
 			"cmd/supervisord/internal/preview", "cmd/supervisord/internal/progress", "cmd/supervisord/internal/ratefile",
 			"cmd/supervisord/internal/remote", "internal/imagestream",
 			"internal/composebuild", "internal/demo", "internal/helper/lease", "internal/logfilter", "internal/rig", "internal/helper/vip", "supervisor/tasks",
-			"autoscale", "lbconfig", "systemd", "cmd/supervisord/internal/kubernetes",
+			"autoscale", "lbconfig", "systemd", "cmd/supervisord/internal/kubernetes", "internal/helper/accept",
 			"supervisor", "supervisor/api", "supervisor/capacity", "supervisor/compose", "supervisor/compose/draft",
 			"supervisor/engine", "supervisor/engine/build", "supervisor/exchange", "supervisor/idle", "supervisor/membership",
 			"supervisor/mirror", "supervisor/plan", "supervisor/problems", "supervisor/relay", "supervisor/replica", "supervisor/session", "supervisor/state",
@@ -191,6 +193,7 @@ func mayImport() map[string][]string {
 		// observe it through the API.
 		"internal/demo":             {"internal/helper/selfimage", "lbconfig"},
 		"internal/helper/selfimage": nil,
+		"internal/helper/accept":    nil,
 		"internal/rig":              {"supervisor/api", "internal/demo", "internal/freeport", "internal/wait"},
 		"internal/ctxtime":          nil,
 		"internal/freeport":         nil,

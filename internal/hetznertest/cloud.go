@@ -29,6 +29,8 @@ const (
 type Cloud struct {
 	// ActionTime is the duration of every action.
 	ActionTime time.Duration
+	// NetworkRange is the range of the network's addresses. The default is 10.0.0.0/16.
+	NetworkRange string
 	// SoldOut lists the combinations that are out of stock, such as "cx33 fsn1".
 	SoldOut []string
 	// Limit is the maximum number of servers, or 0 for no limit.
@@ -112,7 +114,9 @@ func (c *Cloud) respond(header http.Header, r *http.Request) response {
 	case "GET actions":
 		return c.listActions(r)
 	case "GET networks":
-		return resource{"network", NetworkID, "private"}.get(r, id)
+		return c.network(r, id)
+	case "GET locations":
+		return listLocations(r)
 	case "GET firewalls":
 		return resource{"firewall", FirewallID, "web"}.get(r, id)
 	case "GET ssh_keys":

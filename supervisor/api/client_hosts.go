@@ -42,9 +42,19 @@ func (c *Client) RemoveHost(ctx context.Context, name string, how RemoveHost) (H
 	return send[Host](ctx, c, http.MethodPost, "v1/hosts/"+url.PathEscape(name)+"/remove", how)
 }
 
-// RehearsePool starts a rehearsal, in which the host pool creates, joins and deletes one machine.
+// RehearsePool starts a rehearsal, in which the host pool creates, checks and deletes one machine.
 func (c *Client) RehearsePool(ctx context.Context) (PoolRehearsal, error) {
 	return send[PoolRehearsal](ctx, c, http.MethodPost, "v1/hosts/rehearse", struct{}{})
+}
+
+// RehearsePoolAndKeep is RehearsePool, except that the machine is kept for state.KeepMachineFor.
+func (c *Client) RehearsePoolAndKeep(ctx context.Context) (PoolRehearsal, error) {
+	r, err := c.request(ctx, http.MethodPost, "v1/hosts/rehearse", url.Values{"keep": {"true"}}, strings.NewReader("{}"))
+	if err != nil {
+		return PoolRehearsal{}, err
+	}
+	r.Header.Set("Content-Type", "application/json")
+	return roundTrip[PoolRehearsal](c, r)
 }
 
 // Admissions provides the client calls for join tokens and host certificates.

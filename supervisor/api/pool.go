@@ -44,6 +44,8 @@ type PoolMachine struct {
 type PoolRehearsal struct {
 	Machine   string `json:"machine"`
 	LastEvent uint64 `json:"last_event"`
+	// LastCheck is the check that completes the rehearsal. It is omitted if a host is too old for checks.
+	LastCheck state.MachineCheck `json:"last_check,omitempty"`
 }
 
 // pool returns nil if the cluster has neither a pool nor machines.
@@ -69,8 +71,16 @@ func (v view) pool() *Pool {
 
 func (s *server) rehearsePool(r *http.Request) (any, error) {
 	const reason = "an operator started a rehearsal"
+	keep, err := boolParam(r, "keep")
+	if err != nil {
+		return nil, err
+	}
 	before, _ := s.backend.Current()
-	if err := s.proposeIfSupported(r, state.RequestMachine{Reason: reason, Rehearsal: true}); err != nil {
+	var last state.MachineCheck
+	if checks := state.MachineChecks(before); len(checks) > 0 {
+		last = checks[len(checks)-1]
+	}
+	if err := s.proposeIfSupported(r, state.RequestMachine{Reason: reason, Rehearsal: true, Keep: keep}); err != nil {
 		return nil, err
 	}
 	// The state chooses the name, and a follower may apply the request late.
@@ -80,7 +90,7 @@ func (s *server) rehearsePool(r *http.Request) (any, error) {
 		after, changed := s.backend.Current()
 		for _, e := range slices.Backward(after.EventsAfter(before.LastEvent)) {
 			if e.Kind == state.EventMachineRequested && e.Reason == reason {
-				return PoolRehearsal{Machine: e.Host, LastEvent: e.Seq - 1}, nil
+				return PoolRehearsal{Machine: e.Host, LastEvent: e.Seq - 1, LastCheck: last}, nil
 			}
 		}
 		select {

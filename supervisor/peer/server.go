@@ -104,6 +104,7 @@ func Handler(s Services, caller func(*http.Request) string, log *slog.Logger) ht
 	serveCerts(mux, log, s.Certs)
 	serveProject(mux, log, s.Project)
 	serveSavedLogs(mux, s.SavedLogs)
+	serveChecks(mux, log, s.Checks)
 	serveHistory(mux, log, s.History)
 	stream(mux, pathLogs, func(r *http.Request, q exchange.LogQuery, stdout, stderr io.Writer) error {
 		return s.Logs.Logs(r.Context(), q, stdout, stderr)

@@ -33,6 +33,8 @@ type Services struct {
 	// Project and SavedLogs may be nil.
 	Project   Project
 	SavedLogs SavedLogs
+	// Checks may be nil.
+	Checks Checks
 }
 
 // Log is the Raft log.

@@ -1,6 +1,7 @@
 package problems
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -52,7 +53,7 @@ func (v View) hostPool() []Problem {
 // stuckMachine returns a machine that has been draining for stuckDrain, or the zero value.
 func (v View) stuckMachine() state.Machine {
 	for m := range v.Cluster.Machines.Values() {
-		if m.Phase == state.MachineDraining && v.Now.Sub(m.PhaseAt) >= stuckDrain {
+		if m.Phase == state.MachineDraining && v.Now.Sub(cmp.Or(m.KeptUntil, m.PhaseAt)) >= stuckDrain {
 			return m
 		}
 	}

@@ -101,3 +101,13 @@ func TestAlertsWithHostPool(t *testing.T) {
 		}
 	}
 }
+
+func TestKeptMachineIsNoStuckDrainUntilItIsOverdue(t *testing.T) {
+	for left, want := range map[time.Duration]bool{time.Minute: false, -30 * time.Minute: true} {
+		v := healthy()
+		putMachine(&v, state.Machine{Name: "b", Phase: state.MachineDraining, PhaseAt: now.Add(-3 * time.Hour), KeptUntil: now.Add(left)})
+		if got := slices.ContainsFunc(problems.Find(v), func(p problems.Problem) bool { return p.Key == problems.PoolFailing }); got != want {
+			t.Errorf("with %s left: got %v", left, got)
+		}
+	}
+}

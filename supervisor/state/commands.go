@@ -70,6 +70,8 @@ var definitions = []definition{
 	define[ReportPool]("report_pool", stateformat.HostPool),
 	define[ClaimPool]("claim_pool", stateformat.HostPool),
 	define[ClosePool]("close_pool", stateformat.HostPool),
+	define[PassMachineCheck]("pass_machine_check", stateformat.Billing),
+	define[KeepMachine]("keep_machine", stateformat.Billing),
 
 	define[InProject]("in_project", stateformat.Projects),
 	define[RemoveProject]("remove_project", stateformat.Projects),

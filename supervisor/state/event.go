@@ -216,6 +216,9 @@ const (
 	EventMachineFailed    EventKind = "machine_failed"
 	EventMachineDeleting  EventKind = "machine_deleting"
 	EventMachineDeleted   EventKind = "machine_deleted"
+	// EventMachineChecked has a rehearsal's check in Object. EventMachineKept has the time until the deletion in Duration.
+	EventMachineChecked EventKind = "machine_checked"
+	EventMachineKept    EventKind = "machine_kept"
 )
 
 // Certificate events.

@@ -47,8 +47,13 @@ type Machine struct {
 	Manual bool `json:"manual,omitempty"`
 	// Orphan means that the machine was found at the provider. Its times are those of the discovery.
 	Orphan bool `json:"orphan,omitempty"`
-	// Rehearsal means that the machine is deleted as soon as it has joined.
+	// Rehearsal means that the machine gets no instances, and is deleted once it has been checked.
 	Rehearsal bool `json:"rehearsal,omitempty"`
+	// Checked is the last check that the machine has passed. Keep means that it remains after its
+	// rehearsal, until KeptUntil. These fields require stateformat.Billing.
+	Checked   MachineCheck `json:"checked,omitempty"`
+	Keep      bool         `json:"keep,omitempty"`
+	KeptUntil time.Time    `json:"kept_until,omitzero"`
 }
 
 // PoolStatus holds what the host pool has learned and used.

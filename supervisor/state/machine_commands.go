@@ -23,12 +23,17 @@ const (
 type RequestMachine struct {
 	Reason    string `json:"reason"`
 	Rehearsal bool   `json:"rehearsal,omitempty"`
+	// Keep is as in Machine.
+	Keep bool `json:"keep,omitempty"`
 }
 
 // CanRequestMachine returns the reason that RequestMachine would be rejected, or nil.
 func (c Cluster) CanRequestMachine(now time.Time, rehearsal bool) error {
 	c = c.Main()
 	for m := range c.Machines.Values() {
+		if rehearsal && m.Kept() {
+			return refuse("machine %[1]s is kept from an earlier rehearsal; run supervisord hosts remove %[1]s first", m.Name)
+		}
 		if rehearsal && m.Rehearsal && m.Phase != MachineDeleting {
 			return refuse("a rehearsal is already in progress with machine %s", m.Name)
 		}
@@ -58,7 +63,7 @@ func (cmd RequestMachine) apply(ch *change) error {
 	if ch.InPool(name) {
 		return refuse("machine %s already exists", name)
 	}
-	m := Machine{Name: name, Requested: ch.now, Rehearsal: cmd.Rehearsal}
+	m := Machine{Name: name, Requested: ch.now, Rehearsal: cmd.Rehearsal, Keep: cmd.Rehearsal && cmd.Keep}
 	ch.advanceMachine(m, MachineRequested, EventMachineRequested, cmd.Reason)
 	return nil
 }

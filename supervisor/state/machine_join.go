@@ -63,7 +63,11 @@ func (ch *change) joinMachine(m Machine, h Host) {
 	}
 	ch.advanceMachine(m, MachineJoined, EventMachineJoined, m.Reason)
 	if m.Rehearsal {
-		ch.advanceMachine(m, MachineDraining, EventMachineDraining, "the rehearsal is over")
+		reason := "the rehearsal is over"
+		if m.NextCheck(ch.Cluster) != "" {
+			reason = "it exists only for a rehearsal"
+		}
+		ch.advanceMachine(m, MachineDraining, EventMachineDraining, reason)
 	}
 }
 

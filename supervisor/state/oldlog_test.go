@@ -27,6 +27,7 @@ func TestOldLogsGiveTheStateTheyGave(t *testing.T) {
 	if *writeOldLog {
 		keepOldLog(t, filepath.Join("testdata", "v12-pool"), commitPool)
 		keepOldLog(t, filepath.Join("testdata", "v12-projects"), commitProjects)
+		keepOldLog(t, filepath.Join("testdata", "v16-rehearsal"), commitRehearsal)
 	}
 	logs, err := filepath.Glob("testdata/v*.log")
 	if err != nil || len(logs) == 0 {

@@ -191,6 +191,8 @@ func machineExamples() []state.Event {
 		{Kind: state.EventMachineJoined, Host: name, Duration: 80 * time.Second},
 		{Kind: state.EventMachineDraining, Host: name, Reason: "an operator requested it"},
 		{Kind: state.EventMachineResumed, Host: name, Reason: "an operator requested it"},
+		{Kind: state.EventMachineChecked, Host: name, Object: "image", Detail: "acme/web:1.4"},
+		{Kind: state.EventMachineKept, Host: name, Duration: state.KeepMachineFor},
 		{Kind: state.EventMachineFailed, Host: name, Reason: "out of stock", RetryIn: time.Minute},
 		{Kind: state.EventMachineDeleting, Host: name, Reason: "the rehearsal is over"},
 		{Kind: state.EventMachineDeleted, Host: name},

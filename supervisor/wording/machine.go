@@ -19,6 +19,10 @@ func machine(e state.Event) string {
 		return withReason(subject+" is being drained", e.Reason)
 	case state.EventMachineResumed:
 		return withReason(subject+" accepts instances again", e.Reason)
+	case state.EventMachineChecked:
+		return withReason(subject+" passed the "+e.Object+" check", e.Detail)
+	case state.EventMachineKept:
+		return fmt.Sprintf("%s is kept for inspection, and billed, for %s", subject, state.Brief(e.Duration))
 	case state.EventMachineFailed:
 		sentence := withReason(subject+" failed", e.Reason)
 		if e.RetryIn > 0 {

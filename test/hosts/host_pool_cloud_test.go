@@ -40,6 +40,8 @@ type cloud struct {
 	// fatalMethod is the method of the next accepted request whose sender is killed, and killed is that sender.
 	fatalMethod string
 	killed      *hosts.Host
+	// sabotage is a script that new servers run before their user data.
+	sabotage string
 }
 
 // cloudServer is the record of a server. host is nil until the server has booted.
@@ -54,6 +56,7 @@ type cloudServer struct {
 func startCloud(s *scene) *cloud {
 	c := &cloud{t: s.T, fleet: s.Fleet, servers: map[string]*cloudServer{}}
 	c.api = &hetznertest.Cloud{ActionTime: 2 * time.Second, SoldOut: []string{"cx33 fsn1"}, OnCreate: c.create, OnDelete: c.delete}
+	c.api.NetworkRange = s.Hosts[0].IP + "/16"
 	c.api.Add(hetznertest.Server{Order: hetznertest.Order{Name: "unrelated"}})
 	s.Cleanup(c.running.Wait)
 	for _, h := range s.Hosts {
@@ -103,6 +106,12 @@ func (c *cloud) killLeaderDuring(s *scene, method string, step func()) {
 	s.Logf("%s was killed during %s, and %s leads now", c.killed.Name, method, leader.Name)
 }
 
+func (c *cloud) setSabotage(script string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.sabotage = script
+}
+
 func (c *cloud) create(order hetznertest.Server) {
 	ctx, powerOff := context.WithCancel(c.t.Context())
 	server := &cloudServer{name: order.Name, created: time.Now(), powerOff: powerOff}
@@ -126,8 +135,9 @@ func (c *cloud) run(ctx context.Context, server *cloudServer, userData string) {
 	}
 	c.mu.Lock()
 	server.host, server.booted = h, time.Now()
+	setup := hideSharedCPU + "\n" + c.sabotage
 	c.mu.Unlock()
-	const firstBoot = hideSharedCPU + "\ncat >/root/user-data; chmod 700 /root/user-data; env -i PATH=$PATH /root/user-data"
+	firstBoot := setup + "\ncat >/root/user-data; chmod 700 /root/user-data; env -i PATH=$PATH /root/user-data"
 	if _, err := h.Feed(ctx, strings.NewReader(userData), "sh", "-ec", firstBoot); err != nil && ctx.Err() == nil {
 		c.t.Errorf("user data of %s: %v", server.name, err)
 	}

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -95,6 +96,7 @@ func TestHostPool(t *testing.T) {
 		run  func(poolScene)
 	}{
 		{"rehearsal", poolScene.rehearse},
+		{"rehearsal with a blocked port", poolScene.rehearseAndKeep},
 		{"surge", poolScene.followLoad},
 		{"killed leaders", poolScene.killLeaders},
 		{"dead host and removed block", poolScene.replaceAndRemove},
@@ -111,11 +113,53 @@ func TestHostPool(t *testing.T) {
 
 func (p poolScene) rehearse() {
 	start := time.Now()
-	p.Log(p.exec(p.first, "supervisord", "hosts", "rehearse"))
+	out := p.exec(p.first, "supervisord", "hosts", "rehearse")
+	p.Log(out)
+	if !regexp.MustCompile(`(?s)join .*docker .*image .*container .*ports .*delete `).MatchString(out) {
+		p.Error("a step is missing")
+	}
+	if left := p.exec(p.first, "docker", "ps", "-aq", "-f", "name=supervisord-check"); strings.TrimSpace(left) != "" {
+		p.Errorf("the rehearsal left containers behind: %s", left)
+	}
 	if servers := p.cloud.createdSince(start); len(servers) != 1 || servers[0].deleted.IsZero() {
 		p.Errorf("servers %+v, want one that was deleted", servers)
 	}
 	p.await(0, restingInstances)
+}
+
+// rehearseAndKeep boots a machine behind a security group that omits the instance ports.
+func (p poolScene) rehearseAndKeep() {
+	p.cloud.setSabotage("iptables -t raw -I PREROUTING -i eth0 -p tcp --syn -m multiport --dports 4000:7945,7948:32767 -j DROP")
+	defer p.cloud.setSabotage("")
+	start := time.Now()
+	out := p.exec(p.first, "sh", "-c", "! supervisord hosts rehearse --keep 2>&1")
+	p.Log(out)
+	servers := p.cloud.createdSince(start)
+	if len(servers) != 1 {
+		p.Fatalf("servers %+v, want one", servers)
+	}
+	kept := servers[0]
+	blocked := regexp.MustCompile(p.first.Name + " cannot connect to " + kept.host.IP + `:327\d\d \(one of the instance ports`)
+	if !blocked.MatchString(out) || strings.Contains(out, ":7947") || !strings.Contains(out, "supervisord hosts remove "+kept.name) {
+		p.Error("the output must name only the blocked port, and how to delete the machine")
+	}
+	p.await(1, restingInstances)
+	p.exec(kept.host, "docker", "image", "inspect", image)
+	if containers := p.exec(kept.host, "docker", "ps", "-a", "--format", "{{.Names}}"); strings.TrimSpace(containers) != "" {
+		p.Errorf("the kept machine has containers: %s", containers)
+	}
+	if list := p.exec(p.first, "supervisord", "hosts"); !strings.Contains(list, "kept for inspection") {
+		p.Errorf("the kept machine is not shown:\n%s", list)
+	}
+	p.exec(p.first, "supervisord", "hosts", "remove", kept.name)
+	p.await(0, restingInstances)
+	p.eventually("the failure no longer delays machines", time.Minute, func() string {
+		time.Sleep(time.Second)
+		if status := p.exec(p.first, "sh", "-c", "supervisord status; true"); strings.Contains(status, "for the next attempt") {
+			return status
+		}
+		return ""
+	})
 }
 
 func (p poolScene) followLoad() {

@@ -38,7 +38,9 @@ type Manager struct {
 	// HandOver saves the logs and images of a drained host. It can be repeated.
 	HandOver func(ctx context.Context, host string) error
 	// Probe calls a host, and reports whether it has committed Raft log entries that this host lacks.
-	Probe  func(ctx context.Context, h state.Host) (ahead bool, err error)
+	Probe func(ctx context.Context, h state.Host) (ahead bool, err error)
+	// Check runs a check of a rehearsal on its machine, and describes what has passed.
+	Check  func(ctx context.Context, c state.Cluster, machine state.Host, check state.MachineCheck) (detail string, err error)
 	Logger *slog.Logger
 }
 

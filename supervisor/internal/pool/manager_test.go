@@ -57,6 +57,7 @@ func (f *fixture) elect(fingerprint string) {
 		Open:     func(state.Spec, string) (Provider, error) { return f, nil },
 		UserData: func(state.Cluster, string, pki.Token) ([]byte, error) { return nil, f.call("prepare", func() {}) },
 		HandOver: func(context.Context, string) error { return f.call("handover", func() {}) },
+		Check:    f.check,
 		Probe: func(_ context.Context, h state.Host) (ahead bool, err error) {
 			err = f.call("probe", func() { ahead = h.Name == f.ahead })
 			return ahead, err

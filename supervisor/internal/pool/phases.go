@@ -37,6 +37,8 @@ type progress struct {
 	drainAt, drainedAt time.Time
 	// unprepared is the reason that the machine cannot be ordered.
 	unprepared error
+	presence   presence
+	rehearsal
 }
 
 // track gives each machine a progress, and probes each host until it has responded once. A suspended
@@ -87,7 +89,7 @@ func (t *term) orderNext(ctx context.Context) error {
 	for m := range t.c.Machines.Values() {
 		if !m.Ordered.IsZero() {
 			existing++
-		} else if next == "" && m.Phase == state.MachineRequested {
+		} else if next == "" && m.Phase == state.MachineRequested && t.mayOrder(m) {
 			next = m.Name
 		}
 	}
@@ -140,11 +142,13 @@ func (t *term) awaitJoin(m state.Machine, p *progress) state.Command {
 	case !ordered:
 		return nil
 	case !t.now.Before(m.JoinBy):
-		late := fmt.Errorf("it did not join within %s", state.Brief(m.JoinBy.Sub(m.Ordered)))
+		late := errSilent(t.c, m)
 		if p.create.err != nil {
 			late = fmt.Errorf("%w: %v", late, p.create.err)
 		}
 		return fail(late)
+	case t.vanished(m, p):
+		return fail(errVanished)
 	case !m.Created.IsZero() || p.create.running:
 		return nil
 	}
@@ -184,9 +188,6 @@ func (t *term) watchHost(ctx context.Context, m state.Machine, p *progress) stat
 	}
 	if p.ahead {
 		return t.dropDiverged(m, p)
-	}
-	if m.Rehearsal && !p.probe.succeeded() {
-		return nil
 	}
 	if !t.c.MachineDrained(m) || !t.listedSince(t.revisedAt) || !t.listedSince(m.PhaseAt) || p.handOver.running {
 		return nil

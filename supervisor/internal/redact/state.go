@@ -101,6 +101,9 @@ func command(cmd state.Command, clean func(string) string) state.Command {
 	case state.DeleteMachine:
 		c.Reason = clean(c.Reason)
 		return c
+	case state.KeepMachine:
+		c.Failure = clean(c.Failure)
+		return c
 	case state.ReportPool:
 		c.Error = clean(c.Error)
 		return c

@@ -20,20 +20,28 @@ import (
 // rehearsePool returns the "hosts rehearse" command.
 func rehearsePool(e cli.Env) *cobra.Command {
 	w := &progress.Watch{Env: e}
+	var keep bool
 	c := &cobra.Command{
 		Use:   "rehearse",
-		Short: "Test the host pool by creating, joining and deleting one machine",
-		Long: `rehearse creates one machine with the settings in x-supervisor.host_pool, waits
-until it has joined the cluster, and deletes it. It prints the duration of each
+		Short: "Test the host pool by creating, checking and deleting one machine",
+		Long: `rehearse checks the settings in x-supervisor.host_pool, and creates one machine.
+Once the machine has joined, rehearse checks its Docker, copies one of the
+project's images, runs a container, and tests the ports between the machine and
+each permanent host. It then deletes the machine. It prints the duration of each
 step, and succeeds only if all steps do.
 
 The machine runs no instances, but it counts toward max and your provider bills
-it. The cluster deletes it even if a step fails or you interrupt the command.`,
-		Example: "  supervisord hosts rehearse",
+it. The cluster deletes it even if a step fails or you interrupt the command.
+With --keep, the machine remains for 90 minutes, or until you run hosts remove.`,
+		Example: "  supervisord hosts rehearse\n  supervisord hosts rehearse --keep",
 		Args:    cli.Want(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.WithClient(func(client *api.Client) error {
-				started, err := client.RehearsePool(cmd.Context())
+				start := client.RehearsePool
+				if keep {
+					start = client.RehearsePoolAndKeep
+				}
+				started, err := start(cmd.Context())
 				if err != nil {
 					return err
 				}
@@ -41,6 +49,7 @@ it. The cluster deletes it even if a step fails or you interrupt the command.`,
 			})
 		},
 	}
+	c.Flags().BoolVar(&keep, "keep", false, "keep the machine for inspection, whether or not it passes; it is billed")
 	c.Flags().BoolVar(&w.JSON, "json", false, "print the result as JSON")
 	cli.RegisterTimeout(c, &w.Timeout, 30*time.Minute)
 	return c

@@ -31,6 +31,15 @@ func cmdPool(ts *testscript.TestScript, _ bool, args []string) {
 	case "works", "cannot-delete":
 		d.onMachine(rehearsing, func(name string) {
 			b.JoinMachine(name)
+			c, _ := b.Current()
+			for _, check := range state.MachineChecks(c) {
+				b.Advance(time.Second)
+				b.Must(state.PassMachineCheck{Name: name, Check: check})
+			}
+			if m, _ := c.Machines.Get(name); m.Keep {
+				b.Must(state.KeepMachine{Name: name})
+				return
+			}
 			b.Must(state.DeleteMachine{Name: name, Reason: "it is drained"})
 			if b.Advance(5 * time.Second); args[0] == "works" {
 				b.Must(state.ForgetMachine{Name: name})
@@ -38,6 +47,13 @@ func cmdPool(ts *testscript.TestScript, _ bool, args []string) {
 				b.Must(state.RemoveHost{Name: name, Force: true})
 			}
 		})
+	case "forgets-kept":
+		c, _ := b.Current()
+		for m := range c.Machines.Values() {
+			if m.Kept() {
+				b.Must(state.DeleteMachine{Name: m.Name}, state.ForgetMachine{Name: m.Name})
+			}
+		}
 	case "deletes-drained":
 		d.onMachine(func(m state.Machine) bool { return m.Manual }, func(name string) { b.Must(state.DeleteMachine{Name: name}) })
 	default:

@@ -6,10 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
+	"github.com/supervisord/supervisord/internal/helper/accept"
 	"github.com/supervisord/supervisord/internal/helper/lease"
 	"github.com/supervisord/supervisord/internal/helper/vip"
 	"github.com/supervisord/supervisord/supervisor/relay"
@@ -20,6 +23,7 @@ import (
 func Relay(e cli.Env) *cobra.Command {
 	o, refuse, balance, redirects := relay.Options{}, false, false, ""
 	var keep bool
+	var acceptFor time.Duration
 	c := &cobra.Command{
 		Use:    "relay",
 		Short:  "Relay connections between hosts (started by the daemon)",
@@ -29,6 +33,8 @@ func Relay(e cli.Env) *cobra.Command {
 			switch {
 			case keep:
 				return lease.Keep(cmd.Context(), o.Dir, slog.New(slog.NewTextHandler(e.Err, nil)))
+			case acceptFor > 0:
+				return accept.For(cmd.Context(), acceptFor, strings.Split(o.Listen, ","))
 			case refuse:
 				return relay.Refuse()
 			case balance:
@@ -49,6 +55,7 @@ func Relay(e cli.Env) *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&refuse, "refuse", false, "refuse new connections to this network namespace and exit")
+	c.Flags().DurationVar(&acceptFor, "accept", 0, "accept and close connections to the addresses in --listen for this long, and exit")
 	c.Flags().BoolVar(&keep, "lease", false, "close the database in this network namespace unless its standby confirms commits")
 	c.Flags().BoolVar(&balance, "balance", false, "balance the connections to this network namespace")
 	c.Flags().StringVar(&redirects, "redirect", "", "set the redirects of this network namespace, as JSON, and exit")

@@ -1,8 +1,10 @@
 package progress
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
@@ -18,6 +20,8 @@ type rehearsal struct {
 	Steps   []rehearsalStep `json:"steps"`
 	Passed  bool            `json:"passed"`
 	Error   string          `json:"error,omitempty"`
+	// Kept means that the machine remains for inspection.
+	Kept bool `json:"kept,omitempty"`
 }
 
 type rehearsalStep struct {
@@ -26,35 +30,46 @@ type rehearsalStep struct {
 }
 
 // rehearsalOf derives a result from the events of a machine.
-func rehearsalOf(machine string, events []state.Event) rehearsal {
-	r := rehearsal{Machine: machine, Steps: []rehearsalStep{}}
+func rehearsalOf(started api.PoolRehearsal, events []state.Event) rehearsal {
+	r := rehearsal{Machine: started.Machine, Steps: []rehearsalStep{}}
+	r.Kept = slices.ContainsFunc(events, func(e state.Event) bool { return e.Kind == state.EventMachineKept })
 	steps := map[state.EventKind]string{
 		state.EventMachineCreated: "create", state.EventMachineJoined: "join",
 		state.EventMachineDeleting: "leave", state.EventMachineDeleted: "delete",
 	}
 	var start time.Time
-	joined := false
+	lastStep, proven := cmp.Or(string(started.LastCheck), "join"), false
 	for _, e := range events {
+		step := steps[e.Kind]
+		if e.Kind == state.EventMachineChecked {
+			step = e.Object
+		}
 		switch {
 		case e.Kind == state.EventMachineRequested:
 			start = e.At
-		case e.Kind == state.EventMachineFailed, e.Kind == state.EventMachineDeleting && !joined,
+		case e.Kind == state.EventMachineFailed, e.Kind == state.EventMachineDeleting && !proven,
 			// A deletion has a reason only if the provider did not confirm it.
 			e.Kind == state.EventMachineDeleted && e.Reason != "":
 			r.Error = e.Reason
 			return r
-		case steps[e.Kind] != "":
-			r.Steps = append(r.Steps, rehearsalStep{steps[e.Kind], e.At.Sub(start).Seconds()})
-			start, joined = e.At, joined || e.Kind == state.EventMachineJoined
-			r.Passed = joined && e.Kind == state.EventMachineDeleted
+		case e.Kind == state.EventMachineKept:
+			r.Passed = proven
+			return r
+		case step != "":
+			r.Steps = append(r.Steps, rehearsalStep{step, e.At.Sub(start).Seconds()})
+			start, proven = e.At, proven || step == lastStep
+			r.Passed = proven && e.Kind == state.EventMachineDeleted
 		}
 	}
 	return r
 }
 
 // Rehearsal prints the steps of a rehearsal of the host pool. It returns an error unless the machine
-// is created, joins and is deleted.
+// is created, joins, passes its checks, and is deleted or kept.
 func (w *Watch) Rehearsal(ctx context.Context, client *api.Client, started api.PoolRehearsal) error {
+	if started.LastCheck == "" {
+		fmt.Fprintln(w.Err, "supervisord: warning: Docker, images and ports are not checked until all hosts are upgraded")
+	}
 	r, unfinished := w.awaitRehearsal(ctx, client, started)
 	if w.JSON {
 		if err := console.JSON(w.Out, r); err != nil {
@@ -67,11 +82,19 @@ func (w *Watch) Rehearsal(ctx context.Context, client *api.Client, started api.P
 		}
 		w.Screen().Table(rows)
 	}
+	if r.Kept {
+		fmt.Fprintf(w.Err, "%s is kept, and billed, for %.0f minutes. To delete it now, run supervisord hosts remove %[1]s\n",
+			r.Machine, state.KeepMachineFor.Minutes())
+	}
 	switch {
 	case unfinished != nil:
 		return w.unfinished("the rehearsal with "+r.Machine, unfinished, "supervisord hosts")
+	case !r.Passed && !r.Kept && len(r.Steps) > 0 && started.LastCheck != "":
+		return fmt.Errorf("the rehearsal with %s failed: %s\nTo inspect a machine, run supervisord hosts rehearse --keep", r.Machine, r.Error)
 	case !r.Passed:
 		return fmt.Errorf("the rehearsal with %s failed: %s", r.Machine, r.Error)
+	case !w.JSON && r.Kept:
+		w.Screen().Printf("%s was created, joined the cluster and passed all checks\n", r.Machine)
 	case !w.JSON:
 		w.Screen().Printf("%s was created, joined the cluster and was deleted\n", r.Machine)
 	}
@@ -83,7 +106,7 @@ func (w *Watch) awaitRehearsal(ctx context.Context, client *api.Client, started 
 	defer cancel()
 	p := &events{Watch: w, client: client, after: started.LastEvent, scope: scope{host: started.Machine}}
 	var seen []state.Event
-	r, after, reported := rehearsalOf(started.Machine, nil), started.LastEvent, ""
+	r, after, reported := rehearsalOf(started, nil), started.LastEvent, ""
 	err := p.until(ctx, func() (bool, error) {
 		found, err := client.FindEvents(ctx, api.EventFilter{Hosts: []string{r.Machine}}, &after, maxEvents)
 		if err != nil {
@@ -92,7 +115,7 @@ func (w *Watch) awaitRehearsal(ctx context.Context, client *api.Client, started 
 		for _, e := range found.Events {
 			seen, after = append(seen, e), e.Seq
 		}
-		if r = rehearsalOf(r.Machine, seen); r.Passed || r.Error != "" {
+		if r = rehearsalOf(started, seen); r.Passed || r.Kept || r.Error != "" {
 			return true, nil
 		}
 		// Failed calls to list or delete are retried without an event.

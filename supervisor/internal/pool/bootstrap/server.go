@@ -80,7 +80,7 @@ func (s Server) serveBinary(w http.ResponseWriter, r *http.Request, machine stri
 	}
 }
 
-// serveFailure records why a machine cannot join, and has the machine deleted.
+// serveFailure records why a machine cannot join, and has the machine deleted or kept for inspection.
 func (s Server) serveFailure(w http.ResponseWriter, r *http.Request, machine string) {
 	reason, err := io.ReadAll(io.LimitReader(r.Body, maxReason))
 	if err != nil {
@@ -90,7 +90,9 @@ func (s Server) serveFailure(w http.ResponseWriter, r *http.Request, machine str
 	ctx, cancel := context.WithTimeout(r.Context(), proposeTimeout)
 	defer cancel()
 	failure := state.DeleteMachine{Name: machine, Reason: "setup failed: " + excerpt.Line(string(reason)), Failed: true}
-	if err := s.Cluster.Propose(ctx, failure); err != nil {
+	c, _ := s.Cluster.Current()
+	m, _ := c.Machines.Get(machine)
+	if err := s.Cluster.Propose(ctx, m.KeepOr(failure)); err != nil {
 		s.Log.WarnContext(ctx, "cannot record a machine's failure", "machine", machine, "reason", failure.Reason, "err", err)
 		http.Error(w, "cannot record the failure", http.StatusServiceUnavailable)
 	}
