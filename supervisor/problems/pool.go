@@ -19,11 +19,18 @@ const (
 	stalePoolFailure = time.Hour
 	// stuckDrain exceeds the time after which the pool cancels its own drain or gives up a handover.
 	stuckDrain = 30 * time.Minute
+	// budgetGrace is how long the budget may allow no machine before that raises an alert.
+	budgetGrace = 10 * time.Minute
 )
 
 func (v View) hostPool() []Problem {
 	c, status := v.Cluster, v.Cluster.Pool
 	p := Problem{Key: PoolFailing, Severity: state.SeverityWarning, Subject: "pool"}
+	var budgetAt time.Time
+	if poolBelowMax(c) {
+		budgetAt = status.BudgetAt(*c.Spec.HostPool, c.Machines.Len(), v.Now)
+	}
+	overBudget := budgetAt.After(v.Now)
 	switch stuck := v.stuckMachine(); {
 	case status.Copied != "":
 		p.Summary = "the host pool creates and deletes no machines, because host " + status.Copied + " was restored or cloned"
@@ -35,6 +42,15 @@ func (v View) hostPool() []Problem {
 		p.Summary, p.Since = "machine "+stuck.Name+" has not finished draining, and is still billed", stuck.PhaseAt
 		p.Hint = "supervisord ps shows its instances; make room for them on other hosts, " +
 			"or stop them with supervisord hosts remove --force " + stuck.Name
+	case overBudget && budgetAt.After(status.Retry):
+		p.Summary = "the host pool cannot add a machine: its machines were deleted early, but are still paid for"
+		if status.Error != "" {
+			p.Summary, p.Since = p.Summary+": "+status.Error, status.ErrorSince
+		}
+		p.Hint = "supervisord events shows why they were deleted; fix the cause, and then run supervisord hosts rehearse, or wait " +
+			state.Brief(budgetAt.Sub(v.Now).Round(time.Second))
+		// A surplus machine is deleted shortly before its paid period ends.
+		p.minDuration = budgetGrace
 	case status.Error != "":
 		p.Summary, p.Since = "the host pool cannot add a machine: "+status.Error, status.ErrorSince
 		p.Hint = "fix the cause, and then run supervisord hosts rehearse"

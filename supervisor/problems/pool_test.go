@@ -44,6 +44,18 @@ func TestPoolFailing(t *testing.T) {
 	}
 }
 
+func TestPoolOverBudget(t *testing.T) {
+	v, tomorrow := pooled(), now.Add(20*time.Hour)
+	v.Cluster.Pool = state.PoolStatus{Paid: []time.Time{now.Add(40 * time.Minute)}, Spares: []time.Time{tomorrow}}
+	if all := problems.Find(v); len(all) != 0 {
+		t.Errorf("with a spare request left: got %+v", all)
+	}
+	v.Cluster.Pool.Spares = []time.Time{tomorrow, tomorrow}
+	if all := problems.Find(v); len(all) != 1 || !strings.Contains(all[0].Summary, "still paid for") || !strings.Contains(all[0].Hint, "40m") {
+		t.Errorf("got %+v", all)
+	}
+}
+
 func TestDrainThatDoesNotEnd(t *testing.T) {
 	for age, want := range map[time.Duration]bool{29 * time.Minute: false, 30 * time.Minute: true} {
 		v := healthy()

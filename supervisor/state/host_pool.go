@@ -2,10 +2,16 @@ package state
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/base32"
 	"fmt"
+	"path/filepath"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // HostPool is x-supervisor.host_pool, which adds and removes hosts with the load. Either Exec or
@@ -69,8 +75,17 @@ func (c Cluster) CheckPoolChange(next Spec) error {
 	if was == nil || next.HostPool == nil || was.SameProvider(*next.HostPool) {
 		return nil
 	}
+	sameProgram := len(was.Exec) > 0 && len(next.HostPool.Exec) > 0 && was.Exec[0] == next.HostPool.Exec[0]
 	for m := range c.Machines.Values() {
-		if !m.Ordered.IsZero() {
+		switch {
+		case m.Ordered.IsZero():
+		case sameProgram && c.Supports(stateformat.Billing):
+			// If the new arguments hide a machine, the pool notices that only for a host.
+			if !m.Created.IsZero() && (m.Phase == MachineRequested || m.Phase == MachineDeleting) {
+				return fmt.Errorf("the arguments of x-supervisor.host_pool.exec cannot change while machine %s is %s; "+
+					"try again once it has joined or is gone", m.Name, m.Phase)
+			}
+		default:
 			return fmt.Errorf("the provider of x-supervisor.host_pool cannot change while machine %s exists; "+
 				"remove the block first, and wait until supervisord hosts lists no machines", m.Name)
 		}
@@ -81,10 +96,18 @@ func (c Cluster) CheckPoolChange(next Spec) error {
 // followPool updates the pool's status after the active spec has replaced old.
 func (ch *change) followPool(old Spec) {
 	was, is := cmp.Or(old.HostPool, ch.PoolSpec().HostPool), ch.Spec.HostPool
+	if token := providerToken(ch.Spec); token != "" && token != providerToken(old) {
+		ch.Pool.TokenRevision = 0
+	}
 	if reflect.DeepEqual(old.HostPool, is) {
 		return
 	}
+	// Without hosts, every format counts as supported, even in the Raft log of an earlier version.
+	if old.HostPool == nil && ch.Pool.Revision == 0 && ch.Hosts.Len() > 0 && ch.Supports(stateformat.Billing) {
+		ch.Pool.ID = newPoolID(ch.index, ch.now)
+	}
 	ch.Pool.clearFailures()
+	ch.Pool.Spares = nil
 	if is == nil {
 		ch.Pool.Revision = old.Revision
 		if _, retained := ch.Releases.Get(ReleaseKey(old.Revision)); !retained {
@@ -95,6 +118,42 @@ func (ch *change) followPool(old Spec) {
 	ch.Pool.Revision = 0
 	if was != nil && !(was.SameProvider(*is) && slices.Equal(was.hetzner().ServerTypes, is.hetzner().ServerTypes)) {
 		ch.Pool.CPUs, ch.Pool.Memory, ch.Pool.Platform = 0, 0, ""
+	}
+}
+
+const poolIDLength = 6
+
+// newPoolID returns an ID that is equal on every host, and that differs between the clones of a cluster.
+func newPoolID(index uint64, now time.Time) string {
+	sum := sha256.Sum256(fmt.Append(nil, index, now.UnixNano()))
+	return strings.ToLower(base32.StdEncoding.EncodeToString(sum[:]))[:poolIDLength]
+}
+
+// providerToken returns the path and the stored content of a spec's provider token, or "" if it has none.
+func providerToken(s Spec) string {
+	if s.HostPool == nil || s.HostPool.Hetzner == nil {
+		return ""
+	}
+	path, in := filepath.Clean(s.HostPool.Hetzner.TokenFile), s.Inputs.orZero()
+	for _, f := range in.Files {
+		if filepath.Join(in.Dir, f.Name) == path {
+			return path + "\n" + string(f.Data)
+		}
+	}
+	return path
+}
+
+// installEarlier installs the spec of a rollback, and records where the provider token that it replaces
+// is. The earlier token may have been revoked, and machines are billed until they can be deleted.
+func (ch *change) installEarlier(s Spec) {
+	newest, was := ch.Pool.TokenRevision, ch.PoolSpec()
+	ch.install(s)
+	before, after := providerToken(was), providerToken(ch.PoolSpec())
+	if newest == 0 && before != "" && before != after {
+		newest = was.Revision
+	}
+	if ch.view == nil && ch.Supports(stateformat.Billing) {
+		ch.Pool.TokenRevision = newest
 	}
 }
 

@@ -49,8 +49,15 @@ type Machine struct {
 	Orphan bool `json:"orphan,omitempty"`
 	// Rehearsal means that the machine gets no instances, and is deleted once it has been checked.
 	Rehearsal bool `json:"rehearsal,omitempty"`
+
+	// The remaining fields require stateformat.Billing.
+
+	// Spare means that the machine was requested in excess of the budget.
+	Spare bool `json:"spare,omitempty"`
+	// Broken means that the machine is draining because it cannot run instances.
+	Broken bool `json:"broken,omitempty"`
 	// Checked is the last check that the machine has passed. Keep means that it remains after its
-	// rehearsal, until KeptUntil. These fields require stateformat.Billing.
+	// rehearsal, until KeptUntil.
 	Checked   MachineCheck `json:"checked,omitempty"`
 	Keep      bool         `json:"keep,omitempty"`
 	KeptUntil time.Time    `json:"kept_until,omitzero"`
@@ -91,7 +98,39 @@ type PoolStatus struct {
 	// Copied is a host whose state directory has appeared on other hardware. The original may still
 	// use the machines, so none is created or deleted until ReconcileBackups.
 	Copied string `json:"copied,omitempty"`
+
+	// The remaining fields require stateformat.Billing.
+
+	// ID tells this pool from that of a cluster which was cloned before either had a pool. It is empty
+	// if the pool is older than the format.
+	ID string `json:"id,omitempty"`
+	// Paid holds the end of the paid period of each deleted machine, and Spares holds the time at which each
+	// used spare request is available again. Both may include past times.
+	Paid   []time.Time `json:"paid,omitempty"`
+	Spares []time.Time `json:"spares,omitempty"`
+	// SizedAt is when CPUs and Memory were recorded, and SizeRepeats counts the machines before that with the same size.
+	SizedAt     time.Time `json:"sized_at,omitzero"`
+	SizeRepeats int       `json:"size_repeats,omitempty"`
+	// TokenRevision is the revision with the newest provider token, if a rollback has replaced that token.
+	TokenRevision uint64 `json:"token_revision,omitempty"`
 }
+
+// Owner returns the name under which the pool of a cluster marks its machines.
+func (p PoolStatus) Owner(cluster string) string {
+	if p.ID == "" {
+		return cluster
+	}
+	return cluster + "-" + p.ID
+}
+
+// Owns reports whether the pool of a cluster could have generated a machine name.
+func (p PoolStatus) Owns(cluster, name string) bool {
+	serial, ok := strings.CutPrefix(name, "pool-"+p.Owner(cluster)+"-")
+	// A time in milliseconds has eight digits in base 36, and nine after the year 2059.
+	return ok && (len(serial) == 8 || len(serial) == 9) && isBase36(serial)
+}
+
+func isBase36(s string) bool { return strings.Trim(s, "0123456789abcdefghijklmnopqrstuvwxyz") == "" }
 
 func (p *PoolStatus) clearFailures() {
 	p.Failures, p.JoinFailures, p.Error = 0, 0, ""
@@ -109,14 +148,17 @@ func (c Cluster) PermanentHosts() []Host {
 	return slices.DeleteFunc(slices.Collect(c.Hosts.Values()), func(h Host) bool { return c.InPool(h.Name) })
 }
 
-// MachinePrefix returns the prefix of the names of this cluster's machines.
-func (c Cluster) MachinePrefix() string { return "pool-" + c.ID + "-" }
+// MachinePrefix returns the prefix of the names of the current pool's machines.
+func (c Cluster) MachinePrefix() string { return "pool-" + c.Pool.Owner(c.ID) + "-" }
 
-// OwnsMachine reports whether this cluster could have generated a machine name.
+// OwnsMachine reports whether this cluster could have generated a machine name in any of its pools. The
+// machine may belong to a clone, so only PoolStatus.Owns justifies a deletion.
 func (c Cluster) OwnsMachine(name string) bool {
-	serial, ok := strings.CutPrefix(name, c.MachinePrefix())
-	// A time in milliseconds has eight digits in base 36, and nine after the year 2059.
-	return ok && (len(serial) == 8 || len(serial) == 9) && strings.Trim(serial, "0123456789abcdefghijklmnopqrstuvwxyz") == ""
+	id, _, _ := strings.Cut(strings.TrimPrefix(name, "pool-"+c.ID+"-"), "-")
+	if len(id) != poolIDLength || !isBase36(id) {
+		id = ""
+	}
+	return PoolStatus{ID: id}.Owns(c.ID, name)
 }
 
 // MayShareMachines reports whether there is evidence of another copy of the state. A machine that

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 const (
@@ -50,6 +51,10 @@ func (c Cluster) CanRequestMachine(now time.Time, rehearsal bool) error {
 	case !rehearsal && now.Before(c.Pool.Retry):
 		return refuse("the host pool retries in %s: %s", Brief(c.Pool.Retry.Sub(now)), c.Pool.Error)
 	}
+	if at := c.Pool.BudgetAt(*c.Spec.HostPool, c.Machines.Len(), now); at.After(now) && !rehearsal && c.Supports(stateformat.Billing) {
+		return refuse("deleted machines that are still paid for count toward the host pool's max of %d for another %s",
+			c.Spec.HostPool.Max, Brief(at.Sub(now).Round(time.Second)))
+	}
 	return nil
 }
 
@@ -64,6 +69,7 @@ func (cmd RequestMachine) apply(ch *change) error {
 		return refuse("machine %s already exists", name)
 	}
 	m := Machine{Name: name, Requested: ch.now, Rehearsal: cmd.Rehearsal, Keep: cmd.Rehearsal && cmd.Keep}
+	m.Spare = !m.Rehearsal && ch.spendSpare()
 	ch.advanceMachine(m, MachineRequested, EventMachineRequested, cmd.Reason)
 	return nil
 }
@@ -159,11 +165,22 @@ func (ch *change) confirmMachine(m Machine) Machine {
 type DrainMachine struct {
 	Name   string `json:"name"`
 	Reason string `json:"reason"`
+	// Broken means that the machine cannot run instances, so its deletion counts as a loss. It requires
+	// stateformat.Billing.
+	Broken bool `json:"broken,omitempty"`
+}
+
+func (cmd DrainMachine) format() int {
+	if cmd.Broken {
+		return stateformat.Billing
+	}
+	return stateformat.HostPool
 }
 
 func (cmd DrainMachine) apply(ch *change) error {
 	m, err := ch.machineIn(cmd.Name, MachineJoined)
 	if err == nil {
+		m.Broken = cmd.Broken
 		ch.advanceMachine(m, MachineDraining, EventMachineDraining, cmd.Reason)
 	}
 	return err
@@ -193,7 +210,7 @@ func (ch *change) resumeMachine(m Machine, reason string) error {
 	case ch.Spec.HostPool == nil:
 		return refuse("machine %s is being deleted because the compose file has no x-supervisor.host_pool", m.Name)
 	}
-	m.Manual = false
+	m.Manual, m.Broken = false, false
 	ch.advanceMachine(m, MachineJoined, EventMachineResumed, reason)
 	return nil
 }
@@ -241,7 +258,7 @@ func (cmd DeleteMachine) apply(ch *change) error {
 	}
 	if cmd.Failed {
 		ch.countMachineFailure(m, cmd.Reason)
-	} else if unusable {
+	} else if unusable || m.Broken {
 		ch.countMachineLoss(m, cmd.Reason)
 	}
 	for _, i := range ch.OnHost(m.Name) {
@@ -280,7 +297,10 @@ func (ch *change) countMachineFailure(m Machine, reason string) {
 // billed for a full period, so replacing them immediately would cost many times as much as max machines.
 func (ch *change) countMachineLoss(m Machine, reason string) {
 	p := &ch.Pool
-	if ch.billed(m, ch.now) <= 2*ch.now.Sub(m.Ordered) || m.Requested.Before(p.LostAt) {
+	age := ch.now.Sub(m.Ordered)
+	// A broken image needs the delay even if the provider bills by the second.
+	early := ch.billed(m, ch.now) > 2*age || m.Broken && age < joinRetry/2
+	if !early || m.Requested.Before(p.LostAt) {
 		return
 	}
 	if ch.now.Sub(p.LostAt) > lossMemory {
@@ -349,6 +369,7 @@ func (cmd ForgetMachine) apply(ch *change) error {
 func (ch *change) forgetMachine(m Machine, reason string) {
 	billed := ch.billed(m, ch.now)
 	ch.Pool.Billed += billed
+	ch.settleBudget(m, billed)
 	ch.Machines = ch.Machines.Delete(m.Name)
 	ch.event(Event{Kind: EventMachineDeleted, Host: m.Name, Duration: billed, Reason: reason})
 }
@@ -361,7 +382,7 @@ type RecordOrphan struct {
 func (cmd RecordOrphan) apply(ch *change) error {
 	_, isHost := ch.Hosts.Get(cmd.Name)
 	switch {
-	case !ch.OwnsMachine(cmd.Name) || ch.PoolSpec().HostPool == nil:
+	case !ch.Pool.Owns(ch.ID, cmd.Name) || ch.PoolSpec().HostPool == nil:
 		return refuse("machine %q does not belong to this cluster's host pool", cmd.Name)
 	case isHost || ch.InPool(cmd.Name):
 		return refuse("machine %s is not an orphan", cmd.Name)

@@ -9,7 +9,8 @@ import (
 // reservesName reports whether only a machine of the pool may join under a name. A cluster that
 // never had a pool reserves nothing, like the versions without pools.
 func (c Cluster) reservesName(name string) bool {
-	return c.OwnsMachine(name) && (c.Pool.Serial != 0 || c.PoolSpec().HostPool != nil)
+	owned := c.Pool.Owns(c.ID, name) || c.Pool.ID != "" && c.OwnsMachine(name)
+	return owned && (c.Pool.Serial != 0 || c.PoolSpec().HostPool != nil)
 }
 
 // checkPoolAdmission ties a machine's name and its token to each other.
@@ -34,6 +35,9 @@ func (c Cluster) checkPoolRegistration(cmd RegisterHost) error {
 	if cmd.Format < stateformat.HostPool && slices.ContainsFunc(c.RetainedSpecs(), hasPool) {
 		return refuse("host %s runs %s, which does not support host pools; upgrade it first", cmd.Name, cmd.Version)
 	}
+	if cmd.Format < stateformat.Billing && c.Pool.ID != "" {
+		return refuse("host %s runs %s, which does not support the host pool's machine names; upgrade it first", cmd.Name, cmd.Version)
+	}
 	for m := range c.Machines.Values() {
 		if m.Server == "" || m.Server != cmd.Server {
 			continue
@@ -56,6 +60,14 @@ func (ch *change) joinMachine(m Machine, h Host) {
 	h.Routes = ch.index
 	ch.Hosts = ch.Hosts.Put(h.Name, h)
 	m.Joined = ch.now
+	if p := &ch.Pool; ch.Supports(stateformat.Billing) {
+		if p.SizedAt, p.SizeRepeats = ch.now, p.SizeRepeats+1; !p.hasSizeOf(h) {
+			p.SizeRepeats = 0
+		}
+		if m.Rehearsal {
+			p.Spares = nil
+		}
+	}
 	ch.Pool.CPUs, ch.Pool.Memory, ch.Pool.Boot = h.CPUs, h.Memory, m.Joined.Sub(m.Ordered)
 	// A machine that was already booting must not end the delay after repeated losses.
 	if ch.Pool.Losses < maxJoinFailures || m.Requested.After(ch.Pool.LostAt) {
@@ -69,6 +81,11 @@ func (ch *change) joinMachine(m Machine, h Host) {
 		}
 		ch.advanceMachine(m, MachineDraining, EventMachineDraining, reason)
 	}
+}
+
+// hasSizeOf reports whether a host has the recorded size. The usable memory of one server type varies a little.
+func (p PoolStatus) hasSizeOf(h Host) bool {
+	return p.CPUs == h.CPUs && max(p.Memory-h.Memory, h.Memory-p.Memory) <= h.Memory/20
 }
 
 func (ch *change) dropMachineToken(name string) {

@@ -172,7 +172,7 @@ func TestMachineDenialsExpireWithCertificates(t *testing.T) {
 }
 
 func TestMachineFailuresBackOff(t *testing.T) {
-	l := newPoolLog(t)
+	l := newLargePoolLog(t)
 	for _, want := range []time.Duration{30 * time.Second, time.Minute, time.Hour} {
 		for _, name := range []string{l.order(), l.order()} {
 			l.accept(state.ConfirmMachine{Name: name}, state.DeleteMachine{Name: name, Failed: true}, state.ForgetMachine{Name: name})
@@ -218,7 +218,7 @@ func TestAutomaticRollbackToAnotherProviderPauses(t *testing.T) {
 }
 
 func TestMachinesThatAreLostEarlyBackOff(t *testing.T) {
-	l := newPoolLog(t)
+	l := newLargePoolLog(t)
 	lose := func(name string) {
 		l.accept(state.LoseHost{Name: name}, state.DeleteMachine{Name: name}, state.ForgetMachine{Name: name})
 	}

@@ -139,6 +139,6 @@ func commitPool(commit func(...state.Command), c *state.Cluster) {
 	commit(state.DeleteMachine{Name: name}, state.ForgetMachine{Name: name}, state.ClosePool{})
 	commit(state.RollBack{Revision: 2, To: 1, By: "root"}, state.RequestMachine{Rehearsal: true})
 	name, _, _ = c.Machines.First()
-	commit(state.DeleteMachine{Name: name, Reason: "no stock", Failed: true}, state.RecordOrphan{Name: "pool-c1-00000000"})
+	commit(state.DeleteMachine{Name: name, Reason: "no stock", Failed: true}, state.RecordOrphan{Name: c.MachinePrefix() + "00000000"})
 	commit(state.ReportPool{Error: "timeout"}, state.ClaimPool{Host: "a", Fingerprint: "1"}, state.ClaimPool{Host: "a", Fingerprint: "2"})
 }

@@ -12,7 +12,8 @@ import (
 
 // withStoredPreview returns a cluster whose preview pr-1 has a migration, and its data on host a. Host b has a format.
 func withStoredPreview(t *testing.T, format int) poolLog {
-	l, b := newPoolLog(t), poolRegistration("b", "b")
+	l, b := newOlderPoolLog(t), poolRegistration("b", "b")
+	l.accept(poolRegistration("a", "a"))
 	b.Format = format
 	s := sideSpec("pr-1", "1")
 	s.Services["pr-1.migrate"] = state.Service{Name: "pr-1.migrate", Project: "pr-1", Hash: "m", Replicas: 1, Job: &state.Job{}}

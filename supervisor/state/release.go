@@ -210,7 +210,8 @@ func (ch *change) keep(r Release) {
 		if ch.Releases.Len() <= maxReleases {
 			return
 		}
-		inUse := old.Revision == ch.Rollout.Good || old.Revision == ch.Spec.Revision || old.Revision == ch.Pool.Revision && ch.view == nil
+		inUse := old.Revision == ch.Rollout.Good || old.Revision == ch.Spec.Revision ||
+			ch.view == nil && (old.Revision == ch.Pool.Revision || old.Revision == ch.Pool.TokenRevision)
 		if !inUse && !ch.definesRunningJob(old.Revision) {
 			ch.Releases = ch.Releases.Delete(key)
 			ch.retire(old.Spec)

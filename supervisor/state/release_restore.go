@@ -57,7 +57,7 @@ func (cmd RollBack) restores(c Cluster, to Release) (all []Restore, err error) {
 // beginRollback replaces the active spec with that of a release.
 func (ch *change) beginRollback(cmd RollBack, to Release, restores []Restore) {
 	old, unmigrated := ch.Spec, len(restores) == 0 && ch.NeedsMigration(to)
-	ch.install(to.Spec)
+	ch.installEarlier(to.Spec)
 	if unmigrated && !cmd.Failed {
 		// The jobs change the data and may fail, so this is an ordinary release.
 		ch.beginRelease(old, Release{By: cmd.By})

@@ -160,6 +160,16 @@ func TestBetweenPastRevisions(t *testing.T) {
 	}
 }
 
+func TestNewArgumentsOfThePoolsProgramAreAnnounced(t *testing.T) {
+	c := state.New()
+	c.Spec.HostPool = &state.HostPool{Max: 1, Exec: []string{"pool", "small"}}
+	c.Machines = c.Machines.Put("m", state.Machine{Name: "m", Phase: state.MachineJoined})
+	got := PoolWarnings(c, state.Spec{HostPool: &state.HostPool{Max: 1, Exec: []string{"pool", "small,large"}}})
+	if len(got) != 1 || !strings.Contains(got[0], "must still list") || PoolWarnings(c, c.Spec) != nil {
+		t.Errorf("got the warnings %q", got)
+	}
+}
+
 func TestDeployAnnouncesMachines(t *testing.T) {
 	c := running(t)
 	spec := c.Spec

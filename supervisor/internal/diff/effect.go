@@ -107,8 +107,8 @@ func predict(c state.Cluster, spec state.Spec, cmd state.Command) (Diff, error) 
 	return d, nil
 }
 
-// PoolWarnings announces the machines that the change to a spec orders or deletes.
-func PoolWarnings(c state.Cluster, next state.Spec) []string {
+// PoolWarnings announces the machines that the change to a spec orders or deletes, or may lose track of.
+func PoolWarnings(c state.Cluster, next state.Spec) (warnings []string) {
 	was, now := cmp.Or(c.Spec.HostPool, &state.HostPool{}), cmp.Or(next.HostPool, &state.HostPool{})
 	machines := 0
 	for m := range c.Machines.Values() {
@@ -116,13 +116,16 @@ func PoolWarnings(c state.Cluster, next state.Spec) []string {
 			machines++
 		}
 	}
+	if machines > 0 && len(was.Exec) > 0 && len(now.Exec) > 0 && !was.SameProvider(*now) {
+		warnings = []string{"x-supervisor.host_pool: with its new arguments, exec must still list and delete the existing machines"}
+	}
 	switch {
 	case now.Max < min(was.Max, machines):
-		return []string{fmt.Sprintf("x-supervisor.host_pool: machines will be drained and deleted (%d to %d)", machines, now.Max)}
+		return append(warnings, fmt.Sprintf("x-supervisor.host_pool: machines will be drained and deleted (%d to %d)", machines, now.Max))
 	case now.Min > max(was.Min, machines):
-		return []string{fmt.Sprintf("x-supervisor.host_pool: machines will be created and billed (%d to %d)", machines, now.Min)}
+		return append(warnings, fmt.Sprintf("x-supervisor.host_pool: machines will be created and billed (%d to %d)", machines, now.Min))
 	}
-	return nil
+	return warnings
 }
 
 // count sets the effect of the step from c to next on a service's instances.

@@ -1,0 +1,72 @@
+package state
+
+import (
+	"slices"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
+)
+
+// The budget limits the bill under any fault. A provider charges for a full period however early a
+// machine is deleted, so a deleted machine counts toward max until its paid period ends. A few spare
+// requests may exceed the budget, so that a single loss does not cost the capacity for a full period.
+const (
+	// A pool has as many spare requests as its max, and at least minSpares.
+	minSpares = 2
+	// sparePeriods is the number of billing periods after which a spare request is available again.
+	sparePeriods = 24
+)
+
+// BudgetAt returns the earliest time from now on at which the budget allows a pool with the given number
+// of machines, which is below its max, to request another.
+func (p PoolStatus) BudgetAt(pool HostPool, machines int, now time.Time) time.Time {
+	at, spares := p.slotAt(pool, machines, now), laterThan(p.Spares, now)
+	if missing := len(spares) - max(minSpares, pool.Max); missing < 0 {
+		return now
+	} else if spares[missing].Before(at) {
+		return spares[missing]
+	}
+	return at
+}
+
+// slotAt is BudgetAt without the spare requests.
+func (p PoolStatus) slotAt(pool HostPool, machines int, now time.Time) time.Time {
+	paid := laterThan(p.Paid, now)
+	if excess := min(machines-pool.Max, -1) + len(paid); excess >= 0 {
+		return paid[excess]
+	}
+	return now
+}
+
+// laterThan returns a sorted copy of the times after now, or nil.
+func laterThan(times []time.Time, now time.Time) (later []time.Time) {
+	for _, at := range times {
+		if at.After(now) {
+			later = append(later, at)
+		}
+	}
+	slices.SortFunc(later, time.Time.Compare)
+	return later
+}
+
+// spendSpare uses up a spare request if a new machine exceeds the budget, and reports whether it does.
+func (ch *change) spendSpare() bool {
+	p, pool := &ch.Pool, *ch.Spec.HostPool
+	if !ch.Supports(stateformat.Billing) || !p.slotAt(pool, ch.Machines.Len(), ch.now).After(ch.now) {
+		return false
+	}
+	p.Spares = append(laterThan(p.Spares, ch.now), ch.now.Add(sparePeriods*pool.Billing))
+	return true
+}
+
+// settleBudget records the paid period of a machine that is gone, or returns its spare request if it cost nothing.
+func (ch *change) settleBudget(m Machine, billed time.Duration) {
+	p := &ch.Pool
+	switch {
+	case !ch.Supports(stateformat.Billing), m.Rehearsal:
+	case billed > 0:
+		p.Paid = laterThan(append(slices.Clip(p.Paid), m.Ordered.Add(billed)), ch.now)
+	case m.Spare && len(p.Spares) > 0:
+		p.Spares = laterThan(p.Spares[:len(p.Spares)-1], ch.now)
+	}
+}
