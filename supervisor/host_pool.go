@@ -37,9 +37,9 @@ func (n *Node) probePoolHost(ctx context.Context, h state.Host) (ahead bool, err
 }
 
 // openProvider implements pool.Manager.Open.
-func (s *Supervisor) openProvider(spec state.Spec, cluster string) (pool.Provider, error) {
+func (s *Supervisor) openProvider(spec state.Spec, owner string) (pool.Provider, error) {
 	if spec.HostPool.Hetzner != nil {
-		return hetzner.Open(spec, cluster)
+		return hetzner.Open(spec, owner)
 	}
 	return program.Provider{Command: spec.HostPool.Exec, Log: s.options.Log.With("part", "pool")}, nil
 }

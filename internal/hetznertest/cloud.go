@@ -1,6 +1,6 @@
 // Package hetznertest is a mock of the parts of the Hetzner Cloud API that a host pool uses. It
 // enforces the documented rules for tokens, the rate limit, paging, names, labels, user data,
-// locks and deletion protection. It shares no code with the client.
+// locks and deletion protection, and it keeps the bill. It shares no code with the client.
 package hetznertest
 
 import (
@@ -14,19 +14,22 @@ import (
 	"time"
 )
 
-// Token is the only valid API token.
+// Token is the valid API token, unless Cloud.Token is set.
 const Token = "mock0token1mock2token3mock4token5mock6token7mock8token9mock0toke"
 
-// The project has the network "private" in the zone eu-central, the firewall "web" and the SSH key "admin".
+// The project has the network "private" in the zone eu-central, the firewall "web", the SSH key "admin" and a snapshot.
 const (
 	NetworkID  = 11
 	FirewallID = 12
 	SSHKeyID   = 13
+	SnapshotID = 14
 )
 
 // Cloud is an http.Handler for one project, with the API under /v1. The zero value is ready to use.
 // Its fields must not be changed during a request.
 type Cloud struct {
+	// Token replaces the valid token if it is set.
+	Token string
 	// ActionTime is the duration of every action.
 	ActionTime time.Duration
 	// NetworkRange is the range of the network's addresses. The default is 10.0.0.0/16.
@@ -39,12 +42,18 @@ type Cloud struct {
 	ReadOnly bool
 	// FailAction is a command, such as create_server, whose next action fails.
 	FailAction string
+	// BrokenAction is a command whose actions always fail.
+	BrokenAction string
+	// ListLag is the age at which a server appears in lists by label. Hetzner has no such lag, but EC2 does.
+	ListLag time.Duration
 	// OnCreate and OnDelete are called after a request is accepted and before its response is sent.
 	// They may be nil.
 	OnCreate, OnDelete func(Server)
 
 	mu      sync.Mutex
 	servers []*Server
+	// deleted holds the servers that are gone.
+	deleted []*Server
 	lastID  int
 	actions []action
 	// recovered is when the full rate limit is available again. Each request adds a second.
@@ -94,14 +103,13 @@ func (c *Cloud) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (c *Cloud) respond(header http.Header, r *http.Request) response {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.removeDeleted()
 	switch {
 	case !c.allow(header):
 		return failure(http.StatusTooManyRequests, "rate_limit_exceeded", "too many requests")
-	case r.Header.Get("Authorization") != "Bearer "+Token:
+	case r.Header.Get("Authorization") != "Bearer "+cmp.Or(c.Token, Token):
 		return failure(http.StatusUnauthorized, "unauthorized", "unknown token")
 	case c.ReadOnly && r.Method != http.MethodGet:
-		return failure(http.StatusForbidden, "token_readonly", "the token is read-only")
+		return failure(http.StatusForbidden, "forbidden", "the token is read-only")
 	}
 	kind, id, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/v1/"), "/")
 	switch r.Method + " " + kind {
@@ -189,8 +197,9 @@ type action struct {
 
 // start starts an action, which locks the server.
 func (c *Cloud) start(command string, s *Server) action {
-	a := action{id: len(c.actions) + 1, command: command, end: time.Now().Add(c.ActionTime), fails: command == c.FailAction}
-	if a.fails {
+	a := action{id: len(c.actions) + 1, command: command, end: time.Now().Add(c.ActionTime)}
+	a.fails = command == c.FailAction || command == c.BrokenAction
+	if command == c.FailAction {
 		c.FailAction = ""
 	}
 	c.actions, s.last = append(c.actions, a), a

@@ -1,12 +1,14 @@
 package hetznertest
 
 import (
+	"cmp"
 	"encoding/json"
 	"net/http"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // Order is a request to create a server.
@@ -35,6 +37,9 @@ type Server struct {
 
 	id   int
 	last action
+	// created and ended bound the time that is billed, unless the creation has failed. ended is zero until the deletion.
+	created, ended time.Time
+	unbilled       bool
 }
 
 // Add adds a running server.
@@ -46,7 +51,7 @@ func (c *Cloud) Add(s Server) {
 
 func (c *Cloud) add(s *Server) {
 	c.lastID++
-	s.id = c.lastID
+	s.id, s.created = c.lastID, time.Now()
 	c.servers = append(c.servers, s)
 }
 
@@ -54,7 +59,6 @@ func (c *Cloud) add(s *Server) {
 func (c *Cloud) Servers() []Server {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.removeDeleted()
 	var all []Server
 	for _, s := range c.servers {
 		all = append(all, *s)
@@ -62,21 +66,40 @@ func (c *Cloud) Servers() []Server {
 	return all
 }
 
-func (c *Cloud) removeDeleted() {
-	c.servers = slices.DeleteFunc(c.servers, func(s *Server) bool { return s.deleting() && !s.last.running() })
+// BilledHours returns the hours that Hetzner would charge so far. A server whose creation has finished costs
+// every started hour until its deletion, even if it is off.
+func (c *Cloud) BilledHours() (hours int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, s := range slices.Concat(c.deleted, c.servers) {
+		if age := cmp.Or(s.ended, time.Now()).Sub(s.created); !s.unbilled {
+			hours += max(1, int((age+time.Hour-1)/time.Hour))
+		}
+	}
+	return hours
 }
 
-func (s *Server) deleting() bool { return s.last.command == "delete_server" && !s.last.fails }
+// Remove deletes a server as another client of the project would.
+func (c *Cloud) Remove(name string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if at := slices.IndexFunc(c.servers, func(s *Server) bool { return s.Name == name }); at >= 0 {
+		c.remove(at)
+	}
+}
+
+func (c *Cloud) remove(at int) {
+	c.servers[at].ended = time.Now()
+	c.deleted = append(c.deleted, c.servers[at])
+	c.servers = slices.Delete(c.servers, at, at+1)
+}
 
 func (s *Server) json() object {
 	status := "running"
-	switch {
-	case s.deleting():
-		status = "deleting"
-	case s.last.running():
+	if s.last.running() {
 		status = "initializing"
 	}
-	return object{"id": s.id, "name": s.Name, "status": status, "labels": s.Labels}
+	return object{"id": s.id, "name": s.Name, "status": status, "labels": s.Labels, "created": s.created.UTC().Format(time.RFC3339)}
 }
 
 // list supports only label selectors of the form KEY=VALUE.
@@ -87,7 +110,7 @@ func (c *Cloud) list(r *http.Request) response {
 	}
 	var found []object
 	for _, s := range c.servers {
-		if matchesName(r, s.Name) && s.Labels[key] == value {
+		if matchesName(r, s.Name) && s.Labels[key] == value && (key == "" || time.Since(s.created) >= c.ListLag) {
 			found = append(found, s.json())
 		}
 	}
@@ -115,6 +138,7 @@ func (c *Cloud) create(r *http.Request) response {
 	}
 	c.add(s)
 	first := c.start("create_server", s).json()
+	s.unbilled = s.last.fails
 	next := []object{c.start("start_server", s).json()}
 	for range s.Networks {
 		next = append(next, c.start("attach_to_network", s).json())
@@ -149,7 +173,7 @@ func (o Order) invalidField() string {
 		return "server_type"
 	case !slices.Contains([]string{"fsn1", "nbg1", "hel1", "sin"}, o.Location):
 		return "location"
-	case !slices.Contains([]string{"debian-12", "debian-13", "ubuntu-24.04"}, o.Image):
+	case !slices.Contains([]string{"debian-12", "debian-13", "ubuntu-24.04", strconv.Itoa(SnapshotID)}, o.Image):
 		return "image"
 	case len(o.UserData) > 32<<10:
 		return "user_data"
@@ -176,5 +200,9 @@ func (c *Cloud) delete(id string) response {
 		return failure(http.StatusLocked, "locked", "another action is running")
 	}
 	body := object{"action": c.start("delete_server", s).json()}
+	// A server disappears when its deletion starts.
+	if !s.last.fails {
+		c.remove(at)
+	}
 	return response{body: body, notify: c.OnDelete, server: *s}
 }

@@ -32,7 +32,8 @@ type Manager struct {
 	// Log never forwards proposals, so a commit proves that this host still leads.
 	Log Log
 	// Open returns the provider of a revision's pool. It is called before each call to the provider.
-	Open func(spec state.Spec, cluster string) (Provider, error)
+	// owner is the result of state.PoolStatus.Owner.
+	Open func(spec state.Spec, owner string) (Provider, error)
 	// UserData returns the script that makes a new machine join.
 	UserData func(c state.Cluster, name string, token pki.Token) ([]byte, error)
 	// HandOver saves the logs and images of a drained host. It can be repeated.
@@ -86,7 +87,7 @@ func (m Manager) Lead(ctx context.Context) error {
 }
 
 // runTerm manages the machines for as long as the results of its calls stay valid: until the
-// provider changes or the cluster time is corrected.
+// pool or its provider changes, or the cluster time is corrected.
 func (m Manager) runTerm(ctx context.Context, first state.Cluster) {
 	t := &term{Manager: m, results: make(chan func()), machines: map[string]*progress{}}
 	ctx, cancel := context.WithCancel(ctx)
@@ -95,7 +96,7 @@ func (m Manager) runTerm(ctx context.Context, first state.Cluster) {
 	for ctx.Err() == nil {
 		c, changed := m.Cluster.Current()
 		p := c.PoolSpec().HostPool
-		if p == nil || !p.SameProvider(*first.PoolSpec().HostPool) || c.Corrections != first.Corrections {
+		if p == nil || !p.SameProvider(*first.PoolSpec().HostPool) || c.Pool.ID != first.Pool.ID || c.Corrections != first.Corrections {
 			return
 		}
 		if err := t.step(ctx, c); err != nil && ctx.Err() == nil {

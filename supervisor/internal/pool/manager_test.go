@@ -18,8 +18,6 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-const orphan = "pool-tested-00000000"
-
 // fixture is a leader with a pool of up to two machines, and its provider.
 type fixture struct {
 	*replicatest.Cluster
@@ -108,6 +106,8 @@ func (f *fixture) List(context.Context) (names []string, err error) {
 func (f *fixture) fail(verb string)   { f.locked(func() { f.failing = verb }) }
 func (f *fixture) appear(name string) { f.locked(func() { f.exists[name] = true }) }
 func (f *fixture) vanish(name string) { f.locked(func() { delete(f.exists, name) }) }
+
+func (f *fixture) orphan() string { return f.state().MachinePrefix() + "00000000" }
 
 func (f *fixture) state() state.Cluster {
 	synctest.Wait()
@@ -240,7 +240,7 @@ func TestLostHostsAreDeleted(t *testing.T) {
 
 func TestOrphansNeedTwoListsAndCountTowardMax(t *testing.T) {
 	withFixture(t, func(f *fixture) {
-		f.appear(orphan)
+		f.appear(f.orphan())
 		f.appear("pool-another-00000000")
 		f.elect("original")
 		f.fail("list")
@@ -283,7 +283,7 @@ func TestCloneDeletesNothingUntilReconciled(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		f.Must(f.t, state.LoseHost{Name: f.join(f.request(false))})
 		f.elect("clone")
-		f.appear(orphan)
+		f.appear(f.orphan())
 		f.expect(20*time.Minute, "joined", 2)
 		f.Must(f.t, state.ReconcileBackups{By: "root"})
 		f.expect(time.Minute, "", 0)
@@ -307,6 +307,18 @@ func TestRemovedPoolDeletesItsMachines(t *testing.T) {
 		if f.state().PoolSpec().HostPool != nil {
 			f.t.Error("the pool is not closed")
 		}
+	})
+}
+
+func TestRemovedPoolWaitsForItsMachineToBeListed(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		name := f.request(false)
+		f.vanish(name)
+		time.Sleep(6 * time.Second)
+		f.Must(f.t, state.SetSpec{Spec: state.Spec{Hash: "2"}, Base: 1})
+		f.expect(15*time.Second, "deleting", 0)
+		f.appear(name)
+		f.expect(15*time.Second, "", 0)
 	})
 }
 

@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,8 +16,8 @@ import (
 const (
 	// interruptedWait is how long a machine that an earlier term ordered may take to be listed.
 	interruptedWait = 15 * time.Second
-	// lateCreate is how long a machine whose creation failed still counts toward max, because the
-	// provider may yet complete the order.
+	// lateCreate is how long a machine that no list has shown still counts toward max, because the
+	// provider may yet complete the order or list the machine.
 	lateCreate = 2 * time.Minute
 	// handOverLimit is how long a failing handover delays the deletion of a drained machine.
 	handOverLimit = 10 * time.Minute
@@ -35,6 +36,8 @@ type progress struct {
 	// handOver belongs to the drain that started at drainAt. Its first attempt was at drainedAt.
 	handOver           call
 	drainAt, drainedAt time.Time
+	// seen reports whether a list has shown the machine after its creation.
+	seen bool
 	// unprepared is the reason that the machine cannot be ordered.
 	unprepared error
 	presence   presence
@@ -67,7 +70,8 @@ func (t *term) track(ctx context.Context) {
 func (t *term) advance(ctx context.Context, m state.Machine) state.Command {
 	p := t.machines[m.Name]
 	// During Create, a provider may list an attempt that it then abandons.
-	if m.Created.IsZero() && !p.create.running && (p.create.succeeded() || t.isListed(m.Name) && t.listedSince(p.create.ended)) {
+	p.seen = p.seen || !p.create.running && t.isListed(m.Name) && t.listedSince(p.create.ended)
+	if m.Created.IsZero() && (p.seen || p.create.succeeded() || errors.Is(p.create.err, ErrUnusable)) {
 		return state.ConfirmMachine{Name: m.Name}
 	}
 	if m.Rehearsal && m.Phase != state.MachineDeleting {
@@ -141,6 +145,8 @@ func (t *term) awaitJoin(m state.Machine, p *progress) state.Command {
 		return fail(errors.New("it was not ordered because the provider may already have max machines"))
 	case !ordered:
 		return nil
+	case errors.Is(p.create.err, ErrUnusable):
+		return fail(p.create.err)
 	case !t.now.Before(m.JoinBy):
 		late := errSilent(t.c, m)
 		if p.create.err != nil {
@@ -228,17 +234,10 @@ func (t *term) delete(ctx context.Context, m state.Machine, p *progress) state.C
 	} else if p.delete.attempts >= giveUpAfter && t.isListed(m.Name) {
 		t.problem = fmt.Errorf("the provider still lists machine %s after deleting it", m.Name)
 	}
-	if p.create.running || p.delete.succeeded() && !t.listedSince(p.delete.ended) {
+	if p.create.running || t.awaitsListing(m, p) || p.delete.succeeded() && !t.listedSince(p.delete.ended) {
 		return nil
 	}
 	if p.delete.succeeded() && !t.isListed(m.Name) {
-		givenUp := m.PhaseAt
-		if p.create.ended.After(givenUp) {
-			givenUp = p.create.ended
-		}
-		if m.Created.IsZero() && !t.listedSince(givenUp.Add(lateCreate)) {
-			return nil
-		}
 		return state.ForgetMachine{Name: m.Name}
 	}
 	if p.delete.due(t.now) {
@@ -246,4 +245,24 @@ func (t *term) delete(ctx context.Context, m state.Machine, p *progress) state.C
 		t.start(ctx, &p.delete, "delete "+m.Name, remove, nil)
 	}
 	return nil
+}
+
+// awaitsListing reports whether a machine that no list has shown may still appear, and schedules the lists that would show it.
+// Lists that keep failing do not delay the deletion.
+func (t *term) awaitsListing(m state.Machine, p *progress) bool {
+	by := later(cmp.Or(m.Created, m.PhaseAt), p.create.ended).Add(lateCreate)
+	if p.seen || t.listedSince(by) || t.list.attempts >= giveUpAfter {
+		return false
+	}
+	if t.listedSince(later(m.PhaseAt, p.create.ended)) {
+		t.listedSince(t.listedAt.Add(orphanRecheck))
+	}
+	return true
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
 }

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
@@ -41,6 +42,8 @@ type term struct {
 	// results carries the functions that record the results of calls.
 	results  chan func()
 	machines map[string]*progress
+	// revoked is the last revision whose token the provider has rejected. Calls use it concurrently.
+	revoked atomic.Uint64
 
 	list call
 	// listed maps the cluster's names in the last successful list, which started at listedAt, to the
@@ -100,16 +103,46 @@ func (t *term) start(ctx context.Context, k *call, what string, run func(context
 	})
 }
 
-// withProvider binds f to the provider of the current step.
+// withProvider binds f to the provider of the current step. If a rollback has restored a token that the provider
+// rejects, f gets the newer token. The restored token comes first, because the rollback may have undone a wrong one.
 func (t *term) withProvider(f func(context.Context, Provider) error) func(context.Context) error {
-	spec, cluster := t.c.PoolSpec(), t.c.ID
-	return func(ctx context.Context) error {
-		p, err := t.Open(spec, cluster)
+	spec, owner := t.c.PoolSpec(), t.c.Pool.Owner(t.c.ID)
+	newer, hasNewer := withNewestToken(t.c)
+	with := func(ctx context.Context, spec state.Spec) error {
+		p, err := t.Open(spec, owner)
 		if err != nil {
 			return err
 		}
 		return f(ctx, p)
 	}
+	return func(ctx context.Context) error {
+		if !hasNewer || t.revoked.Load() != spec.Revision {
+			if err := with(ctx, spec); !hasNewer || !errors.Is(err, ErrUnauthorized) {
+				return err
+			}
+			t.revoked.Store(spec.Revision)
+			t.Logger.WarnContext(ctx, "the provider rejects the token that a rollback restored, using the newer token; deploy it again")
+		}
+		err := with(ctx, newer)
+		if errors.Is(err, ErrUnauthorized) {
+			t.revoked.Store(0)
+		}
+		return err
+	}
+}
+
+// withNewestToken returns the pool's settings with the token that a rollback has replaced, if there is one for the same API.
+func withNewestToken(c state.Cluster) (spec state.Spec, ok bool) {
+	spec = c.PoolSpec()
+	r, _ := c.Releases.Get(state.ReleaseKey(c.Pool.TokenRevision))
+	newest := r.Spec.HostPool
+	if newest == nil || newest.Hetzner == nil || spec.HostPool.Hetzner == nil || !newest.SameProvider(*spec.HostPool) {
+		return spec, false
+	}
+	pool, hetzner := *spec.HostPool, *spec.HostPool.Hetzner
+	hetzner.TokenFile, pool.Hetzner = newest.Hetzner.TokenFile, &hetzner
+	spec.HostPool, spec.Inputs = &pool, r.Spec.Inputs
+	return spec, true
 }
 
 // step starts the calls that are due, and commits what has become known. It returns only errors
@@ -214,7 +247,7 @@ func (t *term) startList(ctx context.Context) {
 		listed := map[string]time.Time{}
 		for _, name := range names {
 			_, isHost := t.c.Hosts.Get(name)
-			if t.c.InPool(name) || t.c.OwnsMachine(name) && !isHost {
+			if t.c.InPool(name) || t.c.Pool.Owns(t.c.ID, name) && !isHost {
 				listed[name] = cmp.Or(t.listed[name], started)
 			}
 		}

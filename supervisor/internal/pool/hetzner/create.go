@@ -8,11 +8,17 @@ import (
 	"strings"
 
 	"github.com/hetznercloud/hcloud-go/v2/hcloud"
+
+	"github.com/supervisord/supervisord/supervisor/internal/pool"
 )
 
 // Create creates a server and waits until it has started. It tries each server type in every
 // location before the next type. If the cluster already has the server, Create changes nothing.
 func (p *Provider) Create(ctx context.Context, name string, userData []byte) error {
+	return markUnauthorized(p.create(ctx, name, userData))
+}
+
+func (p *Provider) create(ctx context.Context, name string, userData []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if exists, err := p.exists(ctx, name); exists || err != nil {
@@ -61,15 +67,25 @@ func (p *Provider) place(ctx context.Context, order hcloud.ServerCreateOpts) (tr
 	if err != nil {
 		return dependsOnCombination(err), err
 	}
-	err = p.api.Action.WaitFor(ctx, append(result.NextActions, result.Action)...)
-	if _, failed := errors.AsType[hcloud.ActionError](err); !failed {
+	if err = p.api.Action.WaitFor(ctx, result.Action); actionFailed(err) {
+		// Hetzner does not bill a server whose creation has failed.
+		if deleteErr := p.Delete(ctx, order.Name); deleteErr != nil {
+			return false, fmt.Errorf("%w; %w", err, deleteErr)
+		}
+		return true, err
+	} else if err != nil {
 		return false, err
 	}
-	// A server that did not start or has no private network is billed, and can never join.
-	if deleteErr := p.Delete(ctx, order.Name); deleteErr != nil {
-		return false, fmt.Errorf("%w; %w", err, deleteErr)
+	if err = p.api.Action.WaitFor(ctx, result.NextActions...); actionFailed(err) {
+		// The server is billed even though it did not start or has no private network.
+		err = fmt.Errorf("%w: %w", pool.ErrUnusable, err)
 	}
-	return true, err
+	return false, err
+}
+
+func actionFailed(err error) bool {
+	_, failed := errors.AsType[hcloud.ActionError](err)
+	return failed
 }
 
 // dependsOnCombination reports whether the server type or the location can be the cause of an error.

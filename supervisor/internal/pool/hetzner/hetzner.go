@@ -15,11 +15,12 @@ import (
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/internal/textfile"
+	"github.com/supervisord/supervisord/supervisor/internal/pool"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 const (
-	// ownerLabel marks the servers that a cluster has created. Its value is the cluster's ID.
+	// ownerLabel marks the servers that a pool has created. Its value is the result of state.PoolStatus.Owner.
 	ownerLabel = "supervisord-cluster"
 	// callTimeout is the timeout for a method of Provider, including retries.
 	callTimeout    = 5 * time.Minute
@@ -108,7 +109,7 @@ func (p *Provider) List(ctx context.Context) ([]string, error) {
 		Sort: []string{"id:asc"},
 	})
 	if err != nil {
-		return nil, fmt.Errorf("list the servers at Hetzner: %w", err)
+		return nil, fmt.Errorf("list the servers at Hetzner: %w", markUnauthorized(err))
 	}
 	var names []string
 	for _, s := range servers {
@@ -119,6 +120,18 @@ func (p *Provider) List(ctx context.Context) ([]string, error) {
 
 // Delete deletes a server and waits until it is gone. It rejects a server without the cluster's label.
 func (p *Provider) Delete(ctx context.Context, name string) error {
+	return markUnauthorized(p.delete(ctx, name))
+}
+
+// markUnauthorized wraps pool.ErrUnauthorized around the error for an unknown or revoked token.
+func markUnauthorized(err error) error {
+	if hcloud.IsError(err, hcloud.ErrorCodeUnauthorized) {
+		return fmt.Errorf("%w: %w", pool.ErrUnauthorized, err)
+	}
+	return err
+}
+
+func (p *Provider) delete(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	for polls := 0; ; polls++ {

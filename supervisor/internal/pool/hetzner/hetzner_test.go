@@ -2,6 +2,7 @@ package hetzner
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -16,6 +17,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/supervisord/supervisord/internal/hetznertest"
+	"github.com/supervisord/supervisord/supervisor/internal/pool"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -119,16 +121,38 @@ func TestCreateFallsBack(t *testing.T) {
 		"type retired":       {func(r *rig) { r.provider.config.ServerTypes[0] = "cx11" }, "cpx32 fsn1"},
 		"other network zone": {func(r *rig) { r.provider.config.Locations[0] = "sin" }, "cx33 nbg1"},
 		"creation fails":     {func(r *rig) { r.cloud.FailAction = "create_server" }, "cx33 nbg1"},
-		"network fails":      {func(r *rig) { r.cloud.FailAction = "attach_to_network" }, "cx33 nbg1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withRig(t, func(r *rig) {
 				c.prepare(r)
 				r.want(r.create("m1"), "")
 				r.wantServers(c.want)
+				if hours := r.cloud.BilledHours(); hours != 1 {
+					r.Errorf("%d hours are billed", hours)
+				}
 			})
 		})
 	}
+}
+
+func TestCreateTriesNothingElseOnceAServerIsBilled(t *testing.T) {
+	for _, action := range []string{"start_server", "attach_to_network"} {
+		withRig(t, func(r *rig) {
+			r.cloud.BrokenAction = action
+			if err := r.create("m1"); !errors.Is(err, pool.ErrUnusable) || r.cloud.BilledHours() != 1 {
+				r.Errorf("%s: got %v and %d billed hours", action, err, r.cloud.BilledHours())
+			}
+			r.wantServers("cx33 fsn1")
+		})
+	}
+}
+
+func TestCreateAcceptsASnapshotID(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.provider.config.Image = fmt.Sprint(hetznertest.SnapshotID)
+		r.want(r.create("m1"), "")
+		r.wantServers("cx33 fsn1")
+	})
 }
 
 func TestCreateNamesTheCause(t *testing.T) {
@@ -184,7 +208,7 @@ func TestDeleteFailsIfTheServerRemains(t *testing.T) {
 		r.want(r.delete("m2"), "protected")
 		r.cloud.ActionTime = time.Hour
 		r.want(r.delete("m1"), "deadline exceeded")
-		r.want(r.create("m1"), "is being deleted")
+		r.wantServers(" ")
 	})
 }
 
