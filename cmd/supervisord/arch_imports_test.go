@@ -29,7 +29,7 @@ func mayImport() map[string][]string {
 		"supervisor/compose/values":  nil,
 		// The replicated state holds policies and sites as values.
 		"supervisor/state":         {"autoscale", "backup", "internal/ctxtime", "lbconfig"},
-		"supervisor/plan":          {"supervisor/internal/containers/depends", "supervisor/internal/containers/hooks", "supervisor/internal/ingress/allowance", "supervisor/internal/maintenance/absence", "supervisor/internal/storage/footprint", "autoscale", "backup", "lbconfig/accesslog", "supervisor/capacity", "supervisor/state"},
+		"supervisor/plan":          {"supervisor/plan/internal/pool", "supervisor/internal/containers/depends", "supervisor/internal/containers/hooks", "supervisor/internal/ingress/allowance", "supervisor/internal/maintenance/absence", "supervisor/internal/storage/footprint", "autoscale", "backup", "lbconfig/accesslog", "supervisor/capacity", "supervisor/state"},
 		"supervisor/capacity":      {"autoscale"},
 		"supervisor/history":       {"internal/diskspace", "autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/ingress/served", "supervisor/state"},
 		"supervisor/forecast":      {"autoscale", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/ingress/served", "supervisor/state"},
@@ -90,7 +90,7 @@ func mayImport() map[string][]string {
 		"supervisor/internal/ingress/dnszone": {"internal/textfile", "backup/sink", "supervisor/state"},
 		"supervisor/internal/pool":            {"internal/ctxtime", "internal/excerpt", "raftstore/pki", "supervisor/state", "supervisor/tick"},
 		"supervisor/internal/hook":            {"internal/excerpt"},
-		"supervisor/internal/pool/hetzner":    {"internal/ctxtime", "internal/textfile", "supervisor/state"},
+		"supervisor/internal/pool/hetzner":    {"internal/ctxtime", "internal/textfile", "supervisor/internal/pool", "supervisor/state"},
 		"supervisor/internal/pool/program":    {"supervisor/internal/hook", "supervisor/internal/redact"},
 		"supervisor/internal/ingress/publish": {"internal/ctxtime", "internal/excerpt", "supervisor/internal/ingress/dnszone", "supervisor/internal/hook", "supervisor/problems", "supervisor/state", "supervisor/tick"},
 
@@ -150,6 +150,7 @@ func mayImport() map[string][]string {
 
 		"supervisor/internal/pool/checks": {"internal/ctxtime", "supervisor/peer", "supervisor/plan", "supervisor/state"},
 
+		"supervisor/plan/internal/pool":      {"internal/ctxtime", "supervisor/state"},
 		"supervisor/internal/pool/bootstrap": {"internal/excerpt", "raftstore/pki", "raftstore/wire", "supervisor/state"},
 		"supervisor": {
 			"supervisor/internal/maintenance", "supervisor/internal/maintenance/hostos", "supervisor/internal/pool/bootstrap",

@@ -160,7 +160,8 @@ func (r *round) chooseDisplacement(s state.Service, predecessors []state.Instanc
 
 // awaitsPool reports whether the host pool is expected to provide the memory for an instance of a service.
 func (r *round) awaitsPool(s state.Service) bool {
-	failing := r.Now.Before(r.Cluster.Pool.Retry) || r.Cluster.Pool.ProviderError != ""
+	c := r.Cluster.Main()
+	failing := r.Now.Before(c.Pool.Retry) || c.Pool.ProviderError != "" || poolOverBudget(c, r.Now)
 	return !failing && (poolCouldTake(r.Cluster, s) || r.claimFor(s).host != "")
 }
 

@@ -19,6 +19,9 @@ type PreviewHistory struct {
 	limits map[string]previewLimit
 }
 
+// observationGap is the longest time between rounds that counts as continuous observation.
+const observationGap = time.Minute
+
 // expirePreviews removes the previews whose lifetime has ended.
 func expirePreviews(d *draft) {
 	since := d.PreviewHistory.since

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
+	"github.com/supervisord/supervisord/supervisor/plan/internal/pool"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -27,12 +29,14 @@ func (r *round) sizePool() {
 	}
 	r.claimMemory()
 	r.completePoolInput()
-	c := r.pool.decide()
+	d := r.pool.decide()
+	r.NextPoolHistory.demands = r.pool.HistoryAfter(d)
+	c := exportDecision(d, r.Now)
 	why := c.cause()
-	for _, name := range c.resume {
+	for _, name := range d.Resume {
 		r.do(state.ResumeMachine{Name: name, Reason: why}, string(c.Reason))
 	}
-	for range c.request {
+	for range d.Request {
 		if !r.do(state.RequestMachine{Reason: why}, string(c.Reason)) {
 			c.Reason, c.To = PoolUnavailable, c.To-1
 		}
@@ -42,10 +46,10 @@ func (r *round) sizePool() {
 		r.do(state.DeleteMachine{Name: m.Name, Reason: why}, string(c.Reason))
 	case c.To < c.From:
 		r.do(state.DrainMachine{Name: m.Name, Reason: why}, string(c.Reason))
-	case c.Reason == PoolAtMax && c.From < r.pool.pool.Max:
+	case c.Reason == PoolAtMax && c.From < r.pool.Spec.Max:
 		deleteLostMachine(r.draft)
 	}
-	r.Pool = &c.PoolDecision
+	r.Pool = &c
 }
 
 // cause returns the reason that a change records in its machines.
@@ -73,14 +77,22 @@ func (d PoolDecision) cause() string {
 func (r *round) completePoolInput() {
 	r.addPoolMachines()
 	r.addPoolWork()
-	r.pool.deploying = r.pool.deploying || deployingOutsidePreviews(r.Cluster)
+	r.pool.Deploying, r.pool.Waiting = deployingOutsidePreviews(r.Cluster), len(r.pool.waiting) > 0
+	r.pool.Edition = r.Cluster.Spec.Revision + r.Cluster.ProjectChanges
 }
 
 // addPoolMachines adds the capacity of the hosts, and sorts the machines by phase.
 func (r *round) addPoolMachines() {
 	in, c := r.pool, r.Cluster
 	all, occupants := r.settledRooms(), poolOccupants(r.Cluster)
-	in.rooms, in.template, in.total = maps.Clone(all), newMachineRoom(c), c.Machines.Len()
+	in.rooms, in.resumable, in.Total = maps.Clone(all), all, c.Machines.Len()
+	in.template, in.unsized = newMachineRoom(c), unsizedMachineRoom(c)
+	moveTime := func(service string) time.Duration {
+		if s := serviceOf(c, service); !s.Global {
+			return r.TimeToServe[service] + s.Drain
+		}
+		return 0
+	}
 	maps.DeleteFunc(in.rooms, func(name string, _ *Room) bool {
 		h, known := c.Hosts.Get(name)
 		return !known || h.IsLost() || h.Draining
@@ -90,15 +102,20 @@ func (r *round) addPoolMachines() {
 		if joined {
 			room.Host.Draining = false
 		}
+		if r.engineDownFor(m.Name) >= engineGrace {
+			in.Broken = m.Name
+		}
 		switch {
 		case m.Rehearsal:
 		case m.Phase == state.MachineRequested:
 			in.rooms[m.Name] = in.template.named(m.Name)
-			in.booting = append(in.booting, poolMachine{Machine: m})
+			in.Booting = append(in.Booting, pool.Machine{Machine: m})
 		case in.rooms[m.Name] != nil:
-			in.serving = append(in.serving, poolMachine{m, room, occupants[m.Name]})
+			serving := machineIn(m, room, moveTime)
+			serving.Occupant = occupants[m.Name]
+			in.Serving = append(in.Serving, serving)
 		case joined && m.Phase == state.MachineDraining && !m.Manual && !room.Host.IsLost() && r.free.hasEngine(m.Name):
-			in.draining = append(in.draining, poolMachine{Machine: m, room: room})
+			in.Draining = append(in.Draining, pool.Machine{Machine: m})
 		}
 	}
 }
@@ -109,17 +126,17 @@ func (r *round) addPoolWork() {
 	for _, name := range sortedNames(r.blocked) {
 		// Missing replicas are part of the demand already.
 		s := r.blocked[name]
-		need, isWorkload := in.history.last().services[name]
-		if !s.Global && !c.InPreview(name) && (!isWorkload || in.rooms.count(name) >= need.count && r.replacesOrAdds(s)) {
+		need, isWorkload := in.History.Last().Services[name]
+		if !s.Global && !c.InPreview(name) && (!isWorkload || in.rooms.count(name) >= need.Count && r.replacesOrAdds(s)) {
 			in.waiting = append(in.waiting, s)
 		}
 	}
 	for i := range c.Instances.Values() {
-		if i.Role != state.RoleJob || i.Active() || r.Now.Sub(i.PhaseAt) >= peakWindow(in.pool) {
+		if i.Role != state.RoleJob || i.Active() || r.Now.Sub(i.PhaseAt) >= pool.PeakWindow(in.Spec) {
 			continue
 		}
 		if s := serviceOf(c, i.Service); s.Scheduled() && !c.InPreview(s.Name) {
-			in.jobs = append(in.jobs, s)
+			in.jobs, in.Jobs = append(in.jobs, s), append(in.Jobs, s.Name)
 		}
 	}
 }
@@ -194,7 +211,8 @@ func (r *round) tendMachines() {
 	for m := range r.Cluster.Machines.Values() {
 		down := r.engineDownFor(m.Name) >= state.LostMachineAfter
 		if m.Phase == state.MachineJoined && down {
-			r.do(state.DrainMachine{Name: m.Name, Reason: "its container engine is unreachable"}, "no engine")
+			counts := r.Cluster.Supports(stateformat.Billing)
+			r.do(state.DrainMachine{Name: m.Name, Reason: "its container engine is unreachable", Broken: counts}, "no engine")
 		}
 		if m.Phase != state.MachineDraining {
 			continue
@@ -242,8 +260,8 @@ func stalledOn(c state.Cluster, now time.Time, m state.Machine, here []state.Ins
 // poolTooLarge reports whether more machines remain than the spec allows.
 func poolTooLarge(c state.Cluster) bool {
 	excess := 0
-	if pool := c.Spec.HostPool; pool != nil {
-		excess = -pool.Max
+	if spec := c.Spec.HostPool; spec != nil {
+		excess = -spec.Max
 	}
 	for m := range c.Machines.Values() {
 		if m.Phase != state.MachineDeleting {
@@ -295,4 +313,14 @@ func deleteLostMachine(d *draft) {
 	if lost != "" {
 		d.do(state.DeleteMachine{Name: lost, Reason: "it is lost, and its replacement would exceed the pool's maximum"}, "lost")
 	}
+}
+
+// poolOverBudget reports whether no machine is booting, and the budget allows no other.
+func poolOverBudget(c state.Cluster, now time.Time) bool {
+	for m := range c.Machines.Values() {
+		if m.Phase == state.MachineRequested {
+			return false
+		}
+	}
+	return c.Spec.HostPool != nil && c.Pool.BudgetAt(*c.Spec.HostPool, c.Machines.Len(), now).After(now)
 }

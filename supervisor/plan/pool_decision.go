@@ -1,14 +1,18 @@
 package plan
 
-import "time"
+import (
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/plan/internal/pool"
+)
 
 // PoolAddAbove is the CPU utilization above which the host pool adds a machine. It removes a machine if
 // the peak of the last PoolPeakWindow fits on the other hosts within PoolRemoveWithin. The key
 // remove_after overrides PoolPeakWindow.
 const (
-	PoolAddAbove     = 0.75
-	PoolRemoveWithin = 0.6
-	PoolPeakWindow   = 10 * time.Minute
+	PoolAddAbove     = pool.AddAbove
+	PoolRemoveWithin = pool.RemoveWithin
+	PoolPeakWindow   = pool.DefaultPeakWindow
 )
 
 // PoolDecision is the number of machines that the host pool should have, with the data that led to it.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/supervisor/plan/internal/pool"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -19,18 +20,20 @@ const (
 	// fixedLoadLag is the time constant with which the load that cannot move changes. Backups, builds and
 	// starting instances are usually done before a machine has booted.
 	fixedLoadLag = time.Minute
+	// assumedBoot applies until a machine has joined.
+	assumedBoot = 90 * time.Second
 )
 
 // measureDemand records the demand for the host pool, and makes the round's placements follow the measured CPU.
 func (r *round) measureDemand() {
 	r.watchEngines()
-	pool := r.Cluster.Spec.HostPool
-	if pool == nil {
+	spec := r.Cluster.Spec.HostPool
+	if spec == nil {
 		return
 	}
-	in := &poolInput{now: r.Now, pool: *pool, status: r.Cluster.Pool}
+	in := &poolInput{Input: pool.Input{Now: r.Now, Spec: *spec, Status: r.Cluster.Pool}}
 	r.pool = in
-	d := demand{at: r.Now, services: map[string]serviceDemand{}}
+	d := pool.Demand{At: r.Now, Services: map[string]pool.ServiceDemand{}}
 	meter := &cpuMeter{View: &r.View, usage: map[string]float64{}}
 	permanent, previews := projectNames(r.Cluster)
 	for _, project := range permanent {
@@ -44,19 +47,23 @@ func (r *round) measureDemand() {
 			}
 		}
 	}
-	d.fixed = meter.fixedLoad()
-	in.unmeasured = meter.unmeasured
-	in.history, in.demand = r.PoolHistory.observe(d, peakWindow(*pool))
-	if in.unmeasured != "" {
-		in.history.since = r.Now
+	d.Fixed = meter.fixedLoad()
+	in.Unmeasured = meter.unmeasured
+	in.History, in.Demand = r.PoolHistory.demands.Observe(d, pool.PeakWindow(*spec))
+	if in.Unmeasured != "" {
+		in.History = in.History.Incomplete(r.Now)
 	}
-	in.history.noEngine = r.NextPoolHistory.noEngine
+	next := r.PoolHistory
+	if next.demands.Interrupted(r.Now) {
+		next = PoolHistory{}
+	}
+	next.demands, next.noEngine = in.History, r.NextPoolHistory.noEngine
+	r.NextPoolHistory = next
 	r.balance()
-	r.NextPoolHistory = in.history
 }
 
 // addWorkloads adds a project's workloads to the pool's input and to d.
-func (r *round) addWorkloads(project string, d demand, meter *cpuMeter) {
+func (r *round) addWorkloads(project string, d pool.Demand, meter *cpuMeter) {
 	defer r.enter(project)()
 	for _, name := range sortedNames(r.Cluster.Spec.Services) {
 		s := r.Cluster.Spec.Services[name]
@@ -72,8 +79,8 @@ func (r *round) addWorkloads(project string, d demand, meter *cpuMeter) {
 		for _, sidecar := range r.sidecarsOf(name) {
 			cores += meter.coresOf(sidecar)
 		}
-		d.services[name] = r.demandOf(s, cores)
-		movable := !movingInterrupts(s, d.services[name].count) && !hasAdopted(r.Cluster, name)
+		d.Services[name] = r.demandOf(s, cores)
+		movable := !movingInterrupts(s, d.Services[name].Count) && !hasAdopted(r.Cluster, name)
 		r.pool.workloads = append(r.pool.workloads, workload{r.withSidecars(s), movable})
 	}
 }
@@ -123,10 +130,10 @@ func (m *cpuMeter) coresOf(s state.Service) float64 {
 	return warmCores + min(warmingCores, warming*warmCores/max(1, warm))
 }
 
-// fixedLoad returns demand.fixed, once usage includes all workloads. On pool hosts only global
+// fixedLoad returns Demand.Fixed, once usage includes all workloads. On pool hosts only global
 // services count, so that a machine that is busy with its own setup does not call for the next one.
 func (m *cpuMeter) fixedLoad() map[string]float64 {
-	measured, last := map[string]float64{}, m.PoolHistory.last()
+	measured, last := map[string]float64{}, m.PoolHistory.demands.Last()
 	for h := range m.Cluster.Hosts.Values() {
 		switch use, reported := m.Hosts[h.Name]; {
 		case h.IsLost():
@@ -134,7 +141,7 @@ func (m *cpuMeter) fixedLoad() map[string]float64 {
 			m.unmeasured = h.Name
 		case m.Cluster.InPool(h.Name):
 		case math.IsNaN(m.usage[h.Name]):
-			measured[h.Name] = last.fixed[h.Name]
+			measured[h.Name] = last.Fixed[h.Name]
 		default:
 			measured[h.Name] = max(0, use.CPU*h.CPUs-m.usage[h.Name])
 		}
@@ -144,36 +151,36 @@ func (m *cpuMeter) fixedLoad() map[string]float64 {
 		pooled := i.Phase == state.Ready && m.Cluster.InPool(i.Host) && !m.Cluster.InPreview(i.Service)
 		if pooled && serviceOf(m.Cluster, i.Service).Global {
 			global[i.Host] += m.Samples[i.ID].CPUCores
-			measured[anyPoolHost] = max(measured[anyPoolHost], global[i.Host])
+			measured[pool.AnyPoolHost] = max(measured[pool.AnyPoolHost], global[i.Host])
 		}
 	}
-	weight := float64(min(max(0, m.Now.Sub(last.at)), sampleMaxAge)) / float64(fixedLoadLag)
+	weight := float64(min(max(0, m.Now.Sub(last.At)), sampleMaxAge)) / float64(fixedLoadLag)
 	for host, cores := range measured {
-		measured[host] = last.fixed[host] + weight*(cores-last.fixed[host])
+		measured[host] = last.Fixed[host] + weight*(cores-last.Fixed[host])
 	}
 	return measured
 }
 
 // demandOf returns the demand of a service whose instances use the given cores.
-func (r *round) demandOf(s state.Service, cores float64) serviceDemand {
+func (r *round) demandOf(s state.Service, cores float64) pool.ServiceDemand {
 	scale, _ := r.Cluster.Scales.Get(s.Name)
 	n := r.count(s)
 	if _, exited := r.Cluster.ExitOf(s.Name); exited || adoptionUndecided(r.Cluster, s) != "" {
-		return serviceDemand{count: n.active, cores: cores}
+		return pool.ServiceDemand{Count: n.active, Cores: cores}
 	}
-	need := serviceDemand{count: scale.Wanted(), cores: cores}
+	need := pool.ServiceDemand{Count: scale.Wanted(), Cores: cores}
 	record, decided := r.Records[s.Name]
 	if !decided || scale.Hold != nil {
 		return need
 	}
 	in, d := record.Input, record.Decision
 	if d.Reason == autoscale.ReasonBottleneck && !r.starved(s) {
-		need.count, need.reason = min(need.count, max(n.active, in.Policy.Min, in.Scheduled.Min)), PoolBottleneck
+		need.Count, need.Reason = min(need.Count, max(n.active, in.Policy.Min, in.Scheduled.Min)), pool.Bottleneck
 		return need
 	}
 	most := in.Policy.Max
 	if in.Connections.Database != "" {
-		most = min(most, max(need.count, in.Connections.Instances))
+		most = min(most, max(need.Count, in.Connections.Instances))
 	}
 	unit := s.Container.Resources.CPULimit
 	if len(in.Frames) > 0 {
@@ -181,23 +188,23 @@ func (r *round) demandOf(s state.Service, cores float64) serviceDemand {
 	}
 	usable := cmp.Or(d.Measures[autoscale.CPU].Cores, unit)
 	if d.Reason == autoscale.ReasonHostFull {
-		need.count = max(need.count, min(d.Wanted, most, cmp.Or(in.Scheduled.Max, most)))
+		need.Count = max(need.Count, min(d.Wanted, most, cmp.Or(in.Scheduled.Max, most)))
 	}
 	if in.HostsFull {
 		// The measured usage is only what the hosts had to give.
-		hidden := cmp.Or(d.Arriving*usable, cores*float64(need.count)/float64(max(1, n.ready)))
-		need.cores = max(cores, min(hidden, hiddenLoad*cores, float64(need.count)*usable))
+		hidden := cmp.Or(d.Arriving*usable, cores*float64(need.Count)/float64(max(1, n.ready)))
+		need.Cores = max(cores, min(hidden, hiddenLoad*cores, float64(need.Count)*usable))
 	}
 	next := activeBounds(in.Policy.Schedule, r.Now.Add(poolLead(r.Cluster.Pool, in.TimeToServe)))
 	if least := max(in.Scheduled.Min, next.Min); least > in.Policy.Min {
-		need = need.scheduled(s, least)
+		need = scheduledDemand(need, s, least)
 	}
 	if r.Expected != nil && usable > 0 {
 		most = min(most, cmp.Or(next.Max, most))
 		expected := unit * r.Expected(s.Name, r.Now, r.Now.Add(poolLead(r.Cluster.Pool, in.TimeToServe)))
 		count := min(most, int(math.Ceil(expected/usable/plannedUse)))
-		if expected = min(expected, float64(count)*usable); expected > need.cores {
-			need = serviceDemand{max(need.count, count), expected, PoolForeseen}
+		if expected = min(expected, float64(count)*usable); expected > need.Cores {
+			need = pool.ServiceDemand{Count: max(need.Count, count), Cores: expected, Reason: pool.Foreseen}
 		}
 	}
 	return need
@@ -205,18 +212,18 @@ func (r *round) demandOf(s state.Service, cores float64) serviceDemand {
 
 // poolLead returns the time from a request for a machine until an instance serves there.
 func poolLead(status state.PoolStatus, timeToServe time.Duration) time.Duration {
-	return cmp.Or(status.Boot, assumedBoot) + timeToServe + sustainFor
+	return cmp.Or(status.Boot, assumedBoot) + timeToServe + pool.SustainFor
 }
 
-// scheduled raises a demand to a scheduled minimum. Those instances are meant to be used, so they need CPU
+// scheduledDemand raises a demand to a scheduled minimum. Those instances are meant to be used, so they need CPU
 // even while they are idle. An instance without a reservation or a limit counts as one core.
-func (d serviceDemand) scheduled(s state.Service, count int) serviceDemand {
+func scheduledDemand(d pool.ServiceDemand, s state.Service, count int) pool.ServiceDemand {
 	cpus, _ := Need(s)
 	cores := float64(count) * cmp.Or(cpus, 1) * plannedUse
-	if count <= d.count && cores <= d.cores {
+	if count <= d.Count && cores <= d.Cores {
 		return d
 	}
-	return serviceDemand{max(d.count, count), max(d.cores, cores), PoolScheduled}
+	return pool.ServiceDemand{Count: max(d.Count, count), Cores: max(d.Cores, cores), Reason: pool.Scheduled}
 }
 
 // starved reports whether a service has an instance on a host without spare CPU. That host may be

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/capacity"
+	"github.com/supervisord/supervisord/supervisor/plan/internal/pool"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -44,9 +45,8 @@ type PoolEstimate struct {
 const (
 	// estimateStep is the longest time between simulated decisions.
 	estimateStep = 10 * time.Second
-	// assumedStart is the time from a join until the host serves, if no start was measured. assumedRemoval
-	// is the time from the start of a drain until billing ends.
-	assumedStart, assumedRemoval = 15 * time.Second, time.Minute
+	// assumedStart is the time from a join until the host serves, if no start was measured.
+	assumedStart = 15 * time.Second
 )
 
 // EstimatePool runs the autoscaler and the host pool's decisions through a recorded load. The pool starts
@@ -68,7 +68,7 @@ func EstimatePool(ctx context.Context, s PoolScenario) (PoolEstimate, error) {
 	if sim.elapsed == 0 {
 		return PoolEstimate{}, capacity.ErrNothingRecorded
 	}
-	for _, m := range slices.Concat(sim.serving, sim.booting, sim.draining) {
+	for _, m := range slices.Concat(sim.Serving, sim.Booting, sim.Draining) {
 		sim.bill(m)
 	}
 	sim.out.Hours, sim.out.OverloadSeconds = sim.elapsed.Hours(), int(sim.overload.Seconds())
@@ -99,7 +99,8 @@ func newPoolSimulation(ctx context.Context, s PoolScenario) *poolSimulation {
 	}
 	sim := &poolSimulation{
 		poolInput: poolInput{
-			now: time.Unix(0, 0), pool: *s.Spec.HostPool, status: c.Pool, rooms: RoomsOf(c), template: newMachineRoom(c),
+			Input: pool.Input{Now: time.Unix(0, 0), Spec: *s.Spec.HostPool, Status: c.Pool},
+			rooms: RoomsOf(c), resumable: Rooms{}, template: newMachineRoom(c),
 		},
 		loads: s.Loads, counts: map[string][]int{}, hostCPUs: s.Hosts[0].CPUs, step: estimateStep,
 	}
@@ -144,87 +145,87 @@ func (sim *poolSimulation) coresPerInstance(w *workload) float64 {
 }
 
 // demandAt returns the demand at an offset into the loads, and whether any load has data there.
-func (sim *poolSimulation) demandAt(at time.Duration) (d demand, recorded bool) {
-	d = demand{at: sim.now, services: map[string]serviceDemand{}}
+func (sim *poolSimulation) demandAt(at time.Duration) (d pool.Demand, recorded bool) {
+	d = pool.Demand{At: sim.Now, Services: map[string]pool.ServiceDemand{}}
 	for n := range sim.workloads {
 		w := &sim.workloads[n]
-		need, load := serviceDemand{count: w.Replicas}, sim.loads[w.Name]
+		need, load := pool.ServiceDemand{Count: w.Replicas}, sim.loads[w.Name]
 		step := int(at / max(1, load.Step))
 		if load.Step > 0 && step < len(load.Moments) && !math.IsNaN(load.Moments[step].CPU) {
 			if w.Autoscale != nil {
-				need.count = sim.counts[w.Name][step]
+				need.Count = sim.counts[w.Name][step]
 			}
-			need.cores, recorded = min(load.Moments[step].CPU, float64(need.count))*sim.coresPerInstance(w), true
+			need.Cores, recorded = min(load.Moments[step].CPU, float64(need.Count))*sim.coresPerInstance(w), true
 		}
-		d.services[w.Name] = need
+		d.Services[w.Name] = need
 	}
 	return d, recorded
 }
 
 // advance simulates one step.
-func (sim *poolSimulation) advance(d demand) {
+func (sim *poolSimulation) advance(d pool.Demand) {
 	first := sim.elapsed == 0
-	if first || sim.step > sustainFor {
+	if first || sim.step > pool.SustainFor {
 		// The demand has lasted for the entire step.
 		earlier := d
-		earlier.at = d.at.Add(-sustainFor)
-		sim.history, _ = sim.history.observe(earlier, peakWindow(sim.pool))
+		earlier.At = d.At.Add(-pool.SustainFor)
+		sim.History, _ = sim.History.Observe(earlier, pool.PeakWindow(sim.Spec))
 	}
-	sim.history, sim.demand = sim.history.observe(d, peakWindow(sim.pool))
+	sim.History, sim.Demand = sim.History.Observe(d, pool.PeakWindow(sim.Spec))
 	sim.follow(sim.decide())
-	for len(sim.booting) > 0 && (first || sim.now.Sub(sim.booting[0].Ordered) >= sim.lead) {
-		sim.booting[0].PhaseAt = sim.now
-		sim.serving, sim.booting = append(sim.serving, sim.booting[0]), sim.booting[1:]
+	for len(sim.Booting) > 0 && (first || sim.Now.Sub(sim.Booting[0].Ordered) >= sim.lead) {
+		sim.Booting[0].PhaseAt = sim.Now
+		sim.Serving, sim.Booting = append(sim.Serving, sim.Booting[0]), sim.Booting[1:]
 	}
-	if len(sim.draining) > 0 && sim.now.Sub(sim.draining[0].PhaseAt) >= assumedRemoval {
-		sim.bill(sim.draining[0])
-		sim.draining, sim.total = sim.draining[1:], sim.total-1
+	if len(sim.Draining) > 0 && sim.Now.Sub(sim.Draining[0].PhaseAt) >= pool.AssumedRemoval {
+		sim.bill(sim.Draining[0])
+		sim.Draining, sim.Total = sim.Draining[1:], sim.Total-1
 	}
 	running := maps.Clone(sim.rooms)
-	for _, m := range sim.booting {
+	for _, m := range sim.Booting {
 		delete(running, m.Name)
 	}
-	p := sim.pack(running, d, limitToAdd())
+	p := sim.pack(running, d, pool.LimitToAdd())
 	maps.Copy(sim.rooms, p.rooms)
-	for n, m := range sim.serving {
-		sim.serving[n].room = p.rooms[m.Name]
+	for n, m := range sim.Serving {
+		sim.Serving[n] = machineIn(m.Machine, p.rooms[m.Name], func(string) time.Duration { return 0 })
 	}
 	if sim.unserved(p, d) > 0 {
 		sim.overload += sim.step
 	}
 	sim.growConstant(d)
-	sim.now, sim.elapsed = sim.now.Add(sim.step), sim.elapsed+sim.step
+	sim.Now, sim.elapsed = sim.Now.Add(sim.step), sim.elapsed+sim.step
 }
 
-func (sim *poolSimulation) follow(c poolChange) {
-	for range c.resume {
-		m := sim.draining[0]
-		m.PhaseAt, sim.rooms[m.Name] = sim.now, m.room
-		sim.serving, sim.draining = append(sim.serving, m), sim.draining[1:]
+func (sim *poolSimulation) follow(c pool.Decision) {
+	for range c.Resume {
+		m := sim.Draining[0]
+		m.PhaseAt, sim.rooms[m.Name] = sim.Now, sim.resumable[m.Name]
+		sim.Serving, sim.Draining = append(sim.Serving, m), sim.Draining[1:]
 	}
-	for range c.request {
+	for range c.Request {
 		sim.out.Created++
-		sim.total++
+		sim.Total++
 		name := "machine " + strconv.Itoa(sim.out.Created)
 		sim.rooms[name] = sim.template.named(name)
-		sim.booting = append(sim.booting, poolMachine{Machine: state.Machine{Name: name, Ordered: sim.now}})
+		sim.Booting = append(sim.Booting, pool.Machine{Machine: state.Machine{Name: name, Ordered: sim.Now}})
 	}
-	if c.Reason == PoolSurplus {
-		n := slices.IndexFunc(sim.serving, func(m poolMachine) bool { return m.Name == c.Host })
-		m := sim.serving[n]
-		m.PhaseAt, m.room = sim.now, sim.template.named(m.Name)
-		sim.draining, sim.serving = append(sim.draining, m), slices.Delete(sim.serving, n, n+1)
+	if c.Reason == pool.Surplus {
+		n := slices.IndexFunc(sim.Serving, func(m pool.Machine) bool { return m.Name == c.Host })
+		m := sim.Serving[n]
+		m.PhaseAt, sim.resumable[m.Name] = sim.Now, sim.template.named(m.Name)
+		sim.Draining, sim.Serving = append(sim.Draining, m), slices.Delete(sim.Serving, n, n+1)
 		delete(sim.rooms, m.Name)
 	}
-	sim.out.Most = max(sim.out.Most, sim.total)
+	sim.out.Most = max(sim.out.Most, sim.Total)
 }
 
 // unserved returns the cores of a demand that a packing cannot supply.
-func (sim *poolSimulation) unserved(p packing, d demand) (cores float64) {
+func (sim *poolSimulation) unserved(p packing, d pool.Demand) (cores float64) {
 	loads := make([]float64, len(p.sorted))
 	for _, w := range p.heaviest {
 		// The instances that have room get the entire load.
-		needed, placed := d.services[w.Name].cores, float64(p.rooms.count(w.Name))
+		needed, placed := d.Services[w.Name].Cores, float64(p.rooms.count(w.Name))
 		each := min(needed/max(1, placed), sim.coresPerInstance(w))
 		cores += needed - placed*each
 		for n, room := range p.sorted {
@@ -234,20 +235,20 @@ func (sim *poolSimulation) unserved(p packing, d demand) (cores float64) {
 	for n, room := range p.sorted {
 		cores += max(0, loads[n]-room.Host.CPUs)
 	}
-	if cores < idleCores {
+	if cores < pool.IdleCores {
 		return 0
 	}
 	return cores
 }
 
 // growConstant enlarges the cluster of constant size until it carries a demand.
-func (sim *poolSimulation) growConstant(d demand) {
-	p := sim.pack(sim.constant, d, limitToAdd())
+func (sim *poolSimulation) growConstant(d pool.Demand) {
+	p := sim.pack(sim.constant, d, pool.LimitToAdd())
 	for sim.unserved(p, d) > 0 {
 		rooms, name := maps.Clone(p.rooms), "machine "+strconv.Itoa(sim.out.FixedMachines)
 		rooms[name] = sim.template.named(name)
-		larger := sim.pack(rooms, d, limitToAdd())
-		if sim.unserved(larger, d) > sim.unserved(p, d)-idleCores {
+		larger := sim.pack(rooms, d, pool.LimitToAdd())
+		if sim.unserved(larger, d) > sim.unserved(p, d)-pool.IdleCores {
 			break
 		}
 		p = larger
@@ -256,7 +257,7 @@ func (sim *poolSimulation) growConstant(d demand) {
 	sim.constant = p.rooms
 }
 
-func (sim *poolSimulation) bill(m poolMachine) {
-	period := max(time.Second, sim.pool.Billing)
-	sim.out.BilledHours += (sim.now.Sub(m.Ordered) + period - 1).Truncate(period).Hours()
+func (sim *poolSimulation) bill(m pool.Machine) {
+	period := max(time.Second, sim.Spec.Billing)
+	sim.out.BilledHours += (sim.Now.Sub(m.Ordered) + period - 1).Truncate(period).Hours()
 }

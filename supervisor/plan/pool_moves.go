@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/plan/internal/pool"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -17,19 +18,19 @@ type move struct {
 // PoolAddAbove or whose memory is claimed. Each service moves one instance at a time.
 // A move continues even if the load falls meanwhile.
 func (r *round) balance() {
-	in, k := r.pool, r.pool.history.claim
+	in, k := r.pool, r.NextPoolHistory.claim
 	if room, claimed := r.free[k.host]; claimed {
 		room.claim = k
 	}
 	rooms, moves := r.settledRooms(), map[string]move{}
-	for service, m := range in.history.moves {
+	for service, m := range r.NextPoolHistory.moves {
 		if i, _ := r.Cluster.Instances.Get(m.id); i.Phase == state.Ready && rooms[i.Host] != nil && r.Now.Before(m.until) {
 			moves[service] = m
 			rooms[i.Host].Instances[service]--
 			rooms[i.Host].Memory += r.withSidecars(definitionOf(r.Cluster, i)).Container.Resources.Memory()
 		}
 	}
-	p := newPacking(rooms, in.workloads, in.demand)
+	p := newPacking(rooms, in.workloads, in.Demand)
 	for name, room := range p.rooms {
 		free := r.free[name]
 		free.load, free.cores = room.load, room.cores
@@ -50,16 +51,16 @@ func (r *round) balance() {
 			}
 		}
 	}
-	if w, from, _ := p.nextMove(limitToAdd(), idle); w != nil {
+	if w, from, _ := p.nextMove(pool.LimitToAdd(), idle); w != nil {
 		start(w, from.Host.Name, fmt.Sprintf("its host %s needs %.0f%% of its CPU", from.Host.Name, 100*from.utilization(0)))
-		in.history.relieved = r.Now
+		r.NextPoolHistory.relieved = r.Now
 	} else {
 		r.evictForMove(p, idle)
 	}
 	for _, m := range moves {
 		r.moving[m.id] = m.why
 	}
-	in.history.moves = moves
+	r.NextPoolHistory.moves = moves
 }
 
 // evictForMove removes the parked instances whose memory prevents a move. The pool adds no machine for that memory.
@@ -73,7 +74,7 @@ func (r *round) evictForMove(p packing, allowed func(*workload) bool) {
 	if !parked {
 		return
 	}
-	if w, _, to := p.nextMove(limitToAdd(), allowed); w != nil {
+	if w, _, to := p.nextMove(pool.LimitToAdd(), allowed); w != nil {
 		defer r.enter(w.Project)()
 		r.evictParkedOn(w.Service, to.Host.Name)
 	}
@@ -87,7 +88,7 @@ func (r *round) tooBusyToSpread(s state.Service, host string, serving map[string
 		return false
 	}
 	needed := serving[host] == 0 && r.separates(s, host, serving)
-	return !needed || !room.bears(s.Name) || r.Now.Sub(r.pool.history.relieved) < PoolPeakWindow
+	return !needed || !room.bears(s.Name) || r.Now.Sub(r.NextPoolHistory.relieved) < PoolPeakWindow
 }
 
 // separates reports whether a service's instances elsewhere are all on one other host or in one other zone.
@@ -202,7 +203,7 @@ func (r *round) canLeave(s state.Service, host string) bool {
 		}
 	}
 	// The replacement may have taken the last room.
-	underway := r.pool != nil && r.pool.history.moves[s.Name].id != ""
+	underway := r.pool != nil && r.NextPoolHistory.moves[s.Name].id != ""
 	return underway || poolCouldTake(r.Cluster, s)
 }
 

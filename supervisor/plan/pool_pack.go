@@ -5,30 +5,16 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/supervisord/supervisord/supervisor/plan/internal/pool"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // The host pool predicts placements by applying the planner's own rules to a copy of the rooms. It starts
 // from the current placement, because the planner could not reach an ideal one.
 
-const (
-	// idleCores is the usage below which an instance is placed without regard to CPU.
-	idleCores = 0.02
-	// unevenness is how far one host may exceed a limit that a service's hosts meet on average. Whole
-	// instances cannot fill hosts evenly.
-	unevenness = 0.15
-)
-
-// cpuLimit is a limit on the CPU utilization of hosts.
-type cpuLimit struct {
-	utilization float64
-	// stateless is the fraction of a host's CPU that stateless instances must use for the limit to apply.
-	// Another host does not help a host that a database fills.
-	stateless float64
-}
-
-func limitToAdd() cpuLimit    { return cpuLimit{PoolAddAbove, 0.1} }
-func limitToRemove() cpuLimit { return cpuLimit{PoolRemoveWithin, 0.05} }
+// unevenness is how far one host may exceed a limit that a service's hosts meet on average. Whole
+// instances cannot fill hosts evenly.
+const unevenness = 0.15
 
 // workload is a replicated service that no data ties to a host.
 type workload struct {
@@ -51,7 +37,7 @@ func (r *Room) utilization(more float64) float64 {
 // pressure returns how far the host is above PoolRemoveWithin with more instances of a service. It is 0
 // if the service is idle or the cluster has no pool.
 func (r *Room) pressure(service string, more int) float64 {
-	if r == nil || r.cores[service] < idleCores {
+	if r == nil || r.cores[service] < pool.IdleCores {
 		return 0
 	}
 	return max(0, r.utilization(float64(more)*r.cores[service])-PoolRemoveWithin)
@@ -68,7 +54,7 @@ func (r *Room) relieves(from *Room, cores float64) bool {
 	if after > PoolAddAbove {
 		gain = 0.1
 	}
-	return cores >= idleCores && (after <= PoolRemoveWithin || after <= from.utilization(0)-gain)
+	return cores >= pool.IdleCores && (after <= PoolRemoveWithin || after <= from.utilization(0)-gain)
 }
 
 // give reverses take.
@@ -107,20 +93,20 @@ type packing struct {
 }
 
 // newPacking copies rooms and loads them with the demand of the instances that they have.
-func newPacking(rooms Rooms, workloads []workload, d demand) packing {
+func newPacking(rooms Rooms, workloads []workload, d pool.Demand) packing {
 	p := packing{rooms: make(Rooms, len(rooms)), unplaced: map[string]int{}}
 	cores := make(map[string]float64, len(workloads))
 	for n := range workloads {
 		w := &workloads[n]
-		cores[w.Name] = d.services[w.Name].perInstance()
+		cores[w.Name] = d.Services[w.Name].PerInstance()
 		p.heaviest = append(p.heaviest, w)
 	}
 	slices.SortStableFunc(p.heaviest, func(a, b *workload) int { return cmp.Compare(cores[b.Name], cores[a.Name]) })
 	for _, name := range slices.Sorted(maps.Keys(rooms)) {
 		room := rooms[name].clone()
-		room.cores, room.load = cores, d.fixed[name]
+		room.cores, room.load = cores, d.Fixed[name]
 		if room.inPool() {
-			room.load = d.fixed[anyPoolHost]
+			room.load = d.Fixed[pool.AnyPoolHost]
 		}
 		room.load += p.statelessCores(room)
 		p.rooms[name], p.sorted = room, append(p.sorted, room)
@@ -129,19 +115,19 @@ func newPacking(rooms Rooms, workloads []workload, d demand) packing {
 }
 
 // pack predicts the placement of a demand on rooms.
-func (in *poolInput) pack(rooms Rooms, d demand, limit cpuLimit) packing {
+func (in *poolInput) pack(rooms Rooms, d pool.Demand, limit pool.Limit) packing {
 	p := newPacking(rooms, in.workloads, d)
 	for _, w := range p.heaviest {
-		for range p.rooms.count(w.Name) - d.services[w.Name].count {
+		for range p.rooms.count(w.Name) - d.Services[w.Name].Count {
 			p.fullest(w).give(w.Service)
 		}
 	}
 	for _, w := range in.workloads {
-		p.place(w.Service, d.services[w.Name].count-p.rooms.count(w.Name))
+		p.place(w.Service, d.Services[w.Name].Count-p.rooms.count(w.Name))
 	}
 	// Each move lowers the higher utilization of two hosts, so the loop ends.
 	for {
-		w, from, to := p.nextMove(limit, func(w *workload) bool { return d.services[w.Name].reason != PoolBottleneck })
+		w, from, to := p.nextMove(limit, func(w *workload) bool { return d.Services[w.Name].Reason != pool.Bottleneck })
 		if w == nil {
 			break
 		}
@@ -188,10 +174,10 @@ func (p *packing) statelessCores(room *Room) (cores float64) {
 }
 
 // above returns the rooms that exceed a limit, busiest first.
-func (p *packing) above(limit cpuLimit) (hot []*Room) {
+func (p *packing) above(limit pool.Limit) (hot []*Room) {
 	const roundingError = 1e-9
 	for _, room := range p.sorted {
-		if room.utilization(0) > limit.utilization+roundingError && p.statelessCores(room) >= limit.stateless*room.Host.CPUs {
+		if room.utilization(0) > limit.Utilization+roundingError && p.statelessCores(room) >= limit.Stateless*room.Host.CPUs {
 			hot = append(hot, room)
 		}
 	}
@@ -200,7 +186,7 @@ func (p *packing) above(limit cpuLimit) (hot []*Room) {
 }
 
 // nextMove returns an allowed workload with an instance that should leave a host above the limit, or nil.
-func (p *packing) nextMove(limit cpuLimit, allowed func(*workload) bool) (w *workload, from, to *Room) {
+func (p *packing) nextMove(limit pool.Limit, allowed func(*workload) bool) (w *workload, from, to *Room) {
 	for _, from := range p.above(limit) {
 		for _, w := range p.heaviest {
 			cores := from.cores[w.Name]
@@ -218,9 +204,9 @@ func (p *packing) nextMove(limit cpuLimit, allowed func(*workload) bool) (w *wor
 }
 
 // judge sets hot and excess.
-func (p *packing) judge(limit cpuLimit) {
+func (p *packing) judge(limit pool.Limit) {
 	for _, room := range p.above(limit) {
-		p.excess += room.load - limit.utilization*room.Host.CPUs
+		p.excess += room.load - limit.Utilization*room.Host.CPUs
 		if p.hot != "" {
 			continue
 		}
@@ -232,28 +218,12 @@ func (p *packing) judge(limit cpuLimit) {
 				load, cpus = load+other.load, cpus+other.Host.CPUs
 			}
 		}
-		if load > limit.utilization*cpus || room.utilization(0) > limit.utilization+unevenness {
+		if load > limit.Utilization*cpus || room.utilization(0) > limit.Utilization+unevenness {
 			p.hot = main.Name
 		}
 	}
 }
 
-func (p packing) fits() bool { return p.hot == "" && len(p.unplaced) == 0 }
-
 func (p packing) hasRoom(s state.Service) bool {
 	return slices.ContainsFunc(p.sorted, func(r *Room) bool { return r.lacks(s, "") == "" })
-}
-
-// shortOf returns a shortage of p that is smaller in a packing with one more host. The reason is "" if
-// that host does not help.
-func (p packing) shortOf(larger packing) (reason PoolReason, service string) {
-	for _, name := range slices.Sorted(maps.Keys(p.unplaced)) {
-		if larger.unplaced[name] < p.unplaced[name] {
-			return PoolNoRoom, name
-		}
-	}
-	if p.hot != "" && larger.excess < p.excess-idleCores/2 {
-		return PoolCPU, p.hot
-	}
-	return "", ""
 }

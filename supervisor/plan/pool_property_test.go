@@ -19,6 +19,8 @@ type rapidTB struct {
 
 func (t rapidTB) Fatal(args ...any) { t.rt.Fatal(args...) }
 
+func (t rapidTB) Fatalf(format string, args ...any) { t.rt.Fatalf(format, args...) }
+
 // Under any steady load, the pool and the instances come to rest. No service loses an instance on the way,
 // every drain ends, and a pool below its maximum leaves no instance without room and no host full.
 func TestPoolSettles(t *testing.T) {
@@ -35,38 +37,59 @@ func TestPoolSettles(t *testing.T) {
 		pool.Labels = map[string]string{"zone": "east"}
 		w := newPoolWorld(rapidTB{t, rt}, pool, services...)
 		w.machine.CPUs, w.machine.Memory, w.boot = float64(draw("cores", 2, 8)), int64(draw("GiB", 4, 16))<<30, 3*time.Second
-		ready := map[string]int{}
 		for range 2 {
 			for _, s := range services {
 				w.load[s.Name] = float64(s.Replicas*draw("percent", 0, 99)) / 100
 			}
-			election := draw("election", 0, 60)
-			for second, quiet := 0, 0; quiet < 45; second, quiet = second+1, quiet+1 {
-				if second == election {
-					w.last, quiet = plan.Result{}, 0
-				}
-				if w.run(1); len(w.last.Steps) > 0 {
-					quiet = 0
-				}
-				for _, s := range services {
-					n, _ := w.serving(s.Name)
-					if n < ready[s.Name] {
-						rt.Fatalf("%s fell to %d instances: %+v", s.Name, n, w.last.Steps)
-					}
-					ready[s.Name] = min(n, s.Replicas)
-				}
-				if second > 600 {
-					rt.Fatalf("no rest after %q and %d placements", w.changes, w.placed)
-				}
-			}
-			full := false
-			for _, use := range w.use {
-				full = full || use.CPU >= 1
-			}
-			d := *w.last.Pool
-			if d.To != w.Machines.Len() || d.To < pool.Min || d.To < pool.Max && (full || len(w.last.Pending) > 0) {
-				rt.Fatalf("at rest with %+v after %q\nhosts: %v\npending: %v", d, w.changes, w.use, w.last.Pending)
-			}
+			w.settle(services, draw("election", 0, 60))
 		}
 	})
+}
+
+// The instances need 31 GiB, and the hosts that remain after a drain have 32.
+func TestPoolSettlesIfTheInstancesBarelyFit(t *testing.T) {
+	services := []state.Service{poolService("s0", 5, 2), poolService("s1", 5, 3), poolService("s2", 3, 2)}
+	for n := range services {
+		services[n].Placement.MaxPerHost, services[n].Placement.Spread = 3, []string{"zone"}
+	}
+	pool := state.HostPool{Min: 1, Max: 5, RemoveAfter: 30 * time.Second, Labels: map[string]string{"zone": "east"}}
+	w := newPoolWorld(t, pool, services...)
+	w.machine.CPUs, w.machine.Memory, w.boot = 3, 12<<30, 3*time.Second
+	w.load = map[string]float64{"s0": 4, "s1": 1.75, "s2": 2.34}
+	w.settle(services, 50)
+	w.load = map[string]float64{"s0": 3.1, "s1": 0.3, "s2": 0.12}
+	w.settle(services, 30)
+}
+
+// settle runs until nothing changes, with an election in the given second.
+func (w *poolWorld) settle(services []state.Service, election int) {
+	ready := map[string]int{}
+	for second, quiet := 0, 0; quiet < 45; second, quiet = second+1, quiet+1 {
+		for _, s := range services {
+			n, _ := w.serving(s.Name)
+			ready[s.Name] = min(n, s.Replicas)
+		}
+		if second == election {
+			w.last, quiet = plan.Result{}, 0
+		}
+		if w.run(1); len(w.last.Steps) > 0 {
+			quiet = 0
+		}
+		for _, s := range services {
+			if n, _ := w.serving(s.Name); n < ready[s.Name] {
+				w.t.Fatalf("%s fell to %d instances: %+v", s.Name, n, w.last.Steps)
+			}
+		}
+		if second > 600 {
+			w.t.Fatalf("no rest after %q and %d placements", w.changes, w.placed)
+		}
+	}
+	full := false
+	for _, use := range w.use {
+		full = full || use.CPU >= 1
+	}
+	d := *w.last.Pool
+	if d.To != w.Machines.Len() || d.To < w.pool.Min || d.To < w.pool.Max && (full || len(w.last.Pending) > 0) {
+		w.t.Fatalf("at rest with %+v after %q\nhosts: %v\npending: %v", d, w.changes, w.use, w.last.Pending)
+	}
 }

@@ -100,6 +100,15 @@ func newMachineRoom(c state.Cluster) *Room {
 	return room
 }
 
+// unsizedMachineRoom is newMachineRoom for a machine that may be larger than the last one.
+func unsizedMachineRoom(c state.Cluster) *Room {
+	c.Pool.Memory = 0
+	for other := range c.Hosts.Values() {
+		c.Pool.CPUs = max(c.Pool.CPUs, other.CPUs)
+	}
+	return newMachineRoom(c)
+}
+
 // named returns a copy of a room for another host.
 func (r *Room) named(host string) *Room {
 	room := r.clone()

@@ -1,0 +1,61 @@
+package plan_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/plan"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// skip passes time with a round every 20 seconds.
+func (w *poolWorld) skip(d time.Duration) {
+	for end := w.now.Add(d); w.now.Before(end); {
+		w.now = w.now.Add(19 * time.Second)
+		w.run(1)
+	}
+}
+
+func TestPoolTriesAgainAfterASmallFallbackMachine(t *testing.T) {
+	w := newPoolWorld(t, state.HostPool{Max: 2, Billing: time.Hour}, poolService("web", 3, 6))
+	w.machine.Memory = 4 << 30
+	w.skip(58 * time.Minute)
+	w.expect(plan.PoolUnsuitable, 0, "request no_room", "drain surplus")
+	w.machine.Memory = 16 << 30
+	w.skip(10 * time.Minute)
+	w.expect(plan.PoolNeeded, 1, "request no_room")
+	w.expectServing("web", 3, 2)
+}
+
+func TestPoolRarelyTriesAgainIfEveryMachineIsTooSmall(t *testing.T) {
+	for types, want := range map[int]time.Duration{1: time.Hour, 2: 4 * time.Hour} {
+		w := newPoolWorld(t, state.HostPool{Max: 2, Billing: time.Hour}, poolService("web", 3, 6))
+		w.pool.Exec, w.pool.Hetzner = nil, &state.Hetzner{ServerTypes: []string{"cx23", "cx33"}[:types]}
+		w.deploy()
+		w.machine.Memory = 4 << 30
+		if w.skip(12 * time.Hour); w.PoolBilled(w.now) != want {
+			t.Errorf("with %d types, %s is billed after %q, want %s", types, w.PoolBilled(w.now), w.changes, want)
+		}
+	}
+}
+
+func TestSlowDrainsEndWithinThePaidHour(t *testing.T) {
+	for _, start := range []time.Duration{10 * time.Second, time.Minute} {
+		w := newPoolWorld(t, state.HostPool{Max: 5, Billing: time.Hour, RemoveAfter: plan.PoolPeakWindow}, poolService("web", 24, 0))
+		w.Pool.CPUs, w.Pool.Memory, w.start, w.stop = 4, 8<<30, start, start/2
+		for _, phase := range []struct {
+			cores   float64
+			minutes int
+		}{{1, 3}, {17, 20}, {1, 110}} {
+			w.load["web"] = phase.cores
+			for range phase.minutes * 12 {
+				w.now = w.now.Add(4 * time.Second)
+				w.run(1)
+			}
+		}
+		t.Logf("starts of %s: %s billed after %q", start, w.PoolBilled(w.now), w.changes)
+		if billed := w.PoolBilled(w.now); w.Machines.Len() > 0 || billed > 6*time.Hour || billed < 5*time.Hour {
+			t.Errorf("starts of %s: %d machines are left, and %s is billed after %q", start, w.Machines.Len(), billed, w.changes)
+		}
+	}
+}
