@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -31,10 +32,32 @@ type simCloud struct {
 	servers map[string]context.CancelFunc
 	// ordered is the set of all names that Create has seen, and handedOver the same for the handover.
 	ordered, handedOver map[string]bool
+	// lives maps each machine that has existed to the times of its creation and deletion.
+	lives map[string]simLife
 	// failureRate is the fraction of calls and boots that fail.
 	failureRate float64
 	// changed is when a machine was last requested or drained.
 	changed time.Time
+}
+
+// simLife is the time for which a machine is billed. deleted is zero while the machine exists.
+type simLife struct{ created, deleted time.Time }
+
+// checkBill charges every started period of every machine, as Hetzner does with hours.
+func (k *simCloud) checkBill(c state.Cluster) {
+	var billed time.Duration
+	k.locked(func() {
+		for _, life := range k.lives {
+			billed += (cmp.Or(life.deleted, time.Now()).Sub(life.created) + simBilling - 1).Truncate(simBilling)
+		}
+	})
+	if reported := c.PoolBilled(time.Now()); reported < billed {
+		k.w.fail("bill-is-reported", "the provider charges %s, and the pool reports %s", billed, reported)
+	}
+	// One period has started at the end, and another covers the spare requests.
+	if elapsed := time.Since(k.w.begin); billed > simPoolMax*(elapsed+2*simBilling) {
+		k.w.fail("bill-within-max", "the provider charges %s after %s", billed, elapsed)
+	}
 }
 
 func (k *simCloud) locked(f func()) {
@@ -98,7 +121,7 @@ func (k *simCloud) Create(ctx context.Context, name string, userData []byte) err
 	return k.call(ctx, "create", func() {
 		power, off := context.WithCancel(k.ctx)
 		defer off()
-		k.locked(func() { k.servers[name] = off })
+		k.locked(func() { k.servers[name], k.lives[name] = off, simLife{created: time.Now()} })
 		if all := k.names(); len(all) > simPoolMax {
 			k.w.fail("pool-within-max", "the provider has %v", all)
 		}
@@ -153,7 +176,12 @@ func (k *simCloud) Delete(ctx context.Context, name string) error {
 	}
 	return k.call(ctx, "delete", func() {
 		k.powerOff(name)
-		k.locked(func() { delete(k.servers, name) })
+		k.locked(func() {
+			if k.servers[name] != nil {
+				k.lives[name] = simLife{k.lives[name].created, time.Now()}
+			}
+			delete(k.servers, name)
+		})
 	})
 }
 
@@ -175,5 +203,5 @@ func (k *simCloud) List(ctx context.Context) ([]string, error) {
 }
 
 func foreignMachines() []string {
-	return []string{"a", "pool-another-c2wfoqo0", "pool-simulated-db", "pool-simulated-c2wfoqo0-copy"}
+	return []string{"a", "pool-another-c2wfoqo0", "pool-simulated-db", "pool-simulated-c2wfoqo0-copy", "pool-simulated-cloned-c2wfoqo0"}
 }

@@ -19,6 +19,8 @@ import (
 
 const (
 	simPoolMax = 3
+	// simBilling is short enough for a scenario to span several periods.
+	simBilling = 2 * time.Minute
 	keyPool    = "x-supervisor.host_pool"
 	// quietRate fits on the permanent hosts.
 	quietRate = 5
@@ -52,7 +54,7 @@ func poolScenario(seed uint64) scenario {
 	g := &generator{random: rand.New(rand.NewPCG(seed, 3))}
 	k := composeKeys{
 		keyPool + ".max": fmt.Sprint(simPoolMax), keyPool + ".exec": "[/usr/local/bin/pool]",
-		keyPool + ".join_within": "1m", keyPool + ".remove_after": "30s",
+		keyPool + ".join_within": "1m", keyPool + ".remove_after": "30s", keyPool + ".billing": simBilling.String(),
 	}
 	addSite(g, k, "web")
 	k.set("web", keyReplicas, "2")
@@ -94,6 +96,7 @@ func poolScenario(seed uint64) scenario {
 
 func attachCloud(w *world) hooks {
 	k := &simCloud{w: w, dir: w.t.TempDir(), servers: map[string]context.CancelFunc{}, ordered: map[string]bool{}, handedOver: map[string]bool{}}
+	k.lives = map[string]simLife{}
 	k.ctx, k.cancel = context.WithCancel(context.Background())
 	w.cloud = k
 	return hooks{actions: k.actions(), commit: k.checkCommit, tick: k.checkVoters, parts: func(h *simHost, p *Parts) {
@@ -148,6 +151,9 @@ func (k *simCloud) actions() map[string]func(step) {
 			k.await("no-machine-leaks", func(c state.Cluster) bool {
 				return len(k.names())+c.Machines.Len() == 0 && c.Pool.Revision == 0 && c.Tokens.Len() == 0
 			})
+			if !w.over() {
+				k.checkBill(w.state())
+			}
 		},
 	}
 }
