@@ -53,8 +53,7 @@ func TestSlowDrainsEndWithinThePaidHour(t *testing.T) {
 				w.run(1)
 			}
 		}
-		t.Logf("starts of %s: %s billed after %q", start, w.PoolBilled(w.now), w.changes)
-		if billed := w.PoolBilled(w.now); w.Machines.Len() > 0 || billed > 6*time.Hour || billed < 5*time.Hour {
+		if billed := w.PoolBilled(w.now); w.Machines.Len() > 0 || billed != 5*time.Hour {
 			t.Errorf("starts of %s: %d machines are left, and %s is billed after %q", start, w.Machines.Len(), billed, w.changes)
 		}
 	}

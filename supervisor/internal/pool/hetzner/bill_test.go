@@ -16,6 +16,7 @@ import (
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/internal/hetznertest"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/raftstore/pki"
 	"github.com/supervisord/supervisord/supervisor/internal/pool"
 	"github.com/supervisord/supervisord/supervisor/plan"
@@ -212,35 +213,37 @@ func (s *site) plan() {
 	}
 }
 
-// TestBillOfADay logs the bill under each lasting fault. With -short, a day has three hours.
+func TestBillOfThreeHours(t *testing.T) { checkBills(t, 3, 1) }
+
 func TestBillOfADay(t *testing.T) {
-	hours := 24
-	if testing.Short() {
-		hours = 3
-	}
+	testenv.Full(t)
+	checkBills(t, 24, 1)
+	checkBills(t, 24, 6)
+}
+
+// checkBills logs and checks the bill under each lasting fault, for a pool whose max is most.
+func checkBills(t *testing.T, hours, most int) {
 	for _, f := range faults() {
-		for _, most := range []int{1, 6} {
-			t.Run(fmt.Sprintf("%s/max=%d", f.name, most), func(t *testing.T) {
-				withSite(t, f, most, func(s *site) {
-					s.run(time.Duration(hours) * time.Hour)
-					billed, end := s.cloud.BilledHours(), time.Now()
-					// The last order may take this long to be listed.
-					time.Sleep(3 * time.Minute)
-					reported := int(s.state().PoolBilled(end).Hours())
-					s.t.Logf("%d hours billed, %d reported", billed, reported)
-					limit := most*hours + max(2, most)
-					if f.harmless {
-						limit = hours
-					}
-					if billed > limit || reported < billed || reported > billed+most || f.harmless && billed < hours {
-						s.t.Errorf("%d hours are billed and %d reported, with a limit of %d", billed, reported, limit)
-					}
-					if !f.harmless && !s.alerted {
-						s.t.Error("pool_failing was never reported")
-					}
-				})
+		t.Run(fmt.Sprintf("%s/max=%d", f.name, most), func(t *testing.T) {
+			withSite(t, f, most, func(s *site) {
+				s.run(time.Duration(hours) * time.Hour)
+				billed, end := s.cloud.BilledHours(), time.Now()
+				// The last order may take this long to be listed.
+				time.Sleep(3 * time.Minute)
+				reported := int(s.state().PoolBilled(end).Hours())
+				s.t.Logf("%d hours billed, %d reported", billed, reported)
+				limit := most*hours + max(2, most)
+				if f.harmless {
+					limit = hours
+				}
+				if billed > limit || reported < billed || reported > billed+most || f.harmless && billed < hours {
+					s.t.Errorf("%d hours are billed and %d reported, with a limit of %d", billed, reported, limit)
+				}
+				if !f.harmless && !s.alerted {
+					s.t.Error("pool_failing was never reported")
+				}
 			})
-		}
+		})
 	}
 }
 
