@@ -79,8 +79,8 @@ type PoolStatus struct {
 	JoinFailures int       `json:"join_failures,omitempty"`
 	FailedAt     time.Time `json:"failed_at,omitzero"`
 	Retry        time.Time `json:"retry,omitzero"`
-	// Losses counts the recent attempts whose machines joined, but broke early in their first billing
-	// period. The last one was counted at LostAt.
+	// Losses counts the recent attempts whose machines broke early in their first billing period, or
+	// appeared only after they were given up. The last one was counted at LostAt.
 	Losses int       `json:"losses,omitempty"`
 	LostAt time.Time `json:"lost_at,omitzero"`
 	// Error is the reason for the last failure, and ErrorSince is when the failures started.

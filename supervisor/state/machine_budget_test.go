@@ -87,6 +87,16 @@ func TestBrokenMachinesAreLosses(t *testing.T) {
 	}
 }
 
+func TestMachinesThatAppearLateBackOff(t *testing.T) {
+	l := newLargePoolLog(t)
+	for range 3 {
+		for _, name := range []string{l.order(), l.order(), l.order()} {
+			l.accept(state.DeleteMachine{Name: name}, state.ConfirmMachine{Name: name}, state.ForgetMachine{Name: name})
+		}
+	}
+	l.reject(state.RequestMachine{}, "keep appearing")
+}
+
 func TestClonesGetDifferentPools(t *testing.T) {
 	l := newPoolLog(t)
 	l.accept(l.revise(spec("none")), state.ClosePool{})

@@ -146,10 +146,14 @@ type ConfirmMachine struct {
 
 func (cmd ConfirmMachine) apply(ch *change) error {
 	m, err := ch.machine(cmd.Name)
-	if err == nil {
-		ch.confirmMachine(m)
+	if err != nil {
+		return err
 	}
-	return err
+	late := m.Created.IsZero() && m.Phase == MachineDeleting && !m.Rehearsal
+	if m = ch.confirmMachine(m); late && ch.Supports(stateformat.Billing) {
+		ch.countMachineLoss(m, "machines keep appearing after their orders were given up: "+m.Reason)
+	}
+	return nil
 }
 
 func (ch *change) confirmMachine(m Machine) Machine {
@@ -259,7 +263,7 @@ func (cmd DeleteMachine) apply(ch *change) error {
 	if cmd.Failed {
 		ch.countMachineFailure(m, cmd.Reason)
 	} else if unusable || m.Broken {
-		ch.countMachineLoss(m, cmd.Reason)
+		ch.countMachineLoss(m, "machines keep failing soon after they join: "+cmd.Reason)
 	}
 	for _, i := range ch.OnHost(m.Name) {
 		if i.Phase == Done {
@@ -293,7 +297,7 @@ func (ch *change) countMachineFailure(m Machine, reason string) {
 	ch.event(Event{Kind: EventMachineFailed, Host: m.Name, Reason: reason, Failures: p.Failures, RetryIn: retryIn})
 }
 
-// countMachineLoss delays the next request if machines keep breaking soon after they join. Each is
+// countMachineLoss delays the next request if machines keep getting deleted early. Each is
 // billed for a full period, so replacing them immediately would cost many times as much as max machines.
 func (ch *change) countMachineLoss(m Machine, reason string) {
 	p := &ch.Pool
@@ -309,7 +313,7 @@ func (ch *change) countMachineLoss(m Machine, reason string) {
 	p.Losses, p.LostAt = p.Losses+1, ch.now
 	if p.Losses >= maxJoinFailures {
 		p.JoinFailures, p.Retry = max(p.JoinFailures, maxJoinFailures), ch.now.Add(joinRetry)
-		ch.countMachineFailure(m, "machines keep failing soon after they join: "+reason)
+		ch.countMachineFailure(m, reason)
 	}
 }
 
