@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -35,8 +36,14 @@ func registryDigest(ctx context.Context, e *Engine, i image.InspectResponse, rep
 	if err != nil {
 		return "", err
 	}
+	// Docker records the registry without its port, and reports nothing if the remaining name is invalid.
+	registry := url.URL{Host: reference.Domain(named)}
+	recorded, invalid := reference.ParseNormalizedNamed(registry.Hostname() + "/" + reference.Path(named))
+	if invalid != nil {
+		return digest, nil
+	}
 	sources, err := repositoriesOf(ctx, e, i.ID)
-	if err != nil || !slices.Contains(sources, named.Name()) {
+	if err != nil || !slices.Contains(sources, named.Name()) && !slices.Contains(sources, recorded.Name()) {
 		return "", err
 	}
 	return digest, nil

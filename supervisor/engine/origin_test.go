@@ -36,3 +36,28 @@ func TestOnlyImagesFromARegistryGetADigest(t *testing.T) {
 		}
 	}
 }
+
+// Docker reports the repositories of an image without the port of their registry.
+func TestImageFromARegistryWithAPortGetsADigest(t *testing.T) {
+	id := "sha256:" + strings.Repeat("a", 64)
+	for _, tc := range []struct{ repository, pulled, want string }{
+		{"registry.test:5000/app", `{"Repository": "registry.test/app"}`, id},
+		{"registry.test:5000/app", `{"Repository": "registry.test:5000/app"}`, id},
+		{"registry.test:5000/app", `{"Repository": "registry.test/base"}`, ""},
+		{"registry.test:5000/app", "", ""},
+		{"registry:5000/app", `{"Repository": "docker.io/registry/app"}`, id},
+		{"[::1]:5000/app", "", id},
+	} {
+		inspect := func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprintf(w, `{"Descriptor": {"size": 1}, "Id": %q, "RepoDigests": ["%s@%[1]s"], "Identity": {"Pull": [%[3]s]}}`,
+				id, tc.repository, tc.pulled)
+		}
+		name := tc.repository + ":1"
+		answers := map[string]http.HandlerFunc{"/images/" + name + "/json": inspect, "/images/" + id + "/json": inspect}
+		d := &fakeEngine{api: "1.55", answers: answers}
+		found, ok, err := engine.Names{Engine: d.serve(t, engine.Options{})}.Look(t.Context(), name)
+		if err != nil || !ok || found.Pin.Digest != tc.want {
+			t.Errorf("%+v: got %+v, %v, %v", tc, found.Pin, ok, err)
+		}
+	}
+}
