@@ -63,7 +63,9 @@ func keyFormat(at place, data []byte) (want string, usable bool) {
 		return "the key in base64 and nothing else", len(strings.Fields(text)) == 1 && err == nil
 	case key == "age_identity_file":
 		return "a private age key, as written by age-keygen", backup.IsIdentity(decoded)
-	case key == "credentials_file" && !slices.Contains(at, "databases"):
+	case key == "credentials_file" && slices.Contains(at, "databases"):
+		return "the password, or an empty line if the database needs none", len(data) > 0
+	case key == "credentials_file":
 		return "aws_access_key_id and aws_secret_access_key, as in ~/.aws/credentials", sink.HasCredentials(decoded)
 	}
 	// A signing key may be binary.

@@ -36,6 +36,10 @@ func TestUnusableKeyFilesAreReportedWithOtherErrors(t *testing.T) {
 		"backup: {age_identity_file: k}": {
 			"# a comment\nAGEKEY\n", "age1hunter2",
 		},
+		// A database without a password needs a file that is not empty.
+		"databases: [{name: a, engine: redis, address: '127.0.0.1:1', backup: {credentials_file: k, to: [/backups]}}]": {
+			"\n",
+		},
 		"notify: {heartbeat: {url_file: k}}": {
 			"http://127.0.0.1:1/a\n", "URL=http://127.0.0.1:1/hunter2",
 		},
