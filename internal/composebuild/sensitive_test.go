@@ -50,6 +50,8 @@ func TestScreen(t *testing.T) {
 		"included again":       {top: pool, files: files{".dockerignore": "*\n!a.key"}, warned: "a.key"},
 		"also a secret":        {top: pool + "\nsecrets: {s: {file: a.key}}", web: "secrets: [s]", warned: "a.key"},
 		"backup key":           {top: "x-supervisor: {backup: {age_identity_file: a.key}}", omitted: "a.key"},
+		"keys in .env":         {top: "x-supervisor: {backup: {s3: {credentials_file: .env}}}", files: files{".env": "A=b"}, warned: ".env"},
+		"only an exception":    {top: pool, files: files{".dockerignore": "!a.key"}, warned: "a.key"},
 		"users":                {web: "x-ingress: {port: 80, hosts: [_], basic_auth: users}", files: files{"users": "a:$apr1$b$c\n"}, omitted: "users"},
 		"build secret":         {top: "secrets: {s: {file: a.key}}", build: "{context: ., secrets: [s]}", warned: "a.key"},
 		"env file":             {web: "env_file: [{path: web.env}]", files: files{"web.env": "A=b"}, warned: "web.env"},
@@ -100,5 +102,19 @@ func TestLinkedSecretOfTwoBuildsGetsOneWarning(t *testing.T) {
 	}
 	if got := composebuild.Warnings(project.Builds); len(got) != 1 || !strings.HasSuffix(got[0].Text, ": key") {
 		t.Errorf("got %v, want one warning", got)
+	}
+}
+
+func TestExamplesKeepTheirPasswordsOutOfBuilds(t *testing.T) {
+	for _, name := range []string{"django", "express", "wordpress"} {
+		dir := t.TempDir()
+		if err := os.CopyFS(dir, os.DirFS("../../examples/"+name)); err != nil {
+			t.Fatal(err)
+		}
+		write(t, dir, files{".env": "DB_PASSWORD=a\nDB_ROOT_PASSWORD=b\n"})
+		builds, err := compose.LoadBuilds(t.Context(), filepath.Join(dir, "docker-compose.yml"), compose.Options{})
+		if got := composebuild.Warnings(builds); err != nil || len(builds) == 0 || len(got) > 0 {
+			t.Errorf("%s: got %d builds, the warnings %v and the error %v", name, len(builds), got, err)
+		}
 	}
 }

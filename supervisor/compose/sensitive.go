@@ -69,7 +69,8 @@ func (p *parser) addSensitive(daemonOnly map[string]bool) {
 		}
 	}
 	for _, f := range p.usage.keyFiles {
-		add(f.name, true)
+		// If parsing has read a key file, it has another purpose too, such as .env with the keys of a bucket.
+		add(f.name, p.files.contents[f.name] == nil)
 	}
 	for _, name := range p.usage.userFiles {
 		add(name, true)
