@@ -185,6 +185,20 @@ func TestMachineWaitsForAptAndInstallsOnlyMissingPackages(t *testing.T) {
 	}
 }
 
+func TestMachineInstallsTheDockerCommandOnlyIfItIsAPackage(t *testing.T) {
+	// For a name that other packages only mention, apt-cache prints nothing and succeeds.
+	for answer, want := range map[string]string{"echo Package: docker-cli": " docker-cli\n", "exit 100": "\n", "exit 0": "\n"} {
+		b := newBoot(t)
+		b.host("a", b.handler(b.binary))
+		must(t, os.Remove(filepath.Join(b.dir, "dockerd")))
+		b.program("apt-cache", answer)
+		if out, err := b.run(time.Minute); err != nil {
+			t.Fatalf("%v:\n%s", err, out)
+		}
+		b.expect(b.read("calls"), " install docker.io apparmor ca-certificates"+want)
+	}
+}
+
 func TestMachineReportsWhyItCannotJoin(t *testing.T) {
 	for want, fault := range map[string]struct{ program, body string }{
 		"the machine is vax, but the leader's binary is for " + runtime.GOARCH: {"uname", "echo vax"},

@@ -68,9 +68,10 @@ step() {
 install_packages() {
 	# One unreachable repository must not prevent installing from the others.
 	apt-get -c "$work/apt.conf" --quiet update || log "cannot update all package lists"
-	# Since Debian 13, the docker command has its own package.
+	# Since Debian 13, the docker command has its own package. apt-cache also succeeds, without
+	# output, for a name that other packages only mention.
 	cli=
-	if ! has dockerd && ! has docker && apt-cache show docker-cli >/dev/null 2>&1; then cli=docker-cli; fi
+	if ! has dockerd && ! has docker && [ -n "$(apt-cache show docker-cli 2>/dev/null)" ]; then cli=docker-cli; fi
 	apt-get -c "$work/apt.conf" --quiet --yes --no-remove --no-install-recommends install $packages $cli
 }
 
