@@ -26,7 +26,7 @@ const pgStaleDefaults = `SELECT json_build_object('database', datname, 'recorded
 FROM (SELECT datname, datcollversion, pg_database_collation_actual_version(oid) AS actual` + pgOwnDatabases + ` OFFSET 0) d
 WHERE datcollversion IS DISTINCT FROM actual ORDER BY datname;`
 
-// pgConnections prints one connection string per line. The limit caps the duration of a check.
+// pgConnections prints one connection string per line. The limit caps the cost of a check.
 const pgConnections = `SELECT 'dbname=''' || replace(replace(datname, chr(92), chr(92) || chr(92)), '''', chr(92) || '''') || ''''` +
 	pgOwnDatabases + ` AND NOT datistemplate AND strpos(datname, chr(10)) = 0 ORDER BY oid LIMIT 100;`
 
@@ -39,17 +39,19 @@ FROM (SELECT collnamespace::regnamespace || '.' || quote_ident(collname) AS name
 WHERE collversion IS DISTINCT FROM actual ORDER BY name;`
 
 // pgCollationScript defines the shell function collations. It checks the remaining databases after one has failed.
+// It connects to no further database after 10 seconds, because the Monitor cannot poll meanwhile.
 const pgCollationScript = `
 defaults=$4 connections=$5 named=$6
 query() { printf '%s\n' "$2" | psql -X -q -A -t -v ON_ERROR_STOP=1 -v only="$db" ${1:+-d "$1"}; }
 collations() {
 	version=$(ask 'SHOW server_version_num') || return
 	[ "$version" -ge 100000 ] || return 0
-	code=0
+	code=0 end=$(($(date +%s) + 10))
 	[ "$version" -lt 150000 ] || query "$db" "$defaults" || code=$?
 	list=$(query "$db" "$connections") || return
 	printf '%s\n' "$list" | {
 		while read -r other; do
+			if [ "$(date +%s)" -gt "$end" ]; then echo "no time is left for the remaining databases" >&2; exit 1; fi
 			[ -z "$other" ] || query "$other" "$named" || code=$?
 		done
 		exit $code

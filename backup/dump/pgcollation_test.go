@@ -89,26 +89,52 @@ case $text in
 esac
 `
 
-func TestStaleCollationsOfOlderPostgres(t *testing.T) {
+// withPrograms returns the environment of a client whose programs are the given scripts.
+func withPrograms(t *testing.T, scripts map[string]string) []string {
+	t.Helper()
 	// The client runs as nobody, who cannot enter t.TempDir.
 	dir, err := os.MkdirTemp("", "psql")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer os.RemoveAll(dir)
-	if err := os.Chmod(dir, 0o755); err != nil {
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	if err := os.Chmod(dir, 0o777); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"psql", "pg_dump"} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(olderClient), 0o755); err != nil {
+	for name, text := range scripts {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
+	return []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "PGHOST=" + dir}
+}
+
+func TestStaleCollationsOfOlderPostgres(t *testing.T) {
 	for _, tc := range []struct{ version, missing, want string }{
 		{"140010", "datcollversion", "shop/public.own/1"},
 		{"90624", "collversion", ""},
 	} {
-		env := []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "PGHOST=" + dir, "VERSION=" + tc.version, "MISSING=" + tc.missing}
+		env := withPrograms(t, map[string]string{"psql": olderClient, "pg_dump": olderClient})
+		env = append(env, "VERSION="+tc.version, "MISSING="+tc.missing)
 		wantStale(t, monitorOf(t, dump.Options{Engine: "postgres"}, env), false, strings.Fields(tc.want)...)
 	}
+}
+
+// slowClient is the psql of a server with 100 databases. Each takes six seconds on the clock of slowDate.
+const (
+	slowClient = `#!/bin/sh
+case "$* $(cat)" in
+*server_version_num*) echo 160000;;
+*pg_stat_activity*) echo '{"version": "16"}';;
+*datcollversion*) echo '{"database": "last", "recorded": "1", "actual": "2"}';;
+*pg_collation*) echo $(($(date) + 6)) >"$PGHOST/clock"; echo '{"database": "any", "collation": "own", "recorded": "1"}';;
+*dbname=*) seq -f dbname=%g 100;;
+esac
+`
+	slowDate = "#!/bin/sh\ncat \"$PGHOST/clock\" 2>/dev/null || echo 0\n"
+)
+
+func TestCheckOfASlowServerEndsWithItsFindingsSoFar(t *testing.T) {
+	env := withPrograms(t, map[string]string{"psql": slowClient, "pg_dump": slowClient, "date": slowDate})
+	wantStale(t, monitorOf(t, dump.Options{Engine: "postgres"}, env), true, "last//1", "any/own/1", "any/own/1")
 }

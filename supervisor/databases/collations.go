@@ -14,6 +14,8 @@ const (
 	// external database changes in between. repairInterval applies while there are findings.
 	collationInterval = time.Hour
 	repairInterval    = time.Minute
+	// pausePerCost lengthens repairInterval to a multiple of the duration of a check, for servers with many databases.
+	pausePerCost = 60
 	// maxCollations is the maximum number of stale collations listed.
 	maxCollations = 20
 )
@@ -28,7 +30,8 @@ type collations struct {
 
 // checkCollations updates c if a check is due. A failure does not invalidate the sample.
 func (w *Watcher) checkCollations(ctx context.Context, m *dump.Monitor, name string, c *collations) {
-	if time.Now().Before(c.due) {
+	began := time.Now()
+	if began.Before(c.due) {
 		return
 	}
 	limited, cancel := context.WithTimeout(ctx, sampleTimeout)
@@ -47,6 +50,6 @@ func (w *Watcher) checkCollations(ctx context.Context, m *dump.Monitor, name str
 		}
 	}
 	if c.due = time.Now().Add(collationInterval); retry || len(c.stale) > 0 {
-		c.due = time.Now().Add(repairInterval)
+		c.due = time.Now().Add(max(repairInterval, pausePerCost*time.Since(began)))
 	}
 }

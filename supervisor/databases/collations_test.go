@@ -20,6 +20,8 @@ import (
 type staleServer struct {
 	repaired atomic.Bool
 	checks   atomic.Int32
+	// cost is the duration of a check.
+	cost time.Duration
 }
 
 func (s *staleServer) Run(_ context.Context, _ string, c dump.Command) (int, error) {
@@ -27,6 +29,7 @@ func (s *staleServer) Run(_ context.Context, _ string, c dump.Command) (int, err
 	for polls.Scan() {
 		switch what, mark, ok := strings.Cut(polls.Text(), " "); {
 		case what == "collations":
+			time.Sleep(s.cost)
 			if s.checks.Add(1); !s.repaired.Load() {
 				fmt.Fprintln(c.Stdout, `{"database": "shop", "recorded": "2.36", "actual": "2.41"}`)
 			}
@@ -60,6 +63,20 @@ func TestSamplesHaveAStaleCollationUntilItIsRepaired(t *testing.T) {
 		db.repaired.Store(true)
 		wantAfter(repairInterval, 0)
 		wantAfter(collationInterval/2, 0)
+		if n := db.checks.Load(); n != 2 {
+			t.Errorf("got %d checks, want 2", n)
+		}
+	})
+}
+
+func TestCostlyCheckIsRepeatedLessOften(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := &staleServer{cost: 5 * time.Second}
+		w := NewWatcher(Options{
+			Cluster: db, Containers: db, Addresses: func() map[string]string { return nil }, Log: slog.New(slog.DiscardHandler),
+		})
+		go w.watch(t.Context(), "db-1", server{container: "db", options: dump.Options{Engine: "postgres"}})
+		time.Sleep(9 * time.Minute)
 		if n := db.checks.Load(); n != 2 {
 			t.Errorf("got %d checks, want 2", n)
 		}
