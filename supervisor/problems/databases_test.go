@@ -3,6 +3,7 @@ package problems_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -66,4 +67,17 @@ func TestStaleCollationIsReportedOnceWithItsRemedy(t *testing.T) {
 			t.Errorf("got %+v, want one problem with %q", got, want)
 		}
 	}
+}
+
+func TestNewLeaderWaitsForTheNextSampleOfACollation(t *testing.T) {
+	o := observe(t)
+	stale := []problems.Database{{Name: "db", StaleCollations: []problems.StaleCollation{{Database: "shop", Recorded: "1", Actual: "2"}}}}
+	o.view.Databases = stale
+	if said := o.look(5 * time.Second); !strings.Contains(said, "raised database_collation") {
+		t.Fatalf("got %q", said)
+	}
+	o.watch, o.view.Databases = &problems.Watch{}, nil
+	o.wants(20*time.Second, "")
+	o.view.Databases = stale
+	o.wants(20*time.Second, "")
 }

@@ -177,7 +177,9 @@ func (w *Watch) gone(v View, id string) bool {
 		return true
 	}
 	a, raised := v.Cluster.Alerts.Get(id)
-	slow := s.inherited && RuleOf(v.Cluster.Spec, Key(key)).Measured || raised && v.flapped(a)
+	// A database's next sample can reach a new leader later than clearAfter.
+	measured := RuleOf(v.Cluster.Spec, Key(key)).Measured || Key(key) == CollationChanged
+	slow := s.inherited && measured || raised && v.flapped(a)
 	return !slow
 }
 
