@@ -25,8 +25,7 @@ func TestKeptMachineCountsTowardMaxAndGetsNoInstance(t *testing.T) {
 }
 
 func TestChecksAndKeepWaitForTheLastHostToBeUpgraded(t *testing.T) {
-	l := newPoolLog(t)
-	l.accept(state.RegisterHost{Name: "old", Server: "old", Format: 15})
+	l := newOlderPoolLog(t)
 	if err := l.CanPropose(state.RequestMachine{Rehearsal: true}); err != nil {
 		t.Error(err)
 	}
