@@ -6,9 +6,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/api/types/versions"
 
 	"github.com/supervisord/supervisord/supervisor/engine"
+	"github.com/supervisord/supervisord/supervisor/engine/registrytest"
 )
 
 func TestOnlyImagesFromARegistryGetADigest(t *testing.T) {
@@ -58,6 +60,27 @@ func TestImageFromARegistryWithAPortGetsADigest(t *testing.T) {
 		found, ok, err := engine.Names{Engine: d.serve(t, engine.Options{})}.Look(t.Context(), name)
 		if err != nil || !ok || found.Pin.Digest != tc.want {
 			t.Errorf("%+v: got %+v, %v, %v", tc, found.Pin, ok, err)
+		}
+	}
+}
+
+func TestPulledImageKeepsItsDigest(t *testing.T) {
+	e := kit.New(t)
+	ref := registrytest.New(t).Address + "/acme/app:1"
+	if err := e.Pull(t.Context(), ref, nil); err != nil {
+		t.Fatal(err)
+	}
+	names := engine.Names{Engine: e.Engine}
+	found, _, err := names.Look(t.Context(), ref)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want, err := names.Digest(t.Context(), ref); err != nil || found.Pin.Digest != want {
+		t.Errorf("got the digest %q, want %q, %v", found.Pin.Digest, want, err)
+	}
+	for _, name := range []string{ref, found.Pin.Image} {
+		if _, err := e.Docker.ImageRemove(t.Context(), name, image.RemoveOptions{}); err != nil {
+			t.Error(err)
 		}
 	}
 }
