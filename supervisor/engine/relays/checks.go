@@ -13,6 +13,7 @@ import (
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/client"
 	"github.com/docker/go-connections/nat"
 
@@ -25,40 +26,65 @@ const (
 	checkPorts = "32700-32767"
 	// checkLifetime ends a listener whose daemon has died.
 	checkLifetime = 2 * time.Minute
-	// checkRemoval is the timeout for removing the container of a check.
-	checkRemoval = 30 * time.Second
+	// checkTimeout is the timeout for creating the container of a check, and for removing it.
+	checkTimeout = time.Minute
+	// labelCheck is the relay directory of the daemon that runs a check.
+	labelCheck = "io.supervisord.check"
 )
 
 // Checks runs the containers of a rehearsal of the host pool.
 type Checks struct{ Relays *Engine }
 
-func checkSpec(image string, args ...string) helper.Spec {
+func (c Checks) spec(image string, args ...string) helper.Spec {
 	return helper.Spec{
 		Name: "supervisord-check-" + strings.ToLower(rand.Text()[:8]), AutoRemove: true,
-		Config: container.Config{Image: image, Entrypoint: []string{program, "relay"}, Cmd: args, Labels: map[string]string{labelRelay: ""}},
+		Config: container.Config{
+			Image: image, Entrypoint: []string{program, "relay"}, Cmd: args,
+			Labels: map[string]string{labelRelay: "", labelCheck: string(c.Relays.Dirs)},
+		},
 	}
+}
+
+// removeChecks removes the containers of this daemon's checks, including those that a killed daemon left.
+func (e *Engine) removeChecks(ctx context.Context, api *client.Client) error {
+	ours := filters.NewArgs(filters.Arg("label", labelCheck+"="+string(e.Dirs)))
+	list, err := api.ContainerList(ctx, container.ListOptions{All: true, Filters: ours})
+	if err != nil {
+		return fmt.Errorf("list the containers of checks: %w", err)
+	}
+	for _, k := range list {
+		err = errors.Join(err, removeCheck(ctx, api, k.ID))
+	}
+	return err
+}
+
+func removeCheck(ctx context.Context, api *client.Client, id string) error {
+	// A conflict means that Docker is already removing the container.
+	if err := remove(ctx, api, id); !cerrdefs.IsConflict(err) {
+		return err
+	}
+	return nil
 }
 
 // withContainer creates a container, calls use and removes the container.
 func withContainer(ctx context.Context, api *client.Client, h helper.Spec, use func(id string) error) error {
-	id, err := helper.Create(ctx, api, h)
+	// Docker completes a creation that is canceled, and the container would remain.
+	creating, stop := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout)
+	defer stop()
+	id, err := helper.Create(creating, api, h)
 	if err != nil {
 		return fmt.Errorf("create a container from %s: %w", h.Config.Image, err)
 	}
 	err = use(id)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkRemoval)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout)
 	defer cancel()
-	// A conflict means that Docker is already removing the container.
-	if left := remove(ctx, api, id); !cerrdefs.IsConflict(left) {
-		err = errors.Join(err, left)
-	}
-	return err
+	return errors.Join(err, removeCheck(ctx, api, id))
 }
 
 // TryImage creates a container from an image, which needs its unpacked layers, and removes it without starting it.
 func (c Checks) TryImage(ctx context.Context, image string) error {
 	return c.Relays.withClient(ctx, func(ctx context.Context, api *client.Client) error {
-		return withContainer(ctx, api, checkSpec(image), func(string) error { return nil })
+		return withContainer(ctx, api, c.spec(image), func(string) error { return nil })
 	})
 }
 
@@ -76,11 +102,14 @@ func (c Checks) Listen(ctx context.Context, gateway netip.AddrPort, use func(ins
 		ports[servicePort] = []nat.PortBinding{{HostIP: ip, HostPort: strconv.Itoa(int(gateway.Port()))}}
 	}
 	return c.Relays.withClient(ctx, func(ctx context.Context, api *client.Client) error {
+		if err := c.Relays.removeChecks(ctx, api); err != nil {
+			return err
+		}
 		image, err := c.Relays.prepare(ctx, api)
 		if err != nil {
 			return err
 		}
-		h := checkSpec(image, "--accept", checkLifetime.String(), "--listen", ":"+instancePort.Port()+",:"+servicePort.Port())
+		h := c.spec(image, "--accept", checkLifetime.String(), "--listen", ":"+instancePort.Port()+",:"+servicePort.Port())
 		h.Network, h.Ports, h.Config.ExposedPorts = externalNetwork, ports, nat.PortSet{instancePort: {}, servicePort: {}}
 		return withContainer(ctx, api, h, func(id string) error {
 			if err := api.ContainerStart(ctx, id, container.StartOptions{}); err != nil {

@@ -134,7 +134,15 @@ func (e *Engine) Start(ctx context.Context, r network.Relay) error {
 		if err != nil {
 			return err
 		}
-		return launch(ctx, api, h, r.Networks)
+		// A check may hold the gateway's port. The check is repeated, so the gateway comes first.
+		var checks error
+		if r.Publish != "" {
+			checks = e.removeChecks(ctx, api)
+		}
+		if err := launch(ctx, api, h, r.Networks); err != nil {
+			return errors.Join(err, checks)
+		}
+		return nil
 	})
 }
 
