@@ -217,13 +217,13 @@ func (a *Agent) ensure(ctx context.Context, c state.Cluster, s state.Service, i 
 	case i.Revision != c.Spec.Services[i.Service].Hash:
 		spec = fallbackResources(c, s)
 	case s.Project == "":
-		return a.prepare.ensure(ctx, c.Spec)
+		return a.prepare.ensure(ctx, c.ResourcesOn(a.Host, c.Spec))
 	default:
 		// A side project is always checked. Its revision numbers start over after a removal, and
 		// its networks may be pruned while it sleeps.
 		spec = c.Spec
 	}
-	if err := a.Engine.Prepare(ctx, spec); err != nil {
+	if err := a.Engine.Prepare(ctx, c.ResourcesOn(a.Host, spec)); err != nil {
 		return fmt.Errorf("prepare networks and volumes: %w", err)
 	}
 	return nil

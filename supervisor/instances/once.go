@@ -75,6 +75,9 @@ func oneOffOf(c state.Cluster, o session.Once) (one OneOff, readOnly []string, e
 		return one, nil, fmt.Errorf("the data of %s is not on %s", o.Service, o.Host)
 	}
 	one = OneOff{Spec: c.Spec, Service: s.Name, Container: priority.Container(c, s), Command: o.Command}
+	if !c.NeedsPermanentHost(s) {
+		one.Spec = c.ResourcesOn(o.Host, c.Spec)
+	}
 	one.Storage = c.NeededStorage(o.Host, s)
 	if s.SidecarOf() != "" {
 		if one.Container.Networks, err = ownerNetwork(c, s, o.Host); err != nil {

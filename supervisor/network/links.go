@@ -20,7 +20,7 @@ import (
 
 // localProxy returns the local proxy for a link.
 func (n *Network) localProxy(c state.Cluster, l plan.Link) Relay {
-	networks := slices.Clone(l.Networks)
+	networks := slices.DeleteFunc(slices.Clone(l.Networks), func(a state.Attachment) bool { return n.lacks(c, l.Service, a.Network) })
 	for k := range networks {
 		// Fixed addresses belong to the instance, not to its proxy.
 		networks[k].IPv4, networks[k].IPv6 = "", ""
@@ -29,6 +29,27 @@ func (n *Network) localProxy(c state.Cluster, l plan.Link) Relay {
 	r.Name = "supervisord-link-" + l.Service + "-" + r.Definition
 	r.Direct = depends.Definition(c, l.Service).Database != nil
 	return r
+}
+
+// lacks reports whether this is a pool host that does without one of a service's networks.
+func (n *Network) lacks(c state.Cluster, service, network string) bool {
+	if !c.InPool(n.Host) {
+		return false
+	}
+	has := func(spec state.Spec) bool {
+		for _, other := range spec.Networks {
+			if other.Name == network {
+				return true
+			}
+		}
+		return false
+	}
+	attached := func(i state.Instance) bool {
+		networks := depends.Definition(c, i.Service).Container.Networks
+		return slices.ContainsFunc(networks, func(a state.Attachment) bool { return a.Network == network })
+	}
+	spec := c.For(service).Spec
+	return has(spec) && !has(c.ResourcesOn(n.Host, spec)) && !slices.ContainsFunc(c.OnHost(n.Host), attached)
 }
 
 // definition returns a hash of the relay's settings that cannot change while it

@@ -16,7 +16,7 @@ func (n *Network) prepare(ctx context.Context, c state.Cluster, wanted []Relay, 
 	unprepared := func(service string) bool {
 		project := c.ProjectOf(service)
 		if _, tried := failed[project]; !tried {
-			spec := c.In(project).Spec
+			spec := c.ResourcesOn(n.Host, c.In(project).Spec)
 			spec.Volumes = nil
 			err := n.Prepare(ctx, spec)
 			failed[project], errs = err != nil, append(errs, err)

@@ -246,7 +246,7 @@ func (n *Names) prepare(ctx context.Context, v view, all []Balancer) (prepared [
 	for _, b := range all {
 		project := v.ProjectOf(b.Service)
 		if _, tried := results[project]; !tried {
-			spec := v.In(project).Spec
+			spec := v.ResourcesOn(v.host, v.In(project).Spec)
 			spec.Volumes = nil
 			results[project] = n.Prepare(ctx, spec)
 			err = errors.Join(err, results[project])
