@@ -87,7 +87,7 @@ func (r *round) addWorkloads(project string, d pool.Demand, meter *cpuMeter) {
 
 func isWorkload(c state.Cluster, s state.Service) bool {
 	return !s.Global && !s.Once() && s.SidecarOf() == "" && !c.InPreview(s.Name) && !c.NeedsPermanentHost(s) &&
-		c.For(s.Name).Spec.HostDependency(s, c.Main().Spec.HostPool) == ""
+		hostDependency(c, s) == ""
 }
 
 // cpuMeter divides the measured CPU of the hosts between the workloads and the load that cannot move.

@@ -50,3 +50,24 @@ func TestUpgradeLeavesAHostBoundInstanceOnItsPoolHost(t *testing.T) {
 	w.run(60)
 	w.expectServing("web", 2, 0)
 }
+
+func TestUpgradeKeepsTheMachineThatAHostBoundServiceNeeds(t *testing.T) {
+	for _, c := range []struct {
+		memory   int64
+		machines int
+	}{{5, 1}, {1, 0}} {
+		s := hostBoundService()
+		s.Container.Resources.MemoryLimit = c.memory << 30
+		w := newPoolWorld(t, state.HostPool{Max: 1})
+		w.must(state.RequestMachine{})
+		w.run(30)
+		w.deploy(s)
+		// An earlier version made this placement.
+		w.must(state.Place{Service: "web", Slot: 1, Host: w.firstMachine().Name, Revision: s.Hash})
+		w.run(300)
+		w.expectServing("web", 2, c.machines)
+		if drains := len(w.changes) > 0; drains != (c.machines == 0) || w.Machines.Len() != c.machines {
+			t.Errorf("with instances of %d GiB: %d machines after %q", c.memory, w.Machines.Len(), w.changes)
+		}
+	}
+}

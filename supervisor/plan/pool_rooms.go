@@ -63,7 +63,7 @@ func poolRule(c state.Cluster, platform string) func(state.Service) string {
 			return "is a pool host, which takes no service with storage or a single replica"
 		}
 		if _, known := dependencies[key]; !known && !s.Global {
-			dependencies[key] = c.For(s.Name).Spec.HostDependency(s, c.Main().Spec.HostPool)
+			dependencies[key] = hostDependency(c, s)
 		}
 		// An image that is in no registry was built for the permanent hosts.
 		pin, wanted := s.Pin(), s.Container.Settings.Platform
