@@ -71,3 +71,12 @@ func TestUpgradeKeepsTheMachineThatAHostBoundServiceNeeds(t *testing.T) {
 		}
 	}
 }
+
+func TestPoolTakesAServiceWhoseDevicesEveryMachineHas(t *testing.T) {
+	s := poolService("web", 2, 5)
+	s.Container.Settings.Devices = []state.Device{{Host: "/dev/fuse"}, {Host: "/dev/net/tun"}}
+	s.Container.Settings.Runtime = "io.containerd.runc.v2"
+	w := newPoolWorld(t, state.HostPool{Max: 2}, s)
+	w.run(60)
+	w.expectServing("web", 2, 1)
+}

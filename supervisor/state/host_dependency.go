@@ -53,12 +53,15 @@ func (s Spec) hostService(c Container) string {
 
 // hostFacility returns the hardware, runtime or namespace of its host that a container uses, or "".
 func hostFacility(c Container) string {
+	// The kernel provides these devices on every machine.
+	everywhere := []string{"/dev/fuse", "/dev/net/tun", "/dev/null", "/dev/zero", "/dev/random", "/dev/urandom"}
+	device := slices.IndexFunc(c.Settings.Devices, func(d Device) bool { return !slices.Contains(everywhere, d.Host) })
 	switch set := c.Settings; {
-	case len(set.Devices) > 0:
-		return "the device " + set.Devices[0].Host
+	case device >= 0:
+		return "the device " + set.Devices[device].Host
 	case len(set.GPUs) > 0:
 		return "a GPU"
-	case set.Runtime != "" && set.Runtime != "runc":
+	case set.Runtime != "" && set.Runtime != "runc" && set.Runtime != "io.containerd.runc.v2":
 		return "the runtime " + set.Runtime
 	case slices.ContainsFunc(c.Networks, func(a Attachment) bool { return a.Network == "host" }):
 		return "the host's network"
