@@ -352,7 +352,7 @@ func (r *Releases) imageHosts(c state.Cluster, spec state.Spec, s state.Service)
 // does not count, because its deletion must not fail a deploy.
 func mayRun(c state.Cluster, spec state.Spec, s state.Service, h state.Host) bool {
 	c.Spec = spec
-	if c.InPool(h.Name) && (h.Draining || c.NeedsPermanentHost(s)) {
+	if c.InPool(h.Name) && (h.Draining || c.NeedsPermanentHost(s) || !s.Global && spec.HostDependency(s, c.Main().Spec.HostPool) != "") {
 		return false
 	}
 	_, against := s.Placement.Against(h)

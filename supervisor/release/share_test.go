@@ -76,3 +76,20 @@ func TestPermanentHostPullsTheImageOfAPoolOnlyService(t *testing.T) {
 		t.Errorf("%v fetched the image, want b and then a: %v", f.have, err)
 	}
 }
+
+func TestPoolHostsDoNotFetchTheImageOfAHostBoundService(t *testing.T) {
+	r := replicatest.New(t)
+	for _, h := range []string{"a", "b", "c"} {
+		r.Must(t, state.RegisterHost{Name: h, Server: h, Peer: h + ":1", Format: state.Format})
+	}
+	file := spec(map[string]string{"web": "web:1"})
+	web := file.Services["web"]
+	web.Replicas, web.Container.Settings.Runtime = 2, "nvidia"
+	file.Services["web"] = web
+	r.Must(t, state.SetSpec{Spec: file})
+	f := &fleet{}
+	releases := release.Releases{Host: "b", Cluster: withPoolHosts{r}, Images: self{f}, Peers: f}
+	if err := releases.HaveImages(t.Context(), []string{"web"}); err != nil || !slices.Equal(f.have, []string{"b:1"}) {
+		t.Errorf("%v fetched the image, want only b: %v", f.have, err)
+	}
+}
