@@ -63,7 +63,7 @@ func (h Host) Run(ctx context.Context, c state.Cluster, machine state.Host, chec
 		err := h.on(ctx, endOf(machine), peer.CheckStep{Kind: stepDocker})
 		return "", hint(err, "check the machine image's daemon.json, and journalctl -u docker on the machine")
 	case state.CheckImage:
-		image := imageOf(c)
+		image := imageOf(c, machine)
 		if image.Image == "" {
 			return "the project has no image", nil
 		}
@@ -93,12 +93,14 @@ func hint(err error, advice string) error {
 func endOf(h state.Host) peer.CheckHost { return peer.CheckHost{Name: h.Name, Peer: h.Peer} }
 
 // imageOf returns the container of a service that a peak would start on a machine, or else of any service.
-func imageOf(c state.Cluster) (other state.Container) {
+func imageOf(c state.Cluster, machine state.Host) (other state.Container) {
 	for _, s := range c.Services() {
 		if s.Project != "" {
 			continue
 		}
-		if !s.Global && !s.Once() && s.SidecarOf() == "" && !c.NeedsPermanentHost(s) && c.Spec.HostDependency(s, c.Spec.HostPool) == "" {
+		_, against := s.Placement.Against(machine)
+		stays := against || c.NeedsPermanentHost(s) || c.Spec.HostDependency(s, c.Spec.HostPool) != ""
+		if !stays && !s.Global && !s.Once() && s.SidecarOf() == "" {
 			return s.Container
 		}
 		other = s.Container

@@ -121,3 +121,13 @@ func TestEveryFaultFailsItsCheck(t *testing.T) {
 		})
 	}
 }
+
+func TestImageOfAServiceThatIsConstrainedOffThePoolIsNotTried(t *testing.T) {
+	s := newSite("")
+	api := state.Service{Name: "api", Replicas: 2, Container: state.Container{Image: "api"}}
+	api.Placement.Constraints = []state.Constraint{{Value: "a"}}
+	s.Spec.Services[api.Name] = api
+	if got := s.rehearse(t.Context()); got != "" || !slices.Equal(s.tried, []string{"m web:pinned"}) {
+		t.Errorf("failure %q, images %q", got, s.tried)
+	}
+}
