@@ -53,7 +53,10 @@ func (t *term) rehearse(ctx context.Context, m state.Machine, p *progress) state
 	}
 	exists := !m.Created.IsZero() && !t.vanished(m, p)
 	if end, over := cmd.(state.DeleteMachine); over && exists && t.mayKeep() && (end.Failed || m.NextCheck(t.c) == "") {
-		return m.KeepOr(end)
+		// A host of an earlier version may have joined since the request.
+		if keep := m.KeepOr(end); t.c.CanPropose(keep) == nil {
+			return keep
+		}
 	}
 	return cmd
 }

@@ -156,3 +156,12 @@ func TestMachineThatIsListedLateHasNotVanished(t *testing.T) {
 		f.expect(5*time.Minute, "requested", 1)
 	})
 }
+
+// The Raft log would reject KeepMachine, along with every other command of the same step.
+func TestMachineIsNotKeptOnceAnOlderHostHasJoined(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.requestKept()
+		f.Must(f.t, state.RegisterHost{Name: "old", Server: "old", Format: 15})
+		f.expect(11*time.Minute, "", 0)
+	})
+}
