@@ -49,7 +49,7 @@ func (v View) lostWith(h state.Host, stranded []string) Problem {
 		Hint:    "check the host, its network and its firewall, or remove it: supervisord hosts remove " + h.Name,
 	}
 	if c.InPool(h.Name) {
-		p.Hint = lostPoolHostHint(c)
+		p.Hint = lostPoolHostHint(c, h.Name)
 	}
 	if len(stranded) == 0 {
 		return p

@@ -103,9 +103,12 @@ func capacityHint(c state.Cluster, manual string) string {
 	return fmt.Sprintf("raise x-supervisor.host_pool.max, which is %d, or use larger machines", c.Spec.HostPool.Max)
 }
 
-func lostPoolHostHint(c state.Cluster) string {
+func lostPoolHostHint(c state.Cluster, host string) string {
 	if c.MayShareMachines() {
 		return "it may belong to another copy of this cluster, so its machine is kept until supervisord backup reconcile"
+	}
+	if m, _ := c.Machines.Get(host); m.Kept() {
+		return "its machine is kept for inspection, and billed; to delete it now, run supervisord hosts remove " + host
 	}
 	return fmt.Sprintf("the host pool replaces it if the load needs it, and deletes its machine within %.0f minutes",
 		state.LostMachineAfter.Minutes())

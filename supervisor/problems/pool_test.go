@@ -123,3 +123,15 @@ func TestKeptMachineIsNoStuckDrainUntilItIsOverdue(t *testing.T) {
 		}
 	}
 }
+
+func TestLostMachineThatIsKeptIsNotSaidToBeDeletedSoon(t *testing.T) {
+	v := pooled()
+	putMachine(&v, state.Machine{Name: "b", Phase: state.MachineDraining, PhaseAt: now, KeptUntil: now.Add(time.Hour)})
+	h, _ := v.Cluster.Hosts.Get("b")
+	h.Lost = now.Add(-time.Minute)
+	v.Cluster.Hosts = v.Cluster.Hosts.Put(h.Name, h)
+	all := problems.Find(v)
+	if !slices.ContainsFunc(all, func(p problems.Problem) bool { return strings.Contains(p.Hint, "kept for inspection") }) {
+		t.Errorf("got %+v", all)
+	}
+}
