@@ -18,7 +18,7 @@ func (p *Provider) Verify(ctx context.Context, permanent []state.Host) error {
 	defer cancel()
 	order, err := p.newOrder(ctx, "", nil)
 	if hcloud.IsError(err, hcloud.ErrorCodeUnauthorized) {
-		return fmt.Errorf("the token in %s is wrong or revoked: %w", p.config.TokenFile, err)
+		return fmt.Errorf("the token in %s is wrong or revoked: %w", p.config.TokenFile, markUnauthorized(err))
 	}
 	if err != nil {
 		return err

@@ -1,9 +1,11 @@
 package hetzner
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/supervisord/supervisord/internal/hetznertest"
+	"github.com/supervisord/supervisord/supervisor/internal/pool"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -37,7 +39,10 @@ func TestVerifyOrdersNothing(t *testing.T) {
 			}
 			p, err := open(spec, "c1", r)
 			r.want(err, "")
-			r.want(p.Verify(r.Context(), []state.Host{inside, c.host}), c.want)
+			err = p.Verify(r.Context(), []state.Host{inside, c.host})
+			if r.want(err, c.want); errors.Is(err, pool.ErrUnauthorized) != (c.token != "") {
+				r.Errorf("got %v; only a rejected token may start the fallback to a newer token", err)
+			}
 			r.wantServers()
 		})
 	}
