@@ -102,7 +102,7 @@ func (r *round) addPoolMachines() {
 		if joined {
 			room.Host.Draining = false
 		}
-		if r.engineDownFor(m.Name) >= engineGrace {
+		if r.engineDownFor(m.Name) >= engineGrace && !m.Rehearsal {
 			in.Broken = m.Name
 		}
 		switch {
@@ -310,15 +310,25 @@ func deleteLostMachine(d *draft) {
 			lost = m.Name
 		}
 	}
-	if lost != "" {
+	if lost != "" && replaceableInTime(d, lost) {
 		d.do(state.DeleteMachine{Name: lost, Reason: "it is lost, and its replacement would exceed the pool's maximum"}, "lost")
 	}
 }
 
-// poolOverBudget reports whether no machine is booting, and the budget allows no other.
+// replaceableInTime reports whether the budget would allow a replacement for a lost machine before the
+// machine is deleted anyway. If not, an early deletion would only keep its host from returning.
+func replaceableInTime(d *draft, name string) bool {
+	h, _ := d.Cluster.Hosts.Get(name)
+	gone := []state.Command{state.DeleteMachine{Name: name}, state.ForgetMachine{Name: name}}
+	c, _ := state.Apply(d.Cluster, d.Cluster.Index+1, state.Proposal{At: d.Now, Commands: gone, Corrections: d.Cluster.Corrections})
+	at := c.Pool.BudgetAt(*c.Spec.HostPool, c.Machines.Len(), d.Now)
+	return !at.After(later(d.Now, h.Lost.Add(state.LostMachineAfter)))
+}
+
+// poolOverBudget reports whether no machine is booting to run instances, and the budget allows no other.
 func poolOverBudget(c state.Cluster, now time.Time) bool {
 	for m := range c.Machines.Values() {
-		if m.Phase == state.MachineRequested {
+		if m.Phase == state.MachineRequested && !m.Rehearsal {
 			return false
 		}
 	}

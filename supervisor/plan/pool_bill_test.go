@@ -58,3 +58,14 @@ func TestSlowDrainsEndWithinThePaidHour(t *testing.T) {
 		}
 	}
 }
+
+func TestLostMachineGetsItsTimeIfTheBudgetAllowsNoReplacement(t *testing.T) {
+	w := busyPool(t, state.HostPool{Max: 1, Billing: time.Hour})
+	w.Pool.Spares = []time.Time{w.now.Add(time.Hour), w.now.Add(time.Hour)}
+	w.must(state.LoseHost{Name: w.firstMachine().Name})
+	w.run(300)
+	w.expect(plan.PoolAtMax, 1)
+	w.Pool.Spares = nil
+	w.run(5)
+	w.expect(plan.PoolBooting, 1, "delete lost", "request cpu")
+}

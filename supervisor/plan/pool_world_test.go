@@ -118,7 +118,7 @@ func (w *poolWorld) actForProvider() {
 		case m.Phase == state.MachineRequested && w.now.Sub(m.Ordered) >= w.boot:
 			w.machine.Name, w.machine.Server = name, name
 			w.must(state.Admit{Token: name, Host: name, Server: name, Serial: name, Expires: w.now.Add(time.Hour)}, w.machine)
-		case w.MachineDrained(m):
+		case w.MachineDrained(m) && !m.Keep:
 			w.must(state.DeleteMachine{Name: name})
 		}
 	}
