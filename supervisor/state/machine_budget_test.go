@@ -181,3 +181,15 @@ func commitBudget(commit func(...state.Command), c *state.Cluster) {
 	commit(state.DrainMachine{Name: name, Broken: true}, state.DeleteMachine{Name: name}, state.ForgetMachine{Name: name})
 	commit(state.RequestMachine{Reason: "load"})
 }
+
+func TestBudgetFollowsACorrectionOfTheTime(t *testing.T) {
+	l := newPoolLog(t)
+	l.now = l.now.Add(1000 * time.Hour)
+	for range 4 {
+		l.discard(true)
+	}
+	l.accept(state.CorrectTime{By: -1000 * time.Hour})
+	if wait := l.Pool.BudgetAt(*l.Spec.HostPool, 0, l.Time).Sub(l.Time); wait < 55*time.Minute || wait > time.Hour {
+		t.Errorf("the next machine waits for %s, want the rest of the paid hour: %+v", wait, l.Pool)
+	}
+}
