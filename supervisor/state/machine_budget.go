@@ -13,8 +13,9 @@ import (
 const (
 	// A pool has as many spare requests as its max, and at least minSpares.
 	minSpares = 2
-	// sparePeriods is the number of billing periods after which a spare request is available again.
-	sparePeriods = 24
+	// A spare request is available again after spareRest times as long as it exceeded the budget. A load
+	// that returns in the last minutes of a paid period therefore uses it up only briefly.
+	spareRest = 24
 )
 
 // BudgetAt returns the earliest time from now on at which the budget allows a pool with the given number
@@ -52,10 +53,11 @@ func laterThan(times []time.Time, now time.Time) (later []time.Time) {
 // spendSpare uses up a spare request if a new machine exceeds the budget, and reports whether it does.
 func (ch *change) spendSpare() bool {
 	p, pool := &ch.Pool, *ch.Spec.HostPool
-	if !ch.Supports(stateformat.Billing) || !p.slotAt(pool, ch.Machines.Len(), ch.now).After(ch.now) {
+	excess := min(p.slotAt(pool, ch.Machines.Len(), ch.now).Sub(ch.now), pool.Billing)
+	if !ch.Supports(stateformat.Billing) || excess <= 0 {
 		return false
 	}
-	p.Spares = append(laterThan(p.Spares, ch.now), ch.now.Add(sparePeriods*pool.Billing))
+	p.Spares = append(laterThan(p.Spares, ch.now), ch.now.Add(spareRest*excess))
 	return true
 }
 

@@ -193,3 +193,13 @@ func TestBudgetFollowsACorrectionOfTheTime(t *testing.T) {
 		t.Errorf("the next machine waits for %s, want the rest of the paid hour: %+v", wait, l.Pool)
 	}
 }
+
+func TestLoadThatReturnsLateInAPaidPeriodIsNeverDenied(t *testing.T) {
+	l := newPoolLog(t)
+	l.join()
+	for range 24 {
+		name := l.join()
+		l.now = l.now.Add(58 * time.Minute)
+		l.accept(state.DrainMachine{Name: name}, state.DeleteMachine{Name: name}, state.ForgetMachine{Name: name})
+	}
+}
