@@ -69,3 +69,37 @@ func TestLostMachineGetsItsTimeIfTheBudgetAllowsNoReplacement(t *testing.T) {
 	w.run(5)
 	w.expect(plan.PoolBooting, 1, "delete lost", "request cpu")
 }
+
+func TestDrainThatWouldMissThePaidHourWaitsForTheNext(t *testing.T) {
+	w := newPoolWorld(t, state.HostPool{Max: 1, Billing: time.Hour}, poolService("web", 8, 0))
+	w.start, w.load["web"] = time.Minute, 4.5
+	w.skip(57 * time.Minute)
+	w.expect(plan.PoolNeeded, 1, "request cpu")
+	w.load["web"] = 1
+	w.skip(30 * time.Minute)
+	w.expect(plan.PoolPaid, 1)
+	w.skip(35 * time.Minute)
+	if w.expect(plan.PoolAtMin, 0, "drain surplus"); w.PoolBilled(w.now) != 2*time.Hour {
+		t.Errorf("%s is billed", w.PoolBilled(w.now))
+	}
+}
+
+func TestPoolKeepsAMachineThatAScaleInWouldNeedAgain(t *testing.T) {
+	w := newPoolWorld(t, state.HostPool{Min: 2, Max: 2}, poolService("web", 6, 0))
+	small := []string{"a", "b", "c"}
+	for _, name := range small {
+		w.must(state.RegisterHost{Name: name, CPUs: 1, Memory: 8 << 30, Format: state.Format})
+	}
+	w.machine.CPUs, w.load["web"] = 3, 4.1
+	for _, off := range []bool{false, true} {
+		w.run(40)
+		for _, name := range small {
+			w.must(state.DrainHost{Name: name, Off: off})
+		}
+	}
+	w.expectServing("web", 6, 6)
+	w.pool.Min, w.changes = 0, nil
+	w.deploy()
+	w.run(200)
+	w.expect(plan.PoolNeeded, 2)
+}

@@ -178,9 +178,25 @@ func (in *Input) shortWithout(machines []string, peaks ...peak) (reason Reason, 
 			if reason, service = without.shortOf(in.Pack(Change{}, p.Demand, limitToRemove())); reason != None {
 				return reason, service
 			}
+			if in.neededAfterScaleIn(machines, d, p.Demand, without.Hot) {
+				return CPU, without.Hot
+			}
 		}
 	}
 	return None, ""
+}
+
+// neededAfterScaleIn reports whether machines would be added back if a service carried its load with one instance
+// less. Instances that are large for their hosts can pack equally well without the machines at one count, but not at the next.
+func (in *Input) neededAfterScaleIn(machines []string, without, with Demand, service string) bool {
+	need := with.Services[service]
+	if need.Count--; need.Count < 1 {
+		return false
+	}
+	without, with = without.clone(), with.clone()
+	without.Services[service], with.Services[service] = need, need
+	reason, _ := in.Pack(Change{Without: machines}, without, LimitToAdd()).shortOf(in.Pack(Change{}, with, LimitToAdd()))
+	return reason == CPU
 }
 
 // jobWithout returns a scheduled job that would have no room without a machine, if any.

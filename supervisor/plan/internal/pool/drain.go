@@ -26,7 +26,7 @@ func (in *Input) paidUntil(m Machine) time.Time {
 		return at
 	}
 	left := period - at.Sub(m.Ordered)%period
-	if left < drainUntil {
+	if left < max(drainUntil, m.MoveTime+AssumedRemoval) {
 		left += period
 	}
 	return at.Add(left)
