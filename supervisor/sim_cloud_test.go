@@ -36,8 +36,9 @@ type simCloud struct {
 	lives map[string]simLife
 	// failureRate is the fraction of calls and boots that fail.
 	failureRate float64
-	// changed is when a machine was last requested or drained.
-	changed time.Time
+	// changed is when a machine was last requested or drained, resumed is when a drain was last canceled, and
+	// scaled is when a service was last scaled.
+	changed, resumed, scaled time.Time
 }
 
 // simLife is the time for which a machine is billed. deleted is zero while the machine exists.

@@ -171,18 +171,38 @@ func (k *simCloud) await(invariant string, done func(state.Cluster) bool) {
 // expectSteady checks that the pool comes to carry a constant load, and then stays as it is.
 func (k *simCloud) expectSteady(step) {
 	const quiet = 90 * time.Second
-	w, began := k.w, time.Now()
-	changed := func() (at time.Time) { k.locked(func() { at = k.changed }); return at }
-	k.await("pool-carries-load", func(c state.Cluster) bool {
-		var overloaded time.Time
-		w.locked(func() { overloaded = w.overloaded["web"] })
-		return c.Hosts.Len() > len(w.hosts) && time.Since(laterOf(laterOf(began, c.Pool.Retry), laterOf(overloaded, changed()))) > quiet
-	})
-	before := changed()
-	time.Sleep(quiet)
-	if changed() != before {
-		w.fail("steady-load-changes-no-host", "the pool changed at %s", changed().Sub(w.begin))
+	w := k.w
+	read := func(field *time.Time) (at time.Time) { k.locked(func() { at = *field }); return at }
+	// The autoscaler can take longer than quiet for its last steps, and another number of instances may need other hosts.
+	for retries := 2; ; retries-- {
+		held := time.Now()
+		k.await("pool-carries-load", func(c state.Cluster) bool {
+			var overloaded time.Time
+			w.locked(func() { overloaded = w.overloaded["web"] })
+			if holdsBackRequests(c) {
+				held = time.Now()
+			}
+			last := laterOf(laterOf(held, c.Pool.Retry), laterOf(overloaded, read(&k.changed)))
+			return c.Hosts.Len() > len(w.hosts) && time.Since(last) > quiet
+		})
+		from := time.Now()
+		time.Sleep(quiet)
+		switch changed := read(&k.changed); {
+		case !changed.After(from):
+			return
+		case retries == 0 || !read(&k.scaled).After(from) || read(&k.resumed).After(from):
+			w.fail("steady-load-changes-no-host", "the pool changed at %s", changed.Sub(w.begin))
+			return
+		}
 	}
+}
+
+// holdsBackRequests reports whether a request would wait for the budget, or for a deletion to free a slot.
+func holdsBackRequests(c state.Cluster) bool {
+	if now := time.Now(); c.Machines.Len() < simPoolMax {
+		return c.Spec.HostPool != nil && c.Pool.BudgetAt(*c.Spec.HostPool, c.Machines.Len(), now).After(now)
+	}
+	return slices.ContainsFunc(slices.Collect(c.Machines.Values()), func(m state.Machine) bool { return m.Phase == state.MachineDeleting })
 }
 
 func (k *simCloud) checkCommit(before, after state.Cluster, cmd state.Command) {
@@ -194,6 +214,10 @@ func (k *simCloud) checkCommit(before, after state.Cluster, cmd state.Command) {
 	switch cmd := cmd.(type) {
 	case state.RequestMachine, state.DrainMachine, state.RegisterHost:
 		k.locked(func() { k.changed = time.Now() })
+	case state.ScaleTo:
+		k.locked(func() { k.scaled = time.Now() })
+	case state.ResumeMachine:
+		k.locked(func() { k.resumed = time.Now() })
 	case state.DeleteMachine:
 		if h, isHost := before.Hosts.Get(cmd.Name); isHost && !h.IsLost() {
 			m, _ := before.Machines.Get(cmd.Name)
