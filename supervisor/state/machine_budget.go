@@ -13,8 +13,8 @@ import (
 const (
 	// A pool has as many spare requests as its max, and at least minSpares.
 	minSpares = 2
-	// A spare request is available again after spareRest times as long as it exceeded the budget. A load
-	// that returns in the last minutes of a paid period therefore uses it up only briefly.
+	// A spare request is available again after spareRest billing periods. If it exceeds the budget only in the
+	// last quarter of a period, as when the load returns after a removal, that overlap counts instead of the period.
 	spareRest = 24
 )
 
@@ -56,6 +56,9 @@ func (ch *change) spendSpare() bool {
 	excess := min(p.slotAt(pool, ch.Machines.Len(), ch.now).Sub(ch.now), pool.Billing)
 	if !ch.Supports(stateformat.Billing) || excess <= 0 {
 		return false
+	}
+	if excess > pool.Billing/4 {
+		excess = pool.Billing
 	}
 	p.Spares = append(laterThan(p.Spares, ch.now), ch.now.Add(spareRest*excess))
 	return true
