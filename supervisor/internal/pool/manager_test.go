@@ -32,7 +32,10 @@ type fixture struct {
 	calls map[string]int
 }
 
-func withFixture(t *testing.T, test func(f *fixture)) {
+func withFixture(t *testing.T, test func(f *fixture)) { withPoolSince(t, state.Format, test) }
+
+// withPoolSince is withFixture for a pool that was added under a state format. The host has been upgraded since.
+func withPoolSince(t *testing.T, format int, test func(f *fixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fixture{Cluster: replicatest.New(t, "a"), t: t, resign: func() {}, exists: map[string]bool{}, calls: map[string]int{}}
 		ca, err := pki.NewAuthority("tested", time.Now())
@@ -40,7 +43,9 @@ func withFixture(t *testing.T, test func(f *fixture)) {
 			t.Fatal(err)
 		}
 		spec := state.Spec{Hash: "1", HostPool: &state.HostPool{Max: 2, JoinWithin: 10 * time.Minute}}
+		f.Must(t, state.RegisterHost{Name: "a", Server: "a", Format: format})
 		f.Must(t, state.OpenCluster{Authority: state.Authority{Cert: string(ca.Cert), Key: string(ca.Key)}}, state.SetSpec{Spec: spec})
+		f.Must(t, state.RegisterHost{Name: "a", Server: "a", Format: state.Format})
 		f.elect("original")
 		defer func() { f.resign() }()
 		test(f)

@@ -159,7 +159,7 @@ func TestMachineThatIsListedLateHasNotVanished(t *testing.T) {
 
 // The Raft log would reject KeepMachine, along with every other command of the same step.
 func TestMachineIsNotKeptOnceAnOlderHostHasJoined(t *testing.T) {
-	withFixture(t, func(f *fixture) {
+	withPoolSince(t, 15, func(f *fixture) {
 		f.requestKept()
 		f.Must(f.t, state.RegisterHost{Name: "old", Server: "old", Format: 15})
 		f.expect(11*time.Minute, "", 0)
