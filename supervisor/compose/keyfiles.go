@@ -32,9 +32,10 @@ func (p *parser) checkKeyFiles() {
 			continue
 		}
 		const problem = "the content of the file is unusable"
+		placeholder := p.options.PlaceholderKeys && !slices.Contains(f.at, "host_pool")
 		switch want, usable := keyFormat(f.at, data); {
 		case usable && err == nil:
-		case !own || p.options.Deployed != nil && p.options.Deployed(f.name, data):
+		case !own || placeholder || p.options.Deployed != nil && p.options.Deployed(f.name, data):
 			p.warn(f.at, problem+"; it must be "+want)
 		default:
 			p.path(f.at, problem, want)

@@ -59,6 +59,9 @@ type Options struct {
 	// CheckKeys rejects a token or key in the project directory that the daemon could not use. Leave it
 	// unset for a revision that is already stored.
 	CheckKeys bool
+	// PlaceholderKeys makes CheckKeys only warn, except about the host pool's token. It is for a checkout
+	// that is not being deployed, and may lack the real keys.
+	PlaceholderKeys bool
 	// DotEnv is the absolute path of a file that is read in place of the project's .env. It may be empty.
 	DotEnv string
 	// Side is zero for the main project.

@@ -95,7 +95,7 @@ also reported.`,
 			}
 		}
 		options.CannotWrite, options.WarnUnstored = installedService(cmd.Context()).cannotWrite, true
-		options.Side.Preview, options.CheckKeys = *preview, true
+		options.Side.Preview, options.CheckKeys, options.PlaceholderKeys = *preview, true, true
 		project, err := loadProject(cmd.Context(), e.In, args[0], options)
 		if err == nil {
 			project.Warnings = append(project.Warnings, composebuild.Warnings(project.Builds)...)
