@@ -28,6 +28,7 @@ func unreached() map[string]string {
 			"request_machine", "order_machine", "confirm_machine", "drain_machine", "resume_machine", "delete_machine",
 			"forget_machine", "record_orphan", "report_pool", "claim_pool", "close_pool", "pass host pool",
 		},
+		"the tests of package pool and TestHostPool cover rehearsals": {"pass_machine_check", "keep_machine"},
 		"it acts only with a host pool, and the TestPool tests of package plan cover its moves": {
 			"pass demand",
 		},
