@@ -46,6 +46,8 @@ const (
 	Previews = Maintenance
 	// Work adds lifecycle hooks, reports of work in progress, and exits that count as no failure.
 	Work = 15
-	// Billing adds the host pool's own ID, the machines that were billed without serving, and the C library of a database's image.
+	// Billing adds the host pool's own ID, and the machines that were billed without serving.
 	Billing = 16
+	// Migrations adds the limits of migrations, and the tokens that may rehearse them.
+	Migrations = 17
 )

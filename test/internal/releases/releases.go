@@ -17,7 +17,7 @@ import (
 const (
 	// Latest is the release that the API and upgrade tests compare with. Advance it
 	// after each release, and keep the previous value in Compatible.
-	Latest = "9aa82bbe"
+	Latest = "78557c8a"
 	// Format8 is the last release with state format 8, before releases recorded their stages and
 	// backups had ledgers.
 	Format8 = "f2c5d376"
@@ -42,6 +42,8 @@ const (
 	format13 = "96254393"
 	// format14 is the last release before hooks and reports of work.
 	format14 = "971d9ea2"
+	// format15 is the last release before the host pool had an ID.
+	format15 = "9aa82bbe"
 	// Baseline is the first release with a compatibility promise.
 	Baseline = "c7aaaa7"
 	// Oldest is the oldest release with certificates and backups.
@@ -56,7 +58,7 @@ func Compatible() []string {
 	}
 	return []string{
 		Baseline, Format7, Format8, Format9, Format10, Format11, firstFormat12, secretsDenied, revertsKeep, lastFormat12, format13,
-		format14, Latest,
+		format14, format15, Latest,
 	}
 }
 
