@@ -146,13 +146,16 @@ func (b *builder) service(name string) state.Service {
 		s.EndpointMode = readEndpointMode(config)
 	}
 	if x := v.get("x-deploy"); x != nil {
-		readDeploy(b.report, p.child("x-deploy"), x, &s.Update)
+		readDeploy(b.report, p.child("x-deploy"), x, &s)
 	}
 	b.replicas(p, &s, config)
 	if s.Drain = drain; drain == 0 && s.Ingress != nil {
 		s.Drain = state.DefaultDrain
 	}
 	b.job(p, &s, config, v.get("x-schedule"))
+	if s.Rehearsal != nil && (!s.Once() || s.Scheduled()) {
+		b.path(p.child("x-deploy", "rehearsal"), "only jobs that run with releases are rehearsed", "the key on such a job")
+	}
 	b.checkAddresses(p, &s, config)
 	b.checkService(p, s, config)
 	b.advise(p, s, config)

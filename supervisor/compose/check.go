@@ -249,7 +249,7 @@ func Keys() []Key {
 	readAutoscale(r, service.child("x-autoscale"), probe)
 	readIngress(r, service.child("x-ingress"), probe, ownFiles{files: &files{seen: map[string]bool{}}})
 	readDatabase(r, service.child("x-database"), probe, "", "")
-	readDeploy(r, service.child("x-deploy"), probe, &state.Update{})
+	readDeploy(r, service.child("x-deploy"), probe, &state.Service{})
 	readBackup(r, service.child("x-backup"), probe, "")
 	readJobSchedule(r, service.child("x-schedule"), probe)
 	supervisor := place{"x-supervisor"}

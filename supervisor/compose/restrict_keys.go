@@ -73,9 +73,10 @@ func restrictedServiceKeys() map[string]string {
 
 func restrictedExtensionKeys() map[string]string {
 	return map[string]string{
-		"x-database": "engine port standby",
-		"x-deploy":   "ready_within",
-		"x-schedule": "cron timezone timeout",
+		"x-database":         "engine port standby",
+		"x-deploy":           "ready_within rehearsal",
+		"x-deploy.rehearsal": "max_duration max_growth max_lock may_drop",
+		"x-schedule":         "cron timezone timeout",
 
 		"x-autoscale": `cpu idle in_flight latency max memory metric min park requests sample_every scale_in scale_out
 			schedule spares unpark warm_up`,

@@ -72,8 +72,24 @@ func composeDuration(v *value) time.Duration {
 // readDeploy reads x-deploy:
 //
 //	ready_within: 1m
-func readDeploy(r *report, p place, v *value, u *state.Update) {
+//	rehearsal: {max_duration: 5m, max_lock: 1s, max_growth: 1g, may_drop: [notes.title]}
+func readDeploy(r *report, p place, v *value, s *state.Service) {
 	rules{closed: true, known: map[string]shape{
-		"ready_within": into(&u.ReadyWithin, readDuration),
+		"ready_within": into(&s.Update.ReadyWithin, readDuration),
+		"rehearsal":    into(&s.Rehearsal, readRehearsal),
 	}}.check(r, p, v)
+}
+
+func readRehearsal(r *report, p place, v *value) *state.RehearsalLimits {
+	var l state.RehearsalLimits
+	rules{closed: true, known: map[string]shape{
+		"max_duration": into(&l.MaxDuration, readDuration),
+		"max_lock":     into(&l.MaxLock, readDuration),
+		"max_growth":   into(&l.MaxGrowth, readSize),
+		"may_drop": func(r *report, p place, v *value) {
+			l.MayDrop = []string{}
+			each(func(r *report, p place, v *value) { l.MayDrop = append(l.MayDrop, readText(r, p, v)) })(r, p, v)
+		},
+	}}.check(r, p, v)
+	return &l
 }

@@ -47,6 +47,10 @@ const (
 	APIAdmin APIRole = "admin"
 )
 
+// APIRehearse may only rehearse the migrations of other images, and gets no container output.
+// APIDeploy includes it. It requires stateformat.Migrations.
+const APIRehearse APIRole = "rehearse"
+
 // APIToken is a named credential for the HTTP API.
 type APIToken struct {
 	Name string  `json:"name"`
@@ -90,6 +94,9 @@ type AddAPIToken struct {
 }
 
 func (cmd AddAPIToken) format() int {
+	if cmd.Role == APIRehearse {
+		return stateformat.Migrations
+	}
 	if cmd.Projects != "" {
 		return stateformat.Projects
 	}
@@ -101,12 +108,14 @@ func (cmd AddAPIToken) Validate() error {
 	switch {
 	case !apiTokenName.MatchString(cmd.Name):
 		return fmt.Errorf("name %q: expected up to 63 letters, digits, dots, hyphens and underscores, starting with a letter or digit", cmd.Name)
-	case cmd.Role != APIRead && cmd.Role != APIDeploy && cmd.Role != APIAdmin:
-		return fmt.Errorf("role %q: expected read, deploy or admin", cmd.Role)
+	case !slices.Contains([]APIRole{APIRead, APIRehearse, APIDeploy, APIAdmin}, cmd.Role):
+		return fmt.Errorf("role %q: expected read, rehearse, deploy or admin", cmd.Role)
 	case cmd.Projects != "" && !projectPatterns.MatchString(cmd.Projects):
 		return fmt.Errorf("projects %q: expected up to 20 names of lowercase letters, digits, hyphens and *, separated by commas without spaces", cmd.Projects)
 	case cmd.Projects != "" && cmd.Role == APIAdmin:
 		return errors.New("an admin token cannot be limited to projects; use the deploy role")
+	case cmd.Projects != "" && cmd.Role == APIRehearse:
+		return errors.New("a rehearse token cannot be limited to projects; the deploy role can rehearse in its projects")
 	case cmd.Hash == "" || cmd.TTL <= 0:
 		return fmt.Errorf("token %s requires a hash and a lifetime", cmd.Name)
 	}

@@ -150,6 +150,8 @@ func (s Spec) format() int {
 	hasAddressing := func(n Network) bool { return len(n.Pools) > 0 || n.IPAMDriver != "" || n.IPv6 }
 
 	switch {
+	case slices.ContainsFunc(services, func(s Service) bool { return s.Rehearsal != nil }):
+		return stateformat.Migrations
 	case slices.ContainsFunc(services, Service.hasHooks):
 		return stateformat.Work
 	case s.Previews != nil:

@@ -131,6 +131,8 @@ type Service struct {
 	Placement Placement `json:"placement,omitzero"`
 	// Update configures how a new definition replaces the old one.
 	Update Update `json:"update,omitzero"`
+	// Rehearsal is nil if a rehearsal of the job has no limits. It requires stateformat.Migrations.
+	Rehearsal *RehearsalLimits `json:"rehearsal,omitempty"`
 }
 
 // Update combines deploy.update_config and x-deploy.

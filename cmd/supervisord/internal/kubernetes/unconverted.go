@@ -56,6 +56,7 @@ func serviceGaps() map[string]gap {
 		"Backup":    {"x-backup", "the database is no longer backed up; use a database operator or a CronJob"},
 		"DependsOn": {"depends_on", "Kubernetes starts all pods at the same time; make the service retry, or add an init container"},
 		"Idle":      {"x-autoscale.min", "an HPA keeps at least one pod; KEDA and Knative scale to zero"},
+		"Rehearsal": {"x-deploy.rehearsal", noEquivalent},
 		"Parking":   {"x-autoscale.park", "pods cannot be parked; raise minReplicas instead"},
 
 		"Database.Standby": {"x-database.standby", "the database has no standby; use a database operator"},
