@@ -30,21 +30,22 @@ func (s *Supervisor) backend() api.Backend {
 	releases := releaseBackend{n.releases, s.pullOverview(), s.awaitsProject, s.options.Config}
 	previews := previewBackend{n.releases, s.pins()}
 	return api.Backend{
-		ClusterBackend:  n.cluster,
-		HostBackend:     s,
-		InstanceBackend: instances.All{Host: s.options.Host, Local: s.instances(), Peers: n.peers},
-		ReleaseBackend:  releases,
-		AdoptionBackend: n.candidates,
-		TaskBackend:     n.orders(),
-		LocationBackend: n.orders(),
-		CertBackend:     certs.NewAdmin(n.certs),
-		TokenBackend:    s,
-		CacheBackend:    s.caches(),
-		HistoryBackend:  s.allHistory(),
-		NotifyBackend:   n.notifier,
-		UploadBackend:   s.engine,
-		PreviewBackend:  previews,
-		ProjectBackend:  projectBackend{releases, previews},
+		ClusterBackend:   n.cluster,
+		HostBackend:      s,
+		InstanceBackend:  instances.All{Host: s.options.Host, Local: s.instances(), Peers: n.peers},
+		ReleaseBackend:   releases,
+		AdoptionBackend:  n.candidates,
+		TaskBackend:      n.orders(),
+		LocationBackend:  n.orders(),
+		CertBackend:      certs.NewAdmin(n.certs),
+		TokenBackend:     s,
+		CacheBackend:     s.caches(),
+		HistoryBackend:   s.allHistory(),
+		NotifyBackend:    n.notifier,
+		UploadBackend:    s.engine,
+		PreviewBackend:   previews,
+		ProjectBackend:   projectBackend{releases, previews},
+		MigrationBackend: migrationBackend{s},
 	}
 }
 

@@ -30,6 +30,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance/hostos"
 	"github.com/supervisord/supervisord/supervisor/internal/pool/bootstrap"
 	"github.com/supervisord/supervisord/supervisor/internal/pool/checks"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/rehearsal/sandbox"
 	"github.com/supervisord/supervisord/supervisor/internal/redact"
 	"github.com/supervisord/supervisord/supervisor/internal/storage/filling"
 	"github.com/supervisord/supervisord/supervisor/internal/storage/volumes"
@@ -74,6 +75,7 @@ type Supervisor struct {
 	disks     *filling.Watcher
 	system    *hostos.Machine
 	checks    *checks.Host
+	sandbox   *sandbox.Host
 	// member and wire are nil in a single-host cluster that no host can join.
 	member *membership.Member
 	wire   *wire.Wire
@@ -307,6 +309,7 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 		parts.checkMachine = s.checks.Run
 	}
 	s.node = Assemble(parts)
+	s.assembleSandbox()
 	if s.wire != nil {
 		s.member = membership.NewMember(membership.Options{
 			StateDir: o.StateDir, Record: *m, Self: self, Cluster: s.node.cluster, Store: s.store,
@@ -383,6 +386,7 @@ func (s *Supervisor) serveHosts(ctx context.Context) error {
 	log := s.options.Log.With("part", "peer")
 	services := s.node.services(s.store, imageSource{s.engine, &s.pulls, s.imageCopies()}, s.instances(), s.balance)
 	services.History, services.Project, services.Checks = s.history, s.project.host, s.checks
+	services.Migrations = s.sandbox
 	services.SavedLogs = instances.All{Host: s.options.Host, Local: s.instances()}
 	sealKey := func(id string) []byte {
 		key, err := s.keys.Key(id)

@@ -55,7 +55,7 @@ func mayImport() map[string][]string {
 		"supervisor/internal/storage/dbversion": {"supervisor/state"},
 		"supervisor/specsync":                   {"supervisor/internal/storage/dbversion", "supervisor/internal/redact", "supervisor/state"},
 		"supervisor/telemetry":                  {"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/exchange", "supervisor/history", "supervisor/plan", "supervisor/problems", "supervisor/internal/ingress/served", "supervisor/state", "supervisor/tick"},
-		"supervisor/tasks":                      {"supervisor/internal/containers/hooks", "internal/diskspace", "supervisor/internal/storage/footprint", "supervisor/internal/storage/tempname", "internal/excerpt", "supervisor/internal/redact", "backup", "backup/dump", "backup/sink", "internal/ctxtime", "internal/quote", "internal/helper/volumetool", "supervisor/exchange", "supervisor/internal/postgres/pitr", "supervisor/internal/storage/witness", "supervisor/plan", "supervisor/state", "supervisor/tick"},
+		"supervisor/tasks":                      {"supervisor/internal/postgres/rehearsal", "supervisor/internal/containers/hooks", "internal/diskspace", "supervisor/internal/storage/footprint", "supervisor/internal/storage/tempname", "internal/excerpt", "supervisor/internal/redact", "backup", "backup/dump", "backup/sink", "internal/ctxtime", "internal/quote", "internal/helper/volumetool", "supervisor/exchange", "supervisor/internal/postgres/pitr", "supervisor/internal/storage/witness", "supervisor/plan", "supervisor/state", "supervisor/tick"},
 		"supervisor/appmetric":                  {"internal/excerpt", "internal/quote", "supervisor/internal/redact", "supervisor/state"},
 		"supervisor/statuspage":                 {"supervisor/exchange", "supervisor/problems", "supervisor/internal/ingress/served", "supervisor/state"},
 		"supervisor/databases":                  {"internal/excerpt", "backup/dump", "supervisor/exchange", "supervisor/plan", "supervisor/state"},
@@ -76,7 +76,7 @@ func mayImport() map[string][]string {
 		"supervisor/api/signin":                 nil,
 		"supervisor/api/runbook":                {"docs"},
 		"docs":                                  nil,
-		"supervisor/api":                        {"supervisor/internal/ingress/allowance", "supervisor/internal/maintenance/absence", "supervisor/internal/maintenance", "internal/excerpt", "internal/textfile", "autoscale", "internal/ctxtime", "internal/imagestream", "internal/logfilter", "lbconfig", "lbconfig/accesslog", "supervisor/api/page", "supervisor/api/runbook", "supervisor/api/series", "supervisor/api/signin", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/audit", "supervisor/internal/storage/dbversion", "supervisor/internal/diff", "supervisor/api/internal/openapi", "supervisor/api/internal/peercred", "supervisor/internal/redact", "supervisor/api/internal/scalekeys", "supervisor/internal/ingress/served", "supervisor/internal/symptoms", "supervisor/plan", "supervisor/problems", "supervisor/session", "supervisor/state", "supervisor/wording"},
+		"supervisor/api":                        {"supervisor/internal/postgres/rehearsal", "supervisor/internal/ingress/allowance", "supervisor/internal/maintenance/absence", "supervisor/internal/maintenance", "internal/excerpt", "internal/textfile", "autoscale", "internal/ctxtime", "internal/imagestream", "internal/logfilter", "lbconfig", "lbconfig/accesslog", "supervisor/api/page", "supervisor/api/runbook", "supervisor/api/series", "supervisor/api/signin", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/audit", "supervisor/internal/storage/dbversion", "supervisor/internal/diff", "supervisor/api/internal/openapi", "supervisor/api/internal/peercred", "supervisor/internal/redact", "supervisor/api/internal/scalekeys", "supervisor/internal/ingress/served", "supervisor/internal/symptoms", "supervisor/plan", "supervisor/problems", "supervisor/session", "supervisor/state", "supervisor/wording"},
 		"supervisor/listen":                     {"internal/durable", "internal/textfile", "raftstore/pki", "supervisor/api", "supervisor/api/signin", "supervisor/internal/audit"},
 		"supervisor/api/series":                 {"autoscale", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/ingress/served", "supervisor/api/internal/scalekeys", "supervisor/state", "supervisor/wording"},
 
@@ -102,6 +102,15 @@ func mayImport() map[string][]string {
 
 		"internal/helper/vip":       nil,
 		"supervisor/internal/names": {"internal/ctxtime", "internal/helper/vip", "supervisor/plan", "supervisor/state", "supervisor/tick"},
+
+		"supervisor/internal/postgres/rehearsal": {
+			"supervisor/internal/containers/priority", "supervisor/internal/storage/footprint", "supervisor/plan", "supervisor/state",
+		},
+		"supervisor/internal/postgres/rehearsal/sandbox": {
+			"backup", "backup/dump", "internal/ctxtime", "internal/diskspace", "internal/excerpt", "supervisor/exchange", "supervisor/state",
+			"supervisor/internal/postgres/admin", "supervisor/internal/postgres/rehearsal", "supervisor/internal/storage/footprint",
+			"supervisor/internal/storage/tempname",
+		},
 
 		"supervisor/internal/containers/priority":  {"supervisor/state"},
 		"supervisor/internal/containers/removal":   {"internal/ctxtime", "internal/excerpt", "supervisor/state"},
@@ -163,7 +172,8 @@ func mayImport() map[string][]string {
 			"supervisor/adoption", "supervisor/agent", "supervisor/api", "supervisor/appmetric", "supervisor/balance", "supervisor/certs", "supervisor/compose", "supervisor/compose/watch", "supervisor/databases", "supervisor/engine", "supervisor/engine/relays",
 			"supervisor/exchange", "supervisor/forecast", "supervisor/health", "supervisor/history", "supervisor/idle", "supervisor/images", "supervisor/instances", "supervisor/internal/symptoms", "supervisor/lead", "supervisor/listen", "supervisor/membership", "supervisor/network", "supervisor/notify", "supervisor/peer",
 			"supervisor/plan", "supervisor/probe", "supervisor/problems", "supervisor/relay", "supervisor/release", "supervisor/replica", "supervisor/sample", "supervisor/seal", "supervisor/session",
-			"supervisor/internal/postgres/standby",
+			"supervisor/internal/postgres/standby", "supervisor/internal/postgres/rehearsal",
+			"supervisor/internal/postgres/rehearsal/sandbox", "supervisor/internal/storage/tempname",
 			"supervisor/internal/containers/unapplied", "supervisor/internal/containers/removal", "supervisor/internal/containers/keep",
 			"supervisor/internal/project", "supervisor/internal/storage/filling",
 			"supervisor/internal/storage/volumes", "supervisor/specsync", "supervisor/state", "supervisor/statuspage", "supervisor/tasks", "supervisor/telemetry",

@@ -19,7 +19,7 @@ type Identity struct {
 	// Name is the identity that changes are recorded under. It is omitted for an
 	// anonymous caller.
 	Name string `json:"name,omitempty"`
-	// Role is "none", "read", "deploy" or "admin".
+	// Role is "none", "read", "rehearse", "deploy" or "admin".
 	Role string `json:"role"`
 	// Kind is "anonymous", "socket", "token-file", "token" or "session".
 	Kind    string    `json:"kind"`

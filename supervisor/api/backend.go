@@ -31,11 +31,12 @@ type Backend struct {
 	CacheBackend
 	HistoryBackend
 	NotifyBackend
-	// UploadBackend, PreviewBackend, LocationBackend and ProjectBackend may be nil.
+	// UploadBackend, PreviewBackend, LocationBackend, ProjectBackend and MigrationBackend may be nil.
 	UploadBackend
 	PreviewBackend
 	LocationBackend
 	ProjectBackend
+	MigrationBackend
 }
 
 // HistoryBackend provides the history recorded by all hosts.

@@ -76,6 +76,8 @@ func (c *caller) has(p permission) bool {
 		return true
 	case state.APIDeploy:
 		return p >= needsNothing && p <= needsDeploy
+	case state.APIRehearse:
+		return p == needsNothing || p == needsRehearse
 	case state.APIRead:
 		return p >= needsNothing && p <= needsRead
 	}
@@ -132,7 +134,8 @@ func (s *server) authenticate(r *http.Request) *caller {
 }
 
 // limitsSocket reports whether the token of a request applies although the socket needs none, as over SSH.
-// A project token does. So does an unknown token in a side project, because it may be a revoked project token.
+// A project token and a token with the rehearse role do. So does an unknown token in a side project, because it
+// may be a revoked project token.
 func (s *server) limitsSocket(r *http.Request) bool {
 	sent := bearer(r)
 	if !strings.HasPrefix(sent, tokenPrefix) {
@@ -140,7 +143,7 @@ func (s *server) limitsSocket(r *http.Request) bool {
 	}
 	c, _ := s.backend.Current()
 	t, _ := s.validToken(c, hashToken(sent))
-	return t.Projects != "" || t.Hash == "" && (r.URL.Query().Has("project") || strings.HasPrefix(r.URL.Path, "/v1/projects/"))
+	return t.Projects != "" || t.Role == state.APIRehearse || t.Hash == "" && (r.URL.Query().Has("project") || strings.HasPrefix(r.URL.Path, "/v1/projects/"))
 }
 
 func (s *server) identify(r *http.Request) (caller, error) {

@@ -133,6 +133,8 @@ func (p permission) describe() (role, description string, security []map[string]
 		return "view", "Requires no token, or the read role if the daemon runs with --require-token.", []map[string][]string{anonymous, token}
 	case needsRead:
 		role = "read"
+	case needsRehearse:
+		return "rehearse", "Requires the rehearse or deploy role.", []map[string][]string{token}
 	case needsDeploy:
 		role = "deploy"
 	default:

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/rehearsal"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -30,9 +31,15 @@ func projectTokenMaySend(d Deploy) bool {
 	return changesOnlyImages(d)
 }
 
-// mayUpload returns an error if a project token uses an image name outside its project. An upload
-// never moves a name, but it could take one before the host has the real image.
+// mayUpload returns an error if a token that cannot deploy to the main project uses an image name that is
+// not reserved for it. An upload never moves a name, but it could take one before the host has the real image.
 func (c *caller) mayUpload(cluster state.Cluster, image string) error {
+	if c.role == state.APIRehearse && !rehearsal.IsUpload(image) {
+		return &Error{
+			Status: http.StatusForbidden, Message: c.name + " has the rehearse role, which can upload images only for rehearsals",
+			Hint: "add --rehearse",
+		}
+	}
 	if !c.limited() {
 		return nil
 	}

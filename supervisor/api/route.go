@@ -47,6 +47,8 @@ const (
 	// needsView admits everyone, unless reads require a token.
 	needsView
 	needsRead
+	// needsRehearse also admits the rehearse role, which has no other permission.
+	needsRehearse
 	needsDeploy
 	needsAdmin
 )
@@ -88,7 +90,7 @@ func (s *server) groups() []routeGroup {
 		{"Status", s.statusRoutes()},
 		{"Scaling and history", s.historyRoutes()},
 		{"Events and logs", s.streamRoutes()},
-		{"Deploys", slices.Concat(s.releaseRoutes(), s.diffRoutes(), s.uploadRoutes())},
+		{"Deploys", slices.Concat(s.releaseRoutes(), s.diffRoutes(), s.migrationRoutes(), s.uploadRoutes())},
 		{"Projects", s.projectRoutes()},
 		{"Operations", s.operationRoutes()},
 		{"Backups and data", slices.Concat(s.backupRoutes(), s.dataRoutes(), s.standbyRoutes())},

@@ -56,10 +56,10 @@ const uploadStallTimeout = 2 * time.Minute
 
 func (s *server) uploadRoutes() []route {
 	return []route{
-		{pattern: "POST /v1/images/check", needs: needsDeploy, scope: scopeNew, projectToken: needsDeploy,
+		{pattern: "POST /v1/images/check", needs: needsRehearse, scope: scopeNew, projectToken: needsDeploy,
 			summary: "Find out which layers of an image this host has",
 			request: ImageQuery{}, response: ImageCheck{}, unaudited: true, answer: s.checkImage},
-		{pattern: "POST /v1/images", needs: needsDeploy, scope: scopeNew, projectToken: needsDeploy,
+		{pattern: "POST /v1/images", needs: needsRehearse, scope: scopeNew, projectToken: needsDeploy,
 			summary:  "Upload an image as a gzipped tar of config.json and layer-N.tar",
 			query:    []param{{"name", paramString, "The image's name, with a tag that ends in a dash and 12 digits of its ID"}},
 			consumes: mediaBinary, response: ImageUploaded{}, serve: s.uploadImage},

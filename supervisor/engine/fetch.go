@@ -214,6 +214,20 @@ func (n Names) Look(ctx context.Context, name string) (found release.Named, ok b
 	return found, true, nil
 }
 
+// Tags returns the names of this host's images.
+func (n Names) Tags(ctx context.Context) (tags []string, err error) {
+	short, cancel := n.withTimeout(ctx)
+	defer cancel()
+	all, err := n.api().ImageList(short, image.ListOptions{})
+	if err != nil {
+		return nil, failure(ctx, err, "list images")
+	}
+	for _, i := range all {
+		tags = append(tags, i.RepoTags...)
+	}
+	return tags, nil
+}
+
 // Digest returns the digest that a tag has in its registry. It pulls nothing, so no local tag moves.
 func (n Names) Digest(ctx context.Context, name string) (string, error) {
 	auth, err := credentials(name)

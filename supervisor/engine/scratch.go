@@ -70,6 +70,10 @@ type Scratch struct {
 	SeedDir string
 	// Storage replaces the definition's mounts that have the same targets.
 	Storage []state.Mount
+	// Names resolve to the loopback address. Joins is the ID of a scratch container whose
+	// network namespace and names this container shares, or "".
+	Names []string
+	Joins string
 }
 
 // scratchSpec is a definition without what belongs to the service: its data,
@@ -169,6 +173,14 @@ func isInitScriptPath(path string) bool {
 func (e *Engine) StartScratch(ctx context.Context, s Scratch) (id string, err error) {
 	spec := scratchSpec(s.Spec, s.Keep)
 	spec.Mounts = withStorage(spec.Mounts, s.Spec.Mounts, s.Storage)
+	for _, name := range s.Names {
+		spec.ExtraHosts = append(spec.ExtraHosts, name+":127.0.0.1")
+	}
+	if s.Joins != "" {
+		// A client may run the scripts that a server would use for its initialization.
+		spec.Mounts, spec.Files = s.Spec.Mounts, s.Spec.Files
+		spec.Networks = []state.Attachment{{Network: "container:" + s.Joins}}
+	}
 	c, err := translate(agent.Launch{Spec: spec})
 	if err != nil {
 		return "", fmt.Errorf("start scratch container: %w", err)

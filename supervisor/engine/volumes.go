@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/volume"
+	"github.com/docker/docker/pkg/stdcopy"
 
 	"github.com/supervisord/supervisord/internal/helper/volumetool"
 	"github.com/supervisord/supervisord/supervisor/engine/internal/helper"
@@ -140,6 +142,19 @@ func (d Data) Wait(ctx context.Context, id string) (exitCode int, err error) {
 	case err := <-failed:
 		return 0, failure(ctx, err, "wait for container %.12s", id)
 	}
+}
+
+// Output copies the output of a scratch container, from its start until it exits.
+func (d Data) Output(ctx context.Context, id string, to io.Writer) error {
+	log, err := d.engine.api().ContainerLogs(ctx, id, container.LogsOptions{ShowStdout: true, ShowStderr: true, Follow: true})
+	if err == nil {
+		_, err = stdcopy.StdCopy(to, to, log)
+		err = errors.Join(err, log.Close())
+	}
+	if err != nil {
+		return failure(ctx, err, "read the output of container %.12s", id)
+	}
+	return nil
 }
 
 // VolumePath is Engine.VolumePath.

@@ -33,8 +33,9 @@ type Services struct {
 	// Project and SavedLogs may be nil.
 	Project   Project
 	SavedLogs SavedLogs
-	// Checks may be nil.
-	Checks Checks
+	// Checks and Migrations may be nil.
+	Checks     Checks
+	Migrations Migrations
 }
 
 // Log is the Raft log.

@@ -15,27 +15,11 @@ import (
 // resolves image names with pins, but pulls nothing. It returns the error that Deploy
 // would for anything but a missing image, a failed backup or a missing confirmation.
 func (r *Releases) Preview(ctx context.Context, c state.Cluster, d exchange.Deploy, pins Pins) (state.Spec, []string, error) {
-	if !r.Cluster.Connected() {
-		return state.Spec{}, nil, &exchange.Error{Status: http.StatusServiceUnavailable, Message: "this host cannot reach the cluster; use another host"}
-	}
 	c = c.In(r.target.Project)
-	r, d, err := r.admit(c, d)
+	unpulled := map[string]bool{}
+	dry, d, err := r.withoutPulls(c, d, pins, unpulled)
 	if err != nil {
 		return state.Spec{}, nil, err
-	}
-	dry := *r
-	dry.Images = withoutFetch{}
-	dry.Pin = Pins{Names: withoutFetch{pins.Names}, Log: pins.Log}.Pin
-	unpulled := map[string]bool{}
-	dry.Pull = func(_ context.Context, image string) (state.Pin, error) {
-		unpulled[image] = true
-		// An unchanged pin retains the image of the active revision.
-		for _, s := range c.Spec.Services {
-			if imageOf(s) == image {
-				return s.Pin(), nil
-			}
-		}
-		return state.Pin{}, nil
 	}
 	p, err := dry.prepare(ctx, c, d)
 	spec, warnings := p.spec, p.warnings
@@ -52,6 +36,47 @@ func (r *Releases) Preview(ctx context.Context, c state.Cluster, d exchange.Depl
 		return spec, nil, err
 	}
 	return spec, warnings, checkCapacity(p.short)
+}
+
+// Resolve returns the spec of a deploy on top of c, for a rehearsal. Like Preview it pulls nothing, but it
+// does not check whether the spec could be deployed now.
+func (r *Releases) Resolve(ctx context.Context, c state.Cluster, d exchange.Deploy, pins Pins) (_ state.Spec, warnings []string, _ error) {
+	c = c.In(r.target.Project)
+	unpulled := map[string]bool{}
+	dry, d, err := r.withoutPulls(c, d, pins, unpulled)
+	if err != nil {
+		return state.Spec{}, nil, err
+	}
+	spec, _, err := dry.pinnedSpec(ctx, c, d)
+	for _, image := range slices.Sorted(maps.Keys(unpulled)) {
+		warnings = append(warnings, fmt.Sprintf("a rehearsal does not pull %s again; if the tag has moved, a deploy runs another image", image))
+	}
+	return spec, warnings, err
+}
+
+// withoutPulls is admit for a Releases that moves no tag. It adds the images that a deploy would pull to unpulled.
+func (r *Releases) withoutPulls(c state.Cluster, d exchange.Deploy, pins Pins, unpulled map[string]bool) (*Releases, exchange.Deploy, error) {
+	if !r.Cluster.Connected() {
+		return nil, d, &exchange.Error{Status: http.StatusServiceUnavailable, Message: "this host cannot reach the cluster; use another host"}
+	}
+	r, d, err := r.admit(c, d)
+	if err != nil {
+		return nil, d, err
+	}
+	dry := *r
+	dry.Images = withoutFetch{}
+	dry.Pin = Pins{Names: withoutFetch{pins.Names}, Log: pins.Log}.Pin
+	dry.Pull = func(_ context.Context, image string) (state.Pin, error) {
+		unpulled[image] = true
+		// An unchanged pin retains the image of the active revision.
+		for _, s := range c.Spec.Services {
+			if imageOf(s) == image {
+				return s.Pin(), nil
+			}
+		}
+		return state.Pin{}, nil
+	}
+	return &dry, d, nil
 }
 
 // withoutFetch resolves only the names of images that this host has.

@@ -64,6 +64,10 @@ type Scratch struct {
 	SeedDir string
 	// Storage replaces the mounts in Spec that have the same targets.
 	Storage []state.Mount
+	// Names resolve to the loopback address. Joins is the ID of a scratch container whose
+	// network namespace and names this container shares, or "".
+	Names []string
+	Joins string
 }
 
 // Options configures a Runner.
@@ -117,6 +121,8 @@ type Runner struct {
 	readiness readiness
 	// swept is set once the containers of the previous daemon's tasks are gone.
 	swept atomic.Bool
+	// leftovers lists the rehearsals whose containers could not be removed.
+	leftovers []string
 }
 
 // NewRunner returns a Runner. Call Run to start it.
@@ -166,6 +172,7 @@ func (r *Runner) Run(ctx context.Context) error {
 				// This host's tasks are restarted below, with new containers.
 				r.swept.Store(r.removeScratches(ctx, ""))
 			}
+			r.discardLeftovers(ctx)
 			if r.Data != nil {
 				r.settleMoves(ctx, c)
 			}

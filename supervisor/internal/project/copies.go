@@ -31,6 +31,51 @@ type Copies struct {
 	Log             *slog.Logger
 
 	mu sync.Mutex
+	// held lists the specs that are in use although no revision has them.
+	held []*state.Spec
+}
+
+// Hold provides the files of a spec that is not committed, until the returned function is called.
+func (k *Copies) Hold(spec state.Spec) (release func()) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.held = append(k.held, &spec)
+	return func() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.held = slices.DeleteFunc(k.held, func(s *state.Spec) bool { return s == &spec })
+		c, _ := k.Cluster.Current()
+		used := k.used(c)
+		for _, m := range bindMounts(spec) {
+			if m.Copy.ID == "" || used[m.Copy.Name()] {
+				continue
+			}
+			err := errors.Join(os.RemoveAll(filepath.Join(k.Dir, m.Copy.Name())), os.RemoveAll(filepath.Join(k.ProgramDir, m.Copy.Name())))
+			if err != nil {
+				k.Log.Warn("a copy of a mounted file remains until the next deploy", "err", err)
+			}
+		}
+	}
+}
+
+// specs returns the specs whose files may be mounted, starting with the active one. It needs the lock.
+func (k *Copies) specs(c state.Cluster) []state.Spec {
+	all := c.AllSpecs()
+	for _, spec := range k.held {
+		all = append(all, *spec)
+	}
+	return all
+}
+
+// used returns the names of the copies that may be mounted. It needs the lock.
+func (k *Copies) used(c state.Cluster) map[string]bool {
+	used := map[string]bool{}
+	for _, spec := range k.specs(c) {
+		for _, m := range bindMounts(spec) {
+			used[m.Copy.Name()] = true
+		}
+	}
+	return used
 }
 
 // Source prepares a bind mount and returns the path to mount. Docker does not restart our
@@ -50,14 +95,15 @@ func (k *Copies) Source(m state.Mount) (string, error) {
 }
 
 func (k *Copies) write(c state.Cluster, want state.FileCopy) (string, error) {
-	for _, spec := range c.AllSpecs() {
+	specs := k.specs(c)
+	for _, spec := range specs {
 		for _, d := range directoriesOf(spec) {
 			if d.ID == want.ID {
 				return k.writeDirectory(*spec.Inputs, d, want.Name())
 			}
 		}
 	}
-	f, ok := findFile(c, func(_ state.Inputs, f state.InputFile) bool { return f.ID == want.ID })
+	f, ok := findFile(specs, func(_ state.Inputs, f state.InputFile) bool { return f.ID == want.ID })
 	if !ok {
 		return "", errors.New("no retained revision has it")
 	}
@@ -86,10 +132,9 @@ func isProgram(f state.InputFile, mode uint32) bool {
 	return true
 }
 
-// findFile returns the first matching file of the retained revisions, starting with the
-// active one.
-func findFile(c state.Cluster, matches func(state.Inputs, state.InputFile) bool) (state.InputFile, bool) {
-	for _, spec := range c.AllSpecs() {
+// findFile returns the first matching file of some specs.
+func findFile(specs []state.Spec, matches func(state.Inputs, state.InputFile) bool) (state.InputFile, bool) {
+	for _, spec := range specs {
 		if spec.Inputs == nil {
 			continue
 		}
@@ -106,7 +151,7 @@ func findFile(c state.Cluster, matches func(state.Inputs, state.InputFile) bool)
 func (k *Copies) seed(c state.Cluster, m state.Mount) error {
 	path := filepath.Clean(m.Source)
 	var dir string
-	f, ok := findFile(c, func(in state.Inputs, f state.InputFile) bool {
+	f, ok := findFile(c.AllSpecs(), func(in state.Inputs, f state.InputFile) bool {
 		dir = in.Dir
 		return f.Writable && (f.Name == path || filepath.Join(in.Dir, f.Name) == path)
 	})
@@ -184,12 +229,7 @@ func (k *Copies) tidy(prune bool) error {
 		return errors.Join(errs...)
 	}
 	errs = append(errs, writeSideKeys(c))
-	used := map[string]bool{}
-	for _, spec := range c.AllSpecs() {
-		for _, m := range bindMounts(spec) {
-			used[m.Copy.Name()] = true
-		}
-	}
+	used := k.used(c)
 	for _, dir := range []string{k.Dir, k.ProgramDir} {
 		entries, err := os.ReadDir(dir)
 		if !errors.Is(err, fs.ErrNotExist) {

@@ -40,9 +40,11 @@ func createAPIToken(e cli.Env) *cobra.Command {
 only standard output, and cannot be shown again.
 
 Roles:
-  read    view the status and read logs
-  deploy  also change the images of existing services
-  admin   do everything, like root on every host
+  read      view the status and read logs
+  deploy    also change the images of existing services, and rehearse them
+  admin     do everything, like root on every host
+  rehearse  only run images with deploy --rehearse, on a copy of the real data,
+            and get the report but not the jobs' output
 
 With --projects, the token works only in the matching side projects. With the
 deploy role, it can also create and remove them, and deploy compose files that
@@ -52,7 +54,7 @@ give no access to the hosts.`,
   supervisord api-token create prometheus --role read --ttl 8760h`,
 		Args: cli.Want("NAME"),
 	}
-	c.Flags().StringVar(&role, "role", string(state.APIRead), "read, deploy or admin")
+	c.Flags().StringVar(&role, "role", string(state.APIRead), "read, rehearse, deploy or admin")
 	c.Flags().StringSliceVar(&projects, "projects", nil, "limit the token to these side projects; * matches any text")
 	c.Flags().DurationVar(&ttl, "ttl", 90*24*time.Hour, "how long the token is valid, from 1 minute to 10 years")
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, args []string) (api.AccessToken, error) {

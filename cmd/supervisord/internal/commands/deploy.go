@@ -33,8 +33,8 @@ is 1. After --canary, run "supervisord promote" or "supervisord abort".
 --build builds the images of all services with a build key on this machine. With
 --url or --context, it also uploads the layers that the host lacks.
 
-See docs/deploys.md for rollouts, paused releases, canaries and images, and
-docs/compose.md for variables and files.`
+See docs/deploys.md for rollouts, paused releases, canaries and images,
+docs/migrations.md for --rehearse, and docs/compose.md for variables and files.`
 
 // deployFlags are the flags of deploy.
 type deployFlags struct {
@@ -44,7 +44,7 @@ type deployFlags struct {
 	overwrite                []string
 	build, noCache, noBackup bool
 	only, pull, resume       bool
-	upload, dryRun           bool
+	upload, dryRun, rehearse bool
 	confirm                  confirmFlags
 	expire, idle             optionalDuration
 	envFile                  string
@@ -67,9 +67,13 @@ func Deploy(e cli.Env) *cobra.Command {
 		Example: `  supervisord deploy --image backend=acme/backend:1.5
   supervisord deploy -f docker-compose.prod.yml
   supervisord deploy -f docker-compose.prod.yml --build
-  supervisord deploy --image backend=acme/backend:1.5 --canary 10%`,
+  supervisord deploy --image backend=acme/backend:1.5 --canary 10%
+  supervisord deploy --image backend=acme/backend:1.5 --rehearse`,
 		Args: cli.Want(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := f.checkRehearsal(); err != nil {
+				return err
+			}
 			if f.resume {
 				return f.resumeRelease(cmd.Context())
 			}
@@ -80,6 +84,9 @@ func Deploy(e cli.Env) *cobra.Command {
 			return f.withRequest(cmd.Context(), f.request, func(client *api.Client, d api.Deploy) error {
 				if err := f.prepareImages(cmd.Context(), client, d.Images); err != nil {
 					return err
+				}
+				if f.rehearse {
+					return f.rehearseMigrations(cmd.Context(), client, d, cmd.Flags().Changed("timeout"))
 				}
 				if f.dryRun {
 					return f.preview(cmd.Context(), client, d)
@@ -96,6 +103,7 @@ func Deploy(e cli.Env) *cobra.Command {
 	c.Flags().BoolVar(&f.build, "build", false, "build images before deploying")
 	c.Flags().BoolVar(&f.upload, "upload", false, "with --image, send the images from this machine's Docker instead of pulling them")
 	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "show what would change, without secret values, and change nothing")
+	c.Flags().BoolVar(&f.rehearse, "rehearse", false, "run the migrations on a copy of the newest PostgreSQL backup, and change nothing")
 	c.Flags().BoolVar(&f.noBackup, "no-backup", false, "skip the backups required by x-backup.before_deploy")
 	c.Flags().BoolVar(&f.resume, "resume", false, "continue the paused release")
 	c.Flags().BoolVar(&f.noCache, "no-cache", false, "with --build, build without the cache")

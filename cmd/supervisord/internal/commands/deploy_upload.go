@@ -29,7 +29,7 @@ func (f *deployFlags) prepareImages(ctx context.Context, client *api.Client, ima
 	if err != nil {
 		return err
 	}
-	u := uploader{Env: f.Env, client: client, docker: docker}
+	u := uploader{Env: f.Env, client: client, docker: docker, rehearsal: f.rehearse}
 	// A daemon on this machine does not use the engine of a Docker context either.
 	send := f.To.Remote() || docker != ""
 	if send {
@@ -76,6 +76,8 @@ type uploader struct {
 	client *api.Client
 	// docker is the address of this machine's Docker, and platform is the daemon's platform.
 	docker, platform string
+	// rehearsal selects names that the hosts remove after the rehearsal.
+	rehearsal bool
 }
 
 // uniqueName tags a local image as a build would, and returns that name.
@@ -88,6 +90,9 @@ func (u uploader) uniqueName(ctx context.Context, service, image string) (string
 		return "", fmt.Errorf("--upload: %w", err)
 	}
 	name := engine.Unique(imageName(u.To.Project(), service, image), id)
+	if u.rehearsal {
+		name = engine.Unique(name[:strings.LastIndex(name, ":")+1]+api.RehearsalTag, id)
+	}
 	return name, build.Tag(ctx, u.docker, id, name)
 }
 

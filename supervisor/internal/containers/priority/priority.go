@@ -1,4 +1,4 @@
-// Package priority makes the kernel prefer permanent projects to previews.
+// Package priority makes the kernel prefer permanent projects to previews and rehearsals.
 package priority
 
 import "github.com/supervisord/supervisord/supervisor/state"
@@ -14,11 +14,16 @@ const (
 // Container returns the definition with which a service's containers are created and resized. The
 // priority is not part of the spec, so it changes no hash and replaces no instance.
 func Container(c state.Cluster, s state.Service) state.Container {
-	k := s.Container
 	if c.InPreview(s.Name) {
-		// A resize would turn a CPU reservation into a weight.
-		k.Resources.CPUReservation = 0
-		k.Settings.CPUShares, k.Settings.OOMScoreAdjust, k.Settings.OOMKillDisable = previewShares, previewOOMScore, false
+		return Lowest(s.Container)
 	}
+	return s.Container
+}
+
+// Lowest returns a definition with the priority of a preview.
+func Lowest(k state.Container) state.Container {
+	// A resize would turn a CPU reservation into a weight.
+	k.Resources.CPUReservation = 0
+	k.Settings.CPUShares, k.Settings.OOMScoreAdjust, k.Settings.OOMKillDisable = previewShares, previewOOMScore, false
 	return k
 }

@@ -1,0 +1,103 @@
+package sandbox
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/rehearsal"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// imageLifetime is how long an image stays after its last rehearsal. The next upload reuses its layers.
+const imageLifetime = 6 * time.Hour
+
+// Images removes the images that only rehearsals have brought to this host. No revision retires
+// them, and each pull request has its own.
+type Images struct {
+	Current func() (state.Cluster, <-chan struct{})
+	Has     func(ctx context.Context, image string) (bool, error)
+	// Tags lists the names of this host's images. Remove fails if a container uses the image.
+	Tags   func(ctx context.Context) ([]string, error)
+	Remove func(ctx context.Context, image string) error
+	Log    *slog.Logger
+
+	mu sync.Mutex
+	// used maps each such image to its last use.
+	used map[string]time.Time
+}
+
+// Note records the images of an order that this host lacks, or has only for rehearsals.
+func (m *Images) Note(ctx context.Context, o rehearsal.Order) {
+	for _, s := range o.Files().Services {
+		image := s.Container.Image
+		has, err := m.Has(ctx, image)
+		if err != nil {
+			m.Log.WarnContext(ctx, "an image of a rehearsal will not be removed", "image", image, "err", err)
+			continue
+		}
+		m.mu.Lock()
+		if !has || !m.used[image].IsZero() {
+			m.touch(image)
+		}
+		m.mu.Unlock()
+	}
+}
+
+func (m *Images) touch(image string) {
+	if m.used == nil {
+		m.used = map[string]time.Time{}
+	}
+	m.used[image] = time.Now()
+}
+
+// Run removes expired images until ctx is canceled.
+func (m *Images) Run(ctx context.Context) error {
+	for {
+		if err := ctxtime.Sleep(ctx, imageLifetime/6); err != nil {
+			return err
+		}
+		for _, image := range m.expired(ctx) {
+			if err := m.Remove(ctx, image); err != nil {
+				m.Log.InfoContext(ctx, "cannot remove the image of a rehearsal, retrying", "image", image, "err", err)
+				continue
+			}
+			m.mu.Lock()
+			delete(m.used, image)
+			m.mu.Unlock()
+		}
+	}
+}
+
+func (m *Images) expired(ctx context.Context) (images []string) {
+	tags, err := m.Tags(ctx)
+	if err != nil {
+		m.Log.DebugContext(ctx, "cannot list the images of rehearsals", "err", err)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	// Uploads show in their names, so they are found after a restart, and if their rehearsal never ran.
+	for _, tag := range tags {
+		if rehearsal.IsUpload(tag) && m.used[tag].IsZero() {
+			m.touch(tag)
+		}
+	}
+	c, _ := m.Current()
+	for _, spec := range c.AllSpecs() {
+		for _, s := range spec.Services {
+			for _, name := range s.Container.Calls() {
+				delete(m.used, name)
+			}
+		}
+	}
+	for _, image := range slices.Sorted(maps.Keys(m.used)) {
+		if time.Since(m.used[image]) >= imageLifetime {
+			images = append(images, image)
+		}
+	}
+	return images
+}
