@@ -73,7 +73,8 @@ func TestEveryRouteAgainstEveryRole(t *testing.T) {
 	// These are the only changes that do not require the admin role.
 	exceptions := map[string]string{
 		"POST /v1/sign-in": "none", "POST /v1/sign-in/code": "read", "DELETE /v1/sign-in": "read",
-		"POST /v1/deploy": "deploy", "POST /v1/deploy/dry-run": "deploy", "POST /v1/images": "deploy", "POST /v1/images/check": "deploy",
+		"POST /v1/deploy": "deploy", "POST /v1/deploy/dry-run": "deploy",
+		"POST /v1/deploy/rehearse": "rehearse", "POST /v1/images": "rehearse", "POST /v1/images/check": "rehearse",
 	}
 	for _, r := range routes {
 		if r.Method != http.MethodGet && r.Role != "admin" && r.Role != exceptions[r.String()] {
@@ -83,7 +84,7 @@ func TestEveryRouteAgainstEveryRole(t *testing.T) {
 			t.Errorf("%s ignores --require-token", r)
 		}
 	}
-	ranks := []string{"none", "view", "read", "deploy", "admin"}
+	ranks := []string{"none", "view", "read", "rehearse", "deploy", "admin"}
 	for _, requireToken := range []bool{false, true} {
 		anonymous := map[bool]string{false: "view", true: "none"}[requireToken]
 		for _, c := range []struct {
@@ -98,6 +99,7 @@ func TestEveryRouteAgainstEveryRole(t *testing.T) {
 				return d.token("a", state.APIAdmin)
 			}},
 			{"read", "read", func(d daemon) string { return d.token("a", state.APIRead) }},
+			{"rehearse", anonymous, func(d daemon) string { return d.token("a", state.APIRehearse) }},
 			{"deploy", "deploy", func(d daemon) string { return d.token("a", state.APIDeploy) }},
 			{"admin", "admin", func(d daemon) string { return d.token("a", state.APIAdmin) }},
 			{"token file", "admin", func(daemon) string { return fileToken }},
@@ -112,6 +114,8 @@ func TestEveryRouteAgainstEveryRole(t *testing.T) {
 					d.Advance(25 * time.Hour)
 					w := respond(d.tcp, request(t, route.Method, route.Fill(nil), deployImage, c.key(d), true))
 					allowed := slices.Index(ranks, c.role) >= slices.Index(ranks, route.Role)
+					// The rehearse role has no rank.
+					allowed = allowed || c.name == route.Role
 					if strings.HasSuffix(c.name, "session") && (route.String() == "POST /v1/sign-in/code" || route.String() == "POST /v1/api-tokens") {
 						allowed = false
 					}

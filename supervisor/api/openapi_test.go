@@ -109,6 +109,7 @@ func examples() map[string]example {
 	return map[string]example{
 		"POST /v1/deploy":                    {body: `{"images": {"backend": "acme/backend:1.5"}}`},
 		"POST /v1/deploy/dry-run":            {body: `{"images": {"backend": "acme/backend:1.5"}}`},
+		"POST /v1/deploy/rehearse":           {body: `{"images": {"backend": "acme/backend:1.5"}}`},
 		"POST /v1/images/check":              {body: `{}`},
 		"GET /v1/revisions/{from}/diff/{to}": {},
 		"POST /v1/rollback":                  {body: `{"revision": 3}`},

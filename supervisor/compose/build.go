@@ -154,7 +154,7 @@ func (b *builder) service(name string) state.Service {
 	}
 	b.job(p, &s, config, v.get("x-schedule"))
 	if s.Rehearsal != nil && (!s.Once() || s.Scheduled()) {
-		b.path(p.child("x-deploy", "rehearsal"), "only jobs that run with releases are rehearsed", "the key on such a job")
+		b.path(p.child("x-deploy", "rehearsal"), "only jobs that run with releases are rehearsed", "")
 	}
 	b.checkAddresses(p, &s, config)
 	b.checkService(p, s, config)

@@ -52,7 +52,7 @@ func (b *Backend) API() api.Backend {
 	return api.Backend{
 		ClusterBackend: b, HostBackend: b, InstanceBackend: b, ReleaseBackend: b,
 		AdoptionBackend: b, TaskBackend: b, CertBackend: b, TokenBackend: b, CacheBackend: b, HistoryBackend: b, NotifyBackend: b,
-		PreviewBackend: b, ProjectBackend: b,
+		PreviewBackend: b, ProjectBackend: b, MigrationBackend: migrations{},
 	}
 }
 
