@@ -33,9 +33,10 @@ type Services struct {
 	// Project and SavedLogs may be nil.
 	Project   Project
 	SavedLogs SavedLogs
-	// Checks and Migrations may be nil.
+	// Checks, Migrations and Owners may be nil.
 	Checks     Checks
 	Migrations Migrations
+	Owners     Owners
 }
 
 // Log is the Raft log.

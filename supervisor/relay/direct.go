@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/supervisord/supervisord/internal/helper/origin"
 	"github.com/supervisord/supervisord/internal/helper/vip"
 )
 
@@ -140,4 +141,15 @@ func (d *directPath) addTo(ctx context.Context, s Status) Status {
 	}
 	s.Open += int64(open)
 	return s
+}
+
+// hops returns the connections that the kernel forwards, and the connections that the proxy copies.
+func (d *directPath) hops(s *stats) ([]origin.Hop, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.target.ID == "" {
+		return s.forwarded(), nil
+	}
+	all, err := vip.Hops()
+	return append(all, s.forwarded()...), err
 }

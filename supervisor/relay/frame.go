@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"math"
+
+	"github.com/supervisord/supervisord/internal/helper/origin"
 )
 
 // request is the first message from a local proxy. A request without a port
@@ -16,6 +18,8 @@ type request struct {
 	Port     int    `json:"port,omitempty"`
 	// Loopback is the loopback port that the client will request from the relay at Port.
 	Loopback int `json:"loopback,omitempty"`
+	// Client is the connection that the local proxy has accepted. Earlier versions omit it.
+	Client origin.Conn `json:"client,omitzero"`
 }
 
 // answer is the gateway's response. It is sent once before the connection's

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/internal/helper/origin"
 	"github.com/supervisord/supervisord/raftstore/pki"
 )
 
@@ -172,7 +173,7 @@ func (g *gateway) answer(ctx context.Context, c *tls.Conn, r request) error {
 	if r.Port == 0 {
 		return g.tellPorts(ctx, c, r.Instance)
 	}
-	return g.connect(ctx, c, r)
+	return g.connect(ctx, c, r, from)
 }
 
 // tellPorts sends an instance's ports immediately, after each change, and
@@ -198,7 +199,7 @@ func (g *gateway) tellPorts(ctx context.Context, c *tls.Conn, id string) error {
 	}
 }
 
-func (g *gateway) connect(ctx context.Context, c *tls.Conn, r request) error {
+func (g *gateway) connect(ctx context.Context, c *tls.Conn, r request, from pki.Peer) error {
 	i, known, _ := g.instance(r.Instance)
 	if !known {
 		return send(c, answer{Error: "this host has no such instance"})
@@ -215,6 +216,7 @@ func (g *gateway) connect(ctx context.Context, c *tls.Conn, r request) error {
 			return errors.Join(to.Close(), g.connectLoopback(ctx, c, r, lender))
 		}
 	}
+	defer g.stats.forwards(origin.Hop{In: r.Client, Out: origin.Between(to.LocalAddr(), to.RemoteAddr()), Server: from.Server})()
 	if err := send(c, answer{}); err != nil {
 		return err
 	}

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/supervisord/supervisord/internal/helper/origin"
 )
 
 // Options configures a relay.
@@ -52,6 +54,15 @@ func Run(ctx context.Context, o Options) error {
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return t.follow(ctx, o.Log) })
+	serveOrigins := func(list func() ([]origin.Hop, error)) {
+		g.Go(func() error {
+			// The relay works without this socket.
+			if err := origin.Serve(ctx, o.Dir, list); err != nil {
+				o.Log.ErrorContext(ctx, "connections cannot be traced", "err", err)
+			}
+			return nil
+		})
+	}
 	if o.Listen != "" {
 		on, err := listen(ctx, o.Listen)
 		if err != nil {
@@ -59,6 +70,7 @@ func Run(ctx context.Context, o Options) error {
 		}
 		gate := newGateway(t, o.Log, stats)
 		gate.dir = o.Dir
+		serveOrigins(func() ([]origin.Hop, error) { return stats.forwarded(), nil })
 		g.Go(func() error { return follow(ctx, o.Dir, o.Log, gate.apply) })
 		g.Go(func() error { return gate.serve(ctx, on) })
 		g.Go(func() error { return serveStatus(ctx, status, stats.status) })
@@ -66,6 +78,7 @@ func Run(ctx context.Context, o Options) error {
 	}
 	s := newStandIn(o.Bind, t, o.Log, stats)
 	direct := &directPath{log: o.Log}
+	serveOrigins(func() ([]origin.Hop, error) { return direct.hops(stats) })
 	apply := func(c Config) {
 		s.apply(ctx, c)
 		if err := direct.apply(ctx, c); err != nil {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/internal/helper/origin"
 	"github.com/supervisord/supervisord/raftstore/pki"
 )
 
@@ -302,6 +303,9 @@ func (s *standIn) pass(ctx context.Context, c *net.TCPConn, port int) error {
 	}
 	defer there.socket().Close()
 	defer s.leave(e)
+	if out := there.socket(); e.Gateway == "" {
+		defer s.stats.forwards(origin.Hop{In: origin.Between(c.RemoteAddr(), c.LocalAddr()), Out: origin.Between(out.LocalAddr(), out.RemoteAddr())})()
+	}
 	s.stats.connected(time.Since(begin))
 	done := s.stats.opened()
 	defer done()
@@ -357,7 +361,7 @@ func (s *standIn) connect(ctx context.Context, client *net.TCPConn, port int) (s
 			}
 			continue
 		}
-		c, failed := s.try(ctx, e, port, begin.Add(limit))
+		c, failed := s.try(ctx, e, client, port, begin.Add(limit))
 		if failed == nil {
 			return c, e, nil
 		}
@@ -410,7 +414,7 @@ func (s *standIn) leave(e *endpoint) {
 
 // try connects to an instance, either directly on this host or through its
 // gateway if a handshake slot is free before end.
-func (s *standIn) try(ctx context.Context, e *endpoint, port int, end time.Time) (side, error) {
+func (s *standIn) try(ctx context.Context, e *endpoint, client net.Conn, port int, end time.Time) (side, error) {
 	if e.Gateway == "" {
 		s.mu.Lock()
 		ip := e.ip
@@ -429,7 +433,7 @@ func (s *standIn) try(ctx context.Context, e *endpoint, port int, end time.Time)
 		return nil, errors.New("too many connections are pending")
 	}
 	defer func() { <-s.reaching }()
-	c, err := s.reach(ctx, e, request{Instance: e.Instance, Port: port})
+	c, err := s.reach(ctx, e, request{Instance: e.Instance, Port: port, Client: origin.Between(client.RemoteAddr(), client.LocalAddr())})
 	if err != nil {
 		return nil, err
 	}

@@ -1,10 +1,13 @@
 package relay
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/supervisord/supervisord/internal/helper/origin"
 )
 
 // Status is a relay's status and traffic counters.
@@ -53,6 +56,29 @@ type stats struct {
 	mu    sync.Mutex
 	times []time.Duration
 	next  int
+	// hops is the set of open connections.
+	hops map[origin.Hop]bool
+}
+
+// forwards records the origin of a connection until done is called.
+func (s *stats) forwards(h origin.Hop) (done func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.hops == nil {
+		s.hops = map[origin.Hop]bool{}
+	}
+	s.hops[h] = true
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.hops, h)
+	}
+}
+
+func (s *stats) forwarded() []origin.Hop {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.hops))
 }
 
 // opened counts a connection as open until done is called.

@@ -27,6 +27,14 @@ func Accepted(pid, port int, from []netip.Addr) (int, error) {
 	return countInbound(filepath.Join("/proc", strconv.Itoa(pid)), established, []int{port}, from)
 }
 
+// Established returns the established TCP connections of a process's container, each as its local and remote address.
+func Established(pid int) (all [][2]netip.AddrPort, err error) {
+	err = scanTables(filepath.Join("/proc", strconv.Itoa(pid)), established, func(s tableSocket) {
+		all = append(all, [2]netip.AddrPort{s.local, s.remote})
+	})
+	return all, err
+}
+
 func countInbound(proc, states string, ports []int, from []netip.Addr) (int, error) {
 	open := 0
 	err := scanTables(proc, states, func(s tableSocket) {

@@ -7,6 +7,8 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+
+	"github.com/supervisord/supervisord/internal/helper/origin"
 )
 
 // Forward makes the kernel send new TCP connections to some ports of the caller's network
@@ -73,4 +75,14 @@ func DropForwarded() (legs []Leg, err error) {
 		return nil, err
 	}
 	return legs, deleteFlows(keys)
+}
+
+// Hops returns the open connections that the kernel forwards.
+func Hops() (all []origin.Hop, err error) {
+	err = eachFlow(func(f flow) {
+		if f.translated && f.open {
+			all = append(all, origin.Hop{In: origin.Conn{f.client.Peer, f.client.Local}, Out: origin.Conn{f.target.Local, f.target.Peer}})
+		}
+	})
+	return all, err
 }

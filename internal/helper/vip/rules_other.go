@@ -5,6 +5,8 @@ package vip
 import (
 	"errors"
 	"net/netip"
+
+	"github.com/supervisord/supervisord/internal/helper/origin"
 )
 
 func install([]netip.Prefix, Config) error { return errors.ErrUnsupported }
@@ -22,3 +24,6 @@ func CountForwarded() (int, error) { return 0, errors.ErrUnsupported }
 
 // DropForwarded requires Linux.
 func DropForwarded() ([]Leg, error) { return nil, errors.ErrUnsupported }
+
+// Hops requires Linux.
+func Hops() ([]origin.Hop, error) { return nil, errors.ErrUnsupported }

@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"net"
 	"net/netip"
 	"os"
@@ -21,7 +22,10 @@ import (
 	"reflect"
 	"runtime/debug"
 	"slices"
+	"sync"
 	"time"
+
+	"github.com/supervisord/supervisord/internal/helper/origin"
 )
 
 // Version is incremented by changes that are incompatible with running load balancers,
@@ -103,6 +107,16 @@ func Serve(ctx context.Context, dir string) error {
 	defer on.Close()
 	stop := context.AfterFunc(ctx, func() { _ = on.Close() })
 	defer stop()
+	var tracing sync.WaitGroup
+	defer tracing.Wait()
+	whileServing, cancel := context.WithCancel(ctx)
+	defer cancel()
+	tracing.Go(func() {
+		// The load balancer works without this socket.
+		if err := origin.Serve(whileServing, dir, Hops); err != nil {
+			slog.ErrorContext(ctx, "connections cannot be traced", "err", err)
+		}
+	})
 	var b balancer
 	for {
 		conn, err := on.Accept()

@@ -245,6 +245,15 @@ func (n *Names) snapshots(service string) (all []snapshot) {
 	return all
 }
 
+// Addresses maps the definition of each load balancer to its addresses.
+func (n *Names) Addresses() map[string][]netip.Addr {
+	all := map[string][]netip.Addr{}
+	for _, s := range n.snapshots("") {
+		all[s.Definition] = addressesOf(s)
+	}
+	return all
+}
+
 // Services returns the services that have a load balancer on this host.
 func (n *Names) Services() (all []string) {
 	for _, s := range n.snapshots("") {
