@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -12,6 +13,24 @@ import (
 // usefulRun is how long a container must have run for an exit with code 0 not to be a failure.
 // Docker resets its own restart delay after the same time.
 const usefulRun = 10 * time.Second
+
+// cancellationDelay is the time allowed for a database's host to record that it has canceled a job's
+// statement. The state adds that event to the failure only if the event comes first.
+const cancellationDelay = 2 * time.Second
+
+// reportExit performs an OpFail.
+func (a *Agent) reportExit(ctx context.Context, c state.Cluster, op Op) error {
+	if s, _ := c.OwnDefinition(op.Instance); op.Instance.Role == state.RoleJob && s.Update.LockWait > 0 {
+		if err := ctxtime.Sleep(ctx, cancellationDelay); err != nil {
+			return err
+		}
+		if a.Connected != nil && !a.Connected() {
+			// The event is waiting for a leader too, so the delay must start again.
+			return ErrCutOff
+		}
+	}
+	return a.commit(ctx, exitReport(c, op))
+}
 
 // exitReport returns the command that reports an OpFail.
 func exitReport(c state.Cluster, op Op) state.Command {

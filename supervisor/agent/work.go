@@ -31,7 +31,7 @@ func (a *Agent) work(ctx context.Context, c state.Cluster, op Op) error {
 	case OpPostStart:
 		return a.postStart(ctx, c, op)
 	case OpFail:
-		return a.commit(ctx, exitReport(c, op))
+		return a.reportExit(ctx, c, op)
 	case OpComplete:
 		if err := a.commit(ctx, state.Complete{ID: op.Instance.ID}); err != nil {
 			return err

@@ -163,6 +163,9 @@ func serves(s state.Service, config types.ServiceConfig) bool {
 // check rejects settings that a job cannot have.
 func (b jobs) check(p place, s state.Service) {
 	if !s.Once() {
+		if s.Update.LockWait > 0 {
+			b.path(p.child("x-deploy", "lock_wait"), "applies only to a job, and this service may keep running", `the key on the job that runs the migrations, or restart: "no"`)
+		}
 		return
 	}
 	switch {

@@ -74,7 +74,7 @@ func restrictedServiceKeys() map[string]string {
 func restrictedExtensionKeys() map[string]string {
 	return map[string]string{
 		"x-database":         "engine port standby",
-		"x-deploy":           "ready_within rehearsal",
+		"x-deploy":           "lock_wait ready_within rehearsal",
 		"x-deploy.rehearsal": "max_duration max_growth max_lock may_drop",
 		"x-schedule":         "cron timezone timeout",
 

@@ -72,10 +72,12 @@ func composeDuration(v *value) time.Duration {
 // readDeploy reads x-deploy:
 //
 //	ready_within: 1m
+//	lock_wait: 2s
 //	rehearsal: {max_duration: 5m, max_lock: 1s, max_growth: 1g, may_drop: [notes.title]}
 func readDeploy(r *report, p place, v *value, s *state.Service) {
 	rules{closed: true, known: map[string]shape{
 		"ready_within": into(&s.Update.ReadyWithin, readDuration),
+		"lock_wait":    into(&s.Update.LockWait, readDuration),
 		"rehearsal":    into(&s.Rehearsal, readRehearsal),
 	}}.check(r, p, v)
 }

@@ -186,8 +186,11 @@ const (
 	EventInstanceKilled EventKind = "instance_killed"
 	// EventProcessKilled reports that a process was killed for memory in an instance that keeps running.
 	EventProcessKilled EventKind = "process_killed"
-	// EventJobWaiting reports that a job waits for the backup or restore task in Object.
+	// EventJobWaiting reports that a job waits for the backup or restore task in Object. Without an
+	// Object, it reports a wait for a lock in a database.
 	EventJobWaiting EventKind = "job_waiting"
+	// EventStatementCanceled reports that x-deploy.lock_wait has canceled a statement of the instance whose ID is Object.
+	EventStatementCanceled EventKind = "statement_canceled"
 	// EventInstanceExited reports that an instance has exited with code 0 after running for Duration.
 	EventInstanceExited EventKind = "instance_exited"
 	// EventWorkInterrupted reports that an instance was stopped with Count open connections, or with the jobs in Names.
@@ -330,7 +333,7 @@ func SeverityOf(k EventKind) Severity {
 		return SeverityError
 	case EventClockSkew, EventTimeCorrected, EventSpecConflict, EventInstanceUnhealthy, EventCheckSuspected, EventReleasePaused, EventMachineFailed,
 		EventRolledBack, EventBackupSkipped, EventBackupPartial, EventPruneFailed, EventChainClosed, EventDataSuperseded, EventAdoptionPending, EventProblemRaised,
-		EventWorkInterrupted:
+		EventWorkInterrupted, EventStatementCanceled:
 		return SeverityWarning
 	}
 	return SeverityInfo

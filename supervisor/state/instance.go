@@ -188,6 +188,7 @@ func (cmd Fail) apply(ch *change) error {
 		ch.returnAdopted(i, cmd.Reason)
 		return nil
 	}
+	cmd.Reason = jobs{ch}.withCancellation(i, cmd.Reason)
 	f := ch.extendStreak(i, cmd)
 	// A failure that was not the instance's fault does not count as a run.
 	if cmd.NameTaken || cmd.Blameless || !(jobs{ch}).fail(i, cmd.Reason) {

@@ -269,6 +269,20 @@ func (cmd ScheduleJob) apply(ch *change) error {
 	return nil
 }
 
+// withCancellation adds a run's last canceled statement to the reason for its failure.
+func (ch jobs) withCancellation(i Instance, reason string) string {
+	if i.Role != RoleJob || !ch.Supports(stateformat.Migrations) {
+		return reason
+	}
+	cause := ""
+	for e := range ch.Events.Values() {
+		if e.Kind == EventStatementCanceled && e.Object == i.ID {
+			cause = e.Reason + "; then "
+		}
+	}
+	return cause + reason
+}
+
 // fail counts a failed run. It returns false if this fails the job and, with
 // it, its release.
 func (ch jobs) fail(i Instance, reason string) (triesAgain bool) {

@@ -106,3 +106,35 @@ func TestManualStopIsNoFailure(t *testing.T) {
 		t.Errorf("failures %+v, rollout %+v", f, l.Rollout)
 	}
 }
+
+func TestFailureOfAJobNamesItsCanceledStatement(t *testing.T) {
+	l := &log{Cluster: state.New(), now: epoch}
+	commit := func(cmds ...state.Command) {
+		t.Helper()
+		if err := errors.Join(l.apply(cmds...)...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	host := state.RegisterHost{Name: "a", Address: "127.0.0.1", CPUs: 2, Memory: 4 << 30, Format: 16}
+	commit(state.CreateCluster{ID: "c1"}, host)
+	spec := jobSpec(0, "1")
+	job := spec.Spec.Services["migrate"]
+	job.Update.LockWait = time.Second
+	spec.Spec.Services["migrate"] = job
+	if err := l.CanPropose(spec); !errors.Is(err, state.ErrOlderHosts) {
+		t.Errorf("a host that would ignore lock_wait accepts it: %v", err)
+	}
+	host.Format = state.Format
+	commit(host, spec)
+	for attempt, want := range []string{"canceled; then exit code 1", "exit code 1"} {
+		commit(state.Place{Service: "migrate", Slot: 1, Host: "a", Revision: "1"})
+		id, _, _ := l.Instances.First()
+		if attempt == 0 {
+			commit(state.Note{Event: state.Event{Kind: state.EventStatementCanceled, Service: "migrate", Object: id, Reason: "canceled"}})
+		}
+		commit(state.Fail{ID: id, Reason: "exit code 1"}, state.Gone{ID: id})
+		if run, _ := l.Jobs.Get("migrate"); run.Why != want {
+			t.Errorf("attempt %d failed with %q, want %q", attempt+1, run.Why, want)
+		}
+	}
+}

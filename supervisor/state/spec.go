@@ -156,6 +156,9 @@ type Update struct {
 	// addition to the start period of its own health check. Zero means
 	// DefaultReadyWithin.
 	ReadyWithin time.Duration `json:"ready_within,omitempty"`
+	// LockWait is how long a job's statement may wait for a table lock while other sessions wait
+	// behind it. Zero means no limit. It requires stateformat.Migrations.
+	LockWait time.Duration `json:"lock_wait,omitempty"`
 }
 
 // Tolerates reports whether the given number of failures is acceptable for a

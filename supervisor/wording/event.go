@@ -198,7 +198,7 @@ func instance(e state.Event) string {
 	case state.EventInstanceGone:
 		return fmt.Sprintf("%s drained and stopped in %s", e.Instance, state.Brief(e.Duration))
 	case state.EventInstanceSlow, state.EventInstanceKilled, state.EventProcessKilled, state.EventJobWaiting,
-		state.EventInstanceExited, state.EventWorkInterrupted, state.EventHookFailed:
+		state.EventInstanceExited, state.EventWorkInterrupted, state.EventHookFailed, state.EventStatementCanceled:
 		return lifecycle(e)
 	case state.EventInstanceParked:
 		if e.Bytes == 0 {

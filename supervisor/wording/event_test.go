@@ -109,6 +109,7 @@ func examples() []state.Event {
 		web(state.Event{Kind: state.EventProcessKilled, Severity: state.SeverityWarning}),
 		web(state.Event{Kind: state.EventInstanceKilled, Severity: state.SeverityWarning, Reason: "it did not exit within its grace period of 10s"}),
 		web(state.Event{Kind: state.EventInstanceKilled, Severity: state.SeverityError, Reason: "it ran out of memory while it was stopping"}),
+		{Kind: state.EventStatementCanceled, Service: "migrate", Instance: "migrate-1", Reason: "a statement was canceled after waiting 2s (x-deploy.lock_wait) for a lock on notes in db"},
 		{Kind: state.EventJobWaiting, Service: "migrate", Object: "db.12", Reason: "waiting for the backup of db to finish"},
 		web(state.Event{Kind: state.EventInstanceUnhealthy, Reason: "connection refused"}),
 		web(state.Event{Kind: state.EventInstanceHealthy, Duration: time.Minute}),

@@ -18,6 +18,8 @@ func lifecycle(e state.Event) string {
 		return fmt.Sprintf("%s exited with code 0 after %s and is being replaced", e.Instance, state.Brief(e.Duration))
 	case state.EventWorkInterrupted:
 		return interrupted(e)
+	case state.EventStatementCanceled:
+		return e.Instance + ": " + e.Reason
 	case state.EventHookFailed:
 		return e.Instance + ": " + e.Reason + "; " + e.Detail
 	case state.EventInstanceKilled:

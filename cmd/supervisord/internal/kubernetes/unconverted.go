@@ -74,6 +74,7 @@ func serviceGaps() map[string]gap {
 		"OwnMetric.In":          {"x-autoscale.metric", adapter},
 		"OwnMetric.Every":       {"x-autoscale.metric", adapter},
 
+		"Update.LockWait":        {"x-deploy.lock_wait", "set lock_timeout in the migration instead"},
 		"Update.Monitor":         {"deploy.update_config.monitor", noRollback},
 		"Update.OnFailure":       {"deploy.update_config.failure_action", noRollback},
 		"Update.MaxFailureRatio": {"deploy.update_config.max_failure_ratio", noRollback},
