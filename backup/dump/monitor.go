@@ -27,6 +27,8 @@ type Activity struct {
 	// Slow is the number of statements that have been running for more than
 	// SlowAfter.
 	Slow int
+	// SlowStatements lists the ten oldest slow statements. Only PostgreSQL reports them.
+	SlowStatements []SlowStatement
 	// SlowTotal is the server's own count of slow statements, or -1 if it has
 	// none.
 	SlowTotal int64
@@ -46,6 +48,18 @@ type Client struct {
 	// account may not see it.
 	State       string
 	Connections int
+}
+
+// SlowStatement is a statement that has been running for more than SlowAfter.
+type SlowStatement struct {
+	PID int
+	// Client is as Client.Address.
+	Client, Application string
+	Seconds             float64
+	// Blocked is set if the statement is waiting for a lock.
+	Blocked bool
+	// Text has no comments, and "?" for each literal value. It may be truncated.
+	Text string
 }
 
 // Replica is a replica of a database server.

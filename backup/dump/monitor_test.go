@@ -49,6 +49,8 @@ type server struct {
 	want    map[string]int
 	max     int
 	slow    int
+	// statement is the text of the slow statement, if the engine reports it.
+	statement string
 }
 
 // sqlServer returns the server fixture for MariaDB or MySQL.
@@ -71,8 +73,8 @@ func TestMonitorOfRealDatabases(t *testing.T) {
 				return func() { client(t, db, text, "psql", "-X", "-q", "-d", "shop") }
 			}
 			return server{
-				db: db, max: 40, slow: 1, want: map[string]int{"idle": 2, "idle in transaction": 1, "active": 1},
-				clients: []func(){psql("SELECT 1;"), psql("SELECT 1;"), psql("BEGIN; SELECT 1;"), psql("SELECT pg_sleep(600);")},
+				db: db, max: 40, slow: 1, statement: "SELECT pg_sleep(?), ?", want: map[string]int{"idle": 2, "idle in transaction": 1, "active": 1},
+				clients: []func(){psql("SELECT 1;"), psql("SELECT 1;"), psql("BEGIN; SELECT 1;"), psql("SELECT /* private */ pg_sleep(600), '" + strings.Repeat("private ", 200) + "';")},
 			}
 		},
 		"mariadb": func(t *testing.T) server { return sqlServer(t, dbtest.MariaDB(t)) },
@@ -114,6 +116,9 @@ func TestMonitorOfRealDatabases(t *testing.T) {
 				}
 				if fmt.Sprint(states(a)) != fmt.Sprint(s.want) || a.Connections != len(s.clients) || a.Slow != s.slow || a.Size == 0 {
 					return fmt.Errorf("%+v", a)
+				}
+				if got := a.SlowStatements; s.statement != "" && (len(got) != 1 || got[0].Text != s.statement || got[0].Seconds < 5 || got[0].Blocked) {
+					t.Errorf("the slow statements are %+v", got)
 				}
 				return nil
 			})

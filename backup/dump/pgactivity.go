@@ -4,6 +4,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+
+	"github.com/supervisord/supervisord/internal/excerpt"
+	"github.com/supervisord/supervisord/internal/sqltext"
 )
 
 // pgActivity reads pg_stat_activity and pg_stat_replication. An account without
@@ -19,10 +22,17 @@ const pgBusy = `SELECT json_build_object('version', split_part(current_setting('
 			count(*) FILTER (WHERE state = 'active' AND now() - query_start > interval '%[1]d s') AS slow
 		FROM pg_stat_activity a WHERE coalesce(to_json(a) ->> 'backend_type', 'client backend') = 'client backend' AND datid IS NOT NULL AND pid <> pg_backend_pid()
 		GROUP BY 1, 2 ORDER BY 3 DESC LIMIT 1000) c),
+	'statements', (SELECT json_agg(s) FROM (SELECT pid, host(client_addr) AS client, application_name AS application, query AS text,
+			extract(epoch FROM now() - query_start) AS seconds, to_json(a) ->> 'wait_event_type' = 'Lock' AS blocked
+		FROM pg_stat_activity a WHERE coalesce(to_json(a) ->> 'backend_type', 'client backend') = 'client backend' AND datid IS NOT NULL
+			AND state = 'active' AND now() - query_start > interval '%[1]d s' ORDER BY query_start LIMIT 10) s),
 	'lag', CASE WHEN pg_is_in_recovery() THEN extract(epoch FROM now() - pg_last_xact_replay_timestamp()) END,
 	'replicas', (SELECT json_agg(json_build_object('address', coalesce(host(client_addr), ''), 'state', state,
 		'lag', coalesce(extract(epoch FROM (to_json(r) ->> 'replay_lag')::interval), 0))) FROM pg_stat_replication r
 		WHERE application_name NOT IN ('supervisord_wal', '` + pgApplication + `')));`
+
+// maxStatement is the maximum length of a slow statement's text in bytes.
+const maxStatement = 1000
 
 const pgWholeSize = `SELECT json_build_object('size', sum(pg_database_size(oid))) FROM pg_database WHERE has_database_privilege(oid, 'CONNECT');`
 
@@ -53,7 +63,8 @@ func (pgActivity) read(lines []string) (Activity, error) {
 			Client
 			Slow int
 		}
-		Replicas []struct {
+		Statements []SlowStatement
+		Replicas   []struct {
 			Address, State string
 			Lag            float64
 		}
@@ -73,6 +84,10 @@ func (pgActivity) read(lines []string) (Activity, error) {
 		a.Connections += c.Connections
 		a.Slow += c.Slow
 		a.Clients = append(a.Clients, c.Client)
+	}
+	for _, s := range f.Statements {
+		s.Application, s.Text = excerpt.Line(s.Application), excerpt.Head(excerpt.Line(sqltext.Redact(s.Text)), maxStatement)
+		a.SlowStatements = append(a.SlowStatements, s)
 	}
 	if f.Lag != nil {
 		a.Lag = seconds(*f.Lag)

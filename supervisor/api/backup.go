@@ -484,7 +484,7 @@ func (v view) databases() []Database {
 
 func withoutClients(all []Database) []Database {
 	for n := range all {
-		all[n].Clients = nil
+		all[n].Clients, all[n].SlowStatements = nil, nil
 	}
 	return all
 }

@@ -233,7 +233,14 @@ func (w *Watcher) look(ctx context.Context, m *dump.Monitor, d *exchange.Databas
 		d.Replicas = append(d.Replicas, exchange.DatabaseReplica{Address: r.Address, State: r.State, Lag: r.Lag.Seconds()})
 	}
 	c, _ := w.Cluster.Current()
-	d.Clients = clientsOf(c, a.Clients, w.Addresses())
+	addresses := w.Addresses()
+	d.Clients = clientsOf(c, a.Clients, addresses)
+	for _, s := range a.SlowStatements {
+		if i, ok := c.Instances.Get(addresses[s.Client]); ok {
+			s.Client = i.Name
+		}
+		d.SlowStatements = append(d.SlowStatements, exchange.SlowStatement(s))
+	}
 	return nil
 }
 

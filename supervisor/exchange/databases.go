@@ -1,6 +1,10 @@
 package exchange
 
-import "time"
+import (
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/problems"
+)
 
 // Database is a sample of a database's load.
 type Database struct {
@@ -31,12 +35,29 @@ type Database struct {
 	// SlowTotal is the server's own count of slow statements, if it has one.
 	Slow      int    `json:"slow_queries"`
 	SlowTotal *int64 `json:"slow_queries_total,omitempty"`
+	// SlowStatements lists the ten oldest slow statements of a PostgreSQL server.
+	SlowStatements []SlowStatement `json:"slow_statements,omitempty"`
+	// LockWaits lists the current waits for locks in a PostgreSQL server while a job runs.
+	LockWaits []problems.LockWait `json:"lock_waits,omitempty"`
 	// Lag is the replication lag behind the primary in seconds. It is omitted
 	// if the database is not a replica.
 	Lag      *float64          `json:"replication_lag_seconds,omitempty"`
 	Replicas []DatabaseReplica `json:"replicas,omitempty"`
 	// StaleCollations is the result of the last check of a PostgreSQL server. A very long list is truncated.
 	StaleCollations []StaleCollation `json:"stale_collations,omitempty"`
+}
+
+// SlowStatement is a statement that has been running for more than 5s.
+type SlowStatement struct {
+	PID int `json:"pid"`
+	// Client is the name of the instance if it connects directly, and otherwise the client's address.
+	Client      string  `json:"client,omitempty"`
+	Application string  `json:"application,omitempty"`
+	Seconds     float64 `json:"seconds"`
+	// Blocked is set if the statement is waiting for a lock.
+	Blocked bool `json:"blocked,omitzero"`
+	// Text has no comments, and "?" for each literal value. It may be truncated.
+	Text string `json:"text"`
 }
 
 // StaleCollation is a collation whose version differs from the version that a database has recorded.

@@ -29,7 +29,7 @@ func (v View) attribute(all []Problem) {
 		return n
 	}
 	// The order of the kinds selects the nearest of several possible causes.
-	for _, kind := range []Key{StorageMissing, AdoptionPending, EngineDown, HostLost, NginxDown, ServiceDown} {
+	for _, kind := range []Key{StorageMissing, AdoptionPending, EngineDown, HostLost, NginxDown, DatabaseLocked, ServiceDown} {
 		for c, cause := range all {
 			if cause.Key != kind {
 				continue
@@ -80,6 +80,9 @@ func (v View) explains(cause, p Problem) bool {
 	switch cause.Key {
 	case StorageMissing, AdoptionPending:
 		return p.Service == cause.Service && failing(p.Key)
+	case DatabaseLocked:
+		stalled := slices.Contains([]Key{ErrorRatio, Latency, InstancesUnhealthy, ConnectionsHigh}, p.Key)
+		return stalled && cause.Severity == state.SeverityError && p.Project == cause.Project && !predates(p, cmp.Or(cause.Since, v.Now))
 	case NginxDown:
 		return (p.Key == NginxOutdated || p.Key == CannotSleep) && p.Subject == cause.Subject
 	case HostLost:

@@ -31,6 +31,8 @@ type Database struct {
 	Pools map[string]Pool
 	// StaleCollations lists the collations whose version has changed.
 	StaleCollations []StaleCollation
+	// LockWaits lists the waits for locks while a job runs.
+	LockWaits []LockWait
 }
 
 // StaleCollation is a collation whose version differs from the version that a database has recorded.
@@ -51,6 +53,9 @@ func (v View) databases() (all []Problem) {
 	for _, d := range v.Databases {
 		if len(d.StaleCollations) > 0 && !stale[d.Name] {
 			stale[d.Name], all = true, append(all, d.collationChanged())
+		}
+		if len(d.LockWaits) > 0 {
+			all = append(all, d.locked())
 		}
 		if d.Limit == 0 {
 			continue

@@ -81,3 +81,21 @@ func TestNewLeaderWaitsForTheNextSampleOfACollation(t *testing.T) {
 	o.view.Databases = stale
 	o.wants(20*time.Second, "")
 }
+
+func TestLockedDatabaseNamesTheLongestQueue(t *testing.T) {
+	alone := problems.LockWait{Job: "migrate", BlockerPID: 7, Summary: "alone"}
+	queue := problems.LockWait{Job: "migrate", BlockerPID: 8, Waiting: 30, Summary: "queue"}
+	v := healthy()
+	v.Databases = []problems.Database{{Name: "db", LockWaits: []problems.LockWait{alone}}}
+	if all := problems.Find(v); len(all) != 1 || all[0].Key != problems.DatabaseLocked || all[0].Severity != state.SeverityWarning {
+		t.Errorf("without a queue: %+v", all)
+	}
+	v.Databases = []problems.Database{{Name: "db", Connections: 90, Limit: 100, LockWaits: []problems.LockWait{alone, queue}}}
+	all := problems.Find(v)
+	if len(all) != 2 || all[0].Summary != "queue" || all[0].Severity != state.SeverityError || !strings.Contains(all[0].Hint, "pg_terminate_backend(8)") {
+		t.Fatalf("with a queue: %+v", all)
+	}
+	if all[1].Cause != all[0].ID() {
+		t.Errorf("the cause of %s is %q", all[1].Key, all[1].Cause)
+	}
+}

@@ -107,6 +107,7 @@ func dataRules() map[Key]Rule {
 		DatabaseDown:       {For: 15 * time.Second},
 		ConnectionsHigh:    {For: time.Minute},
 		PoolsTooLarge:      {For: 10 * time.Minute},
+		DatabaseLocked:     {For: 5 * time.Second},
 		CollationChanged:   {},
 		StandbyNotReady:    {For: 5 * time.Minute},
 		StandbyLag:         {For: time.Minute, Above: 30, Unit: Seconds},

@@ -4,6 +4,7 @@ package symptoms
 
 import (
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
@@ -74,6 +75,10 @@ func Databases(c state.Cluster, measured []exchange.Database) []exchange.Databas
 	all := []exchange.Database{}
 	for _, d := range measured {
 		if _, external := c.Spec.ExternalDatabase(d.Name); external || hasInstance(c, d.Instance) {
+			// The last report of a lost host must not outlast the job.
+			d.LockWaits = slices.DeleteFunc(slices.Clone(d.LockWaits), func(w problems.LockWait) bool {
+				return !slices.ContainsFunc(slices.Collect(c.InRole(w.Job, state.RoleJob)), state.Instance.Active)
+			})
 			all = append(all, d)
 		}
 	}
@@ -92,7 +97,7 @@ func hasInstance(c state.Cluster, nameOrID string) bool {
 // databaseLoads returns the connection counts of databases, by client service, and their stale collations.
 func databaseLoads(databases []exchange.Database) (all []problems.Database) {
 	for _, d := range databases {
-		b := problems.Database{Name: d.Name, Connections: d.Connections, Limit: d.Limit(), Pools: map[string]problems.Pool{}}
+		b := problems.Database{Name: d.Name, Connections: d.Connections, Limit: d.Limit(), Pools: map[string]problems.Pool{}, LockWaits: d.LockWaits}
 		for _, s := range d.StaleCollations {
 			b.StaleCollations = append(b.StaleCollations, problems.StaleCollation(s))
 		}

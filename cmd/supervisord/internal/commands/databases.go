@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -21,7 +22,10 @@ func Databases(e cli.Env) *cobra.Command {
 		Long: `databases shows the load on each database and which clients hold its
 connections. It covers services in the compose file and external databases that
 are backed up. Databases are polled every 15s with the account used for backups.
-Sizes are updated every minute, or up to every 5 minutes if that query is slow.`,
+Sizes are updated every minute, or up to every 5 minutes if that query is slow.
+
+For PostgreSQL, it also lists the slow statements without their values, and who
+blocks whom while a job runs.`,
 		Example: "  supervisord databases",
 		Args:    cli.Want(),
 	}
@@ -40,6 +44,15 @@ func printDatabases(s console.Screen, a api.Databases) {
 	if rows := clientRows(a.Databases); len(rows) > 1 {
 		s.Printf("\n")
 		s.Table(rows)
+	}
+	if rows := statementRows(a.Databases); len(rows) > 1 {
+		s.Printf("\n")
+		s.Table(rows)
+	}
+	for _, d := range a.Databases {
+		for _, w := range d.LockWaits {
+			s.Printf("\n%s\n", console.Printable(w.Summary))
+		}
 	}
 	for _, b := range a.Continuous {
 		printContinuous(s, &b, false)
@@ -111,6 +124,22 @@ func clientRows(all []api.Database) [][]console.Cell {
 			}
 			rows = append(rows, console.Cells(d.Name, client, fmt.Sprint(k.Connections),
 				fmt.Sprint(k.States["active"]), fmt.Sprint(k.States["idle"]), fmt.Sprint(k.States["idle in transaction"])))
+		}
+	}
+	return rows
+}
+
+// statementRows returns table rows of slow statements.
+func statementRows(all []api.Database) [][]console.Cell {
+	rows := [][]console.Cell{console.Cells("DATABASE", "PID", "CLIENT", "TIME", "STATE", "SLOW STATEMENT")}
+	for _, d := range all {
+		for _, s := range d.SlowStatements {
+			doing := "running"
+			if s.Blocked {
+				doing = "blocked"
+			}
+			age := time.Duration(s.Seconds) * time.Second
+			rows = append(rows, console.Cells(d.Name, fmt.Sprint(s.PID), cmp.Or(s.Client, "local"), age.String(), doing, console.Printable(s.Text)))
 		}
 	}
 	return rows

@@ -64,6 +64,7 @@ func kinds() map[problems.Key]string {
 		problems.StandbyNotReady:     "a database has no standby that could take over",
 		problems.StandbyLag:          "a standby replays changes late",
 		problems.PoolsTooLarge:       "a database would exceed its connection limit if a service scaled to its maximum",
+		problems.DatabaseLocked:      "sessions wait for a lock in a PostgreSQL database while a job runs",
 		problems.CollationChanged:    "the collation version of a PostgreSQL database has changed, so its text indexes may be corrupt",
 		problems.DatagramsLost:       "a service needs UDP between hosts, which is not supported",
 		problems.StorageSplit:        "services that share storage run on different hosts",

@@ -129,12 +129,37 @@ const replicaColumns = [
   { title: "Lag", numeric: true, cell: (r) => format.latency(r.lag_seconds) },
 ];
 
+/** @type {Column<api.ExchangeSlowStatement>[]} */
+const statementColumns = [
+  { title: "Statement", class: "grow clip", cell: (s) => html`<code title=${s.text}>${s.text}</code>` },
+  { title: "Client", class: "medium", cell: (s) => s.client || "Local" },
+  { title: "PID", numeric: true, class: "wide", cell: (s) => s.pid },
+  { title: "State", cell: (s) => (s.blocked ? "Blocked" : "Running") },
+  { title: "Time", numeric: true, cell: (s) => format.duration(s.seconds) },
+];
+
+/** @type {Column<api.ProblemsLockWait>[]} */
+const waitColumns = [
+  { title: "Blocker", class: "grow", cell: (w) => [w.blocker, w.blocker_application, w.blocker_state].filter(Boolean).join(", ") },
+  { title: "PID", numeric: true, class: "wide", cell: (w) => w.blocker_pid },
+  { title: "Transaction age", numeric: true, class: "medium", cell: (w) => format.duration(w.blocker_transaction_seconds) },
+  { title: "Table", cell: (w) => w.table },
+  { title: "Job", class: "medium", cell: (w) => w.job },
+  { title: "Sessions waiting", numeric: true, cell: (w) => w.waiting },
+];
+
 function Activity({ name }) {
   const { data, error } = useGet("v1/databases");
   const load = data?.databases.find((d) => d.name === name);
+  // A standby has its own sample, so these come from all servers of the database.
+  const servers = data?.databases.filter((d) => d.name === name) ?? [];
+  const statements = servers.flatMap((d) => d.slow_statements ?? []);
+  const waits = servers.flatMap((d) => d.lock_waits ?? []);
   const standby = data?.standbys?.find((s) => s.service === name);
   return html`
     <${Stale} error=${error}>The standby, replicas and clients<//>
+    ${waits.length > 0 && html`<${Panel} title="Lock waits"><${Table} label="Lock waits" columns=${waitColumns} rows=${waits} rowKey=${(/** @type {api.ProblemsLockWait} */ w) => w.blocker_pid} /><//>`}
+    ${statements.length > 0 && html`<${Panel} title="Slow statements"><${Table} label="Slow statements" columns=${statementColumns} rows=${statements} rowKey=${(/** @type {api.ExchangeSlowStatement} */ s) => s.pid} /><//>`}
     ${standby && html`<${Standby} standby=${standby} />`}
     ${load?.replicas && html`<${Panel} title="Replicas"><${Table} label="Replicas" columns=${replicaColumns} rows=${load.replicas} rowKey=${(/** @type {api.ExchangeDatabaseReplica} */ r) => r.address} /><//>`}
     ${load?.clients && html`<${Panel} title="Clients"><${Table} label="Clients" columns=${clientColumns} rows=${load.clients} limit=${15} rowKey=${(/** @type {api.ExchangeDatabaseClient} */ c) => clientName(c) + c.address} /><//>`}`;
