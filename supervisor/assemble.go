@@ -23,12 +23,14 @@ import (
 	"github.com/supervisord/supervisord/supervisor/images"
 	"github.com/supervisord/supervisord/supervisor/instances"
 	"github.com/supervisord/supervisord/supervisor/internal/containers/ordered"
+	"github.com/supervisord/supervisord/supervisor/internal/containers/owners"
 	"github.com/supervisord/supervisord/supervisor/internal/containers/removal"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/publish"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/wake"
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance"
 	"github.com/supervisord/supervisord/supervisor/internal/names"
 	"github.com/supervisord/supervisord/supervisor/internal/pool"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/locks"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/pitr"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/standby"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/tunnel"
@@ -181,6 +183,8 @@ type Parts struct {
 	archiver *pitr.Options
 	// pairs holds the options of the component that operates PostgreSQL standbys. Nil disables it.
 	pairs *standby.Options
+	// guard connects the guard of migrations to this host. Nil disables it.
+	guard *guardParts
 	// history records the reports of pool hosts. It may be nil.
 	history *history.Recorder
 	// logs stores the logs of removed instances. It may be nil.
@@ -213,6 +217,8 @@ type Node struct {
 	candidates *adoption.Candidates
 	certs      *certs.Certifier
 	databases  *databases.Watcher
+	guard      *locks.Guard
+	owners     *owners.Finder
 	metrics    *appmetric.Reader
 	tasks      *tasks.Runner
 	network    *network.Network
@@ -260,15 +266,7 @@ func Assemble(p Parts) *Node {
 	n.assembleAgentHelpers(p)
 	n.agent = agent.New(n.agentOptions(p, part("agent")))
 	n.collector, n.board = telemetry.NewCollector(n.cluster.Now), databases.NewBoard(n.cluster.Now)
-	var freshDatabases func() []exchange.Database
-	if p.Databases != nil {
-		o := *p.Databases
-		o.Host, o.Cluster, o.Log = host, n.cluster, part("databases")
-		o.Addresses = func() map[string]string { return addressesOf(n.agent.Containers(), n.network) }
-		n.databases = databases.NewWatcher(o)
-		n.addLoop(n.databases.Run)
-		freshDatabases = n.databases.Fresh
-	}
+	freshDatabases := n.assembleDatabases(p)
 	if p.Runtime != nil {
 		n.metrics = appmetric.New(appmetric.Options{
 			Host: host, Cluster: n.cluster, Runtime: p.Runtime, Log: part("metrics"),

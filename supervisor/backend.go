@@ -179,6 +179,9 @@ func (n *Node) services(servers membership.Servers, images peer.Images, logs pee
 	if n.tasks != nil {
 		s.Tasks, s.Data = n.tasks, tasks.Sender{Runner: n.tasks}
 	}
+	if n.owners != nil {
+		s.Owners = n.owners
+	}
 	if n.frames != nil {
 		s.Frames = n.frames
 	}

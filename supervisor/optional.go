@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/supervisord/supervisord/supervisor/agent"
+	"github.com/supervisord/supervisord/supervisor/peer"
 )
 
 // Released interfaces cannot get new methods, so components find these with type assertions.
@@ -11,6 +12,7 @@ import (
 // their implementation have such a check themselves.
 var (
 	_ agent.RedirectFinder = prober{}
+	_ ownerPeers           = (*peer.Client)(nil)
 	_ interface {
 		SetAutoscale(text []byte, service string, values map[string]string) ([]byte, error)
 	} = releaseBackend{}

@@ -24,6 +24,7 @@ type simFile struct {
 	workerImage string
 	dbImage     string
 	jobImage    string // image of a job and its dependent, if any
+	lockHost    string // host of that job if it has lock_wait
 	plainImage  string // of a worker without a restart policy; "" for none
 	globalImage string // of two global services; "" for none
 	// ownerImage and sidecarImage are the images of a service and its sidecar, if any.
@@ -89,6 +90,9 @@ func (f simFile) spec() state.Spec {
 	}
 	if f.jobImage != "" {
 		maps.Copy(services, f.jobs())
+	}
+	if f.lockHost != "" {
+		f.guardJob(services)
 	}
 	if f.ownerImage != "" {
 		maps.Copy(services, f.sidecars())

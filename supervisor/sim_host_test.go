@@ -239,6 +239,9 @@ func (h *simHost) start() {
 		health:  h, recorded: emptyHistory{},
 		releases: &release.Releases{Images: simImages{}, Pin: release.Pins{Names: simImages{}, Log: quiet}.Pin},
 	}
+	if m := h.sim.cfg.locks; m != nil {
+		parts.guard = m.parts(h)
+	}
 	parts.removal = append(parts.removal, h.engine.RemoveProject)
 	if w != nil {
 		p.node, p.loops = w.assemble(h, parts)

@@ -101,6 +101,8 @@ type simConfig struct {
 	finale func(*chaos)
 	// world is set if the run plays a generated scenario instead of the fixed project.
 	world *world
+	// locks is set if the run guards migrations.
+	locks *simLocks
 }
 
 // settleTimeout is the timeout for an undisturbed cluster to converge. It covers

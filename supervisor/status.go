@@ -30,7 +30,8 @@ func (n *Node) round() exchange.Round {
 	}
 	round.Samples = samples
 	if n.databases != nil {
-		round.Databases = databases.Merge(round.Databases, n.databases.Looks())
+		own, _ := n.databaseSamples()
+		round.Databases = databases.Merge(round.Databases, own)
 	}
 	return round
 }

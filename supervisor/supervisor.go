@@ -293,6 +293,7 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 		names:     s.namesOptions(own),
 		archiver:  s.archiverOptions(own),
 		tunnels:   s.tunnelOptions(own),
+		guard:     s.guardParts(own.Dirs),
 		releases:  s.newReleases(),
 		project:   s.project.host,
 		logs:      s.logs,

@@ -6,7 +6,7 @@ func mayImport() map[string][]string {
 	return map[string][]string{
 		"autoscale":                  nil,
 		"backup":                     {"internal/textfile"},
-		"backup/dump":                {"internal/excerpt", "backup"},
+		"backup/dump":                {"internal/excerpt", "internal/sqltext", "backup"},
 		"backup/sink":                {"internal/diskspace", "internal/ctxtime", "internal/textfile", "backup"},
 		"lbconfig":                   nil,
 		"lbconfig/nginx":             {"internal/ctxtime", "lbconfig"},
@@ -18,13 +18,15 @@ func mayImport() map[string][]string {
 		"raftstore/wire":             {"raftstore/internal/raftlog", "raftstore/pki"},
 		"internal/durable":           nil,
 		"internal/excerpt":           nil,
+		"internal/sqltext":           nil,
+		"internal/helper/origin":     nil,
 		"internal/xattr":             nil,
 		"systemd":                    nil,
 		"supervisor/probe":           {"internal/excerpt", "internal/quote"},
 		"supervisor/seal":            {"internal/durable"},
 		"supervisor/tick":            nil,
 		"supervisor/session":         nil,
-		"supervisor/relay":           {"internal/ctxtime", "internal/helper/vip", "raftstore/pki"},
+		"supervisor/relay":           {"internal/ctxtime", "internal/helper/origin", "internal/helper/vip", "raftstore/pki"},
 		"supervisor/mirror":          {"internal/xattr"},
 		"supervisor/compose/values":  nil,
 		// The replicated state holds policies and sites as values.
@@ -97,10 +99,12 @@ func mayImport() map[string][]string {
 		"supervisor/internal/project":           {"supervisor/compose", "supervisor/exchange", "supervisor/internal/redact", "supervisor/seal", "supervisor/state"},
 		"internal/helper/lease":                 {"internal/ctxtime"},
 		"supervisor/internal/postgres/admin":    {"internal/excerpt", "backup/dump", "supervisor/state"},
+		"supervisor/internal/containers/owners": {"internal/helper/origin"},
+		"supervisor/internal/postgres/locks":    {"internal/ctxtime", "internal/excerpt", "internal/sqltext", "supervisor/internal/postgres/admin", "supervisor/problems", "supervisor/state"},
 		"supervisor/internal/postgres/failover": {"supervisor/internal/postgres/admin", "supervisor/state"},
 		"supervisor/internal/postgres/standby":  {"internal/diskspace", "internal/excerpt", "backup/dump", "internal/ctxtime", "internal/helper/lease", "supervisor/internal/postgres/admin", "supervisor/internal/postgres/failover", "supervisor/internal/sidecar", "supervisor/internal/postgres/tunnel", "supervisor/state"},
 
-		"internal/helper/vip":       nil,
+		"internal/helper/vip":       {"internal/helper/origin"},
 		"supervisor/internal/names": {"internal/ctxtime", "internal/helper/vip", "supervisor/plan", "supervisor/state", "supervisor/tick"},
 
 		"supervisor/internal/postgres/rehearsal": {
@@ -174,6 +178,7 @@ func mayImport() map[string][]string {
 			"supervisor/plan", "supervisor/probe", "supervisor/problems", "supervisor/relay", "supervisor/release", "supervisor/replica", "supervisor/sample", "supervisor/seal", "supervisor/session",
 			"supervisor/internal/postgres/standby", "supervisor/internal/postgres/rehearsal",
 			"supervisor/internal/postgres/rehearsal/sandbox", "supervisor/internal/storage/tempname",
+			"internal/helper/origin", "supervisor/internal/containers/owners", "supervisor/internal/postgres/locks", "supervisor/relay",
 			"supervisor/internal/containers/unapplied", "supervisor/internal/containers/removal", "supervisor/internal/containers/keep",
 			"supervisor/internal/project", "supervisor/internal/storage/filling",
 			"supervisor/internal/storage/volumes", "supervisor/specsync", "supervisor/state", "supervisor/statuspage", "supervisor/tasks", "supervisor/telemetry",

@@ -58,7 +58,9 @@ func pure() []string {
 }
 
 // pureFiles returns the files that must do no I/O although their packages may.
-func pureFiles() []string { return []string{"backup/schedule.go", "backup/retention.go"} }
+func pureFiles() []string {
+	return []string{"backup/schedule.go", "backup/retention.go", "supervisor/internal/postgres/locks/decide.go"}
+}
 
 // maxLines is the maximum length of a file.
 const maxLines = 500
