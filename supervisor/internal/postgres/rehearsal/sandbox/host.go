@@ -127,6 +127,7 @@ func (r *run) carryOut(ctx context.Context) (rehearsal.Database, error) {
 	})
 	full, isFull := errors.AsType[*diskspace.Error](err)
 	_, rejected := errors.AsType[rehearsal.NotRestoredError](err)
+	notStarted, isNotStarted := errors.AsType[notStartedError](err)
 	switch {
 	case err == nil:
 		r.Log.InfoContext(ctx, "rehearsal completed", "service", db.Service, "result", db.Result)
@@ -140,7 +141,9 @@ func (r *run) carryOut(ctx context.Context) (rehearsal.Database, error) {
 		r.update(excerpt.Error(err, maxLine))
 		db.Result = rehearsal.Failed
 		return db, nil
-	case o.Private && !errors.Is(err, errNotStarted):
+	case o.Private && isNotStarted:
+		return db, notStarted
+	case o.Private:
 		// The errors of a restore or a query may quote rows.
 		r.Log.WarnContext(ctx, "rehearsal failed", "service", db.Service, "err", err)
 		return db, fmt.Errorf("phase %s failed; the daemon's log on %s has the cause", r.progress.Phase(), o.Host)

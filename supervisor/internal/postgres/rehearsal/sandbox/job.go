@@ -24,9 +24,10 @@ const (
 var (
 	errTimeout = errors.New(rehearsal.StoppedTimeout)
 	errIdle    = errors.New(rehearsal.StoppedIdle)
-	// errNotStarted marks Docker's errors, which quote no rows.
-	errNotStarted = errors.New("did not start")
 )
+
+// notStartedError marks Docker's errors, which quote no rows. The errors that wrap it may.
+type notStartedError struct{ error }
 
 // observe runs a job and measures its locks on the tables in base.
 func (r *run) observe(
@@ -38,7 +39,7 @@ func (r *run) observe(
 	}
 	id, err := r.Containers.StartJob(ctx, r.task, copyID, job.Container)
 	if err != nil {
-		return seen, fmt.Errorf("%s %w: %w", job.Service, errNotStarted, err)
+		return seen, notStartedError{fmt.Errorf("%s did not start: %w", job.Service, err)}
 	}
 	began := time.Now()
 	seen.Base, seen.Locks = base, rehearsal.NewLocks(base)
