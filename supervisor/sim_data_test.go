@@ -58,6 +58,7 @@ func dataFeatures() []feature {
 
 func attachData(w *world) hooks {
 	d := newDataModel(w)
+	w.data = d
 	notes := w.t.TempDir()
 	return hooks{
 		actions: map[string]func(step){

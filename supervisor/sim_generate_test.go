@@ -171,6 +171,7 @@ func generate(seed uint64, forced []string) scenario {
 	sc = withSideProjects(sc, *g, slices.Contains(forced, "side projects"))
 	sc = withSticky(sc, *g, slices.Contains(forced, "sticky"))
 	sc = withSleep(sc, *g, slices.Contains(forced, "sleep"))
+	sc = withRehearsal(sc, *g, slices.Contains(forced, "rehearsals"))
 	return withHooks(sc, *g, slices.Contains(forced, "hooks"))
 }
 

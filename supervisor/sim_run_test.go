@@ -31,6 +31,7 @@ type world struct {
 	machines map[*simHost]*machine
 	// cloud is nil unless the scenario is pooled.
 	cloud *simCloud
+	data  *dataModel
 	// later tracks the goroutines that end a fault or continue a step.
 	later sync.WaitGroup
 	// skewed is set while a clock or the cluster time is wrong.
@@ -131,6 +132,7 @@ func newWorld(t *testing.T, sc scenario, dir string) *world {
 	if sc.pooled {
 		features = append(features, feature{attach: attachCloud})
 	}
+	features = append(features, feature{attach: attachRehearsals})
 	for _, f := range features {
 		if f.attach != nil {
 			h := f.attach(w)
