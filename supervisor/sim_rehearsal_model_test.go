@@ -118,6 +118,8 @@ func (s *sandboxDaemon) WithCopy(
 	}
 	if err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)
+	} else if errors.Is(err, errScratchGone) {
+		return fmt.Errorf("the temporary database stopped after it logged %s: %w", rowValue, err)
 	}
 	return err
 }
@@ -217,10 +219,8 @@ func (s copyServer) query(ctx context.Context) error {
 		return err
 	}
 	defer s.m.lock()()
-	if _, err := s.m.running(s.id); err != nil {
-		return fmt.Errorf("read %s: %w", rowValue, err)
-	}
-	return nil
+	_, err := s.m.running(s.id)
+	return err
 }
 
 func (s copyServer) Settle(ctx context.Context) error { return s.query(ctx) }
