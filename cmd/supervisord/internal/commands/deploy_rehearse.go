@@ -59,6 +59,7 @@ func rehearsalPhase(u api.MigrationUpdate) string {
 	text := map[string]string{
 		"queued": "waiting for another rehearsal on " + u.Host, "start": "starting a copy on " + u.Host,
 		"restore": "restoring the newest backup", "check": "checking the copy", "swap": "activating the copy", "vacuum": "vacuuming the copy",
+		"verify":  "verifying the backup",
 		"control": "running the active revision's job", "migrate": "running the new revision's job",
 	}[u.Phase]
 	if text == "" {

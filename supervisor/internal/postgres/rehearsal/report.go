@@ -125,7 +125,7 @@ type Excess struct {
 
 // Update is one message of a running rehearsal. The last message has Report or Error.
 type Update struct {
-	// Phase is "queued", "start", "restore", "check", "swap", "vacuum", "control" or "migrate".
+	// Phase is "queued", "start", "verify", "restore", "check", "swap", "vacuum", "control" or "migrate".
 	Phase string `json:"phase,omitempty"`
 	// Service is the database or the job that the phase concerns.
 	Service string `json:"service,omitempty"`
