@@ -4,9 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"net/url"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/internal/storage/footprint"
@@ -59,7 +61,8 @@ func Plan(c state.Cluster, spec state.Spec, spare footprint.Spare, private bool)
 	}
 	jobs, controls := assign(spec, databases), assign(deployed(c), databases)
 	for _, db := range databases {
-		o := Order{Database: db.copy, Names: db.names, NewImage: db.newImage, Inputs: spec.Inputs, Private: private}
+		o := Order{Database: db.copy, NewImage: db.newImage, Inputs: spec.Inputs, Private: private}
+		o.Names = slices.DeleteFunc(slices.Clone(db.names), isAddress)
 		if len(jobs[db.name]) == 0 && !o.NewImage {
 			continue
 		}
@@ -74,10 +77,10 @@ func Plan(c state.Cluster, spec state.Spec, spare footprint.Spare, private bool)
 			return nil, nil, err
 		}
 		for _, s := range jobs[db.name] {
-			o.Jobs = append(o.Jobs, isolated(s, spec, c.Spec))
+			o.Jobs = append(o.Jobs, isolated(db.redirect(s), spec, c.Spec))
 		}
 		for _, s := range controls[db.name] {
-			o.Controls = append(o.Controls, isolated(s, c.Spec, spec))
+			o.Controls = append(o.Controls, isolated(db.redirect(s), c.Spec, spec))
 		}
 		orders = append(orders, o)
 	}
@@ -98,6 +101,32 @@ type database struct {
 	newImage bool
 }
 
+func isAddress(name string) bool {
+	_, err := netip.ParseAddr(name)
+	return err == nil
+}
+
+// redirect replaces the IP address of an external database in a job's settings, because only a name
+// can be made to resolve to the copy.
+func (db database) redirect(job state.Service) state.Service {
+	at := slices.IndexFunc(db.names, isAddress)
+	if at < 0 {
+		return job
+	}
+	address := regexp.QuoteMeta(db.names[at])
+	pattern := regexp.MustCompile(`\b` + address + `\b`)
+	if strings.Contains(address, ":") {
+		pattern = regexp.MustCompile(`\[` + address + `\]|` + pattern.String())
+	}
+	for _, words := range []*[]string{&job.Container.Environment, &job.Container.Entrypoint, &job.Container.Command} {
+		*words = slices.Clone(*words)
+		for i, word := range *words {
+			(*words)[i] = pattern.ReplaceAllLiteralString(word, "127.0.0.1")
+		}
+	}
+	return job
+}
+
 func databasesOf(active, spec state.Spec) (all []database) {
 	for _, name := range active.BackedUp() {
 		b := active.BackupOf(name)
@@ -112,6 +141,10 @@ func databasesOf(active, spec state.Spec) (all []database) {
 			db.newImage = s.Container.Image != active.Services[name].Container.Image
 			for _, a := range s.Container.Networks {
 				db.names = append(db.names, a.Aliases...)
+			}
+			// Docker's DNS also resolves a container's hostname.
+			if hostname := s.Container.Settings.Hostname; hostname != "" {
+				db.names = append(db.names, hostname)
 			}
 		case external.Name != "":
 			address := url.URL{Host: external.Address}
