@@ -37,6 +37,7 @@ func tools() map[string]string {
 		"supervisor/compose.TestThirdPartyComposeFiles":         "needs compose files; see make test-compose-files",
 		"supervisor/certs.TestHook":                             "is the DNS hook of other tests",
 		"backup/dump.TestPostgresOfAnotherRelease":              "runs in a container of the stage databases-across",
+		"test/e2e.TestRehearsalOfMajorUpgrade":                  "runs in the stage databases-postgres18",
 		"supervisor/state.TestWriteTheLogOfTakeovers":           fixture,
 		"supervisor/state.TestWriteStoreLog":                    fixture,
 		"supervisor/state.TestWriteRollbackLog":                 fixture,
