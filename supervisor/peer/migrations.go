@@ -3,8 +3,10 @@ package peer
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
+	"time"
 )
 
 const pathMigrations = "/rpc/v1/migrations"
@@ -18,9 +20,23 @@ type Migrations interface {
 func serveMigrations(mux *http.ServeMux, m Migrations) {
 	if m != nil {
 		stream(mux, pathMigrations, func(r *http.Request, order json.RawMessage, to, _ io.Writer) error {
-			return m.Serve(r.Context(), order, to)
+			return m.Serve(r.Context(), order, timedWriter{to.(half)})
 		})
 	}
+}
+
+// writeTimeout ends the rehearsal of a caller that has stopped reading.
+const writeTimeout = time.Minute
+
+// timedWriter gives each write a deadline.
+type timedWriter struct{ half }
+
+// Write implements io.Writer.
+func (w timedWriter) Write(p []byte) (int, error) {
+	if err := w.rc.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil && !errors.Is(err, http.ErrNotSupported) {
+		return 0, err
+	}
+	return w.half.Write(p)
 }
 
 // RehearseMigrations calls [Migrations.Serve] on the host at address.
