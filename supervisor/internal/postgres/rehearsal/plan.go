@@ -171,10 +171,12 @@ func deployed(c state.Cluster) state.Spec {
 	spec.Services = maps.Clone(spec.Services)
 	good, _ := c.Releases.Get(state.ReleaseKey(c.Rollout.Good))
 	for name, s := range c.Spec.Services {
-		if c.Rollout.Revision == 0 || !migrates(s) || c.Completed(name) {
+		// A release also ends without its job if an operator has stopped the job.
+		scale, _ := c.Scales.Get(name)
+		if c.Rollout.Revision == 0 && !scale.Stopped() || !migrates(s) || c.Completed(name) {
 			continue
 		}
-		if spec.Services[name] = good.Spec.Services[name]; !migrates(spec.Services[name]) {
+		if spec.Services[name] = good.Spec.Services[name]; c.Rollout.Revision == 0 || !migrates(spec.Services[name]) {
 			delete(spec.Services, name)
 		}
 	}

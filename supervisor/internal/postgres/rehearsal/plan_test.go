@@ -95,6 +95,14 @@ func TestControlIsWhatProductionHasRun(t *testing.T) {
 	}
 }
 
+func TestStoppedJobIsNoControl(t *testing.T) {
+	c := clusterOf(postgres("db", "postgres:15"), job("migrate", "migrate:2", "db"))
+	c.Scales = c.Scales.Put("migrate", state.Scale{Rest: &state.Rest{By: "root"}})
+	if orders, _, err := Plan(c, c.Spec, nil, false); err != nil || len(orders[0].Controls) != 0 || len(orders[0].Jobs) != 1 {
+		t.Errorf("got %+v, %v", orders, err)
+	}
+}
+
 func TestPlanSelectsAHost(t *testing.T) {
 	for name, k := range map[string]struct {
 		spare footprint.Spare
