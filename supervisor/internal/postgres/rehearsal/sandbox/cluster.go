@@ -55,7 +55,7 @@ func (k Cluster) Rehearse(
 }
 
 const (
-	// silenceLimit is how long a host may send nothing, and how long it may be unable to send.
+	// silenceLimit is how long a host may send nothing.
 	silenceLimit = time.Minute
 	// maxMessage limits a message between hosts. The largest is a report.
 	maxMessage = 4 << 20

@@ -131,13 +131,13 @@ func TestJobDoesNotStartWithoutAnObserver(t *testing.T) {
 }
 
 func TestOutputArrivesInLines(t *testing.T) {
-	long := strings.Repeat("x", maxLine)
+	long := "word " + strings.Repeat("x", maxLine)
 	for name, c := range map[string]struct {
 		job  fakeJob
 		want []string
 		lag  time.Duration
 	}{
-		"complete":  {fakeJob{output: "first line\n\n" + long + "cut\nno newline"}, []string{"first line", long, "no newline"}, 0},
+		"complete":  {fakeJob{output: "first line\n\n" + long + "cut\nno newline"}, []string{"first line", "word ...", "no newline"}, 0},
 		"broken":    {fakeJob{output: "a\n", outputErr: errors.New("reset")}, []string{"a", "cannot read all of the job's output: reset"}, 0},
 		"left open": {fakeJob{output: "a\nb", outputHangs: true}, []string{"a", "b"}, outputLag},
 	} {

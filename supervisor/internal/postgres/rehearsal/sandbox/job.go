@@ -95,6 +95,10 @@ func watch(ctx, running context.Context, server Server, locks *rehearsal.Locks, 
 
 func (r *run) copyOutput(ctx context.Context, id string) {
 	out := &lineWriter{line: func(text []byte) error {
+		if len(text) == maxLine {
+			// Redaction would not recognize the start of a secret.
+			text = append(text[:bytes.LastIndexByte(text, ' ')+1], "..."...)
+		}
 		if len(text) > 0 {
 			r.update(string(text))
 		}
