@@ -43,6 +43,8 @@ type Session struct {
 	// waited is how long the guard has seen this wait. owner is the ID of the session's instance, if that is known.
 	waited           time.Duration
 	owner, tableName string
+	// tracing is set until the first lookup of the owner has finished.
+	tracing bool
 }
 
 // Table identifies a table or an index.
@@ -92,11 +94,13 @@ func (v scene) jobOf(s Session) (job, bool) {
 }
 
 // heads reports whether a session waits for a table while another client waits for that session. A job's
-// own sessions do not count as its queue.
+// own sessions do not count as its queue. A session that is still being traced may be one of them, and
+// counts only after it has waited for the job's limit.
 func (v scene) heads(s Session) bool {
-	_, ofJob := v.jobOf(s)
+	j, ofJob := v.jobOf(s)
 	return s.ForTable && slices.ContainsFunc(v.sessions, func(o Session) bool {
-		return !o.Internal && slices.Contains(o.Blockers, s.PID) && (!ofJob || o.owner != s.owner)
+		own := ofJob && (o.owner == s.owner || o.tracing && o.waited < j.limit)
+		return !o.Internal && slices.Contains(o.Blockers, s.PID) && !own
 	})
 }
 

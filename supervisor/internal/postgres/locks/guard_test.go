@@ -304,3 +304,29 @@ func TestCancelChecksTheWaitAgain(t *testing.T) {
 	r.event(state.EventStatementCanceled, "blocked by a prepared transaction")
 	cancels("after the cancellation", second, false)
 }
+
+func TestJobsOwnSessionIsNoQueue(t *testing.T) {
+	testenv.CI(t)
+	r := trustingRig(t)
+	r.open("web", longRead, "Client")
+	job := r.open("migrate", alter, "Lock")
+	r.watch()
+	outlasts := func(seconds float64) (waited float64) {
+		dbtest.Until(t, "a long wait", func() error {
+			if out := r.printed(job); strings.Contains(out, "ERROR") {
+				t.Fatalf("invariant: the statement must not be canceled: %s", out)
+			}
+			waits, _ := r.guard.Waits("db-1")
+			if len(waits) == 1 {
+				waited = waits[0].Seconds
+			}
+			return wait.Expect(waited > seconds, "got %+v", waits)
+		})
+		return waited
+	}
+	waited := outlasts(limit.Seconds())
+	r.open("migrate", read, "Lock")
+	outlasts(waited + 2)
+	r.open("web", read, "Lock")
+	r.prints(job, "canceling statement due to user request")
+}

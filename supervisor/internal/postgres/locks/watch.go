@@ -151,6 +151,7 @@ func (w *watch) identify(ctx context.Context, server Server, sessions []Session)
 		sessions[n].owner, sessions[n].tableName, current[s.ID] = owner, name, true
 		if s.Client.IsValid() && owner == "" {
 			clients[s.Client], complete = append(clients[s.Client], s.ID), complete && traced
+			sessions[n].tracing = !traced
 		}
 		if s.Table.OID != 0 && !named {
 			complete = false
