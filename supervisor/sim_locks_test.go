@@ -85,7 +85,7 @@ func simulateLocks(t *testing.T, seed uint64) {
 				why = e.Reason
 			}
 		}
-		if kind == "blocked" && !killed && !strings.Contains(why, "(x-deploy.lock_wait) for a lock on notes in db, blocked by") {
+		if kind == "blocked" && !killed && !strings.Contains(why, "(x-deploy.lock_wait) for a lock on the table «notes» in db, blocked by") {
 			s.violated("overdue-canceled: release %d failed with %q", release, why)
 		}
 	}

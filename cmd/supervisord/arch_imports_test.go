@@ -100,7 +100,7 @@ func mayImport() map[string][]string {
 		"internal/helper/lease":                 {"internal/ctxtime"},
 		"supervisor/internal/postgres/admin":    {"internal/excerpt", "backup/dump", "supervisor/state"},
 		"supervisor/internal/containers/owners": {"internal/helper/origin"},
-		"supervisor/internal/postgres/locks":    {"internal/ctxtime", "internal/excerpt", "internal/sqltext", "supervisor/internal/postgres/admin", "supervisor/problems", "supervisor/state"},
+		"supervisor/internal/postgres/locks":    {"internal/ctxtime", "internal/excerpt", "internal/quote", "internal/sqltext", "supervisor/internal/postgres/admin", "supervisor/problems", "supervisor/state"},
 		"supervisor/internal/postgres/failover": {"supervisor/internal/postgres/admin", "supervisor/state"},
 		"supervisor/internal/postgres/standby":  {"internal/diskspace", "internal/excerpt", "backup/dump", "internal/ctxtime", "internal/helper/lease", "supervisor/internal/postgres/admin", "supervisor/internal/postgres/failover", "supervisor/internal/sidecar", "supervisor/internal/postgres/tunnel", "supervisor/state"},
 

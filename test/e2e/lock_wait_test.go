@@ -68,7 +68,7 @@ func TestMigrationBehindALongTransaction(t *testing.T) {
 	}
 	shows("databases", "SELECT pg_sleep(?), ? FROM notes_note LIMIT ?")
 
-	const blocker = "a lock on notes_note in notesdb, blocked by a client in the database's container (report, PID "
+	const blocker = "a lock on the table «notes_note» in notesdb, blocked by a client in the database's container (report, PID "
 	stop := readNotes(s, django)
 	out, code := s.command(fmt.Sprintf(lockedDjango, next, postgres, "lock_wait: 2s"), "deploy", "-f", "-")
 	times := stop()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/excerpt"
+	"github.com/supervisord/supervisord/internal/quote"
 	"github.com/supervisord/supervisord/internal/sqltext"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -216,13 +217,16 @@ func (v scene) describe(s Session) string {
 	return v.client(s) + " (" + strings.Join(slices.DeleteFunc(facts, func(f string) bool { return f == "" }), ", ") + ")"
 }
 
-// lock names the lock that a session waits for.
+// lock names the lock that a session waits for. The table's name is quoted, so that it is removed
+// from notifications and for callers without the read role.
 func (v scene) lock(s Session) string {
 	switch {
+	case s.ForTable && s.tableName == "":
+		return fmt.Sprintf("a lock on table %d in %s", s.Table.OID, v.database)
 	case s.ForTable:
-		return "a lock on " + cmp.Or(s.tableName, fmt.Sprint("table ", s.Table.OID)) + " in " + v.database
+		return "a lock on the table " + quote.Output(s.tableName) + " in " + v.database
 	case s.tableName != "":
-		return "a row of " + s.tableName + " in " + v.database
+		return "a row of the table " + quote.Output(s.tableName) + " in " + v.database
 	}
 	return "a lock in " + v.database
 }

@@ -1,9 +1,11 @@
 package locks
 
 import (
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/quote"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -34,6 +36,31 @@ func TestWhichJobsMayBeCanceled(t *testing.T) {
 		}}
 		if got := v.overdue(); len(got) != c.want {
 			t.Errorf("%s: %d statements are overdue, want %d", c.name, len(got), c.want)
+		}
+	}
+}
+
+// blockedJob returns a scene in which a project's job waits for the instance backend-1 of the main project.
+func blockedJob(project string) scene {
+	cluster := state.New()
+	cluster.Projects = cluster.Projects.Put("staging", state.Project{Name: "staging"})
+	cluster.Instances = cluster.Instances.Put("blocker", state.Instance{ID: "blocker", Name: "backend-1", Service: "backend"})
+	run := job{Instance: state.Instance{ID: "run", Service: state.Qualify(project, "migrate")}}
+	return scene{cluster: cluster, database: state.Qualify(project, "db"), jobs: []job{run}, sessions: []Session{
+		{PID: 1, owner: "blocker"},
+		{PID: 2, Wait: "a", ForTable: true, Blockers: []int{1}, owner: "run", tableName: "patients"},
+	}}
+}
+
+// Notifications and callers without a token get messages without the quoted parts.
+func TestTableNamesAreQuoted(t *testing.T) {
+	v := blockedJob("")
+	for _, forTable := range []bool{true, false} {
+		v.sessions[1].ForTable = forTable
+		for _, text := range []string{v.report(v.queues()[0]).Summary, v.cancellation(v.sessions[1]).Reason} {
+			if !strings.Contains(text, "patients") || strings.Contains(quote.Strip(text), "patients") {
+				t.Errorf("%q must name the table only in quotation marks", text)
+			}
 		}
 	}
 }

@@ -223,12 +223,12 @@ func TestOtherStatementsAreReportedAndSpared(t *testing.T) {
 	testenv.CI(t)
 	const spared = "does not cancel a statement that runs CONCURRENTLY"
 	for _, c := range []struct{ name, blocker, client, statement, waits, queued, summary string }{
-		{"no queue", longRead, "migrate", alter, "Lock", "", "waiting for a lock on notes in db, blocked by web-1 (web, PID "},
-		{"working", "", "migrate", "BEGIN; " + alter + " SELECT pg_sleep(600);", "Timeout", read, "blocking other clients: 1 session is waiting for a lock on notes in db, held by migrate-1"},
+		{"no queue", longRead, "migrate", alter, "Lock", "", "waiting for a lock on the table «notes» in db, blocked by web-1 (web, PID "},
+		{"working", "", "migrate", "BEGIN; " + alter + " SELECT pg_sleep(600);", "Timeout", read, "blocking other clients: 1 session is waiting for a lock on the table «notes» in db, held by migrate-1"},
 		{"another service", longRead, "web", alter, "Lock", read, "cannot be traced to migrate"},
 		{"pooler", longRead, "pgbouncer", alter, "Lock", read, "running while pgbouncer-1"},
 		{"unknown client", longRead, "stranger", alter, "Lock", read, "cannot be traced to migrate"},
-		{"row lock", "BEGIN; UPDATE notes SET id = 2;", "migrate", "UPDATE notes SET id = 3;", "Lock", "UPDATE notes SET id = 4;", "waiting for a row of notes in db"},
+		{"row lock", "BEGIN; UPDATE notes SET id = 2;", "migrate", "UPDATE notes SET id = 3;", "Lock", "UPDATE notes SET id = 4;", "waiting for a row of the table «notes» in db"},
 		{"create index", longWrite, "migrate", "CREATE INDEX CONCURRENTLY ON notes (id);", "Lock", "ANALYZE notes;", spared},
 		{"index waits for writers", "BEGIN; DELETE FROM notes;", "migrate", "CREATE INDEX CONCURRENTLY ON notes (id);", "Lock", "ANALYZE notes;", "1 session is waiting behind it"},
 		{"truncated", longWrite, "migrate", "CREATE /*" + strings.Repeat("é", 900) + "*/ INDEX CONCURRENTLY ON notes (id);", "Lock", "ANALYZE notes;", spared},
