@@ -192,7 +192,11 @@ func (v scene) queues() (all []queue) {
 
 // client names the client of a session.
 func (v scene) client(s Session) string {
+	project := v.cluster.ProjectOf(v.database)
 	switch i, known := v.cluster.Instances.Get(s.owner); {
+	case known && project != "" && v.cluster.ProjectOf(i.Service) != project:
+		// A project token reads this text.
+		return "an instance of another project"
 	case known:
 		return i.Name
 	case s.PID == 0:

@@ -64,3 +64,12 @@ func TestTableNamesAreQuoted(t *testing.T) {
 		}
 	}
 }
+
+func TestSideProjectLearnsNoNameOfAnotherProject(t *testing.T) {
+	for project, want := range map[string]string{"": "backend-1", "staging": "an instance of another project"} {
+		v := blockedJob(project)
+		if got := v.report(v.queues()[0]).Blocker; got != want {
+			t.Errorf("in project %q, the blocker is %q, want %q", project, got, want)
+		}
+	}
+}
