@@ -330,3 +330,16 @@ func TestJobsOwnSessionIsNoQueue(t *testing.T) {
 	r.open("web", read, "Lock")
 	r.prints(job, "canceling statement due to user request")
 }
+
+func TestGuardLetsAJobCopyAndDropItsDatabase(t *testing.T) {
+	testenv.CI(t)
+	r := trustingRig(t)
+	r.watch()
+	for _, statement := range []string{"CREATE DATABASE copy TEMPLATE postgres;", "DROP DATABASE postgres;"} {
+		dbtest.Until(t, "the guard's connection", func() error {
+			polls := r.sql("SELECT count(*) FROM pg_stat_activity WHERE datname = 'postgres' AND query LIKE '%pg_locks%'")
+			return wait.Expect(strings.TrimSpace(polls) == "1", "got %q", polls)
+		})
+		r.sql(statement)
+	}
+}

@@ -57,6 +57,17 @@ const cancelQuery = sessionsView + `SELECT CASE WHEN cardinality(pg_blocking_pid
 FROM s WHERE pid = %d AND wait = convert_from(decode('%x', 'hex'), 'UTF8') AND for_table
 AND EXISTS (SELECT FROM s o WHERE o.backend_type = 'client backend' AND s.pid = ANY (o.blockers));`
 
+// obstructsQuery prints obstructs if a statement is about to copy, rename or drop the connection's database.
+// Such a statement waits five seconds for the other sessions to leave, and then fails.
+const (
+	obstructs      = "obstructs"
+	obstructsQuery = `SELECT '` + obstructs + `' FROM pg_locks
+WHERE EXISTS (SELECT FROM pg_stat_activity WHERE state = 'active' AND pid <> pg_backend_pid() AND query ~* '\mdatabase\M')
+AND locktype = 'object' AND classid = 'pg_database'::regclass AND objid = (SELECT oid FROM pg_database WHERE datname = current_database())
+AND granted AND mode IN ('ShareLock', 'AccessExclusiveLock');
+`
+)
+
 // postgres is a server in a container.
 type postgres struct {
 	// lasting connects before the sessions pile up, after which the server may have no free connection.
@@ -102,7 +113,11 @@ func (p postgres) query(ctx context.Context, sql string) (string, error) {
 
 // Sessions implements Server.
 func (p postgres) Sessions(ctx context.Context) (all []Session, err error) {
-	out, err := p.query(ctx, sessionsQuery)
+	out, err := p.query(ctx, obstructsQuery+sessionsQuery)
+	if strings.HasPrefix(out, obstructs) {
+		// The caller disconnects, and the server delays the next connection until the statement has finished.
+		return nil, errors.New("a statement needs exclusive access to the database of this connection")
+	}
 	if err == nil {
 		err = json.Unmarshal([]byte(out), &all)
 	}
