@@ -469,6 +469,7 @@ func (v view) databases() []Database {
 	all := symptoms.Databases(v.entire, v.local.Databases)
 	all = slices.DeleteFunc(all, func(d Database) bool { return !v.shows(d.Name) })
 	for k, d := range all {
+		all[k] = v.withPermittedStatements(d)
 		all[k].Clients = slices.DeleteFunc(slices.Clone(d.Clients), func(c exchange.DatabaseClient) bool {
 			return v.limited && c.Service != "" && !v.shows(c.Service)
 		})

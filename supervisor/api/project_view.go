@@ -13,7 +13,7 @@ import (
 func (s *server) view(r *http.Request) view {
 	c := callerOf(r)
 	v := newView(s.backend, s.Now())
-	v.limited = c.limited()
+	v.limited, v.reader = c.limited(), c.has(needsRead)
 	if !c.all {
 		v.Cluster, v.selection = v.entire.Only(c.project), c.selection
 	}

@@ -25,6 +25,8 @@ type view struct {
 	selection
 	// limited is set for a project token.
 	limited bool
+	// reader is set if the caller has the read role.
+	reader  bool
 	local   Local
 	reports []HealthReport
 	now     time.Time
