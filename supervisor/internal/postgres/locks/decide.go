@@ -105,12 +105,15 @@ func (v scene) heads(s Session) bool {
 	})
 }
 
-var concurrently = regexp.MustCompile(`(?i)(^|[^\w"])concurrently\b`)
+var (
+	concurrently = regexp.MustCompile(`(?i)\bconcurrently\b`)
+	quotedName   = regexp.MustCompile(`"[^"]*"`)
+)
 
 // concurrent reports whether a statement may be CREATE INDEX CONCURRENTLY or a relative. These commit in
 // stages, so a cancellation would leave an invalid index or a half-detached partition.
 func (s Session) concurrent() bool {
-	return concurrently.MatchString(sqltext.Redact(s.Statement)) || !s.Complete && s.Maintains
+	return concurrently.MatchString(quotedName.ReplaceAllString(sqltext.Redact(s.Statement), " ")) || !s.Complete && s.Maintains
 }
 
 // overdue returns the sessions whose statements must be canceled.

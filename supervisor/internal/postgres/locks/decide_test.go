@@ -73,3 +73,11 @@ func TestSideProjectLearnsNoNameOfAnotherProject(t *testing.T) {
 		}
 	}
 }
+
+func TestConcurrentlyAfterAQuotedName(t *testing.T) {
+	for statement, want := range map[string]bool{`ALTER TABLE t DETACH PARTITION "p"CONCURRENTLY`: true, `ALTER TABLE t DROP "concurrently"`: false} {
+		if got := (Session{Statement: statement, Complete: true}).concurrent(); got != want {
+			t.Errorf("%s: got %v", statement, got)
+		}
+	}
+}
