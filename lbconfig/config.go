@@ -157,6 +157,8 @@ type Ingress struct {
 	ZoneLimit *int `json:"zone_limit,omitempty"`
 	// IdleIgnore selects requests that do not count as activity of a site that may sleep. It may be nil.
 	IdleIgnore *IdleIgnore `json:"idle_ignore,omitempty"`
+	// Domains is nil if the site has only the names in Hosts.
+	Domains *Domains `json:"domains,omitempty"`
 	Access
 	Part
 	Own

@@ -202,6 +202,7 @@ func (i Ingress) validate(p *problems) {
 	if i.Port < 0 || i.Port > 65535 || i.Port == 0 && (!i.Rooted() || i.IsGateway()) {
 		p.add("port", "%d is not a port: expected the container's port, 1 to 65535", i.Port)
 	}
+	i.validateDomains(p)
 	i.validateHealth(p)
 	i.validateBalance(p)
 	i.validateRate(p)

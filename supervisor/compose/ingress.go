@@ -40,6 +40,7 @@ type ingress struct {
 //	drain: 10s
 //	tls: auto
 //	hsts: 8760h
+//	domains: {path: /internal/domains, check: true}
 //	paths: [/api]         # on hosts shared with another service
 //	strip_prefix: true
 //	canonical_host: example.com
@@ -92,6 +93,7 @@ func readIngress(r *report, p place, v *value, own ownFiles) *ingress {
 		}}.check,
 		"files": own.directories(&in.Own.Files),
 
+		"domains":          into(&in.Domains, readDomains),
 		"idle_ignore":      readIdleIgnore(&in.Ingress),
 		"strip_prefix":     into(&in.StripPrefix, readBool),
 		"canonical_host":   into(&in.Canonical, readText),

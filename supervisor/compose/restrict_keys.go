@@ -91,10 +91,11 @@ func restrictedExtensionKeys() map[string]string {
 		"x-autoscale.schedule":  "at max min timezone",
 		"x-autoscale.unpark":    "exec http signal",
 
-		"x-ingress": `allow balance basic_auth buffer_responses canonical_host cors drain error_pages fastcgi health
+		"x-ingress": `allow balance basic_auth buffer_responses canonical_host cors domains drain error_pages fastcgi health
 			hosts hsts idle_ignore maintenance max_body max_response_headers paths port protocol rate_limit request_headers
 			response_headers retry slow_start static sticky strip_prefix timeouts tls zone_limit`,
 		"x-ingress.cors":        "credentials headers max_age methods origins",
+		"x-ingress.domains":     "check path",
 		"x-ingress.error_pages": "502 503 504",
 		"x-ingress.fastcgi":     "index root scripts",
 		"x-ingress.health":      "body every fall headers host ignore_errors method path port rise service status timeout type",

@@ -127,12 +127,8 @@ func setBack(c Cluster, was time.Time) Cluster {
 	c.Rollout, c.Canary, c.CertOrderTimes = shiftedOne(s, c.Rollout), shiftedOne(s, c.Canary), shiftedOne(s, c.CertOrderTimes)
 	c.SideOrders = shiftedOne(s, c.SideOrders)
 	c.Publication.ErrorSince, c.Publication.ConfirmedAt = shiftedOne(s, c.Publication.ErrorSince), shiftedOne(s, c.Publication.ConfirmedAt)
-	c.Certificates = convert(c.Certificates, func(old Certificate) Certificate {
-		k := shiftedOne(s, old)
-		k.NotBefore, k.NotAfter, k.RenewAt = old.NotBefore, old.NotAfter, old.RenewAt
-		return k
-	})
-	return c.schedulesSetBack(s)
+	c.Certificates = convert(c.Certificates, func(old Certificate) Certificate { return old.setBack(s) })
+	return c.domainsSetBack(s).schedulesSetBack(s)
 }
 
 // schedulesSetBack shifts the records of scheduled work. The due times follow the calendar and are not shifted.

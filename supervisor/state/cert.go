@@ -44,6 +44,13 @@ func (c Certificate) RenewalDue() time.Time {
 	return c.RenewAt
 }
 
+// setBack shifts the times that the cluster has recorded, but not those of the CA.
+func (c Certificate) setBack(s shift) Certificate {
+	k := shiftedOne(s, c)
+	k.NotBefore, k.NotAfter, k.RenewAt = c.NotBefore, c.NotAfter, c.RenewAt
+	return k
+}
+
 // CertificateOf returns the certificate that serves a host name. A name with manual TLS
 // can also be served by a wildcard certificate, and so can a side project's name.
 func (c Cluster) CertificateOf(h SecureHost) (Certificate, bool) {
@@ -224,29 +231,44 @@ func (cmd BeginCertOrder) apply(ch *change) error {
 	return nil
 }
 
-func (cmd FailCertOrder) apply(ch *change) error {
-	o, ok := ch.CertOrders.Get(cmd.Name)
-	if !ok || o.Host != cmd.Host || !o.Ended.IsZero() {
-		return refuse("no certificate order for %s is in progress on %s", cmd.Name, cmd.Host)
+// recordIn returns an order with the failure and its backoff.
+func (cmd FailCertOrder) recordIn(o CertOrder, ch *change) (CertOrder, error) {
+	if o.Name == "" || o.Host != cmd.Host || !o.Ended.IsZero() {
+		return o, refuse("no certificate order for %s is in progress on %s", cmd.Name, cmd.Host)
 	}
 	o.Failures++
 	o.Ended, o.Error, o.Challenge, o.At = ch.now, cmd.Error, cmd.Challenge, cmd.At
 	wait := CertBackoff(o.Failures)
 	switch {
 	case cmd.Unreachable:
-		// Nothing was ordered, so do not count it toward the limit.
 		wait = min(wait, maxUnreachableDelay)
-		if n := slices.IndexFunc(ch.CertOrderTimes, o.Began.Equal); n >= 0 {
-			ch.CertOrderTimes = slices.Delete(slices.Clone(ch.CertOrderTimes), n, n+1)
-		}
 	case !cmd.RetryAt.IsZero():
 		wait = min(max(cmd.RetryAt.Sub(ch.now), CertBackoff(1)), CertWeek)
 	case cmd.Limited:
 		wait = max(wait, minLimitedDelay)
 	}
-	o.Limited = cmd.Limited && ch.Supports(stateformat.Previews)
+	o.Limited, o.Next = cmd.Limited && ch.Supports(stateformat.Previews), ch.now.Add(wait)
+	return o, nil
+}
+
+// withoutOrder removes an order that never reached the CA from those that count toward a limit.
+func withoutOrder(times []time.Time, began time.Time) []time.Time {
+	if n := slices.IndexFunc(times, began.Equal); n >= 0 {
+		return slices.Delete(slices.Clone(times), n, n+1)
+	}
+	return times
+}
+
+func (cmd FailCertOrder) apply(ch *change) error {
+	o, _ := ch.CertOrders.Get(cmd.Name)
+	o, err := cmd.recordIn(o, ch)
+	if err != nil {
+		return err
+	}
+	if cmd.Unreachable {
+		ch.CertOrderTimes = withoutOrder(ch.CertOrderTimes, o.Began)
+	}
 	ch.dropSideOrders(func(side SideOrder) bool { return side.Name == o.Name && side.At.Equal(o.Began) })
-	o.Next = ch.now.Add(wait)
 	ch.CertOrders = ch.CertOrders.Put(cmd.Name, o)
 	had, _ := ch.Certificates.Get(o.Name)
 	ch.event(Event{
@@ -256,7 +278,7 @@ func (cmd FailCertOrder) apply(ch *change) error {
 	return nil
 }
 
-func (cmd KeepCertificate) apply(ch *change) error {
+func (cmd KeepCertificate) check(ch *change) error {
 	c := cmd.Certificate
 	if c.Name == "" || c.Name != strings.ToLower(c.Name) || c.Chain == "" || c.Key.Key == "" || c.Fingerprint == "" {
 		return refuse("a certificate requires a name, a chain and a sealed key")
@@ -266,6 +288,14 @@ func (cmd KeepCertificate) apply(ch *change) error {
 			return refuse("the lock %s has been lost", f.Lock)
 		}
 	}
+	return nil
+}
+
+func (cmd KeepCertificate) apply(ch *change) error {
+	if err := cmd.check(ch); err != nil {
+		return err
+	}
+	c := cmd.Certificate
 	old, renewed := ch.Certificates.Get(c.Name)
 	if renewed && old.Fingerprint == c.Fingerprint || cmd.Fence != nil && ch.orderDropped(c.Name) {
 		return nil

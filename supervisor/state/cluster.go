@@ -87,6 +87,9 @@ type Cluster struct {
 	Locks          Table[Lock]        `json:"locks,omitzero"`
 	// SideOrders lists the last week's orders that have not failed, oldest first. It requires stateformat.Previews.
 	SideOrders []SideOrder `json:"side_orders,omitempty"`
+	// Domains holds the customers' hostnames by name. Like DomainList, it requires stateformat.Domains.
+	Domains    Table[Domain] `json:"domains,omitzero"`
+	DomainList DomainList    `json:"domain_list,omitzero"`
 	// Backups holds the existing backups by BackupKey, and BackupLines holds
 	// each service's backup status. Tasks holds the current task of each
 	// service, and TaskResults holds the results of recent tasks.

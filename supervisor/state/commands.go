@@ -73,6 +73,11 @@ var definitions = []definition{
 	define[PassMachineCheck]("pass_machine_check", stateformat.Billing),
 	define[KeepMachine]("keep_machine", stateformat.Billing),
 
+	define[ListDomains]("list_domains", stateformat.Domains),
+	define[AcknowledgeDomains]("acknowledge_domains", stateformat.Domains),
+	define[CheckDomains]("check_domains", stateformat.Domains),
+	define[OrderDomain]("order_domain", stateformat.Domains),
+
 	define[InProject]("in_project", stateformat.Projects),
 	define[RemoveProject]("remove_project", stateformat.Projects),
 	define[ConfirmRemoval]("confirm_removal", stateformat.Projects),

@@ -152,6 +152,8 @@ func (s Spec) format() int {
 	switch {
 	case slices.ContainsFunc(services, func(s Service) bool { return s.Rehearsal != nil || s.Update.LockWait > 0 }):
 		return stateformat.Migrations
+	case slices.ContainsFunc(services, func(s Service) bool { return s.Ingress != nil && s.Ingress.Domains != nil }):
+		return stateformat.Domains
 	case slices.ContainsFunc(services, Service.hasHooks):
 		return stateformat.Work
 	case s.Previews != nil:

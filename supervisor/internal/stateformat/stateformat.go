@@ -50,4 +50,6 @@ const (
 	Billing = 16
 	// Migrations adds the limits of migrations, and the tokens that may rehearse them.
 	Migrations = 17
+	// Domains adds the hostnames of customers. It shares the format of Migrations.
+	Domains = Migrations
 )

@@ -112,7 +112,7 @@ func ingressGaps() map[string]string {
 		"MaxResponseHeaders": "max_response_headers", "Timeouts": "timeouts", "SlowStart": "slow_start", "Static": "static", "HSTS": "hsts",
 		"Canonical": "canonical_host", "RequestHeaders": "request_headers", "ResponseHeaders": "response_headers", "StripPrefix": "strip_prefix",
 		"ErrorPages": "error_pages", "Maintenance": "maintenance", "FastCGI": "fastcgi", "BufferResponses": "buffer_responses",
-		"ZoneLimit": "zone_limit", "StreamResponses": "buffer_responses", "IdleIgnore": "idle_ignore",
+		"ZoneLimit": "zone_limit", "StreamResponses": "buffer_responses", "IdleIgnore": "idle_ignore", "Domains": "domains",
 	}
 }
 

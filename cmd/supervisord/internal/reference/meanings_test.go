@@ -117,6 +117,8 @@ func meanings() map[string]string {
 		"x-ingress.hsts.include_subdomains": "apply HSTS to subdomains too",
 		"x-ingress.hsts.preload":            "allow the domain on browsers' HSTS preload lists",
 
+		"x-ingress.domains.path":          "path at which the application lists its [customers' domains](../customer-domains.md), one per line; nginx hides it",
+		"x-ingress.domains.check":         "order a certificate only once the name leads to the cluster; turn this off if the hosts cannot reach their public address (default: true)",
 		"x-deploy.lock_wait":              "time a job's statement may wait for a PostgreSQL table lock while other sessions wait behind it, before it is canceled (default: no limit)",
 		"x-deploy.rehearsal.max_duration": "time after which the job is stopped and the rehearsal fails (default 1h0m0s)",
 		"x-deploy.rehearsal.max_lock":     "longest time for which one transaction may block the reads or writes of a table",
