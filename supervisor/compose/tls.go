@@ -297,6 +297,7 @@ func (b *builder) checkTLS(spec state.Spec) {
 		}
 	}
 	b.checkWildcards(spec)
+	b.checkDomains(spec)
 	b.checkListeners(spec)
 }
 

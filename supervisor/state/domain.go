@@ -1,7 +1,9 @@
 package state
 
 import (
+	"maps"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -24,6 +26,24 @@ type Domain struct {
 
 // Served reports whether the hosts serve the name.
 func (d Domain) Served() bool { return d.Left.IsZero() && d.Certificate.Fingerprint != "" }
+
+// coveredDomain returns a hostname of a spec that would take a served domain, or "".
+func (c Cluster) coveredDomain(spec Spec) string {
+	for _, service := range slices.Sorted(maps.Keys(spec.Services)) {
+		if spec.Services[service].Ingress == nil {
+			continue
+		}
+		for _, host := range spec.Services[service].Ingress.Hosts {
+			suffix, wildcard := strings.CutPrefix(strings.ToLower(host), "*")
+			for d := range c.Domains.Values() {
+				if d.Served() && (d.Name == suffix || wildcard && strings.HasSuffix(d.Name, suffix)) {
+					return host
+				}
+			}
+		}
+	}
+	return ""
+}
 
 // DomainList is the status of the application's list of domains.
 type DomainList struct {
@@ -188,7 +208,8 @@ func (cmd OrderDomain) apply(ch *change) (err error) {
 	case cmd.Keep != nil:
 		err = ch.keepDomainCertificate(&d, *cmd.Keep)
 	case cmd.Demand != nil:
-		d.Order.Demanded = true
+		// The checks start again at their shortest interval.
+		d.Order.Demanded, d.Since = true, ch.now
 	case d.Certificate.Fingerprint != cmd.Plan.Fingerprint:
 		err = refuse("%s has another certificate", d.Name)
 	default:

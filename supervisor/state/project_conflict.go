@@ -28,6 +28,9 @@ func (c Cluster) CheckIsolation(next Spec) error {
 	wanted.sparesSideDirs = c.Supports(stateformat.Previews)
 	own, _ := c.Projects.Get(c.Scope())
 	strict := own.IsPreview() && c.Supports(stateformat.Previews)
+	if name := c.coveredDomain(next); strict && name != "" {
+		return fmt.Errorf("the hostname %s includes a customer's domain, which the main project serves", name)
+	}
 	for other := range c.Views() {
 		if other.Scope() == c.Scope() {
 			continue
