@@ -37,7 +37,7 @@ func mayImport() map[string][]string {
 		"supervisor/forecast":      {"autoscale", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/ingress/served", "supervisor/state"},
 		"supervisor/notify":        {"internal/ctxtime", "internal/excerpt", "internal/textfile", "internal/quote", "supervisor/exchange", "supervisor/internal/redact", "supervisor/problems", "supervisor/state", "supervisor/tick", "supervisor/wording"},
 		"supervisor/wording":       {"supervisor/state"},
-		"supervisor/problems":      {"supervisor/internal/maintenance/absence", "internal/diskspace", "supervisor/internal/storage/footprint", "supervisor/plan", "autoscale", "supervisor/capacity", "supervisor/internal/ingress/served", "supervisor/state"},
+		"supervisor/problems":      {"supervisor/internal/ingress/domains", "supervisor/internal/maintenance/absence", "internal/diskspace", "supervisor/internal/storage/footprint", "supervisor/plan", "autoscale", "supervisor/capacity", "supervisor/internal/ingress/served", "supervisor/state"},
 		"supervisor/sample":        {"autoscale", "lbconfig/accesslog", "lbconfig/logfile", "supervisor/exchange"},
 		"supervisor/compose":       {"internal/excerpt", "autoscale", "backup", "backup/sink", "internal/textfile", "lbconfig", "supervisor/compose/values", "supervisor/plan", "supervisor/problems", "supervisor/state"},
 		"supervisor/compose/watch": {"supervisor/compose", "supervisor/state"},
@@ -61,7 +61,7 @@ func mayImport() map[string][]string {
 		"supervisor/appmetric":                  {"internal/excerpt", "internal/quote", "supervisor/internal/redact", "supervisor/state"},
 		"supervisor/statuspage":                 {"supervisor/exchange", "supervisor/problems", "supervisor/internal/ingress/served", "supervisor/state"},
 		"supervisor/databases":                  {"internal/excerpt", "backup/dump", "supervisor/exchange", "supervisor/plan", "supervisor/state"},
-		"supervisor/certs":                      {"internal/durable", "internal/textfile", "lbconfig", "supervisor/exchange", "supervisor/internal/ingress/dnszone", "supervisor/internal/hook", "supervisor/plan", "supervisor/seal", "supervisor/state"},
+		"supervisor/certs":                      {"supervisor/internal/ingress/domains/keeper", "internal/durable", "internal/textfile", "lbconfig", "supervisor/exchange", "supervisor/internal/ingress/dnszone", "supervisor/internal/hook", "supervisor/plan", "supervisor/seal", "supervisor/state"},
 		"supervisor/adoption":                   {"supervisor/exchange", "supervisor/state"},
 		"supervisor/balance":                    {"internal/excerpt", "lbconfig", "lbconfig/accesslog", "lbconfig/logfile", "lbconfig/nginx", "supervisor/exchange", "supervisor/state"},
 		"supervisor/instances":                  {"supervisor/internal/containers/priority", "internal/diskspace", "internal/ctxtime", "supervisor/exchange", "supervisor/session", "supervisor/state"},
@@ -78,7 +78,7 @@ func mayImport() map[string][]string {
 		"supervisor/api/signin":                 nil,
 		"supervisor/api/runbook":                {"docs"},
 		"docs":                                  nil,
-		"supervisor/api":                        {"supervisor/internal/postgres/rehearsal", "supervisor/internal/ingress/allowance", "supervisor/internal/maintenance/absence", "supervisor/internal/maintenance", "internal/excerpt", "internal/textfile", "autoscale", "internal/ctxtime", "internal/imagestream", "internal/logfilter", "lbconfig", "lbconfig/accesslog", "supervisor/api/page", "supervisor/api/runbook", "supervisor/api/series", "supervisor/api/signin", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/audit", "supervisor/internal/storage/dbversion", "supervisor/internal/diff", "supervisor/api/internal/openapi", "supervisor/api/internal/peercred", "supervisor/internal/redact", "supervisor/api/internal/scalekeys", "supervisor/internal/ingress/served", "supervisor/internal/symptoms", "supervisor/plan", "supervisor/problems", "supervisor/session", "supervisor/state", "supervisor/wording"},
+		"supervisor/api":                        {"supervisor/internal/ingress/domains", "supervisor/internal/postgres/rehearsal", "supervisor/internal/ingress/allowance", "supervisor/internal/maintenance/absence", "supervisor/internal/maintenance", "internal/excerpt", "internal/textfile", "autoscale", "internal/ctxtime", "internal/imagestream", "internal/logfilter", "lbconfig", "lbconfig/accesslog", "supervisor/api/page", "supervisor/api/runbook", "supervisor/api/series", "supervisor/api/signin", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/audit", "supervisor/internal/storage/dbversion", "supervisor/internal/diff", "supervisor/api/internal/openapi", "supervisor/api/internal/peercred", "supervisor/internal/redact", "supervisor/api/internal/scalekeys", "supervisor/internal/ingress/served", "supervisor/internal/symptoms", "supervisor/plan", "supervisor/problems", "supervisor/session", "supervisor/state", "supervisor/wording"},
 		"supervisor/listen":                     {"internal/durable", "internal/textfile", "raftstore/pki", "supervisor/api", "supervisor/api/signin", "supervisor/internal/audit"},
 		"supervisor/api/series":                 {"autoscale", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/ingress/served", "supervisor/api/internal/scalekeys", "supervisor/state", "supervisor/wording"},
 
@@ -107,6 +107,10 @@ func mayImport() map[string][]string {
 		"internal/helper/vip":       {"internal/helper/origin"},
 		"supervisor/internal/names": {"internal/ctxtime", "internal/helper/vip", "supervisor/plan", "supervisor/state", "supervisor/tick"},
 
+		"supervisor/internal/ingress/domains": {"internal/excerpt", "lbconfig", "supervisor/internal/ingress/allowance", "supervisor/state"},
+		"supervisor/internal/ingress/domains/keeper": {
+			"internal/ctxtime", "internal/excerpt", "lbconfig", "supervisor/internal/ingress/domains", "supervisor/state",
+		},
 		"supervisor/internal/postgres/rehearsal": {
 			"supervisor/internal/containers/priority", "supervisor/internal/storage/footprint", "supervisor/plan", "supervisor/state",
 		},

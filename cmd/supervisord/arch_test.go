@@ -54,7 +54,7 @@ func ownedBy() map[string][]string {
 
 // pure returns the packages that must do no I/O.
 func pure() []string {
-	return []string{"autoscale", "lbconfig", "lbconfig/accesslog", "supervisor/state", "supervisor/plan", "supervisor/plan/internal/pool", "supervisor/internal/postgres/failover", "supervisor/internal/postgres/rehearsal", "supervisor/capacity", "supervisor/problems", "supervisor/internal/storage/dbversion", "supervisor/internal/diff", "supervisor/internal/symptoms", "supervisor/wording", "internal/quote", "cmd/supervisord/internal/kubernetes"}
+	return []string{"autoscale", "lbconfig", "lbconfig/accesslog", "supervisor/state", "supervisor/plan", "supervisor/plan/internal/pool", "supervisor/internal/postgres/failover", "supervisor/internal/postgres/rehearsal", "supervisor/internal/ingress/domains", "supervisor/capacity", "supervisor/problems", "supervisor/internal/storage/dbversion", "supervisor/internal/diff", "supervisor/internal/symptoms", "supervisor/wording", "internal/quote", "cmd/supervisord/internal/kubernetes"}
 }
 
 // pureFiles returns the files that must do no I/O although their packages may.

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/domains/keeper"
 	"github.com/supervisord/supervisord/supervisor/seal"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -75,6 +76,8 @@ type Certifier struct {
 	peers      Peers
 	keys       *keyring
 	manager    *Manager
+	// customers orders the certificates of the customers' domains.
+	customers  *Manager
 	files      *Files
 	root       string
 	listen     []string
@@ -101,12 +104,14 @@ func NewCertifier(o CertifierOptions) *Certifier {
 		served: map[string]served{}, problems: map[string]string{},
 	}
 	k.manager = NewManager(Options{Store: replicated{k}, Challenge: o.Challenges.Addr().String(), Log: o.Logger})
+	k.customers = NewManager(Options{Store: customerStore{replicated{k}}, Challenge: o.Challenges.Addr().String(), Log: o.Logger})
 	return k
 }
 
 // Close releases the Certifier's resources.
 func (k *Certifier) Close() error {
 	k.manager.Close()
+	k.customers.Close()
 	if err := k.challenges.Close(); err != nil && !errors.Is(err, net.ErrClosed) {
 		return fmt.Errorf("ACME challenge address: %w", err)
 	}
@@ -120,13 +125,15 @@ func (k *Certifier) Run(ctx context.Context) error {
 	g.Go(func() error { return k.serve(ctx) })
 	g.Go(func() error { return k.tidy(ctx) })
 	g.Go(func() error { return k.leadership.WhileLeader(ctx, k.lead) })
+	g.Go(func() error { return k.leadership.WhileLeader(ctx, k.leadDomains) })
 	return g.Wait()
 }
 
 // serve responds to the ACME challenges that nginx forwards.
 func (k *Certifier) serve(ctx context.Context) error {
+	challenges := keeper.WithChecks(k.manager, func() string { c, _ := k.cluster.Current(); return c.ID })
 	server := &http.Server{
-		Handler: withPages(k.manager, k.pages), ReadHeaderTimeout: 5 * time.Second, MaxHeaderBytes: 64 << 10,
+		Handler: withPages(challenges, k.pages), ReadHeaderTimeout: 5 * time.Second, MaxHeaderBytes: 64 << 10,
 		ReadTimeout: 10 * time.Second, WriteTimeout: 30 * time.Second,
 		ErrorLog: slog.NewLogLogger(k.log.Handler(), slog.LevelDebug),
 	}

@@ -99,16 +99,34 @@ func (k *Certifier) startDue(ctx context.Context, c state.Cluster, start func(ke
 
 var errNotDue = errors.New("it is no longer due")
 
-// order makes one attempt and records the result. It returns false if it could
-// not do so.
+// orderBook is the part of the state that records an order.
+type orderBook struct {
+	manager     *Manager
+	certificate func(c state.Cluster, name string) state.Certificate
+	begin       func(state.BeginCertOrder) state.Command
+	fail        func(state.FailCertOrder) state.Command
+}
+
+// order is place for a name of a compose file.
 func (k *Certifier) order(ctx context.Context, t state.TLS, o plan.CertOrder) bool {
+	return k.place(ctx, t, o, orderBook{
+		manager:     k.manager,
+		certificate: func(c state.Cluster, name string) state.Certificate { cert, _ := c.Certificates.Get(name); return cert },
+		begin:       func(cmd state.BeginCertOrder) state.Command { return cmd },
+		fail:        func(cmd state.FailCertOrder) state.Command { return cmd },
+	})
+}
+
+// place makes one attempt and records the result. It returns false if it could
+// not do so.
+func (k *Certifier) place(ctx context.Context, t state.TLS, o plan.CertOrder, book orderBook) bool {
 	host := k.host
 	// The sealing key is needed to store the certificate.
 	if _, err := k.keys.ensure(ctx); err != nil {
 		k.log.WarnContext(ctx, "certificate order not started", "name", o.Name, "err", err)
 		return false
 	}
-	if err := k.propose(ctx, state.BeginCertOrder{Name: o.Name, Host: host}); err != nil {
+	if err := k.propose(ctx, book.begin(state.BeginCertOrder{Name: o.Name, Host: host})); err != nil {
 		if ctx.Err() == nil {
 			k.log.InfoContext(ctx, "certificate order not started", "name", o.Name, "err", err)
 		}
@@ -116,8 +134,8 @@ func (k *Certifier) order(ctx context.Context, t state.TLS, o plan.CertOrder) bo
 	}
 	k.log.InfoContext(ctx, "ordering a certificate", "name", o.Name, "why", o.Why, "ca", t.CA)
 	c, _ := k.cluster.Current()
-	before, _ := c.Certificates.Get(o.Name)
-	err := k.manager.Order(ctx, settingsOf(t), o.Name, o.Renew, func() error { return k.stillDue(o.Name, before) })
+	before := book.certificate(c, o.Name)
+	err := book.manager.Order(ctx, settingsOf(t), o.Name, o.Renew, func() error { return k.stillDue(book, o.Name, before) })
 	if err == nil || errors.Is(err, errNotDue) {
 		return true
 	}
@@ -137,7 +155,7 @@ func (k *Certifier) order(ctx context.Context, t state.TLS, o plan.CertOrder) bo
 		}
 	}
 	k.log.WarnContext(ctx, "cannot obtain a certificate", "name", o.Name, "challenge", fail.Challenge, "at", fail.At, "err", fail.Error)
-	if err := k.propose(ctx, fail); err != nil && ctx.Err() == nil {
+	if err := k.propose(ctx, book.fail(fail)); err != nil && ctx.Err() == nil {
 		k.log.WarnContext(ctx, "cannot record that an order failed", "name", o.Name, "err", err)
 		return false
 	}
@@ -146,9 +164,9 @@ func (k *Certifier) order(ctx context.Context, t state.TLS, o plan.CertOrder) bo
 
 // stillDue rechecks, with the lock held, that no other host has obtained the
 // certificate meanwhile.
-func (k *Certifier) stillDue(name string, before state.Certificate) error {
+func (k *Certifier) stillDue(book orderBook, name string, before state.Certificate) error {
 	c, _ := k.cluster.Current()
-	if now, _ := c.Certificates.Get(name); now.Fingerprint != before.Fingerprint {
+	if book.certificate(c, name).Fingerprint != before.Fingerprint {
 		return errNotDue
 	}
 	return nil

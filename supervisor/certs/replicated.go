@@ -92,7 +92,11 @@ func (s replicated) Certificate(name string) (Bundle, error) {
 	if !ok {
 		return Bundle{}, fmt.Errorf("certificate of %s: %w", name, fs.ErrNotExist)
 	}
-	key, err := s.keys.open(cert.Key, sealedKey(name))
+	return s.bundle(cert)
+}
+
+func (s replicated) bundle(cert state.Certificate) (Bundle, error) {
+	key, err := s.keys.open(cert.Key, sealedKey(cert.Name))
 	return Bundle{Chain: []byte(cert.Chain), Key: key, CA: cert.CA, Meta: cert.Meta}, err
 }
 
@@ -102,13 +106,22 @@ func (s replicated) Keep(ctx context.Context, name string, b Bundle, lock string
 }
 
 func (k *Certifier) keep(ctx context.Context, name string, b Bundle, fence *state.Fence) error {
-	info, err := Check(b.Chain, b.Key, name, k.cluster.Now())
+	cert, err := k.sealed(ctx, name, b)
 	if err != nil {
 		return err
 	}
+	return k.propose(ctx, state.KeepCertificate{Certificate: cert, Fence: fence})
+}
+
+// sealed checks a bundle, and returns it in the form that the state stores.
+func (k *Certifier) sealed(ctx context.Context, name string, b Bundle) (state.Certificate, error) {
+	info, err := Check(b.Chain, b.Key, name, k.cluster.Now())
+	if err != nil {
+		return state.Certificate{}, err
+	}
 	key, err := k.keys.seal(ctx, b.Key, sealedKey(name))
 	if err != nil {
-		return err
+		return state.Certificate{}, err
 	}
 	cert := state.Certificate{
 		Name: name, Chain: string(b.Chain), Key: key, CA: b.CA, Meta: b.Meta,
@@ -117,7 +130,7 @@ func (k *Certifier) keep(ctx context.Context, name string, b Bundle, fence *stat
 	if b.CA != "" {
 		cert.RenewAt = RenewAt(info)
 	}
-	return k.propose(ctx, state.KeepCertificate{Certificate: cert, Fence: fence})
+	return cert, nil
 }
 
 // propose commits one command.

@@ -33,13 +33,13 @@ func Wait(c state.Cluster, name string, now time.Time) (until time.Time, why str
 			return later(order.Next, now.Add(time.Minute)), "the CA is rate-limiting the main project, which goes first"
 		}
 	}
-	domain := registeredDomain(name)
+	domain := RegisteredDomain(name)
 	recent := slices.DeleteFunc(slices.Clone(c.SideOrders), func(o state.SideOrder) bool {
-		return now.Sub(o.At) >= state.CertWeek || registeredDomain(o.Name) != domain
+		return now.Sub(o.At) >= state.CertWeek || RegisteredDomain(o.Name) != domain
 	})
 	// The CA treats another order for the same name as a renewal.
 	counted := slices.ContainsFunc(recent, func(o state.SideOrder) bool { return o.Name == name })
-	if counted || len(recent) < weeklyOrders || !isLimited(c.Spec.TLS) {
+	if counted || len(recent) < weeklyOrders || !IsLimited(c.Spec.TLS) {
 		return time.Time{}, ""
 	}
 	return recent[len(recent)-weeklyOrders].At.Add(state.CertWeek),
@@ -59,7 +59,8 @@ func isFirstSideOrder(c state.Cluster, name string) bool {
 	return !renews && c.ProjectOfHostname(name) != ""
 }
 
-func isLimited(t *state.TLS) bool {
+// IsLimited reports whether the CA limits the weekly certificates of a registered domain.
+func IsLimited(t *state.TLS) bool {
 	if t == nil {
 		return false
 	}
@@ -67,9 +68,9 @@ func isLimited(t *state.TLS) bool {
 	return err == nil && ca.Hostname() == limitedCA
 }
 
-// registeredDomain returns the public suffix of a hostname with one more label. A name that is itself a
+// RegisteredDomain returns the public suffix of a hostname with one more label. A name that is itself a
 // public suffix is its own domain.
-func registeredDomain(name string) string {
+func RegisteredDomain(name string) string {
 	name = strings.TrimPrefix(name, "*.")
 	if domain, err := publicsuffix.EffectiveTLDPlusOne(name); err == nil {
 		return domain

@@ -1,0 +1,182 @@
+package keeper
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/supervisord/supervisord/internal/excerpt"
+	"github.com/supervisord/supervisord/lbconfig"
+)
+
+// HTTP implements Network.
+type HTTP struct {
+	// Resolve returns the addresses of a name.
+	Resolve func(ctx context.Context, network, name string) ([]netip.Addr, error)
+	// Port is the port on which a CA validates names.
+	Port uint16
+}
+
+const (
+	readTimeout  = 10 * time.Second
+	checkTimeout = 5 * time.Second
+	// maxList allows for the longest list with the longest names.
+	maxList = 2 << 20
+	// maxAddresses is the number of a name's addresses that are checked.
+	maxAddresses = 16
+)
+
+// get requests a path from an address. It uses no proxy, follows no redirect, and reads at most limit+1 bytes.
+func get(ctx context.Context, address, host, path string, header http.Header, limit int64) (*http.Response, string, error) {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+path, nil)
+	if err != nil {
+		return nil, "", err
+	}
+	r.Host, r.Header = host, header
+	r.Header.Set("User-Agent", "supervisord")
+	// With keep-alive, a server must mark the end of its response.
+	transport := &http.Transport{DisableCompression: true, MaxResponseHeaderBytes: 64 << 10}
+	defer transport.CloseIdleConnections()
+	response, err := transport.RoundTrip(r)
+	if err != nil {
+		return nil, "", cause(ctx, err)
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(response.Body, limit+1))
+	if err != nil {
+		return nil, "", fmt.Errorf("the response is incomplete: %w", cause(ctx, err))
+	}
+	return response, string(body), nil
+}
+
+// cause returns an error without the local port, so that a lasting failure has the same text each time.
+func cause(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return errors.New("timed out")
+	}
+	if op, ok := errors.AsType[*net.OpError](err); ok {
+		return op.Err
+	}
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return errors.New("the connection was closed")
+	}
+	// Other errors quote the server's data.
+	return errors.New("invalid HTTP response")
+}
+
+// Read implements Network.
+func (HTTP) Read(ctx context.Context, address string, site lbconfig.Ingress) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	// Without X-Forwarded-Proto, many applications redirect to HTTPS.
+	header := http.Header{"Accept": {"text/plain"}, "X-Forwarded-Proto": {"https"}}
+	response, body, err := get(ctx, address, site.HealthHost(), site.Domains.Path, header, maxList)
+	switch {
+	case err != nil:
+	case response.StatusCode != http.StatusOK:
+		err = fmt.Errorf("status %d", response.StatusCode)
+	case len(body) > maxList:
+		err = fmt.Errorf("the response is larger than %d MiB", maxList>>20)
+	case response.ContentLength < 0 && len(response.TransferEncoding) == 0:
+		err = errors.New("the response may be truncated, because it has neither Content-Length nor chunked encoding")
+	default:
+		return body, nil
+	}
+	return "", fmt.Errorf("read the list: %w", err)
+}
+
+// checkPath starts the path of a check. nginx forwards it to the daemon like a challenge.
+const checkPath = "/.well-known/acme-challenge/supervisord-check-"
+
+// proof returns the response to a check. Any host can compute it, so a check needs no commit.
+func proof(cluster, path string) string {
+	sum := sha256.Sum256([]byte(cluster + path))
+	return hex.EncodeToString(sum[:])
+}
+
+// WithChecks responds to checks, and passes other requests to next. cluster returns the cluster's ID.
+func WithChecks(next http.Handler, cluster func() string) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !strings.HasPrefix(r.URL.Path, checkPath) {
+			next.ServeHTTP(w, r)
+			return
+		}
+		// The leader repeats a check whose response is lost.
+		_, _ = io.WriteString(w, proof(cluster(), r.URL.Path))
+	})
+}
+
+// Check implements Network. The CA may use any of the name's addresses, so all of them must lead to the cluster.
+func (h HTTP) Check(ctx context.Context, cluster string, site lbconfig.Ingress, name string) string {
+	addresses, err := h.addresses(ctx, name)
+	if dns, ok := errors.AsType[*net.DNSError](err); ok && dns.IsNotFound || err == nil && len(addresses) == 0 {
+		return "it has no A, AAAA or CNAME record"
+	} else if err != nil {
+		return "its DNS lookup fails"
+	}
+	// Without the site's own addresses, the check is only stricter.
+	own, _ := h.addresses(ctx, site.HealthHost())
+	passed, excused := false, ""
+	for _, a := range addresses[:min(len(addresses), maxAddresses)] {
+		// A customer must not make the leader connect to the hosts' private networks.
+		if !isPublic(a) && !slices.Contains(own, a) {
+			return fmt.Sprintf("it resolves to %s, which is not a public address", a)
+		}
+		reached, err := h.fetchProof(ctx, cluster, name, a)
+		switch {
+		case reached:
+			passed = true
+		case err == nil:
+			return fmt.Sprintf("it resolves to %s, where another server responds", a)
+		default:
+			reason := fmt.Sprintf("it resolves to %s, where port %d does not respond: %s", a, h.Port, excerpt.Error(err, 100))
+			// One of the site's own hosts may be down, or the leader may lack IPv6.
+			if excused = reason; !slices.Contains(own, a) {
+				return reason
+			}
+		}
+	}
+	if passed {
+		return ""
+	}
+	return excused
+}
+
+func (h HTTP) addresses(ctx context.Context, name string) ([]netip.Addr, error) {
+	if name == "" {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	// The final dot turns off the search domains.
+	all, err := h.Resolve(ctx, "ip", name+".")
+	for n, a := range all {
+		all[n] = a.Unmap()
+	}
+	slices.SortFunc(all, netip.Addr.Compare)
+	return slices.Compact(all), err
+}
+
+func (h HTTP) fetchProof(ctx context.Context, cluster, name string, a netip.Addr) (reached bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	path := checkPath + rand.Text()
+	want := proof(cluster, path)
+	_, body, err := get(ctx, netip.AddrPortFrom(a, h.Port).String(), name, path, http.Header{}, int64(len(want)))
+	return body == want, err
+}
+
+func isPublic(a netip.Addr) bool {
+	// Some providers and VPNs use the shared address space (RFC 6598) as a private network.
+	return a.IsGlobalUnicast() && !a.IsPrivate() && !netip.MustParsePrefix("100.64.0.0/10").Contains(a)
+}

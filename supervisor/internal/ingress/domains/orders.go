@@ -1,0 +1,183 @@
+package domains
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/allowance"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+const (
+	// newReserve is the part of the order limit that renewals with time to spare leave to new names.
+	newReserve = 60
+	// weeklyOrders limits the first certificates for names in one of the team's own registered domains.
+	// With those of side projects, they leave the main project 10 of Let's Encrypt's 50.
+	weeklyOrders = 20
+)
+
+// urgency orders the domains that need a certificate.
+type urgency int
+
+const (
+	expiring urgency = iota
+	missing
+	renewable
+	notDue
+)
+
+func urgencyOf(d state.Domain, ca string, now time.Time) urgency {
+	switch cert := d.Certificate; {
+	case !d.Left.IsZero():
+		return notDue
+	case cert.Fingerprint == "":
+		return missing
+	case d.Order.Demanded || cert.NotAfter.Sub(now) < cert.NotAfter.Sub(cert.NotBefore)/6:
+		return expiring
+	case cert.CA != ca || !now.Before(cert.RenewAt):
+		return renewable
+	}
+	return notDue
+}
+
+// Limits holds what the orders of domains must leave to the team.
+type Limits struct {
+	ca  string
+	now time.Time
+	// Left is the number of orders that may start.
+	Left  int
+	again time.Time
+	// teamLimited is set while the CA rate-limits a name of the main project.
+	teamLimited bool
+	// weekly maps the team's registered domains to the week's first certificates. It is empty if the CA has no such limit.
+	weekly map[string]int
+}
+
+// LimitsOf returns the limits of a cluster that has a site.
+func LimitsOf(c state.Cluster, now time.Time) Limits {
+	c = c.Main()
+	l := Limits{now: now, weekly: map[string]int{}}
+	if c.Spec.TLS != nil {
+		l.ca = c.Spec.TLS.CA
+	}
+	l.Left, l.again = c.DomainList.OrdersLeft(now)
+	for h := range c.Spec.SecureHosts() {
+		// The pause covers the team's retry. It ends then, because that name may have a limit of its own.
+		if o, _ := c.CertOrders.Get(h.Name); o.Limited && h.Ordered() && o.Next.Sub(now).Abs() < 10*time.Minute {
+			l.teamLimited = true
+		}
+		if allowance.IsLimited(c.Spec.TLS) {
+			l.weekly[allowance.RegisteredDomain(h.Name)] = 0
+		}
+	}
+	for d := range c.Domains.Values() {
+		ordering := d.Issued.IsZero() && !d.Order.Began.IsZero() && d.Order.Ended.IsZero()
+		if len(l.weekly) > 0 && (ordering || now.Sub(d.Issued) < state.CertWeek) {
+			l.count(d.Name)
+		}
+	}
+	return l
+}
+
+func (l Limits) count(name string) {
+	if domain := allowance.RegisteredDomain(name); l.ofTeam(domain) {
+		l.weekly[domain]++
+	}
+}
+
+func (l Limits) ofTeam(domain string) bool {
+	_, found := l.weekly[domain]
+	return found
+}
+
+// Wait returns why the order for a domain cannot start, or "".
+func (l Limits) Wait(d state.Domain) string {
+	u := urgencyOf(d, l.ca, l.now)
+	switch domain := allowance.RegisteredDomain(d.Name); {
+	case l.teamLimited:
+		return "the CA is rate-limiting the compose file's own names, which go first"
+	case u == missing && l.weekly[domain] >= weeklyOrders:
+		return fmt.Sprintf("customers have had their %d certificates a week for %s; add a wildcard to x-ingress.hosts", weeklyOrders, domain)
+	case l.Left == 0:
+		return "the order limit has been reached until " + l.again.UTC().Format(time.RFC3339)
+	case u == renewable && l.Left <= newReserve:
+		return "the rest of the order limit is reserved for new names"
+	}
+	return ""
+}
+
+// Take counts an order that has started.
+func (l *Limits) Take(d state.Domain) {
+	if l.Left = max(0, l.Left-1); d.Issued.IsZero() {
+		l.count(d.Name)
+	}
+}
+
+// Due returns the domains that need a certificate and have no backoff, starting with the most urgent.
+func (l Limits) Due(c state.Cluster) (all []state.Domain) {
+	for d := range c.Domains.Values() {
+		if urgencyOf(d, l.ca, l.now) != notDue && (d.Order.Demanded || !l.now.Before(d.Order.Next)) {
+			all = append(all, d)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b state.Domain) int {
+		return cmp.Or(cmp.Compare(urgencyOf(a, l.ca, l.now), urgencyOf(b, l.ca, l.now)), a.Certificate.NotAfter.Compare(b.Certificate.NotAfter),
+			cmp.Compare(a.Order.Failures, b.Order.Failures), b.Since.Compare(a.Since))
+	})
+	return all
+}
+
+// CheckEvery returns the interval between the checks of a name that does not lead to the cluster. Most
+// customers set their record within minutes, and some never do.
+func CheckEvery(d state.Domain, now time.Time) time.Duration {
+	return min(max(now.Sub(d.Since)/30, 5*time.Second), 10*time.Minute)
+}
+
+// The states of a listed name.
+const (
+	WaitingForDNS = "waiting_for_dns"
+	Ordering      = "ordering"
+	Serving       = "serving"
+	Failing       = "failing"
+	Skipped       = "skipped"
+)
+
+// Status returns the state of a listed domain. The reason is "" if nothing is in the way.
+func (l Limits) Status(d state.Domain) (status, reason string) {
+	due := urgencyOf(d, l.ca, l.now) != notDue
+	switch {
+	case due && d.Astray != "":
+		status, reason = WaitingForDNS, d.Astray
+	case due && d.Order.Failures > 0:
+		status, reason = Failing, d.Order.Error
+	case due && (d.Order.Began.IsZero() || !d.Order.Ended.IsZero()):
+		status, reason = Ordering, l.Wait(d)
+	case due:
+		status = Ordering
+	}
+	if d.Served() && l.now.Before(d.Certificate.NotAfter) {
+		if status = Serving; reason != "" {
+			reason = "the certificate cannot be renewed yet: " + reason
+		}
+	}
+	return cmp.Or(status, Ordering), reason
+}
+
+// NeedsOperator reports whether the orders for a domain keep failing for a reason that its customer cannot fix.
+// checked reports whether names are checked before their orders.
+func NeedsOperator(d state.Domain, checked bool) bool {
+	if !d.Left.IsZero() || d.Astray != "" || d.Order.Failures < 2 {
+		return false
+	}
+	// The error starts with the type of the ACME problem (RFC 8555, section 6.7).
+	switch kind, _, _ := strings.Cut(d.Order.Error, ":"); kind {
+	case "caa", "dns", "rejectedIdentifier":
+		return false
+	case "connection", "unauthorized", "incorrectResponse", "tls":
+		return checked
+	}
+	return true
+}
