@@ -12,6 +12,7 @@ import (
 
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/allowance"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/domains"
 	"github.com/supervisord/supervisord/supervisor/internal/symptoms"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -45,6 +46,8 @@ type Certs struct {
 	OrdersToday  int    `json:"orders_today"`
 	OrdersPerDay int    `json:"orders_per_day"`
 	Certs        []Cert `json:"certs"`
+	// Domains is omitted unless a service has x-ingress.domains.
+	Domains *Domains `json:"domains,omitempty"`
 }
 
 // Cert describes the certificate of a TLS hostname and the results of its
@@ -183,7 +186,12 @@ func (v view) cert(h state.SecureHost) Cert {
 	return out
 }
 
-func (s *server) certs(r *http.Request) (any, error) { return s.view(r).certs(), nil }
+func (s *server) certs(r *http.Request) (any, error) {
+	v := s.view(r)
+	out := v.certs()
+	out.Domains = v.domains()
+	return out, nil
+}
 
 // findCert looks up a TLS hostname in the compose file.
 func (v view) findCert(name string) (state.SecureHost, error) {
@@ -198,8 +206,12 @@ func (v view) findCert(name string) (state.SecureHost, error) {
 // renewCert requests an immediate order of a certificate and responds with its
 // status.
 func (s *server) renewCert(r *http.Request) (any, error) {
-	h, err := s.view(r).findCert(r.PathValue("name"))
+	v := s.view(r)
+	h, err := v.findCert(r.PathValue("name"))
 	if err != nil {
+		if d, listed := v.findDomain(r.PathValue("name")); listed && d.State != domains.Skipped && v.includes("") {
+			return s.renewDomain(r, d)
+		}
 		return nil, err
 	}
 	if err := s.propose(r, state.DemandCertificate{Name: h.Name}); err != nil {

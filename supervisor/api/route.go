@@ -94,7 +94,7 @@ func (s *server) groups() []routeGroup {
 		{"Projects", s.projectRoutes()},
 		{"Operations", s.operationRoutes()},
 		{"Backups and data", slices.Concat(s.backupRoutes(), s.dataRoutes(), s.standbyRoutes())},
-		{"TLS certificates", s.certRoutes()},
+		{"TLS certificates", slices.Concat(s.certRoutes(), s.domainRoutes())},
 		{"Alerts", s.alertRoutes()},
 		{"Hosts", s.hostRoutes()},
 		{"Adoption", s.adoptionRoutes()},

@@ -91,6 +91,9 @@ func rules() map[Key]Rule {
 
 		CertificateMissing:  {For: 5 * time.Minute},
 		CertificateExpiring: {},
+		DomainsUnknown:      {For: 5 * time.Minute},
+		DomainsShrank:       {For: time.Minute},
+		DomainsFailing:      {For: 30 * time.Minute},
 		AddressStale:        {For: 30 * time.Second},
 
 		NotificationFailing: {For: time.Minute, Measured: true},

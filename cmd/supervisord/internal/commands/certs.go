@@ -20,12 +20,12 @@ func Certs(e cli.Env) *cobra.Command {
 		Use:   "certs",
 		Short: "List, renew and import TLS certificates, or test the CA",
 		Long: `certs lists the domains that use TLS, their certificates, and the result of the
-latest orders.`,
+latest orders. With x-ingress.domains, it also lists the customers' domains.`,
 		Example: `  supervisord certs
   supervisord certs renew www.example.com`,
 		Args: cli.Subcommand,
 	}
-	c.AddCommand(renew(e), importOwn(e), rehearse(e))
+	c.AddCommand(renew(e), importOwn(e), rehearse(e), acknowledgeDomains(e))
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, _ []string) (api.Certs, error) {
 		return client.Certs(ctx)
 	}, printCerts)

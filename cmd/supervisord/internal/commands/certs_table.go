@@ -21,6 +21,9 @@ func printCerts(s console.Screen, a api.Certs) {
 		rows = append(rows, row(c, a.At))
 	}
 	s.Table(rows)
+	if a.Domains != nil {
+		printDomains(s, *a.Domains)
+	}
 }
 
 func row(c api.Cert, now time.Time) []console.Cell {

@@ -27,14 +27,40 @@ const columns = [
   { title: "", class: "tools", cell: (c) => c.tls === "auto" && html`<${ActionButton} action=${renew(c)} small />` },
 ];
 
+const domainStates = {
+  serving: ["good", "Serving"], ordering: ["warn", "Ordering"], waiting_for_dns: ["warn", "Waiting for DNS"],
+  failing: ["bad", "Failing"], skipped: ["bad", "Skipped"],
+};
+
+/** @type {Column<api.Domain>[]} */
+const domainColumns = [
+  { title: "Domain", class: "name lead", sort: (d) => d.name, cell: (d) => d.name },
+  { title: "State", class: "lead", sort: (d) => (d.state === "serving" && !d.reason ? "z" : d.state), cell: (d) => html`<${State} tone=${domainStates[d.state]?.[0]}>${domainStates[d.state]?.[1] ?? d.state}<//>` },
+  { title: "Reason", class: "grow prose muted", cell: (d) => d.reason && format.capitalize(d.reason) },
+  { title: "Expires", class: "lead", sort: (d) => Date.parse(d.not_after), cell: (d) => html`<${Ago} at=${d.not_after} />` },
+];
+
+/** @param {{domains: api.Domains}} props */
+function Domains({ domains }) {
+  const hidden = !domains.names && Object.keys(domains.counts).length > 0;
+  return html`
+    <${Panel} title="Customer domains">
+      <div class="stacked">
+        <${Table} label="Customer domains" columns=${domainColumns} rows=${domains.names ?? []} sortBy="State" limit=${50} rowKey=${(/** @type {api.Domain} */ d) => d.name}
+          empty=${html`<${Empty} title=${hidden ? "Sign in to see the domains" : `${domains.service} lists no domains`}>${domains.error}<//>`} />
+      </div>
+    <//>`;
+}
+
 export const Certificates = () => html`
   <${Header} title="Certificates" />
   <${Loaded} result=${useGet("v1/certs")}>
-    ${(/** @type {api.Certs} */ { certs }) => html`
+    ${(/** @type {api.Certs} */ { certs, domains }) => html`
       <${Panel}>
         <div class="stacked">
           <${Table} label="Certificates" columns=${columns} rows=${certs} sortBy="Hostname" rowKey=${(/** @type {api.Cert} */ c) => `${c.name} ${c.service}`}
             empty=${html`<${Empty} title="No service uses TLS">Set <code>x-ingress.tls</code> to get certificates automatically.<//>`} />
         </div>
-      <//>`}
+      <//>
+      ${domains && html`<${Domains} domains=${domains} />`}`}
   <//>`;
