@@ -102,6 +102,11 @@ func examples() map[string]example {
 		b.Must(state.RegisterHost{Name: "beta", Server: "s2", Address: "10.0.0.2", CPUs: 8, Memory: 16 << 30, Format: state.Format})
 		params["hosts"] = "beta"
 	}
+	listDomains := func(b *apitest.Backend, params map[string]string) {
+		b.Certify()
+		b.ListDomains()
+		params["name"] = "served.test"
+	}
 	drained := func(b *apitest.Backend, params map[string]string) {
 		beta(b, params)
 		b.Must(state.DrainHost{Name: "beta"})
@@ -110,6 +115,8 @@ func examples() map[string]example {
 		"POST /v1/deploy":                    {body: `{"images": {"backend": "acme/backend:1.5"}}`},
 		"POST /v1/deploy/dry-run":            {body: `{"images": {"backend": "acme/backend:1.5"}}`},
 		"POST /v1/deploy/rehearse":           {body: `{"images": {"backend": "acme/backend:1.5"}}`},
+		"GET /v1/domains/{name}":             {prepare: listDomains},
+		"POST /v1/domains/acknowledge":       {prepare: listDomains},
 		"POST /v1/images/check":              {body: `{}`},
 		"GET /v1/revisions/{from}/diff/{to}": {},
 		"POST /v1/rollback":                  {body: `{"revision": 3}`},
