@@ -52,7 +52,10 @@ type Config struct {
 	// Reserved lists the domains in which a name without a site gets 404, even if a site has
 	// a wider wildcard or AnyHost. A site for exactly that wildcard takes precedence.
 	Reserved []string
-	Sites    []Site
+	// Domains is the directory with the certificates of customers' domains; see Ingress.Domains.
+	// If it or Instances is "", nginx serves no such domain.
+	Domains string
+	Sites   []Site
 }
 
 // Site is the public-facing configuration of one service.

@@ -1,9 +1,12 @@
 package lbconfig
 
 import (
+	"fmt"
 	"path"
 	"regexp"
 	"slices"
+	"strings"
+	"unicode"
 )
 
 // Domains makes a site also serve the hostnames of the application's customers. In a side
@@ -35,4 +38,48 @@ func (i Ingress) validateDomains(p *problems) {
 	case slices.Contains(i.Hosts, AnyHost):
 		p.add("domains", `cannot be combined with the host "_"`)
 	}
+}
+
+// hiddenPath holds the regular expressions that match the spellings of Domains.Path. An instance
+// gets the path as the client sent it, and may resolve it differently from nginx.
+type hiddenPath struct {
+	// Normalized matches the decoded path with any parameters, suffix or further segments.
+	Normalized string
+	// Ambiguous matches a raw path that has the last segment in any encoding, and also
+	// dot segments, backslashes, parameters without a name or double encoding.
+	Ambiguous string
+}
+
+func hide(p string) *hiddenPath {
+	const end = `(?![\w-])`
+	var last strings.Builder
+	for _, r := range path.Base(p) {
+		fmt.Fprintf(&last, `(?:%s|%%(?:25)*(?:%x|%x))`, regexp.QuoteMeta(string(r)), unicode.ToLower(r), unicode.ToUpper(r))
+	}
+	return &hiddenPath{
+		Normalized: "^/+" + strings.ReplaceAll(regexp.QuoteMeta(p[1:]), "/", `(?:;[^/]*)?/+`) + end,
+		Ambiguous:  `^(?=[^?]*(?:\.\.|%2e|\\|%5c|(?:[/.]|%2f)(?:;|%3b)|%25[2-7][0-9a-f]))[^?]*` + last.String() + end,
+	}
+}
+
+// withDomains adds the effects of Ingress.Domains to a complete view.
+func (v siteView) withDomains(s Site, c Config) siteView {
+	if s.Ingress.Domains == nil {
+		return v
+	}
+	v.Hidden = hide(s.Ingress.Domains.Path)
+	if s.Project != "" || s.Ingress.TLS == "" || c.Domains == "" || c.Instances == "" {
+		return v
+	}
+	customers := v
+	customers.ForCustomers, customers.Fallback, customers.Below = true, c.Fallback, slices.Clone(v.Below)
+	if h := s.Ingress.HSTS; h != nil {
+		// The customer's subdomains are not the site's.
+		customers.HSTS = HSTS{MaxAge: h.MaxAge}.header()
+		for n := range customers.Below {
+			customers.Below[n].HSTS = customers.HSTS
+		}
+	}
+	v.Customers = &customers
+	return v
 }

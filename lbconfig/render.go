@@ -26,11 +26,15 @@ var inflight string
 //go:embed templates/sleep.lua
 var sleep string
 
+//go:embed templates/domains.lua
+var domains string
+
 var templates = template.Must(template.New("").
 	Funcs(template.FuncMap{
 		"q": quote, "time": nginxTime, "in": in, "of": of, "lookalikes": lookalikes, "list": list,
 		"balancer": func() string { return balancer }, "downloads": func() string { return downloads },
 		"sleep": func() string { return sleep }, "inflight": func() string { return inflight }, "holdInPlace": holdInPlace,
+		"domains": func() string { return domains },
 	}).
 	ParseFS(templateFiles, "templates/*.tmpl"))
 
@@ -58,7 +62,7 @@ func Render(c Config) ([]File, error) {
 		} else {
 			view.Below = partsOf(site, sites, c, listeners)
 		}
-		data, err := execute("site.tmpl", view)
+		data, err := execute("site.tmpl", view.withDomains(site, c))
 		if err != nil {
 			return nil, err
 		}

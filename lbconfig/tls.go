@@ -178,7 +178,7 @@ func commonViewOf(c Config, l listeners) commonView {
 	return commonView{
 		listeners: l, Generation: c.Generation, Status: c.Status,
 		Instances: c.Instances, KeepIdle: c.KeepIdle, Challenge: c.Challenge, Fallback: c.Fallback,
-		Supplement: c.Supplement, Wake: c.Wake, Reserved: reservedNames(c),
+		Supplement: c.Supplement, Wake: c.Wake, Reserved: reservedNames(c), Domains: c.Domains,
 	}
 }
 
@@ -216,6 +216,9 @@ func (v siteView) Offloaded() siteView {
 		return v
 	}
 	v.HSTS = "$hsts_" + v.ID
+	if v.ForCustomers {
+		v.HSTS = "$domain_hsts_" + v.ID
+	}
 	v.Below = slices.Clone(v.Below)
 	for n := range v.Below {
 		v.Below[n].HSTS = v.HSTS

@@ -84,6 +84,9 @@ func (c Config) Validate() error {
 	if c.Texts != "" && !isPath(c.Texts) {
 		p.add("texts", notPath, c.Texts)
 	}
+	if c.Domains != "" && !isPath(c.Domains) {
+		p.add("domains", notPath, c.Domains)
+	}
 	c.Supplement.validate(&p)
 	c.validateTLS(&p)
 	c.validateWake(&p)

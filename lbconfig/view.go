@@ -20,6 +20,8 @@ type listeners struct {
 	MaxRequestHeaders int64
 	// CacheZone is the cache for Ingress.Static.
 	CacheZone string
+	// ForCustomers is set in the servers for customers' domains.
+	ForCustomers bool
 }
 
 func listenersOf(c Config) listeners {
@@ -47,6 +49,7 @@ type commonView struct {
 	Fallback   Certificate
 	Challenge  string
 	Wake       string
+	Domains    string
 	Supplement Supplement
 	// Reserved holds the wildcards that the default servers have.
 	Reserved []string
@@ -134,6 +137,9 @@ type siteView struct {
 	Assets *assetsView
 	// Sticky is nil unless Cookie is set.
 	Sticky *stickyView
+	// Hidden is nil without Ingress.Domains. Customers is the view for the customers' domains, or nil.
+	Hidden    *hiddenPath
+	Customers *siteView
 }
 
 type corsView struct {
