@@ -61,9 +61,9 @@ func mayImport() map[string][]string {
 		"supervisor/appmetric":                  {"internal/excerpt", "internal/quote", "supervisor/internal/redact", "supervisor/state"},
 		"supervisor/statuspage":                 {"supervisor/exchange", "supervisor/problems", "supervisor/internal/ingress/served", "supervisor/state"},
 		"supervisor/databases":                  {"internal/excerpt", "backup/dump", "supervisor/exchange", "supervisor/plan", "supervisor/state"},
-		"supervisor/certs":                      {"supervisor/internal/ingress/domains/keeper", "internal/durable", "internal/textfile", "lbconfig", "supervisor/exchange", "supervisor/internal/ingress/dnszone", "supervisor/internal/hook", "supervisor/plan", "supervisor/seal", "supervisor/state"},
+		"supervisor/certs":                      {"internal/durable", "internal/textfile", "lbconfig", "supervisor/exchange", "supervisor/internal/ingress/dnszone", "supervisor/internal/ingress/domains/keeper", "supervisor/internal/ingress/domains/serving", "supervisor/internal/hook", "supervisor/plan", "supervisor/seal", "supervisor/state"},
 		"supervisor/adoption":                   {"supervisor/exchange", "supervisor/state"},
-		"supervisor/balance":                    {"internal/excerpt", "lbconfig", "lbconfig/accesslog", "lbconfig/logfile", "lbconfig/nginx", "supervisor/exchange", "supervisor/state"},
+		"supervisor/balance":                    {"supervisor/internal/ingress/served", "internal/excerpt", "lbconfig", "lbconfig/accesslog", "lbconfig/logfile", "lbconfig/nginx", "supervisor/exchange", "supervisor/state"},
 		"supervisor/instances":                  {"supervisor/internal/containers/priority", "internal/diskspace", "internal/ctxtime", "supervisor/exchange", "supervisor/session", "supervisor/state"},
 		"supervisor/idle":                       {"supervisor/exchange", "supervisor/state", "supervisor/tick"},
 		"supervisor/images":                     {"supervisor/exchange", "supervisor/state"},
@@ -84,6 +84,8 @@ func mayImport() map[string][]string {
 
 		"supervisor/api/internal/scalekeys": {"autoscale"},
 		"internal/logfilter":                nil,
+
+		"supervisor/internal/ingress/domains/serving": {"internal/durable", "lbconfig", "supervisor/state"},
 
 		"supervisor/internal/postgres/pitr":   {"supervisor/internal/maintenance/absence", "internal/excerpt", "backup", "internal/ctxtime", "supervisor/internal/sidecar", "supervisor/internal/postgres/admin", "supervisor/internal/postgres/tunnel", "supervisor/internal/storage/witness", "supervisor/plan", "supervisor/state", "supervisor/tick"},
 		"supervisor/internal/storage/witness": {"backup", "internal/ctxtime", "supervisor/plan", "supervisor/state"},

@@ -16,6 +16,7 @@ import (
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/domains/keeper"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/domains/serving"
 	"github.com/supervisord/supervisord/supervisor/seal"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -79,6 +80,7 @@ type Certifier struct {
 	// customers orders the certificates of the customers' domains.
 	customers  *Manager
 	files      *Files
+	serving    *serving.Server
 	root       string
 	listen     []string
 	challenges net.Listener
@@ -103,6 +105,7 @@ func NewCertifier(o CertifierOptions) *Certifier {
 		files: NewFiles(filepath.Join(o.NginxDir, tlsDir)), root: o.NginxDir, listen: o.ListenTLS, challenges: o.Challenges, pages: o.Pages, log: o.Logger,
 		served: map[string]served{}, problems: map[string]string{},
 	}
+	k.serving = serving.New(filepath.Join(o.NginxDir, tlsDir, "domains"), o.Cluster, k.openDomain, o.Logger)
 	k.manager = NewManager(Options{Store: replicated{k}, Challenge: o.Challenges.Addr().String(), Log: o.Logger})
 	k.customers = NewManager(Options{Store: customerStore{replicated{k}}, Challenge: o.Challenges.Addr().String(), Log: o.Logger})
 	return k
@@ -122,6 +125,7 @@ func (k *Certifier) Close() error {
 func (k *Certifier) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return k.keys.watch(ctx) })
+	g.Go(func() error { return k.serving.Run(ctx) })
 	g.Go(func() error { return k.serve(ctx) })
 	g.Go(func() error { return k.tidy(ctx) })
 	g.Go(func() error { return k.leadership.WhileLeader(ctx, k.lead) })

@@ -61,7 +61,7 @@ func (k *Certifier) Certify(ctx context.Context, c state.Cluster, cfg lbconfig.C
 			})
 		}
 	}
-	return cfg
+	return k.serving.Configure(cfg)
 }
 
 // listenTLS sets the TLS listen addresses and the fallback certificate for
@@ -174,6 +174,9 @@ func (k *Certifier) Problems() map[string]string {
 	out := make(map[string]string, len(k.problems))
 	for host, why := range k.problems {
 		out[host] = why
+	}
+	if why := k.serving.Problem(); why != "" {
+		out["a customer's domain"] = why
 	}
 	return out
 }
