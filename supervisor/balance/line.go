@@ -9,8 +9,8 @@ import (
 	"unicode"
 
 	"github.com/supervisord/supervisord/internal/excerpt"
-	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/served"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -28,7 +28,7 @@ type line struct {
 type logFormat struct {
 	// errors is set for the error log.
 	errors bool
-	router lbconfig.Router
+	router served.Router
 	// names maps an address to the instance that has it, and since when.
 	names map[string]named
 	// created maps the sites of side projects to the time at which the project was created.
@@ -44,16 +44,14 @@ type named struct {
 
 func formOf(c state.Cluster, routes Routes, errors bool) logFormat {
 	f := logFormat{errors: errors, routes: routes, names: map[string]named{}, created: map[string]time.Time{}}
-	var sites []lbconfig.Site
 	for name, s := range c.Services() {
 		if s.Ingress != nil {
-			sites = append(sites, lbconfig.Site{Service: name, Ingress: *s.Ingress})
 			if p, ok := c.Projects.Get(s.Project); ok {
 				f.created[name] = p.Created.Truncate(time.Second)
 			}
 		}
 	}
-	f.router = lbconfig.NewRouter(sites)
+	f.router = served.NewRouter(c)
 	for i := range c.Instances.Values() {
 		if i.Address != "" {
 			f.names[i.Address] = named{i.Name, i.PlacedAt}

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"strconv"
 
-	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -25,7 +24,7 @@ type Counter struct {
 	Current func() (state.Cluster, <-chan struct{})
 
 	// router was built for this state.Cluster.Generation.
-	router     lbconfig.Router
+	router     Router
 	generation uint64
 }
 
@@ -69,14 +68,9 @@ func (k *Counter) Read() (map[string]accesslog.Counts, error) {
 func (k *Counter) prepare() map[string]string {
 	c, _ := k.Current()
 	if k.generation != c.Generation() {
-		var sites []lbconfig.Site
-		for name, s := range c.Services() {
-			if s.Ingress != nil {
-				sites = append(sites, lbconfig.Site{Service: name, Ingress: *s.Ingress})
-			}
-		}
-		k.router, k.generation = lbconfig.NewRouter(sites), c.Generation()
+		k.router, k.generation = NewRouter(c), c.Generation()
 	}
+	k.router.domains = c.Domains
 	owners := map[string]string{}
 	for i := range c.Instances.Values() {
 		if i.Address != "" {
