@@ -29,6 +29,7 @@ func TestOldLogsGiveTheStateTheyGave(t *testing.T) {
 		keepOldLog(t, filepath.Join("testdata", "v12-projects"), commitProjects)
 		keepOldLog(t, filepath.Join("testdata", "v16-rehearsal"), commitRehearsal)
 		keepOldLog(t, filepath.Join("testdata", "v17-migrations"), commitMigrations)
+		keepOldLog(t, filepath.Join("testdata", "v17-domains"), commitDomains)
 	}
 	logs, err := filepath.Glob("testdata/v*.log")
 	if err != nil || len(logs) == 0 {

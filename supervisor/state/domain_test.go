@@ -1,0 +1,55 @@
+package state_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+func withDomains() state.Command {
+	s := secured()
+	s.Services["shop"].Ingress.Domains = &lbconfig.Domains{Path: "/internal/domains", SkipCheck: true}
+	return state.SetSpec{Spec: s, Host: "a"}
+}
+
+func commitDomains(commit func(...state.Command), _ *state.Cluster) {
+	begin := func(name string) state.Command {
+		return state.OrderDomain{Begin: &state.BeginCertOrder{Name: name, Host: "a"}}
+	}
+	commit(state.CreateCluster{ID: "c1"}, poolRegistration("a", "a"), withDomains())
+	commit(state.ListDomains{Add: []string{"a.test", "b.test", "c.test", "d.test"}})
+	commit(begin("a.test"), begin("b.test"), state.CheckDomains{Astray: map[string]string{"c.test": "no record"}})
+	commit(state.OrderDomain{Keep: new(kept("a.test", "1", epoch.Add(90*24*time.Hour)))},
+		state.OrderDomain{Fail: &state.FailCertOrder{Name: "b.test", Host: "a", Error: "refused", Unreachable: true}})
+	commit(state.OrderDomain{Plan: &state.PlanRenewal{Name: "a.test", Fingerprint: "1", RenewAt: epoch.Add(time.Hour)}},
+		state.OrderDomain{Demand: &state.DemandCertificate{Name: "b.test"}})
+	commit(state.ListDomains{
+		Remove: []string{"a.test"}, Forget: []string{"d.test"}, Held: 3, Error: "status 500",
+		Skipped: []state.SkippedDomain{{Name: "*.test", Reason: "wildcard"}}, SkippedCount: 1,
+	}, state.AcknowledgeDomains{})
+}
+
+func TestDomainsWaitForTheLastHost(t *testing.T) {
+	l, older := &log{Cluster: state.New(), now: epoch}, poolRegistration("a", "a")
+	older.Format = stateformat.Domains - 1
+	if l.must(t, state.CreateCluster{ID: "c1"}, older); l.CanPropose(withDomains()) == nil {
+		t.Error("a host that would expose the list accepts x-ingress.domains")
+	}
+}
+
+func TestPreviewCannotTakeACustomersDomain(t *testing.T) {
+	l := newPoolLog(t)
+	l.accept(state.ListDomains{Add: []string{"shop.customer.test"}})
+	l.accept(state.OrderDomain{Keep: new(kept("shop.customer.test", "1", epoch.Add(time.Hour)))})
+	on := func(project, host string) state.Spec {
+		return sideSpec(project, "1", func(s *state.Service) { s.Ingress.Hosts = []string{host} })
+	}
+	l.reject(deploySide(l.Cluster, on("pr-1", "Shop.customer.test"), time.Hour), "a customer's domain")
+	l.reject(deploySide(l.Cluster, on("pr-1", "*.customer.test"), time.Hour), "a customer's domain")
+	l.accept(deploySide(l.Cluster, on("pr-1", "customer.test"), time.Hour))
+	// A customer cannot keep a permanent project from a name.
+	l.accept(deploySide(l.Cluster, on("staging", "shop.customer.test"), 0))
+}
