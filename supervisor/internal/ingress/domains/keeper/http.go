@@ -124,6 +124,8 @@ func (h HTTP) Check(ctx context.Context, cluster string, site lbconfig.Ingress, 
 	} else if err != nil {
 		return "its DNS lookup fails"
 	}
+	// health.host need not be a name of the site, and is often localhost.
+	site.Health.Host = ""
 	// Without the site's own addresses, the check is only stricter.
 	own, _ := h.addresses(ctx, site.HealthHost())
 	passed, excused := false, ""

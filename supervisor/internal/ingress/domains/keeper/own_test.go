@@ -1,0 +1,32 @@
+package keeper
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"strings"
+	"testing"
+)
+
+// loopbackHost starts a host on loopback, and returns a Network in which only the given names resolve to it.
+func loopbackHost(t *testing.T, handler http.Handler, names ...string) HTTP {
+	server := httptest.NewServer(handler)
+	t.Cleanup(server.Close)
+	at, records := netip.MustParseAddrPort(server.Listener.Addr().String()), map[string][]netip.Addr{}
+	for _, name := range names {
+		records[name+"."] = []netip.Addr{at.Addr()}
+	}
+	return HTTP{Port: at.Port(), Resolve: func(_ context.Context, _, name string) ([]netip.Addr, error) { return records[name], nil }}
+}
+
+func TestCheckIgnoresTheHealthChecksHost(t *testing.T) {
+	site, host := testSite(), WithChecks(http.NotFoundHandler(), func() string { return "c1" })
+	site.Health.Host = "localhost"
+	if got := loopbackHost(t, host, "localhost", "shop.test").Check(t.Context(), "c1", site, "shop.test"); !strings.Contains(got, "not a public address") {
+		t.Errorf("a name with the address of health.host: %q", got)
+	}
+	if got := loopbackHost(t, host, "app.test", "shop.test").Check(t.Context(), "c1", site, "shop.test"); got != "" {
+		t.Errorf("a name with the site's address: %q", got)
+	}
+}
