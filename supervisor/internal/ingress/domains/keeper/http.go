@@ -134,10 +134,13 @@ func (h HTTP) Check(ctx context.Context, cluster string, site lbconfig.Ingress, 
 		if !isPublic(a) && !slices.Contains(own, a) {
 			return fmt.Sprintf("it resolves to %s, which is not a public address", a)
 		}
-		reached, err := h.fetchProof(ctx, cluster, name, a)
+		reached, status, err := h.fetchProof(ctx, cluster, name, a)
 		switch {
 		case reached:
 			passed = true
+		case status >= http.StatusInternalServerError && slices.Contains(own, a):
+			// nginx runs without its daemon, so the CA's request could fail too.
+			return fmt.Sprintf("it resolves to %s, which is correct, but that host responds with status %d", a, status)
 		case err == nil:
 			return fmt.Sprintf("it resolves to %s, where another server responds", a)
 		default:
@@ -169,13 +172,16 @@ func (h HTTP) addresses(ctx context.Context, name string) ([]netip.Addr, error) 
 	return slices.Compact(all), err
 }
 
-func (h HTTP) fetchProof(ctx context.Context, cluster, name string, a netip.Addr) (reached bool, err error) {
+func (h HTTP) fetchProof(ctx context.Context, cluster, name string, a netip.Addr) (reached bool, status int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	path := checkPath + rand.Text()
 	want := proof(cluster, path)
-	_, body, err := get(ctx, netip.AddrPortFrom(a, h.Port).String(), name, path, http.Header{}, int64(len(want)))
-	return body == want, err
+	response, body, err := get(ctx, netip.AddrPortFrom(a, h.Port).String(), name, path, http.Header{}, int64(len(want)))
+	if err != nil {
+		return false, 0, err
+	}
+	return body == want, response.StatusCode, nil
 }
 
 func isPublic(a netip.Addr) bool {

@@ -30,3 +30,12 @@ func TestCheckIgnoresTheHealthChecksHost(t *testing.T) {
 		t.Errorf("a name with the site's address: %q", got)
 	}
 }
+
+// nginx responds with 502 while its daemon is down. The CA would get the same, so the name must wait.
+func TestCheckDoesNotBlameTheCustomerForADaemonThatIsDown(t *testing.T) {
+	nginx := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) })
+	const want = "it resolves to 127.0.0.1, which is correct, but that host responds with status 502"
+	if got := loopbackHost(t, nginx, "app.test", "shop.test").Check(t.Context(), "c1", testSite(), "shop.test"); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
