@@ -311,3 +311,8 @@ func (p *Pebble) Orders() int { return strings.Count(p.log.String(), " orders in
 
 // Replacements returns the number of accepted orders that named a certificate to replace.
 func (p *Pebble) Replacements() int { return strings.Count(p.log.String(), " is a replacement of ") }
+
+// FailedValidations returns the number of challenges that the CA has rejected.
+func (p *Pebble) FailedValidations() int {
+	return strings.Count(p.log.String(), " set INVALID by completed challenge ")
+}
