@@ -21,6 +21,8 @@ func cluster() state.Cluster {
 		"api": {Name: "api", Ingress: &lbconfig.Ingress{Hosts: []string{"shop.test"}}},
 	}}
 	c.Spec.Services["api"].Ingress.Paths = []string{"/api"}
+	c.Spec.Services["web"].Ingress.Domains = &lbconfig.Domains{Path: "/domains"}
+	c.Domains = c.Domains.Put("customer.test", state.Domain{Certificate: state.Certificate{Fingerprint: "1"}}).Put("other.test", state.Domain{})
 	for id, address := range map[string]string{"web-1.1": "10.0.0.1:1", "web-2.1": "10.0.0.1:2"} {
 		c.Instances = c.Instances.Put(id, state.Instance{ID: id, Service: "web", Address: address})
 	}
@@ -43,6 +45,7 @@ func TestEachRequestCountsOnceForItsService(t *testing.T) {
 		"rate limited":      {line("shop.test", "/", 429, "", ""), "web: 1 sent, 0 errors, [0 0 1 0], 0 timed"},
 		"a forged status":   {line("shop.test", `/,"status":"500"`, 200, "", ""), "web: 1 sent, 0 errors, [1 0 0 0], 0 timed"},
 		"the status page":   {line("shop.test", "/status", 200, "127.0.0.1:9", "200"), ""},
+		"a customer's name": {line("customer.test", "/api/x", 503, "", ""), "api: 1 sent, 1 errors, [0 0 0 1], 0 timed"},
 		"another site":      {line("other.test", "/", 503, "", ""), ""},
 		"another format":    {`10.1.1.1 - - "GET / HTTP/1.1" 503` + "\n", ""},
 	} {

@@ -64,7 +64,7 @@ func (h *host) handshake(name string) {
 
 // memory returns the proportional set size of nginx's processes in MiB.
 func (h *host) memory() (total float64) {
-	for _, pid := range append(strings.Fields(h.workers()), fmt.Sprint(h.nginx.Process.Pid)) {
+	for _, pid := range append(h.children(), fmt.Sprint(h.nginx.Process.Pid)) {
 		var kib float64
 		_, line, _ := strings.Cut(string(must(os.ReadFile("/proc/"+pid+"/smaps_rollup"))), "\nPss:")
 		must(fmt.Sscan(line, &kib))

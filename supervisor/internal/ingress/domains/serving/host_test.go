@@ -160,9 +160,19 @@ func (h *host) stopNginx() {
 	h.check(errors.Join(h.nginx.Process.Signal(syscall.SIGTERM), h.nginx.Wait()))
 }
 
+// children returns the process IDs of nginx's workers and cache processes.
+func (h *host) children() []string {
+	return strings.Fields(string(must(os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", h.nginx.Process.Pid)))))
+}
+
 // workers returns the process IDs of nginx's workers.
-func (h *host) workers() string {
-	return string(must(os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", h.nginx.Process.Pid))))
+func (h *host) workers() (pids string) {
+	for _, pid := range h.children() {
+		if title, err := os.ReadFile("/proc/" + pid + "/cmdline"); err == nil && strings.Contains(string(title), "worker process") {
+			pids += " " + pid
+		}
+	}
+	return pids
 }
 
 // startDaemon runs a new Server. The keys in the state are not sealed.
