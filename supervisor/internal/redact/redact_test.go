@@ -121,6 +121,7 @@ func TestCommandsAreRedacted(t *testing.T) {
 		state.Fail{Reason: text}, state.ReportHealth{Unhealthy: text}, state.ReportSlowStart{Reason: text}, state.InstanceResized{Problem: text},
 		state.Note{Event: state.Event{Detail: text}}, state.FailCertOrder{Error: text}, state.FinishTask{Record: record},
 		state.RaiseAlert{Alert: state.Alert{Summary: text}}, state.UpdateAlert{Alert: state.Alert{Hint: text}},
+		state.OrderDomain{Fail: &state.FailCertOrder{Error: text}},
 	}
 	data, err := state.Encode(state.Proposal{Commands: redact.Commands(cluster(), cmds)})
 	if err != nil || bytes.Count(data, []byte("failed: [redacted]")) != len(cmds) {

@@ -98,6 +98,12 @@ func command(cmd state.Command, clean func(string) string) state.Command {
 	case state.FailCertOrder:
 		c.Error = clean(c.Error)
 		return c
+	case state.OrderDomain:
+		if c.Fail != nil {
+			c.Fail = new(*c.Fail)
+			c.Fail.Error = clean(c.Fail.Error)
+		}
+		return c
 	case state.DeleteMachine:
 		c.Reason = clean(c.Reason)
 		return c
