@@ -36,9 +36,13 @@ func customerDomains(v View) (all []Problem) {
 		add(DomainsShrank, fmt.Sprintf("%d domains have left the list of %s together, and are still served", l.Held, site.Name),
 			"fix the list, or remove them with supervisord certs acknowledge")
 	}
-	failing := 0
+	failing, limits := 0, domains.LimitsOf(v.Cluster, v.Now)
 	for d := range v.Cluster.Domains.Values() {
-		if domains.NeedsOperator(d, !site.Ingress.Domains.SkipCheck) {
+		if !domains.NeedsOperator(d, !site.Ingress.Domains.SkipCheck) {
+			continue
+		}
+		// The failures outlast the need for an order, such as after the rollback of a wrong CA.
+		if _, reason := limits.Status(d); reason != "" {
 			failing++
 		}
 	}
