@@ -37,6 +37,9 @@ func urgencyOf(d state.Domain, ca string, now time.Time) urgency {
 		return missing
 	case d.Order.Demanded || cert.NotAfter.Sub(now) < cert.NotAfter.Sub(cert.NotBefore)/6:
 		return expiring
+	case !d.Order.Began.IsZero() && d.Order.Ended.IsZero():
+		// The order may have been requested by an operator, and then interrupted by an election.
+		return expiring
 	case cert.CA != ca || !now.Before(cert.RenewAt):
 		return renewable
 	}
