@@ -121,8 +121,10 @@ func (l *Limits) Take(d state.Domain) {
 
 // Due returns the domains that need a certificate and have no backoff, starting with the most urgent.
 func (l Limits) Due(c state.Cluster) (all []state.Domain) {
+	// A name that a site has taken stays listed until the list is read again, which waits for a ready instance.
+	team := teamNamesOf(c)
 	for d := range c.Domains.Values() {
-		if urgencyOf(d, l.ca, l.now) != notDue && (d.Order.Demanded || !l.now.Before(d.Order.Next)) {
+		if urgencyOf(d, l.ca, l.now) != notDue && (d.Order.Demanded || !l.now.Before(d.Order.Next)) && !team.has(d.Name) {
 			all = append(all, d)
 		}
 	}
