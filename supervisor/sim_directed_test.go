@@ -34,6 +34,7 @@ func directedScenarios() map[string]scenario {
 	}
 	all := map[string]scenario{
 		"busy and recycling workers": workScenario(8),
+		"customer domains":           customersScenario(),
 
 		"bad canary": on(1, 30, web(keyReplicas, "2"), step{action: "canary", n: 30, lasts: time.Minute, edit: web("image", "web:2-errors")}),
 		"good canary of a busy site": on(1, 130, web(keyReplicas, "7"),

@@ -172,7 +172,8 @@ func generate(seed uint64, forced []string) scenario {
 	sc = withSticky(sc, *g, slices.Contains(forced, "sticky"))
 	sc = withSleep(sc, *g, slices.Contains(forced, "sleep"))
 	sc = withRehearsal(sc, *g, slices.Contains(forced, "rehearsals"))
-	return withHooks(sc, *g, slices.Contains(forced, "hooks"))
+	sc = withHooks(sc, *g, slices.Contains(forced, "hooks"))
+	return withDomains(sc, *g, slices.Contains(forced, "domains"))
 }
 
 // withOutgrownService ends some scenarios that are short of memory with an edit that does not fit. Unlike a
