@@ -114,7 +114,7 @@ func (p *dispatcher) dispatch(ctx context.Context) {
 			}
 		case a.checked.IsZero() || age >= idleCheck:
 			p.check(ctx, d.Name, a)
-		case ready >= 2*maxOrders || p.limits.Wait(d) != "":
+		case ready >= 2*maxOrders || p.limits.Left == 0 || p.limits.Wait(d) != "":
 		case age >= checkValid || a.astray != "":
 			ready++
 			p.check(ctx, d.Name, a)
