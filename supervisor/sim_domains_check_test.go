@@ -19,6 +19,7 @@ import (
 //   - domain-orders-limited: the CA gets at most 240 orders in three hours.
 //   - domains-follow-list: a listed name with correct DNS gets and renews its certificate, and an unlisted one leaves.
 //   - bad-list-removes-nothing: a customer's name leaves only if the customer has left, or an operator has agreed.
+//   - bad-list-adds-nothing: no name comes from an invalid entry, or from a list that is too long.
 //   - domain-certificate-kept: no valid certificate is deleted.
 //   - domains-are-quiet: an unchanged list or DNS record causes no commits, and no customer causes an event.
 //   - domains-alert-operator: orders raise a problem only while they fail although DNS is right.
@@ -86,6 +87,9 @@ func (m *domainModel) commit(before, after state.Cluster, cmd state.Command) {
 	case state.AcknowledgeDomains:
 		m.acknowledged = true
 	case state.ListDomains:
+		if n := slices.IndexFunc(cmd.Add, func(name string) bool { return m.customers[name] == nil }); n >= 0 {
+			m.w.fail("bad-list-adds-nothing", "%s is added, although it is no customer's name", cmd.Add[n])
+		}
 		m.checkRemovals(before, after)
 		m.checkRepetition(before, after)
 	case state.CheckDomains:
