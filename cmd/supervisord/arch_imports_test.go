@@ -111,7 +111,7 @@ func mayImport() map[string][]string {
 
 		"supervisor/internal/ingress/domains": {"internal/excerpt", "lbconfig", "supervisor/internal/ingress/allowance", "supervisor/state"},
 		"supervisor/internal/ingress/domains/keeper": {
-			"internal/ctxtime", "internal/excerpt", "lbconfig", "supervisor/internal/ingress/domains", "supervisor/state",
+			"internal/ctxtime", "internal/excerpt", "lbconfig", "supervisor/internal/ingress/domains", "supervisor/internal/redact", "supervisor/state",
 		},
 		"supervisor/internal/postgres/rehearsal": {
 			"supervisor/internal/containers/priority", "supervisor/internal/storage/footprint", "supervisor/plan", "supervisor/state",

@@ -272,3 +272,15 @@ func TestCorrectionOfTheTimeMovesBackoffsButNotCertificates(t *testing.T) {
 		t.Errorf("the backoff is %s, and the certificate is %+v", wait, r.domain("a.test").Certificate)
 	}
 }
+
+func TestChecksSlowDownWithAgeAndNumber(t *testing.T) {
+	for _, k := range []struct {
+		age  time.Duration
+		due  int
+		want time.Duration
+	}{{0, Max, 5 * time.Second}, {10 * time.Minute, 1, 20 * time.Second}, {day, 1, time.Minute}, {day, Max, 500 * time.Second}} {
+		if got := CheckEvery(state.Domain{}, time.Time{}.Add(k.age), k.due); got != k.want {
+			t.Errorf("%+v: got %s", k, got)
+		}
+	}
+}

@@ -136,9 +136,10 @@ func (l Limits) Due(c state.Cluster) (all []state.Domain) {
 }
 
 // CheckEvery returns the interval between the checks of a name that does not lead to the cluster. Most
-// customers set their record within minutes, and some never do.
-func CheckEvery(d state.Domain, now time.Time) time.Duration {
-	return min(max(now.Sub(d.Since)/30, 5*time.Second), 10*time.Minute)
+// customers set their record within minutes, and some never do. The longest interval allows ten checks a
+// second for the number of names that are due.
+func CheckEvery(d state.Domain, now time.Time, due int) time.Duration {
+	return min(max(now.Sub(d.Since)/30, 5*time.Second), max(time.Minute, time.Duration(due)*time.Second/10))
 }
 
 // The states of a listed name.

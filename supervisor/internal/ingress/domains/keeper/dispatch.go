@@ -21,8 +21,9 @@ const (
 	// between the checks of a name that waits for the order limit.
 	checkValid = 30 * time.Second
 	idleCheck  = 10 * time.Minute
-	// busyScan is the interval between scans while names are due.
-	busyScan = time.Second
+	// busyScan is the interval between scans while names are due. A long queue lasts for hours, and its scans are slow.
+	busyScan  = time.Second
+	longQueue = 500
 )
 
 // attempt is what this leader knows about a name that is due.
@@ -92,7 +93,7 @@ func (p *dispatcher) scan(ctx context.Context) time.Duration {
 	if len(changed) > 0 {
 		p.commit(ctx, state.CheckDomains{Astray: changed})
 	}
-	if len(p.queue) == 0 {
+	if len(p.queue) == 0 || len(p.queue) > longQueue {
 		return listEvery
 	}
 	return busyScan
@@ -109,7 +110,7 @@ func (p *dispatcher) dispatch(ctx context.Context) {
 		switch {
 		case a.busy:
 		case a.astray != "" && !p.site.Domains.SkipCheck:
-			if age >= domains.CheckEvery(d, now) && p.checks < maxChecks/2 {
+			if age >= domains.CheckEvery(d, now, len(p.queue)) && p.checks < maxChecks/2 {
 				p.check(ctx, d.Name, a)
 			}
 		case a.checked.IsZero() || age >= idleCheck:

@@ -12,6 +12,7 @@ import (
 	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/domains"
+	"github.com/supervisord/supervisord/supervisor/internal/redact"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -113,7 +114,15 @@ func (k Keeper) followList(ctx context.Context) bool {
 		return false
 	}
 	c, _ = k.Cluster.Current()
-	return k.commitList(ctx, c, domains.Update(c, body, failure, k.Cluster.Now()))
+	cmd := domains.Update(c, body, failure, k.Cluster.Now())
+	if len(cmd.Skipped) > 0 && cmd.Error == "" {
+		// A wrong path may respond with anything. The comparison with the state needs the redacted text.
+		secrets := redact.OfProject(c, "")
+		for n, s := range cmd.Skipped {
+			cmd.Skipped[n].Name = secrets.Text(s.Name)
+		}
+	}
+	return k.commitList(ctx, c, cmd)
 }
 
 func (k Keeper) commitList(ctx context.Context, c state.Cluster, cmd state.ListDomains) bool {

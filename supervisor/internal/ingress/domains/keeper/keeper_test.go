@@ -1,0 +1,48 @@
+package keeper
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// application is a cluster and the response of its site.
+type application struct {
+	HTTP
+	c    state.Cluster
+	body string
+}
+
+func (a *application) Current() (state.Cluster, <-chan struct{}) { return a.c, nil }
+func (a *application) Now() time.Time                            { return a.c.Time }
+
+func (a *application) Propose(_ context.Context, cmds ...state.Command) error {
+	var errs []error
+	a.c, errs = state.Apply(a.c, a.c.Index+1, state.Proposal{At: a.c.Time, Commands: cmds})
+	return state.Refused(errs)
+}
+
+func (a *application) Read(context.Context, string, lbconfig.Ingress) (string, error) {
+	return a.body, nil
+}
+
+func TestSkippedEntriesStoreNoSecret(t *testing.T) {
+	const secret = "Zx81-the-password-of-db"
+	a := &application{c: state.New(), body: "a.test\nDB_PASSWORD=" + secret}
+	a.c.Spec.Services = map[string]state.Service{
+		"web": {Name: "web", Ingress: new(testSite()), Container: state.Container{Environment: []string{"DB_PASSWORD=" + secret}}},
+	}
+	id := state.InstanceID("web", 1, 1)
+	a.c.Instances = a.c.Instances.Put(id, state.Instance{ID: id, Service: "web", Phase: state.Ready, Address: "127.0.0.1:1"})
+	k := Keeper{Cluster: a, Network: a, Log: slog.New(slog.DiscardHandler)}
+	first, second := k.followList(t.Context()), k.followList(t.Context())
+	if l := a.c.DomainList; !first || second || l.SkippedCount != 1 || strings.Contains(fmt.Sprint(l), secret) {
+		t.Errorf("the readings committed %v and %v, and left %+v", first, second, l)
+	}
+}
