@@ -11,6 +11,8 @@ import (
 type Purge struct {
 	Hosts []string `json:"hosts"`
 	Path  string   `json:"path,omitempty"`
+	// Domains is a set of further hostnames in lowercase, which may be large.
+	Domains map[string]bool `json:"domains,omitempty"`
 }
 
 // Matches reports whether p selects the response with the given nginx cache
@@ -38,7 +40,7 @@ func (p Purge) host(authority string) bool {
 			return true
 		}
 	}
-	return false
+	return p.Domains[name]
 }
 
 func (p Purge) path(uri string) bool {

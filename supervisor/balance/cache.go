@@ -13,6 +13,7 @@ import (
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/nginx"
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/served"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -24,11 +25,25 @@ func (b *Nginx) Purge(ctx context.Context, o exchange.PurgeOrder) (int, error) {
 	if s.Ingress == nil {
 		return 0, fmt.Errorf("%s has no x-ingress here", o.Service)
 	}
-	matches := lbconfig.Purge{Hosts: s.Ingress.Hosts, Path: o.Path}.Matches
+	matches := lbconfig.Purge{Hosts: s.Ingress.Hosts, Path: o.Path, Domains: domainsOf(c, s)}.Matches
 	if name := c.Spec.Nginx.Container; name != "" {
 		return nginx.PurgeInside(ctx, b.Container(name), b.Conf, matches)
 	}
 	return nginx.Purge(ctx, b.Conf, matches)
+}
+
+// domainsOf returns the customers' domains that a service may have cached responses for. That
+// includes the names that have left the list, because they may return.
+func domainsOf(c state.Cluster, s state.Service) map[string]bool {
+	if s.Project != "" || s.Ingress.Domains == nil {
+		return nil
+	}
+	names, router := map[string]bool{}, served.NewRouter(c)
+	for name := range c.Domains.All() {
+		owner := router.Service(name, "/")
+		names[name] = owner == "" || owner == s.Name
+	}
+	return names
 }
 
 // Peers calls other hosts by address.
