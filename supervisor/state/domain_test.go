@@ -53,3 +53,27 @@ func TestPreviewCannotTakeACustomersDomain(t *testing.T) {
 	// A customer cannot keep a permanent project from a name.
 	l.accept(deploySide(l.Cluster, on("staging", "shop.customer.test"), 0))
 }
+
+func TestDomainsExcludeTheCatchAllOfASideProject(t *testing.T) {
+	const why = "hostname _, which x-ingress.domains also uses"
+	domains := &lbconfig.Domains{Path: "/domains"}
+	site := func(hash string, d *lbconfig.Domains) state.Spec {
+		s := spec(hash)
+		s.Services["web"].Ingress.Hosts, s.Services["web"].Ingress.Domains = []string{"shop.test"}, d
+		return s
+	}
+	start := func(s state.Spec) poolLog {
+		l := poolLog{&log{Cluster: state.New(), now: epoch}, t}
+		l.accept(state.CreateCluster{ID: "c1"}, poolRegistration("a", "a"), l.revise(s))
+		return l
+	}
+	catchAll := sideSpec("one", "1", func(s *state.Service) { s.Ingress.Hosts = []string{"_"} })
+	l := start(site("1", domains))
+	l.reject(deploySide(l.Cluster, catchAll, 0), why)
+
+	l = start(site("1", nil))
+	l.accept(deploySide(l.Cluster, catchAll, 0))
+	l.reject(l.revise(site("2", domains)), why)
+	// In a side project, the key only hides the path.
+	l.accept(deploySide(l.Cluster, sideSpec("two", "1", func(s *state.Service) { s.Ingress.Domains = domains }), 0))
+}

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
@@ -94,6 +95,8 @@ type claims struct {
 	networks  []string
 	ports     []Port
 	mounts    []Mount
+	// domains is set if a site serves customers' domains. Like the host "_", it gets all other names.
+	domains bool
 	// fixed holds what permanent projects may share with each other, but not with a preview.
 	fixed []fixedClaim
 	// sparesSideDirs lets a mount of the main project's directory contain the directories of side projects.
@@ -180,6 +183,7 @@ func claimsOf(specs ...Spec) (all claims) {
 			s := spec.Services[name]
 			if s.Ingress != nil {
 				all.hostnames = append(all.hostnames, s.Ingress.Hosts...)
+				all.domains = all.domains || s.Project == "" && s.Ingress.Domains != nil
 			}
 			all.ports = append(all.ports, s.Container.Ports...)
 			for _, m := range s.Container.Mounts {
@@ -203,6 +207,9 @@ func (c *claims) conflict(b claims, strict bool) string {
 		if slices.ContainsFunc(b.hostnames, func(other string) bool { return strings.EqualFold(name, other) }) {
 			return "hostname " + name
 		}
+	}
+	if c.domains && slices.Contains(b.hostnames, lbconfig.AnyHost) || b.domains && slices.Contains(c.hostnames, lbconfig.AnyHost) {
+		return "hostname _, which x-ingress.domains also uses,"
 	}
 	for _, name := range c.networks {
 		if slices.Contains(b.networks, name) {
