@@ -78,6 +78,9 @@ type Site struct {
 	// servers.
 	Closed bool
 	Sleep  Sleep
+	// Hidden lists paths that get 404 like Domains.Path, because servers of another
+	// definition list the customers' domains there.
+	Hidden []string
 }
 
 // Server is one backend of a site.

@@ -20,14 +20,18 @@ type Domains struct {
 
 var domainsPath = regexp.MustCompile(`^(/[A-Za-z0-9_][A-Za-z0-9._-]{0,62}){1,10}$`)
 
+func validateDomainsPath(field, value string, p *problems) {
+	if !domainsPath.MatchString(value) || path.Clean(value) != value {
+		p.add(field, "%q is not a path of letters, digits and any of ._-, such as /internal/domains", value)
+	}
+}
+
 func (i Ingress) validateDomains(p *problems) {
 	d := i.Domains
 	if d == nil {
 		return
 	}
-	if !domainsPath.MatchString(d.Path) || path.Clean(d.Path) != d.Path {
-		p.add("domains.path", "%q is not a path of letters, digits and any of ._-, such as /internal/domains", d.Path)
-	}
+	validateDomainsPath("domains.path", d.Path, p)
 	switch {
 	case i.Protocol != "":
 		p.add("domains", "requires an application that serves HTTP, not %s", i.Protocol)
@@ -50,24 +54,27 @@ type hiddenPath struct {
 	Ambiguous string
 }
 
-func hide(p string) *hiddenPath {
+func hide(p string) hiddenPath {
 	const end = `(?![\w-])`
 	var last strings.Builder
 	for _, r := range path.Base(p) {
 		fmt.Fprintf(&last, `(?:%s|%%(?:25)*(?:%x|%x))`, regexp.QuoteMeta(string(r)), unicode.ToLower(r), unicode.ToUpper(r))
 	}
-	return &hiddenPath{
+	return hiddenPath{
 		Normalized: "^/+" + strings.ReplaceAll(regexp.QuoteMeta(p[1:]), "/", `(?:;[^/]*)?/+`) + end,
 		Ambiguous:  `^(?=[^?]*(?:\.\.|%2e|\\|%5c|(?:[/.]|%2f)(?:;|%3b)|%25[2-7][0-9a-f]))[^?]*` + last.String() + end,
 	}
 }
 
-// withDomains adds the effects of Ingress.Domains to a complete view.
+// withDomains adds the effects of Ingress.Domains and Site.Hidden to a complete view.
 func (v siteView) withDomains(s Site, c Config) siteView {
+	for _, p := range s.Hidden {
+		v.Hidden = append(v.Hidden, hide(p))
+	}
 	if s.Ingress.Domains == nil {
 		return v
 	}
-	v.Hidden = hide(s.Ingress.Domains.Path)
+	v.Hidden = append(v.Hidden, hide(s.Ingress.Domains.Path))
 	if s.Project != "" || s.Ingress.TLS == "" || c.Domains == "" || c.Instances == "" {
 		return v
 	}

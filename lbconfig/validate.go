@@ -124,6 +124,9 @@ func (c Config) Validate() error {
 		validateServers(site, "servers", site.Servers, &p)
 		validateServers(site, "leaving", site.Leaving, &p)
 		site.validateCertificates(&p)
+		for i, hidden := range site.Hidden {
+			validateDomainsPath(index("hidden", i), hidden, &p)
+		}
 		errs = append(errs, p.errs...)
 	}
 	return errors.Join(append(errs, c.validateParts()...)...)

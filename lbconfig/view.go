@@ -137,8 +137,8 @@ type siteView struct {
 	Assets *assetsView
 	// Sticky is nil unless Cookie is set.
 	Sticky *stickyView
-	// Hidden is nil without Ingress.Domains. Customers is the view for the customers' domains, or nil.
-	Hidden    *hiddenPath
+	// Hidden has Site.Hidden and Domains.Path. Customers is the view for the customers' domains, or nil.
+	Hidden    []hiddenPath
 	Customers *siteView
 }
 

@@ -34,10 +34,37 @@ func Sites(c state.Cluster, listen []string, status string, now time.Time) (cfg 
 		scale, _ := c.Scales.Get(name)
 		cfg.Sites = append(cfg.Sites, lbconfig.Site{
 			Service: name, Ingress: *s.Ingress, Servers: servers, Closed: s.Ingress.Maintenance.On || scale.Stopped(),
-			Project: s.Project, Sleep: sleep,
+			Project: s.Project, Sleep: sleep, Hidden: otherListPaths(c.In(s.Project), s),
 		})
 	}
 	return cfg, next
+}
+
+// otherListPaths returns the sorted values of x-ingress.domains.path in the other definitions of
+// a site's backends. Every phase counts, so a path is hidden before an instance gets requests.
+func otherListPaths(c state.Cluster, s state.Service) (paths []string) {
+	for _, i := range backendsOf(c, s) {
+		in := ingressOf(c, i)
+		if in != nil && in.Domains != nil && (s.Ingress.Domains == nil || s.Ingress.Domains.Path != in.Domains.Path) {
+			paths = append(paths, in.Domains.Path)
+		}
+	}
+	slices.Sort(paths)
+	return slices.Compact(paths)
+}
+
+// ingressOf returns the latest ingress that an instance's definition had, or nil. Revisions
+// with the same definition can differ in their ingress.
+func ingressOf(c state.Cluster, i state.Instance) (in *lbconfig.Ingress) {
+	if s, ok := c.ServiceOf(i); ok && s.Hash == i.Revision {
+		return s.Ingress
+	}
+	for r := range c.Releases.Values() {
+		if s, ok := r.Spec.Services[i.Service]; ok && s.Hash == i.Revision {
+			in = s.Ingress
+		}
+	}
+	return in
 }
 
 // previewDomains returns the domains of all declared previews.

@@ -2,6 +2,7 @@ package agent_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -68,5 +69,44 @@ func TestListenAddressesComeFromComposeFile(t *testing.T) {
 	got, _ := agent.Sites(h.Cluster, []string{"80"}, "", h.Time)
 	if diff := cmp.Diff(spec.Nginx.Listen, got.Listen); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+func TestSitesHideTheListOfEveryInstance(t *testing.T) {
+	revision := func(hash, path string) state.Spec {
+		in := &lbconfig.Ingress{Hosts: []string{"app.test"}}
+		if path != "" {
+			in.Domains = &lbconfig.Domains{Path: path}
+		}
+		return state.Spec{Services: map[string]state.Service{"web": {Name: "web", Hash: hash, Ingress: in}}}
+	}
+	// The instance has the definition "a".
+	for name, tc := range map[string]struct {
+		revisions []state.Spec
+		want      []string
+	}{
+		"removed":            {[]state.Spec{revision("a", "/old"), revision("b", "")}, []string{"/old"}},
+		"moved":              {[]state.Spec{revision("a", "/old"), revision("b", "/new")}, []string{"/old"}},
+		"added and removed":  {[]state.Spec{revision("a", ""), revision("a", "/old"), revision("b", "")}, []string{"/old"}},
+		"unchanged":          {[]state.Spec{revision("a", "/old"), revision("b", "/old")}, nil},
+		"only the key":       {[]state.Spec{revision("a", "/old"), revision("a", "")}, nil},
+		"instances replaced": {[]state.Spec{revision("b", "/old"), revision("a", "")}, nil},
+	} {
+		c := state.New()
+		for n, spec := range tc.revisions {
+			c.Spec, c.Releases = spec, c.Releases.Put(state.ReleaseKey(uint64(n+1)), state.Release{Spec: spec})
+		}
+		c.Instances = c.Instances.Put("web-1.1", state.Instance{ID: "web-1.1", Service: "web", Revision: "a", Phase: state.Draining})
+		got, _ := agent.Sites(c, nil, "", time.Time{})
+		if diff := cmp.Diff(tc.want, got.Sites[0].Hidden); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", name, diff)
+		}
+	}
+
+	c := state.New()
+	c.Spec, c.Canary.Spec = revision("a", ""), revision("b", "/new")
+	c.Canary.State = state.CanaryServing
+	c.Instances = c.Instances.Put("web-2.1", state.Instance{ID: "web-2.1", Service: "web", Revision: "b", Role: state.RoleCanary, Phase: state.Starting})
+	if got, _ := agent.Sites(c, nil, "", time.Time{}); !cmp.Equal(got.Sites[0].Hidden, []string{"/new"}) {
+		t.Errorf("with a canary, the hidden paths are %q", got.Sites[0].Hidden)
 	}
 }

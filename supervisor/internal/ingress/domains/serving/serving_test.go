@@ -192,6 +192,25 @@ func TestListIsHidden(t *testing.T) {
 	}
 }
 
+func TestListsOfOtherDefinitionsAreHidden(t *testing.T) {
+	h := newHost(t, func(h *host) {
+		h.cfg.Sites = append(h.cfg.Sites, h.site("blog", "blog.test"))
+		for n := range h.cfg.Sites {
+			h.cfg.Sites[n].Hidden = []string{"/new", "/old/list"}
+		}
+	})
+	shop := h.domain("shop.test")
+	h.put(shop)
+	h.await(shop)
+	for name, c := range map[string]*tls.Config{"app.test": h.sni("app.test"), "shop.test": h.sni("shop.test"), "blog.test": nil} {
+		for _, path := range []string{"/new", "/old/list", "/a/..;/old/list"} {
+			h.expect(h.get(c, name, path), "404 not found\n")
+		}
+	}
+	h.expect(h.get(h.sni("shop.test"), "shop.test", "/internal/domains"), "404 not found\n")
+	h.expect(h.get(nil, "blog.test", "/old"), "200 blog blog.test /old")
+}
+
 func TestDomainsSurviveWithoutDaemon(t *testing.T) {
 	h := newHost(t)
 	all := h.many(5000)
