@@ -41,7 +41,7 @@ release:
 # Uploads the files of make release as a draft GitHub release of the current tag.
 publish:
 	@test -n '$(RELEASE)' || { echo 'the current commit lacks the tag v$(NUMBER)' >&2; exit 2; }
-	cd dist && gh release create '$(VERSION)' --draft --verify-tag --generate-notes SHA256SUMS $$(awk '{print $$2}' SHA256SUMS)
+	cd dist && gh release create '$(VERSION)' --draft $(if $(findstring -rc.,$(NUMBER)),--prerelease) --verify-tag --generate-notes SHA256SUMS $$(awk '{print $$2}' SHA256SUMS)
 
 # Checks the code against Go's vulnerability database, which needs the network.
 vulncheck:
