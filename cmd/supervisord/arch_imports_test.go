@@ -19,7 +19,7 @@ func mayImport() map[string][]string {
 		"internal/durable":           nil,
 		"internal/excerpt":           nil,
 		"internal/sqltext":           nil,
-		"internal/helper/origin":     nil,
+		"internal/helper/origin":     {"internal/ctxtime"},
 		"internal/xattr":             nil,
 		"systemd":                    nil,
 		"supervisor/probe":           {"internal/excerpt", "internal/quote"},

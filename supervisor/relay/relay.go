@@ -57,7 +57,7 @@ func Run(ctx context.Context, o Options) error {
 	serveOrigins := func(list func() ([]origin.Hop, error)) {
 		g.Go(func() error {
 			// The relay works without this socket.
-			if err := origin.Serve(ctx, o.Dir, list); err != nil {
+			if err := origin.Serve(ctx, o.Dir, o.Log, list); err != nil {
 				o.Log.ErrorContext(ctx, "connections cannot be traced", "err", err)
 			}
 			return nil

@@ -113,7 +113,7 @@ func Serve(ctx context.Context, dir string) error {
 	defer cancel()
 	tracing.Go(func() {
 		// The load balancer works without this socket.
-		if err := origin.Serve(whileServing, dir, Hops); err != nil {
+		if err := origin.Serve(whileServing, dir, slog.Default(), Hops); err != nil {
 			slog.ErrorContext(ctx, "connections cannot be traced", "err", err)
 		}
 	})
