@@ -163,7 +163,7 @@ func (m *domainModel) isOutdated(h *simHost) (outdated bool) {
 
 func (m *domainModel) parts(h *simHost, p *Parts) {
 	if m.isOutdated(h) {
-		p.Self.Format = stateformat.Domains - 1
+		p.Self.Format = stateformat.Migrations - 1
 	}
 }
 

@@ -153,7 +153,7 @@ func (k *checker) checkProductionWins(main, preview state.Cluster) {
 			k.sim.fail("production-wins", "%s has %v outside of %s", s.Name, s.Ingress.Hosts, declared.Domain)
 		}
 	}
-	if err := preview.Main().CheckIsolation(merged); err != nil && preview.Supports(stateformat.Previews) {
+	if err := preview.Main().CheckIsolation(merged); err != nil && preview.Supports(stateformat.Maintenance) {
 		k.sim.fail("production-wins", "%s blocks a deploy: %v", preview.Scope(), err)
 	}
 }

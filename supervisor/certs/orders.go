@@ -147,7 +147,7 @@ func (k *Certifier) place(ctx context.Context, t state.TLS, o plan.CertOrder, bo
 	if f, ok := errors.AsType[*Failure](err); ok {
 		c, _ := k.cluster.Current()
 		fail.Error, fail.Unreachable, fail.Limited = f.Detail, f.Unreachable, f.Limited
-		if c.Supports(stateformat.Previews) {
+		if c.Supports(stateformat.Maintenance) {
 			fail.RetryAt = f.retryAt
 		}
 		if !f.Unreachable {

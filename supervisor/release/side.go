@@ -43,7 +43,7 @@ func (r *Releases) admit(c state.Cluster, d exchange.Deploy) (*Releases, exchang
 	if err := r.checkTarget(d); err != nil {
 		return nil, d, &exchange.Error{Status: http.StatusBadRequest, Message: err.Error()}
 	}
-	if r.SideProjects == nil || !c.Supports(stateformat.Projects) {
+	if r.SideProjects == nil || !c.Supports(stateformat.HostPool) {
 		return nil, d, conflict(errors.New("side projects cannot be deployed until all hosts are upgraded"))
 	}
 	p, err := c.ProjectWith(r.target.Options)

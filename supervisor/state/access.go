@@ -61,7 +61,7 @@ type APIToken struct {
 	Created time.Time `json:"created"`
 	Expires time.Time `json:"expires"`
 	// Projects limits the token to the side projects that match one of these comma-separated
-	// patterns. It is empty for a token of the entire cluster, and requires stateformat.Projects.
+	// patterns. It is empty for a token of the entire cluster, and requires stateformat.HostPool.
 	Projects string `json:"projects,omitempty"`
 }
 
@@ -98,7 +98,7 @@ func (cmd AddAPIToken) format() int {
 		return stateformat.Migrations
 	}
 	if cmd.Projects != "" {
-		return stateformat.Projects
+		return stateformat.HostPool
 	}
 	return stateformat.Sealed
 }

@@ -59,7 +59,7 @@ func (cmd UpdateAlert) apply(ch *change) error {
 
 func (cmd RaiseAlert) format() int {
 	if cmd.Alert.Project != "" {
-		return stateformat.Projects
+		return stateformat.HostPool
 	}
 	if cmd.Alert.Cause != "" || cmd.Alert.FirstStart {
 		return stateformat.Sealed

@@ -82,7 +82,7 @@ type CertOrder struct {
 	Next time.Time `json:"next,omitzero"`
 	// Demanded reports whether an operator has requested an immediate order.
 	Demanded bool `json:"demanded,omitempty"`
-	// Limited reports whether the last failure was a rate limit of the CA. It requires stateformat.Previews.
+	// Limited reports whether the last failure was a rate limit of the CA. It requires stateformat.Maintenance.
 	Limited bool `json:"limited,omitempty"`
 }
 
@@ -113,7 +113,7 @@ type FailCertOrder struct {
 	Unreachable bool `json:"unreachable,omitempty"`
 	// Limited means that the CA rate-limited the order.
 	Limited bool `json:"limited,omitempty"`
-	// RetryAt is the end of the rate limit, if the CA has reported it. It requires stateformat.Previews.
+	// RetryAt is the end of the rate limit, if the CA has reported it. It requires stateformat.Maintenance.
 	RetryAt time.Time `json:"retry_at,omitzero"`
 }
 
@@ -121,7 +121,7 @@ func (cmd FailCertOrder) format() int {
 	if cmd.RetryAt.IsZero() {
 		return stateformat.Initial
 	}
-	return stateformat.Previews
+	return stateformat.Maintenance
 }
 
 // KeepCertificate activates a certificate. If Fence is set, it is rejected if
@@ -247,7 +247,7 @@ func (cmd FailCertOrder) recordIn(o CertOrder, ch *change) (CertOrder, error) {
 	case cmd.Limited:
 		wait = max(wait, minLimitedDelay)
 	}
-	o.Limited, o.Next = cmd.Limited && ch.Supports(stateformat.Previews), ch.now.Add(wait)
+	o.Limited, o.Next = cmd.Limited && ch.Supports(stateformat.Maintenance), ch.now.Add(wait)
 	return o, nil
 }
 

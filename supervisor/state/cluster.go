@@ -85,9 +85,9 @@ type Cluster struct {
 	CertOrderTimes []time.Time        `json:"cert_order_times,omitempty"`
 	Blobs          Table[Blob]        `json:"blobs,omitzero"`
 	Locks          Table[Lock]        `json:"locks,omitzero"`
-	// SideOrders lists the last week's orders that have not failed, oldest first. It requires stateformat.Previews.
+	// SideOrders lists the last week's orders that have not failed, oldest first. It requires stateformat.Maintenance.
 	SideOrders []SideOrder `json:"side_orders,omitempty"`
-	// Domains holds the customers' hostnames by name. Like DomainList, it requires stateformat.Domains.
+	// Domains holds the customers' hostnames by name. Like DomainList, it requires stateformat.Migrations.
 	Domains    Table[Domain] `json:"domains,omitzero"`
 	DomainList DomainList    `json:"domain_list,omitzero"`
 	// Backups holds the existing backups by BackupKey, and BackupLines holds
@@ -120,7 +120,7 @@ type Cluster struct {
 	// Onsets holds the start times of problems that are not raised yet, by ID.
 	Onsets Table[Onset] `json:"onsets,omitzero"`
 	// Projects holds the side projects by name, and ProjectChanges counts the changes of their
-	// specs. They require stateformat.Projects.
+	// specs. They require stateformat.HostPool.
 	Projects       Table[Project] `json:"projects,omitzero"`
 	ProjectChanges uint64         `json:"project_changes,omitempty"`
 
@@ -147,7 +147,7 @@ type Scale struct {
 	Decision autoscale.Decision `json:"decision,omitzero"`
 	// Capacity is the confirmed capacity of an instance. It requires stateformat.Capacity.
 	Capacity Capacity `json:"capacity,omitzero"`
-	// Asleep makes Wanted return 0, and Sleep describes its last change. They require stateformat.Projects.
+	// Asleep makes Wanted return 0, and Sleep describes its last change. They require stateformat.HostPool.
 	Asleep bool  `json:"asleep,omitempty"`
 	Sleep  Sleep `json:"sleep,omitzero"`
 }

@@ -170,7 +170,7 @@ type Drain struct {
 	// requires stateformat.Operations.
 	Park bool `json:"park,omitempty"`
 	// Asleep rejects the command unless the service is asleep: a wake may have overtaken the plan.
-	// It requires stateformat.Projects.
+	// It requires stateformat.HostPool.
 	Asleep bool `json:"asleep,omitempty"`
 }
 

@@ -34,7 +34,7 @@ func commitDomains(commit func(...state.Command), _ *state.Cluster) {
 
 func TestDomainsWaitForTheLastHost(t *testing.T) {
 	l, older := &log{Cluster: state.New(), now: epoch}, poolRegistration("a", "a")
-	older.Format = stateformat.Domains - 1
+	older.Format = stateformat.Migrations - 1
 	if l.must(t, state.CreateCluster{ID: "c1"}, older); l.CanPropose(withDomains()) == nil {
 		t.Error("a host that would expose the list accepts x-ingress.domains")
 	}

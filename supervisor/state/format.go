@@ -103,7 +103,7 @@ func (cmd Place) format() int {
 
 func (cmd Drain) format() int {
 	if cmd.Asleep {
-		return stateformat.Projects
+		return stateformat.HostPool
 	}
 	return operationsFormatIf(cmd.Park)
 }

@@ -68,7 +68,7 @@ type Host struct {
 	// Superseded is the data on a lost host that a recovery has replaced. It is
 	// reported and cleared when the host returns. It requires stateformat.Lifecycle.
 	Superseded []SupersededData `json:"superseded,omitempty"`
-	// Leftovers lists the previews that were removed while the host was lost. It requires stateformat.Previews.
+	// Leftovers lists the previews that were removed while the host was lost. It requires stateformat.Maintenance.
 	Leftovers []Leftover `json:"leftovers,omitempty"`
 }
 
@@ -186,7 +186,7 @@ func (cmd DrainHost) format() int {
 // rejected while the host is in contact and has instances. Without AbandonData,
 // it is rejected while the host holds data. Services whose data is abandoned
 // restart empty on another host. The machine of a pool host is deleted. From
-// stateformat.Previews on, the instances and data of previews prevent nothing.
+// stateformat.Maintenance on, the instances and data of previews prevent nothing.
 type RemoveHost struct {
 	Name        string `json:"name"`
 	Force       bool   `json:"force,omitempty"`

@@ -29,7 +29,7 @@ func (c Cluster) checkPoolAdmission(cmd Admit, t Token) error {
 // checkPoolRegistration ties a machine's name and the server that was admitted for it to each other.
 func (c Cluster) checkPoolRegistration(cmd RegisterHost) error {
 	hasPool := func(s Spec) bool { return s.HostPool != nil }
-	if cmd.Format < stateformat.Projects && c.usesProjects() {
+	if cmd.Format < stateformat.HostPool && c.usesProjects() {
 		return refuse("host %s runs %s, which does not support side projects; upgrade it first", cmd.Name, cmd.Version)
 	}
 	if cmd.Format < stateformat.HostPool && slices.ContainsFunc(c.RetainedSpecs(), hasPool) {

@@ -86,7 +86,7 @@ func (ch *change) countSideOrder(name string) {
 	ch.dropSideOrders(func(o SideOrder) bool { return ch.now.Sub(o.At) >= CertWeek })
 	_, renews := ch.Certificates.Get(name)
 	counted := slices.ContainsFunc(ch.SideOrders, func(o SideOrder) bool { return o.Name == name })
-	if !renews && !counted && ch.ProjectOfHostname(name) != "" && ch.Supports(stateformat.Previews) {
+	if !renews && !counted && ch.ProjectOfHostname(name) != "" && ch.Supports(stateformat.Maintenance) {
 		ch.SideOrders = append(slices.Clip(ch.SideOrders), SideOrder{Name: name, At: ch.now})
 	}
 }

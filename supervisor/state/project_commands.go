@@ -126,7 +126,7 @@ func (ch *change) deployProject(cmd SetSpec) error {
 		return refuse("%v", err)
 	}
 	before := ch.Projects
-	if ch.Supports(stateformat.Previews) {
+	if ch.Supports(stateformat.Maintenance) {
 		// The check for conflicts depends on the kind of the project, which may be new.
 		ch.Projects = ch.Projects.Put(p.Name, p)
 	}

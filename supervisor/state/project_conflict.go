@@ -26,9 +26,9 @@ func (c Cluster) CheckIsolation(next Spec) error {
 		return err
 	}
 	wanted, displaces := claimsOf(next), c.displacesPreviews()
-	wanted.sparesSideDirs = c.Supports(stateformat.Previews)
+	wanted.sparesSideDirs = c.Supports(stateformat.Maintenance)
 	own, _ := c.Projects.Get(c.Scope())
-	strict := own.IsPreview() && c.Supports(stateformat.Previews)
+	strict := own.IsPreview() && c.Supports(stateformat.Maintenance)
 	if name := c.coveredDomain(next); strict && name != "" {
 		return fmt.Errorf("the hostname %s includes a customer's domain, which the main project serves", name)
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // Previews is x-supervisor.previews, which declares the previews of a permanent project. It requires
-// stateformat.Previews.
+// stateformat.Maintenance.
 type Previews struct {
 	// Names has the form of APIToken.Projects.
 	Names string `json:"names"`
@@ -65,7 +65,7 @@ func (c Cluster) withDeclaration(p Project, exists bool) (Project, error) {
 // displacesPreviews reports whether this view's project gets what it needs from previews.
 func (c Cluster) displacesPreviews() bool {
 	p, exists := c.Projects.Get(c.Scope())
-	return (c.view == nil || exists && !p.IsPreview()) && c.Supports(stateformat.Previews)
+	return (c.view == nil || exists && !p.IsPreview()) && c.Supports(stateformat.Maintenance)
 }
 
 // PreviewsInTheWay maps the previews that must be removed, because next needs one of their

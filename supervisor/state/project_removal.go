@@ -153,7 +153,7 @@ func (ch *change) followRemovals(cmd Command) {
 	switch cmd.(type) {
 	case ConfirmRemoval, RemoveHost, DeleteMachine, ForgetMachine:
 	case RemoveProject, LoseHost:
-		if !ch.Supports(stateformat.Previews) {
+		if !ch.Supports(stateformat.Maintenance) {
 			return
 		}
 	default:
@@ -166,7 +166,7 @@ func (ch *change) followRemovals(cmd Command) {
 		hosts := ch.UnconfirmedHosts(p)
 		if slices.ContainsFunc(hosts, func(name string) bool {
 			h, _ := ch.Hosts.Get(name)
-			return !h.IsLost() || !p.IsPreview() || !ch.Supports(stateformat.Previews)
+			return !h.IsLost() || !p.IsPreview() || !ch.Supports(stateformat.Maintenance)
 		}) {
 			continue
 		}
@@ -246,7 +246,7 @@ func (c Cluster) deletesDataOf(service string) bool {
 
 // isDisposable reports whether a service's instances and data are given up with their host.
 func (c Cluster) isDisposable(service string) bool {
-	return c.InPreview(service) && c.Supports(stateformat.Previews)
+	return c.InPreview(service) && c.Supports(stateformat.Maintenance)
 }
 
 // postponeExpiry keeps the remaining lifetime of each preview if the time is set forward.

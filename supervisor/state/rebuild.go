@@ -50,9 +50,9 @@ func (c Cluster) Unrestored() []string {
 }
 
 // CanRebuild returns an error unless the main project is new or is being rebuilt. Before
-// stateformat.Previews, side projects must have no instances or data either.
+// stateformat.Maintenance, side projects must have no instances or data either.
 func (c Cluster) CanRebuild() error {
-	if c.Supports(stateformat.Previews) {
+	if c.Supports(stateformat.Maintenance) {
 		c = c.Only("")
 	}
 	if used := len(c.Spec.Services) + c.Instances.Len() + c.Homes.Len() + c.Storage.Len(); used > 0 && !c.Rebuild.Active() {

@@ -253,7 +253,7 @@ func (ch *change) retire(dropped Spec) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(dropped.Services)) {
 		s := dropped.Services[name]
-		if s.Project != "" && s.Container.Digest == "" && ch.Supports(stateformat.Previews) {
+		if s.Project != "" && s.Container.Digest == "" && ch.Supports(stateformat.Maintenance) {
 			// No registry has this image. An operator may have loaded it for the main project's next deploy.
 			s.Container.Named = ""
 		}

@@ -140,7 +140,7 @@ type OwnMetric struct {
 	Labels map[string]string `json:"labels,omitempty"`
 	// Command prints the value.
 	Command []string `json:"command,omitempty"`
-	// In is the service in which Command runs, if that is another service. It requires stateformat.Projects.
+	// In is the service in which Command runs, if that is another service. It requires stateformat.HostPool.
 	In string `json:"in,omitempty"`
 	// Shared means that all instances report the same value, as for a shared
 	// queue, so it is counted once. Otherwise the values are summed.

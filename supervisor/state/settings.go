@@ -153,20 +153,14 @@ func (s Spec) format() int {
 	case slices.ContainsFunc(services, func(s Service) bool { return s.Rehearsal != nil || s.Update.LockWait > 0 }):
 		return stateformat.Migrations
 	case slices.ContainsFunc(services, func(s Service) bool { return s.Ingress != nil && s.Ingress.Domains != nil }):
-		return stateformat.Domains
+		return stateformat.Migrations
 	case slices.ContainsFunc(services, Service.hasHooks):
 		return stateformat.Work
-	case s.Previews != nil:
-		return stateformat.Previews
-	case s.Maintenance != nil:
+	case s.Previews != nil, s.Maintenance != nil, slices.ContainsFunc(services, Service.ignoresRequests):
 		return stateformat.Maintenance
-	case slices.ContainsFunc(services, Service.ignoresRequests):
-		return stateformat.Previews
 	case slices.ContainsFunc(services, func(s Service) bool { return s.Idle > 0 || s.MetricIn() != "" }):
-		return stateformat.Projects
-	case len(s.TLS.wildcards()) > 0:
-		return stateformat.Projects
-	case s.HostPool != nil:
+		return stateformat.HostPool
+	case len(s.TLS.wildcards()) > 0, s.HostPool != nil:
 		return stateformat.HostPool
 	case s.disablesBuffering(), slices.ContainsFunc(services, Service.hasExplicitCPU):
 		return stateformat.Capacity

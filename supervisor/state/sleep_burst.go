@@ -28,7 +28,7 @@ func (c *Cluster) countForHeld(service string, held int) int {
 	s, _ := c.Service(service)
 	scale, _ := c.Scales.Get(service)
 	limit := s.InFlightLimit()
-	if limit == 0 || scale.Hold != nil || !c.HoldsRequests(service) || !c.Supports(stateformat.Previews) {
+	if limit == 0 || scale.Hold != nil || !c.HoldsRequests(service) || !c.Supports(stateformat.Maintenance) {
 		return 0
 	}
 	count := min((held+limit-1)/limit, s.Autoscale.Max)
@@ -58,9 +58,9 @@ func (ch *change) scaleForHeld(service string, held int) {
 
 func (cmd WakeService) format() int {
 	if cmd.Held > 0 {
-		return stateformat.Previews
+		return stateformat.Maintenance
 	}
-	return stateformat.Projects
+	return stateformat.HostPool
 }
 
 // ignoresRequests reports whether a service has x-ingress.idle_ignore.

@@ -79,7 +79,7 @@ type Service struct {
 	Replicas  int               `json:"replicas"`
 	Autoscale *autoscale.Policy `json:"autoscale,omitempty"`
 	// Idle is the time without work after which the service sleeps. It is 0 unless
-	// x-autoscale.min is 0, and requires stateformat.Projects.
+	// x-autoscale.min is 0, and requires stateformat.HostPool.
 	Idle time.Duration `json:"idle,omitempty"`
 	// Parking is nil if instances are never parked.
 	Parking *Parking `json:"parking,omitempty"`

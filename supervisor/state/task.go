@@ -103,7 +103,7 @@ type TaskResult struct {
 	Error  string `json:"error,omitempty"`
 	Detail string `json:"detail,omitempty"`
 	// Jobs lists the jobs, such as migrations, that run again because the task has replaced a
-	// preview's data. It requires stateformat.Previews.
+	// preview's data. It requires stateformat.Maintenance.
 	Jobs []string `json:"jobs,omitempty"`
 }
 

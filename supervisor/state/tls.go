@@ -52,7 +52,7 @@ type DNS struct {
 	// Wait is the delay between setting a record and validation by the CA.
 	Wait time.Duration `json:"wait,omitempty"`
 	// Wildcards lists lowercase names, such as "*.preview.example.com", whose certificates are
-	// ordered although no service has them. It requires stateformat.Projects.
+	// ordered although no service has them. It requires stateformat.HostPool.
 	Wildcards []string `json:"wildcards,omitempty"`
 }
 

@@ -33,23 +33,18 @@ const (
 	// Capacity adds the capacity estimates of the autoscaler, sidecars, and settings that are written
 	// with their former default.
 	Capacity = 11
-	// HostPool adds the host pool and its machines.
+	// HostPool adds the host pool and its machines, side projects, tokens that are limited to side projects, and sleep.
 	HostPool = 12
-	// Projects adds side projects, tokens that are limited to them, and sleep. It shares the format of HostPool.
-	Projects = HostPool
 	// DataFacts adds the backups and migrations of a release, the queue of deploys, restores as a stage of
 	// a rollback, the server version that last wrote a volume, and the identity of a backup's store.
 	DataFacts = 13
 	// Maintenance adds rounds of maintenance, planned reboots, and the times of drains and of the public address.
+	// It also adds the declaration of previews, and the protections of sleeping services.
 	Maintenance = 14
-	// Previews adds the declaration of previews, and what protects sleeping services. It shares the format of Maintenance.
-	Previews = Maintenance
 	// Work adds lifecycle hooks, reports of work in progress, and exits that count as no failure.
 	Work = 15
 	// Billing adds the host pool's own ID, and the machines that were billed without serving.
 	Billing = 16
-	// Migrations adds the limits of migrations, and the tokens that may rehearse them.
+	// Migrations adds the limits of migrations, the tokens that may rehearse them, and customer domains.
 	Migrations = 17
-	// Domains adds the hostnames of customers. It shares the format of Migrations.
-	Domains = Migrations
 )

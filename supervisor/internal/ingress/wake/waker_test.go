@@ -145,7 +145,7 @@ func TestOnlyNginxNotifies(t *testing.T) {
 }
 
 func TestHeldRequestsAreReportedOnceEveryHostSupportsThat(t *testing.T) {
-	for format, held := range map[int]int{stateformat.Projects: 0, stateformat.Previews: 6} {
+	for format, held := range map[int]int{stateformat.HostPool: 0, stateformat.Maintenance: 6} {
 		synctest.Test(t, func(t *testing.T) {
 			h := newHost(t, true)
 			web := h.c.Spec.Services["web"]
