@@ -102,7 +102,8 @@ func (c Config) Validate() error {
 	for _, site := range sites {
 		p := problems{service: site.Service}
 		if !site.isName(site.Service) {
-			p.add("service", `%q is not a service name: expected at most 63 letters, digits, "_", "." and "-", starting with a letter or digit`, site.Service)
+			p.add("service", `%q is not a service name: expected at most 63 letters, digits, "_", "." and "-", `+
+				"starting with a letter or digit", site.Service)
 		}
 		// nginx compares upstream names case-insensitively.
 		if other, taken := names[strings.ToLower(site.Service)]; taken {

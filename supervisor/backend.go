@@ -173,7 +173,8 @@ func (s *Supervisor) runOnce(ctx context.Context, o instances.OneOff, in <-chan 
 func (n *Node) services(servers membership.Servers, images peer.Images, logs peer.Logs, cache peer.Cache) peer.Services {
 	s := peer.Services{
 		Log: n.cluster, Members: membership.Entrance{Cluster: n.cluster, Servers: servers}, Telemetry: n.observer,
-		Leader: lead.Endpoint{Place: n.cluster, Leader: n.leader, Reported: n.reported}, Images: images, Adoption: n.candidates, Logs: logs, Cache: cache,
+		Leader: lead.Endpoint{Place: n.cluster, Leader: n.leader, Reported: n.reported},
+		Images: images, Adoption: n.candidates, Logs: logs, Cache: cache,
 	}
 	// A nil pointer in an interface is not nil.
 	if n.tasks != nil {

@@ -94,7 +94,8 @@ func New(ctx context.Context, o Options) (s *Supervisor, err error) {
 		return nil, fmt.Errorf("options: %w", err)
 	}
 	s = &Supervisor{
-		options: o, replica: replica.New(), file: compose.File{Path: o.Config, Overrides: o.Overrides, Environ: o.Environ}, keys: seal.New(o.StateDir),
+		options: o, replica: replica.New(),
+		file: compose.File{Path: o.Config, Overrides: o.Overrides, Environ: o.Environ}, keys: seal.New(o.StateDir),
 		notify: systemd.FromEnv(o.Getenv), binary: &bootstrap.Binary{Path: runningBinary},
 	}
 	o.Log = redact.Logger(o.Log, s.replica.Current)
@@ -248,7 +249,8 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 	routes := &direct.Routes{Host: o.Host, Network: direct.Kernel{}, Inspect: s.engine.Inspect, Log: o.Log}
 	traffic := direct.Traffic{Routes: routes, Logs: s.access, Sockets: sample.InFlight}
 	s.balance = balance.New(balance.Options{
-		Binary: o.Nginx.Binary, PIDFile: o.Nginx.PIDFile, ErrorLog: o.Nginx.ErrorLog, AccessLog: o.Nginx.AccessLog, Conf: o.Nginx.Conf, Dir: o.Nginx.Dir,
+		Binary: o.Nginx.Binary, PIDFile: o.Nginx.PIDFile, ErrorLog: o.Nginx.ErrorLog,
+		AccessLog: o.Nginx.AccessLog, Conf: o.Nginx.Conf, Dir: o.Nginx.Dir,
 		Status: o.Nginx.Status, AlwaysReload: o.Nginx.AlwaysReload, Cluster: s.replica, Log: o.Log.With("part", "nginx"),
 		Container: func(name string) nginx.Container { return nginxIn{s.engine.NginxContainer(name)} }, Routes: routes,
 		Complete: compose.WithExplicitBuffering,

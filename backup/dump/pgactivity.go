@@ -34,7 +34,8 @@ const pgBusy = `SELECT json_build_object('version', split_part(current_setting('
 // maxStatement is the maximum length of a slow statement's text in bytes.
 const maxStatement = 1000
 
-const pgWholeSize = `SELECT json_build_object('size', sum(pg_database_size(oid))) FROM pg_database WHERE has_database_privilege(oid, 'CONNECT');`
+const pgWholeSize = `SELECT json_build_object('size', sum(pg_database_size(oid))) ` +
+	`FROM pg_database WHERE has_database_privilege(oid, 'CONNECT');`
 
 func (a pgActivity) look() (string, []string) {
 	return pgEnv + pgCollationScript + `

@@ -175,7 +175,10 @@ func (a *Agent) launch(ctx context.Context, c state.Cluster, i state.Instance) e
 		if err := a.reportMissing(ctx, err); err != nil {
 			return err
 		}
-		return a.commit(ctx, state.Fail{ID: i.ID, Reason: err.Error(), NameTaken: errors.Is(err, ErrNameTaken), Blameless: errors.Is(err, ErrUnavailable) || errors.Is(err, ErrHeld)})
+		return a.commit(ctx, state.Fail{
+			ID: i.ID, Reason: err.Error(), NameTaken: errors.Is(err, ErrNameTaken),
+			Blameless: errors.Is(err, ErrUnavailable) || errors.Is(err, ErrHeld),
+		})
 	}
 	a.view.put(container, time.Now())
 	return a.commit(ctx, observed(i, state.Starting, container))
@@ -254,7 +257,10 @@ func (a *Agent) create(ctx context.Context, c state.Cluster, s state.Service, i 
 	if err := a.ensure(ctx, c, s, i); err != nil {
 		return Container{}, err
 	}
-	l := Launch{Cluster: c.ID, Instance: i.ID, Name: i.Name, Service: i.Service, Revision: i.Revision, Spec: priority.Container(c, s), Project: c.Spec.Project, OwnsData: s.Stateful || s.Global && s.Update.StopFirst}
+	l := Launch{
+		Cluster: c.ID, Instance: i.ID, Name: i.Name, Service: i.Service, Revision: i.Revision,
+		Spec: priority.Container(c, s), Project: c.Spec.Project, OwnsData: s.Stateful || s.Global && s.Update.StopFirst,
+	}
 	l.SideProject, l.Once = s.Project, isMigration(c, i)
 	l.Storage, l.Spec.Networks = c.NeededStorage(a.Host, s), a.networksOf(c, s)
 	if p, _ := c.Pairs.Get(i.Service); i.Role == state.RoleStandby {

@@ -151,7 +151,8 @@ func (s *server) createAccessToken(r *http.Request) (any, error) {
 	}
 	secret := tokenPrefix + rand.Text()
 	cmd := state.AddAPIToken{
-		Name: body.Name, Role: body.Role, Hash: hashToken(secret), TTL: time.Duration(body.TTLSeconds * float64(time.Second)), By: callerOf(r).name,
+		Name: body.Name, Role: body.Role, Hash: hashToken(secret),
+		TTL: time.Duration(body.TTLSeconds * float64(time.Second)), By: callerOf(r).name,
 		Projects: body.Projects,
 	}
 	if err := cmd.Validate(); err != nil {
@@ -189,7 +190,11 @@ func (s *server) revokeAccessToken(r *http.Request) (any, error) {
 	name := r.PathValue("name")
 	c, _ := s.backend.Current()
 	if _, ok := c.Access.Tokens.Get(name); !ok && s.backend.Local().Connected {
-		return nil, &Error{Status: http.StatusNotFound, Message: fmt.Sprintf("API token %q not found", name), Hint: "run supervisord api-token list to list the tokens"}
+		return nil, &Error{
+			Status:  http.StatusNotFound,
+			Message: fmt.Sprintf("API token %q not found", name),
+			Hint:    "run supervisord api-token list to list the tokens",
+		}
 	}
 	if err := s.proposeIfSupported(r, state.RevokeAPIToken{Name: name}); err != nil {
 		return nil, err

@@ -226,7 +226,8 @@ func (v view) externalBackups() (all []BackupStatus) {
 func (s *server) backups(r *http.Request) (any, error) {
 	v := s.view(r)
 	only := r.URL.Query().Get("service")
-	body := Backups{At: v.now, Services: []BackupStatus{}, Backups: []Backup{}, Expired: map[string][]state.Expiry{}, Revision: v.Spec.Revision}
+	body := Backups{At: v.now, Services: []BackupStatus{}, Backups: []Backup{},
+		Expired: map[string][]state.Expiry{}, Revision: v.Spec.Revision}
 	for _, name := range v.backupNames() {
 		if only != "" && name != only {
 			continue
@@ -258,7 +259,8 @@ func (s *server) acknowledgeDrop(r *http.Request) (any, error) {
 	}
 	record, ok := s.view(r).FindBackup(r.PathValue("id"))
 	if !ok {
-		return nil, &Error{Status: http.StatusNotFound, Message: fmt.Sprintf("backup %q not found", r.PathValue("id")), Hint: "run supervisord backup list to list the backups"}
+		return nil, &Error{Status: http.StatusNotFound, Message: fmt.Sprintf("backup %q not found", r.PathValue("id")),
+			Hint: "run supervisord backup list to list the backups"}
 	}
 	by := cmp.Or(body.By, "an operator")
 	s.Log.InfoContext(r.Context(), "acknowledging a drop in a backup", "backup", record.ID, "by", by)
@@ -282,7 +284,8 @@ func (s *server) useBackup(kind state.TaskKind) func(*http.Request) (any, error)
 		if err := readBody(r, &body); err != nil {
 			return nil, err
 		}
-		return s.order(r, TaskOrder{Kind: kind, Service: body.Service, Backup: r.PathValue("id"), To: body.To, RestoreOptions: body.RestoreOptions, By: body.By})
+		return s.order(r, TaskOrder{Kind: kind, Service: body.Service, Backup: r.PathValue("id"),
+			To: body.To, RestoreOptions: body.RestoreOptions, By: body.By})
 	}
 }
 
@@ -392,7 +395,8 @@ func (m metrics) backups() {
 		l := labels{"service", name}
 		line, _ := m.BackupLines.Get(name)
 		m.gauge("backups", "Number of recorded backups of a service.", float64(b.Count), l...)
-		m.gauge("backup_last_success_timestamp_seconds", "Unix time of the last backup written to at least one target; 0 if none.", unix(line.LastSuccess), l...)
+		m.gauge("backup_last_success_timestamp_seconds",
+			"Unix time of the last backup written to at least one target; 0 if none.", unix(line.LastSuccess), l...)
 		m.gauge("backup_next_timestamp_seconds", "Unix time when the next backup is due; 0 if none is scheduled.", unix(b.Next), l...)
 		m.gauge("backup_running", "Whether a backup task is in progress for a service.", number(b.Task != nil), l...)
 		m.counter("backup_runs_total", "Finished backups of a service, successful or not.", float64(b.Runs), l...)
@@ -403,7 +407,8 @@ func (m metrics) backups() {
 		if b.KnownToRestore != nil {
 			known, seconds = b.KnownToRestore.Began, b.KnownToRestore.DrillSeconds
 		}
-		m.gauge("backup_known_to_restore_timestamp_seconds", "Unix time of the newest backup that passed a restore test; 0 if none.", unix(known), l...)
+		m.gauge("backup_known_to_restore_timestamp_seconds",
+			"Unix time of the newest backup that passed a restore test; 0 if none.", unix(known), l...)
 		m.gauge("backup_drill_duration_seconds", "Duration of the restore test of the newest verified backup.", seconds, l...)
 		if b.Last != nil {
 			m.gauge("backup_size_bytes", "Size of the newest backup's archive.", float64(b.Last.Size), l...)
@@ -440,7 +445,8 @@ func (s *server) relocate(kind state.TaskKind) func(*http.Request) (any, error) 
 			return nil, err
 		}
 		how := state.RestoreOptions{Empty: body.Empty, Trust: body.Trust, Join: body.Join}
-		return s.order(r, TaskOrder{Kind: kind, Service: r.PathValue("name"), To: body.Host, Backup: body.Backup, RestoreOptions: how, By: body.By})
+		return s.order(r, TaskOrder{Kind: kind, Service: r.PathValue("name"), To: body.Host, Backup: body.Backup,
+			RestoreOptions: how, By: body.By})
 	}
 }
 

@@ -143,7 +143,8 @@ func (s *server) limitsSocket(r *http.Request) bool {
 	}
 	c, _ := s.backend.Current()
 	t, _ := s.validToken(c, hashToken(sent))
-	return t.Projects != "" || t.Role == state.APIRehearse || t.Hash == "" && (r.URL.Query().Has("project") || strings.HasPrefix(r.URL.Path, "/v1/projects/"))
+	return t.Projects != "" || t.Role == state.APIRehearse ||
+		t.Hash == "" && (r.URL.Query().Has("project") || strings.HasPrefix(r.URL.Path, "/v1/projects/"))
 }
 
 func (s *server) identify(r *http.Request) (caller, error) {

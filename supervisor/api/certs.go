@@ -200,7 +200,11 @@ func (v view) findCert(name string) (state.SecureHost, error) {
 			return h, nil
 		}
 	}
-	return state.SecureHost{}, &Error{Status: http.StatusNotFound, Message: fmt.Sprintf("the compose file has no hostname %q with tls", name), Hint: "run supervisord certs to list the hostnames that use TLS"}
+	return state.SecureHost{}, &Error{
+		Status:  http.StatusNotFound,
+		Message: fmt.Sprintf("the compose file has no hostname %q with tls", name),
+		Hint:    "run supervisord certs to list the hostnames that use TLS",
+	}
 }
 
 // renewCert requests an immediate order of a certificate and responds with its
@@ -251,7 +255,11 @@ func (s *server) rehearse(r *http.Request) (any, error) {
 	}
 	v := s.view(r)
 	if v.Main().Spec.TLS == nil {
-		return nil, &Error{Status: http.StatusConflict, Message: "the compose file has no x-supervisor.tls", Hint: "set x-supervisor.tls to order certificates from a CA"}
+		return nil, &Error{
+			Status:  http.StatusConflict,
+			Message: "the compose file has no x-supervisor.tls",
+			Hint:    "set x-supervisor.tls to order certificates from a CA",
+		}
 	}
 	names := []string{}
 	for h := range v.Spec.SecureHosts() {
@@ -288,8 +296,10 @@ func (m metrics) certMetrics(now time.Time) {
 	for _, c := range all.Certs {
 		m.oneOf("certificate_state", "Certificate state of a hostname: 1 for the current state.", "state", c.State,
 			[]string{CertGood, CertNone, CertOverdue, CertExpired}, "domain", c.Name)
-		m.gauge("certificate_expiry_timestamp_seconds", "Unix time when a hostname's certificate expires; 0 if it has none.", unix(c.NotAfter), "domain", c.Name)
-		m.gauge("certificate_next_attempt_timestamp_seconds", "Unix time of the next certificate order for a hostname; 0 if none is scheduled.", unix(c.NextAttempt), "domain", c.Name)
+		m.gauge("certificate_expiry_timestamp_seconds",
+			"Unix time when a hostname's certificate expires; 0 if it has none.", unix(c.NotAfter), "domain", c.Name)
+		m.gauge("certificate_next_attempt_timestamp_seconds",
+			"Unix time of the next certificate order for a hostname; 0 if none is scheduled.", unix(c.NextAttempt), "domain", c.Name)
 		m.gauge("certificate_failures", "Failed certificate orders for a hostname since the last success.", float64(c.Failures), "domain", c.Name)
 	}
 }

@@ -171,5 +171,8 @@ func denial(c *caller, p permission) error {
 		return c.denied
 	}
 	role, _, _ := p.describe()
-	return &Error{Status: http.StatusForbidden, Message: fmt.Sprintf("this request requires the %s role, but %s has the %s role", role, c.name, c.role)}
+	return &Error{
+		Status:  http.StatusForbidden,
+		Message: fmt.Sprintf("this request requires the %s role, but %s has the %s role", role, c.name, c.role),
+	}
 }

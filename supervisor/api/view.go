@@ -197,7 +197,10 @@ func (v view) rejected(name string) map[string]string {
 
 func (v view) detail(name string) ServiceDetail {
 	s := v.Spec.Services[name]
-	out := ServiceDetail{Service: v.service(name), Instances: v.of(name), Policy: policyOf(s), Parking: s.Parks(), Definition: definitionOf(s), Problems: v.problemsOf(name)}
+	out := ServiceDetail{
+		Service: v.service(name), Instances: v.of(name), Policy: policyOf(s),
+		Parking: s.Parks(), Definition: definitionOf(s), Problems: v.problemsOf(name),
+	}
 	if in := s.Ingress; in != nil {
 		out.Ingress = &Ingress{Hosts: in.Hosts, Port: in.Port, HealthPath: in.Health.Path, Balance: in.Balance}
 	}
@@ -255,7 +258,8 @@ func bySlot(a, b Instance) int {
 func (v view) instance(i state.Instance) Instance {
 	s, _ := v.ServiceOf(i)
 	out := Instance{
-		Instance: i, Unhealthy: i.Unhealthy, Outdated: i.Revision != s.Hash, Canary: i.Role == state.RoleCanary, Routed: s.Ingress != nil && i.RoutedIn(v.Cluster),
+		Instance: i, Unhealthy: i.Unhealthy, Outdated: i.Revision != s.Hash,
+		Canary: i.Role == state.RoleCanary, Routed: s.Ingress != nil && i.RoutedIn(v.Cluster),
 	}
 	if out.Phase = v.phaseOf(i); out.Phase == PhaseLost {
 		h, _ := v.Hosts.Get(i.Host)

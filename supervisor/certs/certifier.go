@@ -102,7 +102,8 @@ const tlsDir = "tls"
 func NewCertifier(o CertifierOptions) *Certifier {
 	k := &Certifier{
 		host: o.Host, cluster: o.Cluster, leadership: o.Log, peers: o.Peers, keys: &keyring{o.Host, o.Cluster, o.Peers, o.Keys, o.Logger},
-		files: NewFiles(filepath.Join(o.NginxDir, tlsDir)), root: o.NginxDir, listen: o.ListenTLS, challenges: o.Challenges, pages: o.Pages, log: o.Logger,
+		files: NewFiles(filepath.Join(o.NginxDir, tlsDir)), root: o.NginxDir,
+		listen: o.ListenTLS, challenges: o.Challenges, pages: o.Pages, log: o.Logger,
 		served: map[string]served{}, problems: map[string]string{},
 	}
 	k.serving = serving.New(filepath.Join(o.NginxDir, tlsDir, "domains"), o.Cluster, k.openDomain, o.Logger)

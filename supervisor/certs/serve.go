@@ -104,7 +104,8 @@ func (k *Certifier) choose(ctx context.Context, c state.Cluster, h state.SecureH
 		if err == nil {
 			k.served[host] = s
 			delete(k.problems, host)
-			k.log.InfoContext(ctx, "a hostname is served with another certificate", "host", host, "of", cert.Name, "issuer", cert.Issuer, "until", cert.NotAfter)
+			k.log.InfoContext(ctx, "a hostname is served with another certificate",
+				"host", host, "of", cert.Name, "issuer", cert.Issuer, "until", cert.NotAfter)
 			return s, nil
 		}
 		why = err.Error()

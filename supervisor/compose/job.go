@@ -131,7 +131,8 @@ func (b jobs) scheduled(p place, s state.Service, config types.ServiceConfig, jo
 	job.Attempts = max(1, attempts)
 	switch {
 	case b.awaited[s.Name]:
-		b.path(at, "another service waits for this one to complete, so it runs with each release and cannot also be scheduled", "a separate service for the schedule, or no x-schedule")
+		b.path(at, "another service waits for this one to complete, so it runs with each release and cannot also be scheduled",
+			"a separate service for the schedule, or no x-schedule")
 	case s.Ingress != nil || s.Autoscale != nil || s.Database != nil || s.Replicas > 1 || len(config.Ports) > 0:
 		b.path(at, "the service has ports, an ingress, a database or several instances, so it is not a job", "x-schedule on a separate service")
 	}
@@ -164,15 +165,18 @@ func serves(s state.Service, config types.ServiceConfig) bool {
 func (b jobs) check(p place, s state.Service) {
 	if !s.Once() {
 		if s.Update.LockWait > 0 {
-			b.path(p.child("x-deploy", "lock_wait"), "applies only to a job, and this service may keep running", `the key on the job that runs the migrations, or restart: "no"`)
+			b.path(p.child("x-deploy", "lock_wait"), "applies only to a job, and this service may keep running",
+				`the key on the job that runs the migrations, or restart: "no"`)
 		}
 		return
 	}
 	switch {
 	case s.Ingress != nil:
-		b.path(p.child("x-ingress"), "another service waits for this one to complete, so it cannot serve requests", "condition: service_healthy in that service, or no x-ingress")
+		b.path(p.child("x-ingress"), "another service waits for this one to complete, so it cannot serve requests",
+			"condition: service_healthy in that service, or no x-ingress")
 	case s.Autoscale != nil:
-		b.path(p.child("x-autoscale"), "another service waits for this one to complete, so it runs once", "condition: service_healthy in that service, or no x-autoscale")
+		b.path(p.child("x-autoscale"), "another service waits for this one to complete, so it runs once",
+			"condition: service_healthy in that service, or no x-autoscale")
 	case s.Replicas > 1:
 		b.path(p.child("deploy", "replicas"), strconv.Itoa(s.Replicas)+": a job runs once per release", "1")
 	}

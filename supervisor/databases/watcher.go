@@ -140,7 +140,10 @@ func (w *Watcher) servers(c state.Cluster) map[string]server {
 			continue
 		}
 		o := dump.Options{Engine: s.Database.Engine, Port: s.Database.Port, Command: slices.Concat(s.Container.Entrypoint, s.Container.Command)}
-		all[i.ID] = server{Database: exchange.Database{Name: i.Service, Instance: i.Name, Engine: o.Engine, Host: w.Host}, container: i.Container, options: o}
+		all[i.ID] = server{
+			Database:  exchange.Database{Name: i.Service, Instance: i.Name, Engine: o.Engine, Host: w.Host},
+			container: i.Container, options: o,
+		}
 	}
 	for _, d := range c.Spec.Databases {
 		if d.Backup == nil || plan.ServingHost(c, d.Name) != w.Host {

@@ -107,7 +107,8 @@ func scratchSpec(s state.Container, keep bool) state.Container {
 
 // configurationDir matches the directories in which database images look for
 // configuration, secrets and extensions.
-var configurationDir = regexp.MustCompile(`^(/usr/local)?/(etc|lib|share)/|^/usr/(lib|share)/|^(/var)?/run/secrets(/|$)|^(/opt)?/bitnami/[^/]+/(conf|etc|mounted-etc|certs)(/|$)`)
+var configurationDir = regexp.MustCompile(`^(/usr/local)?/(etc|lib|share)/|^/usr/(lib|share)/|^(/var)?/run/secrets(/|$)|` +
+	`^(/opt)?/bitnami/[^/]+/(conf|etc|mounted-etc|certs)(/|$)`)
 
 // isConfiguration reports whether a writable mount is a host file or a configuration
 // directory, as opposed to a directory with data.

@@ -171,7 +171,8 @@ func (d Data) CreateVolume(ctx context.Context, v state.Volume, task string) err
 	}
 	short, cancel := d.engine.withTimeout(ctx)
 	defer cancel()
-	if _, err := d.engine.api().VolumeCreate(short, volume.CreateOptions{Name: v.Name, Driver: v.Driver, DriverOpts: v.Options, Labels: labels}); err != nil {
+	options := volume.CreateOptions{Name: v.Name, Driver: v.Driver, DriverOpts: v.Options, Labels: labels}
+	if _, err := d.engine.api().VolumeCreate(short, options); err != nil {
 		return failure(ctx, err, "create volume %s", v.Name)
 	}
 	return nil
@@ -199,7 +200,9 @@ func (d Data) RemoveVolume(ctx context.Context, name string) error {
 func (d Data) RemoveTemporary(ctx context.Context, task string) error {
 	short, cancel := d.engine.withTimeout(ctx)
 	defer cancel()
-	list, err := d.engine.api().VolumeList(short, volume.ListOptions{Filters: filters.NewArgs(filters.Arg("label", LabelScratch+"="+d.engine.cluster))})
+	list, err := d.engine.api().VolumeList(short, volume.ListOptions{
+		Filters: filters.NewArgs(filters.Arg("label", LabelScratch+"="+d.engine.cluster)),
+	})
 	if err != nil {
 		return failure(ctx, err, "list temporary volumes")
 	}

@@ -71,7 +71,9 @@ func (v View) serviceOf(subject string) string {
 
 // failing reports whether a kind of problem means that a service does not do its work.
 func failing(k Key) bool {
-	return slices.Contains([]Key{ServiceDown, ServiceIncomplete, CrashLoop, InstancesUnhealthy, ErrorRatio, Latency, ActionPending, JobFailed}, k)
+	return slices.Contains([]Key{
+		ServiceDown, ServiceIncomplete, CrashLoop, InstancesUnhealthy, ErrorRatio, Latency, ActionPending, JobFailed,
+	}, k)
 }
 
 // explains reports whether p is a likely symptom of cause.

@@ -110,7 +110,8 @@ func (d Database) high() (Problem, bool) {
 	p := Problem{
 		Key: ConnectionsHigh, Severity: state.SeverityWarning, Subject: "database " + d.Name,
 		Summary: fmt.Sprintf("database %s is using %d of the %d connections available to applications", d.Name, d.Connections, d.Limit),
-		Hint:    "run supervisord databases to see which clients hold them; reduce connection pool sizes or raise the database's connection limit",
+		Hint: "run supervisord databases to see which clients hold them; " +
+			"reduce connection pool sizes or raise the database's connection limit",
 	}
 	if d.Connections >= d.Limit {
 		p.Severity = state.SeverityError
@@ -139,7 +140,8 @@ func (v View) pool(d Database, service string) (Problem, bool) {
 	}
 	return Problem{
 		Key: PoolsTooLarge, Severity: state.SeverityWarning, Subject: "database " + d.Name,
-		Summary: fmt.Sprintf("%s may scale to %d instances, and database %s would then have %d connections, more than its limit of %d (each instance has %d now)",
+		Summary: fmt.Sprintf("%s may scale to %d instances, and database %s would then have %d connections, "+
+			"more than its limit of %d (each instance has %d now)",
 			service, s.Autoscale.Max, d.Name, then, d.Limit, each),
 		Hint: fmt.Sprintf("reduce the connection pool of %s, lower x-autoscale.max, or raise the database's connection limit", service),
 	}, true

@@ -29,7 +29,8 @@ func customerDomains(v View) (all []Problem) {
 	}
 	l := v.Cluster.DomainList
 	if l.Error != "" {
-		add(DomainsUnknown, fmt.Sprintf("the domains of %s are not updated: %s", site.Name, l.Error), "check the response to x-ingress.domains.path")
+		add(DomainsUnknown, fmt.Sprintf("the domains of %s are not updated: %s", site.Name, l.Error),
+			"check the response to x-ingress.domains.path")
 		all[0].Since = l.ErrorSince
 	}
 	if l.Held > 0 {
@@ -47,7 +48,8 @@ func customerDomains(v View) (all []Problem) {
 		}
 	}
 	if failing > 0 {
-		add(DomainsFailing, fmt.Sprintf("certificate orders keep failing for %d of the domains of %s", failing, site.Name), "run supervisord certs")
+		add(DomainsFailing, fmt.Sprintf("certificate orders keep failing for %d of the domains of %s", failing, site.Name),
+			"run supervisord certs")
 	}
 	return all
 }

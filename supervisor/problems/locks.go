@@ -37,7 +37,8 @@ func (d Database) locked() Problem {
 	w := slices.MaxFunc(d.LockWaits, func(a, b LockWait) int { return cmp.Compare(a.Waiting, b.Waiting) })
 	p := Problem{
 		Key: DatabaseLocked, Severity: state.SeverityError, Subject: "database " + d.Name, Service: d.Name, Summary: w.Summary,
-		Hint: fmt.Sprintf("end the blocking transaction with SELECT pg_terminate_backend(%d), which rolls it back, or abort the job with supervisord stop %s", w.BlockerPID, w.Job),
+		Hint: fmt.Sprintf("end the blocking transaction with SELECT pg_terminate_backend(%d), which rolls it back, "+
+			"or abort the job with supervisord stop %s", w.BlockerPID, w.Job),
 	}
 	if w.BlockerPID == 0 {
 		p.Hint = "commit or roll back the transaction that pg_prepared_xacts lists, or abort the job with supervisord stop " + w.Job

@@ -154,7 +154,8 @@ func shortenIDs(text string) string { return containerID.ReplaceAllString(text, 
 
 func sortProblems(all []Problem) {
 	slices.SortStableFunc(all, func(a, b Problem) int {
-		return cmp.Or(cmp.Compare(rank(a.Severity), rank(b.Severity)), cmp.Compare(urgency(a), urgency(b)), cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.Key, b.Key))
+		return cmp.Or(cmp.Compare(rank(a.Severity), rank(b.Severity)), cmp.Compare(urgency(a), urgency(b)),
+			cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.Key, b.Key))
 	})
 }
 

@@ -304,7 +304,9 @@ func (s *standIn) pass(ctx context.Context, c *net.TCPConn, port int) error {
 	defer there.socket().Close()
 	defer s.leave(e)
 	if out := there.socket(); e.Gateway == "" {
-		defer s.stats.forwards(origin.Hop{In: origin.Between(c.RemoteAddr(), c.LocalAddr()), Out: origin.Between(out.LocalAddr(), out.RemoteAddr())})()
+		defer s.stats.forwards(origin.Hop{
+			In: origin.Between(c.RemoteAddr(), c.LocalAddr()), Out: origin.Between(out.LocalAddr(), out.RemoteAddr()),
+		})()
 	}
 	s.stats.connected(time.Since(begin))
 	done := s.stats.opened()

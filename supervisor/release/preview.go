@@ -27,7 +27,8 @@ func (r *Releases) Preview(ctx context.Context, c state.Cluster, d exchange.Depl
 		return spec, nil, err
 	}
 	for _, image := range slices.Sorted(maps.Keys(unpulled)) {
-		warnings = append(warnings, fmt.Sprintf("a dry run does not pull %s; if the tag has moved, the deploy also replaces its instances", image))
+		warnings = append(warnings,
+			fmt.Sprintf("a dry run does not pull %s; if the tag has moved, the deploy also replaces its instances", image))
 	}
 	if changesNothing(c, spec, d) {
 		return spec, warnings, nil
@@ -55,7 +56,9 @@ func (r *Releases) Resolve(ctx context.Context, c state.Cluster, d exchange.Depl
 }
 
 // withoutPulls is admit for a Releases that moves no tag. It adds the images that a deploy would pull to unpulled.
-func (r *Releases) withoutPulls(c state.Cluster, d exchange.Deploy, pins Pins, unpulled map[string]bool) (*Releases, exchange.Deploy, error) {
+func (r *Releases) withoutPulls(
+	c state.Cluster, d exchange.Deploy, pins Pins, unpulled map[string]bool,
+) (*Releases, exchange.Deploy, error) {
 	if !r.Cluster.Connected() {
 		return nil, d, &exchange.Error{Status: http.StatusServiceUnavailable, Message: "this host cannot reach the cluster; use another host"}
 	}

@@ -111,7 +111,8 @@ func (cmd AddAPIToken) Validate() error {
 	case !slices.Contains([]APIRole{APIRead, APIRehearse, APIDeploy, APIAdmin}, cmd.Role):
 		return fmt.Errorf("role %q: expected read, rehearse, deploy or admin", cmd.Role)
 	case cmd.Projects != "" && !projectPatterns.MatchString(cmd.Projects):
-		return fmt.Errorf("projects %q: expected up to 20 names of lowercase letters, digits, hyphens and *, separated by commas without spaces", cmd.Projects)
+		return fmt.Errorf("projects %q: expected up to 20 names of lowercase letters, digits, hyphens and *, "+
+			"separated by commas without spaces", cmd.Projects)
 	case cmd.Projects != "" && cmd.Role == APIAdmin:
 		return errors.New("an admin token cannot be limited to projects; use the deploy role")
 	case cmd.Projects != "" && cmd.Role == APIRehearse:

@@ -339,7 +339,8 @@ func (cmd Hold) apply(ch *change) error {
 	case n < 0:
 		return refuse("%d is not a valid number of instances", n)
 	case s.Declared != nil && !s.Declared.Stateful && n > 1:
-		return refuse("%s stores data in an anonymous volume, so it runs one instance; if the volume is scratch space, set deploy.replicas or x-autoscale", cmd.Service)
+		return refuse("%s stores data in an anonymous volume, so it runs one instance; "+
+			"if the volume is scratch space, set deploy.replicas or x-autoscale", cmd.Service)
 	case s.Stateful && n > 1:
 		return refuse("%s is stateful and can only have 0 or 1 instances", cmd.Service)
 	case s.Idle > 0 && n == 0:

@@ -199,7 +199,9 @@ func recentOrders(all []time.Time, now time.Time) []time.Time {
 // certBackoff returns the delays after the first, second and later failures.
 // Public CAs allow five failures per name per hour.
 func certBackoff() []time.Duration {
-	return []time.Duration{time.Minute, 5 * time.Minute, 30 * time.Minute, time.Hour, 3 * time.Hour, 6 * time.Hour, 12 * time.Hour, 24 * time.Hour}
+	return []time.Duration{
+		time.Minute, 5 * time.Minute, 30 * time.Minute, time.Hour, 3 * time.Hour, 6 * time.Hour, 12 * time.Hour, 24 * time.Hour,
+	}
 }
 
 const (

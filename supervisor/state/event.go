@@ -331,8 +331,10 @@ func SeverityOf(k EventKind) Severity {
 	case EventHostLost, EventNginxFailed, EventSpecRejected, EventSiteRejected, EventInstanceFailed, EventReleaseFailed,
 		EventCanaryFailed, EventCertFailed, EventBackupFailed, EventDrillFailed, EventRestoreFailed, EventWALGap, EventDataStays:
 		return SeverityError
-	case EventClockSkew, EventTimeCorrected, EventSpecConflict, EventInstanceUnhealthy, EventCheckSuspected, EventReleasePaused, EventMachineFailed,
-		EventRolledBack, EventBackupSkipped, EventBackupPartial, EventPruneFailed, EventChainClosed, EventDataSuperseded, EventAdoptionPending, EventProblemRaised,
+	case EventClockSkew, EventTimeCorrected, EventSpecConflict, EventInstanceUnhealthy,
+		EventCheckSuspected, EventReleasePaused, EventMachineFailed,
+		EventRolledBack, EventBackupSkipped, EventBackupPartial, EventPruneFailed,
+		EventChainClosed, EventDataSuperseded, EventAdoptionPending, EventProblemRaised,
 		EventWorkInterrupted, EventStatementCanceled:
 		return SeverityWarning
 	}

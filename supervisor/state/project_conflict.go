@@ -45,7 +45,8 @@ func (c Cluster) CheckIsolation(next Spec) error {
 			continue
 		}
 		if what := wanted.conflict(other.claims(), strict && !theirs.IsPreview()); what != "" {
-			return fmt.Errorf("%s belongs to project %s; give each project its own, for example with ${COMPOSE_PROJECT_NAME} or another variable", what, owner)
+			return fmt.Errorf("%s belongs to project %s; "+
+				"give each project its own, for example with ${COMPOSE_PROJECT_NAME} or another variable", what, owner)
 		}
 	}
 	return nil

@@ -255,7 +255,8 @@ func (r *Runner) Progress() []exchange.TaskProgress {
 	for _, w := range r.working {
 		out = append(out, exchange.TaskProgress{
 			ID: w.task.ID, Kind: string(w.task.Kind), Service: w.task.Service, Host: r.Host, Backup: w.task.Backup,
-			Phase: w.progress.Phase(), Dumped: w.progress.Dumped.Load(), Stored: w.progress.Stored.Load(), Seconds: r.Cluster.Now().Sub(w.begun).Seconds(),
+			Phase: w.progress.Phase(), Dumped: w.progress.Dumped.Load(),
+			Stored: w.progress.Stored.Load(), Seconds: r.Cluster.Now().Sub(w.begun).Seconds(),
 			AwaySeconds: time.Duration(w.away.Load()).Seconds(),
 		})
 	}

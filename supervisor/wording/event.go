@@ -95,7 +95,8 @@ func correction(by time.Duration) string {
 }
 
 func hostLost(e state.Event) string {
-	sentence := fmt.Sprintf("host %s is lost (%s): %s replaced on other hosts", e.Host, e.Reason, count(e.Count, "instance is", "instances are"))
+	sentence := fmt.Sprintf("host %s is lost (%s): %s replaced on other hosts",
+		e.Host, e.Reason, count(e.Count, "instance is", "instances are"))
 	if len(e.Names) > 0 {
 		sentence += fmt.Sprintf("; %s cannot be replaced, because the data is on that host", strings.Join(e.Names, ", "))
 	}
@@ -112,7 +113,8 @@ func spec(e state.Event) string {
 	case state.EventSpecRejected:
 		return fmt.Sprintf("the compose file on %s was rejected, revision %d stays active: %s", e.Host, e.Revision, e.Reason)
 	case state.EventSpecReinterpreted:
-		return fmt.Sprintf("the new version on %s reads the compose file differently: revision %d stays active, and the next deploy or edit replaces %s",
+		return fmt.Sprintf("the new version on %s reads the compose file differently: revision %d stays active, "+
+			"and the next deploy or edit replaces %s",
 			e.Host, e.Revision, strings.Join(e.Names, ", "))
 	case state.EventSettingNotApplied:
 		return fmt.Sprintf("a setting of revision %d is not applied on %s: %s", e.Revision, e.Host, e.Detail)
@@ -180,7 +182,8 @@ func conflict(e state.Event) string {
 	case e.Previous == 0:
 		what = fmt.Sprintf("the compose file on %s is older than the host's membership", e.Host)
 	}
-	return fmt.Sprintf("%s, but revision %d is active: it was saved as %s and replaced with the active file; reapply your changes there", what, e.Revision, e.Object)
+	return fmt.Sprintf("%s, but revision %d is active: it was saved as %s and replaced with the active file; reapply your changes there",
+		what, e.Revision, e.Object)
 }
 
 func instance(e state.Event) string {
@@ -228,12 +231,14 @@ func instance(e state.Event) string {
 		}
 		return fmt.Sprintf("last log lines of %s: %s", e.Instance, e.Detail)
 	case state.EventCheckRedirected:
-		return fmt.Sprintf("the health check of %s only gets a redirect (%s), so a broken version may pass; set path, headers or status in x-ingress.health", e.Service, e.Reason)
+		return fmt.Sprintf("the health check of %s only gets a redirect (%s), so a broken version may pass; "+
+			"set path, headers or status in x-ingress.health", e.Service, e.Reason)
 	case state.EventCheckSuspected:
 		if e.Instance != "" {
 			return fmt.Sprintf("%s is failing requests although its health check passes: %s", e.Instance, e.Reason)
 		}
-		return fmt.Sprintf("the health check of %s is probably wrong, or a shared dependency is down: %s; the instances keep serving until a healthy one can replace them", e.Service, e.Reason)
+		return fmt.Sprintf("the health check of %s is probably wrong, or a shared dependency is down: %s; "+
+			"the instances keep serving until a healthy one can replace them", e.Service, e.Reason)
 	case state.EventCheckTrusted:
 		if e.Instance != "" {
 			return fmt.Sprintf("%s no longer fails requests, after %s", e.Instance, state.Brief(e.Duration))
@@ -388,7 +393,8 @@ func data(e state.Event) string {
 	case state.EventDataMoved:
 		return fmt.Sprintf("the data of %s moved from %s to %s in %s: %s", e.Service, e.From, e.Host, state.Brief(e.Duration), e.Detail)
 	case state.EventDataRecovered:
-		sentence := fmt.Sprintf("the data of %s was recovered on %s from %s in %s: %s", e.Service, e.Host, e.Object, state.Brief(e.Duration), e.Detail)
+		sentence := fmt.Sprintf("the data of %s was recovered on %s from %s in %s: %s",
+			e.Service, e.Host, e.Object, state.Brief(e.Duration), e.Detail)
 		if e.Empty {
 			sentence = fmt.Sprintf("%s starts on %s with %s", e.Service, e.Host, cmp.Or(e.Detail, "empty storage"))
 		}
@@ -413,7 +419,8 @@ func restoredTo(e state.Event) string { return cmp.Or(e.Target, "the database of
 func adoption(e state.Event) string {
 	switch e.Kind {
 	case state.EventAdoptionPending:
-		return fmt.Sprintf("docker compose is running %s as %s: supervisord starts no instances until you decide (supervisord adopt)", e.Service, strings.Join(e.Names, ", "))
+		return fmt.Sprintf("docker compose is running %s as %s: supervisord starts no instances until you decide (supervisord adopt)",
+			e.Service, strings.Join(e.Names, ", "))
 	case state.EventForeignGone:
 		return fmt.Sprintf("the docker compose containers of %s are gone, so supervisord is starting the service", e.Service)
 	case state.EventForeignIgnored:

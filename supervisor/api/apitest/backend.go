@@ -293,7 +293,10 @@ func (b *Backend) NewToken(ctx context.Context, ttl time.Duration, hosts int) (a
 	if c.Authority == (state.Authority{}) {
 		return api.NewToken{}, api.ErrClosedCluster
 	}
-	t := api.NewToken{ID: "t" + ttl.String(), Token: "SVD1-t" + ttl.String() + "-secret-print", Address: "10.0.0.1:7946", Expires: b.Now().Add(ttl)}
+	t := api.NewToken{
+		ID: "t" + ttl.String(), Token: "SVD1-t" + ttl.String() + "-secret-print",
+		Address: "10.0.0.1:7946", Expires: b.Now().Add(ttl),
+	}
 	return t, b.Propose(ctx, state.AddToken{ID: t.ID, Hash: "hash", Expires: t.Expires, Hosts: hosts})
 }
 

@@ -41,7 +41,8 @@ func (migrations) RehearseMigrations(
 		job.Removed = []rehearsal.Removal{{Database: "app", Table: "notes", Column: "text", Renamed: true}}
 	}
 	return api.MigrationReport{Result: job.Result, Databases: []api.MigrationDatabase{{
-		Service: "db", Result: job.Result, Host: "alpha", Backup: "db-1", BackupAt: time.Date(2026, 3, 1, 3, 0, 0, 0, time.UTC), Image: "postgres:18",
+		Service: "db", Result: job.Result, Host: "alpha", Backup: "db-1",
+		BackupAt: time.Date(2026, 3, 1, 3, 0, 0, 0, time.UTC), Image: "postgres:18",
 		BackupVersion: "15.8", Version: "18.1", Restored: true, RestoreSeconds: 12, Size: 1 << 30, Jobs: []api.MigrationJob{job},
 	}}}, nil
 }

@@ -207,7 +207,8 @@ func (p *Pebble) Stop() {
 func (p *Pebble) Resume() {
 	p.t.Helper()
 	p.cmd = p.spawn(program(p.t, "pebble"), []string{
-		"PEBBLE_VA_NOSLEEP=1", "PEBBLE_WFE_NONCEREJECT=" + strconv.Itoa(p.options.NonceReject), "PEBBLE_AUTHZREUSE=" + strconv.Itoa(p.options.AuthzReuse),
+		"PEBBLE_VA_NOSLEEP=1", "PEBBLE_WFE_NONCEREJECT=" + strconv.Itoa(p.options.NonceReject),
+		"PEBBLE_AUTHZREUSE=" + strconv.Itoa(p.options.AuthzReuse),
 	}, "-config", "config.json", "-dnsserver", p.options.DNS, "-strict")
 	p.await("the CA", func(ctx context.Context) error {
 		_, err := p.get(ctx, p.Directory)

@@ -97,7 +97,9 @@ func hasInstance(c state.Cluster, nameOrID string) bool {
 // databaseLoads returns the connection counts of databases, by client service, and their stale collations.
 func databaseLoads(databases []exchange.Database) (all []problems.Database) {
 	for _, d := range databases {
-		b := problems.Database{Name: d.Name, Connections: d.Connections, Limit: d.Limit(), Pools: map[string]problems.Pool{}, LockWaits: d.LockWaits}
+		b := problems.Database{
+			Name: d.Name, Connections: d.Connections, Limit: d.Limit(), Pools: map[string]problems.Pool{}, LockWaits: d.LockWaits,
+		}
 		for _, s := range d.StaleCollations {
 			b.StaleCollations = append(b.StaleCollations, problems.StaleCollation(s))
 		}

@@ -102,9 +102,15 @@ func ciStages(c catalog, cores int) []stage {
 		{name: "pure", tier: tier, tests: c.where(in(pure + "|" + commands)), parallel: cores, cpuBound: true},
 		{name: "sim", tier: tier, tests: sim.where(not(named(drawn))), flags: []string{"-sim.runs=25"}, parallel: cores, cpuBound: true},
 		// The check of the coverage needs the first 200 scenarios.
-		{name: "scenarios", tier: tier, tests: sim.where(named("TestSimGenerated")), flags: []string{"-sim.runs=200"}, parallel: cores, cpuBound: true},
+		{
+			name: "scenarios", tier: tier, tests: sim.where(named("TestSimGenerated")),
+			flags: []string{"-sim.runs=200"}, parallel: cores, cpuBound: true,
+		},
 		// The seeds go through all collisions twice.
-		{name: "collisions", tier: tier, tests: sim.where(named("TestSimCollisions")), flags: []string{"-sim.runs=1000"}, parallel: cores, cpuBound: true},
+		{
+			name: "collisions", tier: tier, tests: sim.where(named("TestSimCollisions")),
+			flags: []string{"-sim.runs=1000"}, parallel: cores, cpuBound: true,
+		},
 		// Under the race detector, these tests try only a sample of the file operations.
 		{name: "crashes", tier: tier, tests: c.where(named("TestCrashPoints.*")), parallel: 1},
 		raceStage("race", tier, c, 1, cores),
@@ -158,7 +164,10 @@ func fullStages(c catalog, cores int) (all []stage) {
 		add(stage{name: "hosts-" + strings.TrimPrefix(t.name, "Test"), setup: []string{deb}, tests: catalog{t}})
 	}
 	for _, t := range c.where(in(machines), named("TestProtocols|TestNginx|TestEngine")) {
-		add(stage{name: "newest-" + strings.TrimPrefix(t.name, "Test"), tests: catalog{t}, flags: []string{"-hosts.suite=sid", "-hosts.containerd"}})
+		add(stage{
+			name: "newest-" + strings.TrimPrefix(t.name, "Test"), tests: catalog{t},
+			flags: []string{"-hosts.suite=sid", "-hosts.containerd"},
+		})
 	}
 	for _, s := range []struct{ name, test, flags string }{
 		{"soak", "TestSoak", "-soak.scales=10 -soak.deploys=6 -soak.kills=3"},
@@ -170,7 +179,10 @@ func fullStages(c catalog, cores int) (all []stage) {
 		add(stage{name: s.name, tests: c.where(in(endToEnd+"|"+machines), named(s.test)), flags: strings.Fields(s.flags)})
 	}
 	add(stage{name: "vm", setup: []string{".ci/install vm", deb}, tests: c.where(in("test/vm"), not(named("TestCloudInit")))})
-	add(stage{name: "cloud-init", setup: []string{".ci/install vm"}, tests: c.where(named("TestCloudInit")), flags: []string{"-vm.suite=trixie"}})
+	add(stage{
+		name: "cloud-init", setup: []string{".ci/install vm"},
+		tests: c.where(named("TestCloudInit")), flags: []string{"-vm.suite=trixie"},
+	})
 	for _, image := range []string{"debian13", "newest", "redis8", "postgres18", "across"} {
 		add(stage{name: "databases-" + image, setup: []string{".ci/databases " + image}})
 	}

@@ -83,8 +83,10 @@ func databaseRows(all []api.Database, now time.Time) [][]console.Cell {
 				connections.As = console.Warn
 			}
 		}
-		rows = append(rows, []console.Cell{{Text: name}, {Text: d.Host}, connections, {Text: limit}, {Text: console.Bytes(d.Size)}, {Text: fmt.Sprint(d.Slow)},
-			{Text: replication(d, now), As: console.Faint}})
+		rows = append(rows, []console.Cell{
+			{Text: name}, {Text: d.Host}, connections, {Text: limit}, {Text: console.Bytes(d.Size)},
+			{Text: fmt.Sprint(d.Slow)}, {Text: replication(d, now), As: console.Faint},
+		})
 	}
 	return rows
 }

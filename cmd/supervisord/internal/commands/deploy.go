@@ -178,7 +178,8 @@ func (f *deployFlags) deploy(ctx context.Context, client *api.Client, d api.Depl
 
 // resumeRelease deploys the active revision again, if its release is paused.
 func (f *deployFlags) resumeRelease(ctx context.Context) error {
-	changes := f.file != "" || f.envFile != "" || f.canary != "" || len(f.images)+len(f.overrides)+len(f.overwrite) > 0 || f.confirm.confirmed() != nil
+	changes := f.file != "" || f.envFile != "" || f.canary != "" ||
+		len(f.images)+len(f.overrides)+len(f.overwrite) > 0 || f.confirm.confirmed() != nil
 	if changes || f.build || f.pull || f.upload || f.only || f.dryRun {
 		return cli.Usage(errors.New("--resume continues the active revision unchanged, and cannot be combined with a file, images or --dry-run"))
 	}

@@ -120,7 +120,8 @@ func (u uploader) upload(ctx context.Context, name string, checkPlatform bool) e
 		return err
 	}
 	if checkPlatform && image.Platform != u.platform {
-		return cli.Refused(fmt.Sprintf("the image is for %s, but the host is %s", image.Platform, u.platform), "build it with --platform "+u.platform)
+		return cli.Refused(fmt.Sprintf("the image is for %s, but the host is %s", image.Platform, u.platform),
+			"build it with --platform "+u.platform)
 	}
 	if check, err = u.client.CheckImage(ctx, api.ImageQuery{Image: name, Layers: image.Layers}); err != nil || check.Present {
 		return err
@@ -160,7 +161,8 @@ func (u uploader) send(ctx context.Context, name string, image *imagestream.Imag
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(u.Err, "uploaded %s to %s: %d of %s, %s\n", name, done.Host, len(image.Layers)-omit, console.Counted(len(image.Layers), "layer"), console.Bytes(sent.size))
+	fmt.Fprintf(u.Err, "uploaded %s to %s: %d of %s, %s\n",
+		name, done.Host, len(image.Layers)-omit, console.Counted(len(image.Layers), "layer"), console.Bytes(sent.size))
 	return nil
 }
 

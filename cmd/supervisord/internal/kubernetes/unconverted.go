@@ -121,7 +121,8 @@ func ingressGaps() map[string]string {
 func settingsGaps() map[string]string {
 	return map[string]string{
 		"Domainname": "domainname", "DeviceRules": "device_cgroup_rules", "UTS": "uts", "UserNS": "userns_mode", "Cgroup": "cgroup",
-		"CgroupParent": "cgroup_parent", "MemorySwap": "memswap_limit", "Swappiness": "mem_swappiness", "CPUShares": "cpu_shares", "CPUSet": "cpuset",
+		"CgroupParent": "cgroup_parent", "MemorySwap": "memswap_limit",
+		"Swappiness": "mem_swappiness", "CPUShares": "cpu_shares", "CPUSet": "cpuset",
 		"OOMScoreAdjust": "oom_score_adj", "OOMKillDisable": "oom_kill_disable", "StorageOptions": "storage_opt",
 	}
 }

@@ -257,7 +257,8 @@ func (v scene) reason(q queue) string {
 	if _, blocks := v.jobOf(q.blocker); blocks {
 		return fmt.Sprintf("blocking other clients: %s for %s, held by %s", othersWait(q.others), v.lock(q.waiter), v.describe(q.blocker))
 	}
-	text := fmt.Sprintf("running while %s waits for %s, blocked by %s; %s in total", v.describe(q.waiter), v.lock(q.waiter), v.describe(q.blocker), othersWait(q.others))
+	text := fmt.Sprintf("running while %s waits for %s, blocked by %s; %s in total",
+		v.describe(q.waiter), v.lock(q.waiter), v.describe(q.blocker), othersWait(q.others))
 	if q.job.limit > 0 {
 		text += "; lock_wait does not apply, because the session cannot be traced to " + q.job.Service
 	}

@@ -49,7 +49,10 @@ type watch struct {
 }
 
 func newWatch(g *Guard, c state.Cluster, i state.Instance) *watch {
-	w := &watch{Guard: g, instance: i, announced: map[string]time.Time{}, owners: map[string]string{}, tables: map[Table]string{}, logged: map[string]bool{}}
+	w := &watch{
+		Guard: g, instance: i, announced: map[string]time.Time{},
+		owners: map[string]string{}, tables: map[Table]string{}, logged: map[string]bool{},
+	}
 	w.service, _ = c.ServiceOf(i)
 	w.tracing.SetLimit(1)
 	w.naming.SetLimit(1)
@@ -73,7 +76,8 @@ func (w *watch) run(ctx context.Context) {
 		w.warn(ctx, "cannot watch the locks, retrying", err)
 		if c, _ := w.Cluster.Current(); failures == 3 && ctx.Err() == nil {
 			for _, j := range slices.DeleteFunc(jobsOf(c, w.instance), func(j job) bool { return j.limit == 0 }) {
-				w.announce(ctx, waiting(j, "running without lock_wait, because the locks of "+w.instance.Service+" cannot be read; the log of "+w.Host+" has the reason"))
+				w.announce(ctx, waiting(j, "running without lock_wait, because the locks of "+w.instance.Service+
+					" cannot be read; the log of "+w.Host+" has the reason"))
 			}
 		}
 		if ctxtime.Sleep(ctx, ctxtime.Backoff(failures, fastPoll, 5*time.Second)) != nil {

@@ -85,7 +85,8 @@ func Plan(c state.Cluster, spec state.Spec, spare footprint.Spare, private bool)
 		orders = append(orders, o)
 	}
 	if len(orders) == 0 {
-		return nil, nil, errors.New("there is nothing to rehearse: no job of a release uses a database with backups, and no database image changes")
+		return nil, nil, errors.New("there is nothing to rehearse: no job of a release uses a database with backups, " +
+			"and no database image changes")
 	}
 	for _, s := range jobs[""] {
 		skipped = append(skipped, s.Name)
