@@ -184,7 +184,8 @@ func (m *domainModel) observe(c state.Cluster, service string) (readable bool) {
 	if m.w.skewed.Load() {
 		m.skewed = time.Now()
 	}
-	if m.w.faults > 0 || leader == nil || leader != m.leader || !c.Supports(stateformat.Migrations) || time.Since(m.w.idleUntil) < 2*time.Second {
+	if m.w.faults > 0 || leader == nil || leader != m.leader || !c.Supports(stateformat.Migrations) ||
+		time.Since(m.w.idleUntil) < 2*time.Second {
 		m.troubled = time.Now()
 	}
 	m.leader, m.team = leader, team

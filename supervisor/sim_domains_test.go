@@ -117,14 +117,16 @@ func domainCases() map[string]domainCase {
 			[]string{issued(8)}, nil,
 		},
 		"previous format": {
-			inTurn(3, site, step{action: "outdate-host", host: 1, lasts: 30 * time.Second}, step{action: "list-domain", n: 8, after: 10 * time.Second}),
+			inTurn(3, site, step{action: "outdate-host", host: 1, lasts: 30 * time.Second},
+				step{action: "list-domain", n: 8, after: 10 * time.Second}),
 			[]string{issued(8)}, nil,
 		},
 		"broken CA is rolled back": {
 			inTurn(1, site, breakCA, wait(80*time.Second), step{action: "rollback"}, wait(10*time.Second)), []string{failing}, nil,
 		},
 		"broken CA and many names": {
-			inTurn(1, site, breakCA, step{action: "list-domains", n: 150}, wait(100*time.Second)), []string{failing, "the order limit of domains"}, nil,
+			inTurn(1, site, breakCA, step{action: "list-domains", n: 150}, wait(100*time.Second)),
+			[]string{failing, "the order limit of domains"}, nil,
 		},
 	}
 }

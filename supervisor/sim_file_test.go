@@ -44,7 +44,10 @@ type simFile struct {
 }
 
 func newSimFile() simFile {
-	f := simFile{webImage: "web:1", min: 2, max: 6, drain: 8 * time.Second, worker: 2, workerImage: "worker:1", dbImage: "db:1", memory: 64, park: 30 * time.Second}
+	f := simFile{
+		webImage: "web:1", min: 2, max: 6, drain: 8 * time.Second, worker: 2,
+		workerImage: "worker:1", dbImage: "db:1", memory: 64, park: 30 * time.Second,
+	}
 	return f.good()
 }
 
@@ -116,7 +119,10 @@ const simGrace = 2 * time.Second
 
 func service(name, image string, memory int64, s state.Service) state.Service {
 	s.Name = name
-	s.Container = state.Container{Image: image, Networks: simNetworks(name), StopGrace: simGrace, Resources: state.Resources{CPULimit: 1, MemoryLimit: memory << 20}}
+	s.Container = state.Container{
+		Image: image, Networks: simNetworks(name), StopGrace: simGrace,
+		Resources: state.Resources{CPULimit: 1, MemoryLimit: memory << 20},
+	}
 	if name == "db" {
 		s.Container.Healthcheck = &state.Healthcheck{Test: []string{"CMD", "true"}}
 	}

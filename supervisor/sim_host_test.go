@@ -230,7 +230,9 @@ func (h *simHost) start() {
 		return
 	}
 	parts := Parts{
-		Self:   state.RegisterHost{Name: h.name, Server: h.name, Peer: h.peer(), Address: h.address, CPUs: simCores, Memory: 16 << 30, Format: state.Format},
+		Self: state.RegisterHost{
+			Name: h.name, Server: h.name, Peer: h.peer(), Address: h.address, CPUs: simCores, Memory: 16 << 30, Format: state.Format,
+		},
 		Listen: []string{"80"}, Status: "127.0.0.1:9371", Grace: plan.DefaultGrace,
 		Log: p.store, Replica: r, Engine: h.engine, Balance: h.balance, Prober: h.engine,
 		Sampler: h, Connections: h.sim.load.connections, Logger: quiet,

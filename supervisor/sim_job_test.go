@@ -100,7 +100,7 @@ func (k *checker) startsOf(service, revision string) int {
 func (f simFile) jobs() map[string]state.Service {
 	return map[string]state.Service{
 		"job": service("job", f.jobImage, 64, state.Service{Replicas: 1, Job: &state.Job{Attempts: 1}}),
-		"after": service("after", strings.NewReplacer("job", "after", "migration", "after").Replace(f.jobImage), 64, state.Service{Replicas: 1, Drain: time.Second,
-			DependsOn: []state.Dependency{{Service: "job", Completed: true}}}),
+		"after": service("after", strings.NewReplacer("job", "after", "migration", "after").Replace(f.jobImage),
+			64, state.Service{Replicas: 1, Drain: time.Second, DependsOn: []state.Dependency{{Service: "job", Completed: true}}}),
 	}
 }

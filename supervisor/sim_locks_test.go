@@ -179,7 +179,8 @@ func (m *simLocks) Sessions(context.Context) ([]locks.Session, error) {
 	table := locks.Table{OID: 1}
 	blocker := locks.Session{ID: "blocker", PID: 1}
 	job := locks.Session{
-		ID: m.job.ID, PID: 2, Client: m.hop.Out[0], Wait: m.job.ID, ForTable: true, Table: table, Blockers: []int{1}, Statement: "ALTER TABLE notes", Complete: true,
+		ID: m.job.ID, PID: 2, Client: m.hop.Out[0], Wait: m.job.ID, ForTable: true,
+		Table: table, Blockers: []int{1}, Statement: "ALTER TABLE notes", Complete: true,
 	}
 	reader := locks.Session{ID: "reader", PID: 3, Wait: "read " + m.job.ID, ForTable: true, Table: table, Blockers: []int{2}}
 	switch m.kind {

@@ -212,7 +212,8 @@ func (m *rehearsalModel) finish(t *trial, spec state.Spec, report rehearsal.Repo
 	if crashing(job.Container.Image) || tooSlow {
 		want = rehearsal.Failed
 	}
-	if want == rehearsal.Failed && slices.ContainsFunc(ran, func(image string) bool { return image != job.Container.Image && crashing(image) }) {
+	if want == rehearsal.Failed &&
+		slices.ContainsFunc(ran, func(image string) bool { return image != job.Container.Image && crashing(image) }) {
 		want = rehearsal.Inconclusive
 	}
 	if report.Result != want || !slices.Contains(ran, job.Container.Image) {

@@ -74,7 +74,10 @@ func TestMonitorOfRealDatabases(t *testing.T) {
 			}
 			return server{
 				db: db, max: 40, slow: 1, statement: "SELECT pg_sleep(?), ?", want: map[string]int{"idle": 2, "idle in transaction": 1, "active": 1},
-				clients: []func(){psql("SELECT 1;"), psql("SELECT 1;"), psql("BEGIN; SELECT 1;"), psql("SELECT /* private */ pg_sleep(600), '" + strings.Repeat("private ", 200) + "';")},
+				clients: []func(){
+					psql("SELECT 1;"), psql("SELECT 1;"), psql("BEGIN; SELECT 1;"),
+					psql("SELECT /* private */ pg_sleep(600), '" + strings.Repeat("private ", 200) + "';"),
+				},
 			}
 		},
 		"mariadb": func(t *testing.T) server { return sqlServer(t, dbtest.MariaDB(t)) },

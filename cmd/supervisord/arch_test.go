@@ -54,7 +54,12 @@ func ownedBy() map[string][]string {
 
 // pure returns the packages that must do no I/O.
 func pure() []string {
-	return []string{"autoscale", "lbconfig", "lbconfig/accesslog", "supervisor/state", "supervisor/plan", "supervisor/plan/internal/pool", "supervisor/internal/postgres/failover", "supervisor/internal/postgres/rehearsal", "supervisor/internal/ingress/domains", "supervisor/capacity", "supervisor/problems", "supervisor/internal/storage/dbversion", "supervisor/internal/diff", "supervisor/internal/symptoms", "supervisor/wording", "internal/quote", "cmd/supervisord/internal/kubernetes"}
+	return []string{
+		"autoscale", "lbconfig", "lbconfig/accesslog", "supervisor/state", "supervisor/plan", "supervisor/plan/internal/pool",
+		"supervisor/internal/postgres/failover", "supervisor/internal/postgres/rehearsal", "supervisor/internal/ingress/domains",
+		"supervisor/capacity", "supervisor/problems", "supervisor/internal/storage/dbversion", "supervisor/internal/diff",
+		"supervisor/internal/symptoms", "supervisor/wording", "internal/quote", "cmd/supervisord/internal/kubernetes",
+	}
 }
 
 // pureFiles returns the files that must do no I/O although their packages may.
@@ -86,7 +91,8 @@ func (s source) test() bool { return strings.HasSuffix(s.file, "_test.go") || fo
 // forTests reports whether pkg is a test helper package, such as agenttest or
 // rafttest, or is nested in one.
 func forTests(pkg string) bool {
-	return under(pkg, "internal/testenv") || slices.ContainsFunc(strings.Split(pkg, "/"), func(e string) bool { return strings.HasSuffix(e, "test") })
+	return under(pkg, "internal/testenv") ||
+		slices.ContainsFunc(strings.Split(pkg, "/"), func(e string) bool { return strings.HasSuffix(e, "test") })
 }
 
 // program reports whether the file is part of a command, where root contexts
@@ -343,24 +349,45 @@ func TestArchitectureRulesCanFail(t *testing.T) {
 		// is expected.
 		want string
 	}{
-		{"a leaf knows nobody", "imports", "autoscale", "a.go", `import ` + own + `supervisor/state"`, "autoscale may not import supervisor/state"},
+		{
+			"a leaf knows nobody", "imports", "autoscale", "a.go",
+			`import ` + own + `supervisor/state"`, "autoscale may not import supervisor/state",
+		},
 		{"an allowed arrow", "imports", "supervisor/plan", "a.go", `import ` + own + `autoscale"`, ""},
-		{"an arrow the other way", "imports", "supervisor/state", "a.go", `import ` + own + `supervisor/plan"`, "supervisor/state may not import supervisor/plan"},
+		{
+			"an arrow the other way", "imports", "supervisor/state", "a.go",
+			`import ` + own + `supervisor/plan"`, "supervisor/state may not import supervisor/plan",
+		},
 		{"tests may", "imports", "supervisor/state", "a_test.go", `import ` + own + `supervisor/plan"`, ""},
 		{"packages for tests may", "imports", "raftstore/rafttest", "a.go", `import ` + own + `raftstore"`, ""},
 		{"nobody else knows those", "imports", "supervisor", "a.go", `import ` + own + `raftstore/rafttest"`, "is for tests only"},
 		{"a new package needs a row", "imports", "supervisor/utils", "a.go", ``, "no row in mayImport"},
 
-		{"a stranger imports Docker's client", "dependencies", "supervisor/agent", "a.go", `import "github.com/docker/docker/client"`, "only supervisor/engine may import"},
+		{
+			"a stranger imports Docker's client", "dependencies", "supervisor/agent", "a.go",
+			`import "github.com/docker/docker/client"`, "only supervisor/engine may import",
+		},
 		{"its owner", "dependencies", "supervisor/engine", "a.go", `import "github.com/docker/docker/client"`, ""},
 		{"its owner's tests", "dependencies", "supervisor/engine/enginetest", "a.go", `import "github.com/docker/docker/client"`, ""},
-		{"another package for tests", "dependencies", "supervisor/agent/agenttest", "a.go", `import "github.com/docker/docker/client"`, "only supervisor/engine may import"},
+		{
+			"another package for tests", "dependencies", "supervisor/agent/agenttest", "a.go",
+			`import "github.com/docker/docker/client"`, "only supervisor/engine may import",
+		},
 		{"a name that begins alike", "dependencies", "supervisor/compose", "a.go", `import "github.com/docker/go-units"`, ""},
 		{"raft elsewhere", "dependencies", "supervisor", "a.go", `import "github.com/hashicorp/raft"`, "only raftstore may import"},
-		{"gopsutil elsewhere", "dependencies", "supervisor", "a.go", `import "github.com/shirou/gopsutil/v3/cpu"`, "only supervisor/sample may import"},
-		{"certmagic elsewhere", "dependencies", "supervisor", "a.go", `import "github.com/caddyserver/certmagic"`, "only supervisor/certs may import"},
+		{
+			"gopsutil elsewhere", "dependencies", "supervisor", "a.go",
+			`import "github.com/shirou/gopsutil/v3/cpu"`, "only supervisor/sample may import",
+		},
+		{
+			"certmagic elsewhere", "dependencies", "supervisor", "a.go",
+			`import "github.com/caddyserver/certmagic"`, "only supervisor/certs may import",
+		},
 		{"YAML elsewhere", "dependencies", "cmd/supervisord", "a.go", `import "go.yaml.in/yaml/v4"`, "only supervisor/compose and test/"},
-		{"Prometheus elsewhere", "dependencies", "supervisor", "a.go", `import "github.com/prometheus/client_golang/prometheus"`, "only supervisor/api may import"},
+		{
+			"Prometheus elsewhere", "dependencies", "supervisor", "a.go",
+			`import "github.com/prometheus/client_golang/prometheus"`, "only supervisor/api may import",
+		},
 
 		{"a clock", "purity", "autoscale", "a.go", `import "time"; var x = time.Now()`, "uses time.Now"},
 		{"a clock as a value", "purity", "autoscale", "a.go", `import "time"; var x = time.Now`, "uses time.Now"},

@@ -105,7 +105,9 @@ func TestSitesHideTheListOfEveryInstance(t *testing.T) {
 	c := state.New()
 	c.Spec, c.Canary.Spec = revision("a", ""), revision("b", "/new")
 	c.Canary.State = state.CanaryServing
-	c.Instances = c.Instances.Put("web-2.1", state.Instance{ID: "web-2.1", Service: "web", Revision: "b", Role: state.RoleCanary, Phase: state.Starting})
+	c.Instances = c.Instances.Put("web-2.1", state.Instance{
+		ID: "web-2.1", Service: "web", Revision: "b", Role: state.RoleCanary, Phase: state.Starting,
+	})
 	if got, _ := agent.Sites(c, nil, "", time.Time{}); !cmp.Equal(got.Sites[0].Hidden, []string{"/new"}) {
 		t.Errorf("with a canary, the hidden paths are %q", got.Sites[0].Hidden)
 	}

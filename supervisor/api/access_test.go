@@ -35,7 +35,9 @@ type daemon struct {
 // upgraded returns the example with a host that supports the current format.
 func upgraded() *apitest.Backend {
 	b := apitest.Example()
-	b.Must(state.RegisterHost{Name: "alpha", Server: "s1", Address: "10.0.0.1", CPUs: 8, Memory: 16 << 30, Version: "1.0.0", Format: state.Format})
+	b.Must(state.RegisterHost{
+		Name: "alpha", Server: "s1", Address: "10.0.0.1", CPUs: 8, Memory: 16 << 30, Version: "1.0.0", Format: state.Format,
+	})
 	return b
 }
 
@@ -80,7 +82,8 @@ func TestEveryRouteAgainstEveryRole(t *testing.T) {
 		if r.Method != http.MethodGet && r.Role != "admin" && r.Role != exceptions[r.String()] {
 			t.Errorf("%s requires only the %s role", r, r.Role)
 		}
-		if r.Role == "none" && strings.HasPrefix(r.Path, "/v1/") && !slices.Contains([]string{"/v1/sign-in", "/v1/whoami", "/v1/openapi.json"}, r.Path) {
+		if r.Role == "none" && strings.HasPrefix(r.Path, "/v1/") &&
+			!slices.Contains([]string{"/v1/sign-in", "/v1/whoami", "/v1/openapi.json"}, r.Path) {
 			t.Errorf("%s ignores --require-token", r)
 		}
 	}
@@ -146,7 +149,8 @@ func TestDeployRoleChangesOnlyImages(t *testing.T) {
 	if after, _ := d.Current(); after.Spec.Revision != before.Spec.Revision {
 		t.Errorf("a denied deploy created revision %d", after.Spec.Revision)
 	}
-	d.expect(http.StatusOK, key, http.MethodPost, "/v1/deploy", `{"images": {"backend": "registry.example.com:5000/acme/backend:1.5"}, "only": true, "pull": true}`)
+	d.expect(http.StatusOK, key, http.MethodPost, "/v1/deploy",
+		`{"images": {"backend": "registry.example.com:5000/acme/backend:1.5"}, "only": true, "pull": true}`)
 }
 
 func TestTokensAreStoredHashed(t *testing.T) {
@@ -189,8 +193,14 @@ func TestStreamsEndWithTheirCredential(t *testing.T) {
 		{"session's token revoked", true, revoke, http.StatusForbidden},
 		{"session's token on a partitioned host", true, partition, http.StatusServiceUnavailable},
 		{"session expired", true, func(d daemon, _ string) { d.Advance(signin.KeyTTL) }, http.StatusForbidden},
-		{"signed out", true, func(d daemon, key string) { d.expect(http.StatusOK, key, http.MethodDelete, "/v1/sign-in", "") }, http.StatusForbidden},
-		{"signed out on another host", true, func(d daemon, _ string) { ask(handler(d.Backend), http.MethodDelete, "/v1/sign-ins", "") }, http.StatusForbidden},
+		{
+			"signed out", true, func(d daemon, key string) { d.expect(http.StatusOK, key, http.MethodDelete, "/v1/sign-in", "") },
+			http.StatusForbidden,
+		},
+		{
+			"signed out on another host", true,
+			func(d daemon, _ string) { ask(handler(d.Backend), http.MethodDelete, "/v1/sign-ins", "") }, http.StatusForbidden,
+		},
 	} {
 		for _, path := range []string{"/v1/logs/backend?follow=true", "/v1/events/stream"} {
 			t.Run(c.name+" "+path, func(t *testing.T) {
@@ -225,7 +235,8 @@ func TestFollowingALogFailsIfTheTokenIsRevoked(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.Must(state.RevokeAPIToken{Name: "a"})
-	if rest, err := io.ReadAll(lines); err == nil || !strings.Contains(err.Error(), "incomplete") || !strings.Contains(string(rest), "was revoked") {
+	if rest, err := io.ReadAll(lines); err == nil || !strings.Contains(err.Error(), "incomplete") ||
+		!strings.Contains(string(rest), "was revoked") {
 		t.Errorf("the log ended with %v:\n%s", err, rest)
 	}
 }
@@ -271,7 +282,8 @@ func TestFailedAuthenticationIsLoggedAndLimited(t *testing.T) {
 				try("127.0.0.1", "a-guess", http.StatusTooManyRequests, time.Second)
 			}
 		}
-		if text := log.String(); strings.Count(text, "authentication failed") != 11 || !strings.Contains(text, "from=127.0.0.1") || strings.Contains(text, "a-guess") {
+		if text := log.String(); strings.Count(text, "authentication failed") != 11 ||
+			!strings.Contains(text, "from=127.0.0.1") || strings.Contains(text, "a-guess") {
 			t.Errorf("want 11 lines with the address and without the token:\n%s", text)
 		}
 		try("127.0.0.1", named, http.StatusOK, 0)

@@ -89,8 +89,10 @@ func exampleCluster(t *testing.T) (*apitest.Backend, map[string]string) {
 	c, _ := b.Current()
 	_, task, _ := c.TaskResults.First()
 	return b, map[string]string{
-		"services": "backend", "decisions": "backend", "logs": "backend", "instances": "backend-1", "hosts": "alpha", "backups": backups[0], "tasks": task.Task.ID,
-		"tokens": "t1", "certificates": "5f", "revisions": "3", "diff": "4", "certs": "www.example.com", "runbooks": "host_lost", "ui": "page.html",
+		"services": "backend", "decisions": "backend", "logs": "backend",
+		"instances": "backend-1", "hosts": "alpha", "backups": backups[0], "tasks": task.Task.ID,
+		"tokens": "t1", "certificates": "5f", "revisions": "3", "diff": "4",
+		"certs": "www.example.com", "runbooks": "host_lost", "ui": "page.html",
 	}
 }
 

@@ -36,7 +36,8 @@ func TestPurgeIncludesTheDomainsOfCustomers(t *testing.T) {
 			); err != nil {
 				t.Fatal(err)
 			}
-			n, err := balance.New(balance.Options{Conf: conf, Cluster: fixed(c)}).Purge(t.Context(), exchange.PurgeOrder{Service: service, Path: "/a"})
+			n, err := balance.New(balance.Options{Conf: conf, Cluster: fixed(c)}).
+				Purge(t.Context(), exchange.PurgeOrder{Service: service, Path: "/a"})
 			if err != nil || (n == 1) != (service == owner) {
 				t.Errorf("purging %s with %s in the cache removed %d responses: %v", service, key, n, err)
 			}

@@ -71,19 +71,23 @@ func (ca sizedCA) issue(name string, intermediate []byte) Bundle {
 // withCustomers returns a state in which each name has completed an order.
 func withCustomers(t testing.TB, names []string) state.Cluster {
 	key, err := ecdsa.GenerateKey(elliptic.P384(), rand.Reader)
-	ca := sizedCA{t, key, &x509.Certificate{Subject: pkix.Name{Organization: []string{"Test Authority"}, CommonName: "E1"}, IsCA: true, BasicConstraintsValid: true}}
+	ca := sizedCA{t, key, &x509.Certificate{
+		Subject: pkix.Name{Organization: []string{"Test Authority"}, CommonName: "E1"}, IsCA: true, BasicConstraintsValid: true,
+	}}
 	ca.check(err)
 	intermediate := ca.sign(ca.cert, key, 620)
 	p := &previews{c: state.New(), now: time.Now()}
 	k := &Certifier{cluster: p, keys: &keyring{cluster: p, ring: seal.New(t.TempDir())}}
-	ca.check(p.Propose(t.Context(), state.CreateCluster{ID: "c"}, state.RegisterHost{Name: "a", Format: state.Format}, state.ListDomains{Add: names}))
+	ca.check(p.Propose(t.Context(), state.CreateCluster{ID: "c"},
+		state.RegisterHost{Name: "a", Format: state.Format}, state.ListDomains{Add: names}))
 	for _, name := range names {
 		// The pause keeps the orders within their limit.
 		p.now = p.now.Add(time.Minute)
 		cert, err := k.sealed(t.Context(), name, ca.issue(name, intermediate))
 		ca.check(err)
 		ca.check(p.Propose(t.Context(),
-			state.OrderDomain{Begin: &state.BeginCertOrder{Name: name, Host: "a"}}, state.OrderDomain{Keep: &state.KeepCertificate{Certificate: cert}}))
+			state.OrderDomain{Begin: &state.BeginCertOrder{Name: name, Host: "a"}},
+			state.OrderDomain{Keep: &state.KeepCertificate{Certificate: cert}}))
 	}
 	return p.c
 }

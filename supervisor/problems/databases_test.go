@@ -92,7 +92,8 @@ func TestLockedDatabaseNamesTheLongestQueue(t *testing.T) {
 	}
 	v.Databases = []problems.Database{{Name: "db", Connections: 90, Limit: 100, LockWaits: []problems.LockWait{alone, queue}}}
 	all := problems.Find(v)
-	if len(all) != 2 || all[0].Summary != "queue" || all[0].Severity != state.SeverityError || !strings.Contains(all[0].Hint, "pg_terminate_backend(8)") {
+	if len(all) != 2 || all[0].Summary != "queue" || all[0].Severity != state.SeverityError ||
+		!strings.Contains(all[0].Hint, "pg_terminate_backend(8)") {
 		t.Fatalf("with a queue: %+v", all)
 	}
 	if all[1].Cause != all[0].ID() {

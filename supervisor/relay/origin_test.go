@@ -39,7 +39,8 @@ func TestRelaysReportTheOriginOfOpenConnections(t *testing.T) {
 				t.Fatal(err)
 			}
 			want := origin.Hop{
-				In: origin.Between(client.LocalAddr(), client.RemoteAddr()), Out: origin.Between(accepted.RemoteAddr(), accepted.LocalAddr()), Server: server,
+				In:  origin.Between(client.LocalAddr(), client.RemoteAddr()),
+				Out: origin.Between(accepted.RemoteAddr(), accepted.LocalAddr()), Server: server,
 			}
 			w.eventually("the origin is known", func() error {
 				hops, err := origin.Ask(t.Context(), last, []origin.Conn{want.Out})

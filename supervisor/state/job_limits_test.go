@@ -10,7 +10,9 @@ import (
 
 func withMigration(update state.Update, limits *state.RehearsalLimits) state.SetSpec {
 	s := spec("1")
-	s.Services["migrate"] = state.Service{Name: "migrate", Hash: "m", Replicas: 1, Job: &state.Job{Attempts: 1}, Update: update, Rehearsal: limits}
+	s.Services["migrate"] = state.Service{
+		Name: "migrate", Hash: "m", Replicas: 1, Job: &state.Job{Attempts: 1}, Update: update, Rehearsal: limits,
+	}
 	return state.SetSpec{Spec: s, By: "root"}
 }
 

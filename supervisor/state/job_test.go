@@ -93,7 +93,8 @@ func TestARunOfAnEarlierReleaseCompletesNothing(t *testing.T) {
 func TestManualStopIsNoFailure(t *testing.T) {
 	l := founded(t)
 	for slot := range 3 {
-		if errs := l.apply(state.Place{Service: "web", Slot: slot + 1, Host: "a", Revision: l.Spec.Services["web"].Hash}); errors.Join(errs...) != nil {
+		errs := l.apply(state.Place{Service: "web", Slot: slot + 1, Host: "a", Revision: l.Spec.Services["web"].Hash})
+		if errors.Join(errs...) != nil {
 			t.Fatal(errs)
 		}
 	}

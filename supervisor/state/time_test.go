@@ -16,7 +16,10 @@ import (
 
 // calendar lists the times that are not shifted when cluster time is set back,
 // because certificates and schedules follow the calendar, and the WAL has its own times.
-var calendar = []string{"not_before", "not_after", "renew_at", "next", "verify_next", "host_certificates", "denied", "spec", "copies", "bases", "gaps", "unknown"}
+var calendar = []string{
+	"not_before", "not_after", "renew_at", "next", "verify_next",
+	"host_certificates", "denied", "spec", "copies", "bases", "gaps", "unknown",
+}
 
 // TestNothingHasHappenedAheadOfTheClustersTime sets the time back in states
 // that cover every feature.

@@ -72,9 +72,11 @@ func TestMigrationBehindALongTransaction(t *testing.T) {
 	stop := readNotes(s, django)
 	out, code := s.command(fmt.Sprintf(lockedDjango, next, postgres, "lock_wait: 2s"), "deploy", "-f", "-")
 	times := stop()
-	t.Logf("with lock_wait: 2s, the slowest of %d requests took %s and the median %s:\n%s", len(times), times[len(times)-1], times[len(times)/2], out)
+	t.Logf("with lock_wait: 2s, the slowest of %d requests took %s and the median %s:\n%s",
+		len(times), times[len(times)-1], times[len(times)/2], out)
 	_, verdict, _ := strings.Cut(out, "schema-1 on ")
-	if code != 1 || !strings.Contains(verdict, "a statement was canceled after waiting 2s (x-deploy.lock_wait)") || !strings.Contains(verdict, "(report, PID ") {
+	if code != 1 || !strings.Contains(verdict, "a statement was canceled after waiting 2s (x-deploy.lock_wait)") ||
+		!strings.Contains(verdict, "(report, PID ") {
 		t.Fatalf("deploy exited with %d, and must name the cancellation and the blocker", code)
 	}
 

@@ -86,7 +86,8 @@ class Migration(migrations.Migration):
 func (m *millionNotes) rehearse(code int, maxLock time.Duration, operations ...string) api.MigrationJob {
 	m.t.Helper()
 	m.edit("rehearsal: {}", fmt.Sprintf("rehearsal: {max_lock: %s, may_drop: []}", maxLock))
-	report, _ := m.exits(code, "", append([]string{"deploy", "--rehearse", "--json", "-f", "docker-compose.prod.yml"}, m.migrating(operations...)...)...)
+	report, _ := m.exits(code, "",
+		append([]string{"deploy", "--rehearse", "--json", "-f", "docker-compose.prod.yml"}, m.migrating(operations...)...)...)
 	if strings.Contains(report, rowValue) {
 		m.t.Error("invariant: the report has a row value")
 	}
@@ -117,8 +118,10 @@ func TestRehearsalCatchesUnsafeDjangoMigrations(t *testing.T) {
 		t.Fatalf("a plain index: got %+v", index)
 	}
 	// The limit for the other migrations follows the machine's speed, and both of the above exceed it.
-	limit := time.Duration(0.9 * min(rewrite.Tables[0].WriteSeconds, index.Tables[0].WriteSeconds) * float64(time.Second)).Round(time.Millisecond)
-	if job := m.rehearse(1, limit, `migrations.AlterField("note", "words", models.IntegerField())`); job.Result != "failed" || job.ExitCode != 1 {
+	limit := time.Duration(0.9 * min(rewrite.Tables[0].WriteSeconds, index.Tables[0].WriteSeconds) * float64(time.Second)).
+		Round(time.Millisecond)
+	if job := m.rehearse(1, limit, `migrations.AlterField("note", "words", models.IntegerField())`); job.Result != "failed" ||
+		job.ExitCode != 1 {
 		t.Errorf("a violated constraint: got %+v", job)
 	}
 	if job := m.rehearse(1, limit, removeWords); !exceedsOnly(job, "may_drop") || job.Removed[0].Name() != "notes_note.words" {
@@ -187,9 +190,11 @@ func TestRehearsalOfMajorUpgrade(t *testing.T) {
 	m := startMillionNotes(t)
 	server := m.container("db")
 	m.edit(dbtest.PostgresImage(t), newer, "db-data:/var/lib/postgresql/data", "db-data:/var/lib/postgresql")
-	report, _ := m.exits(0, "", append([]string{"deploy", "--rehearse", "--json", "-f", "docker-compose.prod.yml"}, m.migrating(widenWords)...)...)
+	report, _ := m.exits(0, "",
+		append([]string{"deploy", "--rehearse", "--json", "-f", "docker-compose.prod.yml"}, m.migrating(widenWords)...)...)
 	db, job := onlyJob(t, report)
-	if !strings.HasPrefix(db.BackupVersion, "15.") || !strings.HasPrefix(db.Version, "18") || len(job.Tables) == 0 || !job.Tables[0].Rewritten {
+	if !strings.HasPrefix(db.BackupVersion, "15.") || !strings.HasPrefix(db.Version, "18") ||
+		len(job.Tables) == 0 || !job.Tables[0].Rewritten {
 		t.Errorf("got %+v, want a rewrite on 18 after a backup of 15", db)
 	}
 

@@ -76,7 +76,8 @@ func (r *rehearsed) production() string {
 
 // rehearsesInIsolation rehearses a migration that only the checkout has, and that fails if it finds production.
 func (r *rehearsed) rehearsesInIsolation() {
-	addresses := strings.Fields(r.docker("inspect", "-f", "{{range .NetworkSettings.Networks}}{{.IPAddress}} {{.Gateway}} {{end}}", r.container("ledger")))
+	addresses := strings.Fields(r.docker("inspect", "-f",
+		"{{range .NetworkSettings.Networks}}{{.IPAddress}} {{.Gateway}} {{end}}", r.container("ledger")))
 	listener, err := net.Listen("tcp", addresses[1]+":0")
 	if err != nil {
 		r.t.Fatal(err)
@@ -109,7 +110,8 @@ sql -c "ALTER TABLE orders ALTER id TYPE bigint, DROP legacy; DELETE FROM orders
 		r.t.Errorf("invariant: the job reached the outside, or the report has a row value:\n%s", all)
 	}
 	db, job := onlyJob(r.t, report)
-	if db.Result != "passed" || len(db.ActiveFailed) > 0 || job.Seconds < 2 || !slices.Equal(job.Withheld, []string{"/production", "/sockets"}) {
+	if db.Result != "passed" || len(db.ActiveFailed) > 0 || job.Seconds < 2 ||
+		!slices.Equal(job.Withheld, []string{"/production", "/sockets"}) {
 		r.t.Errorf("got %+v", db)
 	}
 	if len(job.Tables) != 1 || job.Tables[0].Name != "orders" || !job.Tables[0].Rewritten || job.Tables[0].ReadSeconds == 0 {
@@ -162,7 +164,8 @@ sql -c "ALTER TABLE orders ADD CHECK (note = '')" -c "SELECT note::int FROM orde
 		{4, "role", []string{"logs", "ledger"}},
 		{4, "cannot change the image of ledger", []string{"deploy", "--rehearse", "--image", "ledger=" + image}},
 	} {
-		if _, out := ci.exits(c.code, c.want, append(c.args, "--url", "http://"+r.API)...); strings.Contains(out, rowValue) || strings.Contains(out, "amend | ") {
+		if _, out := ci.exits(c.code, c.want, append(c.args, "--url", "http://"+r.API)...); strings.Contains(out, rowValue) ||
+			strings.Contains(out, "amend | ") {
 			r.t.Errorf("invariant: %v shows a row value or the job's output", c.args)
 		}
 	}

@@ -114,7 +114,9 @@ func addManyDomains(c *saas) {
 		c.app.add(bulkNames()...)
 		// Only a lack of progress fails the wait.
 		for serving := 1; serving <= bulkCustomers; {
-			serving = c.awaitDomains("more names have certificates", func(d api.Domains) bool { return d.Counts["serving"] > serving }).Counts["serving"]
+			serving = c.awaitDomains("more names have certificates", func(d api.Domains) bool {
+				return d.Counts["serving"] > serving
+			}).Counts["serving"]
 			time.Sleep(time.Second) // each query takes CPU from the hosts
 		}
 		c.awaitServed(c.Hosts, bulkNames()...)
@@ -140,7 +142,8 @@ func listBeforeDNS(c *saas) {
 	status, err := c.leader().Status(c.Context())
 	c.must(err)
 	for _, p := range status.Problems {
-		if text := strings.ToLower(fmt.Sprint(p.Key, p.Subject, p.Summary)); strings.Contains(text, "domain") || strings.Contains(text, "cert") || strings.Contains(text, name) {
+		if text := strings.ToLower(fmt.Sprint(p.Key, p.Subject, p.Summary)); strings.Contains(text, "domain") ||
+			strings.Contains(text, "cert") || strings.Contains(text, name) {
 			c.Errorf("a customer's missing record is a problem: %+v", p)
 		}
 	}
@@ -193,7 +196,9 @@ func connectAsStrangers(c *saas) {
 func requestList(c *saas) {
 	for _, h := range c.Hosts {
 		for _, site := range []string{"http://" + teamSite, "https://" + teamSite, "http://" + firstCustomer, "https://" + firstCustomer} {
-			for _, path := range []string{listPath, listPath + "?all", listPath + "/", "/internal/%64omains", "//internal//domains", "/a/../internal/domains"} {
+			for _, path := range []string{
+				listPath, listPath + "?all", listPath + "/", "/internal/%64omains", "//internal//domains", "/a/../internal/domains",
+			} {
 				if err := c.expect(h, c.trusting(), site+path, http.StatusNotFound, ""); err != nil {
 					c.Errorf("invariant: the list is not hidden: %v", err)
 				}
@@ -292,7 +297,8 @@ func killLeaderDuringOrder(c *saas) {
 	killed := time.Now()
 	c.ca.release()
 	c.awaitServed(c.Hosts, name)
-	c.Logf("all hosts served the name %s after the kill of %s, and %s leads", time.Since(killed).Round(time.Millisecond), leader.Name, c.leader().Name)
+	c.Logf("all hosts served the name %s after the kill of %s, and %s leads",
+		time.Since(killed).Round(time.Millisecond), leader.Name, c.leader().Name)
 	if c.ca.Orders() == orders {
 		c.Error("the kill did not interrupt the order")
 	}

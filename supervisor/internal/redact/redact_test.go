@@ -24,7 +24,8 @@ func cluster() state.Cluster {
 			Environment: []string{
 				"DATABASE_URL=postgres://app:p%40ss-w0rd@db/app", "STRIPE_KEY=sk_live_abcdefghijkl", "PGPASSWORD=hunter2", "K=Zx81kQpL09aaB7cD4eF",
 				`JWT_SECRET=a"b\c&d<e>-123`, "CONNECTION=Server=db;Password=in-a-string;", "PIN_SECRET=123456789",
-				"NODE_ENV=production", "POSTGRES_PASSWORD=postgres", "TOKEN_TTL=31536000", "PASSWORD_FILE=/run/secrets/db", "COMMIT=" + commit, "AUTH_UPSTREAM=auth-service",
+				"NODE_ENV=production", "POSTGRES_PASSWORD=postgres", "TOKEN_TTL=31536000",
+				"PASSWORD_FILE=/run/secrets/db", "COMMIT=" + commit, "AUTH_UPSTREAM=auth-service",
 			},
 			Command: []string{"sh", "-c", "redis-server --requirepass from-a-flag --port 6379"},
 			Files: []state.File{
@@ -39,7 +40,10 @@ func cluster() state.Cluster {
 		Variables: []state.Variable{{Name: "SMTP_PASS", Value: "from-a-variable"}, {Name: "TAG", Value: commit}},
 		Files: []state.InputFile{
 			{Kind: state.InputSecret, BundleFile: state.BundleFile{Data: []byte("from-the-project\n")}},
-			{Kind: state.InputKey, BundleFile: state.BundleFile{Data: []byte("[default]\naws_secret_access_key = from/a+key\nregion = eu-central-1\n")}},
+			{
+				Kind:       state.InputKey,
+				BundleFile: state.BundleFile{Data: []byte("[default]\naws_secret_access_key = from/a+key\nregion = eu-central-1\n")},
+			},
 		},
 	}
 	old := state.Spec{Services: map[string]state.Service{"web": {Container: state.Container{Environment: []string{"API_KEY=rotated-since"}}}}}
@@ -50,8 +54,10 @@ func cluster() state.Cluster {
 func TestSecretsAreRedacted(t *testing.T) {
 	s := redact.Of(cluster())
 	for _, secret := range []string{
-		"p%40ss-w0rd", "p@ss-w0rd", "sk_live_abcdefghijkl", "hunter2", "Zx81kQpL09aaB7cD4eF", `a"b\c&d<e>-123`, `a\"b\\c&d<e>-123`, "in-a-string", "123456789",
-		"from-a-flag", "from-a-file", "MIIEvQIBADANBgkqhkiG", "from-a-config", "from-a-header", "rotated-since", "from-a-variable", "from-the-project", "from/a+key",
+		"p%40ss-w0rd", "p@ss-w0rd", "sk_live_abcdefghijkl", "hunter2", "Zx81kQpL09aaB7cD4eF",
+		`a"b\c&d<e>-123`, `a\"b\\c&d<e>-123`, "in-a-string", "123456789",
+		"from-a-flag", "from-a-file", "MIIEvQIBADANBgkqhkiG", "from-a-config",
+		"from-a-header", "rotated-since", "from-a-variable", "from-the-project", "from/a+key",
 	} {
 		if got := s.Text("x=" + secret + "; " + secret); got != "x=[redacted]; [redacted]" {
 			t.Errorf("%s: got %q", secret, got)
@@ -66,8 +72,10 @@ func TestSecretsAreRedacted(t *testing.T) {
 func TestOrdinaryTextIsUnchanged(t *testing.T) {
 	s := redact.Of(cluster())
 	for _, text := range []string{
-		"postgres in production", "eu-central-1", "31536000", "open /run/secrets/db", "shop:" + commit, "auth-service-1", "0.0.0.0:4000", "port 6379", "12:00:00.0123456789Z",
-		"ssh://deploy@web1", "https://example.com:8443/users/a@example.com", "http://[::1]:80/a@b", "registry.example.com:5000/app@sha256:ab", "s3://bucket: ask ops@example.com",
+		"postgres in production", "eu-central-1", "31536000", "open /run/secrets/db",
+		"shop:" + commit, "auth-service-1", "0.0.0.0:4000", "port 6379", "12:00:00.0123456789Z",
+		"ssh://deploy@web1", "https://example.com:8443/users/a@example.com", "http://[::1]:80/a@b",
+		"registry.example.com:5000/app@sha256:ab", "s3://bucket: ask ops@example.com",
 	} {
 		if got := s.Text(text); got != text {
 			t.Errorf("%q became %q", text, got)
@@ -135,7 +143,8 @@ func TestCommandsAreRedacted(t *testing.T) {
 func TestLogIsRedacted(t *testing.T) {
 	var out bytes.Buffer
 	log := redact.Logger(slog.New(slog.NewJSONHandler(&out, nil)), func() (state.Cluster, <-chan struct{}) { return cluster(), nil })
-	log.With("a", "hunter2").WithGroup("g").Info("hunter2", "err", errors.New("hunter2"), slog.Group("h", "args", []string{"hunter2"}), "names", []string{"web"})
+	log.With("a", "hunter2").WithGroup("g").Info("hunter2", "err", errors.New("hunter2"),
+		slog.Group("h", "args", []string{"hunter2"}), "names", []string{"web"})
 	if text := out.String(); strings.Count(text, redact.Mark) != 4 || !strings.Contains(text, `"names":["web"]`) {
 		t.Errorf("got %s", text)
 	}

@@ -16,6 +16,7 @@ func TestCertsListsCustomerDomains(t *testing.T) {
 	}
 	b.Certify()
 	b.ListDomains()
-	prints(t, socket, "certs", "it has no A, AAAA or CNAME record\n\ncustomer domains of shop: 1 ordering, 1 serving, 1 skipped, 1 waiting_for_dns\n3 names have left")
+	prints(t, socket, "certs", "it has no A, AAAA or CNAME record\n\n"+
+		"customer domains of shop: 1 ordering, 1 serving, 1 skipped, 1 waiting_for_dns\n3 names have left")
 	prints(t, socket, "certs renew waiting.test", "ordering a certificate for waiting.test now")
 }

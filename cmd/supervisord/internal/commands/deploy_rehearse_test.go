@@ -15,7 +15,10 @@ func TestRehearsalReportsAndExits(t *testing.T) {
 		code           int
 		stdout, stderr string
 	}{
-		{"2", 0, "rehearsal: passed; nothing was changed", "db: restoring the newest backup, 50%\nmigrate: running the new revision's job\nmigrate | Applying"},
+		{
+			"2", 0, "rehearsal: passed; nothing was changed",
+			"db: restoring the newest backup, 50%\nmigrate: running the new revision's job\nmigrate | Applying",
+		},
 		{"2 --json", 0, `"restore_seconds": 12`, "Applying"},
 		{"locks", 1, `db: PostgreSQL 18.1 (was 15.8) restored backup db-1 of 2026-03-01T03:00:00Z in 12.0s (1.0 GiB)
 migrate succeeded after 4.2s; the database grew by 30.0 MiB

@@ -28,7 +28,8 @@ func newRig(t *testing.T, names ...string) *rig {
 	r := &rig{T: t, c: state.New(), now: time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)}
 	site := &lbconfig.Ingress{Hosts: []string{"App.example.com"}, TLS: lbconfig.TLSAuto, Domains: &lbconfig.Domains{Path: "/domains"}}
 	r.c.Spec = state.Spec{
-		TLS: &state.TLS{CA: letsEncrypt}, Previews: &state.Previews{Domain: "preview.example.com"}, StatusPage: &state.StatusPage{Host: "status.example.com"},
+		TLS: &state.TLS{CA: letsEncrypt}, Previews: &state.Previews{Domain: "preview.example.com"},
+		StatusPage: &state.StatusPage{Host: "status.example.com"},
 		Services: map[string]state.Service{
 			"web": {Name: "web", Ingress: site}, "blog": {Name: "blog", Ingress: &lbconfig.Ingress{Hosts: []string{"*.blog.example"}}},
 		},
@@ -97,7 +98,8 @@ func (r *rig) domain(name string) state.Domain {
 
 func (r *rig) wantStatus(name, status, reason string) {
 	r.Helper()
-	if got, why := LimitsOf(r.c, r.now).Status(r.domain(name)); got != status || !strings.Contains(why, reason) || (why == "") != (reason == "") {
+	if got, why := LimitsOf(r.c, r.now).Status(r.domain(name)); got != status ||
+		!strings.Contains(why, reason) || (why == "") != (reason == "") {
 		r.Errorf("%s is %s (%s), want %s (%s)", name, got, why, status, reason)
 	}
 }
@@ -111,10 +113,14 @@ func numbered(pattern string, n int) (names []string) {
 }
 
 func TestListIsReadAsPeopleWriteIt(t *testing.T) {
-	r := newRig(t, "\ufeff<b>.example", "Shop.Example.ORG\r", "shop.example.org.", "  bücher.example\t", "xn--bcher-kva.example", "", "# comment",
+	r := newRig(t, "\ufeff<b>.example", "Shop.Example.ORG\r", "shop.example.org.", "  bücher.example\t",
+		"xn--bcher-kva.example", "", "# comment",
 		"straße.example", "a.test", "b.test", "c.test", "*.example.org", "192.0.2.1", "localhost", "https://d.test/", "a b.test", "a..test",
 		"app.example.com", "status.example.com", "pr-1.preview.example.com", "a.b.blog.example", "blog.example", "myblog.example")
-	want := []string{"a.test", "b.test", "blog.example", "c.test", "myblog.example", "shop.example.org", "xn--bcher-kva.example", "xn--strae-oqa.example"}
+	want := []string{
+		"a.test", "b.test", "blog.example", "c.test", "myblog.example",
+		"shop.example.org", "xn--bcher-kva.example", "xn--strae-oqa.example",
+	}
 	if got := r.listed(); !slices.Equal(got, want) {
 		t.Errorf("listed %q, want %q", got, want)
 	}

@@ -22,7 +22,8 @@ func cluster() state.Cluster {
 	}}
 	c.Spec.Services["api"].Ingress.Paths = []string{"/api"}
 	c.Spec.Services["web"].Ingress.Domains = &lbconfig.Domains{Path: "/domains"}
-	c.Domains = c.Domains.Put("customer.test", state.Domain{Certificate: state.Certificate{Fingerprint: "1"}}).Put("other.test", state.Domain{})
+	c.Domains = c.Domains.Put("customer.test", state.Domain{Certificate: state.Certificate{Fingerprint: "1"}}).
+		Put("other.test", state.Domain{})
 	for id, address := range map[string]string{"web-1.1": "10.0.0.1:1", "web-2.1": "10.0.0.1:2"} {
 		c.Instances = c.Instances.Put(id, state.Instance{ID: id, Service: "web", Address: address})
 	}
@@ -30,7 +31,8 @@ func cluster() state.Cluster {
 }
 
 func line(host, uri string, status int, upstream, upstreamStatus string) string {
-	return fmt.Sprintf(`{"time":"2026-01-02T03:04:05+00:00","remote_addr":"10.1.1.1","host":%q,"uri":%q,"status":"%d","upstream":%q,"upstream_status":%q,"upstream_response_time":"0.010"}`+"\n",
+	return fmt.Sprintf(`{"time":"2026-01-02T03:04:05+00:00","remote_addr":"10.1.1.1","host":%q,"uri":%q,"status":"%d",`+
+		`"upstream":%q,"upstream_status":%q,"upstream_response_time":"0.010"}`+"\n",
 		host, uri, status, upstream, upstreamStatus)
 }
 

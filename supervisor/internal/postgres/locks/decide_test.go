@@ -20,7 +20,10 @@ func TestWhichJobsMayBeCanceled(t *testing.T) {
 	}{
 		{"main project", "migrate", "db", map[string]state.Service{"migrate": guarded}, nil, 1},
 		{"no limit", "migrate", "db", map[string]state.Service{"migrate": {Hash: "new", Job: &state.Job{}}}, nil, 0},
-		{"after a rollback", "migrate", "db", map[string]state.Service{"migrate": {Hash: "old"}}, map[string]state.Service{"migrate": guarded}, 1},
+		{
+			"after a rollback", "migrate", "db", map[string]state.Service{"migrate": {Hash: "old"}},
+			map[string]state.Service{"migrate": guarded}, 1,
+		},
 		{"shared network namespace", "migrate", "db", map[string]state.Service{"migrate": guarded, "proxy": sidecar}, nil, 0},
 		{"side project", "staging.migrate", "staging.db", nil, nil, 1},
 		{"database of another project", "staging.migrate", "db", nil, nil, 0},
@@ -28,8 +31,12 @@ func TestWhichJobsMayBeCanceled(t *testing.T) {
 		cluster := state.New()
 		cluster.Spec.Services = c.active
 		cluster.Releases = cluster.Releases.Put("1", state.Release{Spec: state.Spec{Services: c.earlier}})
-		cluster.Projects = cluster.Projects.Put("staging", state.Project{Name: "staging", Spec: state.Spec{Services: map[string]state.Service{"staging.migrate": guarded}}})
-		cluster.Instances = cluster.Instances.Put("run", state.Instance{ID: "run", Service: c.job, Revision: "new", Role: state.RoleJob, Phase: state.Ready})
+		cluster.Projects = cluster.Projects.Put("staging", state.Project{
+			Name: "staging", Spec: state.Spec{Services: map[string]state.Service{"staging.migrate": guarded}},
+		})
+		cluster.Instances = cluster.Instances.Put("run", state.Instance{
+			ID: "run", Service: c.job, Revision: "new", Role: state.RoleJob, Phase: state.Ready,
+		})
 		v := scene{jobs: jobsOf(cluster, state.Instance{Service: c.database}), sessions: []Session{
 			{PID: 2, Wait: "a", ForTable: true, Blockers: []int{1}, Complete: true, owner: "run", waited: time.Minute},
 			{PID: 3, Wait: "b", ForTable: true, Blockers: []int{2}, Complete: true, waited: time.Minute},
@@ -75,7 +82,9 @@ func TestSideProjectLearnsNoNameOfAnotherProject(t *testing.T) {
 }
 
 func TestConcurrentlyAfterAQuotedName(t *testing.T) {
-	for statement, want := range map[string]bool{`ALTER TABLE t DETACH PARTITION "p"CONCURRENTLY`: true, `ALTER TABLE t DROP "concurrently"`: false} {
+	for statement, want := range map[string]bool{
+		`ALTER TABLE t DETACH PARTITION "p"CONCURRENTLY`: true, `ALTER TABLE t DROP "concurrently"`: false,
+	} {
 		if got := (Session{Statement: statement, Complete: true}).concurrent(); got != want {
 			t.Errorf("%s: got %v", statement, got)
 		}

@@ -107,7 +107,8 @@ func (r *rig) Run(ctx context.Context, _ string, c dump.Command) (int, error) {
 }
 
 func (r *rig) clients(context.Context, string, int, []netip.AddrPort) (map[netip.AddrPort]string, error) {
-	out, err := r.db.Shell("SELECT host(client_addr) || ':' || client_port, application_name FROM pg_stat_activity WHERE client_port > 0", "psql", "-XqAt", "-d", "shop")
+	out, err := r.db.Shell("SELECT host(client_addr) || ':' || client_port, application_name "+
+		"FROM pg_stat_activity WHERE client_port > 0", "psql", "-XqAt", "-d", "shop")
 	found := map[netip.AddrPort]string{}
 	for _, line := range strings.Fields(out) {
 		if address, name, _ := strings.Cut(line, "|"); name != "stranger" {
@@ -118,7 +119,9 @@ func (r *rig) clients(context.Context, string, int, []netip.AddrPort) (map[netip
 }
 
 func (r *rig) watch() {
-	r.guard = locks.New(locks.Options{Host: "a", Cluster: r, Open: locks.Opener(r), Clients: r.clients, Log: slog.New(slog.NewTextHandler(r.Output(), nil))})
+	r.guard = locks.New(locks.Options{
+		Host: "a", Cluster: r, Open: locks.Opener(r), Clients: r.clients, Log: slog.New(slog.NewTextHandler(r.Output(), nil)),
+	})
 	done := make(chan error)
 	go func() { done <- r.guard.Run(r.Context()) }()
 	r.Cleanup(func() {
@@ -138,7 +141,8 @@ type client struct {
 func (r *rig) open(name, sql, waits string) client {
 	r.Helper()
 	count := func() string {
-		return r.sql(fmt.Sprintf("SELECT count(*) FROM pg_stat_activity WHERE application_name = '%s' AND wait_event_type = '%s' AND state <> 'idle'", name, waits))
+		return r.sql(fmt.Sprintf("SELECT count(*) FROM pg_stat_activity "+
+			"WHERE application_name = '%s' AND wait_event_type = '%s' AND state <> 'idle'", name, waits))
 	}
 	before := count()
 	log, err := os.Create(filepath.Join(r.TempDir(), "log"))
@@ -183,7 +187,9 @@ func (r *rig) event(kind state.EventKind, text string) {
 	dbtest.Until(r, text, func() error {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		return wait.Expect(slices.ContainsFunc(r.events, func(e state.Event) bool { return e.Kind == kind && strings.Contains(e.Reason, text) }), "got %+v", r.events)
+		return wait.Expect(slices.ContainsFunc(r.events, func(e state.Event) bool {
+			return e.Kind == kind && strings.Contains(e.Reason, text)
+		}), "got %+v", r.events)
 	})
 }
 
@@ -224,14 +230,26 @@ func TestOtherStatementsAreReportedAndSpared(t *testing.T) {
 	const spared = "does not cancel a statement that runs CONCURRENTLY"
 	for _, c := range []struct{ name, blocker, client, statement, waits, queued, summary string }{
 		{"no queue", longRead, "migrate", alter, "Lock", "", "waiting for a lock on the table «notes» in db, blocked by web-1 (web, PID "},
-		{"working", "", "migrate", "BEGIN; " + alter + " SELECT pg_sleep(600);", "Timeout", read, "blocking other clients: 1 session is waiting for a lock on the table «notes» in db, held by migrate-1"},
+		{
+			"working", "", "migrate", "BEGIN; " + alter + " SELECT pg_sleep(600);", "Timeout", read,
+			"blocking other clients: 1 session is waiting for a lock on the table «notes» in db, held by migrate-1",
+		},
 		{"another service", longRead, "web", alter, "Lock", read, "cannot be traced to migrate"},
 		{"pooler", longRead, "pgbouncer", alter, "Lock", read, "running while pgbouncer-1"},
 		{"unknown client", longRead, "stranger", alter, "Lock", read, "cannot be traced to migrate"},
-		{"row lock", "BEGIN; UPDATE notes SET id = 2;", "migrate", "UPDATE notes SET id = 3;", "Lock", "UPDATE notes SET id = 4;", "waiting for a row of the table «notes» in db"},
+		{
+			"row lock", "BEGIN; UPDATE notes SET id = 2;", "migrate", "UPDATE notes SET id = 3;",
+			"Lock", "UPDATE notes SET id = 4;", "waiting for a row of the table «notes» in db",
+		},
 		{"create index", longWrite, "migrate", "CREATE INDEX CONCURRENTLY ON notes (id);", "Lock", "ANALYZE notes;", spared},
-		{"index waits for writers", "BEGIN; DELETE FROM notes;", "migrate", "CREATE INDEX CONCURRENTLY ON notes (id);", "Lock", "ANALYZE notes;", "1 session is waiting behind it"},
-		{"truncated", longWrite, "migrate", "CREATE /*" + strings.Repeat("é", 900) + "*/ INDEX CONCURRENTLY ON notes (id);", "Lock", "ANALYZE notes;", spared},
+		{
+			"index waits for writers", "BEGIN; DELETE FROM notes;", "migrate",
+			"CREATE INDEX CONCURRENTLY ON notes (id);", "Lock", "ANALYZE notes;", "1 session is waiting behind it",
+		},
+		{
+			"truncated", longWrite, "migrate",
+			"CREATE /*" + strings.Repeat("é", 900) + "*/ INDEX CONCURRENTLY ON notes (id);", "Lock", "ANALYZE notes;", spared,
+		},
 		{"reindex", longWrite, "migrate", "reindex (concurrently) table notes;", "Lock", "ANALYZE notes;", spared},
 		{"drop index", longWrite, "migrate", "DROP INDEX CONCURRENTLY old;", "Lock", "ANALYZE notes;", spared},
 		{"detach", longWrite, "migrate", "ALTER TABLE parts DETACH PARTITION part CONCURRENTLY;", "Lock", "ANALYZE parts;", spared},
@@ -255,7 +273,8 @@ func TestOtherStatementsAreReportedAndSpared(t *testing.T) {
 				if strings.Contains(fmt.Sprint(waits), "private") {
 					t.Fatalf("invariant: %+v has a value", waits)
 				}
-				return wait.Expect(len(waits) == 1 && waits[0].Seconds > limit.Seconds()+1 && strings.Contains(waits[0].Summary, c.summary), "got %+v", waits)
+				return wait.Expect(len(waits) == 1 && waits[0].Seconds > limit.Seconds()+1 && strings.Contains(waits[0].Summary, c.summary),
+					"got %+v", waits)
 			})
 			r.event(state.EventJobWaiting, " in db")
 		})

@@ -73,7 +73,8 @@ func TestLaterJobReportsOnlyItsOwnChangesToKnownNames(t *testing.T) {
 }
 
 func TestLocksCountTheLongestTransaction(t *testing.T) {
-	base := catalogOf(table(10, "batches"), table(11, "indexed"), table(12, "reindexed"), table(13, "updated"), table(14, "rewritten"), table(15, "free"))
+	base := catalogOf(table(10, "batches"), table(11, "indexed"), table(12, "reindexed"),
+		table(13, "updated"), table(14, "rewritten"), table(15, "free"))
 	after := catalogOf(slices.Clone(base[0].Relations)...)
 	after[0].Relations[4].File++
 	seen := observed(base, after)
@@ -134,7 +135,8 @@ func TestFailureIsInconclusiveIfItsControlFailed(t *testing.T) {
 		code              int
 		want              Result
 	}{
-		{"migrate", "migrate", 1, Inconclusive}, {"migrate", "seed", 1, Failed}, {"migrate", "migrate", 0, Passed}, {"renamed", "migrate", 1, Inconclusive},
+		{"migrate", "migrate", 1, Inconclusive}, {"migrate", "seed", 1, Failed},
+		{"migrate", "migrate", 0, Passed}, {"renamed", "migrate", 1, Inconclusive},
 	} {
 		seen := observed(nil, nil)
 		seen.ExitCode = k.code

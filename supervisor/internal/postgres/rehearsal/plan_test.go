@@ -61,7 +61,8 @@ func TestPlanAssignsJobsToDatabases(t *testing.T) {
 	byURL, nightly, disabled := job("rollup", "rollup:2", "migrate"), job("nightly", "nightly:2", "db"), job("off", "off:2", "db")
 	byURL.Container.Environment = []string{"URL=postgres://app@stats:5432/db", "CACHE=redis://db-cache"}
 	nightly.Job.Schedule, disabled.Replicas = "0 4 * * *", 0
-	spec := specOf(db, stats, job("fill", "fill:2", "migrate"), job("migrate", "migrate:2", "db"), job("buckets", "mc"), byURL, nightly, disabled)
+	spec := specOf(db, stats, job("fill", "fill:2", "migrate"), job("migrate", "migrate:2", "db"),
+		job("buckets", "mc"), byURL, nightly, disabled)
 	orders, skipped, err := Plan(c, spec, nil, false)
 	if err != nil || len(orders) != 2 {
 		t.Fatalf("got %+v, %v", orders, err)
@@ -158,7 +159,8 @@ func TestJobGetsNothingOfProduction(t *testing.T) {
 	migrate.Container.Mounts = append(slices.Clone(kept),
 		state.Mount{Type: "volume", Source: "sockets", Target: "/sockets", ReadOnly: true}, bind("/srv/app/run", "/pg", true),
 		bind("/var/run/docker.sock", "/docker.sock", true), bind("/srv/app/logs", "/logs", false))
-	migrate.Container.CapAdd, migrate.Container.SecurityOpt = []string{"SYS_ADMIN", "cap_chown"}, []string{"seccomp=unconfined", "no-new-privileges"}
+	migrate.Container.CapAdd = []string{"SYS_ADMIN", "cap_chown"}
+	migrate.Container.SecurityOpt = []string{"seccomp=unconfined", "no-new-privileges"}
 	migrate.Container.Settings = state.Settings{Privileged: true, PID: "host", Hostname: "a", DNS: []string{"10.0.0.1"}, CPUShares: 4096}
 	got := isolated(migrate, specOf(db, migrate), state.Spec{})
 	want := Run{Service: "migrate", Withheld: []string{"/sockets", "/pg", "/docker.sock", "/logs"}, Container: state.Container{

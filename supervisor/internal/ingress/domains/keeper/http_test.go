@@ -84,7 +84,9 @@ func TestCheckNeedsEveryAddressToLeadToTheCluster(t *testing.T) {
 			t.Errorf("%v: got %q, want %q", addresses, got, want)
 		}
 	}
-	for address, want := range map[string]bool{"192.0.2.1": true, "2001:db8::1": true, "10.0.0.1": false, "169.254.0.1": false, "100.64.0.1": false, "fd00::1": false} {
+	for address, want := range map[string]bool{
+		"192.0.2.1": true, "2001:db8::1": true, "10.0.0.1": false, "169.254.0.1": false, "100.64.0.1": false, "fd00::1": false,
+	} {
 		if isPublic(netip.MustParseAddr(address)) != want {
 			t.Errorf("isPublic(%s) is not %v", address, want)
 		}

@@ -23,7 +23,8 @@ func loopbackHost(t *testing.T, handler http.Handler, names ...string) HTTP {
 func TestCheckIgnoresTheHealthChecksHost(t *testing.T) {
 	site, host := testSite(), WithChecks(http.NotFoundHandler(), func() string { return "c1" })
 	site.Health.Host = "localhost"
-	if got := loopbackHost(t, host, "localhost", "shop.test").Check(t.Context(), "c1", site, "shop.test"); !strings.Contains(got, "not a public address") {
+	got := loopbackHost(t, host, "localhost", "shop.test").Check(t.Context(), "c1", site, "shop.test")
+	if !strings.Contains(got, "not a public address") {
 		t.Errorf("a name with the address of health.host: %q", got)
 	}
 	if got := loopbackHost(t, host, "app.test", "shop.test").Check(t.Context(), "c1", site, "shop.test"); got != "" {

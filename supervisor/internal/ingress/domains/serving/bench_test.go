@@ -57,7 +57,8 @@ func BenchmarkDomains(b *testing.B) {
 
 // handshake omits the verification of the chain, which is the client's cost.
 func (h *host) handshake(name string) {
-	conn := must(tls.DialWithDialer(&net.Dialer{Timeout: time.Minute}, "tcp", h.secure, &tls.Config{ServerName: name, InsecureSkipVerify: true}))
+	conn := must(tls.DialWithDialer(&net.Dialer{Timeout: time.Minute}, "tcp", h.secure,
+		&tls.Config{ServerName: name, InsecureSkipVerify: true}))
 	h.check(conn.ConnectionState().PeerCertificates[0].VerifyHostname(name))
 	h.check(conn.Close())
 }

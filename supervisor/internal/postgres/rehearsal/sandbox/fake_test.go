@@ -58,7 +58,10 @@ type rig struct {
 }
 
 func notes(size int64, columns map[string]int) rehearsal.Catalog {
-	return rehearsal.Catalog{{OID: 1, Name: "app", Version: "16.4", Size: size, Relations: []rehearsal.Relation{{OID: 7, Name: "notes", File: 7, Columns: columns}}}}
+	return rehearsal.Catalog{{
+		OID: 1, Name: "app", Version: "16.4", Size: size,
+		Relations: []rehearsal.Relation{{OID: 7, Name: "notes", File: 7, Columns: columns}},
+	}}
 }
 
 func newRig(jobs map[string]fakeJob) *rig {
@@ -142,7 +145,9 @@ func (r *rig) onlyJob(t *testing.T, o rehearsal.Order) rehearsal.Job {
 // restoreTime is how long the fake restore takes. It has read half of the dump during that time.
 const restoreTime = 2500 * time.Millisecond
 
-func (r *rig) WithCopy(ctx context.Context, _ string, _ rehearsal.Order, p *backup.Progress, use func(context.Context, string) error) error {
+func (r *rig) WithCopy(
+	ctx context.Context, _ string, _ rehearsal.Order, p *backup.Progress, use func(context.Context, string) error,
+) error {
 	r.called("restore")
 	defer r.called("discard")
 	p.Dumped.Store(50)

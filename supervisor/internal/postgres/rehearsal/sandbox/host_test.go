@@ -37,7 +37,8 @@ func TestRunMeasuresOnlyTheNewJobs(t *testing.T) {
 		if err != nil || !reflect.DeepEqual(db, want) {
 			t.Errorf("got\n%+v, %v, want\n%+v", db, err, want)
 		}
-		r.wantCalls(t, "prepare, restore, settle, start migrate:1 in copy, start migrate:2 in copy, start seed:2 in copy, close, discard, release")
+		r.wantCalls(t,
+			"prepare, restore, settle, start migrate:1 in copy, start migrate:2 in copy, start seed:2 in copy, close, discard, release")
 		phases := []rehearsal.Update{
 			{Phase: "restore", Service: "db", Host: "b", Fraction: 0.5}, {Phase: "vacuum", Service: "db", Host: "b"},
 			{Phase: "control", Service: "migrate", Host: "b"}, {Phase: "migrate", Service: "migrate", Host: "b"},
@@ -236,13 +237,16 @@ func TestPrivateOrderShowsNoRows(t *testing.T) {
 		"broken output": {job(fakeJob{outputErr: quoting}), ""},
 		"renamed":       {job(fakeJob{leaves: notes(1000, map[string]int{"id": 1, row: 2})}), ""},
 		"crash":         {func(r *rig) { r.jobs["migrate:2"], r.fails = fakeJob{exitCode: 1}, failing("catalog", "migrate:2", 0) }, ""},
-		"restore":       {func(r *rig) { r.restoreErr = rehearsal.NotRestoredError{Err: quoting} }, "phase restore failed; the daemon's log on b"},
-		"vacuum":        {func(r *rig) { r.fails = failing("settle", "", 0) }, "phase vacuum failed"},
-		"catalog":       {func(r *rig) { r.fails = failing("catalog", "migrate:2", 0) }, "phase migrate failed"},
-		"wait":          {job(fakeJob{waitErr: quoting}), "phase migrate failed"},
-		"full disk":     {func(r *rig) { r.restoreErr = withLog(&diskspace.Error{}) }, "no space left"},
+		"restore": {
+			func(r *rig) { r.restoreErr = rehearsal.NotRestoredError{Err: quoting} }, "phase restore failed; the daemon's log on b",
+		},
+		"vacuum":    {func(r *rig) { r.fails = failing("settle", "", 0) }, "phase vacuum failed"},
+		"catalog":   {func(r *rig) { r.fails = failing("catalog", "migrate:2", 0) }, "phase migrate failed"},
+		"wait":      {job(fakeJob{waitErr: quoting}), "phase migrate failed"},
+		"full disk": {func(r *rig) { r.restoreErr = withLog(&diskspace.Error{}) }, "no space left"},
 		"start on a stopped copy": {
-			func(r *rig) { r.jobs["migrate:2"], r.wrap = fakeJob{startErr: errors.New("no such file")}, withLog }, "migrate did not start: no such file",
+			func(r *rig) { r.jobs["migrate:2"], r.wrap = fakeJob{startErr: errors.New("no such file")}, withLog },
+			"migrate did not start: no such file",
 		},
 	} {
 		inBubble(t, name, func(t *testing.T) {
