@@ -19,14 +19,15 @@ func mayImport() map[string][]string {
 		"internal/durable":           nil,
 		"internal/excerpt":           nil,
 		"internal/sqltext":           nil,
-		"internal/helper/origin":     {"internal/ctxtime"},
+		"internal/helper/listener":   {"internal/ctxtime"},
+		"internal/helper/origin":     {"internal/helper/listener"},
 		"internal/xattr":             nil,
 		"systemd":                    nil,
 		"supervisor/probe":           {"internal/excerpt", "internal/quote"},
 		"supervisor/seal":            {"internal/durable"},
 		"supervisor/tick":            nil,
 		"supervisor/session":         nil,
-		"supervisor/relay":           {"internal/ctxtime", "internal/helper/origin", "internal/helper/vip", "raftstore/pki"},
+		"supervisor/relay":           {"internal/ctxtime", "internal/helper/listener", "internal/helper/origin", "internal/helper/vip", "raftstore/pki"},
 		"supervisor/mirror":          {"internal/xattr"},
 		"supervisor/compose/values":  nil,
 		// The replicated state holds policies and sites as values.
@@ -202,7 +203,7 @@ func mayImport() map[string][]string {
 			"supervisor/internal/sidecar", "supervisor/internal/postgres/tunnel", "supervisor/state",
 		},
 
-		"internal/helper/vip":       {"internal/helper/origin"},
+		"internal/helper/vip":       {"internal/helper/listener", "internal/helper/origin"},
 		"supervisor/internal/names": {"internal/ctxtime", "internal/helper/vip", "supervisor/plan", "supervisor/state", "supervisor/tick"},
 
 		"supervisor/internal/ingress/domains": {"internal/excerpt", "lbconfig", "supervisor/internal/ingress/allowance", "supervisor/state"},

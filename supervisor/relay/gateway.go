@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/internal/helper/listener"
 	"github.com/supervisord/supervisord/internal/helper/origin"
 	"github.com/supervisord/supervisord/raftstore/pki"
 )
@@ -99,18 +99,9 @@ func (g *gateway) serve(ctx context.Context, on net.Listener) error {
 	var open sync.WaitGroup
 	defer open.Wait()
 	for {
-		c, err := on.Accept()
-		switch {
-		case ctx.Err() != nil:
-			return ctx.Err()
-		case errors.Is(err, net.ErrClosed):
+		c, err := listener.Accept(ctx, on, g.log)
+		if err != nil {
 			return err
-		case err != nil:
-			g.log.WarnContext(ctx, "cannot accept a connection", "err", err)
-			if err := ctxtime.Sleep(ctx, lookEvery); err != nil {
-				return err
-			}
-			continue
 		}
 		select {
 		case greeting <- struct{}{}:

@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/supervisord/supervisord/internal/helper/listener"
 	"github.com/supervisord/supervisord/internal/helper/origin"
 )
 
@@ -73,7 +74,7 @@ func Run(ctx context.Context, o Options) error {
 		serveOrigins(func() ([]origin.Hop, error) { return stats.forwarded(), nil })
 		g.Go(func() error { return follow(ctx, o.Dir, o.Log, gate.apply) })
 		g.Go(func() error { return gate.serve(ctx, on) })
-		g.Go(func() error { return serveStatus(ctx, status, stats.status) })
+		g.Go(func() error { return serveStatus(ctx, status, o.Log, stats.status) })
 		return g.Wait()
 	}
 	s := newStandIn(o.Bind, t, o.Log, stats)
@@ -86,7 +87,9 @@ func Run(ctx context.Context, o Options) error {
 		}
 	}
 	g.Go(func() error { return follow(ctx, o.Dir, o.Log, apply) })
-	g.Go(func() error { return serveStatus(ctx, status, func() Status { return direct.addTo(ctx, s.status()) }) })
+	g.Go(func() error {
+		return serveStatus(ctx, status, o.Log, func() Status { return direct.addTo(ctx, s.status()) })
+	})
 	err = g.Wait()
 	if failed := direct.close(ctx); failed != nil {
 		o.Log.ErrorContext(ctx, "cannot close the forwarded connections", "err", failed)
@@ -129,11 +132,11 @@ func listenStatus(ctx context.Context, dir string) (net.Listener, error) {
 }
 
 // serveStatus sends the status to each connection.
-func serveStatus(ctx context.Context, on net.Listener, status func() Status) error {
+func serveStatus(ctx context.Context, on net.Listener, log *slog.Logger, status func() Status) error {
 	stop := context.AfterFunc(ctx, func() { _ = on.Close() })
 	defer stop()
 	for {
-		c, err := on.Accept()
+		c, err := listener.Accept(ctx, on, log)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}

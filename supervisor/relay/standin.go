@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/internal/helper/listener"
 	"github.com/supervisord/supervisord/internal/helper/origin"
 	"github.com/supervisord/supervisord/raftstore/pki"
 )
@@ -259,16 +260,9 @@ func (s *standIn) listen(ctx context.Context) {
 // accept accepts connections until the listener is closed.
 func (s *standIn) accept(ctx context.Context, l net.Listener, port int) {
 	for {
-		c, err := l.Accept()
-		if errors.Is(err, net.ErrClosed) {
-			return
-		}
+		c, err := listener.Accept(ctx, l, s.log)
 		if err != nil {
-			s.log.WarnContext(ctx, "cannot accept a connection", "port", port, "err", err)
-			if ctxtime.Sleep(ctx, askAgain) != nil {
-				return
-			}
-			continue
+			return
 		}
 		s.running.Go(func() {
 			defer c.Close()

@@ -16,7 +16,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/internal/helper/listener"
 )
 
 // Conn is a TCP connection: the client's address, and then the server's.
@@ -53,8 +53,6 @@ const (
 	socketName = "via.sock"
 	timeout    = 2 * time.Second
 	maxMessage = 4 << 20
-	// acceptRetry is the delay after a failed Accept. It is shorter than timeout, so a waiting Ask can still succeed.
-	acceptRetry = 500 * time.Millisecond
 )
 
 // Serve responds to Ask until ctx is canceled. list returns the open connections.
@@ -70,26 +68,15 @@ func Serve(ctx context.Context, dir string, log *slog.Logger, list func() ([]Hop
 	}
 	// A relay that is stopping must not remove the socket of its replacement.
 	on.(*net.UnixListener).SetUnlinkOnClose(false)
-	return serve(ctx, on, log, list)
-}
-
-func serve(ctx context.Context, on net.Listener, log *slog.Logger, list func() ([]Hop, error)) error {
 	defer on.Close()
 	defer context.AfterFunc(ctx, func() { _ = on.Close() })()
 	for {
-		c, err := on.Accept()
-		switch {
-		case ctx.Err() != nil:
+		c, err := listener.Accept(ctx, on, log)
+		if ctx.Err() != nil {
 			return nil
-		case errors.Is(err, net.ErrClosed):
+		}
+		if err != nil {
 			return fmt.Errorf("origin socket: %w", err)
-		case err != nil:
-			// The cause is usually temporary, such as a lack of file descriptors.
-			log.WarnContext(ctx, "cannot accept a connection on the origin socket, retrying", "err", err)
-			if ctxtime.Sleep(ctx, acceptRetry) != nil {
-				return nil
-			}
-			continue
 		}
 		// The daemon notices a failed exchange and repeats it.
 		_ = errors.Join(respond(c, list), c.Close())

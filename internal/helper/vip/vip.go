@@ -25,6 +25,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/helper/listener"
 	"github.com/supervisord/supervisord/internal/helper/origin"
 )
 
@@ -119,7 +120,7 @@ func Serve(ctx context.Context, dir string) error {
 	})
 	var b balancer
 	for {
-		conn, err := on.Accept()
+		conn, err := listener.Accept(ctx, on, slog.Default())
 		if ctx.Err() != nil {
 			return nil
 		}
