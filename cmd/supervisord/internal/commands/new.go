@@ -60,7 +60,7 @@ func NewCompose(e cli.Env) *cobra.Command {
 	c.Flags().StringVarP(&f.output, "output", "o", "docker-compose.prod.yml", "the file to write")
 	p := cli.NewPrinter(e, c)
 	c.RunE = func(cmd *cobra.Command, _ []string) error {
-		d, err := f.draft(cmd.Context(), e)
+		d, project, err := f.draft(cmd.Context(), e)
 		if err != nil {
 			return err
 		}
@@ -74,31 +74,35 @@ func NewCompose(e cli.Env) *cobra.Command {
 				rows = append(rows, console.Cells("-", note))
 			}
 			s.Table(rows)
-			s.Printf("\nTo start it, run: supervisord up -f %s\n", f.output)
+			start := "supervisord up -f " + f.output
+			if len(project.Builds) > 0 {
+				start += " --build"
+			}
+			s.Printf("\nTo start it, run: %s\n", start)
 		})
 	}
 	return c
 }
 
 // draft generates and validates the compose file.
-func (f *newFlags) draft(ctx context.Context, e cli.Env) (d draft.File, err error) {
+func (f *newFlags) draft(ctx context.Context, e cli.Env) (d draft.File, project *compose.Project, err error) {
 	if f.Port < 0 || f.Port > 65535 {
-		return d, cli.Usage(fmt.Errorf("--port %d: must be between 1 and 65535", f.Port))
+		return d, nil, cli.Usage(fmt.Errorf("--port %d: must be between 1 and 65535", f.Port))
 	}
 	if f.from == "" {
 		if f.Image == "" || f.Port == 0 {
-			return d, cli.Usage(errors.New("specify --image and --port, or --from with a docker compose file"))
+			return d, nil, cli.Usage(errors.New("specify --image and --port, or --from with a docker compose file"))
 		}
 		d = draft.New(f.Options)
 	} else if d, err = f.fromFile(ctx, e); err != nil {
-		return d, err
+		return d, nil, err
 	}
 	opts, err := optionsFor(e, f.output)
 	if err != nil {
-		return d, err
+		return d, nil, err
 	}
-	_, err = parseDraft(ctx, e, f.output, d.Text, opts)
-	return d, err
+	project, err = parseDraft(ctx, e, f.output, d.Text, opts)
+	return d, project, err
 }
 
 func (f *newFlags) fromFile(ctx context.Context, e cli.Env) (d draft.File, err error) {
