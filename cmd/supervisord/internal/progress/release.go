@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
@@ -79,7 +80,11 @@ func (w *Watch) result(r api.Release) error {
 	case state.ReleaseFailed:
 		return fmt.Errorf("revision %d failed and was rolled back: %s", r.Revision, console.Printable(r.Why))
 	case state.ReleasePaused:
-		return fmt.Errorf("revision %d is paused: %s. Deploy another revision, run supervisord rollback, or continue with supervisord deploy --resume", r.Revision, console.Printable(r.Why))
+		next := "Deploy another revision, run supervisord rollback, or continue with supervisord deploy --resume"
+		if strings.HasSuffix(r.Why, state.NoRollbackSuffix) {
+			next = "Deploy another revision, or continue with supervisord deploy --resume"
+		}
+		return fmt.Errorf("revision %d is paused: %s. %s", r.Revision, console.Printable(r.Why), next)
 	case state.ReleaseSuperseded:
 		return fmt.Errorf("revision %d was replaced by a newer one before it was rolled out", r.Revision)
 	}
