@@ -117,6 +117,10 @@ func (v *Archiver) syncReceivers(ctx context.Context, specs []sidecar.Spec, imag
 	if err = sidecar.Sync(ctx, v.Engine, specs); err == nil || v.FetchImage == nil {
 		return err
 	}
+	// A new host can take minutes to copy the image. The error of an earlier pass is more specific.
+	if last := v.startError.Load(); last == nil || *last == nil {
+		v.startError.Store(new(fmt.Errorf("the receiver on %s is waiting for the database's image", v.Host)))
+	}
 	for _, image := range images {
 		if err := v.FetchImage(ctx, image); err != nil {
 			return fmt.Errorf("get the image for the WAL receiver: %w", err)
