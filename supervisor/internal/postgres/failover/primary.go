@@ -135,7 +135,7 @@ func (t turn) leave() Action {
 	case t.delaying():
 		why, pause = fmt.Sprintf("the standby delayed commits for more than %s", delayLimit), delayPause
 	case !t.Cluster.SurvivesHostLoss():
-		why, pause = "the cluster would have no quorum without the standby's host", rejoinDelay
+		why, pause = "the cluster would have no quorum after the loss of another host", rejoinDelay
 	default:
 		return Action{}
 	}
