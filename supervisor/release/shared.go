@@ -52,7 +52,7 @@ func (r *Releases) withSharedImages(ctx context.Context, c state.Cluster, d exch
 			stays = "an alias or override sets its image"
 		default:
 			images[name] = to
-			notes = append(notes, fmt.Sprintf("%s shares the image of %s and also gets %s; use --only to prevent that", name, peer, to))
+			notes = append(notes, fmt.Sprintf("%s shares the image of %s and also gets %s; deploy --only prevents that", name, peer, to))
 			continue
 		}
 		notes = append(notes, fmt.Sprintf("%s shares the image of %s but keeps %s, because %s; use --image %s=IMAGE to change it", name, peer, imageOf(s), stays, name))
