@@ -107,6 +107,9 @@ func Waiting(v problems.View) string {
 	case state.MaintenanceDraining, state.MaintenanceUpdated:
 		return cmp.Or(unreported(v), Unsafe(v, h), releasing(c), unhealthyElsewhere(v, h.Name), surplus(c, h))
 	case state.MaintenanceUpdating:
+		if s := c.Spec.Maintenance; s == nil || len(s.Exec) == 0 {
+			return "there is no update command, and the host has not responded yet"
+		}
 		return "the update command is still running"
 	case state.MaintenanceRebooting:
 		return "the host has not returned from its reboot"
