@@ -31,3 +31,20 @@ func TestNoPasswordsCreatesNoMySQLAccount(t *testing.T) {
 		t.Error("the account was created with its password")
 	}
 }
+
+func TestNoPasswordsReportsOnlyTheUsersPostgresRoles(t *testing.T) {
+	t.Parallel()
+	db := dbtest.Postgres(t)
+	sql := func(text string) { db.Must(text, "psql", "-Xq", "-v", "ON_ERROR_STOP=1", "-d", "postgres") }
+	sql("CREATE ROLE reports LOGIN PASSWORD 'a'; CREATE ROLE supervisord_wal LOGIN REPLICATION PASSWORD 'b'")
+	at, err := dump.New(dump.Options{Engine: "postgres", NoPasswords: true}, dump.Host{Env: db.Env})
+	if err != nil {
+		t.Fatal(err)
+	}
+	text, content := counted(t, at)
+	sql("DROP ROLE reports, supervisord_wal")
+	notes, err := at.Load(t.Context(), text, content, dump.RestorePrefix+"1")
+	if want := []string{"role reports has no password"}; err != nil || !slices.Equal(notes, want) {
+		t.Errorf("got the notes %q and %v, want %q", notes, err, want)
+	}
+}

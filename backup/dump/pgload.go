@@ -249,7 +249,7 @@ func (p *postgres) makeRoles(ctx context.Context, r io.Reader) (notes []string, 
 		}
 		if limited != nil {
 			notes = append(notes, fmt.Sprintf("role %s was created without its password and attributes: %v", name, limited))
-		} else if role.Row.Login && (role.Row.Password == nil || strings.Trim(*role.Row.Password, "*") == "") {
+		} else if role.Row.Login && name != pgWALRole && (role.Row.Password == nil || strings.Trim(*role.Row.Password, "*") == "") {
 			notes = append(notes, "role "+name+" has no password")
 		}
 	}

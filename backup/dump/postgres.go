@@ -51,6 +51,9 @@ fi
 // pgApplication identifies the sessions of backups and restores in pg_stat_activity.
 const pgApplication = "supervisord-backup"
 
+// pgWALRole is the role of the WAL receiver. A continuous backup sets its password.
+const pgWALRole = "supervisord_wal"
+
 // pgAsk runs SQL from standard input in the database with connection string $1,
 // or else in the database named in the environment.
 const pgAsk = pgEnv + `exec psql -X -q -A -t -v ON_ERROR_STOP=1 ${1:+-d "$1"}`
