@@ -78,7 +78,7 @@ func rollBackOrPause(d *draft, s state.Service, why string) {
 		return
 	}
 	if _, kept := d.Cluster.Releases.Get(state.ReleaseKey(ro.Good)); ro.Good == 0 || !kept {
-		why += state.NoRollbackSuffix
+		why += "; there is no healthy revision to roll back to"
 		d.do(state.PauseRollout{Revision: ro.Revision, Why: why}, "failed")
 		return
 	}

@@ -39,9 +39,6 @@ type Release struct {
 	Untried []string `json:"untried,omitempty"`
 }
 
-// NoRollbackSuffix ends the Why of a release that was paused because it cannot be rolled back.
-const NoRollbackSuffix = "; there is no healthy revision to roll back to"
-
 // ReleaseState is the status of a release.
 type ReleaseState string
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
@@ -80,11 +79,8 @@ func (w *Watch) result(r api.Release) error {
 	case state.ReleaseFailed:
 		return fmt.Errorf("revision %d failed and was rolled back: %s", r.Revision, console.Printable(r.Why))
 	case state.ReleasePaused:
-		next := "Deploy another revision, run supervisord rollback, or continue with supervisord deploy --resume"
-		if strings.HasSuffix(r.Why, state.NoRollbackSuffix) {
-			next = "Deploy another revision, or continue with supervisord deploy --resume"
-		}
-		return fmt.Errorf("revision %d is paused: %s. %s", r.Revision, console.Printable(r.Why), next)
+		return fmt.Errorf("revision %d is paused: %s. Deploy another revision, or continue with supervisord deploy --resume. "+
+			"If an earlier revision was healthy, supervisord rollback returns to it", r.Revision, console.Printable(r.Why))
 	case state.ReleaseSuperseded:
 		return fmt.Errorf("revision %d was replaced by a newer one before it was rolled out", r.Revision)
 	}
