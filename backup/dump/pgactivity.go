@@ -29,7 +29,7 @@ const pgBusy = `SELECT json_build_object('version', split_part(current_setting('
 	'lag', CASE WHEN pg_is_in_recovery() THEN extract(epoch FROM now() - pg_last_xact_replay_timestamp()) END,
 	'replicas', (SELECT json_agg(json_build_object('address', coalesce(host(client_addr), ''), 'state', state,
 		'lag', coalesce(extract(epoch FROM (to_json(r) ->> 'replay_lag')::interval), 0))) FROM pg_stat_replication r
-		WHERE application_name NOT IN ('supervisord_wal', '` + pgApplication + `')));`
+		WHERE application_name NOT IN ('` + pgWALRole + `', '` + pgApplication + `')));`
 
 // maxStatement is the maximum length of a slow statement's text in bytes.
 const maxStatement = 1000
