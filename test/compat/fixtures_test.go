@@ -60,6 +60,11 @@ func fixtures() []fixture {
 		{10, "2fcc2d82", 6, 3, true, "5e2ccb92fded3ec2"},
 		{11, "c0065568", 6, 3, true, "5fceee3c97aa4750"},
 		{12, "3bfe161c", 6, 3, true, "28fcbb982ea1e481"},
+		{13, "96254393", 6, 3, true, "29cd81c73f36a649"},
+		{14, "971d9ea2", 6, 3, true, "249cd04e75480519"},
+		{15, "9aa82bbe", 6, 3, true, "e9862cb18b7af0b2"},
+		{16, "78557c8a", 6, 3, true, "da93f09e2fe43e74"},
+		{17, "3e61291d", 6, 3, true, "cf517cf0bf1bb67c"},
 	}
 }
 
