@@ -44,7 +44,7 @@ func (c Certificate) RenewalDue() time.Time {
 	return c.RenewAt
 }
 
-// setBack shifts the times that the cluster has recorded, but not those of the CA.
+// setBack shifts the times that the cluster has recorded, but not the CA's times.
 func (c Certificate) setBack(s shift) Certificate {
 	k := shiftedOne(s, c)
 	k.NotBefore, k.NotAfter, k.RenewAt = c.NotBefore, c.NotAfter, c.RenewAt

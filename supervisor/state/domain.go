@@ -8,7 +8,7 @@ import (
 )
 
 // Domain is a hostname that the application lists for a customer; see x-ingress.domains. Its certificate and order
-// are apart from those of the compose file, so that they share no limit and cause no events.
+// are separate from the compose file's, so that they share no limit and cause no events.
 type Domain struct {
 	// Name is lowercase ASCII.
 	Name string `json:"name"`

@@ -45,7 +45,7 @@ type rig struct {
 	// restoreErr fails the restore, and wrap changes the error that the use of a copy returns.
 	restoreErr error
 	wrap       func(error) error
-	// fails returns the error of a method of Server. image is that of the last job, and age is the time since its start.
+	// fails returns the error of a method of Server. image is the last job's image, and age is the time since its start.
 	fails func(method, image string, age time.Duration) error
 
 	mu      sync.Mutex
