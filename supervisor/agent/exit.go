@@ -46,6 +46,30 @@ func exitReport(c state.Cluster, op Op) state.Command {
 	return state.Fail{ID: i.ID, Reason: op.Why, Stopped: stopped && c.Supports(stateformat.Operations)}
 }
 
+// onlyIn limits a failure to the phase that the instance has failed to complete.
+func onlyIn(c state.Cluster, phase state.Phase, cmd state.Fail) state.Fail {
+	if c.Supports(stateformat.Migrations) {
+		cmd.Phase = phase
+	}
+	return cmd
+}
+
+// failLaunch reports a failed launch until the leader responds. A report without a response may still
+// be committed, and would then stop the container of a second launch.
+func (a *Agent) failLaunch(ctx context.Context, c state.Cluster, cmd state.Fail) error {
+	for {
+		err := a.commit(ctx, onlyIn(c, state.Assigned, cmd))
+		if err == nil || errors.Is(err, state.ErrRefused) || ctx.Err() != nil {
+			return err
+		}
+		a.Log.WarnContext(ctx, "cannot report a failed launch, retrying", "instance", cmd.ID, "err", err)
+		if err := ctxtime.Sleep(ctx, retryAfter); err != nil {
+			return err
+		}
+		c, _ = a.Replica.Current()
+	}
+}
+
 // engineWasDown reports whether a launch that started at began has failed because Docker is down or has
 // restarted. ErrUnavailable alone can also mean that the host with the image is unreachable.
 func (a *Agent) engineWasDown(ctx context.Context, i state.Instance, began time.Time, launch error) bool {

@@ -188,7 +188,9 @@ func (a *Agent) awaitReady(ctx context.Context, s state.Service, i state.Instanc
 			slow = a.reportSlowStart(ctx, i, limit, err)
 		default:
 			// An unhealthy adopted container is given back, not removed.
-			cmd = state.Fail{ID: i.ID, Reason: fmt.Sprintf("not ready within %s: %v", limit, err), Return: i.IsAdopted()}
+			reason := fmt.Sprintf("not ready within %s: %v", limit, err)
+			cluster, _ = a.Replica.Current()
+			cmd = onlyIn(cluster, state.Starting, state.Fail{ID: i.ID, Reason: reason, Return: i.IsAdopted()})
 		}
 		if cmd != nil {
 			err := a.report(ctx, cmd)

@@ -86,7 +86,7 @@ func (p *Agent) unpark(ctx context.Context, c state.Cluster, op Op) error {
 		return ctx.Err()
 	}
 	if err != nil {
-		return p.commit(ctx, state.Fail{ID: i.ID, Reason: "it could not resume after being parked: " + err.Error()})
+		return p.commit(ctx, onlyIn(c, i.Phase, state.Fail{ID: i.ID, Reason: "it could not resume after being parked: " + err.Error()}))
 	}
 	p.awaitReady(ctx, s, i, op.Container)
 	return ctx.Err()

@@ -43,6 +43,9 @@ type replicated struct {
 	changed  chan struct{}
 	leader   bool
 	commands []state.Command
+	// delay, if set, selects commands that get no response and are kept in delayed.
+	delay   func(state.Command) bool
+	delayed []state.Command
 }
 
 var errNoLeader = errors.New("no leader")
@@ -76,7 +79,24 @@ func (r *replicated) Propose(ctx context.Context, cmds ...state.Command) error {
 	if !r.leader {
 		return errNoLeader
 	}
+	if r.delay != nil && slices.ContainsFunc(cmds, r.delay) {
+		r.delayed = append(r.delayed, cmds...)
+		return syscall.ECONNRESET
+	}
 	return state.Refused(r.apply(cmds))
+}
+
+// delayFailures makes reports of failures get no response, until the returned function delivers them.
+func (r *replicated) delayFailures() (deliver func() []error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.delay = func(cmd state.Command) bool { _, ok := cmd.(state.Fail); return ok }
+	return func() []error {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.delay = nil
+		return r.apply(r.delayed)
+	}
 }
 
 func (r *replicated) apply(cmds []state.Command) []error {

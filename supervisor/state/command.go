@@ -152,6 +152,10 @@ type Fail struct {
 	// host or Docker, which does not count against the service or its release.
 	// It requires stateformat.Operations.
 	Stopped bool `json:"stopped,omitempty"`
+	// Phase, if set, is the phase that the instance has failed to complete. The command is rejected
+	// in any other phase, because a report can arrive after a later attempt has succeeded.
+	// It requires stateformat.Migrations.
+	Phase Phase `json:"phase,omitempty"`
 }
 
 // Drain takes an instance out of service. The instance is removed once its

@@ -86,7 +86,12 @@ func formatOf(cmd Command) int {
 	return needs
 }
 
-func (cmd Fail) format() int { return operationsFormatIf(cmd.Stopped) }
+func (cmd Fail) format() int {
+	if cmd.Phase != "" {
+		return stateformat.Migrations
+	}
+	return operationsFormatIf(cmd.Stopped)
+}
 
 func (cmd Place) format() int {
 	if cmd.Owner != "" {

@@ -162,6 +162,9 @@ func (cmd Fail) apply(ch *change) error {
 	if !i.Active() && i.Phase != Parked {
 		return refuse("%s is %s and cannot fail", i.Name, i.Phase)
 	}
+	if cmd.Phase != "" && cmd.Phase != i.Phase {
+		return refuse("%s is %s and no longer %s", i.Name, i.Phase, cmd.Phase)
+	}
 	if cmd.Unhealthy && i.Role == RoleServing && !ch.MayGiveUp(i.Service, ch.now) {
 		return refuse("%s is unhealthy, and another instance of %s is being replaced", i.Name, i.Service)
 	}

@@ -46,5 +46,6 @@ const (
 	// Billing adds the host pool's own ID, and the machines that were billed without serving.
 	Billing = 16
 	// Migrations adds the limits of migrations, the tokens that may rehearse them, and customer domains.
+	// It also adds the phase that a failure applies to.
 	Migrations = 17
 )
