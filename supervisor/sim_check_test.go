@@ -448,7 +448,8 @@ func (k *checker) drained(c, next state.Cluster, cmd state.Drain) {
 		}
 	}
 	if w := k.sim.cfg.world; w != nil {
-		if floor = w.floor(c, s, i); time.Since(k.phaseAt[i.ID]) < w.roundDelay() && isOutdated(s, i) {
+		h, _ := c.Hosts.Get(i.Host)
+		if floor = w.floor(c, s, i); time.Since(k.phaseAt[i.ID]) < w.roundDelay() && (isOutdated(s, i) || h.Draining) {
 			return // the instance was still starting when the round was planned
 		}
 	}

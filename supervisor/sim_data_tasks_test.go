@@ -289,6 +289,8 @@ func (r backupRunner) restore(ctx context.Context, c state.Cluster, t state.Task
 		return r.swap(ctx, t, note)
 	}
 	if again {
+		// The failed restore pauses a rollback that waits for it.
+		r.model.w.harm()
 		return errors.New("the daemon stopped during the restore")
 	}
 	var b storedBackup
