@@ -61,7 +61,12 @@ func (m *monitors) follow(ctx context.Context, c state.Cluster, l Local) {
 	wanted := map[monitorKey]bool{}
 	for _, container := range l.Containers {
 		i, ok := c.Instances.Get(container.Instance)
-		if !ok || !container.Running || i.Host != l.Host || i.Container != container.ID {
+		if !ok || i.Host != l.Host || i.Container != container.ID {
+			continue
+		}
+		if !container.Running {
+			// If the container is restarted, the earlier checks say nothing about its new process.
+			m.agent.view.unmark(i.ID)
 			continue
 		}
 		if i.Phase != state.Starting && i.Phase != state.Ready || hooks.AwaitsPostStart(c, i) {

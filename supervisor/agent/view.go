@@ -281,7 +281,7 @@ func (v *view) mark(instance string, found Finding) bool {
 	return true
 }
 
-// unmark forgets the health of an instance that is gone.
+// unmark forgets the health of an instance whose container has exited or is gone.
 func (v *view) unmark(instance string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
