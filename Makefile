@@ -97,6 +97,7 @@ lint: lint-ui
 	@test -z "$$(gofmt -l .)" || { echo "not gofmt-clean:"; gofmt -l .; exit 1; }
 	$(GO) vet -tags hosts ./...
 	$(GO) tool staticcheck -tags hosts ./...
+	GOOS=darwin GOARCH=arm64 $(GO) build -o /dev/null ./cmd/supervisord
 
 # Type-checks and lints the web UI against the API's OpenAPI document.
 lint-ui:

@@ -186,6 +186,7 @@ func fullStages(c catalog, cores int) (all []stage) {
 	for _, image := range []string{"debian13", "newest", "redis8", "postgres18", "across"} {
 		add(stage{name: "databases-" + image, setup: []string{".ci/databases " + image}})
 	}
+	add(stage{name: "release", setup: []string{"make --no-print-directory release"}, cpuBound: true})
 	add(stage{name: "fuzz", setup: []string{`.ci/fuzz "${FUZZ_SECONDS:-300}"`}, cpuBound: true})
 	return all
 }

@@ -13,8 +13,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/supervisor/internal/hook"
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance"
@@ -84,9 +82,8 @@ func (m *Machine) Works() bool { return m.Responds() }
 func (m *Machine) Run(ctx context.Context) error {
 	for {
 		facts, pause := m.Facts(), 5*time.Minute
-		var info unix.Sysinfo_t
-		if unix.Sysinfo(&info) == nil {
-			facts.RebootDue = m.rebootDue(time.Now().Add(-time.Duration(info.Uptime) * time.Second))
+		if booted, known := bootTime(); known {
+			facts.RebootDue = m.rebootDue(booted)
 		}
 		// The health check reports an unreachable Docker.
 		if version, err := m.Docker(ctx); err == nil {
@@ -107,16 +104,8 @@ func (m *Machine) rebootDue(booted time.Time) (due time.Time) {
 	// The pattern is valid.
 	kernels, _ := filepath.Glob(m.path("boot/vmlinuz-*"))
 	for _, name := range append(kernels, m.path("run/reboot-required")) {
-		var s unix.Statx_t
-		if unix.Statx(unix.AT_FDCWD, name, 0, unix.STATX_BTIME|unix.STATX_CTIME, &s) != nil {
-			continue
-		}
 		// Each update touches the marker again, and a kernel has the modification time of its package.
-		created := s.Ctime
-		if s.Mask&unix.STATX_BTIME != 0 {
-			created = s.Btime
-		}
-		if at := time.Unix(created.Sec, 0); at.After(booted) && (due.IsZero() || at.Before(due)) {
+		if at, exists := creationTime(name); exists && at.After(booted) && (due.IsZero() || at.Before(due)) {
 			due = at
 		}
 	}
