@@ -79,3 +79,40 @@ func (w *world) checkSecondStart(b *box) {
 		w.fail("restarts-are-safe", "%s starts again on %s", b.instance, b.host.name)
 	}
 }
+
+// drained checks that a drain leaves enough ready instances.
+func (k *checker) drained(c, next state.Cluster, cmd state.Drain) {
+	i, _ := c.Instances.Get(cmd.ID)
+	s, wanted := c.Spec.Services[i.Service]
+	if i.Owner != "" {
+		k.drainedSidecar(c, i)
+		return
+	}
+	if s.Global {
+		k.drainedGlobal(next, s, i)
+		return
+	}
+	if i.Phase != state.Ready || !wanted || s.Stateful || i.Role != state.RoleServing || k.facts.exited[s.Name].revision == s.Hash {
+		return
+	}
+	scale, _ := c.Scales.Get(i.Service)
+	floor := scale.Desired
+	if s.Autoscale != nil {
+		floor = max(floor, s.Autoscale.Min)
+	}
+	if c.Maintenance.Holds(i.Host) && (s.Placement.MaxPerHost > 0 || s.Container.PerHost() > 0) {
+		// The round has announced that the other hosts may not run this instance.
+		if _, ready, _ := k.count(next, i.Service); ready > 0 {
+			return
+		}
+	}
+	if w := k.sim.cfg.world; w != nil {
+		h, _ := c.Hosts.Get(i.Host)
+		if floor = w.floor(c, s, i); time.Since(k.phaseAt[i.ID]) < w.roundDelay() && (isOutdated(s, i) || h.Draining) {
+			return // the instance was still starting when the round was planned
+		}
+	}
+	if _, ready, _ := k.count(next, i.Service); ready < floor {
+		k.sim.violated("1 bounds: %s is drained, which leaves %d ready of %s; %d are wanted", i.ID, ready, i.Service, floor)
+	}
+}
