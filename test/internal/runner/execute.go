@@ -104,9 +104,13 @@ func (r *runner) execute(ctx context.Context, s stage) *outcome {
 func (r *runner) prepare(ctx context.Context, s stage) error {
 	defer r.progress.begin("preparing " + s.name)()
 	for _, line := range s.setup {
+		if _, done := r.setUp.Load(line); done {
+			continue
+		}
 		if out, err := r.command(ctx, s, "sh", "-c", line).CombinedOutput(); err != nil {
 			return fmt.Errorf("%s: %w\n%s", line, err, out)
 		}
+		r.setUp.Store(line, true)
 	}
 	return r.compile(ctx, s)
 }

@@ -116,3 +116,15 @@ func TestLedgerBelongsToOneUnchangedCommit(t *testing.T) {
 		}
 	}
 }
+
+func TestSharedSetupRunsUntilItSucceeds(t *testing.T) {
+	testenv.CI(t)
+	r := &runner{root: t.TempDir(), progress: &progress{out: new(testenv.Log)}}
+	// The command succeeds only in its second run.
+	s := stage{name: "sample", setup: []string{`echo >>runs; [ "$(wc -l <runs)" = 2 ]`}}
+	for n, want := range []bool{false, true, true} {
+		if o := r.execute(t.Context(), s); o.passed() != want {
+			t.Errorf("stage %d has the errors %v, want a pass: %v", n+1, o.errs, want)
+		}
+	}
+}

@@ -35,6 +35,8 @@ type runner struct {
 	guard *guard
 	// sharing is set while CPU-bound stages run alongside stages that depend on real time.
 	sharing atomic.Bool
+	// setUp is the set of setup commands that have succeeded.
+	setUp sync.Map
 }
 
 func main() {

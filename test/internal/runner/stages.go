@@ -13,7 +13,8 @@ import (
 type stage struct {
 	name string
 	tier testenv.Tier
-	// setup holds shell commands that run first. They can be all that the stage does.
+	// setup holds shell commands that run first. They can be all that the stage does. A command that
+	// several stages share runs once.
 	setup []string
 	tests catalog
 	// flags and env are added to the flags and the environment of the test binaries.
