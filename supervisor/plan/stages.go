@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -55,7 +56,7 @@ func (r *round) stageComplete(s state.Service) bool {
 		// A job may have started on this service's data while the service was waiting.
 		why = r.awaitsDependencies(s)
 		if why == "" {
-			why = r.usedByRunningJob(s)
+			why = cmp.Or(r.usedByRunningJob(s), usedByRestore(r.Cluster, s))
 		}
 	case state.StageReplacement:
 		return r.complete(s)
