@@ -19,7 +19,7 @@ const (
 	smallSegment = 1220
 	// padding is enough to fill a jumbo frame.
 	padding = 10 << 10
-	// packetTestTimeout is the timeout for one probe. packetTests probes must
+	// packetTestTimeout is the shortest timeout for a probe. packetTests probes must
 	// agree, so that a network that loses packets of any size is not
 	// misdiagnosed.
 	packetTestTimeout = 2 * time.Second
@@ -38,11 +38,13 @@ func smallSegments(_, _ string, c syscall.RawConn) error {
 
 // DropsLargePackets reports whether the path to another server silently drops
 // full-size packets while small ones arrive. It returns false if the server is
-// unreachable. It takes one request on a healthy network, and a few seconds
+// unreachable. It takes one request on a healthy network, and up to 20 seconds
 // otherwise.
 func (w *Wire) DropsLargePackets(ctx context.Context, address string) bool {
-	for range packetTests {
-		if !os.IsTimeout(w.padded(ctx, address, &net.Dialer{})) || w.padded(ctx, address, dialer()) != nil {
+	for n := range packetTests {
+		// A busy host can miss one timeout and meet the next, so large packets get more time with each probe.
+		large := w.padded(ctx, address, &net.Dialer{}, packetTestTimeout<<n)
+		if !os.IsTimeout(large) || w.padded(ctx, address, dialer(), packetTestTimeout) != nil {
 			return false
 		}
 	}
@@ -51,8 +53,8 @@ func (w *Wire) DropsLargePackets(ctx context.Context, address string) bool {
 
 // padded sends a large request on a new connection. Any response proves that it
 // arrived.
-func (w *Wire) padded(ctx context.Context, address string, d *net.Dialer) error {
-	ctx, cancel := context.WithTimeout(ctx, packetTestTimeout)
+func (w *Wire) padded(ctx context.Context, address string, d *net.Dialer, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, http.MethodHead, "http://"+address+"/", nil)
 	if err != nil {

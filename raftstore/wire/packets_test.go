@@ -13,8 +13,9 @@ import (
 )
 
 // tunnel starts a proxy and returns its address. It forwards connections whose
-// segment size is at most largest, and never responds to others.
-func tunnel(t *testing.T, to string, largest int) string {
+// segment size is at most largest, and never responds to others. If delay is set,
+// it forwards the others after that time.
+func tunnel(t *testing.T, to string, largest int, delay time.Duration) string {
 	t.Helper()
 	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
@@ -31,8 +32,11 @@ func tunnel(t *testing.T, to string, largest int) string {
 			all.Go(func() {
 				defer c.Close()
 				if segmentOf(t, c) > largest {
-					_, _ = io.Copy(io.Discard, c)
-					return
+					if delay == 0 {
+						_, _ = io.Copy(io.Discard, c)
+						return
+					}
+					time.Sleep(delay)
 				}
 				other, err := net.Dial("tcp", to)
 				if err != nil {
@@ -67,16 +71,18 @@ func TestANetworkThatDropsLargePackets(t *testing.T) {
 		name           string
 		largest        int
 		calls, dropped bool
+		delay          time.Duration
 	}{
-		{"all arrive", 1 << 16, true, false},
-		{"small ones arrive", inTunnel, true, true},
-		{"none arrive", 0, false, false},
+		{"all arrive", 1 << 16, true, false, 0},
+		{"small ones arrive", inTunnel, true, true, 0},
+		{"none arrive", 0, false, false, 0},
+		{"large ones meet a busy host", inTunnel, true, false, 2500 * time.Millisecond},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			ca := authority(t)
 			a, b := serve(t, identity(t, ca, "a", time.Now())), serve(t, identity(t, ca, "b", time.Now()))
-			address := tunnel(t, b.address, tc.largest)
+			address := tunnel(t, b.address, tc.largest, tc.delay)
 			client := a.Client()
 			defer client.CloseIdleConnections()
 			if _, err := call(t, client, address, strings.Repeat("x", 1<<16)); (err == nil) != tc.calls {
