@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -107,6 +108,14 @@ func replication(d api.Database, now time.Time) string {
 	return strings.Join(notes, "; ")
 }
 
+// serverName returns the name of a database, or the name of its instance if the database has several.
+func serverName(d api.Database, all []api.Database) string {
+	if slices.ContainsFunc(all, func(other api.Database) bool { return other.Name == d.Name && other.Instance != d.Instance }) {
+		return cmp.Or(d.Instance, d.Name)
+	}
+	return d.Name
+}
+
 // clientRows returns table rows of connections by client instance.
 func clientRows(all []api.Database) [][]console.Cell {
 	rows := [][]console.Cell{console.Cells("DATABASE", "CLIENT", "CONNECTIONS", "ACTIVE", "IDLE", "IN TRANSACTION")}
@@ -124,7 +133,7 @@ func clientRows(all []api.Database) [][]console.Cell {
 			default:
 				client = k.Address
 			}
-			rows = append(rows, console.Cells(d.Name, client, fmt.Sprint(k.Connections),
+			rows = append(rows, console.Cells(serverName(d, all), client, fmt.Sprint(k.Connections),
 				fmt.Sprint(k.States["active"]), fmt.Sprint(k.States["idle"]), fmt.Sprint(k.States["idle in transaction"])))
 		}
 	}
@@ -141,7 +150,8 @@ func statementRows(all []api.Database) [][]console.Cell {
 				doing = "blocked"
 			}
 			age := time.Duration(s.Seconds) * time.Second
-			rows = append(rows, console.Cells(d.Name, fmt.Sprint(s.PID), cmp.Or(s.Client, "local"), age.String(), doing, console.Printable(s.Text)))
+			rows = append(rows, console.Cells(serverName(d, all), fmt.Sprint(s.PID), cmp.Or(s.Client, "local"),
+				age.String(), doing, console.Printable(s.Text)))
 		}
 	}
 	return rows

@@ -27,3 +27,16 @@ func TestAFailedRestoreTestIsShown(t *testing.T) {
 		t.Errorf("the prompt is %q", got)
 	}
 }
+
+func TestRowsOfPrimaryAndStandbyNameTheirInstances(t *testing.T) {
+	all := []api.Database{{Name: "db", Instance: "db-1"}, {Name: "db", Instance: "db-2"}, {Name: "cache", Instance: "cache-1"}}
+	for n := range all {
+		all[n].Clients = []exchange.DatabaseClient{{Address: "127.0.0.1"}}
+		all[n].SlowStatements = []exchange.SlowStatement{{PID: 7}}
+	}
+	for n, want := range []string{"db-1", "db-2", "cache"} {
+		if client, statement := clientRows(all)[n+1][0].Text, statementRows(all)[n+1][0].Text; client != want || statement != want {
+			t.Errorf("the rows name %s and %s, want %s", client, statement, want)
+		}
+	}
+}
