@@ -115,11 +115,6 @@ func (w *world) checkCommand(before, after state.Cluster, cmd state.Command) {
 		run := w.completed[cmd.Service]
 		run.rerun = true
 		w.completed[cmd.Service] = run
-	case state.RestartService:
-		// An operator's restart does not wait for a restore, whose failure pauses a rollback.
-		if t, _ := before.Tasks.Get(cmd.Service); t.Kind == state.TaskRestore {
-			w.harmed = time.Now()
-		}
 	case state.StopService:
 		w.operated, w.stoppedAt[cmd.Service] = time.Now(), time.Now()
 	case state.StartService, state.Hold, state.DrainHost, state.DrainMachine:
