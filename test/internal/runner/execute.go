@@ -46,7 +46,8 @@ func (o *outcome) passed() bool { return len(o.failed)+len(o.errs) == 0 }
 func (r *runner) command(ctx context.Context, s stage, name string, args ...string) *exec.Cmd {
 	env := []string{testenv.TierVariable + "=" + string(s.tier), "CGO_ENABLED=0"}
 	if s.race {
-		env = append(env, "CGO_ENABLED=1")
+		// By default, each process sleeps for a second before it exits, including every command that a test runs.
+		env = append(env, "CGO_ENABLED=1", "GORACE=atexit_sleep_ms=0 "+os.Getenv("GORACE"))
 	}
 	// A change must not fail on a rare case that it has nothing to do with. The full tier looks for those.
 	if s.tier != testenv.TierFull && os.Getenv("RAPID_SEED") == "" {
