@@ -103,7 +103,7 @@ func removeProjectCommand(e cli.Env) *cobra.Command {
 		Use:   "remove NAME",
 		Short: "Remove a side project from all hosts",
 		Long: `remove deletes a side project's containers, networks, sites and revisions. Its
-data is deleted only with --volumes, or if the project was created with --expire.
+data is deleted only with --volumes, or if the project is a preview.
 Backups are kept. Removing a project that does not exist succeeds.
 
 The command waits for every host. If only lost hosts remain, it names them and

@@ -175,7 +175,7 @@ func meanings() map[string]string {
 		"x-backup.ready":        "for `command`: succeeds once a new server can run `restore` (default: wait until it listens on a TCP port)",
 		"x-backup.check":        "for `files`, `restic` and `command`: must succeed on the restored data for a restore test to pass",
 		"x-backup.restic_image": "for `restic`: an image with restic 0.14 or later and a shell (default `restic/restic:0.18.0`)",
-		"x-backup.database":     "name of the database (default: from the container's environment)",
+		"x-backup.database":     "the only database to back up (default: all)",
 		"x-backup.schedule":     "when to take backups: a cron expression, `@daily` or `\"@every 6h\"`",
 		"x-backup.timezone":     "time zone of the schedule (default UTC)",
 		"x-backup.to":           "directories and `s3://bucket/prefix` URLs; each gets a copy",
