@@ -68,6 +68,9 @@ const strained = `services:
     volumes: ["outage-pg:/data"]
     x-database: {engine: postgres}
     x-backup: {engine: postgres, verify: never, to: [DIR/backups]}
+  outage-job:
+    image: JOB
+    x-schedule: "0 0 29 2 *"
 volumes: {outage-pg: {}}
 x-supervisor:
   alerts: {database_connections: {for: 1s}, image_missing: {for: 1s}}
@@ -80,7 +83,7 @@ func TestAlertsForDatabaseOutagesAreSentOnce(t *testing.T) {
 	testenv.Full(t)
 	t.Parallel()
 	box := &inbox{got: map[string][]string{}}
-	binary, _ := build(t)
+	binary, backend := build(t)
 	v := &vault{site: newSite(t, binary, "1s")}
 	docker := func(args ...string) string {
 		out, err := rig.Docker(v.ctx, args...)
@@ -90,9 +93,14 @@ func TestAlertsForDatabaseOutagesAreSentOnce(t *testing.T) {
 		return strings.TrimSpace(out)
 	}
 	const name = "127.0.0.1:1/supervisord-test-outage"
-	docker("tag", dbtest.Image(t), name+":1")
-	t.Cleanup(func() { _, _ = rig.Docker(context.WithoutCancel(v.ctx), "rmi", name+":1") })
-	if err := v.WriteCompose(strings.NewReplacer("IMAGE", name+":1", "DIR", v.Dir, "HOOKS", box.webhooks(t)).Replace(strained)); err != nil {
+	// Docker keeps the image of a running container, so only a job's own image can go missing.
+	dir := t.TempDir()
+	testenv.WriteFiles(t, dir, map[string]string{"Dockerfile": "FROM " + backend + "\nENV JOB=outage\n"})
+	docker("build", "-q", "-t", name+":1", dir)
+	id := docker("images", "-q", name+":1")
+	t.Cleanup(func() { _, _ = rig.Docker(context.WithoutCancel(v.ctx), "rmi", "-f", id) })
+	values := strings.NewReplacer("IMAGE", dbtest.Image(t), "JOB", name+":1", "DIR", v.Dir, "HOOKS", box.webhooks(t))
+	if err := v.WriteCompose(values.Replace(strained)); err != nil {
 		t.Fatal(err)
 	}
 	if err := v.Start(v.ctx); err != nil {
@@ -109,9 +117,9 @@ func TestAlertsForDatabaseOutagesAreSentOnce(t *testing.T) {
 	if out, code := v.command("", "backup", "now", "outage-pg"); code == 0 {
 		t.Errorf("a backup into a file succeeds: %s", out)
 	}
-	tags := strings.Fields(docker("images", "--format", "{{.Repository}}:{{.Tag}}", name))
-	id := docker("images", "-q", name+":1")
-	docker(append([]string{"rmi", "-f"}, tags...)...)
+	archive := filepath.Join(dir, "job.tar")
+	docker("save", "-o", archive, name)
+	docker("rmi", "-f", id)
 	all := []string{"database_connections database outage-pg", "backup_failed backups of outage-pg", "image_missing image " + name + ":1"}
 	v.awaitRaised(all)
 
@@ -129,8 +137,6 @@ func TestAlertsForDatabaseOutagesAreSentOnce(t *testing.T) {
 		}
 		return ""
 	})
-	for _, tag := range tags {
-		docker("tag", id, tag)
-	}
+	docker("load", "-i", archive)
 	v.clears(box, all)
 }
