@@ -80,12 +80,28 @@ func (k *checker) minority(h *simHost, d agenttest.Deed) {
 	const notices = 7 * time.Second
 	alone := h.sim.net.alone(h)
 	// Of two hosts, one votes alone.
-	if alone < notices || d.By == agenttest.Outside || k.latest.Hosts.Len() == 2 {
+	if alone < notices || d.By == agenttest.Outside || k.latest.Hosts.Len() == 2 || h.votesAloneInPair() {
 		return
 	}
 	if d.Kind == agenttest.Stopping && !k.detached(d.Container) || d.Kind == agenttest.Created {
 		k.sim.violated("10 minority: %s has been without the majority for %s and begins to %s %s", h.name, alone, d.Kind, d.Container.Instance)
 	}
+}
+
+// votesAloneInPair reports whether a host is the only voter of two Raft servers. A third host that has
+// been lost for days remains in the state, but is no Raft server.
+func (h *simHost) votesAloneInPair() bool {
+	p := h.process.Load()
+	if p == nil {
+		return false
+	}
+	members := p.store.Members()
+	for _, m := range members {
+		if m.Voter != (m.ID == h.name) {
+			return false
+		}
+	}
+	return len(members) == 2
 }
 
 func (k *checker) started(d agenttest.Deed) {

@@ -91,7 +91,8 @@ func (d *dataModel) unfinished(c state.Cluster) string {
 	}
 	for _, r := range c.Rollout.Restores {
 		silent := ""
-		if awaitsUnreadableBackup(c, r.Service) {
+		// The restores run in order, so one that cannot start holds up the others.
+		if home, _ := c.Hosts.Get(c.HomeOf(serviceIn(c, r.Service))); home.IsLost() || awaitsUnreadableBackup(c, r.Service) {
 			break
 		}
 		if d.w.locked(func() { silent = d.w.silentMigration(c) }); c.Rollout.Active() && c.Working(r.Service) > 0 && silent == "" {
