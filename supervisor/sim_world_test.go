@@ -142,7 +142,8 @@ func (s *sim) verdict() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.wrong) > 0 {
-		s.t.Errorf("seed %d: %s%s", s.cfg.seed, s.wrong[0], s.wrong[0].history())
+		// The violation also ends the trace, because an excerpt of the output may lack its start.
+		s.t.Errorf("seed %d: %s%s\n%[2]s", s.cfg.seed, s.wrong[0], s.wrong[0].history())
 	}
 }
 

@@ -135,14 +135,23 @@ func (r *round) complete(s state.Service) bool {
 }
 
 // unplaced returns how many instances the autoscaler wants beyond those that fit. A release
-// does not wait for the load to fall, if the service has its minimum.
+// does not wait for the load to fall, if the service has its minimum on hosts whose Docker responds.
 func (r *round) unplaced(s state.Service) int {
 	if owner := s.SidecarOf(); owner != "" {
 		s = r.Cluster.Spec.Services[owner]
 	}
 	scale, _ := r.Cluster.Scales.Get(s.Name)
 	active := r.count(s).active
-	if s.Autoscale == nil || active >= scale.Wanted() || active < max(1, s.Autoscale.Min) || !r.Cluster.Supports(stateformat.Stages) {
+	if s.Autoscale == nil || active >= scale.Wanted() || !r.Cluster.Supports(stateformat.Stages) {
+		return 0
+	}
+	observed := 0
+	for i := range r.Cluster.Replicas(s.Name) {
+		if i.Active() && r.free.hasEngine(i.Host) {
+			observed++
+		}
+	}
+	if observed < max(1, s.Autoscale.Min) {
 		return 0
 	}
 	if host, _ := r.choose(s); host != "" || r.roomComing(s) != "" {

@@ -427,3 +427,29 @@ func (w *world) of(hash string) string {
 	w.t.Fatalf("there is no instance of %s", hash)
 	return ""
 }
+
+// A host without Docker has no room, like a full one, but nothing shows that its instances work.
+func TestReleaseWithoutRoomNeedsItsMinimumOnHostsWithDocker(t *testing.T) {
+	for _, minimum := range []int{1, 2} {
+		s := web("v1", minimum)
+		s.Autoscale = &autoscale.Policy{Min: minimum, Max: 4}
+		s.Placement.MaxPerHost = 1
+		w := newWorld(t)
+		w.must(state.RegisterHost{Name: "b", Address: "10.0.0.2", CPUs: 4, Memory: 8 << 30, Format: state.Format})
+		w.release(s)
+		w.must(state.Hold{Service: "web", Count: ptr(3)})
+		w.round()
+		w.ready()
+		w.now = w.now.Add(state.DefaultMonitor)
+		if w.withoutEngine("a", "b"); !w.Rollout.Active() {
+			t.Fatalf("min %d: the release has ended while no host has Docker", minimum)
+		}
+		if w.withoutEngine("b"); w.Rollout.Active() != (minimum == 2) {
+			t.Fatalf("min %d: with Docker on one host, the rollout is %+v", minimum, w.Rollout)
+		}
+		w.round()
+		if got, why := w.stands(2); got != state.ReleaseHealthy {
+			t.Errorf("min %d: with Docker on both hosts, the release is %s: %s", minimum, got, why)
+		}
+	}
+}
