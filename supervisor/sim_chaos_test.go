@@ -422,7 +422,13 @@ func (h *simHost) restartEngine(x *chaos) {
 	live := x.dice.Chance("live restore", 0.6)
 	outage := x.between(100*time.Millisecond, 20*time.Second)
 	x.tracef("engine %s is down for %s, live-restore %v", h.name, outage, live)
-	h.engine.Restart(outage, live)
+	h.stopEngine(outage, live)
+}
+
+// stopEngine makes Docker unavailable for a while.
+func (h *simHost) stopEngine(outage time.Duration, liveRestore bool) {
+	h.engineBack.Store(time.Now().Add(outage).UnixNano())
+	h.engine.Restart(outage, liveRestore)
 }
 
 // flag enables a fault for a while.

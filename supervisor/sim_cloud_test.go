@@ -164,7 +164,7 @@ func (k *simCloud) runHost(power context.Context, name string) {
 	w.locked(func() { m.away, m.awayAt = true, time.Now() })
 	w.net.isolate(h, true)
 	h.end(agenttest.ErrKilled)
-	h.engine.Restart(time.Second, false)
+	h.stopEngine(time.Second, false)
 }
 
 // Delete implements pool.Provider.

@@ -79,7 +79,7 @@ func (x *chaos) powerCut() {
 	x.tracef("%s loses power for %s", h.name, outage)
 	x.net.isolate(h, true)
 	h.end(agenttest.ErrKilled)
-	h.engine.Restart(outage, false)
+	h.stopEngine(outage, false)
 	time.Sleep(outage)
 	if x.dice.Chance("an election during the outage", 0.3) {
 		x.endLeader(agenttest.ErrKilled)

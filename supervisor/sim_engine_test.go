@@ -51,7 +51,7 @@ const engineAway = 3 * time.Minute
 // withoutEngine runs the test for one host.
 func (s *sim) withoutEngine(h *simHost) {
 	s.tracef("the engine of %s ends", h.name)
-	h.engine.Restart(engineAway, false)
+	h.stopEngine(engineAway, false)
 	back := time.Now().Add(engineAway)
 	h.end(agenttest.ErrKilled)
 	time.Sleep(s.dice.Between("down", 0, 3*time.Second))

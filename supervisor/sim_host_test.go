@@ -55,6 +55,8 @@ type simHost struct {
 	faults  faults
 	// ahead is the clock offset, as a time.Duration.
 	ahead atomic.Int64
+	// engineBack is when the last outage of Docker ends, in Unix nanoseconds.
+	engineBack atomic.Int64
 	// removed is set once the host has left the cluster.
 	removed atomic.Bool
 }

@@ -180,8 +180,7 @@ func (k *checker) lifecycle(c, next state.Cluster, cmd state.Command) {
 		for _, name := range c.Rollout.Services {
 			// An autoscaled service that has its minimum may lack room for more.
 			s := c.Spec.Services[name]
-			full := k.sim.cfg.world != nil && k.sim.cfg.world.isFull(c, s)
-			if missing(c, s) > 0 && !full && k.facts.exited[name].revision != s.Hash {
+			if missing(c, s) > 0 && !k.isFull(c, s) && k.facts.exited[name].revision != s.Hash {
 				k.sim.violated("11 health: revision %d is called healthy, and %s lacks %d working instances", cmd.Revision, name, missing(c, s))
 			}
 		}
@@ -204,6 +203,29 @@ func (k *checker) lifecycle(c, next state.Cluster, cmd state.Command) {
 			k.sim.violated("12 kills: %s was killed: %v, reported as killed: %v", i.ID, k.facts.killed[i.ID], i.Killed)
 		}
 	}
+}
+
+// isFull reports whether an autoscaled service has its minimum and no room for more. The fixed project
+// never runs out of memory, so its minimum must be on drained hosts while no other host is usable.
+func (k *checker) isFull(c state.Cluster, s state.Service) bool {
+	if w := k.sim.cfg.world; w != nil {
+		return w.isFull(c, s)
+	}
+	// The leader learns of Docker's return from the host's next report.
+	const reported = 15 * time.Second
+	for _, h := range k.sim.allHosts() {
+		record, joined := c.Hosts.Get(h.name)
+		if joined && mayRunOn(c, s, record) && time.Since(time.Unix(0, h.engineBack.Load())) > reported {
+			return false
+		}
+	}
+	working := 0
+	for i := range c.Replicas(s.Name) {
+		if h, _ := c.Hosts.Get(i.Host); h.Draining && !h.IsLost() && i.Phase == state.Ready && i.Unhealthy == "" {
+			working++
+		}
+	}
+	return s.Autoscale != nil && working >= s.Autoscale.Min
 }
 
 func (k *checker) runsWithData(c state.Cluster, i state.Instance) bool {

@@ -183,7 +183,7 @@ func (w *world) faultActions() map[string]func(step) {
 		"reboot": func(st step) { w.powerCut(w.host(st), st.lasts) },
 		"restart-engine": func(st step) {
 			h := w.host(st)
-			w.disturbHost(h, st.lasts, func() { w.harm(); h.engine.Restart(st.lasts, true) }, w.harm)
+			w.disturbHost(h, st.lasts, func() { w.harm(); h.stopEngine(st.lasts, true) }, w.harm)
 		},
 		"partition": func(st step) {
 			h := w.host(st)
@@ -272,7 +272,7 @@ func (w *world) powerOff(h *simHost, lasts time.Duration) {
 			h.engine.Crash(k.ID, 255)
 		}
 	}
-	h.engine.Restart(lasts, false)
+	h.stopEngine(lasts, false)
 }
 
 // loseHost powers a host off permanently. It returns false if that would cost the quorum.
