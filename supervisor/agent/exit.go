@@ -18,6 +18,22 @@ const usefulRun = 10 * time.Second
 // statement. The state adds that event to the failure only if the event comes first.
 const cancellationDelay = 2 * time.Second
 
+// reportCompletion performs an OpComplete. It first reports a start that went unseen, because logs are
+// read from the container in the state. That report resets the uptime, so a worker that ran for long
+// goes without it: its exit must not pass for that of a one-shot command.
+func (a *Agent) reportCompletion(ctx context.Context, c state.Cluster, op Op) error {
+	i, k := op.Instance, op.Container
+	if i.Phase == state.Assigned && (isJobRun(c, i) || k.EndedAt.Sub(k.StartedAt) < usefulRun) {
+		if err := a.report(ctx, observed(i, state.Starting, k)); err != nil {
+			return err
+		}
+	}
+	if err := a.commit(ctx, state.Complete{ID: i.ID}); err != nil {
+		return err
+	}
+	return a.lastLines(ctx, op)
+}
+
 // reportExit performs an OpFail.
 func (a *Agent) reportExit(ctx context.Context, c state.Cluster, op Op) error {
 	if s, _ := c.OwnDefinition(op.Instance); op.Instance.Role == state.RoleJob && s.Update.LockWait > 0 {

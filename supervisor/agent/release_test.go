@@ -81,6 +81,25 @@ func TestOutageDuringLaunchNeitherFailsNorRepeatsMigration(t *testing.T) {
 	}
 }
 
+// One of the outages hides the entire run. Logs are read from the container that the state names.
+func TestJobThatCompletesUnseenKeepsItsContainer(t *testing.T) {
+	runs := func(agent.Launch) agenttest.Behaviour { return agenttest.Behaviour{EndsAfter: time.Second} }
+	for delay := time.Duration(0); delay < 350*time.Millisecond; delay += 10 * time.Millisecond {
+		onHost(t, agenttest.Options{Behave: runs}, agenttest.BalancerOptions{}, func(r *rig) {
+			r.release(func(all map[string]state.Service) {
+				all["migrate"] = state.Service{Name: "migrate", Hash: "m1", Replicas: 1, Job: &state.Job{Attempts: 1}}
+			})
+			id := r.place("migrate", 1)
+			time.Sleep(delay)
+			r.engine.Restart(5*time.Second, true)
+			r.until(time.Minute, "the completion of "+id, func() bool { return r.phase(id) == state.Done })
+			if got, want := r.instance(id).Container, r.did(agenttest.Started)[0].Container.ID; got != want {
+				t.Errorf("after an outage at %s, the run has the container %q, want %q", delay, got, want)
+			}
+		})
+	}
+}
+
 func TestFailedCallAfterStartDoesNotInterruptMigration(t *testing.T) {
 	for method, fault := range map[string]agenttest.Fault{"start": {Lost: errors.New("injected")}, "inspect": {Err: errors.New("injected")}} {
 		var failed atomic.Bool

@@ -33,10 +33,7 @@ func (a *Agent) work(ctx context.Context, c state.Cluster, op Op) error {
 	case OpFail:
 		return a.reportExit(ctx, c, op)
 	case OpComplete:
-		if err := a.commit(ctx, state.Complete{ID: op.Instance.ID}); err != nil {
-			return err
-		}
-		return a.lastLines(ctx, op)
+		return a.reportCompletion(ctx, c, op)
 	case OpHealth:
 		return a.commit(ctx, state.ReportHealth{ID: op.Instance.ID, Unhealthy: op.Why, Slow: op.Slow && c.Supports(stateformat.Operations)})
 	case OpRelimit:
