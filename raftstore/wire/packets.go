@@ -43,8 +43,11 @@ func smallSegments(_, _ string, c syscall.RawConn) error {
 func (w *Wire) DropsLargePackets(ctx context.Context, address string) bool {
 	for n := range packetTests {
 		// A busy host can miss one timeout and meet the next, so large packets get more time with each probe.
-		large := w.padded(ctx, address, &net.Dialer{}, packetTestTimeout<<n)
-		if !os.IsTimeout(large) || w.padded(ctx, address, dialer(), packetTestTimeout) != nil {
+		began := time.Now()
+		err := w.padded(ctx, address, &net.Dialer{}, packetTestTimeout<<n)
+		// The server closes a stalled connection after handshakeTimeout, so the error may not be a timeout.
+		stalled := err != nil && time.Since(began) >= packetTestTimeout
+		if !stalled || w.padded(ctx, address, dialer(), packetTestTimeout) != nil {
 			return false
 		}
 	}

@@ -13,8 +13,8 @@ import (
 )
 
 // tunnel starts a proxy and returns its address. It forwards connections whose
-// segment size is at most largest, and never responds to others. If delay is set,
-// it forwards the others after that time.
+// segment size is at most largest, and drops the data of others, until the server closes
+// them. If delay is set, it forwards the others after that time.
 func tunnel(t *testing.T, to string, largest int, delay time.Duration) string {
 	t.Helper()
 	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
@@ -31,11 +31,8 @@ func tunnel(t *testing.T, to string, largest int, delay time.Duration) string {
 			}
 			all.Go(func() {
 				defer c.Close()
-				if segmentOf(t, c) > largest {
-					if delay == 0 {
-						_, _ = io.Copy(io.Discard, c)
-						return
-					}
+				large := segmentOf(t, c) > largest
+				if large {
 					time.Sleep(delay)
 				}
 				other, err := net.Dial("tcp", to)
@@ -45,6 +42,10 @@ func tunnel(t *testing.T, to string, largest int, delay time.Duration) string {
 				}
 				defer other.Close()
 				all.Go(func() { _, _ = io.Copy(c, other); _ = c.Close() })
+				if large && delay == 0 {
+					_, _ = io.Copy(io.Discard, c)
+					return
+				}
 				_, _ = io.Copy(other, c)
 			})
 		}
