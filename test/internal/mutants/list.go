@@ -22,6 +22,7 @@ type mutant struct {
 	File, Func string
 	Find, With string
 	Survives   string
+	Needs      string
 }
 
 func readList(path string) (all []mutant, err error) {
@@ -40,6 +41,11 @@ func readList(path string) (all []mutant, err error) {
 			return nil, fmt.Errorf("%s: mutant %q needs a unique name and a harm", path, m.Name)
 		}
 		names[m.Name] = true
+	}
+	for _, m := range all {
+		if m.Needs != "" && !names[m.Needs] {
+			return nil, fmt.Errorf("%s: mutant %q needs the unknown mutant %q", path, m.Name, m.Needs)
+		}
 	}
 	return all, nil
 }

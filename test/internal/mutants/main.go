@@ -99,7 +99,7 @@ func (h harness) run(ctx context.Context) error {
 	}
 	results := make([]result, len(selected))
 	if err := h.each(ctx, len(selected), func(ctx context.Context, n int) (err error) {
-		if results[n], err = h.hunt(ctx, selected[n], all[selected[n]], units); err == nil {
+		if results[n], err = h.hunt(ctx, selected[n], all, units); err == nil {
 			fmt.Println(results[n])
 		}
 		return err
@@ -122,11 +122,13 @@ func (h harness) each(ctx context.Context, count int, f func(context.Context, in
 }
 
 // hunt runs the units that the mutant at a position infects, until one fails, panics or hangs.
-func (h harness) hunt(ctx context.Context, position int, m mutant, units []*unit) (result, error) {
+func (h harness) hunt(ctx context.Context, position int, all []mutant, units []*unit) (result, error) {
+	m := all[position]
+	active := fmt.Sprintf("MUTANT=%d %d", position, slices.IndexFunc(all, func(other mutant) bool { return other.Name == m.Needs }))
 	units = slices.DeleteFunc(slices.Clone(units), func(u *unit) bool { return u.Failure != "" || !slices.Contains(u.Infected, position) })
 	r := result{mutant: m, infected: len(units)}
 	for _, u := range units {
-		failure, err := u.run(ctx, fmt.Sprint("MUTANT=", position), 3*time.Minute+10*u.Took, filepath.Join(h.work, m.Name+".log"))
+		failure, err := u.run(ctx, active, 3*time.Minute+10*u.Took, filepath.Join(h.work, m.Name+".log"))
 		if err != nil {
 			return r, fmt.Errorf("%s in %s: %w", m.Name, u.name, err)
 		}

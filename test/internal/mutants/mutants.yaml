@@ -1,6 +1,7 @@
 # One-line bugs in safety conditions. Each replaces the boolean expression "find", which must occur
 # once in the function, with "with", which must have no side effects. "survives" gives the reason
-# why the simulation does not catch a mutant.
+# why the simulation does not catch a mutant. If a second condition prevents the same harm, "needs"
+# names its mutant, and both are active together.
 #
 # The list was chosen from the product code alone, without reading the simulation. If the code
 # changes, move a mutant to the condition that now prevents the same harm.
@@ -32,6 +33,7 @@
   func: round.stopFirst
   find: i.Phase != state.Ready
   with: "!i.Active()"
+  needs: stale-drain
 
 - name: stop-first-overlaps
   harm: A stop-first service starts an instance while its predecessor still runs.

@@ -4,13 +4,15 @@ package mutantswitch
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 )
 
 var (
-	// MUTANT is the position of the active mutant in the list.
-	active, unset = strconv.Atoi(os.Getenv("MUTANT"))
+	// MUTANT lists the positions of the active mutants.
+	active = strings.Fields(os.Getenv("MUTANT"))
 	// MUTANT_RECORD is a file that gets the position of each mutant that would have changed a result.
 	record   = os.Getenv("MUTANT_RECORD")
 	infected [4096]atomic.Bool
@@ -18,7 +20,7 @@ var (
 
 // Bool returns the value of the expression that mutant n replaces.
 func Bool(n int, original, replacement func() bool) bool {
-	if unset == nil && n == active {
+	if slices.Contains(active, strconv.Itoa(n)) {
 		return replacement()
 	}
 	value := original()
