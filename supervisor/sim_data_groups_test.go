@@ -22,6 +22,10 @@ func TestSimDataGroups(t *testing.T) {
 	for key, value := range commandBackup() {
 		dumped.set("files", key, value)
 	}
+	job := composeKeys{
+		"services.report.image": "report:1", "services.report.x-schedule.cron": `"@daily"`,
+		"services.report.volumes": "[data:/in]", "services.report.environment.RUNS_FOR": "1m",
+	}
 	moved, recovered := eventReached(state.EventDataMoved), eventReached(state.EventDataRecovered)
 	for name, c := range map[string]struct {
 		scenario
@@ -36,6 +40,11 @@ func TestSimDataGroups(t *testing.T) {
 		"missing subdirectory":   {inTurn(3, nested, step{action: "unmount", service: "thumbs", lasts: time.Minute}), "report_storage"},
 		"move of missing storage": {
 			inTurn(3, files("[data:/data]"), step{action: "unmount-move", service: "files", lasts: time.Minute}), "report_storage",
+		},
+		"move during a job": {
+			inTurn(3, files("[data:/data]").with(job),
+				step{action: "run-job", service: "report"}, step{action: "move", service: "files", after: 5 * time.Second}),
+			moved,
 		},
 		"source lost during a move": {
 			inTurn(3, files("[data:/data]").with(composeKeys{"services.files.environment.STOPS_IN": "50s"}),

@@ -63,6 +63,12 @@ func directedScenarios() map[string]scenario {
 		"formerly stateful service loses a host": on(3, 0, withVolume,
 			step{action: "deploy", n: 1, edit: web("volumes", "", keyReplicas, "3")},
 			step{action: "lose-host", host: 1}),
+		"job is due while its overdue run stops": on(1, 0,
+			withReport.with(composeKeys{
+				"services.report.x-schedule.timeout": "90s", "services.report.environment.RUNS_FOR": "2m",
+				"services.report.environment.STOPS_IN": "8s",
+			}),
+			step{action: "deploy", after: 4 * time.Minute, edit: composeKeys{"services.report.environment.RUNS_FOR": ""}}),
 		"job changes as its run is assigned": on(1, 0, withReport,
 			step{action: "deploy-when-due", service: "report", lasts: 3 * time.Second, edit: composeKeys{"services.report.image": "report:2"}}),
 	}
