@@ -20,7 +20,7 @@ const cancellationDelay = 2 * time.Second
 
 // reportCompletion performs an OpComplete. It first reports a start that went unseen, because logs are
 // read from the container in the state. That report resets the uptime, so a worker that ran for long
-// goes without it: its exit must not pass for that of a one-shot command.
+// skips the report. Otherwise the worker would be treated as a one-shot command.
 func (a *Agent) reportCompletion(ctx context.Context, c state.Cluster, op Op) error {
 	i, k := op.Instance, op.Container
 	if i.Phase == state.Assigned && (isJobRun(c, i) || k.EndedAt.Sub(k.StartedAt) < usefulRun) {

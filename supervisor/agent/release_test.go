@@ -64,26 +64,17 @@ func TestRunWhoseJobChangedBeforeItsLaunchIsReported(t *testing.T) {
 
 // One of the outages falls between the start of the container and its inspection.
 func TestOutageDuringLaunchNeitherFailsNorRepeatsMigration(t *testing.T) {
-	runs := func(agent.Launch) agenttest.Behaviour { return agenttest.Behaviour{EndsAfter: 5 * time.Second} }
-	for delay := time.Duration(0); delay < 350*time.Millisecond; delay += 10 * time.Millisecond {
-		onHost(t, agenttest.Options{Behave: runs}, agenttest.BalancerOptions{}, func(r *rig) {
-			r.release(func(all map[string]state.Service) {
-				all["migrate"] = state.Service{Name: "migrate", Hash: "m1", Replicas: 1, Job: &state.Job{Attempts: 1}}
-			})
-			id := r.place("migrate", 1)
-			time.Sleep(delay)
-			r.engine.Restart(2*time.Second, true)
-			r.until(time.Minute, "the end of "+id, func() bool { return !r.instance(id).Active() })
-			if started := r.did(agenttest.Started); r.phase(id) != state.Done || len(started) != 1 {
-				t.Errorf("after an outage at %s, the run is %q and has started %d times", delay, r.phase(id), len(started))
-			}
-		})
-	}
+	migrateThroughOutages(t, 5*time.Second, 2*time.Second)
 }
 
 // One of the outages hides the entire run. Logs are read from the container that the state names.
 func TestJobThatCompletesUnseenKeepsItsContainer(t *testing.T) {
-	runs := func(agent.Launch) agenttest.Behaviour { return agenttest.Behaviour{EndsAfter: time.Second} }
+	migrateThroughOutages(t, time.Second, 5*time.Second)
+}
+
+// migrateThroughOutages checks a migration with a Docker outage at each point of its launch.
+func migrateThroughOutages(t *testing.T, run, outage time.Duration) {
+	runs := func(agent.Launch) agenttest.Behaviour { return agenttest.Behaviour{EndsAfter: run} }
 	for delay := time.Duration(0); delay < 350*time.Millisecond; delay += 10 * time.Millisecond {
 		onHost(t, agenttest.Options{Behave: runs}, agenttest.BalancerOptions{}, func(r *rig) {
 			r.release(func(all map[string]state.Service) {
@@ -91,9 +82,11 @@ func TestJobThatCompletesUnseenKeepsItsContainer(t *testing.T) {
 			})
 			id := r.place("migrate", 1)
 			time.Sleep(delay)
-			r.engine.Restart(5*time.Second, true)
-			r.until(time.Minute, "the completion of "+id, func() bool { return r.phase(id) == state.Done })
-			if got, want := r.instance(id).Container, r.did(agenttest.Started)[0].Container.ID; got != want {
+			r.engine.Restart(outage, true)
+			r.until(time.Minute, "the end of "+id, func() bool { return !r.instance(id).Active() })
+			if started := r.did(agenttest.Started); r.phase(id) != state.Done || len(started) != 1 {
+				t.Errorf("after an outage at %s, the run is %q and has started %d times", delay, r.phase(id), len(started))
+			} else if got, want := r.instance(id).Container, started[0].Container.ID; got != want {
 				t.Errorf("after an outage at %s, the run has the container %q, want %q", delay, got, want)
 			}
 		})
