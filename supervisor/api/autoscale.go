@@ -22,8 +22,9 @@ type autoscaleEditor interface {
 
 // scalingParams returns the query parameters of a preview.
 func scalingParams() (params []param) {
+	const meaning = "Proposed value of this x-autoscale key: a count, a rate per second, seconds, or a fraction (0.7 is 70%)"
 	for _, key := range scalekeys.Keys() {
-		params = append(params, param{key, paramString, "Proposed value of this x-autoscale key, as a number. 0.7 is 70%"})
+		params = append(params, param{key, paramString, meaning})
 	}
 	return params
 }

@@ -116,7 +116,7 @@ func readOwnMetric(at **state.OwnMetric, band *autoscale.Band) shape {
 		before := len(r.errs)
 		var m state.OwnMetric
 		rules{closed: true, known: map[string]shape{
-			"path":         into(&m.Path, readPath),
+			"path":         into(&m.Path, readPath("/metrics")),
 			"port":         into(&m.Port, readPort),
 			"name":         into(&m.Name, readSeriesName),
 			"labels":       readHealthHeaders(&m.Labels),
@@ -176,7 +176,7 @@ func readUnpark(w *state.Wake) shape {
 		rules{closed: true, known: map[string]shape{
 			"signal": into(&w.Signal, readSignal),
 			"exec":   into(&w.Exec, readStrings),
-			"http":   into(&w.HTTP, readPath),
+			"http":   into(&w.HTTP, readPath("/unpark")),
 		}}.check(r, p, v)
 		if v.kind == mapKind && len(v.names) != 1 {
 			r.path(p, strconv.Itoa(len(v.names))+" keys", "one of exec, http and signal")
@@ -238,12 +238,15 @@ func readAmount(r *report, p place, v *value) float64 {
 // maxMetricThreshold is the maximum threshold, larger than the byte size of any queue.
 const maxMetricThreshold = 1e15
 
-func readPath(r *report, p place, v *value) string {
-	const want = "a path such as /unpark"
-	if isScalar(r, p, v, want) && !strings.HasPrefix(v.text, "/") {
-		r.at(p, v, v.written(), want)
+// readPath returns a reader of a URL path, whose error suggests the example.
+func readPath(example string) func(*report, place, *value) string {
+	want := "a path such as " + example
+	return func(r *report, p place, v *value) string {
+		if isScalar(r, p, v, want) && !strings.HasPrefix(v.text, "/") {
+			r.at(p, v, v.written(), want)
+		}
+		return v.text
 	}
-	return v.text
 }
 
 // into returns a shape that stores the result of read in *at.

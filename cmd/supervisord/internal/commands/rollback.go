@@ -30,7 +30,8 @@ their migration.
 that replaced that revision (x-backup.before_deploy), and fails if one is missing.
 After any other rollback, the default is the revision that it restored.
 It asks for confirmation and reads each backup in full before it changes anything.
-The cluster then finishes the restore, even if you close the terminal.`,
+The cluster then finishes the restore, even if you close the terminal.
+With --with-data, --timeout applies only if you set it.`,
 		Example: `  supervisord rollback
   supervisord rollback 7
   supervisord rollback --with-data`,

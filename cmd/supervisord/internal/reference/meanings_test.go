@@ -262,7 +262,7 @@ func meanings() map[string]string {
 		"x-supervisor.tls.eab.key_id":                   "key ID for external account binding, which some CAs require",
 		"x-supervisor.tls.eab.key_file":                 "file on the hosts with the HMAC key for external account binding, in base64url",
 		"x-supervisor.tls.staging":                      "ACME directory for `supervisord certs rehearse`",
-		"x-supervisor.tls.orders_per_day":               "maximum orders in 24 hours; a fifth is reserved for renewals",
+		"x-supervisor.tls.orders_per_day":               "maximum orders in 24 hours; a fifth is reserved for renewals (default: 50)",
 		"x-supervisor.tls.dns.exec":                     "program that sets DNS records, for wildcards and hosts that the CA cannot reach",
 		"x-supervisor.tls.dns.wildcards":                "wildcard names to order certificates for, which cover the hostnames of side projects",
 		"x-supervisor.tls.dns.wait":                     "time to wait for a new record to propagate (default: 1m for Cloudflare and Route 53)",
