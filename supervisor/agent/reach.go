@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"net"
 	"slices"
 	"sync"
 	"syscall"
@@ -41,16 +40,6 @@ const (
 
 func newReacher() *reacher {
 	return &reacher{changed: make(chan struct{}, 1), out: map[string]bool{}, failed: map[string]int{}}
-}
-
-// dial is the default for Options.Dial.
-func dial(ctx context.Context, address string) error {
-	var d net.Dialer
-	c, err := d.DialContext(ctx, "tcp", address)
-	if err != nil {
-		return err
-	}
-	return c.Close()
 }
 
 // run checks reachability until the context is done.
@@ -113,6 +102,7 @@ func (r *reacher) look(ctx context.Context, a *Agent, at map[string][]string) {
 		return
 	}
 	if r.note(found, second) {
+		a.Log.InfoContext(ctx, "the reachable instances of other hosts have changed", "unreachable", r.unreachable())
 		select {
 		case r.changed <- struct{}{}:
 		default:
@@ -177,6 +167,13 @@ func (r *reacher) note(rounds ...map[string]error) bool {
 	changed := !maps.Equal(out, r.out)
 	r.failed, r.out = failed, out
 	return changed
+}
+
+// unreachable returns the skipped addresses in order.
+func (r *reacher) unreachable() []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Sorted(maps.Keys(r.out))
 }
 
 // refused reports whether err is an explicit rejection rather than a timeout.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"log/slog"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -31,6 +31,7 @@ func (n *network) agent() *Agent {
 	return New(Options{
 		Ping:    func(_ context.Context, h state.Host) error { return n.pings[h.Name] },
 		Dial:    func(_ context.Context, address string) error { n.dialled.Add(1); return n.dials[address] },
+		Log:     slog.New(slog.DiscardHandler),
 		Replica: fixed{state.Cluster{}.Hosts},
 	})
 }
@@ -50,12 +51,7 @@ func TestUnreachableInstancesAreSkippedAndReturn(t *testing.T) {
 			t.Helper()
 			n.pings["b"], n.dials["b:1"], n.dials["b:2"] = ping, one, two
 			a.reach.look(t.Context(), a, at)
-			var out []string
-			for address := range a.reach.out {
-				out = append(out, address)
-			}
-			slices.Sort(out)
-			if diff := cmp.Diff(want, out); diff != "" {
+			if diff := cmp.Diff(want, a.reach.unreachable()); diff != "" {
 				t.Errorf("%s: left out (-want +got):\n%s", name, diff)
 			}
 		}
