@@ -100,6 +100,25 @@ func TestSlowlyStoppedWriterIsCanceledEarlier(t *testing.T) {
 	})
 }
 
+// The data fits with 300 MiB to spare, so only the rate decides.
+func TestLagStopsOnlyAFastWriterThatFits(t *testing.T) {
+	for rate, stopped := range map[int64]bool{25: false, 60: false, 80: true} {
+		synctest.Test(t, func(t *testing.T) {
+			d := newDisk(1300 * mib)
+			err := diskspace.WithinLag(t.Context(), []diskspace.Disk{d.measure}, 0, 5*time.Second, func(ctx context.Context) error {
+				for d.free.Load() > 400*mib && ctx.Err() == nil {
+					d.free.Add(-rate * mib / 100)
+					time.Sleep(10 * time.Millisecond)
+				}
+				return ctx.Err()
+			})
+			if errors.Is(err, syscall.ENOSPC) != stopped {
+				t.Errorf("at %d MiB/s: got %v", rate, err)
+			}
+		})
+	}
+}
+
 func TestWithinAddsUpDisksAndWatchesEach(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		small, large := newDisk(300*mib), newDisk(900*mib)

@@ -30,6 +30,12 @@ services:
     x-backup: {to: ["s3://bucket"], before_deploy: false}
 `
 
+// ballastTable loads at full speed for about 200 MiB, which is when a load that does not fit must be stopped. The
+// remaining rows load at 23 MiB/s at most. An empty host has only 300 MiB to spare for the complete table, so a
+// load at 70 MiB/s would be stopped there too.
+const ballastTable = `CREATE TABLE ballast (n serial, text text,
+	CHECK (CASE WHEN n > 180000 AND n % 1000 = 0 THEN pg_sleep(0.05) IS NOT NULL ELSE true END))`
+
 // watchDisk records the least free space of Docker's disk, and writes rows while the host has the primary.
 const watchDisk = `systemd-run -u watch-disk sh -c 'while sleep 0.05; do stat -f -c %a /var/lib/docker; done >/tmp/free'
 systemd-run -u write sh -c 'while sleep 0.2; do echo "INSERT INTO sales DEFAULT VALUES \watch 0.1" |
@@ -46,10 +52,11 @@ func TestSmallDisks(t *testing.T) {
 	p.startPostgres(largeDatabase)
 	first, others := p.Hosts[0], p.Hosts[1:]
 	p.awaitSQL(first, "SELECT 1", "1")
-	p.sql(first, "CREATE TABLE sales (id serial); CREATE TABLE ballast (text text)")
+	p.sql(first, "CREATE TABLE sales (id serial); "+ballastTable)
 	// A page has room for seven rows. Small transactions let the server recycle its WAL.
 	for range 20 {
-		p.sql(first, fmt.Sprintf("INSERT INTO ballast SELECT repeat('x', 1000) FROM generate_series(1, %d); CHECKPOINT", smallDisk/8192*7*55/100/20))
+		const rows = smallDisk / 8192 * 7 * 55 / 100 / 20
+		p.sql(first, fmt.Sprintf("INSERT INTO ballast (text) SELECT repeat('x', 1000) FROM generate_series(1, %d); CHECKPOINT", rows))
 	}
 	p.Log(p.exec(first, "df", "-h", "/var/lib/docker"))
 	for _, h := range p.Hosts {
