@@ -30,11 +30,10 @@ services:
     x-backup: {to: ["s3://bucket"], before_deploy: false}
 `
 
-// ballastTable loads at full speed for about 200 MiB, which is when a load that does not fit must be stopped. The
-// remaining rows load at 23 MiB/s at most. An empty host has only 300 MiB to spare for the complete table, so a
-// load at 70 MiB/s would be stopped there too.
+// ballastTable has a constraint that limits a load to 23 MiB/s. An empty host has only 300 MiB to spare for the
+// complete table, so a load at 70 MiB/s would be stopped before its end.
 const ballastTable = `CREATE TABLE ballast (n serial, text text,
-	CHECK (CASE WHEN n > 180000 AND n % 1000 = 0 THEN pg_sleep(0.05) IS NOT NULL ELSE true END))`
+	CONSTRAINT slow CHECK (CASE n % 1000 WHEN 0 THEN pg_sleep(0.05) IS NOT NULL ELSE true END))`
 
 // watchDisk records the least free space of Docker's disk, and writes rows while the host has the primary.
 const watchDisk = `systemd-run -u watch-disk sh -c 'while sleep 0.05; do stat -f -c %a /var/lib/docker; done >/tmp/free'
@@ -63,8 +62,11 @@ func TestSmallDisks(t *testing.T) {
 		p.exec(h, "sh", "-ec", watchDisk)
 	}
 
-	backup := regexp.MustCompile(`db-\d{8}-\d{6}-\d+`).FindString(p.exec(first, "supervisord", "backup", "now", "db"))
+	p.exec(first, "supervisord", "backup", "now", "db")
 	p.awaitOutput(first, "passed", "supervisord", "events")
+	// The loads that do not fit must be stopped at full speed.
+	p.sql(first, "ALTER TABLE ballast DROP CONSTRAINT slow")
+	backup := regexp.MustCompile(`db-\d{8}-\d{6}-\d+`).FindString(p.exec(first, "supervisord", "backup", "now", "db"))
 	for _, h := range others {
 		p.leaveFree(h, 600<<20)
 	}
