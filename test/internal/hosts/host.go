@@ -137,8 +137,12 @@ func (h *Host) PowerOn(ctx context.Context) error {
 // Freeze suspends all processes of the host until the returned function is called. Unlike
 // a suspended virtual machine, its kernel keeps running.
 func (h *Host) Freeze(ctx context.Context) (thaw func(context.Context) error, err error) {
-	// The cgroups of the host's containers are not below its own.
-	ids, err := h.Exec(ctx, "sh", "-c", "docker pause $(docker ps -q)")
+	// The cgroups of the host's containers are not below its own. A container that exits after it
+	// was listed fails the command, so the next attempt lists the containers that still run.
+	const pause = `for attempt in 1 2 3 4 5; do
+	running=$(docker ps -q -f status=running) && { [ -z "$running" ] || docker pause $running; } && exit
+done`
+	ids, err := h.Exec(ctx, "sh", "-c", pause)
 	if err == nil {
 		_, err = run(ctx, nil, "docker", "pause", h.container)
 	}
