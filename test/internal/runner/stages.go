@@ -147,16 +147,16 @@ func fullStages(c catalog, cores int) (all []stage) {
 		name: "sim-full", tests: c.where(in("supervisor"), named("TestSim.*"), not(named(drawn))),
 		flags: []string{"-sim.runs=250"}, parallel: cores, cpuBound: true,
 	})
-	add(stage{
-		name: "collisions-full", tests: c.where(in("supervisor"), named("TestSimCollisions")),
-		flags: []string{"-sim.runs=10000"}, parallel: cores, cpuBound: true,
-	})
-	for n := range 5 {
-		add(stage{
-			name: fmt.Sprint("scenarios-", n+1), tests: c.where(in("supervisor"), named("TestSimGenerated")),
-			flags: []string{"-sim.runs=400", fmt.Sprint("-sim.first=", 1+400*n)}, parallel: cores, cpuBound: true,
-		})
+	addSeeds := func(name, test string, seedsPerStage int) {
+		for n := range 5 {
+			add(stage{
+				name: fmt.Sprint(name, "-", n+1), tests: c.where(in("supervisor"), named(test)), parallel: cores, cpuBound: true,
+				flags: []string{fmt.Sprint("-sim.runs=", seedsPerStage), fmt.Sprint("-sim.first=", 1+seedsPerStage*n)},
+			})
+		}
 	}
+	addSeeds("collisions-full", "TestSimCollisions", 2000)
+	addSeeds("scenarios", "TestSimGenerated", 400)
 	// The race detector makes the daemon several times slower.
 	for n, part := range slices.Collect(slices.Chunk(c.where(in(endToEnd), not(onRequest)), 10)) {
 		add(stage{name: fmt.Sprint("e2e-race-", n+1), tests: part, race: true, parallel: cores})
@@ -203,8 +203,8 @@ func selectStages(all []stage, arguments []string) (selected []stage, err error)
 			var part, parts int
 			_, notPart := fmt.Sscanf(argument, "%d/%d", &part, &parts)
 			tier := testenv.Tier(argument)
-			if argument == s.name || tier == s.tier || tier == testenv.TierFull || tier == testenv.TierTest && tier.Includes(s.tier) ||
-				notPart == nil && parts > 0 && n%parts == part-1 {
+			if namesStage(argument, s, all) || tier == s.tier || tier == testenv.TierFull ||
+				tier == testenv.TierTest && tier.Includes(s.tier) || notPart == nil && parts > 0 && n%parts == part-1 {
 				matches, used[argument] = true, true
 			}
 		}
@@ -218,4 +218,13 @@ func selectStages(all []stage, arguments []string) (selected []stage, err error)
 		}
 	}
 	return selected, nil
+}
+
+// namesStage reports whether an argument is the name of s. "e2e-race" stands for e2e-race-1, e2e-race-2
+// and so on, unless a stage has exactly that name.
+func namesStage(argument string, s stage, all []stage) bool {
+	if slices.ContainsFunc(all, func(other stage) bool { return other.name == argument }) {
+		return s.name == argument
+	}
+	return strings.TrimRight(s.name, "0123456789") == argument+"-"
 }

@@ -130,3 +130,12 @@ func TestSelectingStages(t *testing.T) {
 		}
 	}
 }
+
+func TestNameWithoutNumberSelectsNumberedStages(t *testing.T) {
+	all := allStages(moduleCatalog(t), 2)
+	for argument, want := range map[string]int{"collisions-full": 5, "collisions-full-2": 1, "scenarios": 1, "e2e-race-1": 1, "newest": 0} {
+		if selected, err := selectStages(all, []string{argument}); len(selected) != want || (err != nil) != (want == 0) {
+			t.Errorf("%s: got %d stages, %v; want %d", argument, len(selected), err, want)
+		}
+	}
+}
