@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
@@ -137,23 +138,35 @@ func (h *Host) PowerOn(ctx context.Context) error {
 // Freeze suspends all processes of the host until the returned function is called. Unlike
 // a suspended virtual machine, its kernel keeps running.
 func (h *Host) Freeze(ctx context.Context) (thaw func(context.Context) error, err error) {
-	// The cgroups of the host's containers are not below its own. A container that exits after it
-	// was listed fails the command, so the next attempt lists the containers that still run.
-	const pause = `for attempt in 1 2 3 4 5; do
-	running=$(docker ps -q -f status=running) && { [ -z "$running" ] || docker pause $running; } && exit
-done`
-	ids, err := h.Exec(ctx, "sh", "-c", pause)
+	// The cgroups of the host's containers are not below its own.
+	ids, err := h.changeContainers(ctx, "pause", "--filter=status=running")
 	if err == nil {
 		_, err = run(ctx, nil, "docker", "pause", h.container)
 	}
 	return func(ctx context.Context) error {
-		if _, err := run(ctx, nil, "docker", "unpause", h.container); err != nil {
+		if _, err := run(ctx, nil, "docker", "unpause", h.container); err != nil || len(ids) == 0 {
 			return err
 		}
-		// The daemon may have removed a container meanwhile.
-		_, err := h.Exec(ctx, append([]string{"sh", "-c", `for id; do docker unpause $id || ! docker ps -q -f id=$id -f status=paused | grep .; done`, "sh"}, strings.Fields(ids)...)...)
+		filters := []string{"--filter=status=paused"}
+		for _, id := range ids {
+			filters = append(filters, "--filter=id="+id)
+		}
+		_, err := h.changeContainers(ctx, "unpause", filters...)
 		return err
 	}, err
+}
+
+// changeContainers runs a docker command on the containers that match the filters, and returns the
+// IDs of the containers that it changed. The command fails if a container exits or the daemon removes
+// it meanwhile, and Docker lists such a container for a while, so a failed command is repeated.
+func (h *Host) changeContainers(ctx context.Context, command string, filters ...string) (changed []string, err error) {
+	const script = `command=$1; shift; ids=$(docker ps -q "$@"); [ -z "$ids" ] || docker $command $ids`
+	err = wait.Poll(ctx, command+" the containers of "+h.Name, func(ctx context.Context) error {
+		out, err := h.Exec(ctx, append([]string{"sh", "-ec", script, "sh", command}, filters...)...)
+		changed = append(changed, strings.Fields(out)...)
+		return err
+	})
+	return changed, err
 }
 
 // CutLink silently drops the packets between the host and another, until the returned

@@ -1,20 +1,26 @@
 package hosts
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 // mockDocker stores each container as a file in the directory running or paused. The container
-// helper exits once it has been listed, and the container stuck cannot be paused.
+// helper exits once it has been listed, and stuck cannot be paused. The container killed cannot be
+// unpaused, and is listed once more after an attempt.
 const mockDocker = `#!/bin/sh
 verb=$1 status=0; shift
-case $verb in
-ps) ls running | grep -vx host; rm -f running/helper ;;
-pause) for id; do [ $id != stuck ] && mv running/$id paused && echo $id || status=1; done ;;
-unpause) mv paused/$1 running || status=1 ;;
+case "$verb $*" in
+ps*paused*) for id in $(ls paused); do case "$*" in *id=$id*) echo $id; esac; done; [ ! -s paused/killed ] || rm paused/killed ;;
+ps*) ls running | grep -vx host; rm -f running/helper ;;
+pause*) for id; do [ $id != stuck ] && mv running/$id paused && echo $id || status=1; done ;;
+unpause*) for id; do
+	if [ $id = killed ] && [ -e paused/killed ]; then echo tried >paused/killed; false; else mv paused/$id running; fi || status=1
+done ;;
 esac
 exit $status
 `
@@ -39,20 +45,27 @@ func expectContainers(t *testing.T, want string) {
 	}
 }
 
-func TestFreezeWhileAContainerExits(t *testing.T) {
-	thaw, err := mockHost(t, "db", "helper").Freeze(t.Context())
+func TestFreezeWhileContainersExit(t *testing.T) {
+	h := mockHost(t, "db", "helper", "killed", "parked")
+	if _, err := h.Exec(t.Context(), "docker", "pause", "parked"); err != nil {
+		t.Fatal(err)
+	}
+	thaw, err := h.Freeze(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	expectContainers(t, "paused/db paused/host")
+	expectContainers(t, "paused/db paused/host paused/killed paused/parked")
 	if err := thaw(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	expectContainers(t, "running/db running/host")
+	expectContainers(t, "paused/parked running/db running/host")
 }
 
 func TestFreezeFailsIfAContainerKeepsRunning(t *testing.T) {
-	if _, err := mockHost(t, "db", "stuck").Freeze(t.Context()); err == nil {
+	h := mockHost(t, "db", "stuck")
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	if _, err := h.Freeze(ctx); err == nil {
 		t.Error("the host counts as frozen")
 	}
 }
