@@ -257,6 +257,7 @@ func (s *Supervisor) assemble(ctx context.Context, m *membership.Record) (err er
 	})
 	s.history = history.NewRecorder(history.RecorderOptions{
 		Dir: filepath.Join(o.StateDir, "history"), Host: o.Host, Cluster: s.replica,
+		Settled: func() bool { return s.node.cluster.Settled() },
 		Machine: func() exchange.Machine { return s.health.MachineUse() }, Log: o.Log.With("part", "history"),
 	})
 	s.health, s.system = s.reporter(p), s.newMachine()

@@ -28,6 +28,9 @@ type RecorderOptions struct {
 	Dir     string
 	Host    string
 	Cluster Cluster
+	// Settled reports whether the state has caught up since the daemon started. If it is nil, the
+	// state is always current.
+	Settled func() bool
 	// Machine returns the host's latest resource usage.
 	Machine func() exchange.Machine
 	Log     *slog.Logger
@@ -98,7 +101,6 @@ func (k *Recorder) Run(ctx context.Context) error {
 }
 
 func (k *Recorder) flush() error {
-	c, _ := k.Cluster.Current()
 	k.mu.Lock()
 	now := k.last
 	k.mu.Unlock()
@@ -108,7 +110,17 @@ func (k *Recorder) flush() error {
 	if since := k.series.since(eventDays + 1); since.Before(oldest) {
 		oldest = since
 	}
-	return errors.Join(k.storeProjects(), k.series.Flush(), k.events.record(c), k.events.prune(oldest), k.Decisions.Flush(now, oldest))
+	return errors.Join(k.storeProjects(), k.series.Flush(), k.recordEvents(), k.events.prune(oldest), k.Decisions.Flush(now, oldest))
+}
+
+// recordEvents writes the new events. It skips a replayed state, whose lower sequence numbers would
+// pass for the start of a new cluster.
+func (k *Recorder) recordEvents() error {
+	if k.Settled != nil && !k.Settled() {
+		return nil
+	}
+	c, _ := k.Cluster.Current()
+	return k.events.record(c)
 }
 
 // Take records this host's measurements. It does not block on the disk.
