@@ -373,7 +373,7 @@ func (s *Supervisor) Run(ctx context.Context) error {
 			Host: s.options.Host, Cluster: s.node.cluster, Engine: s.engine, Urgent: s.disks.Runaway, Log: log.With("part", "volumes"),
 		}.Run,
 		func(ctx context.Context) error { return s.unapplied().Run(ctx, s.node.cluster) },
-		images.NewGC(s.replica, removeImage(s.engine), log.With("part", "images")).Run, s.jobImages.Run, s.keepForSleep,
+		images.NewGC(s.node.cluster, removeImage(s.engine), log.With("part", "images")).Run, s.jobImages.Run, s.keepForSleep,
 		engine.NetworkGC{Engine: s.engine, Current: s.replica.Current, Connected: s.node.cluster.Connected}.Run,
 	)
 	if s.member != nil {

@@ -7,10 +7,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// Cluster provides this host's copy of the replicated state.
+// Cluster provides this host's copy of the replicated state. If it also has a method
+// Connected() bool, the GC removes nothing while that method reports false.
 type Cluster interface {
 	Current() (state.Cluster, <-chan struct{})
 }
@@ -75,6 +77,9 @@ func (g *GC) clean(ctx context.Context, c state.Cluster) {
 		if g.done[image] {
 			continue
 		}
+		if g.awaitCurrent(ctx) != nil {
+			return
+		}
 		// Removals are slow, and a preview that is created again may have the same build.
 		if now, _ := g.cluster.Current(); !slices.Contains(unused(now), image) {
 			continue
@@ -92,4 +97,16 @@ func (g *GC) clean(ctx context.Context, c state.Cluster) {
 			g.log.WarnContext(ctx, "cannot remove an image, retrying", "image", image, "err", err)
 		}
 	}
+}
+
+// awaitCurrent waits until the state is current. A daemon replays old states after it starts, and
+// an image that was retired in an old state may have been deployed again.
+func (g *GC) awaitCurrent(ctx context.Context) error {
+	host, mayLag := g.cluster.(interface{ Connected() bool })
+	for mayLag && !host.Connected() {
+		if err := ctxtime.Sleep(ctx, time.Second); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -80,6 +81,41 @@ func TestImagesOfReleasesThatAreNoLongerKeptAreRemoved(t *testing.T) {
 		cancel()
 		if err := <-done; !errors.Is(err, context.Canceled) {
 			t.Error(err)
+		}
+	})
+}
+
+// lagging is a host's copy of the state, which is outdated until connected is set.
+type lagging struct {
+	old, current state.Cluster
+	connected    atomic.Bool
+}
+
+func (l *lagging) Connected() bool { return l.connected.Load() }
+
+func (l *lagging) Current() (state.Cluster, <-chan struct{}) {
+	if l.Connected() {
+		return l.current, nil
+	}
+	return l.old, nil
+}
+
+// A restarted daemon starts from its last snapshot, which may predate the second deploy of an image.
+func TestOutdatedStateRemovesNoImage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		host := &lagging{old: state.Cluster{Retired: []string{"web:1", "web:2"}}}
+		host.current = host.old
+		host.current.Spec = state.Spec{Revision: 1, Services: map[string]state.Service{"web": {Container: state.Container{Image: "web:1"}}}}
+		time.AfterFunc(2*retryDelay, func() { host.connected.Store(true) })
+		ctx, cancel := context.WithTimeout(t.Context(), 2*retryDelay+time.Minute)
+		defer cancel()
+		var removed []string
+		err := NewGC(host, func(_ context.Context, image string) error {
+			removed = append(removed, image)
+			return nil
+		}, slog.New(slog.DiscardHandler)).Run(ctx)
+		if diff := cmp.Diff([]string{"web:2"}, removed); diff != "" || !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("Run returned %v, and removed (-want +got):\n%s", err, diff)
 		}
 	})
 }

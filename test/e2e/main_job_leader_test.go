@@ -53,6 +53,12 @@ func TestMainJobSurvivesTheLossOfTheLeader(t *testing.T) {
 // startThree starts the hosts a, b and c of one cluster, each with its own nginx.
 func startThree(t *testing.T) map[string]*site {
 	t.Helper()
+	return startThreeAfter(t, func(*site) {})
+}
+
+// startThreeAfter is startThree with a past for host a. alone gets that host stopped, and must leave it stopped.
+func startThreeAfter(t *testing.T, alone func(*site)) map[string]*site {
+	t.Helper()
 	binary, image := build(t)
 	hosts := map[string]*site{}
 	for _, name := range []string{"a", "b", "c"} {
@@ -94,6 +100,7 @@ func startThree(t *testing.T) map[string]*site {
 	}
 	a := hosts["a"]
 	a.write(image, "    deploy: {replicas: 1}")
+	alone(a)
 	var invitation struct{ Address, Token string }
 	if err := json.NewDecoder(strings.NewReader(enter("a", "init"))).Decode(&invitation); err != nil {
 		t.Fatal(err)

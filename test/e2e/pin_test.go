@@ -79,3 +79,66 @@ func TestARevisionKeepsItsImages(t *testing.T) {
 	}
 	s.serves(2, "VERSION=2")
 }
+
+// Until it has a leader, a restarted daemon has a snapshot in which the image of the rollback target was retired.
+func TestRestartKeepsAnImageThatWasDeployedAgain(t *testing.T) {
+	testenv.Full(t)
+	_, base := build(t)
+	repository := "127.0.0.1:1/supervisord-rig-again-" + strconv.Itoa(os.Getpid())
+	docker := func(args ...string) string {
+		t.Helper()
+		out, err := rig.Docker(context.WithoutCancel(t.Context()), args...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return out
+	}
+	tags := func() string { return docker("images", "--format", "{{.Repository}}:{{.Tag}}", repository) }
+	t.Cleanup(func() {
+		for _, tag := range strings.Fields(tags()) {
+			docker("rmi", tag)
+		}
+	})
+	const keys = "    deploy: {replicas: 1, update_config: {monitor: 1s}}\n"
+	deploy := func(s *site, image, version string) {
+		s.deploys(s.file(image, "VERSION: v"+version, keys), 0, "is healthy")
+	}
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	hosts := startThreeAfter(t, func(a *site) {
+		a.write(base, keys)
+		must(a.Start(a.ctx))
+		a.event(state.EventReleaseHealthy, "revision 1")
+		docker("tag", base, repository)
+		deploy(a, repository, "first")
+		for n := range 11 {
+			deploy(a, base, strconv.Itoa(n))
+		}
+		a.eventually("the retired image is removed", tags)
+		a.stopWithSnapshot()
+	})
+	a := hosts["a"]
+	docker("tag", base, repository)
+	deploy(a, repository, "again")
+	deploy(a, base, "last")
+
+	before := tags()
+	for _, s := range hosts {
+		must(s.Stop())
+	}
+	// Only a has a snapshot. Without one, a daemon does not count as started before an election.
+	for _, name := range []string{"a", "b", "c"} {
+		must(hosts[name].Start(a.ctx))
+	}
+	a.leader(3, "")
+	if after := tags(); after != before {
+		t.Errorf("invariant: the restart changed the tags from %q to %q", before, after)
+	}
+	if out, code := a.command("", "rollback"); code != 0 {
+		t.Errorf("the rollback ended with %d: %s", code, out)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,6 +14,9 @@ import (
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/raftstore"
+	"github.com/supervisord/supervisord/supervisor/replica"
+	"github.com/supervisord/supervisord/supervisor/seal"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -126,4 +130,21 @@ func TestReturningHostFollowsTheLeader(t *testing.T) {
 		}
 	}
 	keepsRows()
+}
+
+// stopWithSnapshot stops the daemon and writes a snapshot of its state, which otherwise takes thousands of commits.
+func (s *site) stopWithSnapshot() {
+	s.t.Helper()
+	if err := s.Stop(); err != nil {
+		s.t.Fatal(err)
+	}
+	dir, r := filepath.Join(s.Dir, "state"), replica.New()
+	r.UseCipher(seal.New(dir))
+	store, err := raftstore.Open(s.ctx, raftstore.Config{Dir: dir, Logger: slog.New(slog.DiscardHandler)}, r)
+	if err == nil {
+		err = errors.Join(store.WaitLeading(s.ctx), store.Barrier(s.ctx), store.Snapshot(s.ctx), store.Close(s.ctx))
+	}
+	if err != nil {
+		s.t.Fatal(err)
+	}
 }
