@@ -204,9 +204,10 @@ const (
 // can be trusted.
 func (n *Network) each(ctx context.Context, every time.Duration, do func(context.Context, state.Cluster) error) error {
 	for {
+		connected := n.Cluster.Connected()
 		c, changed := n.Cluster.Current()
 		var err error
-		if c.ID != "" && n.Cluster.Connected() {
+		if c.ID != "" && connected {
 			err = do(ctx, c)
 			if err != nil && !errors.Is(err, errBusy) && ctx.Err() == nil {
 				n.Log.WarnContext(ctx, "cannot set up links to services on other hosts, retrying", "err", err)

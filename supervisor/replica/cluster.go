@@ -59,7 +59,8 @@ func (c *Cluster) Self() state.RegisterHost { return c.self }
 func (c *Cluster) Stats() raftstore.Stats { return c.Proposer.log.Stats() }
 
 // Settled reports whether this host has caught up since the daemon started.
-// Until then, the state may be as old as the last snapshot.
+// Until then, the state may be as old as the last snapshot. Call Settled or Connected
+// before Current, because the host can catch up between the two calls.
 func (c *Cluster) Settled() bool { return c.settled.Load() }
 
 // Leading reports whether this host is the leader.

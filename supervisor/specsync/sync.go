@@ -88,9 +88,10 @@ const retryDelay = time.Second
 func (s *Sync) Run(ctx context.Context, edits <-chan Edit) error {
 	failing := ""
 	for {
+		settled := s.cluster.Settled()
 		c, changed := s.cluster.Current()
 		var again <-chan time.Time
-		if !s.cluster.Settled() || c.ID == "" {
+		if !settled || c.ID == "" {
 			again = time.After(retryDelay)
 		} else if err := s.step(ctx, c); err != nil {
 			if ctx.Err() != nil {

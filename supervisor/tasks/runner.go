@@ -166,8 +166,9 @@ func (r *Runner) Run(ctx context.Context) error {
 		wg.Go(func() { r.settleSwaps(ctx) })
 	}
 	for {
+		settled := r.Cluster.Settled()
 		c, changed := r.Cluster.Current()
-		if r.Cluster.Settled() {
+		if settled {
 			if !r.swept.Load() {
 				// This host's tasks are restarted below, with new containers.
 				r.swept.Store(r.removeScratches(ctx, ""))

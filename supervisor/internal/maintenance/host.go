@@ -59,11 +59,15 @@ type Host struct {
 // Run works until ctx is canceled.
 func (h Host) Run(ctx context.Context) error {
 	for {
+		// An outdated state could repeat an update, or reboot after the round has stopped.
+		current := h.Cluster.Settled() && h.Cluster.Connected()
 		c, changed := h.Cluster.Current()
 		self, _ := c.Hosts.Get(h.Name)
 		var next <-chan time.Time
 		if c.Maintenance.Holds(h.Name) || self.AutoResume || self.Reboot.InProgress() {
 			changed, next = nil, tick.Next(time.Second)
+		}
+		if next != nil && current {
 			if err := h.step(ctx, c, self); err != nil && ctx.Err() == nil && !errors.Is(err, state.ErrRefused) {
 				h.Log.WarnContext(ctx, "a step of the maintenance failed, retrying", "err", err)
 			}
@@ -78,10 +82,6 @@ func (h Host) Run(ctx context.Context) error {
 }
 
 func (h Host) step(ctx context.Context, c state.Cluster, self state.Host) error {
-	// An outdated state could repeat an update, or reboot after the round has stopped.
-	if !h.Cluster.Settled() || !h.Cluster.Connected() {
-		return nil
-	}
 	m, boot := c.Maintenance, h.System.Facts().Boot
 	end := state.AdvanceMaintenance{ID: m.ID, Host: h.Name, Phase: m.Phase}
 	switch held := m.Holds(h.Name); {

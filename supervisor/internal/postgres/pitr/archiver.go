@@ -76,9 +76,10 @@ func (v *Archiver) Run(ctx context.Context) error {
 	defer wg.Wait()
 	running := map[string]worker{}
 	for {
+		settled := v.Cluster.Settled()
 		c, changed := v.Cluster.Current()
 		var wanted map[string]func(context.Context)
-		if v.Cluster.Settled() {
+		if settled {
 			wanted = v.wanted(c)
 		}
 		for key, w := range running {
@@ -107,7 +108,7 @@ func (v *Archiver) Run(ctx context.Context) error {
 			})
 		}
 		var due <-chan time.Time
-		if len(running) > 0 || c.Archives.Len() > 0 || !v.Cluster.Settled() {
+		if len(running) > 0 || c.Archives.Len() > 0 || !settled {
 			due = tick.Next(2 * time.Second)
 		}
 		select {

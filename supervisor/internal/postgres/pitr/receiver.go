@@ -92,9 +92,10 @@ func (v *Archiver) runReceivers(ctx context.Context) {
 	var synced string
 	var syncedAt time.Time
 	for {
+		connected := v.Cluster.Connected()
 		c, _ := v.Cluster.Current()
 		specs, images, err := v.prepareSpools(ctx, c)
-		if all := fmt.Sprint(specs); v.Cluster.Connected() && (all != synced || time.Since(syncedAt) >= receiversEvery) {
+		if all := fmt.Sprint(specs); connected && (all != synced || time.Since(syncedAt) >= receiversEvery) {
 			failed := v.syncReceivers(ctx, specs, images)
 			synced, syncedAt = all, time.Now()
 			if v.startError.Store(&failed); failed == nil && err == nil {

@@ -130,12 +130,15 @@ const (
 // Run manages the relays until ctx is canceled. They keep running afterward.
 func (t *Tunnels) Run(ctx context.Context) error {
 	for {
+		connected := t.Cluster.Connected()
 		c, changed := t.Cluster.Current()
 		wanted := t.Wanted(c)
 		_, err := os.Stat(t.Root)
 		var due <-chan time.Time
 		if len(wanted) > 0 || !errors.Is(err, fs.ErrNotExist) {
 			due = tick.Next(checkEvery)
+		}
+		if due != nil && connected {
 			if err := t.reconcile(ctx, c, wanted); err != nil && ctx.Err() == nil {
 				t.Log.WarnContext(ctx, "cannot set up the tunnels for database replication, retrying", "err", err)
 			}
@@ -152,7 +155,7 @@ func (t *Tunnels) Run(ctx context.Context) error {
 // reconcile configures and starts the relays that this host needs, and removes the others.
 func (t *Tunnels) reconcile(ctx context.Context, c state.Cluster, wanted []Tunnel) error {
 	here, listed := t.Containers()
-	if c.ID == "" || !listed || !t.Cluster.Connected() {
+	if c.ID == "" || !listed {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, passTimeout)

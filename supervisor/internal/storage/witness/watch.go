@@ -30,9 +30,10 @@ const (
 func (w Witness) Watch(ctx context.Context) {
 	due, checked := map[string]time.Time{}, map[string]string{}
 	for {
+		settled := w.Cluster.Settled()
 		c, changed := w.Cluster.Current()
 		wait := settlePoll
-		if w.Cluster.Settled() {
+		if settled {
 			wait = checkEvery
 			for _, service := range w.watched(c) {
 				input := fmt.Sprint(c.BackupSettingsOf(service), c.For(service).Spec.BackupOf(service).To, c.Supports(stateformat.DataFacts))
