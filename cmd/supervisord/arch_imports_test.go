@@ -113,7 +113,7 @@ func mayImport() map[string][]string {
 			"supervisor/exchange", "supervisor/session", "supervisor/state",
 		},
 		"supervisor/idle":   {"supervisor/exchange", "supervisor/state", "supervisor/tick"},
-		"supervisor/images": {"supervisor/exchange", "supervisor/state"},
+		"supervisor/images": {"internal/ctxtime", "supervisor/exchange", "supervisor/state"},
 		"supervisor/release": {
 			"backup/sink", "lbconfig", "supervisor/exchange",
 			"supervisor/internal/storage/dbversion", "supervisor/plan", "supervisor/state",
