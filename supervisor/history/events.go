@@ -118,9 +118,11 @@ func (l *eventLog) read(c state.Cluster, from, to time.Time) ([]state.Event, err
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var events []state.Event
+	// Until the first write after a start, the state repeats events of the files.
+	taken := map[uint64]time.Time{}
 	take := func(e state.Event) {
-		if !e.At.Before(from) && e.At.Before(to) {
-			events = append(events, e)
+		if !e.At.Before(from) && e.At.Before(to) && !taken[e.Seq].Equal(e.At) {
+			events, taken[e.Seq] = append(events, e), e.At
 		}
 	}
 	for _, begin := range segments(l.dir) {

@@ -27,6 +27,9 @@ func TestReplayedStateRepeatsNoEvent(t *testing.T) {
 	flush(NewRecorder(RecorderOptions{Dir: dir}), withEvent(snapshot), true)
 	restarted := NewRecorder(RecorderOptions{Dir: dir})
 	flush(restarted, snapshot, false)
+	if events, err := restarted.events.read(snapshot, now, now.Add(time.Hour)); err != nil || len(events) != 2 {
+		t.Errorf("read %d events before catching up, %v; want 2", len(events), err)
+	}
 	flush(restarted, withEvent(withEvent(snapshot)), true)
 
 	var stored []uint64
