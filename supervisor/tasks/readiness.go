@@ -76,13 +76,14 @@ type standby struct{ image, backup standbyCheck }
 func (r *Runner) watchReadiness(ctx context.Context) {
 	checks := map[string]standby{}
 	for ctx.Err() == nil {
+		settled := r.Cluster.Settled()
 		c, changed := r.Cluster.Current()
 		// A rollout fetches its own images and may still be rolled back.
-		if r.Cluster.Settled() && (!c.Rollout.Active() || c.Rollout.Stalled) {
+		if settled && (!c.Rollout.Active() || c.Rollout.Stalled) {
 			checks = r.checkReadiness(ctx, c, checks)
 		}
 		var due <-chan time.Time
-		if len(checks) > 0 || !r.Cluster.Settled() {
+		if len(checks) > 0 || !settled {
 			due = time.After(readinessRetry)
 		}
 		select {
