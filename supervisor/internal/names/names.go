@@ -204,17 +204,20 @@ type view struct {
 	state.Cluster
 	host       string
 	containers []Local
+	// current is false if the host may have missed commits.
+	current bool
 }
 
 // look returns the current view, or false if it is too early to act on it.
 func (n *Names) look() (view, bool) {
-	if n.Cluster.Connected() {
+	current := n.Cluster.Connected()
+	if current {
 		n.trusted.Store(true)
 	}
 	trusted := n.trusted.Load()
 	c, _ := n.Cluster.Current()
 	containers, listed := n.Containers()
-	return view{c, n.Host, containers}, trusted && listed && c.ID != ""
+	return view{c, n.Host, containers, current}, trusted && listed && c.ID != ""
 }
 
 func (v view) container(instance string) (Local, bool) {

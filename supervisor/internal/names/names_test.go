@@ -294,6 +294,24 @@ func TestPartitionedHostRestartsLoadBalancersAndRemovesNone(t *testing.T) {
 	h.expect("with a leader", "")
 }
 
+func TestHostThatCatchesUpDuringAPassRemovesNoLoadBalancer(t *testing.T) {
+	h := upgraded(t)
+	h.partitioned = true
+	for _, id := range []string{"web-1", "proxy-2", "web-3"} {
+		h.remove(id)
+	}
+	h.expect("during the partition", "web tcp[] other[]")
+	// The containers are listed after the state is read.
+	h.Containers = func() ([]Local, bool) {
+		h.partitioned = false
+		h.put("web", 4, state.Assigned, false)
+		return h.containers, true
+	}
+	if err := h.reconcile(t.Context()); err != nil || h.running["web"] == nil {
+		t.Errorf("the next instance's load balancer was removed: %v", err)
+	}
+}
+
 func TestInstancesTakeTheirNamesIfTheKernelRejectsTheRules(t *testing.T) {
 	h := newHost(t)
 	h.noRules = true

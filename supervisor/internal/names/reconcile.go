@@ -160,7 +160,7 @@ func (n *Names) reconcile(ctx context.Context) error {
 	}
 	missing := n.mark(v.wanted(n.catalog, exists))
 	var errs []error
-	if n.Cluster.Connected() {
+	if v.current {
 		for _, s := range n.snapshots("") {
 			errs = append(errs, n.retire(ctx, v, s))
 		}

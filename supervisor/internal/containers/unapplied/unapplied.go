@@ -62,11 +62,12 @@ func (r Reporter) Run(ctx context.Context, cluster Cluster) error {
 	var generation uint64
 	checked := map[string]revision{}
 	for {
+		connected := cluster.Connected()
 		c, changed := cluster.Current()
 		var retry <-chan time.Time
 		switch {
 		case c.Generation() == generation || !c.Supports(stateformat.Names):
-		case !cluster.Connected():
+		case !connected:
 			retry = time.After(retryDelay)
 		default:
 			if err := r.recordChanged(ctx, cluster, c, checked); err != nil {
