@@ -67,6 +67,7 @@ func mayImport() map[string][]string {
 		"supervisor/compose/internal/proxyconf": nil,
 		"supervisor/internal/storage/tempname":  nil,
 		"supervisor/internal/stateformat":       nil,
+		"supervisor/internal/fresh":             {"supervisor/state"},
 		// Values that hosts exchange and that the API returns.
 		"supervisor/exchange": {
 			"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/plan", "supervisor/problems", "supervisor/state",
@@ -101,7 +102,7 @@ func mayImport() map[string][]string {
 		"supervisor/certs": {
 			"internal/durable", "internal/textfile", "lbconfig", "supervisor/exchange", "supervisor/internal/ingress/dnszone",
 			"supervisor/internal/ingress/domains/keeper", "supervisor/internal/ingress/domains/serving",
-			"supervisor/internal/hook", "supervisor/plan", "supervisor/seal", "supervisor/state",
+			"supervisor/internal/fresh", "supervisor/internal/hook", "supervisor/plan", "supervisor/seal", "supervisor/state",
 		},
 		"supervisor/adoption": {"supervisor/exchange", "supervisor/state"},
 		"supervisor/balance": {
@@ -113,7 +114,7 @@ func mayImport() map[string][]string {
 			"supervisor/exchange", "supervisor/session", "supervisor/state",
 		},
 		"supervisor/idle":   {"supervisor/exchange", "supervisor/state", "supervisor/tick"},
-		"supervisor/images": {"internal/ctxtime", "supervisor/exchange", "supervisor/state"},
+		"supervisor/images": {"internal/ctxtime", "supervisor/exchange", "supervisor/internal/fresh", "supervisor/state"},
 		"supervisor/release": {
 			"backup/sink", "lbconfig", "supervisor/exchange",
 			"supervisor/internal/storage/dbversion", "supervisor/plan", "supervisor/state",
@@ -164,7 +165,7 @@ func mayImport() map[string][]string {
 		"supervisor/api/internal/scalekeys": {"autoscale"},
 		"internal/logfilter":                nil,
 
-		"supervisor/internal/ingress/domains/serving": {"internal/durable", "lbconfig", "supervisor/state"},
+		"supervisor/internal/ingress/domains/serving": {"internal/durable", "lbconfig", "supervisor/internal/fresh", "supervisor/state"},
 
 		"supervisor/internal/postgres/pitr": {
 			"supervisor/internal/maintenance/absence", "internal/excerpt", "backup", "internal/ctxtime",

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/supervisord/supervisord/supervisor/internal/fresh"
 )
 
 // forgetRemoved releases the files of hostnames that have neither a certificate nor a retained
@@ -14,8 +16,8 @@ import (
 func (k *Certifier) forgetRemoved() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	c, _ := k.cluster.Current()
-	if c.ProjectChanges == 0 {
+	c, current := fresh.State(k.cluster)
+	if !current || c.ProjectChanges == 0 {
 		return nil
 	}
 	kept := map[string]bool{}

@@ -23,7 +23,11 @@ type previews struct {
 	t   *testing.T
 	c   state.Cluster
 	now time.Time
+	// lagging is set if the host has not caught up.
+	lagging bool
 }
+
+func (p *previews) Connected() bool { return !p.lagging }
 
 func (p *previews) Current() (state.Cluster, <-chan struct{}) { return p.c, nil }
 
@@ -155,5 +159,19 @@ func TestRemovedPreviewLeavesNoCertificate(t *testing.T) {
 	files, err := filepath.Glob(filepath.Join(p.files.dir, "*"))
 	if err != nil || !slices.Contains(files, kept) || slices.Contains(files, dropped) {
 		t.Errorf("the host has %q, want %s without %s: %v", files, kept, dropped, err)
+	}
+}
+
+func TestHostKeepsCertificatesThatAreNewerThanItsSnapshot(t *testing.T) {
+	p := newPreviews(t, state.TLS{}, "pr.example.test")
+	snapshot := p.c
+	p.commit(state.InProject{Project: "new", Command: state.SetSpec{Spec: siteSpec("new", "new.example.test")}})
+	p.add("new.example.test")
+	file := p.wantServed("new.example.test", "new.example.test")
+
+	p.c, p.lagging = snapshot, true
+	p.check(p.clean())
+	if _, err := os.Stat(file); err != nil {
+		t.Errorf("the certificate is gone: %v", err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/internal/fresh"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -77,14 +78,15 @@ func (g *GC) clean(ctx context.Context, c state.Cluster) {
 		if g.done[image] {
 			continue
 		}
-		if g.awaitCurrent(ctx) != nil {
+		now, err := g.awaitCurrent(ctx)
+		if err != nil {
 			return
 		}
 		// Removals are slow, and a preview that is created again may have the same build.
-		if now, _ := g.cluster.Current(); !slices.Contains(unused(now), image) {
+		if !slices.Contains(unused(now), image) {
 			continue
 		}
-		err := g.remove(ctx, image)
+		err = g.remove(ctx, image)
 		switch {
 		case err == nil:
 			g.done[image] = true
@@ -99,14 +101,15 @@ func (g *GC) clean(ctx context.Context, c state.Cluster) {
 	}
 }
 
-// awaitCurrent waits until the state is current. A daemon replays old states after it starts, and
+// awaitCurrent returns the state once it is current. A daemon replays old states after it starts, and
 // an image that was retired in an old state may have been deployed again.
-func (g *GC) awaitCurrent(ctx context.Context) error {
-	host, mayLag := g.cluster.(interface{ Connected() bool })
-	for mayLag && !host.Connected() {
+func (g *GC) awaitCurrent(ctx context.Context) (state.Cluster, error) {
+	for {
+		if c, current := fresh.State(g.cluster); current {
+			return c, nil
+		}
 		if err := ctxtime.Sleep(ctx, time.Second); err != nil {
-			return err
+			return state.Cluster{}, err
 		}
 	}
-	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/supervisor/internal/fresh"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -29,9 +30,6 @@ const (
 type Cluster interface {
 	Current() (state.Cluster, <-chan struct{})
 }
-
-// connector is a Cluster whose state may be outdated.
-type connector interface{ Connected() bool }
 
 // Server maintains the domains of one host.
 type Server struct {
@@ -139,10 +137,8 @@ func hostsOf(c state.Cluster) (hosts []string) {
 
 // step updates the files and nginx, and returns the delay before the next step.
 func (s *Server) step(ctx context.Context, c state.Cluster) time.Duration {
-	// Query the connection first: a state that was read earlier may predate catching up.
-	connection, lags := s.cluster.(connector)
-	connected := !lags || connection.Connected()
-	latest, _ := s.cluster.Current()
+	// The host may have caught up since c was read.
+	latest, connected := fresh.State(s.cluster)
 	connected = connected && latest.DomainList.Version == c.DomainList.Version
 
 	err := s.store.load()

@@ -1,0 +1,22 @@
+// Package fresh reads the replicated state together with its freshness.
+//
+// A daemon starts from its last snapshot, and a partitioned host misses commits. Code that
+// removes what the state does not list must act only on a current state.
+package fresh
+
+import "github.com/supervisord/supervisord/supervisor/state"
+
+// Cluster provides this host's copy of the replicated state. A Cluster that can lag also has the
+// method Connected() bool. The method is optional because exported interfaces cannot gain methods.
+type Cluster interface {
+	Current() (state.Cluster, <-chan struct{})
+}
+
+// State returns the state and reports whether the state is current.
+func State(cluster Cluster) (c state.Cluster, current bool) {
+	// The order matters, because the host can catch up between the two calls.
+	host, canLag := cluster.(interface{ Connected() bool })
+	current = !canLag || host.Connected()
+	c, _ = cluster.Current()
+	return c, current
+}
