@@ -91,7 +91,7 @@ func (d *directPath) reset(ctx context.Context) error {
 	var resets errgroup.Group
 	resets.SetLimit(512)
 	for _, leg := range legs {
-		resets.Go(func() error { return resetPeer(ctx, leg) })
+		resets.Go(func() error { return resetPeer(ctx, leg, resetWait) })
 	}
 	if err := resets.Wait(); err != nil {
 		d.log.WarnContext(ctx, "cannot reset a forwarded connection", "err", err)
@@ -99,19 +99,24 @@ func (d *directPath) reset(ctx context.Context) error {
 	return err
 }
 
+// resetWait is short because the peer is on this host, so the kernel completes the exchange immediately.
+const resetWait = 100 * time.Millisecond
+
 // resetPeer sends a SYN on a connection that only the peer still has. The peer responds with its
 // sequence number, and this kernel with a matching reset (RFC 9293, section 3.5.1).
-func resetPeer(ctx context.Context, leg vip.Leg) error {
-	// The peer is on this host, so the kernel completes the exchange immediately.
-	const timeout = 100 * time.Millisecond
-	dialer := net.Dialer{Timeout: timeout, LocalAddr: net.TCPAddrFromAddrPort(leg.Local), Control: sharePort}
-	c, err := dialer.DialContext(context.WithoutCancel(ctx), "tcp", leg.Peer.String())
+func resetPeer(ctx context.Context, leg vip.Leg, wait time.Duration) error {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	// On a busy host, a Timeout could expire before the SYN is sent. After Control, the dialer always sends it.
+	dialer := net.Dialer{LocalAddr: net.TCPAddrFromAddrPort(leg.Local), Control: func(network, address string, raw syscall.RawConn) error {
+		time.AfterFunc(wait, cancel)
+		return sharePort(network, address, raw)
+	}}
+	c, err := dialer.DialContext(ctx, "tcp", leg.Peer.String())
 	if err == nil {
 		return c.Close()
 	}
-	var failure net.Error
-	timedOut := errors.As(err, &failure) && failure.Timeout()
-	if timedOut || errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.EHOSTUNREACH) {
+	if errors.Is(err, context.Canceled) || errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.EHOSTUNREACH) {
 		return nil
 	}
 	return err
