@@ -17,7 +17,7 @@ import (
 const (
 	// Latest is the release that the API and upgrade tests compare with. Advance it
 	// after each release, and keep the previous value in Compatible.
-	Latest = "f7b0bd1f"
+	Latest = "bf3dece1"
 	// Format8 is the last release with state format 8, before releases recorded their stages and
 	// backups had ledgers.
 	Format8 = "f2c5d376"
@@ -50,6 +50,8 @@ const (
 	firstFormat17 = "06f8ef09"
 	// restartsWait is the first release in which a database's restart waits for its restore.
 	restartsWait = "64b8b74f"
+	// kernelDials is the first release in which an overloaded host keeps using the other hosts' instances.
+	kernelDials = "f7b0bd1f"
 	// Baseline is the first release with a compatibility promise.
 	Baseline = "c7aaaa7"
 	// Oldest is the oldest release with certificates and backups.
@@ -64,7 +66,7 @@ func Compatible() []string {
 	}
 	return []string{
 		Baseline, Format7, Format8, Format9, Format10, Format11, firstFormat12, secretsDenied, revertsKeep, lastFormat12, format13,
-		format14, format15, format16, firstFormat17, restartsWait, Latest,
+		format14, format15, format16, firstFormat17, restartsWait, kernelDials, Latest,
 	}
 }
 
