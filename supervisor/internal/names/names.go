@@ -204,7 +204,7 @@ type view struct {
 	state.Cluster
 	host       string
 	containers []Local
-	// current is false if the host may have missed commits.
+	// current is set if the host was connected before the state was read.
 	current bool
 }
 

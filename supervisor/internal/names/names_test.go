@@ -294,7 +294,7 @@ func TestPartitionedHostRestartsLoadBalancersAndRemovesNone(t *testing.T) {
 	h.expect("with a leader", "")
 }
 
-func TestHostThatCatchesUpDuringAPassRemovesNoLoadBalancer(t *testing.T) {
+func TestPassRemovesNoLoadBalancerIfAPartitionEndsOrStarts(t *testing.T) {
 	h := upgraded(t)
 	h.partitioned = true
 	for _, id := range []string{"web-1", "proxy-2", "web-3"} {
@@ -303,12 +303,13 @@ func TestHostThatCatchesUpDuringAPassRemovesNoLoadBalancer(t *testing.T) {
 	h.expect("during the partition", "web tcp[] other[]")
 	// The containers are listed after the state is read.
 	h.Containers = func() ([]Local, bool) {
-		h.partitioned = false
-		h.put("web", 4, state.Assigned, false)
+		h.partitioned = !h.partitioned
 		return h.containers, true
 	}
-	if err := h.reconcile(t.Context()); err != nil || h.running["web"] == nil {
-		t.Errorf("the next instance's load balancer was removed: %v", err)
+	for _, change := range []string{"ended", "started"} {
+		if err := h.reconcile(t.Context()); err != nil || h.running["web"] == nil {
+			t.Fatalf("the load balancer was removed as a partition %s: %v", change, err)
+		}
 	}
 }
 

@@ -160,7 +160,8 @@ func (n *Names) reconcile(ctx context.Context) error {
 	}
 	missing := n.mark(v.wanted(n.catalog, exists))
 	var errs []error
-	if v.current {
+	// The host may have lost its leader while Docker listed the containers.
+	if v.current && n.Cluster.Connected() {
 		for _, s := range n.snapshots("") {
 			errs = append(errs, n.retire(ctx, v, s))
 		}
