@@ -12,7 +12,8 @@ import (
 )
 
 // forgetRemoved releases the files of hostnames that have neither a certificate nor a retained
-// revision. Without it, every preview would leave a private key on every host.
+// revision. Without it, every preview would leave a private key on every host. It does nothing
+// until the host has caught up.
 func (k *Certifier) forgetRemoved() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()

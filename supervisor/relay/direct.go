@@ -107,7 +107,7 @@ const resetWait = 100 * time.Millisecond
 func resetPeer(ctx context.Context, leg vip.Leg, wait time.Duration) error {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
-	// On a busy host, a Timeout could expire before the SYN is sent. After Control, the dialer always sends it.
+	// On a busy host, a Timeout could expire before the SYN is sent. After Control, cancellation cannot prevent the SYN.
 	dialer := net.Dialer{LocalAddr: net.TCPAddrFromAddrPort(leg.Local), Control: func(network, address string, raw syscall.RawConn) error {
 		time.AfterFunc(wait, cancel)
 		return sharePort(network, address, raw)

@@ -12,7 +12,7 @@ type Cluster interface {
 	Current() (state.Cluster, <-chan struct{})
 }
 
-// State returns the state and reports whether the state is current.
+// State returns the state and reports whether the state can be trusted to be current.
 func State(cluster Cluster) (c state.Cluster, current bool) {
 	// The order matters, because the host can catch up between the two calls.
 	host, canLag := cluster.(interface{ Connected() bool })
