@@ -11,6 +11,7 @@ import (
 	"net/http/cookiejar"
 	"net/url"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -62,9 +63,15 @@ func TestSessionsAndJobs(t *testing.T) {
 		s.deployText(first, strings.NewReplacer("REDIS", redis, "APP", app, "NUMBER", strconv.Itoa(version)).Replace(sessionsFile))
 	}
 	deploy(0)
+	defer func() {
+		if t.Failed() {
+			t.Log(s.exec(first, "supervisord", "events", "--limit", "60"))
+		}
+	}()
 
 	chats, jobs, count := startChats(s, 30), &jobQueue{scene: s}, 2
 	for step, next := range []int{4, 2, 5, 3, 1, 3, 4, 2, 6, 4, 3, 5, 2, 3, 1, 4, 5, 3, 4, 2} {
+		s.awaitEvenWorkers(count)
 		// Enough workers stay for all jobs, and each job outlasts the grace period.
 		jobs.start(min(count, next), time.Hour)
 		time.Sleep(3 * time.Second) // for the jobs to appear in a sample
@@ -102,6 +109,23 @@ func (s *scene) awaitReplicas(n int) {
 			if service.Name != "redis" && service.Phases != (api.Phases{Ready: n}) {
 				return fmt.Sprintf("%s has %+v", service.Name, service.Phases)
 			}
+		}
+		return ""
+	})
+}
+
+// awaitEvenWorkers waits until there are n workers and none is due to move. A scale-in that spares busy workers
+// can leave the hosts uneven. A worker then moves once it is idle, and loses a job that it takes after its last sample.
+func (s *scene) awaitEvenWorkers(n int) {
+	s.eventually("the workers are spread evenly", projectWait, func() string {
+		var workers api.Instances
+		s.must(json.Unmarshal([]byte(s.exec(s.Hosts[0], "supervisord", "ps", "worker", "--json")), &workers))
+		perHost := make([]int, len(s.Hosts))
+		for _, i := range workers.Instances {
+			perHost[slices.IndexFunc(s.Hosts, func(h *hosts.Host) bool { return h.Name == i.Host })]++
+		}
+		if len(workers.Instances) != n || slices.Max(perHost) > slices.Min(perHost)+1 {
+			return fmt.Sprint("the hosts run ", perHost)
 		}
 		return ""
 	})
