@@ -143,10 +143,13 @@ func fullStages(c catalog, cores int) (all []stage) {
 	add(stage{name: "crashes-full", tests: c.where(named("TestCrashPoints.*")), parallel: 1})
 	add(raceStage("race-full-1", tier, c.where(in("supervisor")), 10, cores))
 	add(raceStage("race-full-2", tier, c.where(not(in("supervisor"))), 10, cores))
-	add(stage{
-		name: "sim-full", tests: c.where(in("supervisor"), named("TestSim.*"), not(named(drawn))),
-		flags: []string{"-sim.runs=250"}, parallel: cores, cpuBound: true,
-	})
+	const placements, clusters = "TestSimGlobal|TestSimSidecars", "TestSimLifecycle|TestSimCluster.*"
+	for n, part := range []func(test) bool{named(placements), named(clusters), not(named(placements + "|" + clusters))} {
+		add(stage{
+			name: fmt.Sprint("sim-full-", n+1), tests: c.where(in("supervisor"), named("TestSim.*"), not(named(drawn)), part),
+			flags: []string{"-sim.runs=250"}, parallel: cores, cpuBound: true,
+		})
+	}
 	addSeeds := func(name, test string, seedsPerStage int) {
 		for n := range 5 {
 			add(stage{
