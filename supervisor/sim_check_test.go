@@ -45,6 +45,8 @@ type checker struct {
 	// phaseAt is when an instance's phase was committed. The state records this
 	// by the cluster clock, which may be ahead.
 	phaseAt map[string]time.Time
+	// plannedOn is the state from which the last proposed round was planned.
+	plannedOn state.Cluster
 	// lately holds the times of a service's placements in the last second.
 	lately map[string][]time.Time
 	// owners maps each current or former address to its instance.
@@ -80,6 +82,13 @@ func (k *checker) remember(frames func(string) []autoscale.Frame) func(string) [
 		k.frames[service] = seen[max(0, len(seen)-framesKept):]
 		return f
 	}
+}
+
+// proposes records the state from which a leader has planned the round that it is about to propose.
+func (k *checker) proposes(plannedOn state.Cluster) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.plannedOn = plannedOn
 }
 
 // applied checks an entry that a host has just applied. If another host, or

@@ -127,6 +127,7 @@ func (r *passRecorder) Propose(ctx context.Context, cmds ...state.Command) error
 	r.mu.Lock()
 	v := r.view
 	r.mu.Unlock()
+	r.world.check.proposes(v.Cluster)
 	v.Grace = plan.DefaultGrace
 	for _, st := range plan.Round(v).Steps {
 		if slices.ContainsFunc(cmds, func(cmd state.Command) bool { return state.Kind(cmd) == state.Kind(st.Command) }) {
