@@ -144,6 +144,8 @@ func viewOfAccess(a Access, c Config) accessView {
 }
 
 // Sets reports whether the site sets the named response header.
-func (v accessView) Sets(name string) bool {
-	return slices.ContainsFunc(v.Answers, func(h header) bool { return strings.EqualFold(h.Name, name) })
+func (v accessView) Sets(name string) bool { return hasHeader(v.Answers, name) }
+
+func hasHeader(all []header, name string) bool {
+	return slices.ContainsFunc(all, func(h header) bool { return strings.EqualFold(h.Name, name) })
 }

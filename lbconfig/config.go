@@ -20,6 +20,9 @@ type Config struct {
 	// sites without a reload; see the function Instances. It requires the Lua
 	// module. If it is "", the servers are written into the configuration.
 	Instances string
+	// SetByLua is set if the Lua module has the directive set_by_lua_block, which requires the module NDK.
+	// It has no effect without Instances.
+	SetByLua bool
 	// Direct lists shorter routes to servers. It has no effect without Instances.
 	Direct []DirectRoute
 	// Texts is the directory for operator-supplied files, which is the same on

@@ -97,30 +97,3 @@ func networks(all []string) []string {
 	slices.Sort(out)
 	return out
 }
-
-// forwarded lists the headers that applications trust for a request's origin.
-var forwarded = []string{
-	"X-Real-IP", "X-Forwarded-For", "X-Forwarded-Proto", "X-Forwarded-Host", "X-Forwarded-Port", "X-Forwarded-Prefix",
-	"X-Forwarded-Scheme", "X-Forwarded-Ssl", "X-Original-URL", "X-Rewrite-URL",
-}
-
-// lookalikes returns the spellings of the forwarded headers with "_", which
-// CGI, WSGI and Rack treat as the same header.
-func lookalikes() []string {
-	var all []string
-	for _, name := range forwarded {
-		parts := strings.Split(name, "-")
-		for bits := 1; bits < 1<<(len(parts)-1); bits++ {
-			spelling := parts[0]
-			for n, part := range parts[1:] {
-				between := "-"
-				if bits&(1<<n) != 0 {
-					between = "_"
-				}
-				spelling += between + part
-			}
-			all = append(all, spelling)
-		}
-	}
-	return all
-}

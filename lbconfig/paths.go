@@ -136,6 +136,14 @@ func (c Config) validateParts() []error {
 // unchanged.
 type block struct{ Modifier, Path, Strip, To string }
 
+// Prefix returns the prefix that the block matches.
+func (b block) Prefix() string { return strings.TrimSuffix(b.Path, "/") }
+
+// HasStrippedPart reports whether a part of the site has StripPrefix.
+func (v siteView) HasStrippedPart() bool {
+	return slices.ContainsFunc(v.Below, func(part siteView) bool { return part.StripPrefix })
+}
+
 // Blocks returns the location blocks of a site that is part of another.
 func (v siteView) Blocks() []block {
 	var all []block
@@ -144,7 +152,7 @@ func (v siteView) Blocks() []block {
 		exact, below := block{Modifier: "= ", Path: base}, block{Modifier: "^~ ", Path: base + "/"}
 		if v.StripPrefix {
 			exact.Strip, exact.To = "^", "/"
-			below.Strip, below.To = "^"+regexp.QuoteMeta(base)+"(/.*)$", "$1"
+			below.Strip, below.To = "^"+regexp.QuoteMeta(base)+"(?s)(/.*)$", "$1"
 		}
 		all = append(all, exact, below)
 	}
@@ -159,7 +167,7 @@ func (v siteView) Strips() []block {
 	}
 	for _, path := range slices.SortedFunc(slices.Values(v.Paths), func(a, b string) int { return len(b) - len(a) }) {
 		base := regexp.QuoteMeta(strings.TrimSuffix(path, "/"))
-		all = append(all, block{Strip: "^" + base + "$", To: "/"}, block{Strip: "^" + base + "(/.*)$", To: "$1"})
+		all = append(all, block{Strip: "^" + base + "$", To: "/"}, block{Strip: "^" + base + "(?s)(/.*)$", To: "$1"})
 	}
 	return all
 }

@@ -15,9 +15,13 @@ type Purge struct {
 	Domains map[string]bool `json:"domains,omitempty"`
 }
 
-// Matches reports whether p selects the response with the given nginx cache
-// key. The template "cache" builds keys from the scheme, host and request URI.
+// Matches reports whether p selects the response with the given nginx cache key.
 func (p Purge) Matches(key string) bool {
+	// The template "cache" starts a key with "site", the service, the scheme, the host and the request URI.
+	if fields := strings.Split(key, " "); fields[0] == "site" && len(fields) >= 5 {
+		return p.host(fields[3]) && p.path(fields[4])
+	}
+	// The sites that versions before 0.19 wrote join the scheme, the host and the request URI.
 	rest, ok := strings.CutPrefix(key, "https")
 	if !ok {
 		rest, ok = strings.CutPrefix(key, "http")

@@ -23,6 +23,9 @@ func TestAPurgeIsOfOneServiceAndPath(t *testing.T) {
 		{"a.test", "/assets", "http" + "a.test/assets/app.js", false},
 		{"a.test", "/assets/", "http" + "a.test/assets/app.js", true},
 		{"a.test", "/a b.js", "http" + "a.test/a%20b.js", true},
+		{"a.test", "/app.js", "site web https a.test:8443 /app.js?v=2", true},
+		{"a.test", "/app.js", "site web https a.test /app.js 443 b.test /shop", true},
+		{"b.test", "", "site web https a.test /app.js 443 b.test ", false},
 		{"a.test", "", "garbage", false},
 	} {
 		if got := (lbconfig.Purge{Hosts: []string{tc.host}, Path: tc.path}).Matches(tc.key); got != tc.want {

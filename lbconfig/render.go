@@ -34,7 +34,7 @@ var templates = template.Must(template.New("").
 		"q": quote, "time": nginxTime, "in": in, "of": of, "lookalikes": lookalikes, "list": list,
 		"balancer": func() string { return balancer }, "downloads": func() string { return downloads },
 		"sleep": func() string { return sleep }, "inflight": func() string { return inflight }, "holdInPlace": holdInPlace,
-		"domains": func() string { return domains },
+		"domains": func() string { return domains }, "aliases": aliases, "trustedHeaders": trustedHeaders,
 	}).
 	ParseFS(templateFiles, "templates/*.tmpl"))
 

@@ -18,6 +18,8 @@ type listeners struct {
 	ProxyProtocol     bool
 	HTTP2On           bool
 	MaxRequestHeaders int64
+	// SetByLua is set if Lua can run before the other directives of a server.
+	SetByLua bool
 	// CacheZone is the cache for Ingress.Static.
 	CacheZone string
 	// ForCustomers is set in the servers for customers' domains.
@@ -30,6 +32,7 @@ func listenersOf(c Config) listeners {
 		TrustedProxies:    networks(c.Frontend.TrustedProxies),
 		ProxyProtocol:     c.Frontend.ProxyProtocol,
 		HTTP2On:           c.HTTP2On,
+		SetByLua:          c.SetByLua && c.Instances != "",
 		CacheZone:         c.Supplement.zone(),
 		MaxRequestHeaders: c.Frontend.WithDefaults().MaxRequestHeaders,
 	}
@@ -102,6 +105,9 @@ type siteView struct {
 	// Fallback is the same certificate as in the common file.
 	Fallback Certificate
 	Access   accessView
+	// AllowsByVariable is set if the generated locations compare Access.Allow with the client's
+	// variable. Under the PROXY protocol, the directive "allow" would see a CDN's address.
+	AllowsByVariable bool
 	// Within is the site that this site is a part of. Below lists the parts of
 	// this site.
 	Within string
@@ -192,6 +198,9 @@ func viewOf(site Site, l listeners, c Config) siteView {
 	// A location has only one header filter, so a custom filter takes precedence.
 	customFilter := strings.Contains(ingress.Directives.Text, "header_filter_by_lua")
 	v.BufferDownloads = v.Dynamic && !v.GRPC && !v.Buffer && !ingress.StreamResponses && !customFilter
+	// A custom "satisfy" combines a password only with the directive "allow".
+	customRule := strings.Contains(ingress.Directives.Text, "satisfy")
+	v.AllowsByVariable = l.ProxyProtocol && len(v.Access.Allow) > 0 && !customRule
 	if r := ingress.RateLimit; r != nil {
 		v.Rate, v.Burst = rate(r.PerSecond), r.Burst
 	}
@@ -373,6 +382,9 @@ func (v siteView) Pass(to string) string {
 	if v.CGI != nil {
 		return v.CGI.Module + "_pass " + to
 	}
+	if v.StripPrefix {
+		return "proxy_pass http://" + to + "$supervisord_rest"
+	}
 	return "proxy_pass http://" + to
 }
 
@@ -391,6 +403,9 @@ func (v siteView) Pick() string {
 	if v.Cookie != "" {
 		return `"sticky", ngx.var.cookie_` + v.Cookie + ", ngx.var.cookie_supervisord_" + v.Sticky.Tag
 	}
+	if v.ProxyProtocol && v.Balance == BalanceIPHash {
+		return `"hash", ngx.var.supervisord_client`
+	}
 	return `"` + v.Balance + `"`
 }
 
@@ -401,7 +416,7 @@ func (l locationView) Rule() Static { return l.Site.Static[l.Location.Static] }
 // response may be specific to one user.
 func (s Static) Personal() string {
 	if s.IgnoreCookies {
-		return "$http_authorization$supervisord_odd_path"
+		return "$http_authorization$supervisord_tokens$supervisord_odd_path"
 	}
-	return "$supervisord_cookies$http_authorization$supervisord_odd_path"
+	return "$supervisord_cookies$http_authorization$supervisord_tokens$supervisord_odd_path"
 }

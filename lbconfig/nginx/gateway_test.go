@@ -20,7 +20,14 @@ import (
 // raw sends a request target without normalizing it.
 func (p *private) raw(method, target, host, body string) answer {
 	p.Helper()
-	conn, err := net.Dial("tcp", p.public)
+	return p.send("127.0.0.1", fmt.Sprintf("%s %s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n%s", method, target, host, len(body), body))
+}
+
+// send writes text to a new connection from a loopback address, and reads the response.
+func (p *private) send(from, text string) answer {
+	p.Helper()
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
+	conn, err := dialer.Dial("tcp", p.public)
 	if err != nil {
 		p.Fatal(err)
 	}
@@ -28,18 +35,18 @@ func (p *private) raw(method, target, host, body string) answer {
 	if err := conn.SetDeadline(time.Now().Add(time.Minute)); err != nil {
 		p.Fatal(err)
 	}
-	if _, err := fmt.Fprintf(conn, "%s %s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n%s", method, target, host, len(body), body); err != nil {
+	if _, err := io.WriteString(conn, text); err != nil {
 		p.Fatal(err)
 	}
 	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
 	if err != nil {
 		p.Fatal(err)
 	}
-	text, err := io.ReadAll(resp.Body)
+	body, err := io.ReadAll(resp.Body)
 	if err != nil {
 		p.Fatal(err)
 	}
-	return answer{resp, string(text)}
+	return answer{resp, string(body)}
 }
 
 // phpSite returns a site that is laid out like WordPress. Its php-fpm runs files

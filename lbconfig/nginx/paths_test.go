@@ -6,6 +6,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/supervisord/supervisord/lbconfig"
 )
@@ -76,4 +77,54 @@ func testPathsOfSeveralServices(t *testing.T, p *private) {
 	if a := p.do("GET /x", "Host: shop.test"); a.body != "web /x" {
 		t.Errorf("the rest of the site: %d %q", a.StatusCode, a.body)
 	}
+}
+
+func TestStripPrefixRemovesOnlyThePrefix(t *testing.T) {
+	t.Parallel()
+	bothWays(t, func(t *testing.T, p *private) {
+		echo := func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/download" {
+				w.Header().Set("X-Accel-Redirect", "/tool/file")
+			}
+			fmt.Fprint(w, r.Header.Get("X-Forwarded-Prefix"), " ", r.RequestURI)
+		}
+		whole := site("a", backend(t, "whole"))
+		whole.Ingress.Directives = text("a.conf", "rewrite ^/tool/old$ /tool/new;\n")
+		part := site("tool", backend(t, "", echo), backend(t, "", echo))
+		part.Servers[1].Definition = "next"
+		part.Ingress.Hosts = whole.Ingress.Hosts
+		part.Ingress.Part = lbconfig.Part{Paths: []string{"/tool", "/tool/v2/"}, StripPrefix: true}
+		part.Ingress.Timeouts.WebSocket = time.Hour
+		// Requests are retried, because this instance refuses connections.
+		retried := withServers(part, part.Servers[0], lbconfig.Server{Instance: "gone", Address: freeAddress(t)})
+		for _, part := range []lbconfig.Site{part, retried} {
+			cfg := p.config(whole, part)
+			cfg.Frontend.TrustedProxies = []string{"127.0.0.1"}
+			p.apply(cfg)
+			for _, tc := range []struct{ path, header, want string }{
+				{"/tool/packages/@acme%2Fwidgets", "", "/tool /packages/@acme%2Fwidgets"},
+				{"/tool/a//b%3Bc%2b%0A?d=%2F..%2F", "", "/tool /a//b%3Bc%2b%0A?d=%2F..%2F"},
+				{"/tool/a%2Fb.js", "", "/tool /a%2Fb.js"},
+				{"/tool/a%2Fb", "Upgrade: websocket\r\n", "/tool /a%2Fb"},
+				{"/tool/tool/v2/x", "", "/tool /tool/v2/x"},
+				{"/tool/v2/%2F", "", "/tool/v2 /%2F"},
+				{"/tool?a=b", "", "/tool /?a=b"},
+				{"/t%6Fol/x", "", "/tool /x"},
+				{"/tool/v2/../x", "", "/tool /x"},
+				{"/tool/v2%2F%2e%2E/x", "", "/tool /x"},
+				{"/tool/old", "", "/tool /new"},
+				{"/tool/download", "", "/tool /file"},
+				{"/tool/x", "X-Forwarded-Prefix: /outer/\r\n", "/outer/tool /x"},
+				{"/tool/x", "X-Forwarded-Prefix: /outer/tool\r\n", "/outer/tool /x"},
+				{"/tool/x", "X-Forwarded-Prefix: /\r\n", "/tool /x"},
+			} {
+				for range 2 {
+					a := p.send("127.0.0.1", "GET "+tc.path+" HTTP/1.1\r\nHost: a.test\r\n"+tc.header+"\r\n")
+					if a.body != tc.want {
+						t.Errorf("%s with %q: %d %q, want %q", tc.path, tc.header, a.StatusCode, a.body, tc.want)
+					}
+				}
+			}
+		}
+	})
 }

@@ -197,7 +197,7 @@ func TestStickyCookieDependsOnlyOnTheInstancesName(t *testing.T) {
 				t.Fatalf("cookies %v", cookies)
 			}
 			c, secure := cookies[0], proto == "https"
-			if !c.HttpOnly || c.Path != "/" || c.MaxAge <= 0 || c.Secure != secure || (c.SameSite == http.SameSiteNoneMode) != secure {
+			if !c.HttpOnly || c.Path != "/" || c.MaxAge != 0 || c.Secure != secure || (c.SameSite == http.SameSiteNoneMode) != secure {
 				t.Errorf("over %s: %s", proto, c.Raw)
 			}
 			tokens = append(tokens, c.Value[:len(c.Value)-2])
@@ -289,6 +289,60 @@ func TestStickySiteWithALongNameFitsSmallHashBuckets(t *testing.T) {
 		p.serve(s)
 		if a := (visitor{}).get(p, "/"); len(a.Cookies()) != 1 {
 			t.Errorf("got %d with the cookies %v", a.StatusCode, a.Cookies())
+		}
+	})
+}
+
+func TestStickyCookieOfAYearBecomesASessionCookie(t *testing.T) {
+	t.Parallel()
+	bothWays(t, func(t *testing.T, p *private) {
+		p.serve(stickySite(t, "a", 3))
+		visitors, homes := arrive(p, 20, "/")
+		for n, v := range visitors {
+			for name, value := range v {
+				v[name] = value[:len(value)-2] + "f0" // as version 0.18 set it
+			}
+			a := v.get(p, "/")
+			if c := a.Cookies(); a.body != homes[n] || len(v) != 1 || len(c) != 1 || c[0].MaxAge != 0 || c[0].RawExpires != "" {
+				t.Fatalf("the client of %s reached %s and got %v", homes[n], a.body, c)
+			}
+			if a := v.get(p, "/"); a.body != homes[n] || len(a.Cookies()) > 0 {
+				t.Fatalf("the client of %s then reached %s and got %v", homes[n], a.body, a.Cookies())
+			}
+		}
+	})
+}
+
+func TestStickyCookieIsNotSetOnResponsesThatACDNMayStore(t *testing.T) {
+	t.Parallel()
+	bothWays(t, func(t *testing.T, p *private) {
+		s := site("a", backend(t, "", respondAsAsked))
+		s.Ingress.StickyCookie = "sid"
+		p.serve(s)
+		for _, tc := range []struct {
+			request, headers string
+			binds            bool
+		}{
+			{"GET /bundle", "Cache-Control: public", false},
+			{"GET /bundle", "Cache-Control: max-age=60", false},
+			{"GET /bundle", "Cache-Control: max-age=0|Cache-Control: s-maxage=60", false},
+			{"GET /bundle", "CDN-Cache-Control: max-age=60", false},
+			{"GET /bundle", "Expires: Thu, 31 Dec 2037 23:55:55 GMT", false},
+			{"GET /bundle", "Last-Modified: Thu, 01 Jan 2026 00:00:00 GMT", false},
+			{"GET /app.js", "", false},
+			{"GET /app.js", "Cache-Control: no-cache", false},
+			{"GET /captcha.png", "Cache-Control: no-store", true},
+			{"GET /", "", true},
+			{"GET /", "Cache-Control: no-cache", true},
+			{"GET /", "Cache-Control: private, max-age=60", true},
+			{"GET /", "Expires: Thu, 01 Jan 1970 00:00:00 GMT", true},
+			{"GET /", "Cache-Control: public|Set-Cookie: sid=1", true},
+			{"POST /", "Cache-Control: public", true},
+		} {
+			cookies := p.do(tc.request, "Host: a.test", "Respond-With: "+tc.headers).Cookies()
+			if slices.ContainsFunc(cookies, func(c *http.Cookie) bool { return c.Name != "sid" }) != tc.binds {
+				t.Errorf("%s with %q sets %v", tc.request, tc.headers, cookies)
+			}
 		}
 	})
 }
