@@ -33,7 +33,7 @@ type Options struct {
 	// PollEvery is the interval between polls for the generation. The default
 	// is 3ms.
 	PollEvery time.Duration
-	// IPv6 makes a bare port also listen on IPv6. It is dropped if nginx fails
+	// IPv6 makes a bare port also listen on IPv6. It is suspended if nginx fails
 	// to serve with it.
 	IPv6 bool
 	// Lua makes nginx read the instances from a file without a reload, if it
@@ -55,12 +55,11 @@ type Applier struct {
 	// features that the running nginx supports.
 	testsOlder bool
 	// unreachable holds the listeners that nginx failed to switch to, and
-	// reachableAt is when to retry.
+	// relistening delays the retry.
 	unreachable []string
-	reachableAt time.Time
-	// ipv6 equals Options.IPv6 until nginx fails with it.
-	ipv6 bool
-	lua  lua
+	relistening backoff
+	lua, ipv6   *feature
+	module      luaModule
 	// workers caches the group that may read htpasswd files.
 	workers workerGroup
 
@@ -82,8 +81,8 @@ func NewApplier(opts Options, p Process, log *slog.Logger) *Applier {
 		log:     log,
 		opts:    opts,
 		turn:    make(chan struct{}, 1),
-		ipv6:    opts.IPv6,
-		lua:     lua{why: "disabled by the operator"},
+		lua:     luaFeature(),
+		ipv6:    ipv6Feature(),
 	}
 }
 

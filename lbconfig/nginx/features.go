@@ -1,14 +1,17 @@
 package nginx
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/lbconfig"
 )
 
@@ -29,64 +32,151 @@ func (a *Applier) Mode() Mode {
 	return a.mode
 }
 
-// lua is the cached status of nginx's Lua module.
-type lua struct {
-	on bool
-	// why is the reason that the module is not used. until is when the status
-	// expires, or zero if it has not been checked.
-	why   string
-	until time.Time
+// backoff delays the next attempt at something that has failed.
+type backoff struct {
+	failures int
+	until    time.Time
 }
 
 const (
-	// luaAbsent is how long a missing module is cached, since it may be
-	// installed at any time.
-	luaAbsent = 10 * time.Minute
-	// luaFailed is how long the module is avoided after it has failed.
-	luaFailed = 24 * time.Hour
+	firstRetry = 30 * time.Second
+	// lastFeatureRetry is long because a failed attempt reloads nginx and delays other changes.
+	lastFeatureRetry = time.Hour
 )
 
-// degrade applies a Config with every feature that this nginx supports. If a
-// feature makes nginx fail and it serves without it, the feature is disabled.
+func (b *backoff) waiting() bool { return time.Now().Before(b.until) }
+
+// recent reports whether the last failure still lengthens the next delay.
+func (b *backoff) recent() bool { return time.Since(b.until) < lastFeatureRetry }
+
+func (b *backoff) fail(limit time.Duration) {
+	if !b.recent() {
+		b.failures = 0
+	}
+	b.failures++
+	b.until = time.Now().Add(ctxtime.Backoff(b.failures, firstRetry, limit))
+}
+
+// feature is a part of the configuration that nginx can serve without.
+type feature struct {
+	name string
+	// used matches a common file that has the feature.
+	used *regexp.Regexp
+	// fault matches nginx's messages about a failure of the feature.
+	fault *regexp.Regexp
+	// failure is an error that only the feature causes, or nil.
+	failure error
+	remove  func(*lbconfig.Config)
+
+	// The feature is suspended while the backoff waits, and cause is the reason.
+	backoff
+	cause error
+}
+
+func ipv6Feature() *feature {
+	return &feature{
+		name: "IPv6",
+		used: regexp.MustCompile(`listen \[::\]:`),
+		// A custom server block or another program may be using the port.
+		fault:  regexp.MustCompile(`\[::\]:\d+`),
+		remove: func(c *lbconfig.Config) { c.IPv6 = false },
+	}
+}
+
+// blamedBy reports whether nginx itself has named the feature as the cause of err. A timeout names nothing.
+func (f *feature) blamedBy(err error) bool {
+	if refused, is := errors.AsType[*ConfigError](err); is {
+		return f.fault.MatchString(refused.Reason)
+	}
+	if failed, is := errors.AsType[*reportedError](err); is {
+		return slices.ContainsFunc(failed.messages, f.fault.MatchString)
+	}
+	return f.failure != nil && errors.Is(err, f.failure)
+}
+
+// degrade applies a Config with every feature that this nginx supports and that is not suspended.
 func (a *Applier) degrade(ctx context.Context, cfg lbconfig.Config) (lbconfig.Outcome, error) {
 	if err := a.learnLua(ctx); err != nil {
 		return lbconfig.Outcome{}, fmt.Errorf("configuring nginx: %w", err)
 	}
-	cfg.IPv6, cfg.Instances = a.ipv6, a.instances()
+	var features []*feature
+	cfg.Instances = ""
+	if a.module.missing == "" && !a.lua.waiting() {
+		cfg.Instances = filepath.Join(a.store.root, "instances")
+		features = append(features, a.lua)
+	}
+	if cfg.IPv6 = a.opts.IPv6 && !a.ipv6.waiting(); cfg.IPv6 {
+		features = append(features, a.ipv6)
+	}
 	var uncounted string
 	cfg.Supplement, uncounted = a.main.supplement(a.opts.AccessLog, a.opts.CacheDir)
 	if len(sideFiles(cfg)) == 0 {
 		// Previews have long names. Otherwise the sizes stay free for the operator to set.
 		cfg.Supplement.Hashes = lbconfig.Hashes{}
 	}
+	outcome, err := a.attempt(ctx, cfg)
+	if mayDegrade(ctx, err) {
+		outcome, err = a.retry(ctx, cfg, features, outcome, err)
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.mode = Mode{Uncounted: uncounted}
+	if cfg.Instances == "" || a.lua.waiting() {
+		a.mode.Reloads = true
+		a.mode.Why = cmp.Or(a.module.missing, fmt.Sprint("it failed with the Lua module, which will be retried: ", a.lua.cause))
+	}
+	return outcome, err
+}
+
+// attempt applies cfg, and omits the optional directives that this nginx rejects.
+func (a *Applier) attempt(ctx context.Context, cfg lbconfig.Config) (lbconfig.Outcome, error) {
+	cfg.SetByLua = !a.module.lacksSet
 	outcome, err := a.relisten(ctx, cfg)
 	if refused, is := errors.AsType[*ConfigError](err); is && strings.Contains(refused.Reason, `_size" directive is duplicate`) {
 		// A file that only nginx can read sets a size.
 		cfg.Supplement.Hashes = lbconfig.Hashes{}
 		outcome, err = a.relisten(ctx, cfg)
 	}
-	if cfg.Instances != "" && mayDegrade(ctx, err) {
-		less := cfg
-		less.Instances = ""
-		if second, again := a.apply(ctx, less); again == nil {
-			a.lua = lua{why: "it failed with the Lua module: " + err.Error(), until: time.Now().Add(luaFailed)}
-			a.log.Warn("nginx reloads whenever instances change", "why", a.lua.why)
-			outcome, err = second, nil
+	for _, reason := range outcome.Rejected {
+		if cfg.SetByLua && strings.Contains(reason, `unknown directive "set_by_lua_block"`) {
+			a.module.lacksSet = true
+			return a.attempt(ctx, cfg)
 		}
 	}
-	if cfg.IPv6 && mayDegrade(ctx, err) {
-		// A custom server block or another program may be using the port.
+	return outcome, err
+}
+
+// retry continues after a failed attempt. It repeats the attempt, because the fault may have passed, and then
+// suspends a suspect without which nginx serves.
+func (a *Applier) retry(ctx context.Context, cfg lbconfig.Config, features []*feature, outcome lbconfig.Outcome, err error) (lbconfig.Outcome, error) {
+	live, unread := a.store.current()
+	if unread != nil {
+		return outcome, errors.Join(err, unread)
+	}
+	inUse := func(f *feature) bool { return f.used.Match(live.files[lbconfig.CommonFile]) }
+	// Clients lose nothing with a feature that is not in use, and a container's nginx has no log to name a cause.
+	suspect := func(f *feature) bool { return f.blamedBy(err) || !inUse(f) }
+	if !slices.ContainsFunc(features, suspect) {
+		return outcome, err
+	}
+	evident := func(f *feature) bool { return !inUse(f) && (f.blamedBy(err) || f.recent()) }
+	if !slices.ContainsFunc(features, evident) {
+		outcome, err = a.attempt(ctx, cfg)
+	}
+	blamed := slices.ContainsFunc(features, func(f *feature) bool { return f.blamedBy(err) })
+	for _, f := range features {
+		if !mayDegrade(ctx, err) || !suspect(f) || (blamed && !f.blamedBy(err)) {
+			continue
+		}
 		less := cfg
-		less.IPv6 = false
-		if second, again := a.apply(ctx, less); again == nil {
-			a.ipv6 = false
-			a.log.Warn("nginx failed with IPv6 and listens on IPv4 only", "err", err)
-			outcome, err = second, nil
+		f.remove(&less)
+		if without, again := a.attempt(ctx, less); again == nil {
+			f.cause = err
+			f.fail(lastFeatureRetry)
+			a.log.Warn("nginx failed with a feature and serves without it", "feature", f.name, "retry_at", f.until, "err", err)
+			return without, nil
 		}
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.mode = Mode{Reloads: !a.lua.on, Why: a.lua.why, Uncounted: uncounted}
 	return outcome, err
 }
 
@@ -117,50 +207,4 @@ func (a *Applier) applyForVersion(ctx context.Context, cfg lbconfig.Config) (lbc
 func mayDegrade(ctx context.Context, err error) bool {
 	var refused *ConfigError
 	return ctx.Err() == nil && (errors.As(err, &refused) || errors.Is(err, ErrNotServed))
-}
-
-// instances returns the value of Config.Instances for the running nginx.
-func (a *Applier) instances() string {
-	if !a.lua.on {
-		return ""
-	}
-	return filepath.Join(a.store.root, "instances")
-}
-
-// needsLua holds the directives that nginx must accept, in addition to the main
-// file, to run the Lua balancer.
-const needsLua = "lua_shared_dict supervisord_instances 8m;\ninit_by_lua_block {\n}\ninit_worker_by_lua_block {\n}\n"
-
-// learnLua checks whether nginx has the Lua module, if that is unknown or may
-// have changed.
-func (a *Applier) learnLua(ctx context.Context) error {
-	if !a.opts.Lua {
-		return nil
-	}
-	if _, err := a.generation(ctx); err == nil && time.Now().Before(a.lua.until) {
-		return nil
-	}
-	// If nginx is not responding, the module may have been removed, and nginx
-	// cannot start until the configuration stops using it.
-	dir := filepath.Join(a.store.root, "lua-test")
-	defer func() { _ = os.RemoveAll(dir) }() // the next test also removes it
-	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, "lua.conf"), []byte(needsLua), 0o644)); err != nil {
-		return err
-	}
-	if err := a.main.writeCopy(dir); err != nil {
-		return err
-	}
-	err := a.process.Test(ctx, a.main.copyFile())
-	var refused *ConfigError
-	switch {
-	case err == nil:
-		a.lua = lua{on: true, until: time.Now().Add(luaFailed)}
-	case errors.As(err, &refused) && strings.Contains(refused.Reason, "unknown directive"):
-		a.lua = lua{why: a.main.whyNoLua(), until: time.Now().Add(luaAbsent)}
-	case errors.As(err, &refused):
-		a.lua = lua{why: "it rejects the Lua module: " + refused.Reason, until: time.Now().Add(luaAbsent)}
-	default:
-		return errors.Join(err, a.main.removeCopy())
-	}
-	return a.main.removeCopy()
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"net/http"
 	"os"
 	"time"
 
@@ -33,17 +34,14 @@ func (r *round) push(ctx context.Context) (changed bool, err error) {
 		// Sync the file afterward, so that clients do not wait for the disk.
 		defer func() { err = errors.Join(err, r.store.keep(r.cfg.Instances)) }()
 	}
-	got, err := r.process.Instances(ctx, false)
-	if err != nil || got == want {
+	got, err := r.askList(ctx, false)
+	readsList := r.serving == r.live.number && r.lua.used.Match(r.live.files[lbconfig.CommonFile])
+	if (err == nil && got == want) || (err != nil && !readsList) {
 		return false, nil //nolint:nilerr // the query is repeated once nginx has a configuration that supports it
 	}
 	r.step("changing instances", r.live.number)
-	got, err = r.process.Instances(ctx, true)
-	switch {
-	case err != nil:
-		return false, errors.Join(fmt.Errorf("%w: %w", ErrNotServed, err), r.restoreInstances(last))
-	case got != want:
-		return false, fmt.Errorf("%w: its list of instances has the checksum %d, not %d", ErrNotServed, got, want)
+	if err := r.rereadList(ctx); err != nil {
+		return false, errors.Join(err, r.restoreInstances(last))
 	}
 	r.answered = time.Now()
 	r.settled = r.answered
@@ -63,16 +61,33 @@ func (r *round) syncInstances(ctx context.Context) error {
 	if r.cfg.Instances == "" {
 		return nil
 	}
-	want := r.listed
-	got, err := r.process.Instances(ctx, false)
-	if err == nil && got != want {
-		got, err = r.process.Instances(ctx, true)
+	if got, err := r.askList(ctx, false); err == nil && got == r.listed {
+		return nil
 	}
-	if err == nil && got != want {
-		err = fmt.Errorf("checksum %d, not %d", got, want)
-	}
-	if err != nil {
+	return r.rereadList(ctx)
+}
+
+// errListRejected indicates that the Lua balancer has responded, but has not accepted the list.
+var errListRejected = errors.New("it rejects the list of instances")
+
+// rereadList makes nginx read the list that push wrote.
+func (r *round) rereadList(ctx context.Context) error {
+	got, err := r.askList(ctx, true)
+	status, responded := errors.AsType[*statusError](err)
+	switch {
+	case responded && status.code != http.StatusNotFound: // a worker from before a reload may lack the balancer
+		return fmt.Errorf("%w: %w: %w", ErrNotServed, errListRejected, err)
+	case err != nil:
 		return fmt.Errorf("%w: its list of instances: %w", ErrNotServed, err)
+	case got != r.listed:
+		return fmt.Errorf("%w: %w: checksum %d, not %d", ErrNotServed, errListRejected, got, r.listed)
 	}
 	return nil
+}
+
+// askList calls Process.Instances with a timeout.
+func (r *round) askList(ctx context.Context, reread bool) (uint32, error) {
+	ctx, cancel := context.WithTimeout(ctx, r.opts.AnswerWithin)
+	defer cancel()
+	return r.process.Instances(ctx, reread)
 }

@@ -76,7 +76,7 @@ func (a *Applier) relisten(ctx context.Context, cfg lbconfig.Config) (lbconfig.O
 	plain, tls := listenersIn(live)
 	wanted := inAllFamilies(append(slices.Clone(cfg.Listen), cfg.ListenTLS...), cfg.IPv6)
 	_, stopped := a.generation(ctx)
-	given := slices.Equal(wanted, a.unreachable) && time.Now().Before(a.reachableAt)
+	given := slices.Equal(wanted, a.unreachable) && a.relistening.waiting()
 	if stopped != nil || given || !collide(append(slices.Clone(plain), tls...), wanted) {
 		return a.applyForVersion(ctx, cfg)
 	}
@@ -93,14 +93,15 @@ func (a *Applier) relisten(ctx context.Context, cfg lbconfig.Config) (lbconfig.O
 	if err == nil || ctx.Err() != nil {
 		return outcome, err
 	}
-	a.unreachable, a.reachableAt = wanted, time.Now().Add(relistenRetryDelay)
+	a.unreachable = wanted
+	a.relistening.fail(relistenRetryDelay)
 	back := cfg
 	back.Listen, back.ListenTLS, back.IPv6 = plain, tls, false
 	outcome, failed := a.applyForVersion(ctx, back)
 	return outcome, errors.Join(err, failed)
 }
 
-// relistenRetryDelay is the delay before retrying listeners that another program may
+// relistenRetryDelay is the longest delay before retrying listeners that another program may
 // hold. It is long because each attempt briefly closes the working listeners.
 const relistenRetryDelay = 10 * time.Minute
 

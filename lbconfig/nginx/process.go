@@ -58,6 +58,24 @@ type ConfigError struct {
 
 func (e *ConfigError) Error() string { return "nginx rejected the configuration: " + e.Reason }
 
+// reportedError is a failure of the running nginx, with the messages in which nginx has reported it.
+type reportedError struct {
+	error
+	messages []string
+}
+
+func (e *reportedError) Unwrap() error { return e.error }
+
+// messagesIn returns the error messages of a log. It omits the messages about requests, which quote clients.
+func messagesIn(log string) (all []string) {
+	for _, m := range message.FindAllStringSubmatch(log, -1) {
+		if !strings.Contains(m[1], ", client: ") && !strings.HasPrefix(m[1], "*") {
+			all = append(all, m[1])
+		}
+	}
+	return all
+}
+
 // message matches an nginx error message, in the format of its log or its
 // terminal output.
 var message = regexp.MustCompile(`(?m)\[(?:emerg|alert|crit|error)\] (?:\d+#\d+: )?(.+)$`)

@@ -44,7 +44,8 @@ func (r *round) reload(ctx context.Context, n uint64) (lbconfig.Outcome, error) 
 			// The next call will see the outcome of the reload.
 			return r.unchanged(), err
 		}
-		err = fmt.Errorf("%w%s", err, logTail(r.opts.ErrorLog, logged))
+		tail := logTail(r.opts.ErrorLog, logged)
+		err = &reportedError{fmt.Errorf("%w%s", err, tail), messagesIn(tail)}
 		err = errors.Join(err, r.rollBack(n))
 		_, again := r.process.Reload(ctx)
 		return r.unchanged(), errors.Join(err, again)

@@ -103,7 +103,17 @@ func askUpTo(ctx context.Context, address, request string, limit int64) (string,
 	}
 	text := strings.TrimSpace(string(body))
 	if resp.StatusCode != http.StatusOK {
-		return "", fmt.Errorf("status %s: %.1024q; check that nginx is listening there", resp.Status, text)
+		return "", &statusError{resp.StatusCode, text}
 	}
 	return text, nil
+}
+
+// statusError is a response of the status server other than 200.
+type statusError struct {
+	code int
+	text string
+}
+
+func (e *statusError) Error() string {
+	return fmt.Sprintf("status %d %s: %.1024q; check that nginx is listening there", e.code, http.StatusText(e.code), e.text)
 }
