@@ -92,6 +92,19 @@ func (v siteView) RequestHeaders() []header {
 	return append(all, v.Access.Requests...)
 }
 
+// ProxyHeaders returns the directives that set RequestHeaders and drop their lookalikes. A template's
+// loop over these hundred names would double the time to render a site.
+func (v siteView) ProxyHeaders() string {
+	var b strings.Builder
+	for _, h := range v.RequestHeaders() {
+		b.WriteString("\n    proxy_set_header " + h.Name + " " + quote(h.Value) + ";")
+		for _, name := range lookalikes(h.Name) {
+			b.WriteString(" proxy_set_header " + name + ` "";`)
+		}
+	}
+	return b.String()
+}
+
 // maxSpelledDashes limits the spellings of one name, which double with each dash.
 const maxSpelledDashes = 5
 
