@@ -30,7 +30,7 @@ func define[C Command](kind string, since int) definition {
 }
 
 // definitions lists every command that the Raft log can hold. A new command
-// needs a row here, with the current Format, and a log in testdata.
+// needs a row here, with a format that is not released, and a log in testdata.
 var definitions = []definition{
 	define[CreateCluster]("found", stateformat.Initial),
 	define[SetSpec]("set_spec", stateformat.Initial),
