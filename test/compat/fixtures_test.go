@@ -35,8 +35,9 @@ import (
 )
 
 // fixture is the state directory and the backups of a release that ran a small stack.
-// TestRecordFixture in test/upgrade writes testdata/vFORMAT.tar.gz.
+// TestRecordFixture in test/upgrade writes testdata/NAME.tar.gz.
 type fixture struct {
+	name   string
 	format int
 	commit string
 	// backups is the number of backups, and manifest their format.
@@ -48,23 +49,24 @@ type fixture struct {
 
 func fixtures() []fixture {
 	return []fixture{
-		{1, "fbc791a", 0, 0, false, "23b1f0af5bd5e964"},
-		{2, "bbc9f5d", 6, 1, false, "e5c4869ef0a2a87c"},
-		{3, "1d3825f", 2, 3, false, "d4637c933fce3b51"},
-		{4, "f32dde2", 2, 3, false, "b152bcbf66442bb3"},
-		{5, "c7aaaa7", 6, 3, true, "c291a993c9cd8516"},
-		{6, "fa05b27", 6, 3, true, "06bef367cbaa2586"},
-		{7, "b5e9cb1", 6, 3, true, "6a1414079c12bcf3"},
-		{8, "308ea91", 6, 3, true, "60ab33dfe45283fc"},
-		{9, "b9557ea4", 6, 3, true, "b35f22125f1a4320"},
-		{10, "2fcc2d82", 6, 3, true, "5e2ccb92fded3ec2"},
-		{11, "c0065568", 6, 3, true, "5fceee3c97aa4750"},
-		{12, "3bfe161c", 6, 3, true, "28fcbb982ea1e481"},
-		{13, "96254393", 6, 3, true, "29cd81c73f36a649"},
-		{14, "971d9ea2", 6, 3, true, "249cd04e75480519"},
-		{15, "9aa82bbe", 6, 3, true, "e9862cb18b7af0b2"},
-		{16, "78557c8a", 6, 3, true, "da93f09e2fe43e74"},
-		{17, "3e61291d", 6, 3, true, "cf517cf0bf1bb67c"},
+		{"v1", 1, "fbc791a", 0, 0, false, "23b1f0af5bd5e964"},
+		{"v2", 2, "bbc9f5d", 6, 1, false, "e5c4869ef0a2a87c"},
+		{"v3", 3, "1d3825f", 2, 3, false, "d4637c933fce3b51"},
+		{"v4", 4, "f32dde2", 2, 3, false, "b152bcbf66442bb3"},
+		{"v5", 5, "c7aaaa7", 6, 3, true, "c291a993c9cd8516"},
+		{"v6", 6, "fa05b27", 6, 3, true, "06bef367cbaa2586"},
+		{"v7", 7, "b5e9cb1", 6, 3, true, "6a1414079c12bcf3"},
+		{"v8", 8, "308ea91", 6, 3, true, "60ab33dfe45283fc"},
+		{"v9", 9, "b9557ea4", 6, 3, true, "b35f22125f1a4320"},
+		{"v10", 10, "2fcc2d82", 6, 3, true, "5e2ccb92fded3ec2"},
+		{"v11", 11, "c0065568", 6, 3, true, "5fceee3c97aa4750"},
+		{"v12", 12, "3bfe161c", 6, 3, true, "28fcbb982ea1e481"},
+		{"v13", 13, "96254393", 6, 3, true, "29cd81c73f36a649"},
+		{"v14", 14, "971d9ea2", 6, 3, true, "249cd04e75480519"},
+		{"v15", 15, "9aa82bbe", 6, 3, true, "e9862cb18b7af0b2"},
+		{"v16", 16, "78557c8a", 6, 3, true, "da93f09e2fe43e74"},
+		{"v17", 17, "3e61291d", 6, 3, true, "cf517cf0bf1bb67c"},
+		{"v17-previews", 17, "d2f6e704", 2, 3, true, "ca17b5fd1a204ba8"},
 	}
 }
 
@@ -96,7 +98,7 @@ type opened struct {
 // open restores a fixture's snapshot and replays its log.
 func (f fixture) open(t *testing.T) *opened {
 	t.Helper()
-	archive := fmt.Sprintf("testdata/v%d.tar.gz", f.format)
+	archive := "testdata/" + f.name + ".tar.gz"
 	data, err := os.ReadFile(archive)
 	must(t, err)
 	if sum := checksum(data); !strings.HasPrefix(sum, f.sum) {
@@ -172,6 +174,9 @@ func TestStoredStateOpens(t *testing.T) {
 		if f.format >= 12 {
 			o.checkSideProjects(t)
 		}
+		if f.name == "v17-previews" || f.format > 17 {
+			o.checkDeclaredPreview(t)
+		}
 	})
 }
 
@@ -179,7 +184,7 @@ func TestStoredStateOpens(t *testing.T) {
 func (o *opened) checkSideProjects(t *testing.T) {
 	t.Helper()
 	var got []string
-	for name, p := range o.Projects.All() {
+	for name, p := range o.Projects.Delete(declaredPreview).All() {
 		secret, _ := p.Spec.Inputs.File("key.txt")
 		got = append(got, fmt.Sprintln(name, p.Releases.Len(), p.Expire, p.Idle, o.Working(name+".web"), string(secret.Data)))
 	}

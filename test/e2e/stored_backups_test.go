@@ -135,7 +135,11 @@ func TestReleasedBackupsRestore(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
 	// Each sum starts the archive's SHA-256. Add a fixture instead of changing one.
-	for commit, sum := range map[string]string{"f2c5d376": "84293b415b476c2c"} {
+	sums := map[string]string{"f2c5d376": "84293b415b476c2c"}
+	if testenv.IsFull() {
+		sums["d2f6e704"] = "349a1bedafcb2aa2"
+	}
+	for commit, sum := range sums {
 		t.Run(commit, func(t *testing.T) {
 			binary, _ := build(t)
 			tools := toolImage(t)

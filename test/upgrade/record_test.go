@@ -19,6 +19,7 @@ var (
 	recordCommit    = flag.String("record.commit", "", "release that writes the fixture")
 	recordName      = flag.String("record.name", "", "name of the new fixture in test/compat/testdata, such as v6")
 	recordDatabases = flag.String("record.databases", "postgres mysql redis", "engines to back up; empty for a release without backups and TLS")
+	recordPreviews  = flag.Bool("record.previews", true, "declare previews, and deploy one that cannot start; false for a release before 0.18.0")
 )
 
 // TestRecordFixture runs a release and archives what it stored, together with what its
@@ -39,6 +40,9 @@ func TestRecordFixture(t *testing.T) {
 		s.addDatabases(engines...)
 		reports["backups"], reports["certs"] = []string{"backup", "list"}, []string{"certs"}
 		contents = append(contents, "backups", "age.key")
+	}
+	if *recordPreviews {
+		s.supervisor = append(s.supervisor, `previews: {names: "review-*", domain: preview.test, expire: 2d, idle: 15m}`)
 	}
 	s.start()
 	for _, engine := range engines {
@@ -69,6 +73,9 @@ func TestRecordFixture(t *testing.T) {
 		s.deploySide("pr-1", "v1", "--expire", "3d", "--idle", "1h")
 		s.run("api-token", "create", "previews", "--role", "deploy", "--projects", "pr-*")
 	}
+	if *recordPreviews {
+		s.deployBrokenPreview()
+	}
 	reported := map[string]json.RawMessage{}
 	for name, args := range reports {
 		reported[name] = json.RawMessage(s.run(append(args, "--json")...))
@@ -79,6 +86,25 @@ func TestRecordFixture(t *testing.T) {
 	must(t, os.WriteFile(filepath.Join(s.Dir, "reported.json"), data, 0o644))
 	must(t, os.MkdirAll(filepath.Dir(archive), 0o755))
 	releases.Run(t, s.Dir, "tar", append([]string{"--sort=name", "--numeric-owner", "-czf", archive}, contents...)...)
+}
+
+// deployBrokenPreview deploys a declared preview whose launch fails, which puts a Fail with a phase in the log.
+func (s *stack) deployBrokenPreview() {
+	s.t.Helper()
+	file := filepath.Join(s.t.TempDir(), "compose.yml")
+	must(s.t, os.WriteFile(file, []byte(`services:
+  web:
+    image: `+s.image+`
+    entrypoint: [/missing]
+    x-ingress: {hosts: [app.test], port: 4000, idle_ignore: {paths: [/ping], user_agents: [monitor]}}
+`), 0o644))
+	s.run("deploy", "--project", "review-1", "-f", file, "--detach")
+	s.eventually("the launch has failed", func() error {
+		if !strings.Contains(s.run("events", "--project", "review-1"), "/missing") {
+			return errors.New("no event reports it")
+		}
+		return nil
+	})
 }
 
 // snapshottingBinary builds a release that takes a snapshot after a few log entries
