@@ -43,8 +43,14 @@ func (s *stack) sideServes(project, version string) {
 func TestUpgradeKeepsSideProjects(t *testing.T) {
 	testenv.Full(t)
 	t.Parallel()
+	for _, release := range []string{releases.Format12, releases.Latest} {
+		t.Run(release, func(t *testing.T) { testSideProjects(t, release) })
+	}
+}
+
+func testSideProjects(t *testing.T, release string) {
 	current := currentBinary(t)
-	s := newStack(t, releases.Binary(t, releases.Latest))
+	s := newStack(t, releases.Binary(t, release))
 	s.start()
 	s.deploySide("up-staging", "v1")
 	s.deploySide("up-staging", "v2")

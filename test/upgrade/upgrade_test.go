@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -19,7 +20,15 @@ import (
 
 func TestUpgradeFromLatestRelease(t *testing.T) {
 	testenv.CI(t)
-	testUpgrade(t, releases.Latest, "")
+	t.Parallel()
+	for _, release := range slices.Compact([]string{releases.Format17, releases.Latest}) {
+		t.Run(release, func(t *testing.T) { testUpgrade(t, release, "") })
+	}
+}
+
+func TestUpgradeFromFormat12Release(t *testing.T) {
+	testenv.CI(t)
+	testUpgrade(t, releases.Format12, "")
 }
 
 func TestUpgradeFromBaselineRelease(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"testing"
 
 	"github.com/supervisord/supervisord/internal/testenv"
@@ -16,8 +17,10 @@ import (
 
 const (
 	// Latest is the release that the API and upgrade tests compare with. Advance it
-	// after each release, and keep the previous value in Compatible.
-	Latest = "bf3dece1"
+	// after each release, and keep the previous value in Compatible. The other names never move.
+	Latest = "d2f6e704"
+	// Format17 is the release with state format 17 from which upgrades are always tested.
+	Format17 = "d2f6e704"
 	// Format8 is the last release with state format 8, before releases recorded their stages and
 	// backups had ledgers.
 	Format8 = "f2c5d376"
@@ -34,8 +37,8 @@ const (
 	firstFormat12 = "3bfe161c"
 	// secretsDenied is the first release that denies production's secrets to side projects.
 	secretsDenied = "6b328138"
-	// revertsKeep is the first release that holds backups after a change of keep is reverted.
-	revertsKeep = "94040741"
+	// Format12 is the release with state format 12 from which upgrades are always tested.
+	Format12 = "94040741"
 	// lastFormat12 is the last release before the facts of backups and releases were recorded.
 	lastFormat12 = "c8281344"
 	// format13 is the last release before rounds of maintenance and declared previews.
@@ -52,6 +55,8 @@ const (
 	restartsWait = "64b8b74f"
 	// kernelDials is the first release in which an overloaded host keeps using the other hosts' instances.
 	kernelDials = "f7b0bd1f"
+	// thirdPatch17 is version 0.18.3.
+	thirdPatch17 = "bf3dece1"
 	// Baseline is the first release with a compatibility promise.
 	Baseline = "c7aaaa7"
 	// Oldest is the oldest release with certificates and backups.
@@ -64,10 +69,10 @@ func Compatible() []string {
 	if !testenv.IsFull() {
 		return []string{Baseline, Latest}
 	}
-	return []string{
-		Baseline, Format7, Format8, Format9, Format10, Format11, firstFormat12, secretsDenied, revertsKeep, lastFormat12, format13,
-		format14, format15, format16, firstFormat17, restartsWait, kernelDials, Latest,
-	}
+	return slices.Compact([]string{
+		Baseline, Format7, Format8, Format9, Format10, Format11, firstFormat12, secretsDenied, Format12, lastFormat12, format13,
+		format14, format15, format16, firstFormat17, restartsWait, kernelDials, thirdPatch17, Format17, Latest,
+	})
 }
 
 // Root returns the root directory of the checkout.
