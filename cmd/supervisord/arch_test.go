@@ -58,7 +58,7 @@ func pure() []string {
 		"autoscale", "lbconfig", "lbconfig/accesslog", "supervisor/state", "supervisor/plan", "supervisor/plan/internal/pool",
 		"supervisor/internal/postgres/failover", "supervisor/internal/postgres/rehearsal", "supervisor/internal/ingress/domains",
 		"supervisor/capacity", "supervisor/problems", "supervisor/internal/storage/dbversion", "supervisor/internal/diff",
-		"supervisor/internal/symptoms", "supervisor/wording", "internal/quote", "cmd/supervisord/internal/kubernetes",
+		"supervisor/internal/symptoms", "supervisor/wording", "internal/quote", "internal/suggest", "cmd/supervisord/internal/kubernetes",
 	}
 }
 

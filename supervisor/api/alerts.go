@@ -11,6 +11,7 @@ import (
 
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/supervisor/wording"
 )
 
 // Alerts is the response to GET /v1/alerts: the raised alerts and their
@@ -73,7 +74,8 @@ func (v view) alerts() Alerts {
 		if !v.includes(a.Project) {
 			continue
 		}
-		body.Alerts = append(body.Alerts, Alert{problems.Renewed(a, now), problems.Silenced(v.Cluster, v.now, a.Subject, a.Key)})
+		a = wording.Alert(problems.Renewed(a, now))
+		body.Alerts = append(body.Alerts, Alert{a, problems.Silenced(v.Cluster, v.now, a.Subject, a.Key)})
 	}
 	slices.SortStableFunc(body.Alerts, func(a, b Alert) int { return b.Since.Compare(a.Since) })
 	for s := range v.Silences.Values() {

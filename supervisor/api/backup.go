@@ -134,11 +134,11 @@ func (v view) backupOf(r state.BackupRecord) Backup {
 	return b
 }
 
-func streak(s state.Streak) *Failures {
+func (v view) streak(service string, s state.Streak) *Failures {
 	if s.Count == 0 {
 		return nil
 	}
-	return &Failures{Count: s.Count, Last: s.Last, Retry: s.Retry, Reason: s.Reason}
+	return &Failures{Count: s.Count, Last: s.Last, Retry: s.Retry, Reason: v.about(service, s.Reason)}
 }
 
 // backupStatus returns a service's backup status, or nil if it has neither
@@ -150,8 +150,8 @@ func (v view) backupStatus(name string) *BackupStatus {
 	archive, _ := v.Archives.Get(name)
 	out := &BackupStatus{
 		Service: name, Next: line.Next, NextDrill: line.VerifyNext, Runs: line.Runs, Failed: line.Failed,
-		Failures: streak(line.Backup), DrillFailures: streak(line.Drill),
-		PruneFailures: cmp.Or(streak(line.Prune), streak(archive.Prune)), Removing: removing(archive),
+		Failures: v.streak(name, line.Backup), DrillFailures: v.streak(name, line.Drill),
+		PruneFailures: cmp.Or(v.streak(name, line.Prune), v.streak(name, archive.Prune)), Removing: removing(archive),
 	}
 	for r := range v.BackupsOf(name) {
 		out.Count++
@@ -179,7 +179,7 @@ func (v view) backupStatus(name string) *BackupStatus {
 	}
 	out.Engine, out.Scheduled, out.Verified = b.Engine, b.Schedule != "", b.Verify != ""
 	if p, ok := v.symptoms().Backup(name); ok {
-		out.Problem = p.Summary
+		out.Problem = v.about(name, p.Summary)
 	} else if out.Continuous != nil {
 		out.Problem = out.Continuous.Problem
 	}
@@ -310,6 +310,7 @@ func (s *server) order(r *http.Request, o TaskOrder) (any, error) {
 func (s *server) taskAnswer(request *http.Request, id string) (TaskAnswer, bool) {
 	v := s.view(request)
 	if r, ok := v.TaskResultOf(id); ok {
+		r.Error = v.about(r.Service, r.Error)
 		a := TaskAnswer{Ended: true, Task: r.Task, Result: &r, Restored: plan.RestoredBy(v.For(r.Service), r)}
 		if b, ok := v.FindBackup(r.Backup); ok && r.Error == "" {
 			made := v.backupOf(b)

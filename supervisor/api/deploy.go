@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/suggest"
 	"github.com/supervisord/supervisord/supervisor/internal/diff"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -96,7 +97,7 @@ func (v view) releaseData(r state.Release) *ReleaseData {
 	data := &ReleaseData{}
 	backups, err := plan.RollbackBackups(v.Cluster, r)
 	if refusal, ok := errors.AsType[*plan.Refusal](err); ok {
-		data.Obstacle = refusal.Message + "; " + refusal.Hint
+		data.Obstacle = suggest.In(v.Scope(), refusal.Message+"; "+refusal.Hint)
 	}
 	for _, b := range backups {
 		data.Backups = append(data.Backups, v.backupOf(b))
@@ -106,7 +107,7 @@ func (v view) releaseData(r state.Release) *ReleaseData {
 
 func (v view) release(r state.Release) Release {
 	out := Release{
-		Revision: r.Revision, At: r.At, By: r.By, Change: r.Change, State: r.State, Why: r.Why, Ended: r.Ended,
+		Revision: r.Revision, At: r.At, By: r.By, Change: r.Change, State: r.State, Why: suggest.In(v.Scope(), r.Why), Ended: r.Ended,
 		Back: r.Back, InForce: r.Revision == v.Spec.Revision, Images: map[string]string{},
 	}
 	if out.InForce {
@@ -194,7 +195,7 @@ func (s *server) deploy(r *http.Request) (any, error) {
 	v := s.view(r)
 	found, _ := v.Releases.Get(state.ReleaseKey(done.Revision))
 	d := Deployed{Release: v.release(found), Unchanged: done.Revision == c.Spec.Revision, Warnings: done.Warnings, LastEvent: c.LastEvent}
-	d.Warnings = slices.Concat(d.Warnings, v.RetentionWarnings(c.Spec, v.now), diff.PoolWarnings(c, v.Spec))
+	d.Warnings = warningsIn(v.Scope(), slices.Concat(d.Warnings, v.RetentionWarnings(c.Spec, v.now), diff.PoolWarnings(c, v.Spec)))
 	if d.Rescaled = state.Rescaled(c.Spec, found.Spec); d.Unchanged {
 		d.Rescaled = nil
 	}

@@ -63,6 +63,7 @@ func (s *server) dryRun(r *http.Request) (any, error) {
 		return nil, &Error{Status: http.StatusConflict, Message: "the deploy would be rejected: " + reasonOf(err)}
 	}
 	d.Warnings = append(warnings, slices.DeleteFunc(d.Warnings, func(w string) bool { return slices.Contains(warnings, w) })...)
+	d.Warnings = warningsIn(c.Scope(), d.Warnings)
 	return d, nil
 }
 
@@ -79,7 +80,9 @@ func (s *server) diffRevisions(r *http.Request) (any, error) {
 	if from.Revision != c.Spec.Revision {
 		return diff.Between(from, to)
 	}
-	return diff.Rollback(c, to)
+	d, err := diff.Rollback(c, to)
+	d.Warnings = warningsIn(c.Scope(), d.Warnings)
+	return d, err
 }
 
 // specOfRevision returns the spec of a retained revision, given as text.

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/supervisord/supervisord/internal/suggest"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/rehearsal"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -87,7 +88,7 @@ func (s *server) rehearseMigrations(w http.ResponseWriter, r *http.Request) {
 	case ctx.Err() != nil:
 		send(MigrationUpdate{Error: "the rehearsal was interrupted, because the daemon is stopping or the token is no longer valid"})
 	default:
-		send(MigrationUpdate{Error: err.Error()})
+		send(MigrationUpdate{Error: suggest.In(who.project, err.Error())})
 	}
 }
 

@@ -55,6 +55,9 @@ func (s *server) readDeploy(r *http.Request) (d Deploy, to Deployer, err error) 
 	if callerOf(r).project != "" && d.Canary != 0 {
 		return d, nil, mainOnly("canaries")
 	}
+	if d.Confirm, err = confirmation(s.current(r), d.Confirm, nil); err != nil {
+		return d, nil, err
+	}
 	to, err = s.deployer(r, o)
 	return d, to, err
 }

@@ -48,7 +48,7 @@ func (v view) recovery(service string) *Recovery {
 	}
 	hosts, why := plan.RecoveryHosts(v.entire.For(service), service, unready)
 	return &Recovery{
-		From: home.Name, Hosts: append([]string{}, hosts...), Obstacle: why, Restorable: v.Recoverable(service),
+		From: home.Name, Hosts: append([]string{}, hosts...), Obstacle: v.about(service, why), Restorable: v.Recoverable(service),
 		After: v.RecoversAfter(service), Shared: v.RecoverableByOwners(service),
 	}
 }

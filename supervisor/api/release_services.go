@@ -23,11 +23,11 @@ type ReleaseProgress struct {
 func (v view) releaseProgress() (all []ReleaseProgress) {
 	for _, name := range v.Rollout.Services {
 		p, _ := v.Progress.Get(name)
-		all = append(all, ReleaseProgress{Service: name, Stage: p.Stage, Since: p.Since, Waiting: v.local.Pending[name]})
+		all = append(all, ReleaseProgress{Service: name, Stage: p.Stage, Since: p.Since, Waiting: v.pending(name)})
 	}
 	for _, r := range v.Rollout.Restores {
 		if !v.Rollout.Of(r.Service) {
-			all = append(all, ReleaseProgress{Service: r.Service, Since: v.Rollout.Began, Waiting: v.local.Pending[r.Service]})
+			all = append(all, ReleaseProgress{Service: r.Service, Since: v.Rollout.Began, Waiting: v.pending(r.Service)})
 		}
 	}
 	return all

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/suggest"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 )
 
@@ -73,7 +74,10 @@ func (s *server) fail(w http.ResponseWriter, r *http.Request, err error) {
 		// connection must be closed.
 		w.Header().Set("Connection", "close")
 	}
-	s.write(w, r, e.Status, e)
+	shown := *e
+	shown.Message = suggest.In(callerOf(r).project, e.Message)
+	shown.Hint = suggest.In(callerOf(r).project, e.Hint)
+	s.write(w, r, e.Status, &shown)
 }
 
 // setWriteDeadline starts the write deadline for the response.

@@ -91,7 +91,8 @@ func (s *server) rollbackPlan(r *http.Request) (any, error) {
 		return nil, err
 	}
 	body := RollbackPlan{
-		Revision: p.Target.Revision, Migrates: p.Migrates, DiscardedHours: p.Discards.Hours(), Warnings: p.Warnings,
+		Revision: p.Target.Revision, Migrates: p.Migrates, DiscardedHours: p.Discards.Hours(),
+		Warnings:       warningsIn(v.Scope(), p.Warnings),
 		ClientRestores: withData && v.CanPropose(p.Command) != nil,
 	}
 	for _, b := range p.Backups {
@@ -112,6 +113,9 @@ func (s *server) rollback(r *http.Request) (any, error) {
 		return nil, err
 	}
 	target := p.Target
+	if body.Confirm, err = confirmation(c, body.Confirm, &target.Spec); err != nil {
+		return nil, err
+	}
 	s.Log.InfoContext(r.Context(), "rollback requested", "project", c.Scope(), "to", target.Revision,
 		"with_data", body.WithData, "by", body.By)
 	if err := c.CheckGroups(target.Spec); err != nil {
@@ -137,6 +141,6 @@ func (s *server) rollback(r *http.Request) (any, error) {
 	change := state.ChangedInputs(c.Spec, target.Spec)
 	return Deployed{
 		Release: v.release(found), LastEvent: c.LastEvent, Variables: change.Variables, Files: change.Files,
-		Warnings: slices.Concat(p.Warnings, v.RetentionWarnings(c.Spec, v.now), diff.PoolWarnings(c, v.Spec)),
+		Warnings: warningsIn(v.Scope(), slices.Concat(p.Warnings, v.RetentionWarnings(c.Spec, v.now), diff.PoolWarnings(c, v.Spec))),
 	}, nil
 }

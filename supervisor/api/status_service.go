@@ -178,7 +178,7 @@ func (v view) serviceState(s Service, troubled bool) ServiceState {
 
 // jobState returns the state of a job and its latest run, which is nil if it has not run.
 func (v view) jobState(name string, run state.JobRun) (ServiceState, *JobRun) {
-	last := &JobRun{Started: run.Due, Ended: run.Ended, Reason: run.Why}
+	last := &JobRun{Started: run.Due, Ended: run.Ended, Reason: v.about(name, run.Why)}
 	switch {
 	case run.State == state.JobFailed:
 		last.State = ServiceFailed

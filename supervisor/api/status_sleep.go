@@ -27,7 +27,8 @@ func (v view) sleep(name string) *Sleep {
 		return nil
 	}
 	last, asleep := v.SleepOf(name)
-	out := &Sleep{Asleep: asleep, Since: last.Since, Why: last.Why, Failed: v.WakeFailed(name), IdleSeconds: v.IdleTime(name).Seconds()}
+	out := &Sleep{Asleep: asleep, Since: last.Since, Failed: v.WakeFailed(name), IdleSeconds: v.IdleTime(name).Seconds()}
+	out.Why = v.about(name, last.Why)
 	switch owner := cmp.Or(s.SidecarOf(), name); {
 	case asleep, v.KeepsProjectAwake() == "":
 	case v.Spec.Services[owner].Idle > 0:

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/internal/suggest"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/internal/symptoms"
 	"github.com/supervisord/supervisord/supervisor/problems"
@@ -53,7 +54,8 @@ func (v view) names() (names []string) {
 func (v view) spec() Spec {
 	s := Spec{Revision: v.Spec.Revision, Hash: v.Spec.Hash, Project: v.Spec.Project, Problems: []SpecProblem{}}
 	if r, ok := v.Releases.Get(state.ReleaseKey(v.Spec.Revision)); ok {
-		s.State, s.Why = r.State, r.Why
+		s.State = r.State
+		s.Why = suggest.In(v.Scope(), r.Why)
 	}
 	for h := range v.Hosts.Values() {
 		if h.SpecError != "" && v.project == "" {
@@ -86,7 +88,7 @@ func (v view) service(name string) Service {
 	out := Service{
 		Name: name, Image: cmp.Or(s.Container.Named, s.Container.Image), Stateful: s.Stateful,
 		Desired: scale.Wanted(), Hold: scale.Hold, LastOut: scale.LastOut, LastIn: scale.LastIn, Stopped: scale.Rest, Restart: scale.Restart,
-		Pending: v.local.Pending[name], Failures: v.failures(name), Rejected: v.rejected(name),
+		Pending: v.pending(name), Failures: v.failures(name), Rejected: v.rejected(name),
 	}
 	if s.Autoscale != nil {
 		out.Autoscaled, out.Min, out.Max = true, s.MinInstances(), s.Autoscale.Max
@@ -122,7 +124,7 @@ func (v view) service(name string) Service {
 	exit, exited := v.ExitOf(name)
 	out.Exited = exit.Unexpected
 	if run, ok := v.Jobs.Get(name); ok && (s.Once() || exited && !exit.Unexpected) {
-		out.Job = &run
+		out.Job = v.jobRun(name, run)
 	}
 	out.CPU, out.Memory, out.MemoryBytes = v.meanUsage(name)
 	out.MemoryLimit = s.Container.Resources.MemoryLimit
@@ -182,7 +184,7 @@ func (v view) failures(name string) *Failures {
 	if !failing {
 		return nil
 	}
-	return &Failures{Count: f.Count, Last: f.Last, Retry: f.Retry, Reason: f.Reason}
+	return &Failures{Count: f.Count, Last: f.Last, Retry: f.Retry, Reason: v.about(name, f.Reason)}
 }
 
 func (v view) rejected(name string) map[string]string {
@@ -257,6 +259,7 @@ func bySlot(a, b Instance) int {
 
 func (v view) instance(i state.Instance) Instance {
 	s, _ := v.ServiceOf(i)
+	i.Reason = v.about(i.Service, i.Reason)
 	out := Instance{
 		Instance: i, Unhealthy: i.Unhealthy, Outdated: i.Revision != s.Hash,
 		Canary: i.Role == state.RoleCanary, Routed: s.Ingress != nil && i.RoutedIn(v.Cluster),
@@ -287,7 +290,7 @@ func (v view) explain(name string) Explanation {
 	scale, _ := v.Scales.Get(name)
 	e := Explanation{
 		Service: name, Autoscaled: s.Autoscale != nil, Desired: scale.Wanted(), Hold: scale.Hold,
-		Policy: policyOf(s), Pending: v.local.Pending[name], Failures: v.failures(name),
+		Policy: policyOf(s), Pending: v.pending(name), Failures: v.failures(name),
 	}
 	now := v.service(name)
 	e.Parked, e.ParkedMemory = now.Phases.Parked, now.ParkedMemory

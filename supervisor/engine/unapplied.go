@@ -10,6 +10,7 @@ import (
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/versions"
 
+	"github.com/supervisord/supervisord/internal/suggest"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -58,12 +59,11 @@ func (e *Engine) unappliedNetwork(ctx context.Context, spec state.Spec, want sta
 	if _, ok, err := e.replaceable(ctx, got); ok || err != nil {
 		return "", err
 	}
-	steps := "run supervisord down, remove any other containers from the network, and run supervisord up"
+	down := suggest.Command{Project: spec.SideProject(), Args: "down"}
+	up := suggest.Command{Project: spec.SideProject(), Args: "up"}
+	steps := fmt.Sprintf("run %s, remove any other containers from the network, and run %s", down, up)
 	if got.Labels[LabelCluster] != e.cluster {
-		steps = "run supervisord down, docker network rm " + want.Name + " and supervisord up"
-	}
-	if project := spec.SideProject(); project != "" {
-		steps = strings.ReplaceAll(steps, " supervisord ", " supervisord --project "+project+" ")
+		steps = fmt.Sprintf("run %s, docker network rm %s and %s", down, want.Name, up)
 	}
 	return fmt.Sprintf("network %s keeps its previous %s, because Docker cannot change an existing network; to apply the change, %s",
 		want.Name, strings.Join(keys, ", "), steps), nil

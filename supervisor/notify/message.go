@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/excerpt"
+	"github.com/supervisord/supervisord/internal/suggest"
 	"github.com/supervisord/supervisord/supervisor/internal/redact"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/wording"
@@ -126,7 +127,8 @@ func (m message) text(most int) string {
 	lines := m.lines()
 	text := strings.Join(lines, "\n")
 	for n := len(lines) - 1; len(text) > most && n > 0; n-- {
-		text = strings.Join(lines[:n], "\n") + fmt.Sprintf("\n… and %d more: supervisord events", len(lines)-n)
+		events := suggest.Command{Project: m.main().Project, Args: "events"}
+		text = strings.Join(lines[:n], "\n") + fmt.Sprintf("\n… and %d more: %s", len(lines)-n, events)
 	}
 	return clean(text, most) + footer
 }

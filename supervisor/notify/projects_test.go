@@ -40,3 +40,20 @@ func TestMessageNamesEachProject(t *testing.T) {
 		}
 	}
 }
+
+func TestMessageSuggestsCommandsWithTheirProject(t *testing.T) {
+	const stored = "to confirm, run supervisord rollback --change-storage stg.db"
+	alert := &state.Alert{Project: "stg", Summary: stored, Hint: stored}
+	m := newMessage(state.New(), "a", "slack", time.Time{}, []state.Event{
+		{Kind: state.EventReleasePaused, Project: "stg", Revision: 2, Reason: stored},
+		{Kind: state.EventProblemRaised, Project: "stg", Alert: alert},
+		{Kind: state.EventReleasePaused, Revision: 7, Reason: "run supervisord deploy --resume"},
+	})
+	text := m.text(4000)
+	if strings.Count(text, "supervisord --project stg rollback") != 3 || !strings.Contains(text, "supervisord deploy --resume") {
+		t.Errorf("a command has the wrong project:\n%s", text)
+	}
+	if alert.Hint != stored {
+		t.Errorf("the state's alert was changed to %+v", alert)
+	}
+}

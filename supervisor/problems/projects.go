@@ -3,11 +3,11 @@ package problems
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/suggest"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -44,11 +44,12 @@ func (v View) linkSubject(host, service string) string {
 	return "service " + service
 }
 
-// projectCommand matches the commands in hints that apply to one project.
-var projectCommand = regexp.MustCompile(`\bsupervisord ((?:backup (?:acknowledge|prune|restore)|certs|data|databases|` +
-	`deploy|logs|restart|rollback|run-job|start|stop|up|volumes)\b|why \S+\.)`)
+// commandFor returns a command that acts on a service of any project.
+func (v View) commandFor(service, args string) string {
+	return suggest.Command{Project: v.Cluster.ProjectOf(service), Args: args}.String()
+}
 
-// assignProjects sets the project of each problem and adds it to the commands in the hints. It drops
+// assignProjects sets the project of each problem and renders the commands that it suggests. It drops
 // the problems of removed projects, and the failures to reach a sleeping service.
 func (v View) assignProjects(all []Problem) (kept []Problem) {
 	for _, p := range all {
@@ -58,9 +59,8 @@ func (v View) assignProjects(all []Problem) (kept []Problem) {
 		if project.Removed() || unreachable && (v.Cluster.ProjectAsleep(p.Project) || v.resting(cmp.Or(p.Service, v.serviceOf(p.Subject)))) {
 			continue
 		}
-		if p.Project != "" {
-			p.Hint = projectCommand.ReplaceAllString(p.Hint, "supervisord --project "+p.Project+" $1")
-		}
+		p.Summary = suggest.In(p.Project, p.Summary)
+		p.Hint = suggest.In(p.Project, p.Hint)
 		kept = append(kept, p)
 	}
 	return kept
@@ -117,10 +117,11 @@ func (v View) removals() (all []Problem) {
 	}
 	for h := range v.Cluster.Hosts.Values() {
 		if names := waiting[h.Name]; len(names) > 0 && !h.IsLost() {
+			events := suggest.Command{Project: names[0], Args: "events"}
 			all = append(all, Problem{
 				Key: RemovalStuck, Severity: state.SeverityWarning, Subject: "host " + h.Name,
 				Summary: fmt.Sprintf("%s has not finished removing these projects: %s", h.Name, strings.Join(names, ", ")),
-				Hint:    "run supervisord --project " + names[0] + " events to see the cause, or check the daemon's log on " + h.Name,
+				Hint:    fmt.Sprintf("run %s to see the cause, or check the daemon's log on %s", events, h.Name),
 			})
 		}
 	}

@@ -101,3 +101,13 @@ func TestRemovalIsStuckOnlyOnLiveHosts(t *testing.T) {
 		t.Errorf("got %+v, want removal_stuck for host a", raised)
 	}
 }
+
+func TestClusterProblemSuggestsCommandOfSideProject(t *testing.T) {
+	v := withProject(func(*state.Project) {})
+	ledger := state.Ledger{Service: "pr.web", Found: v.Now, Unknown: []state.UnknownFile{{Target: "/backups", ID: "1"}}}
+	v.Cluster.Ledgers = v.Cluster.Ledgers.Put(ledger.Service, ledger)
+	hint := wantInProject(t, v, "", "backups_unreconciled backups of pr.web")[0].Hint
+	if !strings.Contains(hint, "supervisord --project pr backup restore") || !strings.Contains(hint, "supervisord backup reconcile") {
+		t.Errorf("got the hint %q", hint)
+	}
+}

@@ -105,7 +105,7 @@ func (v View) standbyAdvice(service string) (hint, command string) {
 	case p.CanFailOver(c):
 		return fmt.Sprintf("the standby of %s on %s takes over once it runs and no longer hears the primary", service, h.Name), ""
 	}
-	command = "supervisord data switch " + service + " --force"
+	command = v.commandFor(service, "data switch "+service+" --force")
 	return fmt.Sprintf("the standby of %s on %s was not promoted, because it may lack the last commits; if %s will not return soon, power it off and run: %s",
 		service, h.Name, p.Primary, command), command
 }

@@ -41,5 +41,5 @@ func (v View) restoreUnknown(service string, f state.UnknownFile) string {
 	} else {
 		source += "/" + f.ID
 	}
-	return fmt.Sprintf("supervisord backup restore %s --service %s --trust --signed-by %s", source, service, f.Signer)
+	return v.commandFor(service, fmt.Sprintf("backup restore %s --service %s --trust --signed-by %s", source, service, f.Signer))
 }

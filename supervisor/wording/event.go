@@ -12,11 +12,11 @@ import (
 )
 
 // Told returns the event as shown to users and API clients, with its message
-// and severity filled in.
+// and severity filled in, and with its project in the commands that it suggests.
 func Told(e state.Event) state.Event {
 	e.Message, e.FormerKind = Event(e), formerKind(e.Kind)
 	e.Severity = cmp.Or(e.Severity, state.SeverityOf(e.Kind))
-	return e
+	return withCommands(e)
 }
 
 // Event returns the sentence for an event, without a final period. An event

@@ -1,6 +1,9 @@
 package wording
 
-import "github.com/supervisord/supervisord/supervisor/state"
+import (
+	"github.com/supervisord/supervisord/internal/suggest"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
 
 func project(e state.Event) string {
 	switch {
@@ -25,4 +28,25 @@ func withProject(e state.Event, sentence string) string {
 		return sentence
 	}
 	return "project " + e.Project + ": " + sentence
+}
+
+// withCommands renders the commands that an event suggests. A container's log stays as it is.
+func withCommands(e state.Event) state.Event {
+	if e.Kind == state.EventInstanceLog {
+		return e
+	}
+	e.Message = suggest.In(e.Project, e.Message)
+	e.Reason = suggest.In(e.Project, e.Reason)
+	e.Detail = suggest.In(e.Project, e.Detail)
+	if e.Alert != nil {
+		e.Alert = new(Alert(*e.Alert))
+	}
+	return e
+}
+
+// Alert returns an alert as shown to users, with its project in the commands that it suggests.
+func Alert(a state.Alert) state.Alert {
+	a.Summary = suggest.In(a.Project, a.Summary)
+	a.Hint = suggest.In(a.Project, a.Hint)
+	return a
 }

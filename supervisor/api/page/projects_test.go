@@ -45,10 +45,6 @@ func TestProjectSwitcher(t *testing.T) {
 	if c, _ := d.Current(); c.Spec.Revision != 1 {
 		t.Errorf("the main project has revision %d", c.Spec.Revision)
 	}
-	hint := browsertest.Call[string](tab, `async () => (await import("./ui/core/project.js")).scopeHints("supervisord rollback, supervisord hosts")`)
-	if hint != "supervisord --project pr-1 rollback, supervisord hosts" {
-		t.Errorf("got the hint %q", hint)
-	}
 
 	tab.Expect("status of 404")
 	tab.Go(d.url + "?project=expired")

@@ -4,27 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/supervisord/supervisord/internal/suggest"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
-
-// projectCommands lists the commands that act on the project that --project selects.
-func projectCommands() []string {
-	return []string{
-		"status", "top", "ps", "events", "logs", "why", "ui", "plan", "recommend", "replay", "alerts", "silence",
-		"exec", "run-once", "cp", "up", "down", "deploy", "rollback", "revisions", "revisions show", "revisions diff",
-		"restart", "stop", "start", "scale", "run-job", "cache purge", "validate",
-		"backup now", "backup list", "backup verify", "backup restore", "backup key", "backup acknowledge", "backup prune",
-		"data move", "data recover", "data switch", "volumes", "volumes forget", "databases",
-		"certs", "certs renew", "certs import", "certs rehearse",
-	}
-}
 
 // ignoresProject reports whether a command means the same in every project, and cannot change
 // the main project. That includes the commands that only group subcommands.
@@ -34,7 +22,7 @@ func ignoresProject(path string) bool {
 		slices.Contains([]string{"projects", "context", "completion", "version", "whoami"}, group)
 }
 
-// SelectProject validates --project for a command. A command that is in neither list above
+// SelectProject validates --project for a command. A command that neither takes nor ignores it
 // rejects the flag, so that a new command cannot act on the main project by omission.
 func (e Env) SelectProject(cmd *cobra.Command) error {
 	if cmd.Hidden {
@@ -47,7 +35,7 @@ func (e Env) SelectProject(cmd *cobra.Command) error {
 	switch {
 	case !cmd.Flags().Changed("project") || ignoresProject(path):
 		return nil
-	case !slices.Contains(projectCommands(), path):
+	case !suggest.TakesProject(path):
 		return &usageError{
 			err:  errors.New("this command does not support side projects"),
 			hint: "to run it for the main project or the entire cluster, " + omitProject,
@@ -103,16 +91,8 @@ func (e Env) QualifyAll(names []string) (qualified []string) {
 	return qualified
 }
 
-var suggestedCommand = regexp.MustCompile(`\bsupervisord ((?:` + strings.Join(projectCommands(), "|") + `)\b)`)
-
-// ScopeHints adds --project to the commands that a message suggests. Without the flag,
-// "run supervisord rollback" would roll back the main project.
-func (e Env) ScopeHints(message string) string {
-	if e.To.Project() == "" {
-		return message
-	}
-	return suggestedCommand.ReplaceAllString(message, "supervisord --project "+e.To.project+" $1")
-}
+// ScopeHints renders the commands that a message suggests for the selected project.
+func (e Env) ScopeHints(message string) string { return suggest.In(e.To.Project(), message) }
 
 // AllProjects returns a client whose lists span all projects, for commands that concern a
 // host. If client has a project, it returns client.

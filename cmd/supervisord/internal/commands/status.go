@@ -13,6 +13,7 @@ import (
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
+	"github.com/supervisord/supervisord/internal/suggest"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -199,6 +200,8 @@ func printProblems(s console.Screen, a api.Status) {
 }
 
 func printProblem(s console.Screen, p problems.Problem, now time.Time) {
+	// The problem need not belong to the selected project.
+	s = s.WithHints(func(text string) string { return suggest.In(p.Project, text) })
 	style := console.Bad
 	if p.Severity == state.SeverityWarning {
 		style = console.Warn

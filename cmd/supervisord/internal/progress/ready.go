@@ -11,6 +11,7 @@ import (
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/internal/suggest"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -127,9 +128,11 @@ func (w *Watch) AwaitPreview(ctx context.Context, client *api.Client) error {
 			switch {
 			case !s.Preview, s.Job != nil && s.Job.Again:
 			case s.State == api.ServiceAsleep && s.Sleep != nil && s.Sleep.Failed:
-				return fmt.Errorf("%s fell asleep after a failed start; to try again, run supervisord --project %s restart", s.Name, client.Project())
+				restart := suggest.Command{Project: client.Project(), Args: "restart"}
+				return fmt.Errorf("%s fell asleep after a failed start; to try again, run %s", s.Name, restart)
 			case s.State == api.ServiceDown, s.State == api.ServiceFailed:
-				return fmt.Errorf("%s is not ready: %s; run supervisord --project %s status", s.Name, notReadyReason(s), client.Project())
+				status := suggest.Command{Project: client.Project(), Args: "status"}
+				return fmt.Errorf("%s is not ready: %s; run %s", s.Name, notReadyReason(s), status)
 			case s.State == api.ServiceStarting:
 				starting = s.Name
 			}

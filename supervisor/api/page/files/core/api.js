@@ -1,15 +1,15 @@
 // The client of the daemon's API. Paths are relative to the page, so that it works
 // behind a proxy under any prefix.
-import { inProject, scopeHints } from "./project.js";
+import { inProject } from "./project.js";
 import { createStore, saved } from "./store.js";
 
 // ApiError is an error response, or a failure to get a response if status is 0.
 export class ApiError extends Error {
   /** @param {Partial<api.ExchangeError>} body */
   constructor(status, body) {
-    super(scopeHints(body.error || `the daemon returned status ${status}`));
+    super(body.error || `the daemon returned status ${status}`);
     this.status = status;
-    this.hint = scopeHints(body.hint || "");
+    this.hint = body.hint || "";
   }
 }
 

@@ -17,8 +17,3 @@ export function inProject(url) {
   if (!project || /[?&]project=/.test(url)) return url;
   return `${url}${url.includes("?") ? "&" : "?"}project=${encodeURIComponent(project)}`;
 }
-
-const suggestedCommand = /\bsupervisord (?=(status|ps|events|logs|why|exec|run-once|run-job|up|deploy|rollback|revisions|restart|stop|start|scale|silence|backup(?! reconcile)|data|databases|volumes|certs)\b)/g;
-
-// scopeHints adds --project to the commands that a message suggests.
-export const scopeHints = (text) => (project ? text.replace(suggestedCommand, (start) => `${start}--project ${project} `) : text);

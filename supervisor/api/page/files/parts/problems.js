@@ -4,7 +4,6 @@ import { silence } from "../actions/catalog.js";
 import { rootProblems } from "../core/cluster.js";
 import * as format from "../core/format.js";
 import { classes, html, useState } from "../core/html.js";
-import { scopeHints } from "../core/project.js";
 import { Link, Tag, toneOf } from "./basics.js";
 import { Icon } from "./icon.js";
 
@@ -32,7 +31,7 @@ function Problem({ problem: p }) {
         <${Icon} name="right" />
       </summary>
       <div class="problem-body">
-        ${p.hint && html`<p>${format.capitalize(scopeHints(p.hint))}</p>`}
+        ${p.hint && html`<p>${format.capitalize(p.hint)}</p>`}
         ${p.symptoms.length > 0 && html`<ul>${p.symptoms.map((s) => html`<li key=${s.id}>${format.localTimes(s.summary)} · <${Runbook} problem=${s} />${s.silenced_until && " · Silenced"}</li>`)}</ul>`}
         <div class="buttons"><${Subject} problem=${p} /><${Runbook} problem=${p} />${!p.silenced_until && html`<${ActionButton} action=${silence(p.subject)} small />`}</div>
       </div>

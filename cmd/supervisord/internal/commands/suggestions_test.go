@@ -1,0 +1,35 @@
+package commands
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
+	"github.com/supervisord/supervisord/internal/suggest"
+	"github.com/supervisord/supervisord/supervisor/problems"
+)
+
+func TestSuggestionHasProjectIfCommandTakesOne(t *testing.T) {
+	everyCommand(func(_ string, c *cobra.Command) {
+		_, path, _ := strings.Cut(c.CommandPath(), " ")
+		line := suggest.Command{Project: "stg", Args: path}.String()
+		if !c.Hidden && strings.Contains(line, "--project stg") != suggest.TakesProject(path) {
+			t.Errorf("%s is suggested as %q", path, line)
+		}
+	})
+}
+
+// The status of a side project also shows the cluster's problems that cause its own.
+func TestProblemKeepsItsProjectInAnotherStatus(t *testing.T) {
+	const command = "supervisord data switch db --force"
+	var out strings.Builder
+	screen := console.NewScreen(&out, func(string) (string, bool) { return "", false })
+	screen = screen.WithHints(func(text string) string { return suggest.In("stg", text) })
+	printProblem(screen, problems.Problem{Summary: "host b is lost", Hint: "run: " + command, Command: command}, time.Time{})
+	if !strings.Contains(out.String(), command) {
+		t.Errorf("the command would promote another project's standby:\n%s", &out)
+	}
+}
