@@ -68,7 +68,7 @@ type feature struct {
 	failure error
 	remove  func(*lbconfig.Config)
 
-	// The feature is suspended while the backoff waits, and cause is the reason.
+	// cause is the reason that the feature is suspended, or nil. The backoff delays the next attempt.
 	backoff
 	cause error
 }
@@ -94,6 +94,19 @@ func (f *feature) blamedBy(err error) bool {
 	return f.failure != nil && errors.Is(err, f.failure)
 }
 
+// mayUse reports whether a feature is not suspended, or is due for another attempt. Only a running nginx
+// can reject that attempt. A stopped nginx would fail to start.
+func (a *Applier) mayUse(ctx context.Context, f *feature) bool {
+	if f.cause == nil {
+		return true
+	}
+	if f.waiting() {
+		return false
+	}
+	_, err := a.generation(ctx)
+	return err == nil
+}
+
 // degrade applies a Config with every feature that this nginx supports and that is not suspended.
 func (a *Applier) degrade(ctx context.Context, cfg lbconfig.Config) (lbconfig.Outcome, error) {
 	if err := a.learnLua(ctx); err != nil {
@@ -101,11 +114,11 @@ func (a *Applier) degrade(ctx context.Context, cfg lbconfig.Config) (lbconfig.Ou
 	}
 	var features []*feature
 	cfg.Instances = ""
-	if a.module.missing == "" && !a.lua.waiting() {
+	if a.module.missing == "" && a.mayUse(ctx, a.lua) {
 		cfg.Instances = filepath.Join(a.store.root, "instances")
 		features = append(features, a.lua)
 	}
-	if cfg.IPv6 = a.opts.IPv6 && !a.ipv6.waiting(); cfg.IPv6 {
+	if cfg.IPv6 = a.opts.IPv6 && a.mayUse(ctx, a.ipv6); cfg.IPv6 {
 		features = append(features, a.ipv6)
 	}
 	var uncounted string
@@ -118,10 +131,15 @@ func (a *Applier) degrade(ctx context.Context, cfg lbconfig.Config) (lbconfig.Ou
 	if mayDegrade(ctx, err) {
 		outcome, err = a.retry(ctx, cfg, features, outcome, err)
 	}
+	for _, f := range features {
+		if err == nil && !f.waiting() {
+			f.cause = nil
+		}
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.mode = Mode{Uncounted: uncounted}
-	if cfg.Instances == "" || a.lua.waiting() {
+	if cfg.Instances == "" || a.lua.cause != nil {
 		a.mode.Reloads = true
 		a.mode.Why = cmp.Or(a.module.missing, fmt.Sprint("it failed with the Lua module, which will be retried: ", a.lua.cause))
 	}
@@ -147,7 +165,7 @@ func (a *Applier) attempt(ctx context.Context, cfg lbconfig.Config) (lbconfig.Ou
 }
 
 // retry continues after a failed attempt. It repeats the attempt, because the fault may have passed, and then
-// suspends a suspect without which nginx serves.
+// suspends the suspects without which nginx serves.
 func (a *Applier) retry(ctx context.Context, cfg lbconfig.Config, features []*feature, outcome lbconfig.Outcome, err error) (lbconfig.Outcome, error) {
 	live, unread := a.store.current()
 	if unread != nil {
@@ -164,20 +182,38 @@ func (a *Applier) retry(ctx context.Context, cfg lbconfig.Config, features []*fe
 		outcome, err = a.attempt(ctx, cfg)
 	}
 	blamed := slices.ContainsFunc(features, func(f *feature) bool { return f.blamedBy(err) })
-	for _, f := range features {
-		if !mayDegrade(ctx, err) || !suspect(f) || (blamed && !f.blamedBy(err)) {
-			continue
+	suspects := slices.DeleteFunc(slices.Clone(features), func(f *feature) bool { return !suspect(f) })
+	var choices [][]*feature
+	for _, f := range suspects {
+		if !blamed || f.blamedBy(err) {
+			choices = append(choices, []*feature{f})
+		}
+	}
+	if len(suspects) > 1 {
+		choices = append(choices, suspects)
+	}
+	for _, omitted := range choices {
+		if !mayDegrade(ctx, err) {
+			break
 		}
 		less := cfg
-		f.remove(&less)
+		for _, f := range omitted {
+			f.remove(&less)
+		}
 		if without, again := a.attempt(ctx, less); again == nil {
-			f.cause = err
-			f.fail(lastFeatureRetry)
-			a.log.Warn("nginx failed with a feature and serves without it", "feature", f.name, "retry_at", f.until, "err", err)
+			a.suspend(omitted, err)
 			return without, nil
 		}
 	}
 	return outcome, err
+}
+
+func (a *Applier) suspend(features []*feature, cause error) {
+	for _, f := range features {
+		f.cause = cause
+		f.fail(lastFeatureRetry)
+		a.log.Warn("nginx failed with a feature and serves without it", "feature", f.name, "retry_at", f.until, "err", cause)
+	}
 }
 
 // applyForVersion applies a Config with the features of the running nginx version. The

@@ -25,6 +25,8 @@ type luaFake struct {
 	// Each of them logs logged.
 	ignored        int
 	breaks, logged string
+	// breaksBoth does the same for a common file with either feature.
+	breaksBoth bool
 	// silent is the number of queries for the list that time out.
 	silent int
 	list   uint32
@@ -38,7 +40,9 @@ func (f *luaFake) has(text string) bool {
 func (f *luaFake) hasBoth() bool { return f.has("init_by_lua") && f.has("listen [::]") }
 
 func (f *luaFake) Reload(ctx context.Context) (time.Duration, error) {
-	if f.ignored--; f.ignored < 0 && (f.breaks == "" || !f.has(f.breaks)) {
+	hasEither := f.has("init_by_lua") || f.has("listen [::]")
+	broken := (f.breaks != "" && f.has(f.breaks)) || (f.breaksBoth && hasEither)
+	if f.ignored--; f.ignored < 0 && (f.stopped || !broken) {
 		return f.fake.Reload(ctx)
 	}
 	log, err := os.ReadFile(f.logs())
@@ -138,6 +142,39 @@ func TestFailedFeatureIsSuspendedAndReturns(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Only a running nginx can try a feature. A stopped one would fail to start with it.
+func TestFeatureStaysSuspendedWhileNginxIsStopped(t *testing.T) {
+	for _, breaks := range []string{"init_by_lua", "listen [::]"} {
+		withFeatures(t, breaks, func(t *testing.T, f *luaFake, a *nginx.Applier) {
+			cfg := config(1, "a=a.test")
+			f.breaks = breaks
+			mustServe(t, a, cfg)
+			for _, repaired := range []bool{false, true} {
+				f.stopped = true
+				time.Sleep(2 * time.Hour)
+				if _, err := a.Apply(t.Context(), cfg); !errors.Is(err, nginx.ErrNotRunning) || f.has(breaks) != repaired {
+					t.Fatalf("repaired: %v, configured: %v, %v", repaired, f.has(breaks), err)
+				}
+				f.stopped, f.breaks = false, ""
+				mustServe(t, a, cfg)
+			}
+		})
+	}
+}
+
+func TestBothFeaturesCanBeSuspended(t *testing.T) {
+	withFeatures(t, "both", func(t *testing.T, f *luaFake, a *nginx.Applier) {
+		cfg := config(1, "a=a.test")
+		f.breaksBoth = true
+		mustServe(t, a, cfg)
+		f.breaksBoth = false
+		time.Sleep(time.Minute)
+		if mustServe(t, a, cfg); !f.hasBoth() {
+			t.Errorf("a feature is still off: %+v", a.Mode())
+		}
+	})
 }
 
 func TestUnansweredQueryConfirmsNoInstances(t *testing.T) {
