@@ -67,7 +67,7 @@ func (v siteView) RequestHeaders() []header {
 		prefix = "$supervisord_forwarded_prefix"
 	}
 	if v.StripPrefix {
-		prefix = "$supervisord_full_prefix"
+		prefix = "$base_" + v.ID
 	}
 	all := []header{
 		{"X-Request-ID", "$request_id"},

@@ -383,7 +383,7 @@ func (v siteView) Pass(to string) string {
 		return v.CGI.Module + "_pass " + to
 	}
 	if v.StripPrefix {
-		return "proxy_pass http://" + to + "$supervisord_rest"
+		return "proxy_pass http://" + to + "$rest_" + v.ID
 	}
 	return "proxy_pass http://" + to
 }

@@ -318,3 +318,19 @@ func TestProxyProtocolBehindOtherBalancers(t *testing.T) {
 		}
 	}
 }
+
+func TestRateLimitKeepsTheCapturesOfACustomLocation(t *testing.T) {
+	t.Parallel()
+	p := startNginx(t)
+	s := site("a", backend(t, "", func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.RequestURI) }))
+	s.Ingress.RateLimit = &lbconfig.RateLimit{PerSecond: 100, Burst: 100}
+	s.Ingress.Directives = text("a.conf", "location ~ ^/old/(.*)$ { proxy_pass http://service_a/new/$1; }\n")
+	for _, w := range arrivals() {
+		cfg := p.config(s)
+		cfg.Frontend = w.frontend
+		p.apply(cfg)
+		if a := w.get(p, visitorAddress, "a.test/old/x", ""); a.body != "/new/x" {
+			t.Errorf("%s: %d %q", w.name, a.StatusCode, a.body)
+		}
+	}
+}

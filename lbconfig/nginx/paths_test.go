@@ -112,6 +112,8 @@ func TestStripPrefixRemovesOnlyThePrefix(t *testing.T) {
 				{"/t%6Fol/x", "", "/tool /x"},
 				{"/tool/v2/../x", "", "/tool /x"},
 				{"/tool/v2%2F%2e%2E/x", "", "/tool /x"},
+				{"/tool//host/v2/x", "", "/tool /host/v2/x"},
+				{`/tool/a\..\v2`, "", "/tool /a%5C..%5Cv2"},
 				{"/tool/old", "", "/tool /new"},
 				{"/tool/download", "", "/tool /file"},
 				{"/tool/x", "X-Forwarded-Prefix: /outer/\r\n", "/outer/tool /x"},
@@ -127,4 +129,29 @@ func TestStripPrefixRemovesOnlyThePrefix(t *testing.T) {
 			}
 		}
 	})
+}
+
+// nginx shares variables between a request and its subrequests.
+func TestStripPrefixIsUnaffectedBySubrequests(t *testing.T) {
+	t.Parallel()
+	p := startNginx(t)
+	echo := backend(t, "", func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprint(w, r.Header.Get("X-Forwarded-Prefix"), " ", r.RequestURI)
+	})
+	login := backend(t, "", func(w http.ResponseWriter, r *http.Request) {
+		if r.RequestURI != "/check" {
+			w.WriteHeader(http.StatusForbidden)
+		}
+	})
+	sites := []lbconfig.Site{site("a", echo)}
+	sites[0].Ingress.Directives = text("a.conf", "auth_request /login/check;\n")
+	for _, part := range []lbconfig.Site{site("login", login), site("tool", echo)} {
+		part.Ingress.Hosts = []string{"a.test"}
+		part.Ingress.Part = lbconfig.Part{Paths: []string{"/" + part.Service}, StripPrefix: true}
+		sites = append(sites, part)
+	}
+	p.serve(sites...)
+	if a := p.do("GET /tool/a%2Fb", "Host: a.test"); a.body != "/tool /a%2Fb" {
+		t.Errorf("%d %q", a.StatusCode, a.body)
+	}
 }

@@ -41,6 +41,9 @@ func TestCacheSharesNoPersonalResponse(t *testing.T) {
 		{"X-Trace: 1", "Vary: Accept, X-Real-IP", false},
 		{"X-Trace: 1", "Vary: Accept-Encoding, Origin, Cookie", true},
 		{"Cookie: sid=1", "", true},
+		{"X-Trace: 1", "Vary: Accept, Authorization", true},
+		{"Authorization: Bearer secret", "Vary: Accept, Authorization", false},
+		{"X-Trace: 1", "Vary: Accept, DPR, Viewport-Width, Width", true},
 	} {
 		line := fmt.Sprint("GET /", n)
 		first := p.do(line, "Host: a.test", tc.request, "Respond-With: "+tc.response)
@@ -71,17 +74,36 @@ func TestHSTSIsSentOnce(t *testing.T) {
 	cert, _ := p.certificate("one", "a.test")
 	whole, part := secureSite("a", cert, backend(t, "", respondAsAsked)), site("b", backend(t, "", respondAsAsked))
 	part.Ingress.Hosts, part.Ingress.Paths = cert.Hosts, []string{"/part"}
-	for want, hsts := range map[string]*lbconfig.HSTS{"max-age=3600": {MaxAge: time.Hour}, "max-age=5": nil} {
-		whole.Ingress.HSTS = hsts
-		cfg := p.config(whole, part)
-		cfg.ListenTLS, cfg.Fallback = []string{freeAddress(t)}, cert
-		cfg.Frontend.TrustedProxies = []string{"127.0.0.1"}
-		p.apply(cfg)
+	whole.Ingress.HSTS = &lbconfig.HSTS{MaxAge: time.Hour}
+	cfg := p.config(whole, part)
+	cfg.ListenTLS, cfg.Fallback = []string{freeAddress(t)}, cert
+	cfg.Frontend.TrustedProxies = []string{"127.0.0.1"}
+	p.apply(cfg)
+	for want, sent := range map[string]string{"max-age=3600": "X-Other: 1", "max-age=5": "Strict-Transport-Security: max-age=5"} {
 		for _, path := range []string{"/", "/part"} {
-			a := p.do("GET "+path, "Host: a.test", "X-Forwarded-Proto: https", "Respond-With: Strict-Transport-Security: max-age=5")
+			a := p.do("GET "+path, "Host: a.test", "X-Forwarded-Proto: https", "Respond-With: "+sent)
 			if got := a.Header.Values("Strict-Transport-Security"); !slices.Equal(got, []string{want}) {
 				t.Errorf("%s: got %q, want %s", path, got, want)
 			}
 		}
+	}
+}
+
+// One proxy_hide_header in a block cancels all that the block would inherit.
+func TestHSTSKeepsHiddenHeadersHidden(t *testing.T) {
+	t.Parallel()
+	p := startNginx(t, func(base string) string {
+		return strings.Replace(base, "http {", "http {\nproxy_hide_header X-Internal;\nproxy_hide_header Strict-Transport-Security;", 1)
+	})
+	cert, _ := p.certificate("one", "a.test")
+	s := secureSite("a", cert, backend(t, "", respondAsAsked))
+	s.Ingress.HSTS = &lbconfig.HSTS{MaxAge: time.Hour}
+	cfg := p.config(s)
+	cfg.ListenTLS, cfg.Fallback = []string{freeAddress(t)}, cert
+	cfg.Frontend.TrustedProxies = []string{"127.0.0.1"}
+	p.apply(cfg)
+	a := p.do("GET /", "Host: a.test", "X-Forwarded-Proto: https", "Respond-With: X-Internal: 1|Strict-Transport-Security: max-age=5")
+	if a.Header.Get("X-Internal") != "" || a.Header.Get("Strict-Transport-Security") != "max-age=3600" {
+		t.Errorf("got %v", a.Header)
 	}
 }

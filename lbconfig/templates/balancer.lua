@@ -486,7 +486,9 @@ function M.again(name)
     local servers, from, chosen = site.servers, last and site.by_address[last], nil
     for n = 1, #servers do
         local s = servers[((from and from.at or 0) + n - 1) % #servers + 1]
-        if not tried[s.address] or tried[s.address] == "404" then
+        local status = tried[s.address]
+        -- An instance that has responded with 200 has sent X-Accel-Redirect, and has not seen the new path.
+        if not status or status == "404" or status == "200" then
             chosen = s
             break
         end
