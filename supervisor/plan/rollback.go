@@ -55,6 +55,10 @@ func ChooseRollback(c state.Cluster, revision uint64, withData bool, now time.Ti
 		return Rollback{}, err
 	}
 	p.Command.Data, p.Warnings = &state.RollbackData{}, append(p.Warnings, lostWriterWarnings(c, target.Spec)...)
+	if target.Back != 0 && !target.WithData {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("revision %d was a rollback without data, so its data includes what revision %d "+
+			"changed; for earlier data, see supervisord backup list", revision, revision-1))
+	}
 	for _, b := range p.Backups {
 		// The code must not be rolled back for a restore that can never start.
 		home := c.HomeOf(c.Spec.Services[b.Service])

@@ -340,3 +340,16 @@ func TestRollbackWithDataAcrossEndpoints(t *testing.T) {
 		}
 	}
 }
+
+func TestRollbackWarnsOfDataThatAnUndoneReleaseChanged(t *testing.T) {
+	w := migrated(t, shopAt("v1")...)
+	for _, want := range []bool{false, true} {
+		w.deployShop("v2")
+		w.rollBack(0, false)
+		w.converge()
+		p, err := plan.ChooseRollback(w.Cluster, 0, true, w.now)
+		if err != nil || strings.Contains(strings.Join(p.Warnings, ";"), "was a rollback without data") != want {
+			t.Errorf("revision %d has the warnings %q (%v)", p.Target.Revision, p.Warnings, err)
+		}
+	}
+}

@@ -14,7 +14,8 @@ type DeletionHold string
 
 // The holds.
 const (
-	// HeldByRevision means that a retained revision, or a rollback to it, needs the data.
+	// HeldByRevision means that a retained revision, or a rollback to it, needs the data, or that
+	// the backup is from before a recent deploy.
 	HeldByRevision DeletionHold = "revision"
 	// HeldByRetention means that the retention from before a recent change retains the backup.
 	HeldByRetention DeletionHold = "retention"

@@ -30,7 +30,7 @@ func (c Cluster) Expired(service string, now time.Time) []Expiry {
 // ExpiredBackups returns the expired backups of a service, newest first, followed by the unavailable
 // ones. Those take no place in the retention.
 func (c Cluster) ExpiredBackups(service string, now time.Time) (all []Expiry) {
-	var candidates []backup.Kept
+	var candidates, routine []backup.Kept
 	var unavailable []Expiry
 	for b := range c.BackupsOf(service) {
 		if b.Unavailable() {
@@ -38,7 +38,11 @@ func (c Cluster) ExpiredBackups(service string, now time.Time) (all []Expiry) {
 			continue
 		}
 		whole := len(b.Missing)+len(b.Absent) == 0 && b.Damaged == ""
-		candidates = append(candidates, backup.Kept{ID: b.ID, At: b.originalBegan(), Restorable: b.Restorable(), Whole: whole, HasData: b.HasData()})
+		kept := backup.Kept{ID: b.ID, At: b.originalBegan(), Restorable: b.Restorable(), Whole: whole, HasData: b.HasData()}
+		candidates = append(candidates, kept)
+		if b.Before == 0 {
+			routine = append(routine, kept)
+		}
 	}
 	slices.Reverse(unavailable)
 	dropped := func(r Retention) []string {
@@ -47,7 +51,16 @@ func (c Cluster) ExpiredBackups(service string, now time.Time) (all []Expiry) {
 			// This host lacks the zone, so it cannot tell the days apart.
 			return nil
 		}
-		return outsideRetention(candidates, r.Keep, zone, now)
+		ids := outsideRetention(candidates, r.Keep, zone, now)
+		if len(ids) == 0 || len(routine) == len(candidates) {
+			return ids
+		}
+		// Backups from before deploys displace only each other.
+		outdated := outsideRetention(routine, r.Keep, zone, now)
+		return slices.DeleteFunc(ids, func(id string) bool {
+			b, _ := c.Backups.Get(BackupKey(service, id))
+			return b.Before == 0 && !slices.Contains(outdated, id)
+		})
 	}
 	needed := c.rollbackBackups(service)
 	for _, e := range c.expire(service, now, dropped) {
@@ -55,6 +68,8 @@ func (c Cluster) ExpiredBackups(service string, now time.Time) (all []Expiry) {
 		e.At, e.Size = b.Began, b.Size
 		if needed[b.Before] == b.ID || c.For(service).Rollout.restoring(b.ID) {
 			e.Hold, e.Until = HeldByRevision, time.Time{}
+		} else if until := b.originalBegan().Add(preDeployHold); now.Before(until) && c.outlivedRevision(b) {
+			e.Hold, e.Until = HeldByRevision, until
 		} else if e.Hold == "" && c.stranded(b) {
 			e.Hold = HeldByLostHost
 		}
@@ -120,6 +135,21 @@ func (c Cluster) rollbackBackups(service string) map[uint64]string {
 		}
 	}
 	return ids
+}
+
+// preDeployHold is the minimum lifetime of the backup from before a deploy. A few failed deploys displace
+// every retained revision, and their damage may be noticed only after a long weekend.
+const preDeployHold = 4 * 24 * time.Hour
+
+// outlivedRevision reports whether b is a usable backup from before a deploy, with the data of a revision that is
+// not retained.
+func (c Cluster) outlivedRevision(b BackupRecord) bool {
+	c = c.For(b.Service)
+	if p, _ := c.Pruning.Get(b.Service); b.Before <= p.GivenUp || b.Damaged != "" {
+		return false
+	}
+	_, retained := c.Releases.Get(ReleaseKey(b.Before - 1))
+	return !retained
 }
 
 // stranded reports whether a backup has a copy that cannot be removed, because it is in a directory

@@ -233,7 +233,27 @@ func TestPreDeployBackupLastsAsLongAsItsRevision(t *testing.T) {
 	forced.wants(holds{state.HeldByRevision: 1, due: 6})
 	forced.pruneNow(2)
 	forced.wants(holds{due: 7})
+	p.wait(4 * 24 * time.Hour)
+	p.wants(holds{state.HeldByRevision: 1, due: 6})
 	p.release(5)
+	p.wants(holds{due: 7})
+}
+
+func TestFailedDeploysDeleteNoBackupFromBeforeTheDamage(t *testing.T) {
+	p := newPruned(t, state.Format)
+	for range 12 {
+		good := p.Spec.Revision
+		p.backUp(good + 1)
+		p.deploy(keepLast(5))
+		p.commit(state.RollBack{Revision: good + 1, To: good, By: "supervisord", Failed: true})
+		p.finish()
+	}
+	p.wait(3 * 24 * time.Hour)
+	p.wants(holds{state.HeldByRevision: 7})
+	p.pruneNow(2)
+	p.wants(holds{state.HeldByRevision: 6, due: 1})
+	// The five backups from before the first deploy have not been displaced.
+	p.wait(24 * time.Hour)
 	p.wants(holds{due: 7})
 }
 
