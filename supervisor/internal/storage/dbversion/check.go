@@ -1,6 +1,7 @@
 // Package dbversion finds the changes of a spec that would start a database server on data
 // that it cannot open, such as PostgreSQL 17 on the files of PostgreSQL 16, or that it would
-// damage, such as PostgreSQL on Debian on the files of PostgreSQL on Alpine.
+// damage, such as PostgreSQL on Debian on the files of PostgreSQL on Alpine. It also finds the
+// changes of settings that would start Redis without its keys.
 package dbversion
 
 import (
@@ -13,20 +14,28 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// Error is a change that gives a service an image that cannot open its data.
+// Error is a change that gives a service an image or settings with which it cannot open its data.
 type Error struct {
 	service  string
 	from, to Server
 	storage  state.Mount
 	reason   string
+	// step is set for a change of persistence, and describes how to prepare the data for it.
+	step string
 }
 
 func (e *Error) Error() string {
+	if e.step != "" {
+		return fmt.Sprintf("%s would lose the keys in %s, because %s", e.service, e.storage.Place(), e.reason)
+	}
 	return fmt.Sprintf("%s would start %s on the data of %s in %s, but %s", e.service, e.to, e.from, e.storage.Place(), e.reason)
 }
 
-// Hint describes how to change the version.
+// Hint describes how to make the change safely.
 func (e *Error) Hint() string {
+	if e.step != "" {
+		return e.step + "; then deploy or roll back with --no-version-check"
+	}
 	volume := "a new volume"
 	if e.to.product == postgres && e.to.series.major >= 18 && path.Clean(e.storage.Target) == "/var/lib/postgresql/data" {
 		// Since 18, the official image does not start with a volume at the earlier path.
@@ -60,11 +69,12 @@ func Check(c state.Cluster, next state.Spec, identify func(state.Container) Serv
 			}
 			from, to := identify(state.Container{Image: w.Image, Named: w.Named, Digest: w.Digest}), identify(s.Container)
 			if reason := obstacle(from, to); reason != "" {
-				return &Error{name, from, to, m, reason}
+				return &Error{service: name, from: from, to: to, storage: m, reason: reason}
 			}
 		}
 	}
-	return nil
+	// This comes last, because its hint recommends the flag that skips all checks.
+	return checkPersistence(c, next)
 }
 
 // lastWriter returns the server that last wrote the data that s finds in mount m. That may be
@@ -91,16 +101,23 @@ func lastWriter(c state.Cluster, next state.Spec, s state.Service, m state.Mount
 	if w.Index > 0 && (w.Image == "" || sameData) {
 		return w
 	}
-	return inferredWriter(c, next, s, m)
+	// The storage has not been used since stateformat.DataFacts, or s selects another data directory in it.
+	return lastDefinition(c, next, s, m).service.Writer()
 }
 
 func sameStorage(a, b state.Mount) bool {
 	return a.Type == b.Type && a.Source == b.Source && a.Subpath == b.Subpath
 }
 
-// inferredWriter is lastWriter for data without a recorded writer: storage that has not been used since
-// stateformat.DataFacts, or another data directory in it. It goes by the retained revisions.
-func inferredWriter(c state.Cluster, next state.Spec, s state.Service, m state.Mount) (writer state.StorageWriter) {
+// definition is a service with the files of its revision.
+type definition struct {
+	service state.Service
+	inputs  *state.Inputs
+}
+
+// lastDefinition returns the last definition in the retained revisions that has run on the data that s finds in
+// mount m. The result is zero if there is none.
+func lastDefinition(c state.Cluster, next state.Spec, s state.Service, m state.Mount) (last definition) {
 	same := func(other state.Mount) bool { return sameStorage(other, m) }
 	// Storage without a record is new, or an operator has given up its data.
 	served := map[string]bool{}
@@ -120,7 +137,7 @@ func inferredWriter(c state.Cluster, next state.Spec, s state.Service, m state.M
 				return same(other) && (old.DataDirectory() == s.DataDirectory() || pathIn(old.DataDirectory(), other) == pathIn(s.DataDirectory(), m))
 			})
 			if sameData && served[name] && hasRun(old) {
-				writer = old.Writer()
+				last = definition{old, spec.Inputs}
 			}
 		}
 	}
@@ -128,7 +145,7 @@ func inferredWriter(c state.Cluster, next state.Spec, s state.Service, m state.M
 		consider(r.Spec, func(state.Service) bool { return r.State == state.ReleaseHealthy })
 	}
 	consider(c.Spec, func(active state.Service) bool { return hasStarted(c, active) })
-	return writer
+	return last
 }
 
 // pathIn returns the data directory of a PostgreSQL service, relative to one of its mounts.
