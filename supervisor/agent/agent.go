@@ -83,8 +83,8 @@ type Options struct {
 	// HasFiles reports whether a directory of a container has any files. If it is nil,
 	// emptied storage is not detected.
 	HasFiles func(ctx context.Context, container, dir string) (bool, error)
-	// RunHook runs a post_start or pre_stop command in a container, and returns its exit code. If it is nil,
-	// every hook fails.
+	// RunHook runs a post_start or pre_stop command or a health check in a container, and returns its exit
+	// code. If it is nil, every hook fails.
 	RunHook func(ctx context.Context, container string, h state.Hook, output io.Writer) (exitCode int, err error)
 	// SaveLog stores the log of a failed instance, by name, before its container is
 	// removed. It may be nil.

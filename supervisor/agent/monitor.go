@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"sync"
 	"syscall"
 	"time"
@@ -138,6 +139,11 @@ func (a *Agent) check(ctx context.Context, s state.Service, c Container) error {
 	if applies {
 		return err
 	}
+	return a.dockerHealth(c)
+}
+
+// dockerHealth returns an error if a container has a Docker health check that Docker does not report as passing.
+func (a *Agent) dockerHealth(c Container) error {
 	if now, ok := a.view.get(c.Instance); ok {
 		c = now
 	}
@@ -151,14 +157,44 @@ func (a *Agent) check(ctx context.Context, s state.Service, c Container) error {
 	return fmt.Errorf("its Docker health check reports %s", c.Health)
 }
 
+// passDockerCheck returns an error unless the Docker health check of a starting instance passes. A failure of that
+// check replaces a stateless instance, even if the daemon's probe succeeds. pending is set with an error if
+// Docker has no verdict yet.
+func (a *Agent) passDockerCheck(ctx context.Context, s state.Service, c Container) (pending bool, err error) {
+	if s.Once() || s.Stateful {
+		return false, nil
+	}
+	err = a.dockerHealth(c)
+	if now, _ := a.view.get(c.Instance); err == nil || now.Health != HealthStarting {
+		return false, err
+	}
+	if a.RunHook == nil || len(c.HealthCommand) == 0 {
+		return true, err
+	}
+	// Docker first runs the check after a whole interval.
+	ctx, cancel := context.WithTimeout(ctx, c.HealthTimeout)
+	defer cancel()
+	switch code, err := a.RunHook(ctx, c.ID, state.Hook{Command: c.HealthCommand}, io.Discard); {
+	case err != nil:
+		return true, fmt.Errorf("its Docker health check did not complete: %w", err)
+	case code != 0:
+		return true, fmt.Errorf("its Docker health check exits with code %d", code)
+	}
+	return false, nil
+}
+
+func readyTimeout(s state.Service, i state.Instance, c Container) time.Duration {
+	if i.Returning() {
+		return unparkTimeout
+	}
+	return startTimeout(s, c)
+}
+
 // awaitReady polls an instance until it passes its health check, and reports it ready.
 // After the start timeout, a stateless instance fails. A stateful instance may be
 // initializing or recovering its data, so it is reported once and polling continues.
 func (a *Agent) awaitReady(ctx context.Context, s state.Service, i state.Instance, c Container) {
-	limit := startTimeout(s, c)
-	if i.Returning() {
-		limit = unparkTimeout
-	}
+	limit := readyTimeout(s, i, c)
 	// Use this host's clock, because the times in the state come from another
 	// host.
 	deadline := time.Now().Add(limit)
@@ -175,6 +211,13 @@ func (a *Agent) awaitReady(ctx context.Context, s state.Service, i state.Instanc
 		err := a.check(ctx, s, c)
 		if err == nil {
 			err = a.checkSidecars(i)
+		}
+		if err == nil && !i.Returning() {
+			var pending bool
+			if pending, err = a.passDockerCheck(ctx, s, c); pending {
+				wait = startLongest
+				extended = extended || (s.Update.ReadyWithin == 0 && time.Since(began) < c.StartPeriod+c.RetryPeriod)
+			}
 		}
 		var cmd state.Command
 		switch {

@@ -135,6 +135,9 @@ type Container struct {
 	// StartPeriod is the start period of that check, from the image or the compose file.
 	// RetryPeriod is the time that Docker then takes at most to call it unhealthy.
 	StartPeriod, RetryPeriod time.Duration
+	// HealthCommand is the command of that check, and HealthTimeout is its timeout.
+	HealthCommand []string
+	HealthTimeout time.Duration
 	// Address is the "IP:port" of the published ingress port, or "" if there is
 	// none.
 	Address string

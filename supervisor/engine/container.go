@@ -267,6 +267,7 @@ func describe(c container.InspectResponse) (agent.Container, error) {
 		StartedAt:   started,
 	}
 	d.StartPeriod, d.RetryPeriod = healthPeriods(c.Config.Healthcheck)
+	d.HealthCommand, d.HealthTimeout = healthCommand(c.Config)
 	if seconds := c.Config.StopTimeout; seconds != nil && *seconds > 0 {
 		d.StopGrace = time.Duration(*seconds) * time.Second
 	}

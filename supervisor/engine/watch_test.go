@@ -132,8 +132,14 @@ func TestWatchReportsHealth(t *testing.T) {
 		t.Errorf("launched with health %q", c.Health)
 	}
 	expect(t, events, c, agent.Event{Kind: agent.Started}, agent.Event{Kind: agent.HealthChanged, Health: agent.HealthUnhealthy})
+	if code, err := e.Exec(t.Context(), c.ID, c.HealthCommand, nil, nil, nil); err != nil || code == 0 {
+		t.Errorf("the failing check %q exits with %d, %v", c.HealthCommand, code, err)
+	}
 	if code, err := e.Exec(t.Context(), c.ID, []string{"/server", "touch", "/tmp/well"}, nil, nil, nil); err != nil || code != 0 {
 		t.Fatal(code, err)
+	}
+	if code, err := e.Exec(t.Context(), c.ID, c.HealthCommand, nil, nil, nil); err != nil || code != 0 {
+		t.Errorf("the passing check %q exits with %d, %v", c.HealthCommand, code, err)
 	}
 	expect(t, events, c, agent.Event{Kind: agent.HealthChanged, Health: agent.HealthHealthy})
 	if got, err := e.Inspect(t.Context(), c.ID); err != nil || got.Health != agent.HealthHealthy {

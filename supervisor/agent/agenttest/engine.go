@@ -59,6 +59,8 @@ type Options struct {
 type Behaviour struct {
 	// AnswersAfter is the time until the container serves.
 	AnswersAfter time.Duration
+	// CheckedAfter is the time until Docker first runs the health check, if that is later.
+	CheckedAfter time.Duration
 	// EndsAfter is the time until it exits on its own, or 0 for never.
 	EndsAfter time.Duration
 	ExitCode  int
@@ -283,7 +285,12 @@ func (e *Engine) begin(k *container, by Doer) {
 	k.answersAt, k.ended, k.staleUntil = now.Add(k.behave.AnswersAfter), make(chan struct{}), time.Time{}
 	if k.checked {
 		k.Health = agent.HealthStarting
-		e.later(k, k.behave.AnswersAfter, func() { e.health(k) })
+		if k.behave.CheckedAfter > 0 {
+			k.HealthCommand = []string{"healthcheck"}
+			k.HealthTimeout = time.Second
+			k.RetryPeriod = k.behave.CheckedAfter
+		}
+		e.later(k, max(k.behave.AnswersAfter, k.behave.CheckedAfter), func() { e.health(k) })
 	}
 	if k.behave.EndsAfter > 0 {
 		e.later(k, k.behave.EndsAfter, func() { e.end(k, k.behave.ExitCode, k.behave.OOM, Outside) })
