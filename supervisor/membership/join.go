@@ -25,7 +25,7 @@ import (
 const PeerPort = 7946
 
 // InitOptions describes the first host of a cluster. Host defaults to the host
-// name, and the addresses default to the host's outbound address.
+// name, and the addresses default to the host's private address, or else its outbound address.
 type InitOptions struct {
 	StateDir string
 	// Host is the host's name. Advertise is the "IP" or "IP:port" at which
@@ -60,7 +60,7 @@ var (
 // directory. The state of an existing single-host cluster is preserved. The
 // change takes effect when the daemon next starts.
 func Init(ctx context.Context, o InitOptions) (Invitation, error) {
-	m, id, err := newMember(o.StateDir, o.Host, o.Advertise, o.Address, func() (net.IP, error) { return outgoing(ctx) })
+	m, id, err := newMember(o.StateDir, o.Host, o.Advertise, o.Address, func() (net.IP, error) { return defaultAddress(ctx) })
 	if err != nil {
 		return Invitation{}, err
 	}

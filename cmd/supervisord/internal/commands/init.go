@@ -84,7 +84,7 @@ func registerMember(to *pflag.FlagSet, stateDir, host, advertise, address *strin
 	cli.Settings(to, func(fs *pflag.FlagSet) {
 		fs.StringVar(stateDir, "state-dir", supervisor.DefaultOptions().StateDir, "directory of the replicated state")
 		fs.StringVar(host, "host", "", "name of this host in the cluster (default: the hostname)")
-		fs.StringVar(advertise, "advertise", "", fmt.Sprintf("IP or IP:port that other hosts use to reach this host (default: its outbound address, port %d)", membership.PeerPort))
+		fs.StringVar(advertise, "advertise", "", fmt.Sprintf("IP or IP:port that other hosts use to reach this host (default: its private address if possible, port %d)", membership.PeerPort))
 		fs.StringVar(address, "address", "", "IP address that instances are published on (default: the --advertise address)")
 	})
 }

@@ -178,7 +178,8 @@ func notableInstances(a statusAnswer) []api.Instance {
 func printProblems(s console.Screen, a api.Status) {
 	for _, p := range a.Problems {
 		explained := slices.ContainsFunc(a.Problems, func(cause problems.Problem) bool { return cause.ID() == p.Cause })
-		if p.Severity == state.SeverityInfo || explained {
+		quiet := p.Severity == state.SeverityInfo && p.Key != problems.InstancesPublic
+		if quiet || explained {
 			continue
 		}
 		printProblem(s, p, a.At)
@@ -203,7 +204,7 @@ func printProblem(s console.Screen, p problems.Problem, now time.Time) {
 	// The problem need not belong to the selected project.
 	s = s.WithHints(func(text string) string { return suggest.In(p.Project, text) })
 	style := console.Bad
-	if p.Severity == state.SeverityWarning {
+	if p.Severity != state.SeverityError {
 		style = console.Warn
 	}
 	s.Printf("\n")
