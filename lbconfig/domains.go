@@ -18,10 +18,10 @@ type Domains struct {
 	SkipCheck bool `json:"skip_check,omitempty"`
 }
 
-var domainsPath = regexp.MustCompile(`^(/[A-Za-z0-9_][A-Za-z0-9._-]{0,62}){1,10}$`)
+var domainsPath = regexp.MustCompile(`^(/[A-Za-z0-9_][A-Za-z0-9._-]{0,62}){1,10}/?$`)
 
 func validateDomainsPath(field, value string, p *problems) {
-	if !domainsPath.MatchString(value) || path.Clean(value) != value {
+	if !domainsPath.MatchString(value) || path.Clean(value) != strings.TrimSuffix(value, "/") {
 		p.add(field, "%q is not a path of letters, digits and any of ._-, such as /internal/domains", value)
 	}
 }
@@ -56,6 +56,7 @@ type hiddenPath struct {
 
 func hide(p string) hiddenPath {
 	const end = `(?![\w-])`
+	p = path.Clean(p)
 	var last strings.Builder
 	for _, r := range path.Base(p) {
 		fmt.Fprintf(&last, `(?:%s|%%(?:25)*(?:%x|%x))`, regexp.QuoteMeta(string(r)), unicode.ToLower(r), unicode.ToUpper(r))
@@ -66,15 +67,29 @@ func hide(p string) hiddenPath {
 	}
 }
 
+// hideEverywhere hides a path at the root of the site, and below each prefix that nginx strips.
+func (v siteView) hideEverywhere(p string) []hiddenPath {
+	all := []hiddenPath{hide(p)}
+	for _, part := range v.Below {
+		if !part.StripPrefix {
+			continue
+		}
+		for _, prefix := range part.Paths {
+			all = append(all, hide(prefix+p))
+		}
+	}
+	return all
+}
+
 // withDomains adds the effects of Ingress.Domains and Site.Hidden to a complete view.
 func (v siteView) withDomains(s Site, c Config) siteView {
 	for _, p := range s.Hidden {
-		v.Hidden = append(v.Hidden, hide(p))
+		v.Hidden = append(v.Hidden, v.hideEverywhere(p)...)
 	}
 	if s.Ingress.Domains == nil {
 		return v
 	}
-	v.Hidden = append(v.Hidden, hide(s.Ingress.Domains.Path))
+	v.Hidden = append(v.Hidden, v.hideEverywhere(s.Ingress.Domains.Path)...)
 	if s.Project != "" || s.Ingress.TLS == "" || c.Domains == "" || c.Instances == "" {
 		return v
 	}

@@ -20,6 +20,10 @@ func Sites(c state.Cluster, listen []string, status string, now time.Time) (cfg 
 		cfg.Listen = c.Spec.Nginx.Listen
 	}
 	cfg.Reserved = previewDomains(c)
+	lists := map[string][]string{}
+	for view := range c.Views() {
+		lists[view.Scope()] = listPaths(view)
+	}
 	for name, s := range c.Services() {
 		if s.Ingress == nil {
 			continue
@@ -34,23 +38,41 @@ func Sites(c state.Cluster, listen []string, status string, now time.Time) (cfg 
 		scale, _ := c.Scales.Get(name)
 		cfg.Sites = append(cfg.Sites, lbconfig.Site{
 			Service: name, Ingress: *s.Ingress, Servers: servers, Closed: s.Ingress.Maintenance.On || scale.Stopped(),
-			Project: s.Project, Sleep: sleep, Hidden: otherListPaths(c.In(s.Project), s),
+			Project: s.Project, Sleep: sleep, Hidden: otherListPaths(lists[s.Project], s.Ingress),
 		})
 	}
 	return cfg, next
 }
 
-// otherListPaths returns the sorted values of x-ingress.domains.path in the other definitions of
-// a site's backends. Every phase counts, so a path is hidden before an instance gets requests.
-func otherListPaths(c state.Cluster, s state.Service) (paths []string) {
-	for _, i := range backendsOf(c, s) {
-		in := ingressOf(c, i)
-		if in != nil && in.Domains != nil && (s.Ingress.Domains == nil || s.Ingress.Domains.Path != in.Domains.Path) {
+// listPaths returns the sorted values of x-ingress.domains.path in a project's services and in the definitions of
+// their backends. Every phase counts, so a path is hidden before an instance gets requests.
+func listPaths(c state.Cluster) (paths []string) {
+	add := func(in *lbconfig.Ingress) {
+		if in != nil && in.Domains != nil {
 			paths = append(paths, in.Domains.Path)
+		}
+	}
+	for _, s := range c.Spec.Services {
+		if s.Ingress == nil {
+			continue
+		}
+		add(s.Ingress)
+		for _, i := range backendsOf(c, s) {
+			add(ingressOf(c, i))
 		}
 	}
 	slices.Sort(paths)
 	return slices.Compact(paths)
+}
+
+// otherListPaths returns the list paths of a site's project, except its own. Any site may run the same application.
+func otherListPaths(ofProject []string, in *lbconfig.Ingress) (paths []string) {
+	for _, path := range ofProject {
+		if in.Domains == nil || in.Domains.Path != path {
+			paths = append(paths, path)
+		}
+	}
+	return paths
 }
 
 // ingressOf returns the latest ingress that an instance's definition had, or nil. Revisions

@@ -112,3 +112,14 @@ func TestSitesHideTheListOfEveryInstance(t *testing.T) {
 		t.Errorf("with a canary, the hidden paths are %q", got.Sites[0].Hidden)
 	}
 }
+
+func TestEverySiteOfTheProjectHidesTheList(t *testing.T) {
+	c := state.New()
+	c.Spec.Services = map[string]state.Service{
+		"api": {Name: "api", Ingress: &lbconfig.Ingress{}},
+		"web": {Name: "web", Ingress: &lbconfig.Ingress{Domains: &lbconfig.Domains{Path: "/list"}}},
+	}
+	if got, _ := agent.Sites(c, nil, "", time.Time{}); !cmp.Equal(got.Sites[0].Hidden, []string{"/list"}) {
+		t.Errorf("%s hides %q", got.Sites[0].Service, got.Sites[0].Hidden)
+	}
+}

@@ -25,6 +25,8 @@ type HTTP struct {
 	Resolve func(ctx context.Context, network, name string) ([]netip.Addr, error)
 	// Port is the port on which a CA validates names.
 	Port uint16
+	// TLSPort is the only port to which a CA follows a redirect to HTTPS.
+	TLSPort uint16
 }
 
 const (
@@ -78,9 +80,7 @@ func cause(ctx context.Context, err error) error {
 func (HTTP) Read(ctx context.Context, address string, site lbconfig.Ingress) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	// Without X-Forwarded-Proto, many applications redirect to HTTPS.
-	header := http.Header{"Accept": {"text/plain"}, "X-Forwarded-Proto": {"https"}}
-	response, body, err := get(ctx, address, site.HealthHost(), site.Domains.Path, header, maxList)
+	response, body, err := get(ctx, address, site.HealthHost(), site.Domains.Path, listHeader(site), maxList)
 	switch {
 	case err != nil:
 	case response.StatusCode != http.StatusOK:
@@ -93,6 +93,22 @@ func (HTTP) Read(ctx context.Context, address string, site lbconfig.Ingress) (st
 		return body, nil
 	}
 	return "", fmt.Errorf("read the list: %w", err)
+}
+
+// listHeader returns the headers of a request for the list. The application may require a secret in them.
+func listHeader(site lbconfig.Ingress) http.Header {
+	// Without X-Forwarded-Proto, many applications redirect to HTTPS.
+	header := http.Header{"X-Forwarded-Proto": {"https"}}
+	for _, configured := range []map[string]string{site.RequestHeaders, site.Health.Headers} {
+		for name, value := range configured {
+			if value != "" {
+				header.Set(name, value)
+			}
+		}
+	}
+	header.Set("Accept", "text/plain")
+	header.Del("Accept-Encoding")
+	return header
 }
 
 // checkPath starts the path of a check. nginx forwards it to the daemon like a challenge.

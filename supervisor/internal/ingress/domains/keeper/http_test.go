@@ -92,3 +92,17 @@ func TestCheckNeedsEveryAddressToLeadToTheCluster(t *testing.T) {
 		}
 	}
 }
+
+func TestReadSendsTheSitesHeaders(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprint(w, r.Header["X-Tenant"], r.Header["X-Secret"], r.Header["Cookie"], r.Header["Accept"])
+	}))
+	defer server.Close()
+	site := testSite()
+	site.RequestHeaders = map[string]string{"X-Tenant": "acme", "X-Secret": "", "Cookie": ""}
+	site.Health.Headers = map[string]string{"x-secret": "s3cret", "Accept": "application/json"}
+	got, err := HTTP{}.Read(t.Context(), server.Listener.Addr().String(), site)
+	if err != nil || got != "[acme] [s3cret] [] [text/plain]" {
+		t.Errorf("got %q, %v", got, err)
+	}
+}
