@@ -49,9 +49,13 @@ func (s *server) domainRoutes() []route {
 	}
 }
 
-func domainOf(d state.Domain, limits domains.Limits) Domain {
+func domainOf(d state.Domain, limits domains.Limits, offline bool) Domain {
 	out := Domain{Name: d.Name, NotAfter: d.Certificate.NotAfter, NextAttempt: d.Order.Next}
 	out.State, out.Reason = limits.Status(d)
+	if offline && out.State == domains.Serving {
+		out.State = domains.Failing
+		out.Reason = "it has a certificate, but no host serves it"
+	}
 	return out
 }
 
@@ -67,9 +71,10 @@ func (v view) domains() *Domains {
 	}
 	l, limits := v.entire.DomainList, domains.LimitsOf(v.entire, v.now)
 	out := &Domains{Service: site.Name, Error: l.Error, Held: l.Held, Counts: map[string]int{}}
+	offline := v.symptoms().NoHostServesDomains()
 	for d := range v.entire.Domains.Values() {
 		if d.Left.IsZero() {
-			one := domainOf(d, limits)
+			one := domainOf(d, limits, offline)
 			out.Names = append(out.Names, one)
 			out.Counts[one.State]++
 		}
@@ -94,7 +99,7 @@ func (v view) findDomain(text string) (Domain, bool) {
 		return Domain{Name: text, State: domains.Skipped, Reason: err.Error()}, true
 	}
 	if d, known := v.entire.Domains.Get(name); known && d.Left.IsZero() {
-		return domainOf(d, domains.LimitsOf(v.entire, v.now)), true
+		return domainOf(d, domains.LimitsOf(v.entire, v.now), v.symptoms().NoHostServesDomains()), true
 	}
 	for _, s := range v.entire.DomainList.Skipped {
 		if s.Name == name {
@@ -135,7 +140,7 @@ func (s *server) renewDomain(r *http.Request, d Domain) (any, error) {
 	v := s.view(r)
 	site, _ := domains.Site(v.entire)
 	out := Cert{Name: d.Name, Service: site.Name, TLS: "auto", State: CertNone, NotAfter: d.NotAfter, NextAttempt: v.now}
-	if d.State == domains.Serving {
+	if v.now.Before(d.NotAfter) {
 		out.State = CertGood
 	}
 	return out, nil

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/supervisor/api"
+	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -39,4 +41,30 @@ func TestCustomerDomains(t *testing.T) {
 	if waiting, _ := c.Domains.Get("waiting.test"); !waiting.Order.Demanded || c.DomainList.Acknowledged != 3 {
 		t.Errorf("got %+v and %+v", waiting, c.DomainList)
 	}
+}
+
+func TestDomainThatNoHostServesIsFailing(t *testing.T) {
+	d := newDaemon(t, upgraded())
+	d.Certify()
+	d.ListDomains()
+	wants := func(path, text string) {
+		t.Helper()
+		if body := respond(d.tcp, request(t, http.MethodGet, path, "", fileToken, false)).Body.String(); !strings.Contains(body, text) {
+			t.Errorf("%s lacks %s: %.300s", path, text, body)
+		}
+	}
+	d.Report(api.HealthReport{At: d.Now(), Components: []api.Component{{Name: "domains_offline", Status: api.Degraded, Detail: "no Lua"}}})
+	d.Must(state.RegisterHost{Name: "other", Format: state.Format})
+	wants("/v1/status", `"key":"domains_offline","severity":"error"`)
+	wants("/v1/domains/served.test", `"state":"serving"`)
+
+	c, _ := d.Current()
+	d.SetLocal(func(l *api.Local) {
+		l.Facts = map[string]problems.Facts{}
+		for name := range c.Hosts.All() {
+			l.Facts[name] = problems.Facts{Checks: []problems.Check{{Name: "domains_offline"}}}
+		}
+	})
+	wants("/v1/domains/served.test", `"state":"failing"`)
+	wants("/v1/certs", `"failing":1`)
 }

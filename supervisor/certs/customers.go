@@ -16,7 +16,7 @@ import (
 
 // leadDomains orders the certificates of the customers' domains until ctx is canceled.
 func (k *Certifier) leadDomains(ctx context.Context) error {
-	network := keeper.HTTP{Resolve: net.DefaultResolver.LookupNetIP, Port: 80}
+	network := keeper.HTTP{Resolve: net.DefaultResolver.LookupNetIP, Port: 80, TLSPort: 443}
 	return keeper.Keeper{Cluster: k.cluster, Network: network, CA: customerCA{k}, Log: k.log}.Lead(ctx)
 }
 

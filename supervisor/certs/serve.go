@@ -176,11 +176,14 @@ func (k *Certifier) Problems() map[string]string {
 	for host, why := range k.problems {
 		out[host] = why
 	}
-	if why := k.serving.Problem(); why != "" {
+	if why := k.serving.Problem(); why != "" && k.DomainsOffline() == "" {
 		out["a customer's domain"] = why
 	}
 	return out
 }
+
+// DomainsOffline returns the reason why this host serves none of the customers' domains, or "".
+func (k *Certifier) DomainsOffline() string { return k.serving.Offline() }
 
 // readAll reads the files that match pattern, skipping any that are removed
 // concurrently.

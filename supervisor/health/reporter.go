@@ -52,6 +52,8 @@ type Options struct {
 	// Certificates returns the status of the certificates for the compose
 	// file's host names. It returns false if there are none.
 	Certificates func() (status, detail string, ok bool)
+	// DomainsOffline returns the reason why nginx serves none of the customers' domains, or "". It may be nil.
+	DomainsOffline func() string
 	// Nginx is the address of nginx's local status server.
 	Nginx string
 	// Routing describes how instance changes reach nginx.
@@ -168,6 +170,7 @@ func (p *Reporter) runChecks(ctx context.Context) exchange.HealthReport {
 	}, p.databases()...)
 	checks = append(checks, p.nginxLimits()...)
 	checks = append(checks, p.untrustedProxy()...)
+	checks = append(checks, p.domains()...)
 	if status, detail, ok := p.Certificates(); ok {
 		checks = append(checks, check{"certificates", func(context.Context) (string, string) { return status, detail }})
 	}

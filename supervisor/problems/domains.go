@@ -2,6 +2,8 @@ package problems
 
 import (
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/domains"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -15,6 +17,10 @@ const (
 	DomainsShrank Key = "domains_shrank"
 	// DomainsFailing means that orders fail for a reason that customers cannot fix.
 	DomainsFailing Key = "domains_failing"
+	// DomainsExpiring means that the renewals of many names fail together, whatever the reason.
+	DomainsExpiring Key = "domains_expiring"
+	// DomainsOffline means that a host's nginx runs, but serves none of the names.
+	DomainsOffline Key = "domains_offline"
 )
 
 func customerDomains(v View) (all []Problem) {
@@ -50,6 +56,29 @@ func customerDomains(v View) (all []Problem) {
 	if failing > 0 {
 		add(DomainsFailing, fmt.Sprintf("certificate orders keep failing for %d of the domains of %s", failing, site.Name),
 			"run supervisord certs")
+	} else if blocked := limits.FailingTogether(v.Cluster); len(blocked) > 0 {
+		first := slices.MinFunc(blocked, func(a, b state.Domain) int { return a.Certificate.NotAfter.Compare(b.Certificate.NotAfter) })
+		add(DomainsExpiring, fmt.Sprintf("%d of the domains of %s cannot be renewed, and the first expiry is on %s",
+			len(blocked), site.Name, first.Certificate.NotAfter.UTC().Format(time.DateOnly)), "run supervisord certs")
 	}
 	return all
+}
+
+// NoHostServesDomains reports whether every permanent host that is in contact reports that its nginx is down or
+// does not serve the customers' domains.
+func (v View) NoHostServesDomains() bool {
+	offline := func(c Check) bool {
+		return Key(c.Name) == DomainsOffline || (c.Name == "nginx" && c.Severity == state.SeverityError)
+	}
+	reported := false
+	for _, h := range v.Cluster.PermanentHosts() {
+		if h.IsLost() {
+			continue
+		}
+		if !slices.ContainsFunc(v.Facts[h.Name].Checks, offline) {
+			return false
+		}
+		reported = true
+	}
+	return reported
 }

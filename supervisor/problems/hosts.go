@@ -102,7 +102,7 @@ type Use struct {
 // Check is a component of a host that is not healthy.
 type Check struct {
 	// Name is "system", "engine", "nginx", "nginx_full", "path_mtu", "raft", "certificates",
-	// "host_removed", "recovery:SERVICE", "image:NAME" or "database:NAME".
+	// "domains_offline", "host_removed", "recovery:SERVICE", "image:NAME" or "database:NAME".
 	Name     string         `json:"name"`
 	Severity state.Severity `json:"severity"`
 	Detail   string         `json:"detail"`
@@ -297,6 +297,10 @@ func failed(host string, c Check) Problem {
 	case p.Key == UntrustedProxy:
 		p.Summary = fmt.Sprintf("most requests to %s come from %s, which is not a trusted proxy: its X-Forwarded-For header is dropped", host, c.Detail)
 		p.Hint = "if it is your load balancer or CDN, add it to x-supervisor.nginx.trusted_proxies"
+	case p.Key == DomainsOffline:
+		// The check is only degraded, so that a load balancer does not withdraw the host's other sites.
+		p.Severity = state.SeverityError
+		p.Summary = fmt.Sprintf("the customers' domains are offline on %s: %s", host, c.Detail)
 	case p.Key == PathMTU:
 		p.Summary = fmt.Sprintf("the network of %s drops large packets: %s", host, c.Detail)
 		p.Hint = "large requests and responses between these hosts hang; lower the MTU of their interfaces to match the network"

@@ -94,6 +94,8 @@ func rules() map[Key]Rule {
 		DomainsUnknown:      {For: 5 * time.Minute},
 		DomainsShrank:       {For: time.Minute},
 		DomainsFailing:      {For: 30 * time.Minute},
+		DomainsExpiring:     {For: 30 * time.Minute},
+		DomainsOffline:      {},
 		AddressStale:        {For: 30 * time.Second},
 
 		NotificationFailing: {For: time.Minute, Measured: true},

@@ -27,6 +27,16 @@ type Domain struct {
 // Served reports whether the hosts serve the name.
 func (d Domain) Served() bool { return d.Left.IsZero() && d.Certificate.Fingerprint != "" }
 
+// ServedDomains counts the domains that are listed and have a certificate.
+func (c Cluster) ServedDomains() (n int) {
+	for d := range c.Domains.Values() {
+		if d.Served() {
+			n++
+		}
+	}
+	return n
+}
+
 // coveredDomain returns a hostname of a spec that would take a served domain, or "".
 func (c Cluster) coveredDomain(spec Spec) string {
 	for _, service := range slices.Sorted(maps.Keys(spec.Services)) {

@@ -61,6 +61,8 @@ func kinds() map[problems.Key]string {
 		problems.CertificateMissing:  "a hostname has no valid certificate",
 		problems.DomainsUnknown:      "the application's list of customer domains cannot be read or is rejected",
 		problems.DomainsShrank:       "the list of customer domains has lost half of its names",
+		problems.DomainsExpiring:     "the renewals of many customer domains fail together",
+		problems.DomainsOffline:      "a host's nginx serves none of the customer domains",
 		problems.DomainsFailing:      "orders for customer domains keep failing for a reason that the customers cannot fix",
 		problems.CertificateExpiring: "a certificate is overdue for renewal",
 		problems.ConnectionsHigh:     "a database is near its connection limit",

@@ -155,6 +155,8 @@ const (
 func (l Limits) Status(d state.Domain) (status, reason string) {
 	due := urgencyOf(d, l.ca, l.now) != notDue
 	switch {
+	case due && hasTeamFault(d):
+		status, reason = Failing, d.Astray
 	case due && d.Astray != "":
 		status, reason = WaitingForDNS, d.Astray
 	case due && d.Order.Failures > 0:
@@ -172,9 +174,55 @@ func (l Limits) Status(d state.Domain) (status, reason string) {
 	return cmp.Or(status, Ordering), reason
 }
 
-// NeedsOperator reports whether the orders for a domain keep failing for a reason that its customer cannot fix.
+// correctAddress marks the values of Domain.Astray that are the team's fault. They are stored, so it must not change.
+const correctAddress = ", which is correct, but "
+
+// TeamFault returns Domain.Astray for a name whose check fails at one of the site's own addresses.
+func TeamFault(address, fault string) string {
+	return "it resolves to " + address + correctAddress + fault
+}
+
+func hasTeamFault(d state.Domain) bool { return strings.Contains(d.Astray, correctAddress) }
+
+// FailingTogether returns the served domains that cannot be renewed, if there are too many to blame their customers.
+// That is half of the valid certificates, or a tenth of all if no certificate has been issued since they became due.
+func (l Limits) FailingTogether(c state.Cluster) []state.Domain {
+	var blocked []state.Domain
+	var lastIssued time.Time
+	expired := func(d state.Domain) bool { return !l.now.Before(d.Certificate.NotAfter) }
+	var served, valid int
+	for d := range c.Domains.Values() {
+		if !d.Served() {
+			continue
+		}
+		served++
+		if !expired(d) {
+			valid++
+		}
+		if d.Certificate.Since.After(lastIssued) {
+			lastIssued = d.Certificate.Since
+		}
+		if failing := d.Astray != "" || d.Order.Failures > 1; failing && urgencyOf(d, l.ca, l.now) != notDue {
+			blocked = append(blocked, d)
+		}
+	}
+	// Former customers may stay in the list long after their certificates have expired.
+	if expiring := slices.DeleteFunc(slices.Clone(blocked), expired); len(expiring) > smallLoss && 2*len(expiring) >= valid {
+		return expiring
+	}
+	streak := slices.DeleteFunc(blocked, func(d state.Domain) bool { return d.Certificate.RenewAt.Before(lastIssued) })
+	if len(streak) > smallLoss && 10*len(streak) >= served {
+		return streak
+	}
+	return nil
+}
+
+// NeedsOperator reports whether the checks or orders for a domain keep failing for a reason that its customer cannot fix.
 // checked reports whether names are checked before their orders.
 func NeedsOperator(d state.Domain, checked bool) bool {
+	if d.Left.IsZero() && hasTeamFault(d) {
+		return true
+	}
 	if !d.Left.IsZero() || d.Astray != "" || d.Order.Failures < 2 {
 		return false
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
+	"crypto/tls"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/excerpt"
 	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/domains"
 )
 
 // HTTP implements Network.
@@ -38,9 +40,9 @@ const (
 	maxAddresses = 16
 )
 
-// get requests a path from an address. It uses no proxy, follows no redirect, and reads at most limit+1 bytes.
-func get(ctx context.Context, address, host, path string, header http.Header, limit int64) (*http.Response, string, error) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+path, nil)
+// get requests a path from an origin. It uses no proxy, follows no redirect, and reads at most limit+1 bytes.
+func get(ctx context.Context, origin, host, path string, header http.Header, limit int64) (*http.Response, string, error) {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, origin+path, nil)
 	if err != nil {
 		return nil, "", err
 	}
@@ -48,6 +50,8 @@ func get(ctx context.Context, address, host, path string, header http.Header, li
 	r.Header.Set("User-Agent", "supervisord")
 	// With keep-alive, a server must mark the end of its response.
 	transport := &http.Transport{DisableCompression: true, MaxResponseHeaderBytes: 64 << 10}
+	// Only a check uses TLS. Like the CA, it accepts any certificate, because the name may have none yet.
+	transport.TLSClientConfig = &tls.Config{ServerName: host, InsecureSkipVerify: true}
 	defer transport.CloseIdleConnections()
 	response, err := transport.RoundTrip(r)
 	if err != nil {
@@ -80,7 +84,7 @@ func cause(ctx context.Context, err error) error {
 func (HTTP) Read(ctx context.Context, address string, site lbconfig.Ingress) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	response, body, err := get(ctx, address, site.HealthHost(), site.Domains.Path, listHeader(site), maxList)
+	response, body, err := get(ctx, "http://"+address, site.HealthHost(), site.Domains.Path, listHeader(site), maxList)
 	switch {
 	case err != nil:
 	case response.StatusCode != http.StatusOK:
@@ -146,25 +150,27 @@ func (h HTTP) Check(ctx context.Context, cluster string, site lbconfig.Ingress, 
 	own, _ := h.addresses(ctx, site.HealthHost())
 	passed, excused := false, ""
 	for _, a := range addresses[:min(len(addresses), maxAddresses)] {
+		ours := slices.Contains(own, a)
 		// A customer must not make the leader connect to the hosts' private networks.
-		if !isPublic(a) && !slices.Contains(own, a) {
+		if !isPublic(a) && !ours {
 			return fmt.Sprintf("it resolves to %s, which is not a public address", a)
 		}
 		reached, status, err := h.fetchProof(ctx, cluster, name, a)
 		switch {
 		case reached:
 			passed = true
-		case status >= http.StatusInternalServerError && slices.Contains(own, a):
-			// nginx runs without its daemon, so the CA's request could fail too.
-			return fmt.Sprintf("it resolves to %s, which is correct, but that host responds with status %d", a, status)
-		case err == nil:
+		case !ours && err == nil:
 			return fmt.Sprintf("it resolves to %s, where another server responds", a)
-		default:
-			reason := fmt.Sprintf("it resolves to %s, where port %d does not respond: %s", a, h.Port, excerpt.Error(err, 100))
+		case !ours:
+			return fmt.Sprintf("it resolves to %s, where port %d does not respond: %s", a, h.Port, excerpt.Error(err, 100))
+		case err != nil:
 			// One of the site's own hosts may be down, or the leader may lack IPv6.
-			if excused = reason; !slices.Contains(own, a) {
-				return reason
-			}
+			excused = domains.TeamFault(a.String(), fmt.Sprintf("port %d does not respond: %s", h.Port, excerpt.Error(err, 100)))
+		case status >= http.StatusInternalServerError:
+			// nginx runs without its daemon, so the CA's request could fail too.
+			return domains.TeamFault(a.String(), fmt.Sprintf("that host responds with status %d", status))
+		default:
+			return domains.TeamFault(a.String(), "another server responds there")
 		}
 	}
 	if passed {
@@ -193,11 +199,24 @@ func (h HTTP) fetchProof(ctx context.Context, cluster, name string, a netip.Addr
 	defer cancel()
 	path := checkPath + rand.Text()
 	want := proof(cluster, path)
-	response, body, err := get(ctx, netip.AddrPortFrom(a, h.Port).String(), name, path, http.Header{}, int64(len(want)))
+	response, body, err := get(ctx, "http://"+netip.AddrPortFrom(a, h.Port).String(), name, path, http.Header{}, int64(len(want)))
+	if err == nil && redirectsToHTTPS(response, name, path) {
+		response, body, err = get(ctx, "https://"+netip.AddrPortFrom(a, h.TLSPort).String(), name, path, http.Header{}, int64(len(want)))
+		if err != nil {
+			return false, 0, fmt.Errorf("after its redirect to HTTPS: %w", err)
+		}
+	}
 	if err != nil {
 		return false, 0, err
 	}
 	return body == want, response.StatusCode, nil
+}
+
+// redirectsToHTTPS reports whether a response is a redirect that changes only the scheme.
+func redirectsToHTTPS(response *http.Response, name, path string) bool {
+	target := response.Header.Get("Location")
+	same := strings.EqualFold(target, "https://"+name+path) || strings.EqualFold(target, "https://"+name+":443"+path)
+	return response.StatusCode/100 == 3 && same
 }
 
 func isPublic(a netip.Addr) bool {

@@ -21,6 +21,9 @@ import (
 // pushTimeout is the timeout for one push. The next one continues with the files that still differ.
 const pushTimeout = 10 * time.Second
 
+// errNoModule means that nginx runs a configuration without domains.lua.
+var errNoModule = errors.New("they require its Lua module; install libnginx-mod-http-lua, or check why nginx rejects the configuration")
+
 // push posts the files whose checksums differ from nginx's. It uses a single connection, whose
 // peer first proves that it has the secret: any user can listen on the address while nginx is down.
 func (s *store) push(ctx context.Context, address, secret string) error {
@@ -81,7 +84,7 @@ func ask(conn net.Conn, method, query, secret string, body []byte) (string, erro
 	text, err := io.ReadAll(resp.Body)
 	switch {
 	case resp.StatusCode == http.StatusNotFound:
-		return "", errors.New("they require its Lua module; install libnginx-mod-http-lua, or check why nginx rejects the configuration")
+		return "", errNoModule
 	case resp.StatusCode != http.StatusOK:
 		return "", fmt.Errorf("status %d: %.200q", resp.StatusCode, text)
 	}

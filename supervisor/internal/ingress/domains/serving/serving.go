@@ -86,6 +86,17 @@ func (s *Server) Problem() string {
 	return ""
 }
 
+// Offline returns the reason why this host's nginx serves no domain although some have certificates, or "".
+func (s *Server) Offline() string {
+	s.mu.Lock()
+	disabled := errors.Is(s.failure, errNoModule) || (s.unconfigured != nil && s.status == "")
+	s.mu.Unlock()
+	if c, _ := s.cluster.Current(); !disabled || c.ServedDomains() == 0 {
+		return ""
+	}
+	return s.Problem()
+}
+
 // Run follows the state until ctx is canceled.
 func (s *Server) Run(ctx context.Context) error {
 	timer := time.NewTimer(0)

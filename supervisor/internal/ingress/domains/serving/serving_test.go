@@ -355,6 +355,9 @@ func TestNginxWithoutLua(t *testing.T) {
 	h := newHost(t, func(h *host) { h.lua = false })
 	h.put(h.domain("shop.test"))
 	h.problem("nginx does not serve the customers' domains: they require its Lua module")
+	if h.server.Offline() == "" {
+		t.Error("the domains are not reported as offline")
+	}
 	h.expect(h.get(h.sni("app.test"), "app.test", "/"), "200 web app.test /")
 	h.expect(h.get(h.sni("app.test"), "app.test", "/internal/domains"), "404 not found\n")
 	h.expect(h.get(h.sni("app.test"), "shop.test", "/"), noSite)
