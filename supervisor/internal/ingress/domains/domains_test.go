@@ -290,3 +290,10 @@ func TestChecksSlowDownWithAgeAndNumber(t *testing.T) {
 		}
 	}
 }
+
+func TestLongEntryIsSkippedBeforeItsConversion(t *testing.T) {
+	l, err := parse("a.test\n" + strings.Repeat("ü", 30000))
+	if err != nil || len(l.skipped) != 1 || l.skipped[0].Reason != "too long for a hostname" {
+		t.Errorf("got %v, %v", l, err)
+	}
+}

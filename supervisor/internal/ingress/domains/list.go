@@ -24,6 +24,8 @@ const (
 	maxSkipped = 100
 	// smallLoss is the number of names that may always leave together, even if they are most of the list.
 	smallLoss = 2
+	// maxEntry is the size of the longest hostname in UTF-8. The conversion to ASCII takes quadratic time.
+	maxEntry = 4 * 253
 )
 
 // Site returns the service that has x-ingress.domains. Side projects ignore the key.
@@ -40,6 +42,9 @@ func Site(c state.Cluster) (state.Service, bool) {
 func Normalize(text string) (string, error) {
 	if strings.HasPrefix(text, "*") {
 		return "", errors.New("wildcards are not supported")
+	}
+	if len(text) > maxEntry {
+		return "", errors.New("too long for a hostname")
 	}
 	name, err := idna.Lookup.ToASCII(text)
 	if name = strings.TrimSuffix(name, "."); err != nil || lbconfig.Certifiable(name) != "" {
