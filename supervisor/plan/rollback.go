@@ -44,7 +44,7 @@ func ChooseRollback(c state.Cluster, revision uint64, withData bool, now time.Ti
 		return p, unavailable("revision %d is already active", revision)
 	}
 	p = Rollback{Command: state.RollBack{Revision: c.Spec.Revision, To: revision}, Target: target}
-	p.Warnings = rollbackWarnings(c.Spec, target.Spec)
+	p.Warnings = append(rollbackWarnings(c.Spec, target.Spec), c.DomainWarnings(target.Spec)...)
 	if !withData {
 		if p.Migrates = c.NeedsMigration(target); p.Migrates {
 			p.Warnings = append(p.Warnings, fmt.Sprintf("the data lacks the migration of revision %d, so its jobs run as in a deploy", revision))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -351,5 +352,16 @@ func TestRollbackWarnsOfDataThatAnUndoneReleaseChanged(t *testing.T) {
 		if err != nil || strings.Contains(strings.Join(p.Warnings, ";"), "was a rollback without data") != want {
 			t.Errorf("revision %d has the warnings %q (%v)", p.Target.Revision, p.Warnings, err)
 		}
+	}
+}
+
+func TestRollbackWarnsOfLostDomains(t *testing.T) {
+	w := healthy(t, web("v1", 1))
+	site := web("v2", 1)
+	site.Ingress = &lbconfig.Ingress{Hosts: []string{"app.test"}, Domains: &lbconfig.Domains{Path: "/list"}}
+	w.release(site)
+	w.Domains = w.Domains.Put("a.test", state.Domain{Name: "a.test", Certificate: state.Certificate{Fingerprint: "1"}})
+	if got := w.rollBack(0, false).Warnings; !strings.Contains(strings.Join(got, ";"), "takes 1 of the customers' domains offline") {
+		t.Errorf("the warnings are %q", got)
 	}
 }

@@ -75,7 +75,7 @@ func (r *Releases) pinnedSpec(ctx context.Context, c state.Cluster, d exchange.D
 	}
 	differences, err := r.compareMounts(ctx, c, spec, d.Project)
 	warnings = slices.Concat(warnings, r.discardedVolumes(ctx, spec), r.erasedBySleep(ctx, spec), rebuildWarnings(spec, d), differences,
-		state.PasswordWarnings(c.Spec, spec), state.ProtectionWarnings(c.Spec, spec))
+		state.PasswordWarnings(c.Spec, spec), state.ProtectionWarnings(c.Spec, spec), c.DomainWarnings(spec))
 	return spec, warnings, err
 }
 

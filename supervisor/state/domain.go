@@ -1,6 +1,7 @@
 package state
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -35,6 +36,29 @@ func (c Cluster) ServedDomains() (n int) {
 		}
 	}
 	return n
+}
+
+// DomainSite returns the service that has x-ingress.domains.
+func (s Spec) DomainSite() (Service, bool) {
+	for _, service := range s.Services {
+		if service.Ingress != nil && service.Ingress.Domains != nil {
+			return service, true
+		}
+	}
+	return Service{}, false
+}
+
+// DomainWarnings returns a warning if customers' domains stop being served when next replaces the active spec.
+func (c Cluster) DomainWarnings(next Spec) []string {
+	site, had := c.Spec.DomainSite()
+	if _, has := next.DomainSite(); has || !had || c.Scope() != "" {
+		return nil
+	}
+	served := c.ServedDomains()
+	if served == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s: x-ingress.domains is removed, which takes %d of the customers' domains offline", site.Name, served)}
 }
 
 // coveredDomain returns a hostname of a spec that would take a served domain, or "".

@@ -230,6 +230,8 @@ const (
 	EventCertRenewed  EventKind = "cert_renewed"
 	EventCertImported EventKind = "cert_imported"
 	EventCertFailed   EventKind = "cert_failed"
+	// EventDomainsRemoved reports that Revision removes x-ingress.domains from Service, which had served Count names.
+	EventDomainsRemoved EventKind = "domains_removed"
 )
 
 // Backup events.

@@ -307,6 +307,9 @@ func certificate(e state.Event) string {
 		return fmt.Sprintf("%s issued a certificate for %s, valid until %s", e.Issuer, e.Object, expires)
 	case state.EventCertRenewed:
 		return fmt.Sprintf("the certificate for %s was renewed and is valid until %s", e.Object, expires)
+	case state.EventDomainsRemoved:
+		return fmt.Sprintf("revision %d removes x-ingress.domains from %s, which takes %d of the customers' domains offline",
+			e.Revision, e.Service, e.Count)
 	case state.EventCertImported:
 		return fmt.Sprintf("an operator imported a certificate for %s, issued by %s and valid until %s", e.Object, e.Issuer, expires)
 	case state.EventCertFailed:

@@ -163,6 +163,7 @@ func examples() []state.Event {
 		{Kind: state.EventCanaryFailed, Reason: "web-8 on a failed: exit code 1"},
 		cert(state.Event{Kind: state.EventCertIssued, Expires: now.AddDate(0, 3, 0)}),
 		cert(state.Event{Kind: state.EventCertRenewed, Expires: now.AddDate(0, 3, 0)}),
+		{Kind: state.EventDomainsRemoved, Severity: state.SeverityWarning, Service: "web", Revision: 4, Count: 3},
 		cert(state.Event{Kind: state.EventCertImported, Expires: now.AddDate(0, 3, 0)}),
 		cert(state.Event{Kind: state.EventCertFailed, Challenge: "http-01", Reason: "404", Failures: 1, RetryIn: time.Minute}),
 		cert(state.Event{

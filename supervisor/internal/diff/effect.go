@@ -103,7 +103,7 @@ func predict(c state.Cluster, spec state.Spec, cmd state.Command) (Diff, error) 
 		}
 	}
 	d.Warnings = append(state.PasswordWarnings(c.Spec, next.Spec), next.RetentionWarnings(c.Spec, next.Time)...)
-	d.Warnings = slices.Concat(d.Warnings, state.ProtectionWarnings(c.Spec, next.Spec), PoolWarnings(c, next.Spec))
+	d.Warnings = slices.Concat(d.Warnings, state.ProtectionWarnings(c.Spec, next.Spec), c.DomainWarnings(next.Spec), PoolWarnings(c, next.Spec))
 	return d, nil
 }
 

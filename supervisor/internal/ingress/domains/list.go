@@ -30,12 +30,7 @@ const (
 
 // Site returns the service that has x-ingress.domains. Side projects ignore the key.
 func Site(c state.Cluster) (state.Service, bool) {
-	for _, s := range c.Main().Spec.Services {
-		if s.Ingress != nil && s.Ingress.Domains != nil {
-			return s, true
-		}
-	}
-	return state.Service{}, false
+	return c.Main().Spec.DomainSite()
 }
 
 // Normalize returns a hostname in the form that DNS and certificates use.
@@ -177,6 +172,30 @@ func Update(c state.Cluster, body string, failure error, now time.Time) state.Li
 // so that they are served as soon as a rollback or a deploy brings the key back.
 func Retire(c state.Cluster, now time.Time) state.ListDomains {
 	return state.ListDomains{Forget: obsolete(c, now, true)}
+}
+
+// Removal returns the event for the revision that has left a cluster without a site. due is false if no name was
+// served, or if the event has been recorded.
+func Removal(c state.Cluster) (e state.Event, due bool) {
+	e = state.Event{Kind: state.EventDomainsRemoved, Severity: state.SeverityWarning, Count: c.ServedDomains()}
+	for r := range c.Releases.Values() {
+		if site, had := r.Spec.DomainSite(); had {
+			e.Service = site.Name
+			e.Revision = r.Revision + 1
+		}
+	}
+	removal, retained := c.Releases.Get(state.ReleaseKey(e.Revision))
+	_, oldest, _ := c.Events.First()
+	mayBeDisplaced := oldest.At.After(removal.At)
+	if e.Count == 0 || !retained || mayBeDisplaced {
+		return e, false
+	}
+	for old := range c.Events.Values() {
+		if old.Kind == e.Kind && old.Revision == e.Revision {
+			return e, false
+		}
+	}
+	return e, true
 }
 
 // obsolete returns the names that have left and have neither a valid certificate nor a backoff. If more

@@ -91,6 +91,9 @@ func (k Keeper) followList(ctx context.Context) bool {
 	c, _ := k.Cluster.Current()
 	site, exists := domains.Site(c)
 	if !exists {
+		if e, due := domains.Removal(c); due {
+			k.commit(ctx, state.Note{Event: e})
+		}
 		return k.commitList(ctx, c, domains.Retire(c, k.Cluster.Now()))
 	}
 	var body string

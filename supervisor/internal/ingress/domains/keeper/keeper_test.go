@@ -46,3 +46,19 @@ func TestSkippedEntriesStoreNoSecret(t *testing.T) {
 		t.Errorf("the readings committed %v and %v, and left %+v", first, second, l)
 	}
 }
+
+func TestRemovalOfTheKeyIsReportedOnce(t *testing.T) {
+	a := &application{c: state.New()}
+	a.c.Time = time.Now()
+	had := state.Spec{Services: map[string]state.Service{"web": {Name: "web", Ingress: new(testSite())}}}
+	a.c.Releases = a.c.Releases.Put(state.ReleaseKey(1), state.Release{Revision: 1, Spec: had})
+	a.c.Releases = a.c.Releases.Put(state.ReleaseKey(2), state.Release{Revision: 2, At: a.c.Time})
+	cert := state.Certificate{Fingerprint: "1", NotAfter: a.c.Time.Add(time.Hour)}
+	a.c.Domains = a.c.Domains.Put("a.test", state.Domain{Name: "a.test", Certificate: cert})
+	for range 2 {
+		Keeper{Cluster: a, Network: a, Log: slog.New(slog.DiscardHandler)}.followList(t.Context())
+	}
+	if _, e, _ := a.c.Events.First(); a.c.Events.Len() != 1 || e.Count != 1 || e.Revision != 2 {
+		t.Errorf("got %d events, starting with %+v", a.c.Events.Len(), e)
+	}
+}
