@@ -170,7 +170,9 @@ func onlyAddsServers(was, now lbconfig.Config) bool {
 // instance being removed or by an operator waiting for a new site or instance.
 func awaited(c state.Cluster, h state.Host) bool {
 	for view := range c.Views() {
-		if h.Routes < view.Rollout.Routes {
+		// The first order of a certificate waits for the confirmation, but not for a ready instance.
+		mayOrder := c.Spec.TLS != nil && h.Routes < view.Rollout.Index
+		if mayOrder || h.Routes < view.Rollout.Routes {
 			return true
 		}
 	}

@@ -17,10 +17,21 @@ type CertOrder struct {
 	Why   string
 }
 
-// siteTimeout is the time that hosts get to make nginx serve the names in a new
-// compose file before an order starts. An earlier challenge would get a 404,
-// and CAs count failures.
-const siteTimeout = 3 * time.Second
+// A first order waits until nginx serves the names in a new compose file, because CAs count
+// failed challenges. The limit keeps one broken host from blocking all orders.
+const (
+	minSiteWait = 3 * time.Second
+	maxSiteWait = 2 * time.Minute
+)
+
+// siteWait returns how long after the start of the active release a first order may start.
+func siteWait(c state.Cluster) time.Duration {
+	behind := func(h state.Host) bool { return !h.IsLost() && h.Routes < c.Rollout.Index }
+	if c.Main().Spec.TLS.DNS == nil && slices.ContainsFunc(c.PermanentHosts(), behind) {
+		return maxSiteWait
+	}
+	return minSiteWait
+}
 
 // Certificates returns the certificates to order now, most urgent first, and
 // the time to check again, which is zero if only a state change matters.
@@ -29,7 +40,7 @@ const siteTimeout = 3 * time.Second
 // configured CA has changed, or an operator requested an order. It is also due
 // if the result of its last order was never recorded, because the ordering host
 // crashed or lost leadership. An order waits for the backoff after a failure,
-// unless an operator requested it, and a first order waits a few seconds after
+// unless an operator requested it, and a first order waits for nginx after
 // the compose file changes. An imported certificate is replaced when it needs renewal.
 //
 // Certificates that expire soonest come first, then names without a
@@ -114,7 +125,7 @@ func orderOf(c state.Cluster, name string) (o wanted, at time.Time) {
 	o.side = c.Scope() != ""
 	firstAttempt := order.Next
 	if r, ok := c.Releases.Get(state.ReleaseKey(c.Spec.Revision)); ok && order.Next.IsZero() {
-		firstAttempt = r.At.Add(siteTimeout)
+		firstAttempt = r.At.Add(siteWait(c))
 	}
 	switch {
 	case order.Demanded:

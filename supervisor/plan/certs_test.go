@@ -194,3 +194,25 @@ func TestShortLivedCertificateHasTimeForItsRenewal(t *testing.T) {
 		}
 	}
 }
+
+func TestFirstOrderWaitsForNginx(t *testing.T) {
+	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	for name, tc := range map[string]struct {
+		host   state.Host
+		waited time.Duration
+		orders int
+	}{
+		"busy":      {state.Host{Routes: 6}, 30 * time.Second, 0},
+		"confirmed": {state.Host{Routes: 7}, 5 * time.Second, 1},
+		"lost":      {state.Host{Lost: now}, 5 * time.Second, 1},
+		"broken":    {state.Host{Routes: 6}, 2 * time.Minute, 1},
+	} {
+		c := certified("a.test")
+		came(&c, now.Add(-tc.waited))
+		c.Rollout.Index = 7
+		c.Hosts = c.Hosts.Put("a", tc.host)
+		if due, _ := plan.Certificates(c, now); len(due) != tc.orders {
+			t.Errorf("%s: due are %v", name, due)
+		}
+	}
+}
