@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -16,12 +17,31 @@ type Admin struct{ certifier *Certifier }
 func NewAdmin(c *Certifier) Admin { return Admin{c} }
 
 // ImportCertificate validates an operator-supplied certificate for a host name
-// and activates it on all hosts.
+// and activates it on all hosts. It also replaces the certificate that it renews for the other names that it covers.
 func (a Admin) ImportCertificate(ctx context.Context, name string, cert, key []byte) error {
-	if _, err := Check(cert, key, name, a.certifier.cluster.Now()); err != nil {
+	now := a.certifier.cluster.Now()
+	info, err := Check(cert, key, name, now)
+	if err != nil {
 		return &exchange.Error{Status: http.StatusUnprocessableEntity, Message: err.Error(), Hint: "nothing was changed"}
 	}
-	return a.certifier.keep(ctx, name, Bundle{Chain: cert, Key: key}, nil)
+	c, _ := a.certifier.cluster.Current()
+	old, _ := c.Certificates.Get(name)
+	bundle := Bundle{Chain: cert, Key: key}
+	for other := range c.Certificates.Values() {
+		renewed := other.Fingerprint == old.Fingerprint || (slices.Equal(other.Names, info.Names) && other.NotAfter.Before(info.NotAfter))
+		sibling := other.Name != name && other.CA == "" && c.ProjectOfHostname(other.Name) == c.ProjectOfHostname(name)
+		if !renewed || !sibling {
+			continue
+		}
+		if _, uncovered := Check(cert, key, other.Name, now); uncovered != nil {
+			continue
+		}
+		if err := a.certifier.keep(ctx, other.Name, bundle, nil); err != nil {
+			return err
+		}
+	}
+	// This comes last, so that an import that is repeated after a failure finds the remaining names.
+	return a.certifier.keep(ctx, name, bundle, nil)
 }
 
 // Rehearse places trial orders from each permanent host. Hosts take turns because a name

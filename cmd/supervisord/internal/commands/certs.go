@@ -73,7 +73,9 @@ in the compose file. The key must match the certificate, and the certificate
 must cover the domain, be currently valid, and have a complete chain. Put the
 leaf certificate first in the file, followed by the chain. With tls: manual,
 you renew the certificate yourself, and "certs" warns before it expires. With
-tls: auto, an ordered certificate replaces it after two thirds of its lifetime.`,
+tls: auto, an ordered certificate replaces it after two thirds of its lifetime.
+A renewed certificate also replaces its predecessor for the other domains that
+it covers.`,
 		Example:           "  supervisord certs import www.example.com --cert chain.pem --key key.pem",
 		Args:              cli.Want("DOMAIN"),
 		ValidArgsFunction: cli.Names(e, domains),
