@@ -60,6 +60,7 @@ func (k customerCA) Order(ctx context.Context, t state.TLS, d state.Domain) bool
 	o := plan.CertOrder{Name: d.Name, Renew: d.Certificate.CA == t.CA, Why: "the application lists it"}
 	return k.place(ctx, t, o, orderBook{
 		manager: k.customers, certificate: customerCertificate,
+		last:  func(state.Cluster, string) state.CertOrder { return d.Order },
 		begin: func(cmd state.BeginCertOrder) state.Command { return state.OrderDomain{Begin: &cmd} },
 		fail:  func(cmd state.FailCertOrder) state.Command { return state.OrderDomain{Fail: &cmd} },
 	})

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/mholt/acmez/v3/acme"
+
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // Failure describes a failed certificate order.
@@ -30,6 +32,23 @@ func (f *Failure) Error() string { return f.Detail }
 
 // Unwrap returns the underlying error.
 func (f *Failure) Unwrap() error { return f.err }
+
+// nextAttempt returns FailCertOrder.RetryAt, or zero for the usual backoff. That backoff also counts the frequent
+// attempts during an outage of the CA, so one rejection after an outage would pause orders for a day. The pause
+// grows by only one step from the last order's instead.
+func (f *Failure) nextAttempt(last state.CertOrder, now time.Time) time.Time {
+	if f.Limited || f.Unreachable || last.Ended.IsZero() {
+		return f.retryAt
+	}
+	pause := last.Next.Sub(last.Ended)
+	for n := 1; n <= last.Failures; n++ {
+		// Each step at least doubles. The margin allows for the time that the last commit took.
+		if step := state.CertBackoff(n); step > pause+pause/2 {
+			return now.Add(step)
+		}
+	}
+	return time.Time{}
+}
 
 // asFailure converts a certmagic error to a Failure. It returns nil if err is
 // nil.

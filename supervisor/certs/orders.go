@@ -103,6 +103,7 @@ var errNotDue = errors.New("it is no longer due")
 type orderBook struct {
 	manager     *Manager
 	certificate func(c state.Cluster, name string) state.Certificate
+	last        func(c state.Cluster, name string) state.CertOrder
 	begin       func(state.BeginCertOrder) state.Command
 	fail        func(state.FailCertOrder) state.Command
 }
@@ -112,6 +113,7 @@ func (k *Certifier) order(ctx context.Context, t state.TLS, o plan.CertOrder) bo
 	return k.place(ctx, t, o, orderBook{
 		manager:     k.manager,
 		certificate: func(c state.Cluster, name string) state.Certificate { cert, _ := c.Certificates.Get(name); return cert },
+		last:        func(c state.Cluster, name string) state.CertOrder { o, _ := c.CertOrders.Get(name); return o },
 		begin:       func(cmd state.BeginCertOrder) state.Command { return cmd },
 		fail:        func(cmd state.FailCertOrder) state.Command { return cmd },
 	})
@@ -121,6 +123,8 @@ func (k *Certifier) order(ctx context.Context, t state.TLS, o plan.CertOrder) bo
 // not do so.
 func (k *Certifier) place(ctx context.Context, t state.TLS, o plan.CertOrder, book orderBook) bool {
 	host := k.host
+	c, _ := k.cluster.Current()
+	last := book.last(c, o.Name)
 	// The sealing key is needed to store the certificate.
 	if _, err := k.keys.ensure(ctx); err != nil {
 		k.log.WarnContext(ctx, "certificate order not started", "name", o.Name, "err", err)
@@ -133,7 +137,7 @@ func (k *Certifier) place(ctx context.Context, t state.TLS, o plan.CertOrder, bo
 		return false
 	}
 	k.log.InfoContext(ctx, "ordering a certificate", "name", o.Name, "why", o.Why, "ca", t.CA)
-	c, _ := k.cluster.Current()
+	c, _ = k.cluster.Current()
 	before := book.certificate(c, o.Name)
 	err := book.manager.Order(ctx, settingsOf(t), o.Name, o.Renew, func() error { return k.stillDue(book, o.Name, before) })
 	if err == nil || errors.Is(err, errNotDue) {
@@ -148,7 +152,7 @@ func (k *Certifier) place(ctx context.Context, t state.TLS, o plan.CertOrder, bo
 		c, _ := k.cluster.Current()
 		fail.Error, fail.Unreachable, fail.Limited = f.Detail, f.Unreachable, f.Limited
 		if c.Supports(stateformat.Maintenance) {
-			fail.RetryAt = f.retryAt
+			fail.RetryAt = f.nextAttempt(last, k.cluster.Now())
 		}
 		if !f.Unreachable {
 			fail.At = hostInError(c, f.Detail)
