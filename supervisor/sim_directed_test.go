@@ -46,6 +46,8 @@ func directedScenarios() map[string]scenario {
 			step{action: "deploy", edit: web("image", "web:2", "x-autoscale.max", "3")},
 			step{action: "slow", lasts: 8 * time.Second}),
 		"restart without room": on(1, 0, web("deploy.placement.max_replicas_per_node", "1"), step{action: "restart", service: "web"}),
+		"release that fails only its healthcheck": on(1, 0, web(keyCheck, "[CMD, check]"),
+			step{action: "deploy", edit: web("image", "web:2-mute")}),
 		"failed release deployed again": on(1, 0, web(keyUpdate+"failure_action", "pause"),
 			step{action: "deploy", edit: web("image", "web:2-crash")}, step{action: "deploy"}),
 		"paused release that adds a scheduled job": on(1, 0, web(keyUpdate+"failure_action", "pause"),

@@ -146,6 +146,7 @@ func (m *machine) Probe(ctx context.Context, s state.Service, c agent.Container)
 	defer m.world.guard.Unlock()
 	b, path := m.world.boxes[c.Instance], s.Ingress.Health.Path
 	switch {
+	case path == "" && !s.Stateful && b.onlyListens():
 	case !b.answers():
 		return true, fmt.Errorf("GET http://%s%s: connection refused", c.Address, path)
 	case path != "" && path != variable(b.definition, "HEALTH_PATH"):

@@ -111,6 +111,14 @@ func (b *box) answers() bool {
 	return b != nil && b.running && !b.paused && !b.hung && time.Since(b.startedAt) >= b.behavior.AnswersAfter
 }
 
+// onlyListens reports whether the container accepts connections, although its Docker health check never passes.
+func (b *box) onlyListens() bool {
+	if b == nil || !b.running {
+		return false
+	}
+	return b.definition.Container.Healthcheck != nil && flawOf(b.definition) == neverReady
+}
+
 // behave returns the behavior of a new container, which follows from its definition.
 func (w *world) behave(h *simHost, l agent.Launch) agenttest.Behaviour {
 	w.guard.Lock()

@@ -323,6 +323,13 @@ func (w *world) hasCause(c state.Cluster, spec state.Spec, began time.Time) bool
 // checkHealthyRelease checks that a release whose version fails half of its requests is not
 // called healthy, if nothing obscures the comparison with the old version.
 func (w *world) checkHealthyRelease(c state.Cluster) {
+	for _, name := range c.Rollout.Services {
+		for i := range c.Replicas(name) {
+			if i.Phase == state.Ready && flawOf(w.definitionOf(i)) == neverReady {
+				w.fail("bad-release-fails", "revision %d is healthy, and %s has never passed its check", c.Spec.Revision, i.Name)
+			}
+		}
+	}
 	quiet := w.of(c).releaseBegan.Add(-time.Minute)
 	if c.Rollout.Back || w.calmSince.After(quiet) || laterOf(w.operated, w.of(c).evicted).After(quiet) || w.rate < 15 {
 		return

@@ -70,7 +70,7 @@ func TestImagesChecksAndLogsOfReleases(t *testing.T) {
 	removeRepository(t, pushed)
 	removeRepository(t, slow)
 	dir := t.TempDir()
-	recipe := "FROM " + base + "\nHEALTHCHECK --start-period=10m --interval=10m CMD [\"/none\"]\n"
+	recipe := "FROM " + base + "\nHEALTHCHECK --start-period=10m --interval=10m CMD test -z \"$BROKEN\"\n"
 	if err := os.WriteFile(filepath.Join(dir, "Dockerfile"), []byte(recipe), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -82,6 +82,7 @@ func TestImagesChecksAndLogsOfReleases(t *testing.T) {
   slow:
     image: ` + slow + `
     environment: {START_DELAY: 2s}
+    volumes: ["/bin:/bin:ro", "/lib:/lib:ro", "/lib64:/lib64:ro", "/usr:/usr:ro"]
     deploy: {update_config: {monitor: 1s}}
     x-deploy: {ready_within: 1s}
     x-ingress: {hosts: [_], port: 4000, health: {path: //admin/monitoring/health}}
@@ -110,4 +111,8 @@ func TestImagesChecksAndLogsOfReleases(t *testing.T) {
 
 	// A release that changes only the site is healthy once nginx serves it.
 	s.deploys(strings.Replace(file, "port: 4000,", "port: 4000, max_body: 2M,", 1), 0, "revision 6 is healthy")
+
+	// The site responds, but the image's check fails.
+	broken := strings.Replace(file, "{START_DELAY: 2s}", "{BROKEN: x}\n    healthcheck: {start_period: 2s}", 1)
+	s.deploys(broken, 1, "revision 7 failed")
 }
