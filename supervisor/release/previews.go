@@ -19,13 +19,17 @@ func (r *Releases) withProject(c state.Cluster) state.Cluster {
 	return c
 }
 
-// checkPreviews rejects a project token's deploy that would remove a preview, and a side project's declaration
+// checkPreviews rejects a deploy that must not remove the previews in its way, and a side project's declaration
 // whose domain another project serves.
 func (r *Releases) checkPreviews(c state.Cluster, spec state.Spec, others []state.Service) error {
-	if r.target.Restricted {
-		if blocking := c.PreviewsInTheWay(spec); len(blocking) > 0 {
-			name := slices.Min(slices.Collect(maps.Keys(blocking)))
+	if blocking := c.PreviewsInTheWay(spec); len(blocking) > 0 {
+		switch name := slices.Min(slices.Collect(maps.Keys(blocking))); {
+		case r.target.Restricted:
 			return fmt.Errorf("%s belongs to project %s, which a token that is limited to projects cannot displace", blocking[name], name)
+		case c.Scope() != "" && len(c.Spec.Services) == 0:
+			// The new name may be the preview's, mistyped.
+			return fmt.Errorf("%s belongs to project %s, which a new project cannot displace; "+
+				"check the name %s, or remove the preview first", blocking[name], name, c.Scope())
 		}
 	}
 	if at := slices.IndexFunc(others, func(s state.Service) bool { return servesDomain(s, spec.Previews) }); at >= 0 && c.Scope() != "" {

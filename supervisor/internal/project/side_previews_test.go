@@ -348,10 +348,12 @@ func TestWhichPermanentProjectsDisplaceAPreview(t *testing.T) {
 	h.warningsOf(preview(false), map[string]string{composeFile: strings.Replace(blog[composeFile], "}}}", "}}, ddns: {image: web, network_mode: host}}", 1)})
 	h.wantRejected(state.DeployTarget{Project: "blog"}, newDirectory(t, declaring(webWith(""), "")).request(), "give the previews another domain")
 	site := map[string]string{composeFile: webWith("x-ingress: {hosts: [blog.test], port: 80}")}
+	h.wantRejected(state.DeployTarget{Project: "pr1"}, newDirectory(t, site).request(), "belongs to project pr-1, which a new project cannot")
+	h.warningsOf(state.DeployTarget{Project: "blog"}, map[string]string{composeFile: webWith("")})
 	h.wantRejected(state.DeployTarget{Project: "blog", Restricted: true}, newDirectory(t, site).request(), "cannot displace")
 	_, warnings, err := h.releases.In(state.DeployTarget{Project: "blog"}).Preview(t.Context(), h.view(""), newDirectory(t, site).request(), tags{}.pins())
 	if err != nil || !strings.Contains(fmt.Sprint(warnings), "preview pr-1 is removed") {
-		t.Errorf("a new permanent project gets %v, %v", warnings, err)
+		t.Errorf("an existing permanent project gets %v, %v", warnings, err)
 	}
 	harmless := webWith("network_mode: host, volumes: [{type: bind, source: ., target: /app, read_only: true, x-local: true}]")
 	h.warningsOf(state.DeployTarget{}, map[string]string{composeFile: "name: shop\n" + harmless})
