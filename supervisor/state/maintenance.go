@@ -27,6 +27,9 @@ type MaintenanceSettings struct {
 	Exec []string `json:"exec,omitempty"`
 }
 
+// MaintenanceGap is the shortest time between the starts of two scheduled rounds.
+const MaintenanceGap = 4 * time.Hour
+
 // Maintenance is the current or last round, which updates and reboots hosts one at a time.
 type Maintenance struct {
 	// ID is the Raft log index at which the round started.

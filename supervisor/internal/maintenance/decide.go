@@ -81,17 +81,22 @@ func limit(c state.Cluster) time.Duration {
 func schedule(v problems.View) []state.Command {
 	c, m := v.Cluster, v.Cluster.Maintenance
 	var next state.ScheduleMaintenance
+	var afterGap time.Time
 	if s := c.Spec.Maintenance; s != nil && s.Schedule != "" {
 		// The loader has accepted the schedule.
 		if when, err := backup.ParseSchedule(s.Schedule, s.Timezone); err == nil {
 			next = state.ScheduleMaintenance{Schedule: strings.TrimSpace(s.Schedule + " " + s.Timezone), Next: when.Next(v.Now)}
+			afterGap = when.Next(v.Now.Truncate(time.Minute).Add(state.MaintenanceGap - time.Second))
 		}
 	}
 	switch {
 	case next.Schedule != m.Schedule:
 	case m.Next.IsZero() || v.Now.Before(m.Next):
 		return nil
-	case m.Phase == "" && v.Now.Sub(m.Next) < window:
+	case m.Phase != "":
+		next.Next = afterGap
+	case v.Now.Sub(m.Next) < window:
+		next.Next = afterGap
 		return []state.Command{next, Start(c, nil, "the schedule")}
 	}
 	return []state.Command{next}
