@@ -182,8 +182,10 @@ func ownMetric(b *builder, p place, s state.Service) {
 	if m == nil || m.Path == "" || m.Port > 0 {
 		return
 	}
-	if s.Ingress == nil {
+	if b.lacksIngress(s) {
 		b.path(p.child("port"), "missing, and there is no x-ingress port to default to", "the port at which "+m.Path+" is served")
+	}
+	if s.Ingress == nil {
 		return
 	}
 	if s.Ingress.IsGateway() {

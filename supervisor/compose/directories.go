@@ -14,6 +14,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/compose-spec/compose-go/v2/types"
 
@@ -162,6 +163,8 @@ func (g *gatherer) readTree(root string) (t tree, err error) {
 			return errors.New("it cannot be read completely")
 		case !entry.IsDir() && IsLitter(name):
 			return nil
+		case !utf8.ValidString(name):
+			return fmt.Errorf("the name %s in it is not encoded in UTF-8", short)
 		case len(t.files)+len(t.dirs) > maxDirectoryEntries:
 			return fmt.Errorf("it has more than %d files", maxDirectoryEntries)
 		case entry.IsDir():

@@ -10,6 +10,7 @@ import (
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/sink"
 	"github.com/supervisord/supervisord/internal/textfile"
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // keyFile is a file with a token or key that the daemon reads, and the compose key that names it.
@@ -32,15 +33,34 @@ func (p *parser) checkKeyFiles() {
 			continue
 		}
 		const problem = "the content of the file is unusable"
-		placeholder := p.options.PlaceholderKeys && !slices.Contains(f.at, "host_pool")
+		deployed := p.options.Deployed != nil && p.options.Deployed(f.name, data)
 		switch want, usable := keyFormat(f.at, data); {
 		case usable && err == nil:
-		case !own || placeholder || p.options.Deployed != nil && p.options.Deployed(f.name, data):
+		case !own, deployed, p.options.PlaceholderKeys, !p.needsKeyFile(f.at):
 			p.warn(f.at, problem+"; it must be "+want)
 		default:
 			p.path(f.at, problem, want)
 		}
 	}
+}
+
+// needsKeyFile reports whether anything in the project makes the daemon read the file that a compose key names.
+func (p *parser) needsKeyFile(at place) bool {
+	var backups []*state.Backup
+	for _, s := range p.spec.Services {
+		backups = append(backups, s.Backup)
+	}
+	for _, d := range p.spec.Databases {
+		backups = append(backups, d.Backup)
+	}
+	inBucket := func(target string) bool { return strings.HasPrefix(target, "s3://") }
+	switch at.String() {
+	case "x-supervisor.backup.s3.credentials_file":
+		return slices.ContainsFunc(backups, func(b *state.Backup) bool { return b != nil && slices.ContainsFunc(b.To, inBucket) })
+	case "x-supervisor.backup.age_identity_file":
+		return slices.ContainsFunc(backups, func(b *state.Backup) bool { return b != nil && len(b.EncryptTo) > 0 })
+	}
+	return true
 }
 
 // keyFormat describes the content that a compose key expects in its file, and reports whether data has that form.

@@ -16,6 +16,8 @@ func TestUnusableKeyFilesAreReportedWithOtherErrors(t *testing.T) {
 		t.Fatal(err)
 	}
 	const dns = "tls: {email: a@example.com, dns: "
+	backups := "databases: [{name: a, engine: redis, address: '127.0.0.1:1', backup: {credentials_file: /etc/a, to: ['s3://backups/a'], " +
+		"encrypt_to: [" + identity.Recipient().String() + "]}}], "
 	for keys, contents := range map[string][]string{
 		// The first content is usable.
 		"host_pool: {max: 1, hetzner: {token_file: k, server_types: cx33, locations: fsn1, network: n}}": {
@@ -30,10 +32,10 @@ func TestUnusableKeyFilesAreReportedWithOtherErrors(t *testing.T) {
 		"tls: {email: a@example.com, eab: {key_id: a, key_file: k}}": {
 			"a2V5-w==\n", "KEY=hunter2",
 		},
-		"backup: {s3: {credentials_file: k}}": {
+		backups + "backup: {s3: {credentials_file: k}}": {
 			"AWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=b", "AWS_ACCESS_KEY_ID=hunter2",
 		},
-		"backup: {age_identity_file: k}": {
+		backups + "backup: {age_identity_file: k}": {
 			"# a comment\nAGEKEY\n", "age1hunter2",
 		},
 		// A database without a password needs a file that is not empty.

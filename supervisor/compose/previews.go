@@ -32,12 +32,12 @@ func readPreviews(r *report, p place, v *value) *state.Previews {
 	}
 	d := &state.Previews{Expire: defaultExpire}
 	rules{closed: true, known: map[string]shape{
-		"names":  into(&d.Names, readNamePatterns),
+		"names":  into(&d.Names, readPreviewNames),
 		"domain": into(&d.Domain, readPreviewDomain),
 		"expire": into(&d.Expire, readDuration),
-		"idle":   into(&d.Idle, readDuration),
-		"share":  into(&d.Share, readStrings),
-		"allow":  into(&d.Allow, readStrings),
+		"idle":   into(&d.Idle, readPreviewIdle),
+		"share":  into(&d.Share, readOptionalStrings),
+		"allow":  into(&d.Allow, readOptionalStrings),
 	}}.check(r, p, v)
 	if v.kind != mapKind {
 		return d
@@ -57,6 +57,31 @@ func readPreviews(r *report, p place, v *value) *state.Previews {
 		newAllowlist(r).checkGrants(p.child("allow"), d.Allow)
 	}
 	return d
+}
+
+func readPreviewIdle(r *report, p place, v *value) time.Duration {
+	if v.text == "never" {
+		return 0
+	}
+	return readDuration(r, p, v)
+}
+
+// readOptionalStrings is readStrings for a list that may be empty.
+func readOptionalStrings(r *report, p place, v *value) []string {
+	if v.kind == listKind && len(v.items) == 0 {
+		return nil
+	}
+	return readStrings(r, p, v)
+}
+
+// readPreviewNames reads one string of patterns, or a list of them.
+func readPreviewNames(r *report, p place, v *value) string {
+	if len(v.items) == 0 {
+		return readNamePatterns(r, p, v)
+	}
+	var patterns []string
+	each(func(r *report, p place, v *value) { patterns = append(patterns, readNamePatterns(r, p, v)) })(r, p, v)
+	return strings.Join(patterns, ",")
 }
 
 func readNamePatterns(r *report, p place, v *value) string {

@@ -154,6 +154,11 @@ func (b *builder) value(p place) *value {
 	return v
 }
 
+// lacksIngress reports whether a service has no x-ingress, as opposed to an invalid one.
+func (r *report) lacksIngress(s state.Service) bool {
+	return s.Ingress == nil && !r.isBad(place{"services", s.Name, "x-ingress"})
+}
+
 // checkParking rejects parking if a paused instance would stall its clients or
 // cause harm.
 func checkParking(r *report, p place, s state.Service) {
@@ -163,7 +168,7 @@ func checkParking(r *report, p place, s state.Service) {
 	}
 	const instead = "neither park nor spares"
 	switch {
-	case s.Ingress == nil:
+	case r.lacksIngress(s):
 		r.path(at, "parking relies on nginx to detect when an instance is idle", "x-ingress, or "+instead)
 	case s.Container.Resources.Memory() == 0:
 		r.path(at, "a paused instance holds its memory, and no limit is set", "deploy.resources.limits.memory, or "+instead)
@@ -220,7 +225,7 @@ func (b *builder) checkLimits(p place, s state.Service) {
 	if s.Autoscale.Bands[autoscale.Memory].Above > 0 && res.MemoryLimit == 0 {
 		b.warn(p.child("x-autoscale", "memory"), "without deploy.resources.limits.memory, 100% means all memory of the host")
 	}
-	if s.Ingress == nil && needsIngress(*s.Autoscale) {
+	if b.lacksIngress(s) && needsIngress(*s.Autoscale) {
 		b.path(p.child("x-autoscale"), "requests and latency are measured by nginx, which sends no requests to this service", "x-ingress, or cpu, memory or in_flight thresholds")
 	}
 }

@@ -196,7 +196,8 @@ func shortMount(r *report, p place, v *value) {
 	case !strings.HasPrefix(m.Target, "/"):
 		r.at(p, v, v.written()+": the target is not absolute", "SOURCE:/TARGET")
 	case unknownOption(v.text):
-		r.at(p, v, v.written()+": unknown option", "ro, rw, nocopy or a propagation mode")
+		r.warn(p, "an unknown option is ignored, and the mount is writable unless it has ro; separate options with commas, as in ro,z")
+		expandHome(r, p, v)
 	default:
 		expandHome(r, p, v)
 	}

@@ -49,7 +49,7 @@ func (b *builder) checkSleep(spec state.Spec) {
 			continue
 		}
 		switch caller := callers[name]; {
-		case s.Ingress == nil && s.MetricIn() == "":
+		case b.lacksIngress(s) && s.MetricIn() == "":
 			b.path(p.child("min"), "nothing could wake the service", "x-ingress, a metric with command and in, or min: 1")
 		case len(s.Container.Ports) > 0:
 			b.path(p.child("min"), "a connection to a published port cannot wake the service", "no ports, or min: 1")

@@ -85,8 +85,8 @@ func readDeploy(r *report, p place, v *value, s *state.Service) {
 func readRehearsal(r *report, p place, v *value) *state.RehearsalLimits {
 	var l state.RehearsalLimits
 	rules{closed: true, known: map[string]shape{
-		"max_duration": into(&l.MaxDuration, readDuration),
-		"max_lock":     into(&l.MaxLock, readDuration),
+		"max_duration": into(&l.MaxDuration, readTimeLimit),
+		"max_lock":     into(&l.MaxLock, readTimeLimit),
 		"max_growth":   into(&l.MaxGrowth, readSize),
 		"may_drop": func(r *report, p place, v *value) {
 			l.MayDrop = []string{}
@@ -94,4 +94,12 @@ func readRehearsal(r *report, p place, v *value) *state.RehearsalLimits {
 		},
 	}}.check(r, p, v)
 	return &l
+}
+
+func readTimeLimit(r *report, p place, v *value) time.Duration {
+	limit := readDuration(r, p, v)
+	if limit == 0 && !r.isBad(p) {
+		r.warn(p, "0 means no limit, as if the key were absent; for a strict limit, use a short duration such as 100ms")
+	}
+	return limit
 }
