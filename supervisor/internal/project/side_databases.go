@@ -34,7 +34,27 @@ var (
 const anyDatabase, unknownDatabase = "*", "?"
 
 // endpoint is a database outside of the project, and the variable or service that names it.
-type endpoint struct{ name, host, port, database string }
+type endpoint struct {
+	name, host, port, database string
+	// databaseVariable is set if a separate variable, such as DB_NAME, names the database.
+	databaseVariable string
+	// mention is set for an address that is not part of a client's settings, as in a command that waits for a port.
+	mention bool
+}
+
+// isRedis reports whether the server seems to have numbered databases, of which clients use 0 by default.
+func (e endpoint) isRedis() bool {
+	numbered := e.database != "" && strings.Trim(e.database, "0123456789") == ""
+	return numbered || e.port == "6379" || strings.Contains(strings.ToUpper(e.name), "REDIS")
+}
+
+// isServerOf reports whether e only names the server on which other selects a database.
+func (e endpoint) isServerOf(other endpoint) bool {
+	onlyServer := e.database == unknownDatabase && (e.mention || !e.isRedis())
+	samePort := e.port == other.port || e.port == "" || other.port == ""
+	sameServer := e.host == other.host && samePort && e.isRedis() == other.isRedis()
+	return onlyServer && sameServer && other.database != unknownDatabase
+}
 
 // id is equal for two endpoints that have the same data. Another database on the same server is
 // separate. A named database is the same through a connection pooler's port.
@@ -52,7 +72,7 @@ func newEndpoint(name, address, port, database string) endpoint {
 	if host, own, err := net.SplitHostPort(address); err == nil {
 		address, port = host, own
 	}
-	return endpoint{name, strings.ToLower(strings.Trim(address, "[]. ")), port, database}
+	return endpoint{name: name, host: strings.ToLower(strings.Trim(address, "[]. ")), port: port, database: database}
 }
 
 // endpointsOf returns the external databases in the settings of a spec's containers. If mentions is set,
@@ -130,14 +150,37 @@ func endpointsIn(env map[string]string, mentions bool) (all []endpoint) {
 			add(server, "", database[1])
 		}
 		if m := hostVariable.FindStringSubmatch(name); m != nil && !strings.Contains(value, "://") && len(all) == before {
-			sibling := func(suffix string) string { return env[m[1]+suffix] }
-			add(value, sibling("PORT"), cmp.Or(sibling("NAME"), sibling("DATABASE"), sibling("DB"), sibling("VHOST"), unknownDatabase))
+			variable := databaseVariable(env, m[1])
+			add(value, env[m[1]+"PORT"], cmp.Or(env[variable], unknownDatabase))
+			for n := before; n < len(all); n++ {
+				all[n].databaseVariable = variable
+			}
 		}
 		if mentions && len(all) == before {
-			add(strings.Join(anyAddress.FindAllString(value, -1), ","), "", unknownDatabase)
+			for _, address := range anyAddress.FindAllString(value, -1) {
+				e := newEndpoint(name, address, "", unknownDatabase)
+				e.mention = true
+				all = append(all, e)
+			}
 		}
 	}
 	return all
+}
+
+// databaseVariable returns the variable with a prefix such as DB_ that names a database, or "".
+func databaseVariable(env map[string]string, prefix string) string {
+	for _, suffix := range []string{"NAME", "DATABASE", "DB", "VHOST"} {
+		if env[prefix+suffix] != "" {
+			return prefix + suffix
+		}
+	}
+	return ""
+}
+
+// usedEndpoints returns the external databases of a preview. A server counts only if the preview selects no database on it.
+func usedEndpoints(spec state.Spec) []endpoint {
+	all := endpointsOf(spec, true)
+	return slices.DeleteFunc(slices.Clone(all), func(e endpoint) bool { return slices.ContainsFunc(all, e.isServerOf) })
 }
 
 // ownedEndpoints returns the external databases of a permanent project. A server in x-supervisor.databases
@@ -150,7 +193,9 @@ func ownedEndpoints(spec state.Spec) []endpoint {
 			all = append(all, server)
 		}
 	}
-	for _, e := range slices.Clone(all) {
+	for n, e := range slices.Clone(all) {
+		// Sharing DB_HOST shares the server, and only DB_NAME shares the database.
+		all[n].name = cmp.Or(e.databaseVariable, e.name)
 		if e.database == unknownDatabase {
 			// A client of Redis then uses database 0.
 			e.database = ""

@@ -37,11 +37,12 @@ func (s Side) checkSecrets(c state.Cluster, spec state.Spec, b *state.Bundle) (w
 		}
 		var added, kept, entries []string
 		for value, names := range valuesOwned(other.Spec) {
-			// A declaration shares by name. Without one, --share-secrets covers all but production's databases.
-			confirmed := checkout.ShareSecrets && (value.kind != externalDatabase || other.Scope() != "")
+			// A declaration shares by name. Without one, only production's keys and databases are rejected.
+			isKey := value.kind == credential && !checkout.ShareSecrets
+			reachesProduction := other.Scope() == "" && (isKey || value.kind == externalDatabase)
 			switch {
 			case shared[value] != nil, given[value] == nil:
-			case held[value] != nil, side.Declared == nil && (confirmed || value.kind == generatedValue):
+			case held[value] != nil, side.Declared == nil && !reachesProduction:
 				kept = append(kept, given[value]...)
 			default:
 				added, entries = append(added, given[value]...), append(entries, shareEntry(c, other.Scope(), names))
@@ -191,7 +192,7 @@ func (s Side) valuesGiven(spec state.Spec) sensitiveValues {
 		maps.DeleteFunc(values, func(v sensitiveValue, _ []string) bool { return v.kind != credential })
 		return values
 	}
-	for _, e := range endpointsOf(spec, true) {
+	for _, e := range usedEndpoints(spec) {
 		values.add(externalDatabase, e.name, e.id(), e.host+"/"+anyDatabase)
 	}
 	// A preview must not get what looks like a key under any name.
