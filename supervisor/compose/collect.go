@@ -39,6 +39,7 @@ func Collect(ctx context.Context, file string, data []byte, opts Options) (c Col
 	}
 	g := Gathering{Options: Options{Environ: opts.Environ, Dir: clientRoot + dir, FS: clientFS{os.DirFS("/")}}}
 	g.Side = opts.Side
+	g.KeepDotEnv = opts.KeepDotEnv
 	if opts.DotEnv != "" {
 		g.DotEnv = clientRoot + opts.DotEnv
 	}

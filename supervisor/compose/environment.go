@@ -64,6 +64,26 @@ func (r *report) actualPath(name string) string {
 	if r.dotEnv != "" && filepath.Clean(name) == filepath.Join(r.dir, ".env") {
 		return r.dotEnv
 	}
+	if name == filepath.Join(r.dir, OriginalDotEnv) {
+		return filepath.Join(r.dir, ".env")
+	}
+	return name
+}
+
+// OriginalDotEnv is the name of the project's .env among the files of a preview that has another file under
+// that name; see Options.KeepDotEnv.
+const OriginalDotEnv = ".env (original)"
+
+// envFilePath returns the path to read for an entry in a service's env_file.
+func (r *report) envFilePath(s types.ServiceConfig, name string) string {
+	if r.side.Name == "" || r.side.Declared != nil || filepath.Clean(name) != filepath.Join(r.dir, ".env") {
+		return name
+	}
+	own := []string{filepath.Join(r.dir, ".env.preview"), filepath.Join(r.dir, ".env."+r.side.Name)}
+	listsBoth := slices.ContainsFunc(s.EnvFiles, func(f types.EnvFile) bool { return slices.Contains(own, filepath.Clean(f.Path)) })
+	if original := filepath.Join(r.dir, OriginalDotEnv); listsBoth && r.files.isRegular(original) {
+		return original
+	}
 	return name
 }
 
@@ -184,6 +204,7 @@ func (r *report) environment(p place, s types.ServiceConfig, env variables, f *f
 			break
 		}
 		at := r.itemPath(p.child("env_file"), i)
+		file.Path = r.envFilePath(s, file.Path)
 		data, err := f.read(file.Path)
 		r.usage.use(file.Path, state.InputEnv)
 		if err != nil {

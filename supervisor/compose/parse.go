@@ -59,11 +59,13 @@ type Options struct {
 	// CheckKeys rejects a token or key in the project directory that the daemon could not use. Leave it
 	// unset for a revision that is already stored.
 	CheckKeys bool
-	// PlaceholderKeys makes CheckKeys only warn, except about the host pool's token. It is for a checkout
+	// PlaceholderKeys makes CheckKeys only warn. It is for a checkout
 	// that is not being deployed, and may lack the real keys.
 	PlaceholderKeys bool
 	// DotEnv is the absolute path of a file that is read in place of the project's .env. It may be empty.
 	DotEnv string
+	// KeepDotEnv gives the project's own .env to the services that list both .env and a preview's env file.
+	KeepDotEnv bool
 	// Side is zero for the main project.
 	Side Side
 }
@@ -160,7 +162,11 @@ func newParser(file string, data []byte, g Gathering) (*parser, error) {
 		}
 	}
 	if g.DotEnv != "" && g.FS != nil {
-		g.FS = substitutedFS{FS: g.FS, name: inRoot(filepath.Join(g.Dir, ".env")), substitute: inRoot(g.DotEnv)}
+		dotEnv := inRoot(filepath.Join(g.Dir, ".env"))
+		if g.KeepDotEnv {
+			g.FS = substitutedFS{FS: g.FS, name: inRoot(filepath.Join(g.Dir, OriginalDotEnv)), substitute: dotEnv}
+		}
+		g.FS = substitutedFS{FS: g.FS, name: dotEnv, substitute: inRoot(g.DotEnv)}
 	}
 	r := &report{
 		file: file, lines: lineCount(data), dir: filepath.Clean(g.Dir), usage: usage{gathering: true}, side: g.Side,

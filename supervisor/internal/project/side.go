@@ -74,7 +74,7 @@ func (s Side) Resolve(ctx context.Context, c state.Cluster, text []byte, b *stat
 		}
 		warnings = append(warnings, notes...)
 	}
-	if err := cmp.Or(fence.check(compose.HostPaths(spec)), s.checkIncludes(spec)); err != nil {
+	if err := cmp.Or(fence.check(compose.HostPaths(spec)), s.checkIncludes(spec), s.checkAccessRules(c, spec)); err != nil {
 		return spec, warnings, err
 	}
 	notes, err := s.checkSecrets(c, spec, b)
@@ -127,6 +127,9 @@ func (s Side) putDirectory(v view, d state.BundleFile) {
 // addBundle adds a client's files and variables. A client's directory replaces the stored directory
 // entirely, even if it has become too large to send.
 func (s Side) addBundle(to *sources, b state.Bundle) error {
+	if slices.ContainsFunc(b.Files, func(f state.BundleFile) bool { return f.Name == ".env" }) {
+		delete(to.files, s.own.path(compose.OriginalDotEnv))
+	}
 	if k := b.Checkout; k != nil {
 		for name, content := range k.Mounts {
 			maps.DeleteFunc(to.files, func(path string, _ *state.BundleFile) bool {

@@ -97,21 +97,38 @@ func (s Side) checkIncludes(spec state.Spec) error {
 		if !s.own.side.Preview || service.Ingress == nil {
 			continue
 		}
-		for _, m := range nginxInclude.FindAllStringSubmatch(service.Ingress.Directives.Text, -1) {
-			if !filepath.IsAbs(m[1]) {
-				m[1] = filepath.Join("/etc/nginx", m[1])
-			}
-			files, err := filepath.Glob(m[1])
-			if err != nil {
-				return fmt.Errorf("x-ingress.nginx of %s includes %s: %w", service.LocalName(), m[1], err)
-			}
-			if at := slices.IndexFunc(files, func(file string) bool { return upstreamName.Match(readDisk(file).data) }); at >= 0 {
-				return fmt.Errorf("x-ingress.nginx of %s includes %s, which sends requests to another project; "+
-					"move its directives into the project's own file", service.LocalName(), files[at])
-			}
+		files, err := includedFiles(service)
+		if err != nil {
+			return err
+		}
+		if at := slices.IndexFunc(files, func(file string) bool { return upstreamName.Match(readDisk(file).data) }); at >= 0 {
+			return fmt.Errorf("x-ingress.nginx of %s includes %s, which sends requests to another project; "+
+				"move its directives into the project's own file", service.LocalName(), files[at])
 		}
 	}
 	return nil
+}
+
+// includedFiles returns the files of this host that a site's directives include, directly or through other files.
+func includedFiles(service state.Service) (files []string, err error) {
+	for texts := []string{service.Ingress.Directives.Text}; len(texts) > 0; texts = texts[1:] {
+		for _, m := range nginxInclude.FindAllStringSubmatch(texts[0], -1) {
+			if !filepath.IsAbs(m[1]) {
+				m[1] = filepath.Join("/etc/nginx", m[1])
+			}
+			found, err := filepath.Glob(m[1])
+			if err != nil {
+				return nil, fmt.Errorf("x-ingress.nginx of %s includes %s: %w", service.LocalName(), m[1], err)
+			}
+			for _, file := range found {
+				if !slices.Contains(files, file) {
+					files = append(files, file)
+					texts = append(texts, string(readDisk(file).data))
+				}
+			}
+		}
+	}
+	return files, nil
 }
 
 var upstreamName = regexp.MustCompile(`(?m)^[^#\n]*(://|_pass\s+["']?|\$\w+\s+["']?)service_`)

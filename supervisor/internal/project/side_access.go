@@ -1,0 +1,70 @@
+package project
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+var (
+	nginxComment = regexp.MustCompile(`(?m)(^|[\s;{}])#.*`)
+	// accessRule matches a directive that can deny a request, and captures its first argument.
+	accessRule = regexp.MustCompile(`(?:^|[;{}])\s*(?:deny|internal|auth_(?:basic|request|jwt|pam|ldap)|ssl_verify_client|` +
+		`secure_link\w*|access_by_lua\w*|return\s+4\d\d)\b\s*(\w*)`)
+)
+
+// checkAccessRules rejects a declared preview's public site if the preview ignores x-ingress.nginx, and the
+// declaring project restricts access with that key.
+func (s Side) checkAccessRules(c state.Cluster, spec state.Spec) error {
+	if d := s.own.side.Declared; d == nil || slices.Contains(d.Allow, "x-ingress.nginx") {
+		return nil
+	}
+	_, owner := c.Declaration()
+	originals, copies := sitesOf(c.In(owner).Spec), sitesOf(spec)
+	for _, original := range slices.Sorted(maps.Keys(originals)) {
+		private, err := hasAccessRules(originals[original])
+		if err != nil {
+			return err
+		}
+		if !private {
+			continue
+		}
+		for _, name := range slices.Sorted(maps.Keys(copies)) {
+			renamed := copies[original].Ingress == nil && originals[name].Ingress == nil
+			public := len(copies[name].Ingress.Allow) == 0 && copies[name].Ingress.BasicAuth == ""
+			if public && (name == original || renamed) {
+				return fmt.Errorf("x-ingress.nginx of %s has access rules, but a preview ignores that key, so all of %s would be public; "+
+					"set x-ingress.basic_auth or x-ingress.allow for the preview, or add x-ingress.nginx to x-supervisor.previews.allow",
+					originals[original].Name, copies[name].Name)
+			}
+		}
+	}
+	return nil
+}
+
+// sitesOf returns the services with x-ingress, by their names in the compose file.
+func sitesOf(spec state.Spec) map[string]state.Service {
+	sites := map[string]state.Service{}
+	for _, s := range spec.Services {
+		if s.Ingress != nil {
+			sites[s.LocalName()] = s
+		}
+	}
+	return sites
+}
+
+func hasAccessRules(site state.Service) (bool, error) {
+	files, err := includedFiles(site)
+	if err != nil {
+		return false, err
+	}
+	text := site.Ingress.Directives.Text
+	for _, file := range files {
+		text += "\n" + string(readDisk(file).data)
+	}
+	rules := accessRule.FindAllStringSubmatch(nginxComment.ReplaceAllString(text, "$1"), -1)
+	return slices.ContainsFunc(rules, func(rule []string) bool { return rule[1] != "off" }), nil
+}
