@@ -55,6 +55,8 @@ type deployFlags struct {
 	invalid error
 	// local holds the project's warnings with this machine's paths.
 	local []compose.Warning
+	// keepDotEnv is as in compose.Options.
+	keepDotEnv bool
 }
 
 // Deploy returns the deploy command.
@@ -199,7 +201,7 @@ func (f *deployFlags) resumeRelease(ctx context.Context) error {
 // overriding those given explicitly.
 func (f *deployFlags) buildImages(ctx context.Context, images map[string]string, docker, platform string) error {
 	built, err := buildAll(ctx, buildOptions{
-		File: f.file, Options: f.composeOptions(), NoCache: f.noCache, Docker: docker, Platform: platform,
+		File: f.file, Options: f.composeOptions(), NoCache: f.noCache, Docker: docker, Platform: platform, Rehearsal: f.rehearse,
 		Warn: func(w compose.Warning) { fmt.Fprintln(f.Err, "warning:", console.Printable(w.String())) },
 		Tell: func(service, text string) {
 			if text = strings.TrimSpace(text); text != "" {

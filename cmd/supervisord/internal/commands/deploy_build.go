@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"strings"
 
 	"github.com/supervisord/supervisord/internal/composebuild"
+	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/compose"
 	"github.com/supervisord/supervisord/supervisor/engine"
 	"github.com/supervisord/supervisord/supervisor/engine/build"
@@ -23,6 +25,8 @@ type buildOptions struct {
 	compose.Options
 	// Platform is the platform of builds that set none. If empty, it is Docker's.
 	Platform string
+	// Rehearsal is set if the images are only for a rehearsal.
+	Rehearsal bool
 	// NoCache disables the build cache.
 	NoCache bool
 	// Tell receives progress messages.
@@ -56,9 +60,11 @@ func buildAll(ctx context.Context, o buildOptions) (map[string]string, error) {
 		}
 		b.Image = imageName(o.Side.Name, b.Service, b.Image)
 		options := composebuild.Options(b)
-		if o.Side.Name != "" {
-			// Only unique tags are removed with the project.
-			options.Tags = nil
+		if o.Rehearsal {
+			// No project's name has a dot.
+			isolateBuild(&options, o.Side.Name+"."+api.RehearsalTag)
+		} else if o.Side.Name != "" {
+			isolateBuild(&options, o.Side.Name)
 		}
 		if options.Omit, _, err = composebuild.Screen(b); err != nil {
 			return nil, fmt.Errorf("%s: %w", b.Service, err)
@@ -72,10 +78,28 @@ func buildAll(ctx context.Context, o buildOptions) (map[string]string, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", b.Service, err)
 		}
-		images[b.Service] = engine.Unique(b.Image, id)
+		images[b.Service] = uniqueImageName(b.Image, id, o.Rehearsal)
 		if err := build.Tag(ctx, o.Docker, id, images[b.Service]); err != nil {
 			return nil, fmt.Errorf("%s: %w", b.Service, err)
 		}
 	}
 	return images, nil
+}
+
+// isolateBuild keeps a build from writing the tags and the cache mounts that production's builds use.
+func isolateBuild(o *build.Options, owner string) {
+	args := map[string]string{}
+	maps.Copy(args, o.Args)
+	args["BUILDKIT_CACHE_MOUNT_NS"] = "supervisord-" + owner
+	o.Args = args
+	o.Tags = nil
+}
+
+// uniqueImageName returns the name under which a built or uploaded image is deployed or rehearsed.
+func uniqueImageName(image, id string, rehearsal bool) string {
+	name := engine.Unique(image, id)
+	if rehearsal {
+		return engine.Unique(name[:strings.LastIndex(name, ":")+1]+api.RehearsalTag, id)
+	}
+	return name
 }

@@ -75,6 +75,7 @@ func (f *deployFlags) projectOptions() state.ProjectOptions {
 func (f *deployFlags) composeOptions() compose.Options {
 	o := composeOptions(f.Env, f.overrides)
 	o.Side.Preview, o.DotEnv = f.kind.Preview || f.expire.value != nil, f.envFile
+	o.KeepDotEnv = f.keepDotEnv
 	if f.kind.Domain != "" {
 		o.Side.Declared = &state.Previews{Domain: f.kind.Domain, Allow: f.kind.Allow}
 	}
@@ -140,6 +141,14 @@ func (f *deployFlags) selectEnvFile() (err error) {
 	if found || f.kind.Domain != "" {
 		f.envFile = path
 	}
+	if found {
+		f.keepDotEnv = f.kind.Domain == ""
+		note := "reading " + filepath.Base(path) + " in place of .env"
+		if f.keepDotEnv {
+			note += ", except for services that list both in env_file"
+		}
+		fmt.Fprintln(f.Err, note)
+	}
 	if err == nil && !found && f.envFile != "" && exists(filepath.Join(filepath.Dir(path), ".env")) {
 		fmt.Fprintln(f.Err, "warning: a preview does not read .env; put its variables into .env.preview")
 	}
@@ -202,6 +211,8 @@ func (f *deployFlags) checkNotMainFiles(b state.Bundle) error {
 	for _, file := range b.Files {
 		if file.Name == ".env" && f.envFile != "" {
 			file.Name = f.envFile
+		} else if file.Name == compose.OriginalDotEnv {
+			file.Name = filepath.Join(b.Checkout.Dir, ".env")
 		} else if !filepath.IsAbs(file.Name) {
 			file.Name = filepath.Join(b.Checkout.Dir, file.Name)
 		}

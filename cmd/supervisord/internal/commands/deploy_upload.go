@@ -15,7 +15,6 @@ import (
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
 	"github.com/supervisord/supervisord/internal/imagestream"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/engine"
 	"github.com/supervisord/supervisord/supervisor/engine/build"
 )
 
@@ -89,10 +88,7 @@ func (u uploader) uniqueName(ctx context.Context, service, image string) (string
 	if err != nil {
 		return "", fmt.Errorf("--upload: %w", err)
 	}
-	name := engine.Unique(imageName(u.To.Project(), service, image), id)
-	if u.rehearsal {
-		name = engine.Unique(name[:strings.LastIndex(name, ":")+1]+api.RehearsalTag, id)
-	}
+	name := uniqueImageName(imageName(u.To.Project(), service, image), id, u.rehearsal)
 	return name, build.Tag(ctx, u.docker, id, name)
 }
 

@@ -92,6 +92,7 @@ also reported.`,
 				return err
 			} else if found {
 				options.DotEnv = path
+				options.KeepDotEnv = true
 			}
 		}
 		options.CannotWrite, options.WarnUnstored = installedService(cmd.Context()).cannotWrite, true
@@ -146,6 +147,8 @@ func checkSidePaths(mainFile, file string, project *compose.Project, o compose.O
 	for _, path := range project.Files {
 		if o.DotEnv != "" && path == filepath.Join(dir, ".env") {
 			path = o.DotEnv
+		} else if path == filepath.Join(dir, compose.OriginalDotEnv) {
+			path = filepath.Join(dir, ".env")
 		}
 		if exists(path) {
 			paths = append(paths, path)
