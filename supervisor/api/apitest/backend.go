@@ -209,10 +209,13 @@ func (b *Backend) Logs(ctx context.Context, q api.LogQuery, stdout, stderr io.Wr
 
 // Session implements api.InstanceBackend. It supports the commands "cat", which
 // copies its input, "size", which prints the terminal size, "fail", and "exit"
-// with a code. Every path is a file that contains its own name.
+// with a code. Every path is a file that contains its own name. A one-off container prints its arguments.
 func (b *Backend) Session(ctx context.Context, o session.Order, in <-chan session.Frame, out *session.Writer) (code int, err error) {
 	stdout := out.As(session.FrameOutput)
 	switch {
+	case o.Once != nil:
+		_, err = fmt.Fprintln(stdout, strings.Join(o.Once.Command.Argv, " "))
+		return 0, err
 	case o.Stat != "":
 		return 0, out.Value(session.FrameOutput, session.File{Instance: o.Instance, Exists: true, Dir: strings.HasSuffix(o.Stat, "/")})
 	case o.Read != "":

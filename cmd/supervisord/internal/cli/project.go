@@ -107,22 +107,24 @@ func AllProjects(ctx context.Context, client *api.Client) (*api.Client, error) {
 
 // CheckContainerArgs catches a --project among the arguments after the service's name, which
 // go to the container.
-func (e Env) CheckContainerArgs(ctx context.Context, args []string) error {
+func (e Env) CheckContainerArgs(ctx context.Context, args []string) {
 	at := slices.IndexFunc(args, func(arg string) bool {
 		return arg == "--" || arg == "--project" || strings.HasPrefix(arg, "--project=")
 	})
-	switch {
-	case at < 0 || args[at] == "--":
-	case strings.HasPrefix(args[0], "-"):
-		return Usage(errors.New("put --project before the service's name"))
-	case e.To.project == "":
-		name, joined := strings.CutPrefix(args[at], "--project=")
-		if !joined && at+1 < len(args) {
-			name = args[at+1]
-		}
-		e.To.check = func(client *api.Client) error { return e.checkPassedProject(ctx, client, args[0], name) }
+	if at < 0 || args[at] == "--" {
+		return
 	}
-	return nil
+	program := args[0]
+	if strings.HasPrefix(program, "-") {
+		program = "the container"
+	} else if e.To.project != "" {
+		return
+	}
+	name, joined := strings.CutPrefix(args[at], "--project=")
+	if !joined && at+1 < len(args) {
+		name = args[at+1]
+	}
+	e.To.check = func(client *api.Client) error { return e.checkPassedProject(ctx, client, program, name) }
 }
 
 // checkPassedProject rejects a --project for a container's program if it names a side project. Programs

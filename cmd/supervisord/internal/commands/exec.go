@@ -51,9 +51,7 @@ func Exec(e cli.Env) *cobra.Command {
 		},
 		ValidArgsFunction: cli.Names(e, cli.Services),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := e.CheckContainerArgs(cmd.Context(), args[1:]); err != nil {
-				return err
-			}
+			e.CheckContainerArgs(cmd.Context(), args[1:])
 			name, argv := args[0], args[1:]
 			if argv[0] == "--" {
 				argv = argv[1:]

@@ -42,9 +42,7 @@ func runOnceCommand(e cli.Env) *cobra.Command {
 		},
 		ValidArgsFunction: cli.Names(e, cli.Services),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := e.CheckContainerArgs(cmd.Context(), args[1:]); err != nil {
-				return err
-			}
+			e.CheckContainerArgs(cmd.Context(), args[1:])
 			f.command.Argv = commandOf(args)
 			if rest := args[1:]; rest[0] != "--" && rest[0] != "" && rest[0][0] == '-' && slices.Contains(rest, "--") {
 				return cli.Usage(errors.New("put the flags of run-once before SERVICE"))
