@@ -147,6 +147,17 @@ func (s *server) limitsSocket(r *http.Request) bool {
 		t.Hash == "" && (r.URL.Query().Has("project") || strings.HasPrefix(r.URL.Path, "/v1/projects/"))
 }
 
+// withSocketHint explains a denial on the socket, whose user may not know that the client has sent a token.
+func (s *server) withSocketHint(r *http.Request, e *Error) *Error {
+	if e.Status != http.StatusForbidden || !s.Trusted || !s.limitsSocket(r) {
+		return e
+	}
+	explained := *e
+	explained.Hint = strings.TrimPrefix(e.Hint+"; the token also applies over SSH and the socket, "+
+		"so unset SUPERVISORD_TOKEN or omit --token to use your own access", "; ")
+	return &explained
+}
+
 func (s *server) identify(r *http.Request) (caller, error) {
 	if err := requireTLS(r, s.Trusted); err != nil {
 		return caller{}, err

@@ -237,6 +237,8 @@ func TestProjectTokenAppliesOnTheSocket(t *testing.T) {
 	} {
 		if w := respond(d.socket, request(t, http.MethodGet, test.path, "", test.token, false)); w.Code != test.want {
 			t.Errorf("%s with %.12s: got %d %.200s, want %d", test.path, test.token, w.Code, w.Body, test.want)
+		} else if w.Code == http.StatusForbidden && !strings.Contains(w.Body.String(), "unset SUPERVISORD_TOKEN") {
+			t.Errorf("%s with %.12s: %s does not name the variable", test.path, test.token, w.Body)
 		}
 	}
 }

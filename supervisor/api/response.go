@@ -68,6 +68,7 @@ func (s *server) fail(w http.ResponseWriter, r *http.Request, err error) {
 		s.Log.ErrorContext(r.Context(), "request failed", "method", r.Method, "path", r.URL.Path, "err", err)
 		e = &Error{Status: http.StatusInternalServerError, Message: "internal error in the daemon", Hint: "check the daemon's log: journalctl -u supervisord"}
 	}
+	e = s.withSocketHint(r, e)
 	if r.ContentLength < 0 {
 		// A session's request body stays open until the caller gets the
 		// response. The server responds without draining the body only if the
