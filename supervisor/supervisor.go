@@ -25,6 +25,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/idle"
 	"github.com/supervisord/supervisord/supervisor/images"
 	"github.com/supervisord/supervisord/supervisor/instances"
+	"github.com/supervisord/supervisord/supervisor/internal/containers/tags"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/direct"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/served"
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance/hostos"
@@ -61,6 +62,7 @@ type Supervisor struct {
 	binary    *bootstrap.Binary
 	logs      *instances.SavedLogs
 	jobImages *images.JobImages
+	tags      *tags.Mover
 	data      engine.Data
 	sampler   *sample.Sampler
 	access    sample.AccessLogs
@@ -194,8 +196,9 @@ func (s *Supervisor) openEngine(ctx context.Context, cluster string) error {
 		return fmt.Errorf("project-subnets: %w", err)
 	}
 	subnets.Avoid = s.hostAddresses
+	s.tags = &tags.Mover{File: filepath.Join(s.options.StateDir, "fetched-images"), Log: log}
 	s.engine, err = engine.Dial(ctx, engine.Options{
-		Host: s.options.Docker, Cluster: cluster, Obtain: obtain(s.fromCopyOr(fetch.Fetch)), Subnets: subnets, Log: log,
+		Host: s.options.Docker, Cluster: cluster, Obtain: obtain(s.tags.After(s.fromCopyOr(fetch.Fetch))), Subnets: subnets, Log: log,
 		Adopted: agent.AdoptedOn(s.replica, s.options.Host),
 		Records: storageRecords{s.replica, s.options.Host},
 		Source:  s.project.copies.Source,
@@ -204,6 +207,7 @@ func (s *Supervisor) openEngine(ctx context.Context, cluster string) error {
 		return fmt.Errorf("container engine: %w", err)
 	}
 	fetch.Engine, s.fetcher = s.engine, fetch
+	s.tags.Engine = engine.Names{Engine: s.engine}
 	s.logs = &instances.SavedLogs{
 		Dir: filepath.Join(s.options.StateDir, "logs"), Tail: engineLogs(s.engine),
 		Key: func(ctx context.Context) ([]byte, error) {
@@ -374,6 +378,7 @@ func (s *Supervisor) Run(ctx context.Context) error {
 		}.Run,
 		func(ctx context.Context) error { return s.unapplied().Run(ctx, s.node.cluster) },
 		images.NewGC(s.node.cluster, removeImage(s.engine), log.With("part", "images")).Run, s.jobImages.Run, s.keepForSleep,
+		func(ctx context.Context) error { return s.tags.Run(ctx, s.node.cluster) },
 		engine.NetworkGC{Engine: s.engine, Current: s.replica.Current, Connected: s.node.cluster.Connected}.Run,
 	)
 	if s.member != nil {

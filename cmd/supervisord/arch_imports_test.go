@@ -116,7 +116,9 @@ func mayImport() map[string][]string {
 		},
 		"supervisor/idle":   {"supervisor/exchange", "supervisor/state", "supervisor/tick"},
 		"supervisor/images": {"internal/ctxtime", "supervisor/exchange", "supervisor/internal/fresh", "supervisor/state"},
+		"supervisor/internal/containers/tags": {"internal/durable", "supervisor/internal/fresh", "supervisor/state"},
 		"supervisor/release": {
+			"supervisor/internal/containers/tags",
 			"backup/sink", "lbconfig", "supervisor/exchange",
 			"supervisor/internal/storage/dbversion", "supervisor/plan", "supervisor/state",
 		},
@@ -290,7 +292,7 @@ func mayImport() map[string][]string {
 			"supervisor/balance", "supervisor/certs", "supervisor/compose", "supervisor/compose/watch",
 			"supervisor/databases", "supervisor/engine", "supervisor/engine/relays",
 			"supervisor/exchange", "supervisor/forecast", "supervisor/health", "supervisor/history", "supervisor/idle",
-			"supervisor/images", "supervisor/instances", "supervisor/internal/symptoms", "supervisor/lead",
+			"supervisor/images", "supervisor/instances", "supervisor/internal/containers/tags", "supervisor/internal/symptoms", "supervisor/lead",
 			"supervisor/listen", "supervisor/membership", "supervisor/network", "supervisor/notify", "supervisor/peer",
 			"supervisor/plan", "supervisor/probe", "supervisor/problems", "supervisor/relay", "supervisor/release",
 			"supervisor/replica", "supervisor/sample", "supervisor/seal", "supervisor/session",

@@ -123,22 +123,21 @@ func (e *Engine) Fetch(ctx context.Context, ref string) error {
 	return acquire(ctx, e, ref)
 }
 
-// acquire obtains a missing image. A pinned image is also tagged with its
-// unpinned name, so that this name refers to the same image on every host.
+// acquire obtains a missing image. It sets no other tag than the one in ref, because the image may be a
+// preview's or a rehearsal's.
 func acquire(ctx context.Context, e *Engine, ref string) error {
 	name, _ := nameAndDigest(ref)
 	if found, err := e.tagByID(ctx, name); err != nil || found {
 		return err
 	}
-	if err := e.obtain(ctx, ref); err != nil {
+	if err := e.obtain(ctx, ref); err != nil || !strings.Contains(name, "@") {
 		return err
 	}
-	if plain := pinned.ReplaceAllString(name, ""); plain != name {
-		if err := e.api().ImageTag(ctx, name, plain); err != nil {
-			return failure(ctx, err, "tag image %s", plain)
-		}
+	// A copy from another host has the layers, but only a pull records the digest.
+	if has, err := e.Has(ctx, name); err != nil || has {
+		return err
 	}
-	return nil
+	return e.Pull(ctx, ref, nil)
 }
 
 // tagByID restores the tag of a pinned image if this host has the image under
@@ -212,6 +211,16 @@ func (n Names) Look(ctx context.Context, name string) (found release.Named, ok b
 	// An image without a valid creation time is never newer than another.
 	found.Created, _ = time.Parse(time.RFC3339Nano, i.Created)
 	return found, true, nil
+}
+
+// Tag gives an image another name.
+func (n Names) Tag(ctx context.Context, image, name string) error {
+	short, cancel := n.withTimeout(ctx)
+	defer cancel()
+	if err := n.api().ImageTag(short, image, name); err != nil {
+		return failure(ctx, err, "tag image %s", name)
+	}
+	return nil
 }
 
 // Tags returns the names of this host's images.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/engine"
 	"github.com/supervisord/supervisord/supervisor/engine/build"
 	"github.com/supervisord/supervisord/supervisor/engine/enginetest"
+	"github.com/supervisord/supervisord/supervisor/engine/registrytest"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 )
 
@@ -134,5 +136,59 @@ func TestLookingForAPinnedImageRestoresItsTag(t *testing.T) {
 	}
 	if _, err := e.Docker.ImageRemove(t.Context(), ref, image.RemoveOptions{}); err != nil {
 		t.Errorf("the tag was not restored: %v", err)
+	}
+}
+
+func TestFetchMovesNoOtherTag(t *testing.T) {
+	e := kit.New(t)
+	tag := registrytest.New(t).Address + "/shop:main"
+	branch := tag + "-3f2a9c1b7d4e"
+	t.Cleanup(func() {
+		ctx := context.WithoutCancel(t.Context())
+		if err := errors.Join(e.RemoveImage(ctx, tag), e.RemoveImage(ctx, branch)); err != nil {
+			t.Error(err)
+		}
+	})
+	id := func(name string) string {
+		i, err := e.Docker.ImageInspect(t.Context(), name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return i.ID
+	}
+	if err := errors.Join(e.Docker.ImageTag(t.Context(), e.Image, tag), e.Fetch(t.Context(), branch)); err != nil {
+		t.Fatal(err)
+	}
+	if id(tag) != id(e.Image) {
+		t.Errorf("fetching %s has moved %s", branch, tag)
+	}
+}
+
+// An archive has no digests, so a copy from another host is not enough.
+func TestFetchByDigestPullsAfterACopy(t *testing.T) {
+	e := kit.New(t)
+	repository := registrytest.New(t).Address + "/shop"
+	digest, err := engine.Names{Engine: e.Engine}.Digest(t.Context(), repository)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ref := repository + "@" + digest
+	var archive bytes.Buffer
+	if err := errors.Join(e.Fetch(t.Context(), ref), e.Save(t.Context(), ref, &archive), e.RemoveImage(t.Context(), ref)); err != nil {
+		t.Fatal(err)
+	}
+	other, err := engine.Dial(t.Context(), engine.Options{
+		Cluster: e.Cluster, Log: slog.New(slog.DiscardHandler),
+		Obtain: func(ctx context.Context, _ string) error { return e.Load(ctx, &archive, nil) },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(other.Fetch(t.Context(), ref), other.Close()); err != nil {
+		t.Fatal(err)
+	}
+	has, err := e.Has(t.Context(), ref)
+	if err := errors.Join(err, e.RemoveImage(t.Context(), ref)); !has || err != nil {
+		t.Errorf("the host has the digest: %v, %v", has, err)
 	}
 }

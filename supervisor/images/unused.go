@@ -23,7 +23,7 @@ func unused(c state.Cluster) []string {
 	}
 	images := slices.Clone(c.Retired)
 	for _, image := range c.Retired {
-		// A host that copies a build also tags it without the ID, and that tag would retain the image.
+		// Earlier versions also tagged a copied build without the ID, and that tag would retain the image.
 		if m := sideBuild.FindStringSubmatch(image); m != nil && c.ProjectChanges > 0 {
 			images = append(images, m[1])
 		}

@@ -95,7 +95,8 @@ type Releases struct {
 	// with qualified names. If it is nil, side projects cannot be deployed.
 	SideProjects func(p state.Project, restricted bool) Projects
 
-	target state.DeployTarget
+	target    state.DeployTarget
+	rehearsal bool
 	// project is the side project as the deploy will leave it; see admit.
 	project state.Project
 }

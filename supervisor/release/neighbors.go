@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/supervisor/internal/containers/tags"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -26,9 +27,6 @@ func (r *Releases) checkNeighbors(c state.Cluster, spec state.Spec) error {
 	err = cmp.Or(err, r.checkPreviews(c, spec, others))
 	for _, name := range slices.Sorted(maps.Keys(spec.Services)) {
 		s := spec.Services[name]
-		if r.target.Restricted {
-			err = cmp.Or(err, checkCache(c, s), checkImpliedTag(c, s), checkPlatform(c, s))
-		}
 		for _, other := range others {
 			err = cmp.Or(err, checkAliases(spec, s, other))
 			if r.target.Restricted {
@@ -135,40 +133,15 @@ func checkHostnames(s, other state.Service) error {
 	return nil
 }
 
-// checkCache rejects caching behind a trusted proxy. All sites share a cache, whose keys then have the
-// forwarded hostname, so one site could store responses for another.
-func checkCache(c state.Cluster, s state.Service) error {
-	if s.Ingress == nil || len(s.Ingress.Static) == 0 || len(c.Main().Spec.Nginx.TrustedProxies) == 0 {
-		return nil
-	}
-	return fmt.Errorf("%s: with trusted_proxies, a token that is limited to projects cannot use x-ingress.static; "+
-		"remove the key, for example with static: !reset [] in an override", s.Name)
-}
-
-// checkImage rejects an image that was uploaded for another project, and a variant of another project's
-// image whose fetch would move that project's tag.
+// checkImage rejects an image that was uploaded for another project, whose code may be private.
 func checkImage(s, other state.Service) error {
 	image, theirs := imageOf(s), imageOf(other)
 	uploaded := builtFrom(theirs) != "" && !strings.Contains(theirs, "/")
-	moves := immutable.MatchString(image) && !immutable.MatchString(theirs)
-	if tag := plainTag(image); tag != "" && tag == plainTag(theirs) && (uploaded || moves) && !isSideBuild(s.Project, image) {
+	if uploaded && tags.Plain(image) == tags.Plain(theirs) && !isSideBuild(s.Project, image) {
 		return fmt.Errorf("the tag of the image of %s belongs to another project; "+
 			"use --build, another tag, or a digest without a tag", s.Name)
 	}
 	return nil
-}
-
-// plainTag returns the tag that fetching an image may set, in Docker's short form. It returns "" for a
-// digest without a tag.
-func plainTag(image string) string {
-	name, _, digest := strings.Cut(image, "@")
-	if digest && name == repository(name) {
-		return ""
-	}
-	for _, prefix := range []string{"index.docker.io/", "docker.io/", "library/"} {
-		name = strings.TrimPrefix(name, prefix)
-	}
-	return withTag(cmp.Or(builtFrom(name), name))
 }
 
 // displacementWarnings announces the instances of side projects that a release stops to get their memory.

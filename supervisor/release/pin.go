@@ -99,8 +99,9 @@ func (p Pins) repin(ctx context.Context, c state.Cluster, image string, pin stat
 	if here && pinned.Pin.Image == now.Pin.Image || pin.Digest != "" && pin.Digest == now.Pin.Digest {
 		return pin
 	}
-	// Copying another project's image to this host also moves the tag.
-	if here && now.Created.Before(pinned.Created) && pinnedOnlyByOthers(c, now.Pin.Image) {
+	// A tag that follows another project must not downgrade this project.
+	followsOthers := pinnedOnlyByOthers(c, now.Pin.Image) || leftToOthers(c, now.Pin.Image)
+	if here && now.Created.Before(pinned.Created) && followsOthers {
 		return pin
 	}
 	if err != nil || here {

@@ -48,6 +48,7 @@ func (r *Releases) Resolve(ctx context.Context, c state.Cluster, d exchange.Depl
 	if err != nil {
 		return state.Spec{}, nil, err
 	}
+	dry.rehearsal = true
 	spec, _, err := dry.pinnedSpec(ctx, c, d)
 	for _, image := range slices.Sorted(maps.Keys(unpulled)) {
 		warnings = append(warnings, fmt.Sprintf("a rehearsal does not pull %s again; if the tag has moved, a deploy runs another image", image))

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/containers/tags"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -26,13 +27,19 @@ func (r *Releases) pin(ctx context.Context, c state.Cluster, spec state.Spec, d 
 		s := spec.Services[name]
 		image := s.Container.Image
 		wanted := s.PullPolicy == "always" || d.Pull && s.PullPolicy != "never" && s.PullPolicy != "build"
-		if _, done := pulled[image]; done || !wanted || !again(name) || r.Pull == nil || immutable.MatchString(image) {
-			continue
-		}
+		_, done := pulled[image]
+		pulls := wanted && again(name) && r.Pull != nil && !immutable.MatchString(image)
 		var err error
-		if r.sharesTag(c, image) {
+		switch {
+		case pulls && r.sharesTag(c, image) && !changesPlatform(c, s):
 			byDigest[name], err = r.pinnedByDigest(ctx, c.Spec.Services[name], image)
-		} else {
+		case r.sparesTags(c) && (!pulls || r.rehearsal || changesPlatform(c, s)):
+			var spared state.Service
+			if spared, err = r.sparingPin(ctx, c, s); spared.Container.Image != "" {
+				byDigest[name] = spared
+			}
+		}
+		if _, resolved := byDigest[name]; err == nil && pulls && !done && !resolved {
 			pulled[image], err = r.Pull(ctx, image)
 		}
 		if err != nil {
@@ -54,6 +61,9 @@ func (r *Releases) pin(ctx context.Context, c state.Cluster, spec state.Spec, d 
 		_, resolved := byDigest[service]
 		return again(service) && !resolved
 	})
+	if r.sparesTags(active) {
+		spec = withoutDigestTags(active, spec)
+	}
 	if r.storesProjects(active) {
 		spec = r.Projects.Finish(active, spec)
 	}
@@ -79,7 +89,7 @@ func (r *Releases) unwantedPulls(ctx context.Context, c state.Cluster, spec stat
 // sharesTag reports whether a side project must not pull a tag, because the next deploy of another
 // project would then get the new image.
 func (r *Releases) sharesTag(c state.Cluster, image string) bool {
-	uses := func(s state.Service) bool { return plainTag(imageOf(s)) == plainTag(image) }
+	uses := func(s state.Service) bool { return tags.Plain(imageOf(s)) == tags.Plain(image) }
 	return r.Digest != nil && c.Scope() != "" && slices.ContainsFunc(otherServices(c), uses)
 }
 

@@ -1,44 +1,87 @@
 package release
 
 import (
-	"fmt"
+	"context"
 	"slices"
 	"strings"
 
+	"github.com/supervisord/supervisord/supervisor/internal/containers/tags"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// checkImpliedTag limits the tags that a project token can set. A host that fetches NAME:TAG-ID or
-// NAME:TAG@DIGEST also tags that image as NAME:TAG, which another project may deploy later.
-func checkImpliedTag(c state.Cluster, s state.Service) error {
-	image := imageOf(s)
-	tag := plainTag(image)
-	if !immutable.MatchString(image) || tag == "" || strings.HasSuffix(tag, ":"+s.Project) || isSideBuild(s.Project, image) {
-		return nil
+// Docker sets the tag of an image that it fetches, and all projects share a host's tags. Side projects and
+// rehearsals therefore get such images under names that production does not resolve, whoever the caller is.
+
+// sparesTags reports whether the request is anything but a deploy of the main project.
+func (r *Releases) sparesTags(c state.Cluster) bool { return r.rehearsal || c.Scope() != "" }
+
+// withoutDigestTags pins NAME:TAG@DIGEST as NAME@DIGEST, which is the same image. A name that the service or
+// the main project runs already stays, so that no instance is replaced.
+func withoutDigestTags(c state.Cluster, spec state.Spec) state.Spec {
+	inProduction := map[string]bool{}
+	for _, s := range c.Main().Spec.Services {
+		inProduction[s.Container.Image] = true
 	}
-	name, _, hasDigest := strings.Cut(image, "@")
-	for _, main := range c.Main().Spec.Services {
-		if theirs := imageOf(main); theirs == image || hasDigest && strings.HasPrefix(theirs, name+"@") {
-			return nil
+	pins := map[string]state.Pin{}
+	for name, s := range spec.Services {
+		image, active := s.Container.Image, c.Spec.Services[name].Container
+		runs := active.Image == image || (inProduction[image] && active.Named != image)
+		if _, digest, found := strings.Cut(image, "@"); found && (!runs || changesPlatform(c, s)) {
+			pins[name] = state.Pin{Image: repository(image) + "@" + digest}
 		}
 	}
-	return fmt.Errorf("the image of %s would also be tagged %s, which another project may use; "+
-		"use --build, --upload, a digest without a tag, or a tag that does not end in 12 hex digits", s.Name, tag)
+	return spec.Pinned(pins)
 }
 
-// checkPlatform rejects a pull for another platform, which would replace the image under a shared tag.
-func checkPlatform(c state.Cluster, s state.Service) error {
-	platform, image := s.Container.Settings.Platform, imageOf(s)
-	if platform == "" || plainTag(image) == "" || isSideBuild(s.Project, image) {
-		return nil
+// changesPlatform reports whether a host would pull a service's image again, for another platform than its own.
+func changesPlatform(c state.Cluster, s state.Service) bool {
+	platform, active := s.Container.Settings.Platform, c.Spec.Services[s.Name]
+	unchanged := platform == active.Container.Settings.Platform && imageOf(s) == imageOf(active)
+	if platform == "" || unchanged || isSideBuild(s.Project, imageOf(s)) {
+		return false
 	}
-	for h := range c.Hosts.Values() {
-		if h.Platform != "" && !strings.HasPrefix(platform+"/", h.Platform+"/") {
-			return fmt.Errorf("%s has platform %s, but %s is %s, so pulling %s there would change the tag for all projects; "+
-				"remove platform, or use a digest without a tag", s.Name, platform, h.Name, h.Platform, image)
+	return slices.ContainsFunc(slices.Collect(c.Hosts.Values()), func(h state.Host) bool {
+		return h.Platform != "" && !strings.HasPrefix(platform+"/", h.Platform+"/")
+	})
+}
+
+// sparingPin returns a definition with the pin for a service whose image cannot be fetched by its tag. It
+// returns the zero value for any other service.
+func (r *Releases) sparingPin(ctx context.Context, c state.Cluster, s state.Service) (none state.Service, err error) {
+	image := s.Container.Image
+	if strings.Contains(image, "@") {
+		return none, nil
+	}
+	if changesPlatform(c, s) && r.Digest != nil {
+		pinned, err := r.pinnedByDigest(ctx, none, image)
+		if err != nil && !r.sharesTag(c, image) {
+			// The image may be in no registry. The deploy fails later unless a host has it.
+			return none, nil
 		}
+		return pinned, err
 	}
-	return nil
+	if r.Names == nil || immutable.MatchString(image) || c.Spec.Services[s.Name].Container.Named == image {
+		return none, nil
+	}
+	for name, other := range c.Services() {
+		k := other.Container
+		if c.InPreview(name) || immutable.MatchString(k.Named) || tags.Plain(k.Named) != tags.Plain(image) {
+			continue
+		}
+		// If this host lacks the tag, a pull would give the other project whatever the registry has now.
+		if _, found, err := r.Names.Look(ctx, image); err != nil || found {
+			return none, err
+		}
+		return state.Service{Container: state.Container{Named: image, Image: k.Image, Digest: k.Digest}}, nil
+	}
+	return none, nil
+}
+
+// leftToOthers reports whether a tag may name an image only because another project runs the image. A side
+// project's deploy does not move such a tag on the other hosts.
+func leftToOthers(c state.Cluster, image string) bool {
+	runs := func(s state.Service) bool { return s.Container.Image == image }
+	return c.Scope() != "" && c.Hosts.Len() > 1 && slices.ContainsFunc(otherServices(c), runs)
 }
 
 // pinnedOnlyByOthers reports whether another project retains a pinned image and the view's project does not.

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -13,32 +14,46 @@ func specWith(project string, k state.Container) state.Spec {
 	return state.Spec{Revision: 1, Project: project, Services: map[string]state.Service{s.Name: s}}
 }
 
-func TestProjectTokenSetsNoForeignTag(t *testing.T) {
-	for _, test := range []struct {
-		main, image, platform string
-		allowed               bool
-	}{
-		{"acme/web:1", "acme/web:2-bbbbbbbbbbbb", "", false},
-		{"acme/web:1", "acme/web:1-aaaaaaaaaaaa-bbbbbbbbbbbb", "", false},
-		{"acme/web:1", "acme/web:2@sha256:01", "", false},
-		{"acme/web:1-aaaaaaaaaaaa", "acme/web:1-aaaaaaaaaaaa@sha256:01", "", false},
-		{"acme/web:1", "pr-2.web:latest-bbbbbbbbbbbb", "", false},
-		{"acme/web:1", "acme/web:1", "linux/arm64", false},
-		{"acme/web:1", "acme/web:1", "linux/amd64", true},
-		{"acme/web:1", "acme/web:2", "", true},
-		{"acme/web:1", "acme/web@sha256:01", "linux/arm64", true},
-		{"acme/web:1", "acme/web:pr-1-bbbbbbbbbbbb", "", true},
-		{"acme/web:1", "pr-1.web:latest-bbbbbbbbbbbb", "linux/arm64", true},
-		{"acme/web:1-aaaaaaaaaaaa", "acme/web:1-aaaaaaaaaaaa", "", true},
-		{"acme/web:1@sha256:01", "acme/web:1@sha256:02", "", true},
+// noTags is a host that has no tags.
+type noTags struct{}
+
+func (noTags) Look(context.Context, string) (Named, bool, error) { return Named{}, false, nil }
+func (noTags) Fetch(context.Context, string) error               { return nil }
+
+func TestOnlyProductionFetchesImagesUnderItsTags(t *testing.T) {
+	const production = "acme/web:1-aaaaaaaaaaaa"
+	for _, test := range []struct{ image, platform, want string }{
+		{"acme/web:1", "", production},
+		{"acme/web:1", "linux/amd64", production},
+		{"acme/web:1", "linux/arm64", "acme/web@sha256:02"},
+		{production, "linux/arm64", "acme/web@sha256:02"},
+		{"acme/web:1@sha256:01", "", "acme/web@sha256:01"},
+		{production + "@sha256:01", "", "acme/web@sha256:01"},
+		{"acme/web:1-bbbbbbbbbbbb", "", "acme/web:1-bbbbbbbbbbbb"},
+		{"acme/web:2", "", "acme/web:2"},
 	} {
-		c := state.Cluster{Spec: specWith("", state.Container{Image: test.main})}
-		c.Hosts = c.Hosts.Put("a", state.Host{Name: "a", Platform: "linux/amd64"})
-		k := state.Container{Image: test.image}
-		k.Settings.Platform = test.platform
-		r := Releases{target: state.DeployTarget{Project: "pr-1", Restricted: true}}
-		if err := r.checkNeighbors(c.In("pr-1"), specWith("pr-1", k)); (err == nil) != test.allowed {
-			t.Errorf("%+v: got %v", test, err)
+		for _, r := range []Releases{
+			{rehearsal: true},
+			{target: state.DeployTarget{Project: "pr-1"}},
+			{target: state.DeployTarget{Project: "pr-1", Restricted: true}},
+		} {
+			c := state.Cluster{Spec: specWith("", state.Container{Named: "acme/web:1", Image: production})}
+			c.Hosts = c.Hosts.Put("a", state.Host{Name: "a", Platform: "linux/amd64"})
+			c = c.In(r.target.Project)
+			r.Names = noTags{}
+			r.Pin = Pins{Names: r.Names}.Pin
+			r.Digest = func(context.Context, string) (string, error) { return "sha256:02", nil }
+			s := state.Service{Name: state.Qualify(c.Scope(), "job"), Project: c.Scope(), Hash: "new"}
+			s.Container.Image = test.image
+			s.Container.Settings.Platform = test.platform
+			spec := state.Spec{Project: c.Scope(), Services: map[string]state.Service{s.Name: s}}
+			if err := r.checkNeighbors(c, spec); err != nil {
+				t.Errorf("%+v for %+v: %v", test, r.target, err)
+			}
+			spec, err := r.pin(t.Context(), c, spec, exchange.Deploy{Text: "a file"})
+			if got := spec.Services[s.Name].Container.Source(); err != nil || got != test.want {
+				t.Errorf("%+v for %+v: got %s, %v", test, r.target, got, err)
+			}
 		}
 	}
 }
@@ -61,5 +76,19 @@ func TestSideProjectDoesNotDowngradeProduction(t *testing.T) {
 		if got := p.repin(t.Context(), c, "web:1", active.Pin); got != want {
 			t.Errorf("staging's image is newer by %s: got %v, want %v", newerBy, got, want)
 		}
+	}
+}
+
+func TestProductionsTagOnAnotherHostDoesNotDowngradeStaging(t *testing.T) {
+	old := Named{Pin: state.Pin{Image: "web:1-aaaaaaaaaaaa"}, Created: time.Now()}
+	staged := Named{Pin: state.Pin{Image: "web:1-bbbbbbbbbbbb"}, Created: old.Created.Add(time.Hour)}
+	k := state.Container{Named: "web:1", Image: old.Pin.Image}
+	c := state.Cluster{Spec: specWith("", k)}
+	c.Hosts = c.Hosts.Put("a", state.Host{Name: "a"}).Put("b", state.Host{Name: "b"})
+	// Staging retains the old image too.
+	c.Projects = c.Projects.Put("staging", state.Project{Name: "staging", Spec: specWith("staging", k)})
+	p := Pins{Names: localTags{staged.Pin.Image: staged, "web:1": old}}
+	if got := p.repin(t.Context(), c.In("staging"), "web:1", staged.Pin); got != staged.Pin {
+		t.Errorf("got %v, want %v", got, staged.Pin)
 	}
 }

@@ -206,12 +206,9 @@ x-supervisor: {nginx: {trusted_proxies: [127.0.0.1/32]}}`})
 	for text, want := range map[string]string{
 		site("pr-1.SHOP.test"): "*.shop.test", site("other.test"): "catch-all",
 		"services: {web: {image: docker.io/library/shop-web}}": "another project",
-		`services: {web: {image: "store:1@sha256:01"}}`:        "another project",
 	} {
 		h.wantRejected(preview(true), exchange.Deploy{Text: text}, want)
 	}
-	cached := webWith("x-ingress: {port: 80, hosts: [pr-1.test], static: [{path: /a/, max_age: 1h}]}")
-	h.wantRejected(preview(true), exchange.Deploy{Text: cached}, "trusted_proxies")
 	plain := exchange.Deploy{Text: site("api-pr-1.test")}
 	h.wantRejected(preview(false), exchange.Deploy{Text: plain.Text, Canary: 0.1}, "canaries")
 	h.wantRejected(state.DeployTarget{Restricted: true}, plain, "requires --project")
@@ -225,6 +222,21 @@ x-supervisor: {nginx: {trusted_proxies: [127.0.0.1/32]}}`})
 	must(t, h.releases.In(preview(true)).Reachable(t.Context(), 2))
 	if err := h.releases.In(preview(true)).Reachable(t.Context(), 1); !strings.Contains(fmt.Sprint(err), "not allowed") {
 		t.Errorf("a rollback to a privileged revision gives %v", err)
+	}
+
+	// Neither a cache nor a digest of production's tag needs a rejection.
+	cached := webWith("x-ingress: {port: 80, hosts: [pr-1.test], static: [{path: /a/, max_age: 1h}]}")
+	h.deployTo(preview(true), exchange.Deploy{Text: cached})
+	h.releases.Pin = tags{}.pins().Pin
+	byDigest := exchange.Deploy{Text: `services: {web: {image: "store:1@sha256:01"}}`}
+	first := h.deployTo(preview(true), byDigest).Spec
+	if image := first.Services["pr-1.web"].Container.Image; image != "store@sha256:01" {
+		t.Errorf("the preview fetches %s", image)
+	}
+	for _, d := range []exchange.Deploy{byDigest, {}} {
+		if again := h.deployTo(preview(false), d).Spec; again.Revision != first.Revision {
+			t.Errorf("deploying %q again creates a revision", d.Text)
+		}
 	}
 }
 

@@ -1,0 +1,176 @@
+// Package tags makes a tag name the same image on every host.
+//
+// A revision pins NAME:TAG as NAME:TAG-ID, and hosts fetch the image under that name. The next deploy may resolve
+// NAME:TAG on any host, so the tag must follow. All projects share a host's tags, however, and previews and rehearsals
+// fetch images too. A tag therefore moves only once the image is in the active revision of a project that owns the tag.
+package tags
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/supervisord/supervisord/internal/durable"
+	"github.com/supervisord/supervisord/supervisor/internal/fresh"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+const (
+	// maxPending limits the list of fetched images, because those of previews never leave it.
+	maxPending = 1000
+	retryDelay = 10 * time.Second
+)
+
+// pinSuffix matches the end of a pinned name.
+var pinSuffix = regexp.MustCompile(`-[0-9a-f]{12}$`)
+
+// Engine is this host's Docker engine.
+type Engine interface {
+	Has(ctx context.Context, image string) (bool, error)
+	Tag(ctx context.Context, image, name string) error
+}
+
+// Mover moves this host's tags to the images that it has fetched. Each fetch moves a tag at most once, so
+// a later docker pull or docker tag stays in effect.
+type Mover struct {
+	// File lists the pending images. Staging may fetch an image days before production deploys it.
+	File   string
+	Engine Engine
+	Log    *slog.Logger
+
+	mu   sync.Mutex
+	read sync.Once
+	// cluster is nil until Run starts.
+	cluster fresh.Cluster
+	// pending lists the fetched images whose tag has not moved, oldest first.
+	pending []string
+}
+
+// After returns a function that calls fetch and records the fetched image.
+func (m *Mover) After(fetch func(context.Context, string) error) func(context.Context, string) error {
+	return func(ctx context.Context, ref string) error {
+		if err := fetch(ctx, ref); err != nil {
+			return err
+		}
+		if image, _, _ := strings.Cut(ref, "@"); pinSuffix.MatchString(image) {
+			m.settle(ctx, image)
+		}
+		return nil
+	}
+}
+
+// Run moves tags as revisions become active, until ctx is canceled.
+func (m *Mover) Run(ctx context.Context, cluster fresh.Cluster) error {
+	m.mu.Lock()
+	m.cluster = cluster
+	m.mu.Unlock()
+	retry := time.NewTicker(retryDelay)
+	defer retry.Stop()
+	var settled uint64
+	for {
+		c, changed := cluster.Current()
+		if c.Generation() != settled {
+			settled = c.Generation()
+			m.settle(ctx)
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-changed:
+		case <-retry.C:
+			m.settle(ctx)
+		}
+	}
+}
+
+// settle adds fetched images to the list, and moves the tags that are due. A failure must not keep
+// an instance from starting, so it is only logged.
+func (m *Mover) settle(ctx context.Context, fetched ...string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.read.Do(func() {
+		data, err := os.ReadFile(m.File)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			m.Log.WarnContext(ctx, "cannot read the list of fetched images", "err", err)
+		}
+		m.pending = strings.Fields(string(data))
+	})
+	pending := slices.Concat(m.pending, fetched)
+	if m.cluster != nil && len(pending) > 0 {
+		c, current := fresh.State(m.cluster)
+		due := deployedByOwners(c)
+		pending = slices.DeleteFunc(pending, func(image string) bool {
+			if !current || !due[image] {
+				return false
+			}
+			err := m.move(ctx, image)
+			if err != nil {
+				m.Log.WarnContext(ctx, "cannot move a tag, retrying", "err", err)
+			}
+			return err == nil
+		})
+	}
+	if slices.Equal(pending, m.pending) {
+		return
+	}
+	m.pending = pending[max(0, len(pending)-maxPending):]
+	if err := durable.WriteFile(m.File, []byte(strings.Join(m.pending, "\n")), 0o600); err != nil {
+		m.Log.WarnContext(ctx, "cannot store the list of fetched images", "err", err)
+	}
+}
+
+func (m *Mover) move(ctx context.Context, image string) error {
+	has, err := m.Engine.Has(ctx, image)
+	if err == nil && has {
+		err = m.Engine.Tag(ctx, image, pinSuffix.ReplaceAllString(image, ""))
+	}
+	if err != nil {
+		return fmt.Errorf("image %s: %w", image, err)
+	}
+	return nil
+}
+
+// deployedByOwners returns the set of the active images whose project owns their tag. The main project owns every
+// tag. A side project owns a tag that it has resolved itself, unless another permanent project uses the tag.
+func deployedByOwners(c state.Cluster) map[string]bool {
+	users := map[string][]string{}
+	for name, s := range c.Services() {
+		if tag := Plain(s.Container.Image); !c.InPreview(name) {
+			users[tag] = append(users[tag], s.Project)
+		}
+	}
+	images := map[string]bool{}
+	for _, s := range c.Services() {
+		k := s.Container
+		resolved := k.Named != "" && !pinSuffix.MatchString(k.Named)
+		shared := slices.ContainsFunc(users[Plain(k.Image)], func(project string) bool { return project != s.Project })
+		if s.Project == "" || (resolved && !shared) {
+			images[k.Image] = true
+		}
+	}
+	return images
+}
+
+// Plain returns the tag that an image name is a variant of, in Docker's short form. It returns "" for a
+// digest without a tag.
+func Plain(image string) string {
+	name, _, hasDigest := strings.Cut(image, "@")
+	if strings.LastIndex(name, ":") <= strings.LastIndex(name, "/") {
+		if hasDigest {
+			return ""
+		}
+		name += ":latest"
+	}
+	for _, prefix := range []string{"index.docker.io/", "docker.io/", "library/"} {
+		name = strings.TrimPrefix(name, prefix)
+	}
+	return pinSuffix.ReplaceAllString(name, "")
+}
