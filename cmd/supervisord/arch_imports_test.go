@@ -114,8 +114,8 @@ func mayImport() map[string][]string {
 			"supervisor/internal/containers/priority", "internal/diskspace", "internal/ctxtime",
 			"supervisor/exchange", "supervisor/session", "supervisor/state",
 		},
-		"supervisor/idle":   {"supervisor/exchange", "supervisor/state", "supervisor/tick"},
-		"supervisor/images": {"internal/ctxtime", "supervisor/exchange", "supervisor/internal/fresh", "supervisor/state"},
+		"supervisor/idle":                     {"supervisor/exchange", "supervisor/state", "supervisor/tick"},
+		"supervisor/images":                   {"internal/ctxtime", "supervisor/exchange", "supervisor/internal/fresh", "supervisor/state"},
 		"supervisor/internal/containers/tags": {"internal/durable", "supervisor/internal/fresh", "supervisor/state"},
 		"supervisor/release": {
 			"supervisor/internal/containers/tags",
