@@ -348,6 +348,7 @@ func (s *Supervisor) reporter(p *probe.Prober) *health.Reporter {
 			c, _ := s.replica.Current()
 			return symptoms.CertsHealth(c, s.replica.Now(), s.node.certs.Problems())
 		},
+		DomainsOffline: func() string { return s.node.certs.DomainsOffline() },
 	}
 	if s.wire != nil {
 		o.DropsLargePackets = s.wire.DropsLargePackets
