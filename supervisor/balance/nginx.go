@@ -7,10 +7,13 @@ package balance
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/supervisord/supervisord/lbconfig"
@@ -103,7 +106,7 @@ func (b *Nginx) currentApplier() *nginx.Applier {
 
 func (b *Nginx) open(container string) *nginx.Applier {
 	var process nginx.Process = nginx.Host{Binary: b.Binary, PIDFile: b.PIDFile, Status: b.Status, Log: b.Log}
-	o := nginx.Options{Root: b.Dir, Conf: b.Conf, IPv6: hasIPv6(), Lua: !b.AlwaysReload}
+	o := nginx.Options{Root: b.Dir, Conf: b.Conf, IPv6: hasIPv6(net.Listen), Lua: !b.AlwaysReload}
 	if container != "" {
 		// The logs and the cache are inside the container.
 		process = nginx.Contained{Container: b.Options.Container(container), Status: b.Status}
@@ -136,11 +139,13 @@ func (b *Nginx) Routing() string {
 	return text
 }
 
-// hasIPv6 reports whether this host can listen on IPv6 addresses.
-func hasIPv6() bool {
-	l, err := net.Listen("tcp6", "[::]:0")
+// hasIPv6 reports whether this host can listen on IPv6 addresses. A shortage of files, memory or
+// ports is no evidence against IPv6, and the applier handles an nginx that fails with it.
+func hasIPv6(listen func(network, address string) (net.Listener, error)) bool {
+	l, err := listen("tcp6", "[::]:0")
 	if err != nil {
-		return false
+		shortages := []error{syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.ENOBUFS, syscall.EADDRINUSE}
+		return slices.ContainsFunc(shortages, func(shortage error) bool { return errors.Is(err, shortage) })
 	}
 	return l.Close() == nil
 }
