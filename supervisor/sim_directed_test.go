@@ -73,6 +73,10 @@ func directedScenarios() map[string]scenario {
 			step{action: "deploy", after: 4 * time.Minute, edit: composeKeys{"services.report.environment.RUNS_FOR": ""}}),
 		"job changes as its run is assigned": on(1, 0, withReport,
 			step{action: "deploy-when-due", service: "report", lasts: 3 * time.Second, edit: composeKeys{"services.report.image": "report:2"}}),
+		"faulty migration that exits with code 0": on(1, 0,
+			composeKeys{"services.migrate.image": "migrate:1", "services.web.depends_on.migrate.condition": "service_completed_successfully"},
+			step{action: "deploy", background: true, edit: composeKeys{"services.migrate.image": "migrate:2-crash", "services.web.image": "web:2"}},
+			step{action: "exit", service: "migrate", during: migrationKind, after: time.Second}),
 	}
 	maps.Copy(all, hookScenarios(on))
 	return all

@@ -103,7 +103,8 @@ func (d *dataModel) rollBackWithData(revision uint64) {
 			return
 		}
 	}
-	if p.Command.Confirm == nil {
+	// The API chooses again, because the data may have moved during the checks.
+	if p, ok = d.w.chooseRollback(d.w.state(), p.Target.Revision, true); ok && p.Command.Confirm == nil {
 		d.w.command(p.Command)
 	}
 }

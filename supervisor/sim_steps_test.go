@@ -301,8 +301,8 @@ func (w *world) crash(service string, limit, code int) {
 	for _, b := range w.running(service, limit) {
 		w.harm()
 		if code == 0 && b.definition.Once() {
-			// The run has merely been short.
-			w.locked(func() { b.behavior.EndsAfter = time.Nanosecond })
+			// The run has succeeded early, even if its image would have failed.
+			w.locked(func() { b.behavior.EndsAfter, b.behavior.ExitCode = time.Nanosecond, 0 })
 		}
 		b.host.engine.Crash(b.id, code)
 	}
