@@ -340,7 +340,8 @@ func (s *Supervisor) reporter(p *probe.Prober) *health.Reporter {
 	o := health.Options{
 		Host: s.options.Host, HasImage: engine.HasPinned(s.engine), MissingJobImages: s.jobImages.Missing,
 		Cluster: s.replica, Nginx: s.options.Nginx.Status, Routing: s.balance.Routing, Uncounted: s.balance.Uncounted,
-		LimitReached: s.balance.LimitReached, UntrustedProxy: s.balance.UntrustedProxy, Raft: s.raft,
+		LimitReached: s.balance.LimitReached, UntrustedProxy: s.balance.UntrustedProxy, EarlyHints: s.balance.EarlyHints,
+		Raft:   s.raft,
 		Engine: s.engine.Ping, Machine: machine.Measure,
 		Address: func(instance string) (address, ip string, ok bool) { return agent.AddressesOf(s.node.agent)(instance) },
 		Probe:   p.Check,

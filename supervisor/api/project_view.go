@@ -99,7 +99,7 @@ func (v view) report(r HealthReport) HealthReport {
 
 func (v view) showsCheck(name string) bool {
 	switch kind, subject, _ := strings.Cut(name, ":"); kind {
-	case "database", "recovery":
+	case "database", "recovery", "early_hints":
 		return v.shows(subject)
 	case "image":
 		return v.all || v.Projects.Len() == 0 || usesImage(v.Cluster, subject)

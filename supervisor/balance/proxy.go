@@ -58,14 +58,14 @@ func recentLines(path string, now time.Time) ([]string, error) {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, nil
 	case err != nil:
-		return nil, fmt.Errorf("check for untrusted proxies: %w", err)
+		return nil, fmt.Errorf("read recent requests: %w", err)
 	case !info.Mode().IsRegular() || now.Sub(info.ModTime()).Abs() > proxyWindow:
 		return nil, nil
 	}
 	log := logfile.File{Path: path}
 	lines, err := log.Last(proxySample, func([]byte) (accept, more bool) { return true, true })
 	if err := errors.Join(err, log.Close()); err != nil {
-		return nil, fmt.Errorf("check for untrusted proxies: %w", err)
+		return nil, fmt.Errorf("read recent requests: %w", err)
 	}
 	return lines, nil
 }

@@ -24,7 +24,7 @@ func overall(c state.Cluster, components []exchange.Component) string {
 // ofSideProject reports whether a component concerns only side projects.
 func ofSideProject(c state.Cluster, component string) bool {
 	switch kind, subject, _ := strings.Cut(component, ":"); kind {
-	case "database", "recovery":
+	case "database", "recovery", "early_hints":
 		return c.ProjectOf(subject) != ""
 	case "image":
 		// The main project's services come first.

@@ -21,3 +21,20 @@ func (p *Reporter) untrustedProxy() []check {
 	}
 	return nil
 }
+
+// earlyHints returns a failed check for each service whose pages do not load because they send the status 103.
+func (p *Reporter) earlyHints() (all []check) {
+	if p.EarlyHints == nil {
+		return nil
+	}
+	services, err := p.EarlyHints(time.Now())
+	if err != nil {
+		return []check{{"early_hints", func(context.Context) (string, string) { return exchange.Healthy, err.Error() }}}
+	}
+	for _, service := range services {
+		all = append(all, check{"early_hints:" + service, func(context.Context) (string, string) {
+			return exchange.Degraded, "nginx takes 103 Early Hints for the final response"
+		}})
+	}
+	return all
+}

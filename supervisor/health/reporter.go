@@ -67,6 +67,8 @@ type Options struct {
 	// UntrustedProxy returns the address of a proxy that sends most requests and is not
 	// trusted, or "". It may be nil.
 	UntrustedProxy func(now time.Time) (string, error)
+	// EarlyHints returns the services whose status 103 nginx cannot pass on. It may be nil.
+	EarlyHints func(now time.Time) ([]string, error)
 	// DropsLargePackets tests the network path to another daemon. It is nil if
 	// there are no other hosts.
 	DropsLargePackets func(ctx context.Context, address string) bool
@@ -170,6 +172,7 @@ func (p *Reporter) runChecks(ctx context.Context) exchange.HealthReport {
 	}, p.databases()...)
 	checks = append(checks, p.nginxLimits()...)
 	checks = append(checks, p.untrustedProxy()...)
+	checks = append(checks, p.earlyHints()...)
 	checks = append(checks, p.domains()...)
 	if status, detail, ok := p.Certificates(); ok {
 		checks = append(checks, check{"certificates", func(context.Context) (string, string) { return status, detail }})

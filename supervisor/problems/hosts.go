@@ -25,6 +25,8 @@ const (
 	NginxFull Key = "nginx_full"
 	// UntrustedProxy means that most requests come from a proxy that is not in trusted_proxies.
 	UntrustedProxy Key = "untrusted_proxy"
+	// EarlyHints means that a service sends the status 103, which this nginx cannot pass on over HTTP/2.
+	EarlyHints Key = "early_hints"
 	// PathMTU means that the network to other hosts drops full-size packets.
 	PathMTU Key = "path_mtu"
 	// HostNeeded means that CPU usage is growing and the hosts will soon run
@@ -102,7 +104,7 @@ type Use struct {
 // Check is a component of a host that is not healthy.
 type Check struct {
 	// Name is "system", "engine", "nginx", "nginx_full", "path_mtu", "raft", "certificates",
-	// "domains_offline", "host_removed", "recovery:SERVICE", "image:NAME" or "database:NAME".
+	// "domains_offline", "host_removed", "early_hints:SERVICE", "recovery:SERVICE", "image:NAME" or "database:NAME".
 	Name     string         `json:"name"`
 	Severity state.Severity `json:"severity"`
 	Detail   string         `json:"detail"`
@@ -301,6 +303,11 @@ func failed(host string, c Check) Problem {
 		// The check is only degraded, so that a load balancer does not withdraw the host's other sites.
 		p.Severity = state.SeverityError
 		p.Summary = fmt.Sprintf("the customers' domains are offline on %s: %s", host, c.Detail)
+	case Key(kind) == EarlyHints:
+		p.Key, p.Service = EarlyHints, name
+		p.Subject = fmt.Sprintf("pages of %s on %s", name, host)
+		p.Summary = fmt.Sprintf("pages of %s do not load over HTTP/2 on %s: %s", name, host, c.Detail)
+		p.Hint = "turn off Early Hints in the application, or install nginx 1.29 or later"
 	case p.Key == PathMTU:
 		p.Summary = fmt.Sprintf("the network of %s drops large packets: %s", host, c.Detail)
 		p.Hint = "large requests and responses between these hosts hang; lower the MTU of their interfaces to match the network"

@@ -18,3 +18,11 @@ func TestUntrustedProxyProblem(t *testing.T) {
 		t.Errorf("found %+v", found)
 	}
 }
+
+func TestEarlyHintsProblem(t *testing.T) {
+	check := problems.Check{Name: "early_hints:web", Severity: state.SeverityWarning}
+	found := problems.Find(problems.View{Cluster: state.New(), Host: "a", Facts: map[string]problems.Facts{"a": {Checks: []problems.Check{check}}}})
+	if !slices.ContainsFunc(found, func(p problems.Problem) bool { return p.Key == problems.EarlyHints && p.Service == "web" }) {
+		t.Errorf("found %+v", found)
+	}
+}

@@ -53,6 +53,7 @@ func rules() map[Key]Rule {
 		NginxFull:       {},
 		CannotSleep:     {For: 5 * time.Minute},
 		UntrustedProxy:  {For: 5 * time.Minute},
+		EarlyHints:      {},
 		PathMTU:         {},
 		NginxOutdated:   {For: 10 * time.Second},
 		LinkDown:        {For: 30 * time.Second},

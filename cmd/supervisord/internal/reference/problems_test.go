@@ -27,6 +27,7 @@ func kinds() map[problems.Key]string {
 		problems.NginxDown:           "nginx is not responding",
 		problems.NginxFull:           "nginx is refusing requests because it has run out of connections or file descriptors",
 		problems.CannotSleep:         "sites stay awake because a host cannot hold their requests",
+		problems.EarlyHints:          "pages that send 103 Early Hints do not load over HTTP/2",
 		problems.UntrustedProxy:      "most requests come from a proxy that is not in `trusted_proxies`",
 		problems.NginxOutdated:       "nginx cannot be reloaded",
 		problems.PathMTU:             "the network between two hosts drops large packets",
