@@ -213,6 +213,12 @@ func (n Names) Look(ctx context.Context, name string) (found release.Named, ok b
 	return found, true, nil
 }
 
+// ImageID returns the ID of an image, or "" if this host lacks the image.
+func (n Names) ImageID(ctx context.Context, name string) (string, error) {
+	i, err := n.inspectIfPresent(ctx, name)
+	return i.ID, err
+}
+
 // Tag gives an image another name.
 func (n Names) Tag(ctx context.Context, image, name string) error {
 	short, cancel := n.withTimeout(ctx)

@@ -8,7 +8,6 @@ package tags
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -34,12 +33,13 @@ var pinSuffix = regexp.MustCompile(`-[0-9a-f]{12}$`)
 
 // Engine is this host's Docker engine.
 type Engine interface {
-	Has(ctx context.Context, image string) (bool, error)
+	// ImageID returns "" if this host lacks the image.
+	ImageID(ctx context.Context, image string) (string, error)
 	Tag(ctx context.Context, image, name string) error
 }
 
-// Mover moves this host's tags to the images that it has fetched. Each fetch moves a tag at most once, so
-// a later docker pull or docker tag stays in effect.
+// Mover moves this host's tags to the images that it has fetched. Each fetch moves a tag at most once, and
+// a docker build, pull or tag after the fetch stays in effect.
 type Mover struct {
 	// File lists the pending images. Staging may fetch an image days before production deploys it.
 	File   string
@@ -50,7 +50,8 @@ type Mover struct {
 	read sync.Once
 	// cluster is nil until Run starts.
 	cluster fresh.Cluster
-	// pending lists the fetched images whose tag has not moved, oldest first.
+	// pending lists the fetched images whose tag has not moved, oldest first. An entry is IMAGE=ID, with
+	// the ID that the tag had at the time of the fetch.
 	pending []string
 }
 
@@ -61,7 +62,11 @@ func (m *Mover) After(fetch func(context.Context, string) error) func(context.Co
 			return err
 		}
 		if image, _, _ := strings.Cut(ref, "@"); pinSuffix.MatchString(image) {
-			m.settle(ctx, image)
+			id, err := m.Engine.ImageID(ctx, pinSuffix.ReplaceAllString(image, ""))
+			if err != nil {
+				m.Log.WarnContext(ctx, "the tag of a fetched image may not move", "image", image, "err", err)
+			}
+			m.settle(ctx, image+"="+id)
 		}
 		return nil
 	}
@@ -107,13 +112,14 @@ func (m *Mover) settle(ctx context.Context, fetched ...string) {
 	if m.cluster != nil && len(pending) > 0 {
 		c, current := fresh.State(m.cluster)
 		due := deployedByOwners(c)
-		pending = slices.DeleteFunc(pending, func(image string) bool {
+		pending = slices.DeleteFunc(pending, func(entry string) bool {
+			image, idAtFetch, _ := strings.Cut(entry, "=")
 			if !current || !due[image] {
 				return false
 			}
-			err := m.move(ctx, image)
+			err := m.move(ctx, c, image, idAtFetch)
 			if err != nil {
-				m.Log.WarnContext(ctx, "cannot move a tag, retrying", "err", err)
+				m.Log.WarnContext(ctx, "cannot move a tag, retrying", "image", image, "err", err)
 			}
 			return err == nil
 		})
@@ -127,15 +133,35 @@ func (m *Mover) settle(ctx context.Context, fetched ...string) {
 	}
 }
 
-func (m *Mover) move(ctx context.Context, image string) error {
-	has, err := m.Engine.Has(ctx, image)
-	if err == nil && has {
-		err = m.Engine.Tag(ctx, image, pinSuffix.ReplaceAllString(image, ""))
+func (m *Mover) move(ctx context.Context, c state.Cluster, image, idAtFetch string) error {
+	if id, err := m.Engine.ImageID(ctx, image); err != nil || id == "" {
+		return err
 	}
-	if err != nil {
-		return fmt.Errorf("image %s: %w", image, err)
+	tag := pinSuffix.ReplaceAllString(image, "")
+	if awaits, err := m.awaitsDeploy(ctx, c, tag, idAtFetch); err != nil || awaits {
+		return err
 	}
-	return nil
+	return m.Engine.Tag(ctx, image, tag)
+}
+
+// awaitsDeploy reports whether a tag has moved since the fetch, to an image that is in no revision yet.
+func (m *Mover) awaitsDeploy(ctx context.Context, c state.Cluster, tag, idAtFetch string) (bool, error) {
+	id, err := m.Engine.ImageID(ctx, tag)
+	if err != nil || id == "" || id == idAtFetch {
+		return false, err
+	}
+	for _, spec := range c.AllSpecs() {
+		for _, s := range spec.Services {
+			image := s.Container.Image
+			if !pinSuffix.MatchString(image) || Plain(image) != Plain(tag) {
+				continue
+			}
+			if deployed, err := m.Engine.ImageID(ctx, image); err != nil || deployed == id {
+				return false, err
+			}
+		}
+	}
+	return true, nil
 }
 
 // deployedByOwners returns the set of the active images whose project owns their tag. The main project owns every
@@ -150,7 +176,7 @@ func deployedByOwners(c state.Cluster) map[string]bool {
 	images := map[string]bool{}
 	for _, s := range c.Services() {
 		k := s.Container
-		resolved := k.Named != "" && !pinSuffix.MatchString(k.Named)
+		resolved := k.Named != "" && !pinSuffix.MatchString(k.Named) && !strings.Contains(k.Named, "@")
 		shared := slices.ContainsFunc(users[Plain(k.Image)], func(project string) bool { return project != s.Project })
 		if s.Project == "" || (resolved && !shared) {
 			images[k.Image] = true

@@ -31,6 +31,7 @@ func TestSideProjectOwnsOnlyTagsThatItAloneResolves(t *testing.T) {
 		{"shop:main", "shop:main-bbbbbbbbbbbb", false},
 		{"library/shop:main", "library/shop:main-bbbbbbbbbbbb", false},
 		{"shop:next-3f2a9c1b7d4e", "shop:next-bbbbbbbbbbbb", false},
+		{"shop:next@sha256:01", "shop:next-bbbbbbbbbbbb", false},
 		{"", "shop:next-bbbbbbbbbbbb", false},
 	} {
 		c := state.Cluster{Spec: specWith("", "shop:main", "shop:main-aaaaaaaaaaaa")}
@@ -44,14 +45,22 @@ func TestSideProjectOwnsOnlyTagsThatItAloneResolves(t *testing.T) {
 type fakeEngine struct {
 	down  atomic.Bool
 	moves chan string
+	// tagged is the ID of shop:main. The ID of any other image is its name.
+	tagged string
 }
 
-func (*fakeEngine) Has(context.Context, string) (bool, error) { return true, nil }
+func (e *fakeEngine) ImageID(_ context.Context, name string) (string, error) {
+	if name == "shop:main" {
+		return e.tagged, nil
+	}
+	return name, nil
+}
 
 func (e *fakeEngine) Tag(_ context.Context, image, name string) error {
 	if e.down.Load() {
 		return errors.New("the engine is down")
 	}
+	e.tagged = image
 	e.moves <- name + " to " + image
 	return nil
 }
@@ -83,4 +92,25 @@ func TestTagMovesOnceAfterTheDeploy(t *testing.T) {
 			t.Errorf("got %d moves, want one to the deployed image", n)
 		}
 	})
+}
+
+func TestTagStaysOnAnImageThatWasBuiltAfterTheFetch(t *testing.T) {
+	const earlier, fetched = "shop:main-aaaaaaaaaaaa", "shop:main-bbbbbbbbbbbb"
+	for tagged, want := range map[string]string{"built": "built", "stale": fetched, earlier: fetched, "": fetched} {
+		cluster, file := replicatest.New(t), filepath.Join(t.TempDir(), "fetched")
+		engine := &fakeEngine{moves: make(chan string, 100), tagged: "stale"}
+		start := func() *Mover {
+			return &Mover{File: file, Engine: engine, Log: slog.New(slog.DiscardHandler), cluster: cluster}
+		}
+		if err := start().After(func(context.Context, string) error { return nil })(t.Context(), fetched); err != nil {
+			t.Fatal(err)
+		}
+		engine.tagged = tagged
+		cluster.Must(t, state.SetSpec{Spec: specWith("", "shop:main", earlier), By: "alice"})
+		cluster.Must(t, state.SetSpec{Spec: specWith("", "shop:main", fetched), Base: 1, By: "alice"})
+		start().settle(t.Context())
+		if engine.tagged != want {
+			t.Errorf("the tag went from %q to %q, want %q", tagged, engine.tagged, want)
+		}
+	}
 }
