@@ -50,7 +50,7 @@ func buildAll(ctx context.Context, o buildOptions) (map[string]string, error) {
 	for _, w := range composebuild.Warnings(builds) {
 		o.Warn(w)
 	}
-	images := map[string]string{}
+	images, bases := map[string]string{}, composebuild.Bases{}
 	for _, b := range builds {
 		if len(b.Unknown) > 0 {
 			return nil, fmt.Errorf("%s: services.%s.build: %s: not supported here; build the image with docker build and deploy it by name", o.File, b.Service, strings.Join(b.Unknown, ", "))
@@ -58,8 +58,11 @@ func buildAll(ctx context.Context, o buildOptions) (map[string]string, error) {
 		if strings.Contains(b.Image, "@") {
 			return nil, fmt.Errorf("%s: services.%s.image: %s has a digest, so a build cannot be tagged with it; remove the digest", o.File, b.Service, b.Image)
 		}
-		b.Image = imageName(o.Side.Name, b.Service, b.Image)
 		options := composebuild.Options(b)
+		tags := options.Tags
+		if err := bases.Apply(&options); err != nil {
+			return nil, fmt.Errorf("%s: %w", b.Service, err)
+		}
 		if o.Rehearsal {
 			// No project's name has a dot.
 			isolateBuild(&options, o.Side.Name+"."+api.RehearsalTag)
@@ -78,7 +81,10 @@ func buildAll(ctx context.Context, o buildOptions) (map[string]string, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", b.Service, err)
 		}
-		images[b.Service] = uniqueImageName(b.Image, id, o.Rehearsal)
+		images[b.Service] = uniqueImageName(imageName(o.Side.Name, b.Service, b.Image), id, o.Rehearsal)
+		if len(options.Tags) == 0 {
+			bases.Add(images[b.Service], tags)
+		}
 		if err := build.Tag(ctx, o.Docker, id, images[b.Service]); err != nil {
 			return nil, fmt.Errorf("%s: %w", b.Service, err)
 		}

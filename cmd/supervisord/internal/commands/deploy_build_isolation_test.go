@@ -59,3 +59,33 @@ func TestOtherBuildsLeaveProductionsTagAndCacheAlone(t *testing.T) {
 		}
 	}
 }
+
+func TestIsolatedBuildStartsFromItsSiblingsBuild(t *testing.T) {
+	var kit enginetest.Kit
+	t.Cleanup(func() {
+		if err := kit.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	e := kit.New(t)
+	for _, o := range []buildOptions{{Rehearsal: true}, {Options: compose.Options{Side: compose.Side{Name: "test-side"}}}} {
+		base := "127.0.0.1:1/" + enginetest.Name("base")
+		o.File = filepath.Join(t.TempDir(), "compose.yml")
+		o.Tell = func(string, string) {}
+		text := fmt.Sprintf(`services:
+  base: {image: %[1]s, build: {dockerfile_inline: "FROM %[2]s\nCOPY compose.yml /new"}}
+  web: {image: %[1]s-web, build: {dockerfile_inline: "FROM %[1]s\nCOPY --from=%[1]s /new /copy"}}`, base, e.Image)
+		if err := os.WriteFile(o.File, []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		images, err := buildAll(t.Context(), o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, image := range images {
+			if err := e.RemoveImage(t.Context(), image); err != nil {
+				t.Error(err)
+			}
+		}
+	}
+}
