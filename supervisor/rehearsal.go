@@ -20,13 +20,21 @@ func (s *Supervisor) assembleSandbox() {
 	images := &sandbox.Images{
 		Current: s.replica.Current, Has: engine.HasPinned(s.engine), Tags: engine.Names{Engine: s.engine}.Tags,
 		Remove: s.engine.RemoveImage, Log: log,
+		Pin: func(ctx context.Context, image string) (string, error) {
+			named, _, err := engine.Names{Engine: s.engine}.Look(ctx, image)
+			return named.Pin.Image, err
+		},
 	}
 	s.node.addLoop(images.Run)
 	s.sandbox = sandbox.NewHost(sandbox.Options{
 		Containers: sandboxContainers{s.engine, s.data, s.node.tasks}, Connect: sandbox.Postgres(databaseContainers{s.engine}), Log: log,
 		Prepare: func(ctx context.Context, o rehearsal.Order) func() {
 			images.Note(ctx, o)
-			return s.project.copies.Hold(o.Files())
+			releaseFiles := s.project.copies.Hold(o.Files())
+			return func() {
+				releaseFiles()
+				images.Untag(context.WithoutCancel(ctx), o)
+			}
 		},
 	})
 }

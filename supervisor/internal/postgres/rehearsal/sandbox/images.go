@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -24,7 +25,9 @@ type Images struct {
 	// Tags lists the names of this host's images. Remove fails if a container uses the image.
 	Tags   func(ctx context.Context) ([]string, error)
 	Remove func(ctx context.Context, image string) error
-	Log    *slog.Logger
+	// Pin gives an image its pinned name too. It returns that name, or "" if this host lacks the image.
+	Pin func(ctx context.Context, image string) (string, error)
+	Log *slog.Logger
 
 	mu sync.Mutex
 	// used maps each such image to its last use.
@@ -46,6 +49,36 @@ func (m *Images) Note(ctx context.Context, o rehearsal.Order) {
 		}
 		m.mu.Unlock()
 	}
+}
+
+// Untag removes the tags that a finished rehearsal has fetched. A later deploy would otherwise run the rehearsed
+// image, even if the registry has a corrected one. The layers stay under the pinned name until they expire.
+func (m *Images) Untag(ctx context.Context, o rehearsal.Order) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.forgetDeployed()
+	for _, s := range o.Files().Services {
+		image := s.Container.Image
+		if m.used[image].IsZero() || s.Container.Named != "" || strings.Contains(image, "@") {
+			continue
+		}
+		if err := m.untag(ctx, image); err != nil {
+			m.Log.WarnContext(ctx, "a tag of a rehearsal stays until it expires", "image", image, "err", err)
+		}
+	}
+}
+
+func (m *Images) untag(ctx context.Context, image string) error {
+	pinned, err := m.Pin(ctx, image)
+	if err != nil || pinned == "" || pinned == image {
+		return err
+	}
+	m.touch(pinned)
+	if err := m.Remove(ctx, image); err != nil {
+		return err
+	}
+	delete(m.used, image)
+	return nil
 }
 
 func (m *Images) touch(image string) {
@@ -86,6 +119,17 @@ func (m *Images) expired(ctx context.Context) (images []string) {
 			m.touch(tag)
 		}
 	}
+	m.forgetDeployed()
+	for _, image := range slices.Sorted(maps.Keys(m.used)) {
+		if time.Since(m.used[image]) >= imageLifetime {
+			images = append(images, image)
+		}
+	}
+	return images
+}
+
+// forgetDeployed stops tracking the images that a revision has.
+func (m *Images) forgetDeployed() {
 	c, _ := m.Current()
 	for _, spec := range c.AllSpecs() {
 		for _, s := range spec.Services {
@@ -94,10 +138,4 @@ func (m *Images) expired(ctx context.Context) (images []string) {
 			}
 		}
 	}
-	for _, image := range slices.Sorted(maps.Keys(m.used)) {
-		if time.Since(m.used[image]) >= imageLifetime {
-			images = append(images, image)
-		}
-	}
-	return images
 }

@@ -143,3 +143,19 @@ func TestImageOfUnknownOriginStays(t *testing.T) {
 		s.wantAfter(2*imageLifetime, "migrate:own", "sha256:1")
 	})
 }
+
+func TestRehearsalLeavesNoTagForALaterDeploy(t *testing.T) {
+	withStore(t, []string{"migrate:own", "sha256:1"}, func(s *store) {
+		s.Pin = func(_ context.Context, image string) (string, error) {
+			pinned := image + "-0123456789ab"
+			s.locked(func() { s.tags = append(s.tags, pinned) })
+			return pinned, nil
+		}
+		for _, image := range []string{"migrate:own", "migrate:2"} {
+			s.rehearse(image)
+			s.Untag(s.t.Context(), orderOf(image))
+		}
+		s.wantAfter(0, "migrate:own", "sha256:1", "migrate:2-0123456789ab")
+		s.wantAfter(imageLifetime, "migrate:own", "sha256:1")
+	})
+}
