@@ -11,9 +11,11 @@ import (
 
 var (
 	nginxComment = regexp.MustCompile(`(?m)(^|[\s;{}])#.*`)
-	// accessRule matches a directive that can deny a request, and captures its first argument.
-	accessRule = regexp.MustCompile(`(?:^|[;{}])\s*(?:deny|internal|auth_(?:basic|request|jwt|pam|ldap)|ssl_verify_client|` +
-		`secure_link\w*|access_by_lua\w*|return\s+4\d\d)\b\s*(\w*)`)
+	// clientFilter matches a block that singles out some crawlers or referrers, and leaves the site public.
+	clientFilter = regexp.MustCompile(`\bif\s*\(\s*\$http_(?:user_agent|referer)\s+[~=][^{}]*\{[^{}]*\}`)
+	// accessRule matches a directive that can keep the public out, and captures the next word.
+	accessRule = regexp.MustCompile(`(?:^|[;{}])\s*(?:deny\s+["']?(?:all|\S+/0)|internal|auth_(?:basic|request|jwt|pam|ldap)|ssl_verify_client|` +
+		`secure_link\w*|access_by_lua\w*|return\s+4(?:0[0-7]|18|44))\b\s*(\w*)`)
 )
 
 // checkAccessRules rejects a declared preview's public site if the preview ignores x-ingress.nginx, and the
@@ -65,6 +67,7 @@ func hasAccessRules(site state.Service) (bool, error) {
 	for _, file := range files {
 		text += "\n" + string(readDisk(file).data)
 	}
-	rules := accessRule.FindAllStringSubmatch(nginxComment.ReplaceAllString(text, "$1"), -1)
+	text = nginxComment.ReplaceAllString(text, "$1")
+	rules := accessRule.FindAllStringSubmatch(clientFilter.ReplaceAllString(text, ""), -1)
 	return slices.ContainsFunc(rules, func(rule []string) bool { return rule[1] != "off" }), nil
 }

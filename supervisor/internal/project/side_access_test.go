@@ -14,6 +14,12 @@ func TestPreviewDoesNotPublishWhatProductionKeepsPrivate(t *testing.T) {
 		"location /files/ { internal; }":                      true,
 		"location = /metrics { return 404; }":                 true,
 		"include " + snippets.path("*.conf") + ";":            true,
+		"allow 10.0.0.0/8; deny 0.0.0.0/0;":                   true,
+		"if ($http_user_agent !~ ours) { return 403; }":       true,
+		"if ($http_user_agent ~* (a|b)bot) { return 403; }":   false,
+		"deny 192.0.2.7; deny 2001:db8::/32;":                 false,
+		"location /old { return 410; }":                       false,
+		"location @busy { return 429; }":                      false,
 		"# deny all;\nadd_header X-Frame-Options deny;":       false,
 		"location /old { return 301 /new; }\nauth_basic off;": false,
 	} {
