@@ -1,7 +1,9 @@
 package release
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -15,7 +17,7 @@ import (
 // sparesTags reports whether the request is anything but a deploy of the main project.
 func (r *Releases) sparesTags(c state.Cluster) bool { return r.rehearsal || c.Scope() != "" }
 
-// withoutDigestTags pins NAME:TAG@DIGEST as NAME@DIGEST, which is the same image. A name that the service or
+// withoutDigestTags pins NAME:TAG@DIGEST under a name that leaves TAG alone. A name that the service or
 // the main project runs already stays, so that no instance is replaced.
 func withoutDigestTags(c state.Cluster, spec state.Spec) state.Spec {
 	inProduction := map[string]bool{}
@@ -26,8 +28,15 @@ func withoutDigestTags(c state.Cluster, spec state.Spec) state.Spec {
 	for name, s := range spec.Services {
 		image, active := s.Container.Image, c.Spec.Services[name].Container
 		runs := active.Image == image || (inProduction[image] && active.Named != image)
-		if _, digest, found := strings.Cut(image, "@"); found && (!runs || changesPlatform(c, s)) {
-			pins[name] = state.Pin{Image: repository(image) + "@" + digest}
+		tag, digest, found := strings.Cut(image, "@")
+		switch untagged := repository(image) + "@" + digest; {
+		case !found, image == untagged:
+		case changesPlatform(c, s), active.Image == untagged:
+			pins[name] = state.Pin{Image: untagged}
+		case !runs:
+			// Pool hosts have no registry credentials, and can copy only an image that has a tag.
+			_, digits, _ := strings.Cut(digest, ":")
+			pins[name] = state.Pin{Image: fmt.Sprintf("%s-%.12s", cmp.Or(builtFrom(tag), tag), digits), Digest: digest}
 		}
 	}
 	return spec.Pinned(pins)

@@ -27,8 +27,11 @@ func TestOnlyProductionFetchesImagesUnderItsTags(t *testing.T) {
 		{"acme/web:1", "linux/amd64", production},
 		{"acme/web:1", "linux/arm64", "acme/web@sha256:02"},
 		{production, "linux/arm64", "acme/web@sha256:02"},
-		{"acme/web:1@sha256:01", "", "acme/web@sha256:01"},
-		{production + "@sha256:01", "", "acme/web@sha256:01"},
+		// Hosts without access to the registry can copy only an image that has a tag.
+		{"acme/web:1@sha256:0123456789abcd", "", "acme/web:1-0123456789ab@sha256:0123456789abcd"},
+		{"acme/web:1@sha256:01", "linux/arm64", "acme/web@sha256:01"},
+		{"acme/web@sha256:01", "", "acme/web@sha256:01"},
+		{production + "@sha256:0123456789abcd", "", "acme/web:1-0123456789ab@sha256:0123456789abcd"},
 		{"acme/web:1-bbbbbbbbbbbb", "", "acme/web:1-bbbbbbbbbbbb"},
 		{"acme/web:2", "", "acme/web:2"},
 	} {

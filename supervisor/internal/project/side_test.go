@@ -230,7 +230,7 @@ x-supervisor: {nginx: {trusted_proxies: [127.0.0.1/32]}}`})
 	h.releases.Pin = tags{}.pins().Pin
 	byDigest := exchange.Deploy{Text: `services: {web: {image: "store:1@sha256:01"}}`}
 	first := h.deployTo(preview(true), byDigest).Spec
-	if image := first.Services["pr-1.web"].Container.Image; image != "store@sha256:01" {
+	if image := first.Services["pr-1.web"].Container.Source(); image != "store:1-01@sha256:01" {
 		t.Errorf("the preview fetches %s", image)
 	}
 	for _, d := range []exchange.Deploy{byDigest, {}} {
