@@ -65,7 +65,7 @@ func processCPU(b *testing.B) time.Duration {
 }
 
 // startIdleDaemon runs a daemon without a project in this process.
-func startIdleDaemon(b *testing.B) *Supervisor {
+func startIdleDaemon(b testing.TB) *Supervisor {
 	dir, err := os.MkdirTemp("", "idle")
 	if err != nil {
 		b.Fatal(err)
