@@ -28,6 +28,9 @@ type Rollback struct {
 func ChooseRollback(c state.Cluster, revision uint64, withData bool, now time.Time) (p Rollback, err error) {
 	if revision == 0 && withData {
 		revision = beforeDamage(c)
+		if refusal := refuseDoubtfulData(c, revision); refusal != nil {
+			return p, refusal
+		}
 	} else if revision == 0 {
 		revision = lastHealthy(c)
 	}
@@ -55,7 +58,7 @@ func ChooseRollback(c state.Cluster, revision uint64, withData bool, now time.Ti
 		return Rollback{}, err
 	}
 	p.Command.Data, p.Warnings = &state.RollbackData{}, append(p.Warnings, lostWriterWarnings(c, target.Spec)...)
-	if target.Back != 0 && !target.WithData {
+	if revertsOnlyCode(target) {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("revision %d was a rollback without data, so its data includes what revision %d "+
 			"changed; for earlier data, see supervisord backup list", revision, revision-1))
 	}
@@ -77,6 +80,40 @@ func ChooseRollback(c state.Cluster, revision uint64, withData bool, now time.Ti
 		p.Discards = max(p.Discards, now.Sub(b.Began))
 	}
 	return p, nil
+}
+
+// unnoticedDamage is how long a team may use data that a failed release has damaged without noticing it.
+const unnoticedDamage = 4 * 24 * time.Hour
+
+func revertsOnlyCode(r state.Release) bool { return r.Back != 0 && !r.WithData }
+
+// refuseDoubtfulData rejects a default revision whose data a recent failed release may have damaged, as when
+// CI repeats a deploy. Only an operator can weigh that against the writes that earlier data lacks.
+func refuseDoubtfulData(c state.Cluster, revision uint64) *Refusal {
+	release := func(n uint64) state.Release {
+		r, _ := c.Releases.Get(state.ReleaseKey(n))
+		return r
+	}
+	undone, target, next := release(revision-1), release(revision), release(revision+1)
+	failedAgain := undone.State == state.ReleaseFailed && next.State == state.ReleaseFailed
+	doubtful := revertsOnlyCode(target) && failedAgain
+	alreadyChosen := release(c.Spec.Revision).WithData
+	if !doubtful || alreadyChosen || next.At.Sub(target.At) > unnoticedDamage {
+		return nil
+	}
+	earlier := target
+	for revertsOnlyCode(earlier) {
+		earlier = release(earlier.Back)
+	}
+	step := "restore a backup from supervisord backup list"
+	if earlier.Revision != 0 {
+		step = fmt.Sprintf("run supervisord rollback %d --with-data", earlier.Revision)
+	}
+	return &Refusal{
+		Reason:  RefusalUnavailable,
+		Message: fmt.Sprintf("the data of revision %d includes what revision %d changed before it was rolled back", revision, undone.Revision),
+		Hint:    fmt.Sprintf("for earlier data, %s; to accept this data, run supervisord rollback %d --with-data", step, revision),
+	}
 }
 
 // refuseOtherStore rejects a backup that must be read from a bucket, if the rollback changes the store.

@@ -1,6 +1,7 @@
 package plan_test
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -363,5 +364,37 @@ func TestRollbackWarnsOfLostDomains(t *testing.T) {
 	w.Domains = w.Domains.Put("a.test", state.Domain{Name: "a.test", Certificate: state.Certificate{Fingerprint: "1"}})
 	if got := w.rollBack(0, false).Warnings; !strings.Contains(strings.Join(got, ";"), "takes 1 of the customers' domains offline") {
 		t.Errorf("the warnings are %q", got)
+	}
+}
+
+func TestRollbackWithDataStopsAfterRepeatedFailures(t *testing.T) {
+	for name, tc := range map[string]struct {
+		failures int
+		apart    time.Duration
+		hint     string
+	}{
+		"the intact revision is retained": {3, time.Hour, "supervisord rollback 2 --with-data"},
+		"only its backup is retained":     {6, time.Hour, "supervisord backup list"},
+		"the failures are weeks apart":    {2, 14 * oneDay, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := migrated(t, shopAt("v1")...)
+			for range tc.failures {
+				w.now = w.now.Add(tc.apart)
+				w.failMigration("v2")
+				w.finishRelease()
+			}
+			_, err := plan.ChooseRollback(w.Cluster, 0, true, w.now)
+			refusal, refused := errors.AsType[*plan.Refusal](err)
+			if refused != (tc.hint != "") || (refused && !strings.Contains(refusal.Hint, tc.hint)) {
+				t.Fatalf("got %#v, want the hint %q", refusal, tc.hint)
+			}
+			// An operator can choose the newer data, and then repeat the command without a revision.
+			chosen := w.Spec.Revision - 2
+			w.rollBack(chosen, true)
+			if p, err := plan.ChooseRollback(w.Cluster, 0, true, w.now); err != nil || p.Target.Revision != chosen {
+				t.Errorf("a repeated command restores revision %d (%v), want %d", p.Target.Revision, err, chosen)
+			}
+		})
 	}
 }
