@@ -297,3 +297,15 @@ func TestLongEntryIsSkippedBeforeItsConversion(t *testing.T) {
 		t.Errorf("got %v, %v", l, err)
 	}
 }
+
+func TestTeamFaultIsRecognizedInStoredReasons(t *testing.T) {
+	for reason, want := range map[string]bool{
+		TeamFault("2001:db8::1", "another server responds there"):                                           true,
+		"it resolves to 192.0.2.1, which is correct, but that host responds with status 502":                true,
+		`it resolves to 192.0.2.9, where port 80 does not respond: bad header "a, which is correct, but b"`: false,
+	} {
+		if got := NeedsOperator(state.Domain{Astray: reason}, true); got != want {
+			t.Errorf("%s: got %v", reason, got)
+		}
+	}
+}

@@ -182,7 +182,11 @@ func TeamFault(address, fault string) string {
 	return "it resolves to " + address + correctAddress + fault
 }
 
-func hasTeamFault(d state.Domain) bool { return strings.Contains(d.Astray, correctAddress) }
+// hasTeamFault reads only the clause after the address, because later clauses may quote a customer's server.
+func hasTeamFault(d state.Domain) bool {
+	before, _, found := strings.Cut(d.Astray, correctAddress)
+	return found && !strings.Contains(before, ",")
+}
 
 // FailingTogether returns the served domains that cannot be renewed, if there are too many to blame their customers.
 // That is half of the valid certificates, or a tenth of all if no certificate has been issued since they became due.
