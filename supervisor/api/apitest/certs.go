@@ -57,7 +57,7 @@ func (b *Backend) ImportCertificate(ctx context.Context, name string, cert, key 
 		return &api.Error{Status: http.StatusUnprocessableEntity, Message: "the certificate is for other.example.com, not for " + name, Hint: "nothing was changed"}
 	}
 	return b.Propose(ctx, state.KeepCertificate{Certificate: state.Certificate{
-		Name: name, Names: []string{name}, Chain: string(cert), Key: state.Sealed{Key: "k1", Data: key}, Issuer: "Own CA", Fingerprint: "f1" + name,
+		Name: name, Names: []string{name}, Chain: string(cert), Key: state.Sealed{Key: "k1", Data: key}, Issuer: "Own CA", Fingerprint: "f1" + string(cert),
 		NotBefore: b.Now(), NotAfter: b.Now().Add(365 * 24 * time.Hour),
 	}})
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -65,6 +67,7 @@ see the result.`,
 
 func importOwn(e cli.Env) *cobra.Command {
 	var cert, key string
+	var others []string
 	c := &cobra.Command{
 		Use:   "import DOMAIN --cert FILE --key FILE",
 		Short: "Import your own certificate for a domain",
@@ -97,10 +100,31 @@ it covers.`,
 		if err != nil {
 			return api.Cert{}, err
 		}
-		return client.ImportCert(ctx, args[0], api.ImportCert{Cert: string(chain), Key: string(secret)})
+		imported, err := client.ImportCert(ctx, args[0], api.ImportCert{Cert: string(chain), Key: string(secret)})
+		if err == nil {
+			others, err = namesSharing(ctx, client, imported)
+		}
+		return imported, err
 	}, func(s console.Screen, c api.Cert) {
 		s.Printf("%s now uses a certificate from %s, valid until %s\n", c.Name, c.Issuer, c.NotAfter.UTC().Format(time.DateOnly))
+		if len(others) > 0 {
+			s.Printf("it is also used by %s\n", strings.Join(others, ", "))
+		}
 	})
+}
+
+// namesSharing returns the other hostnames that use an imported certificate.
+func namesSharing(ctx context.Context, client *api.Client, imported api.Cert) (names []string, err error) {
+	all, err := client.Certs(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("the certificate was imported, but its hostnames cannot be listed: %w", err)
+	}
+	for _, c := range all.Certs {
+		if c.Fingerprint == imported.Fingerprint && c.Name != imported.Name {
+			names = append(names, c.Name)
+		}
+	}
+	return slices.Compact(names), nil
 }
 
 func rehearse(e cli.Env) *cobra.Command {
