@@ -1,11 +1,11 @@
-// Package supervisor assembles the daemon of one host and owns its life cycle.
+// Package supervisor runs the daemon of one host.
 //
 // [New] opens everything that can fail: addresses, the Raft log and Docker.
 // [Assemble] connects the components. Each has one responsibility, lives in a
-// subpackage, and sees the others only through small interfaces. The multi-host
-// tests and the simulation assemble the same node from other parts.
+// subpackage, and sees the others only through small interfaces.
 //
-// The package contains no business logic. Decisions are made in plan and
-// autoscale, agent makes a host follow them, and state holds the replicated
-// state.
+// The package contains only the released names. internal/node connects the
+// components, and internal/daemon adds what only a real host has. Decisions are
+// made in plan and autoscale, agent makes a host follow them, and state holds the
+// replicated state.
 package supervisor

@@ -81,7 +81,7 @@ func (h harness) units(ctx context.Context, overlay string) ([]*unit, error) {
 	if err != nil {
 		return nil, err
 	}
-	cluster, err := h.compile(ctx, overlay, "supervisor")
+	cluster, err := h.compile(ctx, overlay, "supervisor/internal/sim")
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,32 @@
+package daemon
+
+import (
+	"slices"
+
+	"github.com/supervisord/supervisord/supervisor/replica"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// storageRecords gives the engine the current storage records of one host.
+type storageRecords struct {
+	replica *replica.Replica
+	host    string
+}
+
+// Expected implements engine.Records.
+func (r storageRecords) Expected() []state.Storage {
+	c, _ := r.replica.Current()
+	return c.ExpectedStorage(r.host)
+}
+
+// Keeps implements engine.Records.
+func (r storageRecords) Keeps(service, revision string, m state.Mount) bool {
+	c, _ := r.replica.Current()
+	self, _ := c.Hosts.Get(r.host)
+	leftover := slices.ContainsFunc(self.Leftovers, func(l state.Leftover) bool { return c.In(l.Project).Owns(service) })
+	if p, _ := c.Projects.Get(c.ProjectOf(service)); leftover || p.Removing() && p.Removal.Volumes {
+		// If the volume is not recorded yet, nothing identifies it once its container is gone.
+		return false
+	}
+	return c.KeepsVolume(service, revision, m)
+}

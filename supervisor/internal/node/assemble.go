@@ -1,0 +1,336 @@
+package node
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/supervisor/adoption"
+	"github.com/supervisord/supervisord/supervisor/agent"
+	"github.com/supervisord/supervisord/supervisor/appmetric"
+	"github.com/supervisord/supervisord/supervisor/certs"
+	"github.com/supervisord/supervisord/supervisor/databases"
+	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/forecast"
+	"github.com/supervisord/supervisord/supervisor/history"
+	"github.com/supervisord/supervisord/supervisor/internal/containers/ordered"
+	"github.com/supervisord/supervisord/supervisor/internal/containers/owners"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/publish"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/wake"
+	"github.com/supervisord/supervisord/supervisor/internal/maintenance"
+	"github.com/supervisord/supervisord/supervisor/internal/names"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/locks"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/pitr"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/standby"
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/tunnel"
+	"github.com/supervisord/supervisord/supervisor/lead"
+	"github.com/supervisord/supervisord/supervisor/network"
+	"github.com/supervisord/supervisord/supervisor/notify"
+	"github.com/supervisord/supervisord/supervisor/problems"
+	"github.com/supervisord/supervisord/supervisor/release"
+	"github.com/supervisord/supervisord/supervisor/replica"
+	"github.com/supervisord/supervisord/supervisor/specsync"
+	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/supervisor/tasks"
+	"github.com/supervisord/supervisord/supervisor/telemetry"
+)
+
+// Node is one host's part of the cluster, without the edges that only a real
+// host has: sockets, signals and systemd.
+type Node struct {
+	Cluster   *replica.Cluster
+	Log       Log
+	Peers     Peers
+	Agent     *agent.Agent
+	Collector *telemetry.Collector
+	frames    *telemetry.Standby
+	board     *databases.Board
+	Observer  *telemetry.Observer
+	sender    *telemetry.Sender
+	Leader    *lead.Leader
+	view      *lead.View
+	sync      *specsync.Sync
+	// These are nil if the corresponding Parts are.
+	discovery  *adoption.Discovery
+	Candidates *adoption.Candidates
+	Certs      *certs.Certifier
+	databases  *databases.Watcher
+	Guard      *locks.Guard
+	owners     *owners.Finder
+	metrics    *appmetric.Reader
+	Tasks      *tasks.Runner
+	Network    *network.Network
+	names      *names.Names
+	tunnels    *tunnel.Tunnels
+	archiver   *pitr.Archiver
+	pairs      *standby.Standbys
+	Releases   *release.Releases
+	health     HostHealth
+	Waker      *wake.Waker
+	Notifier   *notify.Sender
+	history    *history.Recorder
+	// Maintenance is the zero value if maintenance is disabled.
+	Maintenance maintenance.Host
+	Started     time.Time
+
+	// disk and system are as in Parts.
+	disk   func() problems.Disk
+	system maintenance.System
+	// always and whileLeading list the loops of the components that a node may lack.
+	always, whileLeading []func(context.Context) error
+}
+
+// AddLoop adds a loop that runs as long as the node.
+func (n *Node) AddLoop(run func(context.Context) error) {
+	n.always = append(n.always, run)
+}
+
+// addLeaderLoops adds loops that run alongside the planner while this host is the leader.
+func (n *Node) addLeaderLoops(loops ...func(context.Context) error) {
+	n.whileLeading = append(n.whileLeading, loops...)
+}
+
+// Assemble connects the components of one host without starting them. If Certs
+// is set, the caller must Close the node.
+func Assemble(p Parts) *Node {
+	part := func(name string) *slog.Logger { return p.Logger.With("part", name) }
+	n := &Node{disk: p.Disk, Log: p.Log, Peers: p.Peers, health: p.Health, history: p.History, Started: time.Now()}
+	n.Cluster = replica.NewCluster(replica.Options{Replica: p.Replica, Log: p.Log, Peers: p.Peers, Self: p.Self, Logger: part("cluster")})
+	host := p.Self.Name
+	n.assembleWaker(&p)
+	n.assembleAgentHelpers(p)
+	n.Agent = agent.New(n.agentOptions(p, part("agent")))
+	n.Collector, n.board = telemetry.NewCollector(n.Cluster.Now), databases.NewBoard(n.Cluster.Now)
+	freshDatabases := n.assembleDatabases(p)
+	if p.Runtime != nil {
+		n.metrics = appmetric.New(appmetric.Options{
+			Host: host, Cluster: n.Cluster, Runtime: p.Runtime, Log: part("metrics"),
+			Addresses: func() map[string]string { return runningAt(n.Agent.Containers()) },
+		})
+		n.AddLoop(n.metrics.Run)
+	}
+	if p.Releases != nil {
+		r := *p.Releases
+		r.Host, r.Cluster, r.Peers, r.BackUp = host, n.Cluster, p.Peers, n.Orders().BackUpBefore
+		r.TakeBackups = n.Orders().TakeBackups
+		if p.Peers != nil {
+			r.Ping = p.Peers.Ping
+		}
+		n.Releases = &r
+	}
+	n.assembleLeader(p)
+	n.view = lead.NewView(n.Cluster, n.Leader, p.Peers, part("leader"))
+	n.sender = telemetry.NewSender(n.Cluster, p.Peers, n.reported, part("telemetry"))
+	n.Observer = telemetry.NewObserver(n.observerOptions(p, freshDatabases, part("telemetry")))
+	n.sync = n.newSync(p)
+	n.assembleRemoval(p)
+	if p.Others != nil {
+		n.discovery = adoption.NewDiscovery(host, n.Cluster, p.Others, part("adoption"))
+		n.AddLoop(n.discovery.Run)
+		n.Candidates = adoption.NewCandidates(host, n.Cluster, p.Others, probeForeign(p.Prober), p.Peers)
+	}
+	return n
+}
+
+// assembleAgentHelpers creates the optional components that the agent depends on.
+func (n *Node) assembleAgentHelpers(p Parts) {
+	part := func(name string) *slog.Logger { return p.Logger.With("part", name) }
+	host := p.Self.Name
+	if p.Certs != nil {
+		o := *p.Certs
+		o.Host, o.Cluster, o.Log, o.Peers, o.Logger = host, n.Cluster, p.Log, p.Peers, part("certs")
+		n.Certs = certs.NewCertifier(o)
+		n.AddLoop(n.Certs.Run)
+	}
+	n.assembleNetwork(p)
+	n.assembleNames(p)
+	n.assembleTunnels(p)
+	n.assemblePairs(p)
+	if p.Tasks != nil {
+		o := *p.Tasks
+		o.Host, o.Cluster, o.Peers, o.Log = host, n.Cluster, p.Peers, part("tasks")
+		if n.Certs != nil {
+			o.Signer, o.Secret = backupSigner(n.Certs), n.Certs.Derive
+		}
+		if n.Network != nil {
+			o.Links = n.Network.Settle
+		}
+		o.Spare = func() map[string]int64 { return problems.SpareDisk(n.view.Round().Facts) }
+		n.Tasks = tasks.NewRunner(o)
+		n.AddLoop(n.Tasks.Run)
+	}
+	n.assembleArchiver(p)
+}
+
+// assembleLeader creates the planner and the other loops of the leader.
+func (n *Node) assembleLeader(p Parts) {
+	proposer := replica.NewProposer(p.Log, p.Replica)
+	o := lead.Options{
+		Host: p.Self.Name, Cluster: n.Cluster, Log: proposer, Telemetry: n.Collector, Databases: n.board.All,
+		Peers: p.Peers, Journal: p.Journal, HandOver: p.Log.HandOver, Grace: p.Grace, Logger: p.Logger.With("part", "leader"),
+	}
+	if n.frames = n.newFrameCopier(p); n.frames != nil {
+		o.Inherit = n.frames.HandOver
+		n.AddLoop(n.frames.Run)
+	}
+	if n.Releases != nil {
+		o.Reachable = n.Releases.Reachable
+		o.ReachableIn = func(ctx context.Context, project string, revision uint64) error {
+			return n.Releases.In(state.DeployTarget{Project: project}).Reachable(ctx, revision)
+		}
+	}
+	if p.Recorded != nil {
+		log := p.Logger.With("part", "forecast")
+		decisions := func() map[string]autoscale.Decision { return n.Leader.Round().Decisions }
+		memory := &forecast.Memory{Cluster: n.Cluster, History: p.Recorded, Log: log}
+		days := &forecast.Days{Cluster: n.Cluster, History: p.Recorded, Decisions: decisions, Log: log}
+		previewer := &forecast.Previewer{Cluster: n.Cluster, History: p.Recorded, Decisions: decisions, Log: log}
+		o.Memory = memory.Found
+		o.Outlook = func() (map[string]int, time.Time) { found := days.Outlook(); return found.Needed, found.FullAt }
+		o.Expected = days.Expected
+		n.addLeaderLoops(memory.Lead, days.Lead, previewer.Lead)
+	}
+	if n.health != nil {
+		log := p.Logger.With("part", "notify")
+		n.Notifier = notify.NewSender(notify.Options{
+			Host: p.Self.Name, Cluster: n.Cluster, Alive: n.Alive, UIURL: p.UIURL, Log: log,
+			Problems: func() []problems.Problem { return problems.Find(n.Symptoms()) },
+		})
+		n.addLeaderLoops(notify.Watcher{Look: n.Symptoms, Log: proposer, Logger: log}.Lead, n.Notifier.Lead)
+		publisher := publish.Publisher{Cluster: n.Cluster, Look: n.Symptoms, Log: proposer, Logger: p.Logger.With("part", "publish")}
+		n.addLeaderLoops(publisher.Lead)
+	}
+	n.assemblePool(p, proposer)
+	n.assembleMaintenance(p, proposer)
+	n.Leader = lead.New(o)
+}
+
+func (n *Node) newSync(p Parts) *specsync.Sync {
+	s := specsync.New(p.Self.Name, n.Cluster, p.File, p.Logger.With("part", "specsync"))
+	s.Project = p.Project
+	if n.Releases != nil {
+		s.CheckVersions, s.CheckMounts = n.Releases.CheckVersions, n.Releases.CheckMounts
+		s.Pin = func(ctx context.Context, c state.Cluster, spec state.Spec) state.Spec {
+			return n.Releases.Pin(ctx, c, spec, func(string) bool { return false })
+		}
+	}
+	return s
+}
+
+func (n *Node) agentOptions(p Parts, log *slog.Logger) agent.Options {
+	o := agent.Options{
+		Host: p.Self.Name, Address: p.Self.Address, Listen: p.Listen, Status: p.Status,
+		Balance: p.Balance, Prober: p.Prober, Connections: p.Connections, HasFiles: p.HasFiles, RunHook: p.RunHook,
+		Replica: n.Cluster, Report: n.Cluster, Connected: n.Cluster.Connected, Now: n.Cluster.Now,
+		Log: log,
+	}
+	o.Work, _ = p.Sampler.(agent.WorkReader)
+	if p.Logs != nil {
+		o.SaveLog, o.SaveStoppedLog = p.Logs.SaveFailed, p.Logs.SaveStopped
+	}
+	if p.Peers != nil {
+		o.Ping = func(ctx context.Context, h state.Host) error {
+			if p.Log.InContact(h.Server) {
+				return nil
+			}
+			return p.Peers.Ping(ctx, h.Peer)
+		}
+		o.Dial = p.Dial
+	}
+	if n.Certs != nil {
+		o.Certify, o.Pages = n.Certs, p.Certs.Challenges.Addr().String()
+	}
+	runtime := ordered.Engine{Engine: p.Engine, Connected: n.Cluster.Connected, Log: log}
+	if n.names != nil {
+		runtime.Names, o.Leave = n.names, n.names.Leave
+	}
+	if n.Network != nil {
+		runtime.Network = n.Network
+	}
+	if n.pairs != nil {
+		runtime.Standbys = n.pairs
+	}
+	o.Engine = runtime
+	return o
+}
+
+func (n *Node) observerOptions(p Parts, freshDatabases func() []exchange.Database, log *slog.Logger) telemetry.Options {
+	o := telemetry.Options{
+		Host: p.Self.Name, Cluster: n.Cluster, Measure: measure(p.Replica, n.Agent.Containers, p.Sampler), Access: p.Access, InFlight: p.InFlight,
+		Databases: freshDatabases, NoEngine: agent.OutageOf(n.Agent), Suspect: n.Agent.Suspect, Send: recorded(n.sender.Send, p.Record), Log: log,
+	}
+	if n.metrics != nil {
+		o.Own = n.metrics.Values
+	}
+	if n.names != nil {
+		o.Connections = n.names.Connections
+	}
+	if n.health != nil {
+		o.Facts = n.facts
+	}
+	if n.Waker != nil {
+		o.Quiet = n.Waker.Quiet
+	}
+	return o
+}
+
+// recorded returns a function that both sends and records reports.
+func recorded(send, record func(exchange.Report)) func(exchange.Report) {
+	if record == nil {
+		return send
+	}
+	return func(r exchange.Report) {
+		send(r)
+		record(r)
+	}
+}
+
+// reported processes a host's measurements while this host is the leader.
+func (n *Node) reported(r exchange.Report) {
+	n.Collector.Report(r)
+	n.board.Report(r)
+	n.Leader.Wake()
+	if n.history != nil {
+		n.history.TakeAsLeader(r)
+	}
+}
+
+// Run runs the node until the context is done or a component fails.
+func (n *Node) Run(ctx context.Context, edits <-chan specsync.Edit) error {
+	return RunAll(ctx, n.Loops(edits)...)
+}
+
+// Loops returns everything that a node runs, in the daemon and in the simulation.
+func (n *Node) Loops(edits <-chan specsync.Edit) []func(context.Context) error {
+	parts := []func(context.Context) error{
+		n.Cluster.Run, n.Agent.Run, n.Observer.Run, n.sender.Run, n.view.Run,
+		func(ctx context.Context) error { return n.sync.Run(ctx, edits) },
+		func(ctx context.Context) error { return n.Log.WhileLeader(ctx, n.Leader.Lead) },
+	}
+	if len(n.whileLeading) > 0 {
+		parts = append(parts, func(ctx context.Context) error {
+			return n.Log.WhileLeader(ctx, func(ctx context.Context) error { return RunAll(ctx, n.whileLeading...) })
+		})
+	}
+	return append(parts, n.always...)
+}
+
+// RunAll runs loops concurrently. The first error cancels the others and is returned.
+func RunAll(ctx context.Context, loops ...func(context.Context) error) error {
+	g, ctx := errgroup.WithContext(ctx)
+	for _, run := range loops {
+		g.Go(func() error { return run(ctx) })
+	}
+	return g.Wait()
+}
+
+// Close releases what Assemble opened.
+func (n *Node) Close() error {
+	if n.Certs == nil {
+		return nil
+	}
+	return n.Certs.Close()
+}

@@ -1,0 +1,150 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
+)
+
+// The simulation runs entire clusters in virtual time, with the real Raft log,
+// state, planner, autoscaler and agents, and in-memory engines and load
+// balancers. A seed determines what happens. Invariants are checked at every
+// commit, at every engine action and at the end. To inspect a failed run:
+//
+//	go test ./supervisor/internal/sim -run TestSim -sim.seed=N -v
+//
+// The environment variables SIM_SEED and SIM_RUNS are equivalent to the flags.
+// Goroutines that are due at the same instant run in no fixed order, so a
+// failure may take several tries to reproduce. Add -sim.runs=M to repeat a
+// seed.
+var (
+	simSeed  = flag.Int("sim.seed", fromEnv("SIM_SEED", -1), "simulate this seed only")
+	simRuns  = flag.Int("sim.runs", fromEnv("SIM_RUNS", 0), "how many runs; 0 for as many as fit into a test")
+	simTrace = flag.Int("sim.trace", 80, "how many lines of the trace to print with a failure")
+)
+
+func fromEnv(name string, otherwise int) int {
+	if n, err := strconv.Atoi(os.Getenv(name)); err == nil {
+		return n
+	}
+	return otherwise
+}
+
+// defaultSimRuns takes a few seconds on two cores with the race detector.
+const defaultSimRuns = 40
+
+// TestSim runs single-host clusters with all kinds of faults.
+func TestSim(t *testing.T) { simulateSeeds(t, simConfig{hosts: 1, disturb: chaotic}) }
+
+// TestSimPlanned runs clusters with only operator actions and load changes,
+// including stopping and killing daemons. No request may be lost.
+func TestSimPlanned(t *testing.T) {
+	simulateSeeds(t, simConfig{hosts: 1, disturb: planned, planned: true})
+}
+
+// TestSimCluster runs clusters of three and five hosts with all kinds of
+// faults, including network and host failures.
+func TestSimCluster(t *testing.T) {
+	testenv.CI(t)
+	simulateSeeds(t, simConfig{hosts: 3, disturb: clustered})
+}
+
+// TestSimClusterPlanned is TestSimPlanned for three hosts.
+func TestSimClusterPlanned(t *testing.T) {
+	testenv.CI(t)
+	simulateSeeds(t, simConfig{hosts: 3, disturb: clusteredPlan, planned: true})
+}
+
+func simulateSeeds(t *testing.T, cfg simConfig) {
+	runs, first := *simRuns, 1
+	if runs == 0 {
+		runs = defaultSimRuns
+		if testenv.IsQuick() {
+			runs /= 8
+		}
+	}
+	if *simSeed >= 0 {
+		first = *simSeed
+		runs = max(1, *simRuns)
+	}
+	for n := range runs {
+		seed := first + n
+		if *simSeed >= 0 {
+			seed = first
+		}
+		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
+			t.Parallel()
+			cfg := cfg
+			cfg.seed = uint64(seed)
+			synctest.Test(t, func(t *testing.T) { simulate(t, cfg) })
+		})
+	}
+}
+
+// simConfig configures one run.
+type simConfig struct {
+	seed    uint64
+	hosts   int
+	disturb func(*chaos) []disturbance
+	// planned is set if no disturbance may lose requests.
+	planned bool
+	// finale, if set, runs after the cluster has settled from its disturbances.
+	finale func(*chaos)
+	// world is set if the run plays a generated scenario instead of the fixed project.
+	world *world
+	// locks is set if the run guards migrations.
+	locks *simLocks
+}
+
+// settleTimeout is the timeout for an undisturbed cluster to converge. It covers
+// the longest backoff, the slowest start, a drain, and a step-by-step scale-in
+// under the tests' policies.
+const settleTimeout = 8 * time.Minute
+
+func simulate(t *testing.T, cfg simConfig) {
+	s := newSim(t, cfg)
+	defer s.close()
+	for _, h := range s.hosts {
+		h.start()
+	}
+	s.settle("after the first start")
+	newChaos(s).injectFaults(cfg.disturb)
+	s.settle("after the last disturbance")
+	if cfg.finale != nil {
+		cfg.finale(newChaos(s))
+	}
+	s.atRest()
+	s.removeHost()
+	s.verdict()
+}
+
+// settle waits until the cluster has converged and stays that way.
+func (s *sim) settle(when string) {
+	const stays = 20 * time.Second
+	var well time.Time
+	err := s.poll(when, settleTimeout, time.Second, func(context.Context) error {
+		if s.broken() {
+			return nil
+		}
+		if why := s.unsettled(); why != "" {
+			well = time.Time{}
+			return errors.New(why)
+		}
+		if well.IsZero() {
+			well = time.Now()
+		}
+		return wait.Expect(time.Since(well) >= stays, "settled for only %s", time.Since(well))
+	})
+	if err != nil {
+		s.violated("6 liveness: %v", err)
+	}
+}

@@ -1,0 +1,83 @@
+package sim
+
+import (
+	"maps"
+	"time"
+)
+
+// directedScenarios returns the scenarios that run alongside the seeds, by name. They cover what
+// too few seeds reach for the coverage test to rely on, and defects that need a rare coincidence.
+func directedScenarios() map[string]scenario {
+	web := func(keys ...string) composeKeys {
+		k := composeKeys{}
+		for n := 0; n < len(keys); n += 2 {
+			k.set("web", keys[n], keys[n+1])
+		}
+		return k
+	}
+	on := func(hosts, rate int, keys composeKeys, steps ...step) scenario {
+		sc := scenario{rate: rate, project: web("x-ingress.hosts", "[web.test]", "x-ingress.port", "4000"), steps: steps}
+		addService(sc.project, "web", "web:1")
+		maps.Copy(sc.project, keys)
+		for range hosts {
+			sc.hosts = append(sc.hosts, roomyHost())
+		}
+		for n := range sc.steps {
+			sc.steps[n].settled = steps[n].after == 0
+		}
+		return sc
+	}
+	withVolume := composeKeys{"services.web.volumes": "[data:/data]", "volumes.data": "{}"}
+	withReport := composeKeys{"services.report.image": "report:1", "services.report.x-schedule.cron": `"* * * * *"`}
+	withTLS := composeKeys{
+		"services.web.x-ingress.tls": "auto", "x-supervisor.tls.ca": "https://127.0.0.1:1/directory", "x-supervisor.tls.email": "ops@web.test",
+	}
+	all := map[string]scenario{
+		"busy and recycling workers": workScenario(8),
+		"customer domains":           customersScenario(),
+
+		"bad canary": on(1, 30, web(keyReplicas, "2"), step{action: "canary", n: 30, lasts: time.Minute, edit: web("image", "web:2-errors")}),
+		"good canary of a busy site": on(1, 130, web(keyReplicas, "7"),
+			step{action: "canary-promote", n: 20, lasts: time.Minute, edit: web("image", "web:2")}),
+		"learned capacity through an election and a deploy": on(3, 100,
+			web(keyCPUs, "16", "x-autoscale.min", "1", "x-autoscale.max", "2", "x-autoscale.scale_out.stabilization", "15s"),
+			step{action: "load", after: 2 * time.Minute, n: 230, lasts: time.Minute},
+			step{action: "kill-leader", after: 2 * time.Minute, lasts: 10 * time.Second},
+			step{action: "deploy", edit: web("image", "web:2", "x-autoscale.max", "3")},
+			step{action: "slow", lasts: 8 * time.Second}),
+		"restart without room": on(1, 0, web("deploy.placement.max_replicas_per_node", "1"), step{action: "restart", service: "web"}),
+		"release that fails only its healthcheck": on(1, 0, web(keyCheck, "[CMD, check]"),
+			step{action: "deploy", edit: web("image", "web:2-mute")}),
+		"failed release deployed again": on(1, 0, web(keyUpdate+"failure_action", "pause"),
+			step{action: "deploy", edit: web("image", "web:2-crash")}, step{action: "deploy"}),
+		"paused release that adds a scheduled job": on(1, 0, web(keyUpdate+"failure_action", "pause"),
+			step{action: "deploy", edit: web("image", "web:2-mute").with(withReport)}),
+		"new limits":   on(1, 0, nil, step{action: "deploy", edit: web(keyMemory, "256M")}),
+		"failed order": on(1, 0, withTLS, step{action: "fail-order", service: "web"}),
+		"limits change again during a resize": on(1, 0, nil,
+			step{action: "restart-engine", lasts: 4 * time.Second},
+			step{action: "deploy", after: time.Millisecond, edit: web(keyMemory, "256M")},
+			step{action: "deploy", after: time.Millisecond, edit: web(keyMemory, "300M")}),
+		"rollback from stateless to stateful": on(1, 0, withVolume,
+			step{action: "deploy", n: 1, edit: web("volumes", "", keyReplicas, "2", "image", "web:2-mute", keyUpdate+"parallelism", "2")}),
+		"job that was briefly a service": on(1, 0, withReport,
+			step{action: "deploy", edit: composeKeys{"services.report.x-schedule.cron": "", "services.web.image": "web:2-crash"}}),
+		"formerly stateful service loses a host": on(3, 0, withVolume,
+			step{action: "deploy", n: 1, edit: web("volumes", "", keyReplicas, "3")},
+			step{action: "lose-host", host: 1}),
+		"job is due while its overdue run stops": on(1, 0,
+			withReport.with(composeKeys{
+				"services.report.x-schedule.timeout": "90s", "services.report.environment.RUNS_FOR": "2m",
+				"services.report.environment.STOPS_IN": "8s",
+			}),
+			step{action: "deploy", after: 4 * time.Minute, edit: composeKeys{"services.report.environment.RUNS_FOR": ""}}),
+		"job changes as its run is assigned": on(1, 0, withReport,
+			step{action: "deploy-when-due", service: "report", lasts: 3 * time.Second, edit: composeKeys{"services.report.image": "report:2"}}),
+		"faulty migration that exits with code 0": on(1, 0,
+			composeKeys{"services.migrate.image": "migrate:1", "services.web.depends_on.migrate.condition": "service_completed_successfully"},
+			step{action: "deploy", background: true, edit: composeKeys{"services.migrate.image": "migrate:2-crash", "services.web.image": "web:2"}},
+			step{action: "exit", service: "migrate", during: migrationKind, after: time.Second}),
+	}
+	maps.Copy(all, hookScenarios(on))
+	return all
+}
