@@ -107,7 +107,7 @@ func TestSimPreviewsOnLostHosts(t *testing.T) {
 			},
 		} {
 			t.Run(reaches, func(t *testing.T) {
-				t.Parallel()
+				inParallel(t)
 				o := play(t, scenario{project: project, rate: 20, hosts: slices.Repeat([]hostSize{{16, 4096}}, 3), steps: steps}, isDecisive)
 				for _, v := range o.violations {
 					t.Errorf("%s\nThe end of the trace:%s", v, v.history())

@@ -398,7 +398,7 @@ func TestSimProjects(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			inParallel(t)
 			sc := scenario{project: project, rate: 20, hosts: slices.Repeat([]hostSize{{16, test.spareMiB}}, test.hosts)}
 			sc.steps = append([]step{{action: "deploy", project: "pr-1", settled: true}}, test.steps...)
 			o := play(t, sc, isDecisive)

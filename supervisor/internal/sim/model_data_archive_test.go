@@ -342,7 +342,7 @@ func TestSimDataArchive(t *testing.T) {
 		"missing backup": {inTurn(1, db, on("backup"), on("lose-backup")), "report_backups"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			inParallel(t)
 			o := play(t, c.scenario, func(string) bool { return true })
 			for _, v := range o.violations {
 				t.Errorf("%s%s", v, v.history())

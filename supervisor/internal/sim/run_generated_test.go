@@ -45,7 +45,7 @@ func playSeeds(t *testing.T, draw func(seed uint64) scenario) *survey {
 	t.Run("seeds", func(t *testing.T) {
 		for _, seed := range seedsToRun(20) {
 			t.Run(fmt.Sprint(seed), func(t *testing.T) {
-				t.Parallel()
+				inParallel(t)
 				playSeed(t, seed, draw(uint64(seed)), all)
 			})
 		}
@@ -118,7 +118,7 @@ func playSeed(t *testing.T, seed int, sc scenario, all *survey) {
 func playDirected(t *testing.T, all *survey) {
 	for name, sc := range directedScenarios() {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			inParallel(t)
 			o := play(t, sc, isDecisive)
 			all.reach(o)
 			for _, v := range o.violations {

@@ -82,7 +82,7 @@ func simulateSeeds(t *testing.T, cfg simConfig) {
 			seed = first
 		}
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			t.Parallel()
+			inParallel(t)
 			cfg := cfg
 			cfg.seed = uint64(seed)
 			synctest.Test(t, func(t *testing.T) { simulate(t, cfg) })

@@ -55,7 +55,7 @@ func TestSimDataGroups(t *testing.T) {
 		"volume outside a dump":              {inTurn(1, dumped, on("backup")), eventReached(state.EventBackupDone)},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			inParallel(t)
 			o := play(t, c.scenario, func(string) bool { return true })
 			for _, v := range o.violations {
 				t.Errorf("%s%s", v, v.history())

@@ -91,7 +91,7 @@ func TestSimDataOperations(t *testing.T) {
 		"failover during a migration":      {inTurn(3, migrated, deployOf(regret.edit), midMigration), eventReached(state.EventPrimarySwitched)},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			inParallel(t)
 			o := play(t, c.scenario, func(string) bool { return true })
 			for _, v := range o.violations {
 				t.Errorf("%s%s", v, v.history())

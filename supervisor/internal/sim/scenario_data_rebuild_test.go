@@ -38,7 +38,7 @@ func TestSimRebuild(t *testing.T) {
 		"second deploy":  {{action: "deploy", after: during, edit: composeKeys{"services.web.image": "web:2"}}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			inParallel(t)
 			sc := inTurn(3, project, steps...)
 			sc.rebuilt = true
 			o := play(t, sc, func(string) bool { return true })

@@ -36,7 +36,7 @@ func TestSimDataRestores(t *testing.T) {
 			step{action: "restore", service: "files", after: time.Minute}), state.EventRestored, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			inParallel(t)
 			o := play(t, c.scenario, func(string) bool { return true })
 			for _, v := range o.violations {
 				t.Errorf("%s%s", v, v.history())

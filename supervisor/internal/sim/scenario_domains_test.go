@@ -135,7 +135,7 @@ func domainCases() map[string]domainCase {
 func TestSimDomains(t *testing.T) {
 	for name, c := range domainCases() {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			inParallel(t)
 			o := play(t, c.scenario, func(string) bool { return true })
 			for _, v := range o.violations {
 				t.Errorf("%s%s", v, v.history())

@@ -22,7 +22,7 @@ func TestSimHostWithoutEngine(t *testing.T) {
 	testenv.CI(t)
 	for seed := range 6 {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			t.Parallel()
+			inParallel(t)
 			synctest.Test(t, func(t *testing.T) {
 				s := newSim(t, simConfig{seed: uint64(seed), hosts: 3})
 				defer s.close()

@@ -27,7 +27,7 @@ func TestSimJobs(t *testing.T) {
 	}
 	for n := range runs {
 		t.Run(fmt.Sprintf("seed=%d", first+n), func(t *testing.T) {
-			t.Parallel()
+			inParallel(t)
 			synctest.Test(t, func(t *testing.T) { simulateJobs(t, uint64(first+n)) })
 		})
 	}

@@ -42,7 +42,7 @@ func TestSimLockWait(t *testing.T) {
 	}
 	for n := range runs {
 		t.Run(fmt.Sprintf("seed=%d", first+n), func(t *testing.T) {
-			t.Parallel()
+			inParallel(t)
 			synctest.Test(t, func(t *testing.T) { simulateLocks(t, uint64(first+n)) })
 		})
 	}

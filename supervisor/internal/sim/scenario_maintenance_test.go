@@ -307,7 +307,7 @@ func TestSimMaintenance(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			inParallel(t)
 			o := play(t, c.scenario, func(string) bool { return true })
 			for _, v := range o.violations {
 				t.Fatalf("%s%s", v, v.history())

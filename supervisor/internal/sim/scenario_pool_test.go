@@ -40,7 +40,7 @@ func TestSimPool(t *testing.T) {
 	testenv.OnRequest(t, len(seeds) > 0, "-sim.runs=10")
 	for _, seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			t.Parallel()
+			inParallel(t)
 			sc := poolScenario(uint64(seed))
 			o := play(t, sc, isDecisive)
 			t.Log(o.took, "of virtual time reached", slices.Sorted(maps.Keys(o.reached)))

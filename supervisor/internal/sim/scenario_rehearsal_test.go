@@ -134,7 +134,7 @@ func rehearsalCases() map[string]rehearsalCase {
 func TestSimRehearsals(t *testing.T) {
 	for name, c := range rehearsalCases() {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			inParallel(t)
 			o := play(t, c.scenario, func(string) bool { return true })
 			for _, v := range o.violations {
 				t.Errorf("%s%s", v, v.history())

@@ -20,7 +20,7 @@ func TestSimSidecars(t *testing.T) {
 	}
 	for n := range runs {
 		t.Run(fmt.Sprintf("seed=%d", first+n), func(t *testing.T) {
-			t.Parallel()
+			inParallel(t)
 			synctest.Test(t, func(t *testing.T) {
 				simulate(t, simConfig{seed: uint64(first + n), hosts: 3, disturb: withSidecars})
 			})

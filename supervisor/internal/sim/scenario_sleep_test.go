@@ -258,7 +258,7 @@ func (m *sleepModel) keepsAwake(d *demand) bool {
 // TestSimSleep checks that services and projects do fall asleep, and wake for the expected reasons.
 func TestSimSleep(t *testing.T) {
 	testenv.CI(t)
-	t.Parallel()
+	inParallel(t)
 	const long = 2 * simIdle
 	sc := scenario{hosts: slices.Repeat([]hostSize{roomyHost()}, 3), project: sleepers(), steps: []step{
 		{action: "mute-nginx", host: 1, lasts: long, settled: true},
@@ -285,7 +285,7 @@ func TestSimSleep(t *testing.T) {
 
 func TestSimBurstFromZero(t *testing.T) {
 	testenv.CI(t)
-	t.Parallel()
+	inParallel(t)
 	keys := sleepers()
 	keys.set("wiki", "x-autoscale.in_flight", "{per_instance: 1}")
 	request := step{action: "request", service: "wiki", lasts: time.Second}

@@ -62,7 +62,7 @@ func TestSimWork(t *testing.T) {
 	testenv.CI(t)
 	for seed := range uint64(8) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			t.Parallel()
+			inParallel(t)
 			o := play(t, workScenario(seed), isDecisive)
 			for _, v := range o.violations {
 				t.Errorf("%s\nThe end of the trace:%s", v, v.history())
