@@ -12,6 +12,7 @@
 //	  run_generated       the runs of generated scenarios
 //	  run_world           plays one scenario
 //	  run_shrink          reduces a failing scenario
+//	  run_replay          seeds the runtime, with the overlay of test/internal/replay
 //	scenario_*            what happens
 //	  scenario            a scenario as plain data
 //	  scenario_generate   draws a scenario from a seed

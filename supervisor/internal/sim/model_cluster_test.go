@@ -62,6 +62,10 @@ type moment struct {
 }
 
 func newSim(t *testing.T, cfg simConfig) *sim {
+	if cfg.world == nil {
+		// A scenario is judged outside its bubble, so play does this.
+		explainReplay(t)
+	}
 	s := &sim{t: t, cfg: cfg, dice: agenttest.NewDice(cfg.seed), begin: time.Now(), files: map[string]simFile{}}
 	s.net = newSimNet(s)
 	s.load = newSimLoad(s)
@@ -79,13 +83,14 @@ func (s *sim) close() {
 	}
 	// Wait for the Raft library's leftover calls to time out.
 	time.Sleep(time.Minute)
+	s.saveTrace()
 }
 
 // tracef adds a line to the trace.
 func (s *sim) tracef(what string, args ...any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.trace) >= 4**simTrace {
+	if len(s.trace) >= 4**simTrace && *simTraces == "" {
 		s.trace = append(s.trace[:0], s.trace[len(s.trace)-*simTrace:]...)
 	}
 	s.trace = append(s.trace, moment{time.Since(s.begin), what, args})

@@ -5,7 +5,6 @@ import (
 	"flag"
 	"fmt"
 	"maps"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -39,8 +38,6 @@ func TestSimGenerated(t *testing.T) {
 
 // playSeeds plays the scenarios of the selected seeds, and shrinks the first one that violates each invariant.
 func playSeeds(t *testing.T, draw func(seed uint64) scenario) *survey {
-	// Runs allocate much and retain little.
-	defer debug.SetGCPercent(debug.SetGCPercent(800))
 	all := &survey{seeds: map[string][]int{}, examples: map[string]violation{}, reached: map[string]int{}}
 	t.Run("seeds", func(t *testing.T) {
 		for _, seed := range seedsToRun(20) {
@@ -57,7 +54,7 @@ func playSeeds(t *testing.T, draw func(seed uint64) scenario) *survey {
 	fmt.Print(all)
 	for name, seeds := range all.seeds {
 		if isDecisive(name) {
-			t.Errorf("%d seeds violate %s", len(seeds), name)
+			t.Errorf("%d seeds violate %s. %s", len(seeds), name, replayAdvice(fmt.Sprint(t.Name(), "/seeds/", seeds[0])))
 		}
 	}
 	return all
@@ -105,7 +102,7 @@ func playSeed(t *testing.T, seed int, sc scenario, all *survey) {
 		return
 	}
 	sc = shrink(sc, func(smaller scenario) bool {
-		again, found := play(t, smaller, func(name string) bool { return name == v.invariant }).find(v.invariant)
+		again, found := playAgain(t, smaller, func(name string) bool { return name == v.invariant }).find(v.invariant)
 		if found {
 			v = again
 		}
@@ -119,15 +116,20 @@ func playDirected(t *testing.T, all *survey) {
 	for name, sc := range directedScenarios() {
 		t.Run(name, func(t *testing.T) {
 			inParallel(t)
-			o := play(t, sc, isDecisive)
-			all.reach(o)
-			for _, v := range o.violations {
-				if isDecisive(v.invariant) {
-					t.Errorf("%s\n%s\nThe end of the trace:%s", v, sc, v.history())
-				}
-			}
+			all.reach(playFixed(t, sc))
 		})
 	}
+}
+
+// playFixed plays a scenario, and reports its violations without shrinking it.
+func playFixed(t *testing.T, sc scenario) outcome {
+	o := play(t, sc, isDecisive)
+	for _, v := range o.violations {
+		if isDecisive(v.invariant) {
+			t.Errorf("%s\n%s\nThe end of the trace:%s", v, sc, v.history())
+		}
+	}
+	return o
 }
 
 // survey sums up the outcomes of many seeds.

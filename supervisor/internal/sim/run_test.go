@@ -8,24 +8,13 @@ import (
 	"os"
 	"strconv"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/internal/wait"
 )
 
-// The simulation runs entire clusters in virtual time, with the real Raft log,
-// state, planner, autoscaler and agents, and in-memory engines and load
-// balancers. A seed determines what happens. Invariants are checked at every
-// commit, at every engine action and at the end. To inspect a failed run:
-//
-//	go test ./supervisor/internal/sim -run TestSim -sim.seed=N -v
-//
 // The environment variables SIM_SEED and SIM_RUNS are equivalent to the flags.
-// Goroutines that are due at the same instant run in no fixed order, so a
-// failure may take several tries to reproduce. Add -sim.runs=M to repeat a
-// seed.
 var (
 	simSeed  = flag.Int("sim.seed", fromEnv("SIM_SEED", -1), "simulate this seed only")
 	simRuns  = flag.Int("sim.runs", fromEnv("SIM_RUNS", 0), "how many runs; 0 for as many as fit into a test")
@@ -83,11 +72,15 @@ func simulateSeeds(t *testing.T, cfg simConfig) {
 		}
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			inParallel(t)
-			cfg := cfg
-			cfg.seed = uint64(seed)
-			synctest.Test(t, func(t *testing.T) { simulate(t, cfg) })
+			simulateSeed(t, cfg, uint64(seed))
 		})
 	}
+}
+
+// simulateSeed plays one seed on the fixed project.
+func simulateSeed(t *testing.T, cfg simConfig, seed uint64) {
+	cfg.seed = seed
+	inBubble(t, seed, func(t *testing.T) { simulate(t, cfg) })
 }
 
 // simConfig configures one run.

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/supervisord/supervisord/internal/wait"
@@ -94,9 +93,15 @@ func relaxedTiming() raftstore.Timing {
 
 // play runs a scenario until it has settled after its last step, or until an invariant for
 // which decisive returns true is violated.
-func play(t *testing.T, sc scenario, decisive func(invariant string) bool) (o outcome) {
+func play(t *testing.T, sc scenario, decisive func(invariant string) bool) outcome {
+	explainReplay(t)
+	return playAgain(t, sc, decisive)
+}
+
+// playAgain is play for a test that already explains how to replay it.
+func playAgain(t *testing.T, sc scenario, decisive func(invariant string) bool) (o outcome) {
 	dir := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, sc.seed, func(t *testing.T) {
 		w := newWorld(t, sc, dir)
 		w.decisive = decisive
 		w.run()

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
@@ -23,7 +22,7 @@ func TestSimHostWithoutEngine(t *testing.T) {
 	for seed := range 6 {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			inParallel(t)
-			synctest.Test(t, func(t *testing.T) {
+			inBubble(t, uint64(seed), func(t *testing.T) {
 				s := newSim(t, simConfig{seed: uint64(seed), hosts: 3})
 				defer s.close()
 				for _, h := range s.hosts {

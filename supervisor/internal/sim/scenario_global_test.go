@@ -3,7 +3,6 @@ package sim
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
@@ -21,9 +20,7 @@ func TestSimGlobal(t *testing.T) {
 	for n := range runs {
 		t.Run(fmt.Sprintf("seed=%d", first+n), func(t *testing.T) {
 			inParallel(t)
-			synctest.Test(t, func(t *testing.T) {
-				simulate(t, simConfig{seed: uint64(first + n), hosts: 3, disturb: withGlobals})
-			})
+			simulateSeed(t, simConfig{hosts: 3, disturb: withGlobals}, uint64(first+n))
 		})
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
@@ -28,7 +27,7 @@ func TestSimJobs(t *testing.T) {
 	for n := range runs {
 		t.Run(fmt.Sprintf("seed=%d", first+n), func(t *testing.T) {
 			inParallel(t)
-			synctest.Test(t, func(t *testing.T) { simulateJobs(t, uint64(first+n)) })
+			inBubble(t, uint64(first+n), func(t *testing.T) { simulateJobs(t, uint64(first+n)) })
 		})
 	}
 }

@@ -18,14 +18,18 @@ import (
 // from which the cluster must recover without another release.
 func TestSimLifecycle(t *testing.T) {
 	testenv.CI(t)
-	simulateSeeds(t, simConfig{hosts: 1, finale: (*chaos).rollBackAndCrash, disturb: func(x *chaos) []disturbance {
+	simulateSeeds(t, lifecycleConfig())
+}
+
+func lifecycleConfig() simConfig {
+	return simConfig{hosts: 1, finale: (*chaos).rollBackAndCrash, disturb: func(x *chaos) []disturbance {
 		return append(lifecycle(x, 3),
 			disturbance{3, x.editBad},
 			disturbance{2, x.accident},
 			disturbance{2, func() { x.sicken(1) }},
 			disturbance{2, func() { x.bounce(agenttest.ErrKilled) }},
 		)
-	}})
+	}}
 }
 
 // lifecycle returns the disturbances of jobs, plain workers, slow databases and

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/supervisord/supervisord/internal/helper/origin"
@@ -43,7 +42,7 @@ func TestSimLockWait(t *testing.T) {
 	for n := range runs {
 		t.Run(fmt.Sprintf("seed=%d", first+n), func(t *testing.T) {
 			inParallel(t)
-			synctest.Test(t, func(t *testing.T) { simulateLocks(t, uint64(first+n)) })
+			inBubble(t, uint64(first+n), func(t *testing.T) { simulateLocks(t, uint64(first+n)) })
 		})
 	}
 }

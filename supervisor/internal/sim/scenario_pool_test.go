@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -31,7 +30,6 @@ const (
 // hosts, elections and releases. The invariants of TestSimGenerated apply too.
 func TestSimPool(t *testing.T) {
 	testenv.CI(t)
-	defer debug.SetGCPercent(debug.SetGCPercent(800))
 	seeds := seedsToRun(40)
 	if *simSeed < 0 {
 		// A run takes as long as many runs of the other simulations.

@@ -3,7 +3,6 @@ package sim
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 
 	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/agent"
@@ -21,9 +20,7 @@ func TestSimSidecars(t *testing.T) {
 	for n := range runs {
 		t.Run(fmt.Sprintf("seed=%d", first+n), func(t *testing.T) {
 			inParallel(t)
-			synctest.Test(t, func(t *testing.T) {
-				simulate(t, simConfig{seed: uint64(first + n), hosts: 3, disturb: withSidecars})
-			})
+			simulateSeed(t, simConfig{hosts: 3, disturb: withSidecars}, uint64(first+n))
 		})
 	}
 }

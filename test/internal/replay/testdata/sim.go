@@ -1,0 +1,7 @@
+package sim
+
+import "runtime"
+
+const exactReplay = true
+
+func seedRuntime(seed uint64) { runtime.ReplaySeed(seed) }
