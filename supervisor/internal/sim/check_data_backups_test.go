@@ -21,6 +21,8 @@ type backupModel struct {
 	overruled bool
 	// dumps holds the dumps and their restores that are in progress by task ID.
 	dumps map[string]state.Task
+	// loaded is the set of the IDs of the tasks that have replaced a database with a dump.
+	loaded map[string]bool
 	// left maps a revision to the data that it had when the next one replaced it.
 	left map[uint64]*revisionData
 	// recovered maps a lost host to the writes that recoveries of its services have brought back.
@@ -43,7 +45,7 @@ type revisionData struct {
 func newBackupModel() backupModel {
 	return backupModel{
 		stored: map[string]storedBackup{}, unexpired: map[string]uint64{}, policies: map[string]map[uint64]keepPolicy{},
-		left: map[uint64]*revisionData{}, recovered: map[string]writeSet{}, dumps: map[string]state.Task{},
+		left: map[uint64]*revisionData{}, recovered: map[string]writeSet{}, dumps: map[string]state.Task{}, loaded: map[string]bool{},
 	}
 }
 
@@ -60,7 +62,9 @@ type storedBackup struct {
 	deleted bool
 	// promised holds the writes that counted as covered by the backup when it started.
 	promised writeSet
-	schemas  map[schema]bool
+	// afterUnreportedLoss is set if storage had vanished then, and no host had reported that.
+	afterUnreportedLoss bool
+	schemas             map[schema]bool
 }
 
 func (b storedBackup) misdated() bool { return b.dated.Sub(b.taken).Abs() > 2*state.MaxSkew }
@@ -107,14 +111,20 @@ func (d *dataModel) countedAsBackedUp(cluster state.Cluster, owner string) (all 
 func (d *dataModel) finishTask(before state.Cluster, id string) {
 	result, _ := d.cluster.TaskResultOf(id)
 	h := d.hosts[result.Host]
+	d.checkFailedRestore(id)
 	if result.Kind == state.TaskRecover || result.Kind == state.TaskRestore && result.To == "" && !isReleaseRestore(before, result.Task) {
 		d.backups.overruled = true
+		d.checkRestoredSchema(result)
 	}
 	switch {
 	case result.Kind == state.TaskBackup && result.Error == "":
 		b := d.backups.stored[result.Backup]
 		if lacks := b.promised.without(b.contents()); lacks.count() > 0 {
-			d.fail("backed-up", "backup %s has succeeded without %s", result.Backup, d.describe(lacks))
+			invariant := "backed-up"
+			if b.afterUnreportedLoss {
+				invariant = "backup-of-vanished-storage"
+			}
+			d.fail(invariant, "backup %s has succeeded without %s", result.Backup, d.describe(lacks))
 		}
 	case result.Kind == state.TaskRecover && result.Error == "":
 		d.supersede(before, result.Task)
@@ -172,11 +182,20 @@ func (d *dataModel) checkDumps() {
 		for _, k := range d.running() {
 			job, _ := d.cluster.Instances.Get(k.launch.Instance)
 			uses := slices.ContainsFunc(k.service.DependsOn, func(on state.Dependency) bool { return on.Service == t.Service })
-			// The planner may have decided some time before its commit. A migration that hangs does not stop the backups.
-			excused := !t.Began.Before(job.PlacedAt.Add(-d.w.roundDelay())) && t.By != "schedule" || t.Began.Sub(job.PlacedAt) >= time.Hour
-			if uses && isMigration(k.service) && job.Active() && !excused {
-				d.fail("dumps-take-turns", "%s runs together with the %s %s", job.ID, t.Kind, t.ID)
+			// A migration that hangs does not stop the backups.
+			hangs := t.Began.Sub(job.PlacedAt) >= time.Hour
+			if !uses || !isMigration(k.service) || !job.Active() || hangs {
+				continue
 			}
+			// The planner may have decided some time before its commit.
+			intrudes := t.By != "schedule" && !t.Began.Before(job.PlacedAt.Add(-d.w.roundDelay()))
+			invariant := "dumps-take-turns"
+			if intrudes && t.Kind == state.TaskBackup {
+				invariant = "backup-during-migration"
+			} else if intrudes {
+				invariant = "restore-during-migration"
+			}
+			d.fail(invariant, "%s runs together with the %s %s", job.ID, t.Kind, t.ID)
 		}
 	}
 }

@@ -1,7 +1,235 @@
 package sim
 
-// knownDefects maps the invariants that open defects violate to the reason. Their violations
-// are counted, and fail no test.
-func knownDefects() map[string]string {
-	return map[string]string{}
+import (
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/supervisor/wording"
+)
+
+// defect is harm that the product is known to cause.
+type defect struct {
+	// symptom describes what a user sees.
+	symptom string
+	// example shows the defect in every run.
+	example scenario
+}
+
+// knownDefects maps the name of an invariant to the open defect that violates it. Such a violation is
+// counted, fails no test and does not end its run. Deleting an entry turns its check into a guard.
+func knownDefects() map[string]defect {
+	all := releaseDefects()
+	maps.Copy(all, restoreDefects())
+	maps.Copy(all, storageDefects())
+	return all
+}
+
+func isKnownDefect(invariant string) bool {
+	_, known := knownDefects()[invariant]
+	return known
+}
+
+// separateDefects takes the tolerated violations out of a run's violations, and returns their names.
+func separateDefects(all []violation) (others []violation, defects map[string]bool) {
+	defects = map[string]bool{}
+	for _, v := range all {
+		if v.tolerated {
+			defects[v.invariant] = true
+		} else {
+			others = append(others, v)
+		}
+	}
+	return others, defects
+}
+
+// logDefects reports how many runs have shown each defect. The test runner copies these lines to its summary.
+func logDefects(t *testing.T, counts map[string]int, runs int) {
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		t.Logf("known defect: %s in %d of %d runs", name, counts[name], runs)
+	}
+}
+
+// TestSimKnownDefects fails if an entry of knownDefects has outlived its defect.
+func TestSimKnownDefects(t *testing.T) {
+	testenv.CI(t)
+	for name, d := range knownDefects() {
+		t.Run(name, func(t *testing.T) {
+			inParallel(t)
+			d.example.hurried = true
+			o := playFixed(t, d.example)
+			if !o.defects[name] {
+				for _, e := range o.events {
+					t.Log(e.At.Format(time.TimeOnly), wording.Event(e))
+				}
+				t.Errorf("the example no longer violates the invariant %s: %s\n%s\n"+
+					"If the defect is fixed, delete its entry and move the example to directedScenarios.", name, d.symptom, d.example)
+			}
+		})
+	}
+}
+
+func releaseDefects() map[string]defect {
+	return map[string]defect{
+		"rollback-to-untried-definition": {
+			"A broken image that was deployed while its service was stopped becomes the target of a rollback, and the site stays down.",
+			inTurn(1, siteProject(),
+				step{action: "stop", service: "web", lasts: time.Minute},
+				step{action: "deploy", after: 20 * time.Second, edit: webImage("web:2-crash")},
+				step{action: "deploy", after: time.Minute, edit: webImage("web:3-crash")}),
+		},
+		"docker-outage-hides-crash": {
+			"A release becomes healthy although its instance has crashed, if Docker is down at the end of the monitor period.",
+			inTurn(1, siteProject().with(composeKeys{"services.web." + keyUpdate + "monitor": "1m"}),
+				deployOf(webImage("web:2")),
+				step{action: "restart-engine", after: 50 * time.Second, lasts: time.Minute},
+				step{action: "crash", service: "web", after: time.Second}),
+		},
+		"errors-pass-after-disturbance": {
+			"A release that fails half of its requests becomes healthy, if an election or a fault disturbs the comparison.",
+			underLoad(inTurn(1, siteProject(),
+				step{action: "deploy", after: 2 * time.Minute, edit: webImage("web:2-errors")},
+				step{action: "kill-daemon", after: 4 * time.Second, lasts: time.Second})),
+		},
+		"no-repair-during-storage-change": {
+			"A crashed instance is not replaced while a release that makes its service stateless waits.",
+			inTurn(1, migratedProject().with(composeKeys{"services.web.volumes": "[/srv/uploads:/data]"}),
+				step{action: "deploy", n: 1, edit: composeKeys{"services.migrate.environment.RUNS_FOR": "10m", "services.web.volumes": ""}},
+				step{action: "crash", service: "web", after: 30 * time.Second},
+				step{action: "wait", after: 9 * time.Minute}),
+		},
+		"silent-daemon-takes-site-down": {
+			"If only the daemon of a host is silent, the other hosts drop its working instances, even the last ones of a site.",
+			underLoad(inTurn(3, siteProject().with(composeKeys{"services.web.environment.STARTS_IN": "20s"}),
+				step{action: "kill-daemon", service: "web", during: atRest, lasts: time.Minute})),
+		},
+		"rollback-without-room": {
+			"A rollback stops a working stateful instance although the earlier definition does not fit on its host.",
+			rollbackOnFullHost(),
+		},
+	}
+}
+
+func restoreDefects() map[string]defect {
+	project := withBackup(migratedProject(), "db", "{last: 9}")
+	migrate := deployOf(composeKeys{
+		"services.web.image": "web:2", "services.migrate.image": "migrate:2", "services.migrate.environment.RUNS_FOR": "1m",
+	})
+	midMigration := func(action string) step {
+		return step{action: action, service: "db", during: migrationKind, after: 5 * time.Second}
+	}
+	return map[string]defect{
+		"rollback-without-its-data": {
+			"If the restore of rollback --with-data fails or cannot start, the earlier code is left on the later data.",
+			withLargeData(inTurn(1, project, migrate,
+				step{action: "rollback-with-data"},
+				step{action: "kill-daemon", during: string(state.TaskRestore), after: 2 * time.Second, lasts: time.Second})),
+		},
+		"rollback-skips-newer-backup": {
+			"After a long pause of a release and another deploy, rollback --with-data defaults to the backup from before the pause.",
+			inTurn(1, project.with(composeKeys{"services.web." + keyUpdate + "failure_action": "pause"}),
+				deployOf(webImage("web:1-crash")), step{action: "idle", lasts: 3 * day}, migrate, step{action: "rollback-with-data"}),
+		},
+		"restore-undoes-migration": {
+			"A restore of a backup from before a migration leaves the new code on the old schema, and no problem reports it.",
+			inTurn(1, project, migrate, step{action: "restore", service: "db"}),
+		},
+		"recovery-undoes-migration": {
+			"data recover from a backup from before a migration succeeds with the new code on the old schema.",
+			inTurn(3, project, migrate, step{action: "recover", service: "db"}),
+		},
+		"backup-during-migration": {
+			"An unscheduled backup starts during a migration, so queries can queue behind the locks of both.",
+			inTurn(1, project, migrate, midMigration("backup")),
+		},
+		"restore-during-migration": {
+			"A restore loads a dump into a database that a migration is changing.",
+			inTurn(1, project, migrate, midMigration("restore")),
+		},
+		"restore-stops-migrating-database": {
+			"A restore of files or of a point in time stops a database that a migration is changing.",
+			inTurn(1, project.with(composeKeys{"services.db.x-backup.engine": "files"}), migrate, midMigration("restore")),
+		},
+		"failed-restore-replaces-data": {
+			"A restore that is reported as failed because its host is partitioned still replaces the database.",
+			withLargeData(inTurn(3, project, step{action: "backup", service: "db"}, step{action: "restore", service: "db"},
+				step{action: "partition", during: string(state.TaskRestore), after: time.Second, lasts: time.Minute})),
+		},
+	}
+}
+
+func storageDefects() map[string]defect {
+	nested := dataProject(map[string]string{"files": "[/srv/files:/data]", "db": "[/srv/files/db:" + postgresDirectory + "]"})
+	reader := dataProject(map[string]string{"files": "[/srv/files/new:/data]", "thumbs": `["/srv/files:/in:ro"]`})
+	writers := dataProject(map[string]string{"files": "[data:/data]", "thumbs": "[data:/in, /srv/thumbs:/out]"})
+	paired := nested.with(composeKeys{"services.db.x-database.standby": "true"})
+	backUp := step{action: "backup", service: "files"}
+	unmount := step{action: "unmount", service: "db", n: 1, lasts: time.Minute}
+	return map[string]defect{
+		"backup-of-vanished-storage": {
+			"A backup of files succeeds without the data of a disk that has just gone missing.",
+			inTurn(1, withFileBackup(nested), unmount, step{action: "backup", service: "files", after: time.Millisecond}),
+		},
+		"runs-above-empty-mount-point": {
+			"A service starts without the data of a database in a subdirectory, if the missing disk leaves an empty mount point.",
+			inTurn(1, nested, unmount),
+		},
+		"reader-sees-partial-restore": {
+			"A service that mounts a parent directory read-only keeps running during a restore, and sees incomplete data.",
+			withLargeData(inTurn(1, withFileBackup(reader), backUp, step{action: "restore", service: "files"})),
+		},
+		"recovery-splits-shared-storage": {
+			"If a lost host returns between the recoveries of two services that share storage, each continues on its own copy.",
+			inTurn(3, withFileBackup(writers), backUp, step{action: "recover", service: "files", n: onlyFirstService, lasts: 10 * time.Second}),
+		},
+		"switch-splits-shared-storage": {
+			"After a switch of the primary, a service that shares the database's storage is left with the other copy.",
+			inTurn(3, paired, step{action: "switch", service: "db"}, deployOf(composeKeys{"services.db.x-database.standby": ""})),
+		},
+	}
+}
+
+// rollbackOnFullHost lowers a memory limit, lets a side project take the memory, and rolls back.
+func rollbackOnFullHost() scenario {
+	project := dataProject(map[string]string{"files": "[data:/data]"})
+	project.set("files", keyMemory, "1024M")
+	smaller := composeKeys{"services.files." + keyMemory: "128M", "services.files.image": "files:2"}
+	sc := inTurn(1, project, deployOf(smaller), step{action: "deploy", project: "staging", edit: smaller}, step{action: "rollback"})
+	sc.hosts[0].spareMiB = 0
+	return sc
+}
+
+// siteProject returns a project with one instance of the site web.
+func siteProject() composeKeys {
+	k := composeKeys{"services.web.x-ingress": "{hosts: [web.test], port: 4000}"}
+	addService(k, "web", "web:1")
+	return k
+}
+
+// migratedProject returns a project with a site, its migration and a database.
+func migratedProject() composeKeys {
+	k := siteProject().with(dataProject(map[string]string{"db": "[data:" + postgresDirectory + "]"}))
+	k.set("migrate", "image", "migrate:1")
+	k.set("migrate", "depends_on.db.condition", "service_started")
+	k.set("web", "depends_on.migrate.condition", "service_completed_successfully")
+	return k
+}
+
+func webImage(image string) composeKeys { return composeKeys{"services.web.image": image} }
+
+func withFileBackup(project composeKeys) composeKeys {
+	return withBackup(project, "files", "{last: 9}").with(composeKeys{"services.files.x-backup.engine": "files"})
+}
+
+func underLoad(sc scenario) scenario {
+	sc.rate = 15
+	return sc
+}
+
+func withLargeData(sc scenario) scenario {
+	sc.large = true
+	return sc
 }

@@ -90,6 +90,7 @@ func (w *world) checkLiveness(seen observation) {
 	if w.pending > 0 || seen.unsettled != "" || seen.leaderless {
 		w.busyAt, w.busyWith = time.Now(), cmp.Or(seen.unsettled, "a step or an election is in progress")
 	}
+	w.checkSilentDaemons(seen.Cluster)
 	if w.faults > 0 || seen.leaderless {
 		w.calmSince = time.Now()
 		return
@@ -270,6 +271,8 @@ func (w *world) checkCount(seen observation, s state.Service) {
 	switch {
 	case n.working < want && w.repairObstacle(seen, s) == "":
 		w.owe("missing-instance-replaced", subject, bound, detail)
+	case n.working < want && !s.Stateful && w.repairObstacle(seen, s) == storageIsChanging && w.hasRoom(c, s, nil):
+		w.watch("no-repair-during-storage-change", subject, bound, detail)
 	case n.working > want && !exited && c.Rollout.Revision == 0:
 		w.owe("surplus-instance-removed", subject, promptly+bound, detail)
 	}

@@ -11,7 +11,7 @@ import (
 //
 //   - migration-finishes: no agent stops a migration, unless an operator has given it up.
 //   - migration-runs-once: no two runs of a job overlap, and no migration runs again for its release.
-//   - database-stays-during-migration: only an operator's stop or restore takes the database away.
+//   - database-stays-during-migration: only an operator's stop takes the database away.
 //   - schema-matches: a release is healthy only if the migration that its services need has run.
 //   - returned-instance-used: an instance that has kept working on a lost host is not removed while
 //     its service is short of instances.
@@ -71,9 +71,12 @@ func (w *world) checkDatabases(before, after state.Cluster) {
 			if !w.works(was) || is.Phase != state.Draining || w.definitionOf(was).Database == nil {
 				continue
 			}
-			t, _ := state.Vacated(after, d.Service)
-			if s, kept := after.Service(d.Service); kept && wanted(after, s) > 0 && !t.Swapping() && was.Unhealthy == "" && !w.isAbandoned(b) {
-				w.fail("database-stays-during-migration", "%s is stopped while %s runs: %s", was.ID, b.instance, is.Reason)
+			invariant := "database-stays-during-migration"
+			if t, _ := state.Vacated(after, d.Service); t.Swapping() {
+				invariant = "restore-stops-migrating-database"
+			}
+			if s, kept := after.Service(d.Service); kept && wanted(after, s) > 0 && was.Unhealthy == "" && !w.isAbandoned(b) {
+				w.fail(invariant, "%s is stopped while %s runs: %s", was.ID, b.instance, is.Reason)
 			}
 		}
 	}

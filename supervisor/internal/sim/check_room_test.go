@@ -160,6 +160,9 @@ func (w *world) isStuckOnData(c state.Cluster, service string) bool {
 	return false
 }
 
+// storageIsChanging is the obstacle of a service that an open release makes stateful or stateless.
+const storageIsChanging = "its storage is changing"
+
 // repairObstacle returns why a missing instance of a service need not be replaced now, or "".
 func (w *world) repairObstacle(seen observation, s state.Service) string {
 	c, source := seen.Cluster, s
@@ -174,7 +177,7 @@ func (w *world) repairObstacle(seen observation, s state.Service) string {
 	case !staysUp(s) && (!existed || s.Stateful || good.Stateful || !c.Rollout.Paused), existed && !staysUp(good):
 		return "its version does not stay up"
 	case existed && s.Stateful != good.Stateful:
-		return "its storage is changing"
+		return storageIsChanging
 	case existed && !s.Stateful:
 		// Only the container is taken from the good revision.
 		source.Container, source.Hash = good.Container, good.Hash

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"cmp"
+	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -37,6 +38,8 @@ type past struct {
 	canaryBegan time.Time
 	// stoppedAt maps a service to the last time that an operator stopped it.
 	stoppedAt map[string]time.Time
+	// untried is the set of definitions that became healthy while their service was stopped, by service and hash.
+	untried map[[2]string]bool
 }
 
 type completedRun struct {
@@ -60,13 +63,15 @@ func newPast() past {
 	return past{
 		introduced: map[string]time.Time{}, completed: map[string]completedRun{}, placed: map[string]placementFacts{},
 		images: map[string]bool{}, projects: map[string]*projectFacts{}, stoppedAt: map[string]time.Time{},
-		migrated: map[schema]bool{}, firstUsed: map[string]uint64{},
+		migrated: map[schema]bool{}, firstUsed: map[string]uint64{}, untried: map[[2]string]bool{},
 	}
 }
 
 // checkCommand checks one accepted command.
 func (w *world) checkCommand(before, after state.Cluster, cmd state.Command) {
 	w.checkVerdicts(before, after)
+	w.checkRollbackTarget(before, after, cmd)
+	w.checkHalfRollback(after)
 	if after.Spec.Revision != before.Spec.Revision {
 		w.noteLineage(before, after, cmd)
 	}
@@ -281,7 +286,9 @@ func (w *world) checkVerdicts(before, after state.Cluster) {
 	now, _ := after.Releases.Get(state.ReleaseKey(before.Spec.Revision))
 	switch {
 	case now.State == state.ReleaseFailed && was.State != now.State, after.Rollout.Paused && !before.Rollout.Paused:
-		if !w.hasCause(before, before.Spec, w.of(after).releaseBegan.Add(-time.Minute)) {
+		// checkHalfRollback judges a rollback whose restore was interrupted.
+		interrupted := strings.Contains(now.Why, errRestoreInterrupted.Error())
+		if !interrupted && !w.hasCause(before, before.Spec, w.of(after).releaseBegan.Add(-time.Minute)) {
 			w.fail("good-release-passes", "revision %d is %s without cause: %s", now.Revision, now.State, now.Why)
 		}
 		w.of(after).failedShare = map[string]float64{}
@@ -295,6 +302,8 @@ func (w *world) checkVerdicts(before, after state.Cluster) {
 		w.fail("failed-release-stays", "revision %d became %s without an operator; it was paused: %s", now.Revision, now.State, was.Why)
 	case now.State == state.ReleaseHealthy && was.State != now.State:
 		w.checkHealthyRelease(before)
+		w.checkUnseenCrashes(before)
+		w.noteUntried(before)
 		w.checkSchema(before)
 	}
 	if !after.Rollout.Paused {
@@ -331,7 +340,7 @@ func (w *world) checkHealthyRelease(c state.Cluster) {
 		}
 	}
 	quiet := w.of(c).releaseBegan.Add(-time.Minute)
-	if c.Rollout.Back || w.calmSince.After(quiet) || laterOf(w.operated, w.of(c).evicted).After(quiet) || w.rate < 15 {
+	if c.Rollout.Back || laterOf(w.operated, w.of(c).evicted).After(quiet) || w.rate < 15 {
 		return
 	}
 	for _, name := range c.Rollout.Services {
@@ -342,7 +351,11 @@ func (w *world) checkHealthyRelease(c state.Cluster) {
 		good, ok := lastGood(c, name)
 		compared := ok && flawOf(good) == "" && len(s.DependsOn)+len(good.DependsOn) == 0 && s.Update.OnFailure != state.OnFailureContinue
 		if compared && flawOf(s) == returnsErrors && wanted(c, s) > 0 && w.introduced[name].Equal(w.of(c).releaseBegan) {
-			w.fail("bad-release-fails", "revision %d is healthy, and %s fails half of its requests", c.Spec.Revision, name)
+			invariant := "bad-release-fails"
+			if w.calmSince.After(quiet) {
+				invariant = "errors-pass-after-disturbance"
+			}
+			w.fail(invariant, "revision %d is healthy, and %s fails half of its requests", c.Spec.Revision, name)
 		}
 	}
 }

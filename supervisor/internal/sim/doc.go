@@ -35,4 +35,5 @@
 //	  check_liveness      what must happen within a time limit
 //	  check_coverage      the commands and passes that the seeds must reach
 //	  check_defects       knownDefects, whose violations are counted and fail no test
+//	  check_harm          the checks that detect known defects
 package sim

@@ -103,6 +103,8 @@ type violation struct {
 	at        time.Duration
 	detail    string
 	trace     []moment
+	// tolerated is set for a known defect, unless -sim.invariant asks for it.
+	tolerated bool
 }
 
 // violated reports a broken invariant whose message starts with its number and name, as
@@ -120,7 +122,8 @@ func (s *sim) fail(invariant, detail string, args ...any) {
 		return
 	}
 	trace := slices.Clone(s.trace[max(0, len(s.trace)-*simTrace):])
-	s.wrong = append(s.wrong, violation{invariant, time.Since(s.begin), fmt.Sprintf(detail, args...), trace})
+	tolerated := isKnownDefect(invariant) && invariant != *simInvariant
+	s.wrong = append(s.wrong, violation{invariant, time.Since(s.begin), fmt.Sprintf(detail, args...), trace, tolerated})
 }
 
 func (v violation) String() string {

@@ -21,6 +21,8 @@ import (
 // modeled reports whether backupRunner carries out a task.
 func modeled(t state.Task) bool { return t.Kind != state.TaskMove && !t.Empty }
 
+var errRestoreInterrupted = errors.New("the daemon stopped during the restore")
+
 // taskNote is what a host has recorded about a task.
 type taskNote struct {
 	// staged holds the restored data until it is swapped in, and swapped is set from then on.
@@ -192,9 +194,8 @@ func (r backupRunner) capture(c state.Cluster, t state.Task) (b storedBackup, du
 		}
 		b.places = append(b.places, restoredPlace{m, r.diskOf(pathOf(m)).copyOf(pathOf(m))})
 	}
-	if !r.hasUnreportedLoss(c, places) {
-		b.promised = r.model.countedAsBackedUp(c, t.Service)
-	}
+	b.promised = r.model.countedAsBackedUp(c, t.Service)
+	b.afterUnreportedLoss = r.hasUnreportedLoss(c, places)
 	return b, dumped, nil
 }
 
@@ -289,9 +290,7 @@ func (r backupRunner) restore(ctx context.Context, c state.Cluster, t state.Task
 		return r.swap(ctx, t, note)
 	}
 	if again {
-		// The failed restore pauses a rollback that waits for it.
-		r.model.w.harm()
-		return errors.New("the daemon stopped during the restore")
+		return errRestoreInterrupted
 	}
 	var b storedBackup
 	if err == nil {
@@ -306,6 +305,8 @@ func (r backupRunner) restore(ctx context.Context, c state.Cluster, t state.Task
 		return errors.New("the container is not running")
 	}
 	r.model.loadDump(db, b.contents())
+	r.model.backups.loaded[t.ID] = true
+	r.model.checkFailedRestore(t.ID)
 	return nil
 }
 

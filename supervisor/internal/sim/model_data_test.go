@@ -44,7 +44,7 @@ type dataModel struct {
 	// waitingFor is the last result of unfinished, and waitingSince is when it changed.
 	waitingFor   string
 	waitingSince time.Time
-	// violated is set by the first violation. Later ones are likely to be its consequences.
+	// violated is set by the first violation that is not a known defect. Later ones are likely to be its consequences.
 	violated bool
 }
 
@@ -117,7 +117,7 @@ func (d *dataModel) hostOf(h *simHost) *dataHost {
 
 func (d *dataModel) fail(invariant, format string, args ...any) {
 	if !d.violated {
-		d.violated = true
+		d.violated = !isKnownDefect(invariant)
 		d.w.fail(invariant, format, args...)
 	}
 }
@@ -274,7 +274,9 @@ func (d *dataModel) checkContents(k *dataContainer) {
 		return
 	}
 	nested, emptied := d.unmountedBelow(k)
-	// Only a database itself can tell an empty mount point from its data.
+	if emptied.count() > 0 {
+		d.fail("runs-above-empty-mount-point", "%s runs on %s without %s in a subdirectory", i.Name, i.Host, d.describe(emptied))
+	}
 	excused := d.givenUp.union(emptied).union(d.awaitingRecovery(k)).union(d.abandonedBelow(k))
 	if nested.count() > 0 {
 		d.fail("shared-storage", "%s runs on %s without %s in a subdirectory", i.Name, i.Host, d.describe(nested))
@@ -292,23 +294,7 @@ func (d *dataModel) checkContents(k *dataContainer) {
 				"%s runs on %s without %s in %s", i.Name, i.Host, d.describe(lost), c.mount.Place())
 		}
 	}
-	for _, c := range d.claims {
-		for _, m := range k.mounts {
-			// A database with a standby has a copy on each host, and takes no other service along in a switch.
-			if c.service == i.Service || !m.Contains(c.mount) && !c.mount.Contains(m) || d.switched[c.service] || d.switched[i.Service] {
-				continue
-			}
-			// A reader of a larger directory keeps running while a restore replaces a part of it.
-			if t, _ := state.Vacated(d.cluster, c.service); t.Swapping() && m.ReadOnly && !c.mount.Contains(m) {
-				continue
-			}
-			shared := c.writes.intersect(d.written.contents(pathOf(m))).without(excused)
-			if unseen := shared.without(k.host.contents(m)); unseen.count() > 0 && !d.isSplitByRecovery(c.service, i.Service) {
-				d.fail("shared-storage", "%s mounts %s on %s and does not see %s that %s has in %s",
-					i.Name, m.Place(), i.Host, d.describe(unseen), c.service, c.mount.Place())
-			}
-		}
-	}
+	d.checkSharedContents(k, i, excused)
 }
 
 // awaitingRecovery returns the data of the services that a recovery has yet to bring to a container's

@@ -38,7 +38,7 @@ func TestSimGenerated(t *testing.T) {
 
 // playSeeds plays the scenarios of the selected seeds, and shrinks the first one that violates each invariant.
 func playSeeds(t *testing.T, draw func(seed uint64) scenario) *survey {
-	all := &survey{seeds: map[string][]int{}, examples: map[string]violation{}, reached: map[string]int{}}
+	all := &survey{seeds: map[string][]int{}, examples: map[string]violation{}, reached: map[string]int{}, defects: map[string]int{}}
 	t.Run("seeds", func(t *testing.T) {
 		for _, seed := range seedsToRun(20) {
 			t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -47,6 +47,7 @@ func playSeeds(t *testing.T, draw func(seed uint64) scenario) *survey {
 			})
 		}
 	})
+	logDefects(t, all.defects, all.runs)
 	if !*simSurvey {
 		t.Log(all)
 		return all
@@ -79,7 +80,7 @@ func isDecisive(invariant string) bool {
 	if *simInvariant != "" {
 		return invariant == *simInvariant
 	}
-	return knownDefects()[invariant] == ""
+	return !isKnownDefect(invariant)
 }
 
 func playSeed(t *testing.T, seed int, sc scenario, all *survey) {
@@ -144,6 +145,8 @@ type survey struct {
 	examples map[string]violation
 	// reached maps a command kind or a planner pass to the number of seeds that used it.
 	reached map[string]int
+	// defects maps a known defect to the number of seeds that show it.
+	defects map[string]int
 }
 
 func (s *survey) reach(o outcome) {
@@ -160,6 +163,9 @@ func (s *survey) add(seed int, o outcome) (news map[string]bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.runs++
+	for name := range o.defects {
+		s.defects[name]++
+	}
 	s.took += o.took
 	s.hits = faultCount{s.hits.all + o.hits.all, s.hits.inside + o.hits.inside}
 	news = map[string]bool{}
@@ -183,11 +189,7 @@ func (s *survey) String() string {
 	for _, name := range slices.Sorted(maps.Keys(s.seeds)) {
 		seeds := s.seeds[name]
 		fmt.Fprintf(&b, "%5d  %s, seeds %v\n", len(seeds), name, seeds[:min(shown, len(seeds))])
-		if reason := knownDefects()[name]; reason != "" {
-			fmt.Fprintf(&b, "         known: %s\n", reason)
-		} else {
-			fmt.Fprintf(&b, "         %s\n", s.examples[name].detail)
-		}
+		fmt.Fprintf(&b, "         %s\n", s.examples[name].detail)
 	}
 	return b.String()
 }

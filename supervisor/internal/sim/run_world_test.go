@@ -73,6 +73,8 @@ type outcome struct {
 	violations []violation
 	reached    map[string]bool
 	events     []state.Event
+	// defects is the set of known defects that the run has shown. violations omits them.
+	defects map[string]bool
 	// took is the virtual time of the run, without its idle periods.
 	took time.Duration
 	hits faultCount
@@ -107,7 +109,7 @@ func playAgain(t *testing.T, sc scenario, decisive func(invariant string) bool) 
 		w.run()
 		o.took, o.hits = time.Since(w.begin)-w.idled, w.hits
 		w.mu.Lock()
-		o.violations = slices.Clone(w.wrong)
+		o.violations, o.defects = separateDefects(w.wrong)
 		w.mu.Unlock()
 		w.later.Wait()
 		if w.cloud != nil {
@@ -229,7 +231,7 @@ func partOfProject(spec state.Spec, hosts int) int64 {
 func (w *world) over() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return slices.ContainsFunc(w.wrong, func(v violation) bool { return w.decisive(v.invariant) })
+	return slices.ContainsFunc(w.wrong, func(v violation) bool { return !v.tolerated && w.decisive(v.invariant) })
 }
 
 // await waits for a condition that the cluster must reach before it gets any work.

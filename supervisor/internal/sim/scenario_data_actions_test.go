@@ -136,6 +136,9 @@ func (h *dataHost) runningHere() []*dataContainer {
 	return slices.DeleteFunc(h.model.running(), func(k *dataContainer) bool { return k.host != h })
 }
 
+// onlyFirstService is the n of a step "recover" that is interrupted after one service.
+const onlyFirstService = -1
+
 // recoverHost mirrors "data recover --from HOST --empty" for the host of a service.
 func (d *dataModel) recoverHost(st step) {
 	d.loseHome(st, func(host string) {
@@ -156,7 +159,11 @@ func (d *dataModel) recoverHost(st step) {
 				restores = append(restores, o)
 			}
 		}
-		for _, o := range append(restores, empties...) {
+		orders := append(restores, empties...)
+		if st.n == onlyFirstService {
+			orders = orders[:min(1, len(orders))]
+		}
+		for _, o := range orders {
 			// The command tries the other hosts in turn.
 			hosts, _ := plan.RecoveryHosts(c, o.Service, nil)
 			for _, o.To = range hosts {

@@ -28,6 +28,8 @@ type lineage struct {
 	// undone is the start of the release that the active rollback has undone, if that release followed
 	// the rollback's target directly and its changes to the data are still there.
 	undone time.Time
+	// deployed is the start of the last release that was not a rollback.
+	deployed time.Time
 	// interfered is the last time that anything but a deploy has changed the revision.
 	interfered time.Time
 }
@@ -36,6 +38,9 @@ type lineage struct {
 func (w *world) noteLineage(before, after state.Cluster, cmd state.Command) {
 	l := &w.of(after).lineage
 	l.undone = time.Time{}
+	if !after.Rollout.Back {
+		l.deployed = time.Now()
+	}
 	if set, deployed := cmd.(state.SetSpec); !deployed || set.By != operator {
 		l.interfered = time.Now()
 	}
@@ -98,6 +103,9 @@ func (d *dataModel) rollBackWithData(revision uint64) {
 	for _, b := range p.Backups {
 		if taken := d.takenAt(b.ID); revision == 0 && !taken.IsZero() && undone.Sub(taken) > backupAge {
 			d.w.fail("rollback-discards-least", "%s is %s older than the release that revision %d has undone", b.ID, undone.Sub(taken), c.Spec.Revision)
+		}
+		if revision == 0 {
+			d.checkDefaultBackup(c, b)
 		}
 		if !d.complete(exchange.TaskOrder{Kind: state.TaskRestore, Service: b.Service, Backup: b.ID, To: state.RestoreCheck(p.Target.Revision)}) {
 			return
