@@ -1,4 +1,5 @@
-// Mutants measures the simulation by planting one bug at a time. See docs/testing.md.
+// Mutants measures the simulation by planting one bug at a time. With -guards, it measures the quick
+// tests by removing one guard at a time. See docs/testing.md.
 //
 // Compiling takes much longer than a seed, so one build overlay has all mutants, each behind a
 // run-time switch. A first pass without an active mutant records which mutants would change a
@@ -47,9 +48,14 @@ func main() {
 	flag.TextVar(&h.tests, "tests", everything, "run only the tests that match this `regexp`, such as TestSimGenerated/seed=7$")
 	flag.IntVar(&h.parallel, "p", runtime.NumCPU(), "the number of parallel processes; 0 only compiles")
 	flag.BoolVar(&h.reuse, "reuse", false, "reuse the first pass of an earlier run of the same binaries")
+	guards := flag.Bool("guards", false, "run generated mutants against the quick tests, instead of the list against the simulation")
 	flag.Parse()
+	run := h.run
+	if *guards {
+		run = h.runGuards
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := h.run(ctx)
+	err := run(ctx)
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -57,16 +63,21 @@ func main() {
 	}
 }
 
+// prepare creates the work directory with the given name.
+func (h *harness) prepare(name string) (err error) {
+	if h.root, err = filepath.Abs(h.root); err != nil {
+		return err
+	}
+	h.work = filepath.Join(h.root, "bin", name)
+	return os.MkdirAll(filepath.Join(h.work, "records"), 0o750)
+}
+
 func (h harness) run(ctx context.Context) error {
 	all, err := readList(h.list)
 	if err != nil {
 		return err
 	}
-	if h.root, err = filepath.Abs(h.root); err != nil {
-		return err
-	}
-	h.work = filepath.Join(h.root, "bin", "mutants")
-	if err := os.MkdirAll(filepath.Join(h.work, "records"), 0o750); err != nil {
+	if err := h.prepare("mutants"); err != nil {
 		return err
 	}
 	files, stale := mutate(h.root, all)

@@ -30,11 +30,13 @@ var switchSource []byte
 // A binary is the compiled tests of a package, with all mutants.
 type binary struct{ path, dir, hash string }
 
-// A unit is a part of the simulation that runs as one process.
+// A unit is a test, or a part of the simulation, that runs as one process.
 type unit struct {
 	binary
 	name string
 	args []string
+	// env overrides the variables that suit the simulation.
+	env []string
 	record
 }
 
@@ -125,6 +127,7 @@ func (u *unit) run(ctx context.Context, variable string, timeout time.Duration, 
 	defer cancel()
 	cmd := exec.CommandContext(limited, u.path, append(slices.Clone(u.args), "-test.timeout="+timeout.String())...)
 	cmd.Dir, cmd.Env = u.dir, append(os.Environ(), "GOMAXPROCS=1", "GOGC=400", "SUPERVISORD_TEST_TIER=ci", variable)
+	cmd.Env = append(cmd.Env, u.env...)
 	out, err := cmd.CombinedOutput()
 	if _, failed := errors.AsType[*exec.ExitError](err); !failed || ctx.Err() != nil {
 		return "", errors.Join(err, ctx.Err())
