@@ -131,3 +131,11 @@ func TestRetainProperties(t *testing.T) {
 		}
 	})
 }
+
+func TestNewestBackupStaysAlthoughItIsPartial(t *testing.T) {
+	noon := time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
+	all := []backup.Kept{{ID: "whole", At: noon, Whole: true}, {ID: "partial", At: noon.Add(time.Hour)}}
+	if _, drop := backup.Retain(all, backup.Retention{Daily: 1}, time.UTC); len(drop) > 0 {
+		t.Errorf("dropped %v", ids(drop))
+	}
+}

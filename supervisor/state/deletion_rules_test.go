@@ -56,11 +56,6 @@ func TestBackupExpiresOnlyIfNothingNeedsIt(t *testing.T) {
 	beforeDeploy := func(s *scene) { s.Older.Before = 2 }
 	expect("a newer one exists", "[db-1]")
 	expect("the newer one lacks a copy", "[]", func(s *scene) { s.Newer.Missing = map[string]string{"s3://second": "timeout"} })
-	expect("only days count, and the newest lacks a copy", "[]", func(s *scene) {
-		s.DB.Backup.Keep = backup.Retention{Daily: 1}
-		s.Older.Began = s.Newer.Began.Add(-time.Minute)
-		s.Newer.Missing = map[string]string{"s3://second": "timeout"}
-	})
 	expect("the newer one is damaged", "[]", func(s *scene) { s.Newer.Damaged = "bad checksum" })
 	expect("no other has usable rows", "[]", func(s *scene) {
 		s.Older.Rows = 1
@@ -208,7 +203,7 @@ func TestIterationOverProjectsCanStopEarly(t *testing.T) {
 	s.Web.Ingress = &lbconfig.Ingress{Hosts: []string{"shop.test"}, TLS: lbconfig.TLSAuto}
 	s.Preview()
 	s.Projects = s.Projects.Put("qa", s.Side)
-	for want := 1; want <= 2; want++ {
+	for want := 1; want <= 3; want++ {
 		seen := 0
 		for range s.Build().SecureHosts() {
 			if seen++; seen == want {

@@ -100,8 +100,6 @@ supervisor/internal/maintenance/decide.go:
 supervisor/internal/maintenance/drain.go:
   'Staying: !defined':
     The entry would have no name, so it would match no instance.
-  'Staying: i.Role != state.RoleServing':
-    The entry would have no name, so it would match no instance.
   'lacksMemory: len(rooms) == 0':
     The services of a single host stay, so the loop skips them.
   'lacksMemory: defined':
@@ -127,8 +125,6 @@ supervisor/state/release.go:
   'difference: now.Inputs != nil':
     It affects only the names of the changed inputs in an event.
   'Difference.String: d.TextOnly':
-    It affects only the description of a release.
-  'Difference.String: len(parts) == 0':
     It affects only the description of a release.
 
 supervisor/state/release_restore.go:
@@ -196,8 +192,6 @@ supervisor/state/deletion_backups.go:
 supervisor/state/deletion_wait.go:
   'waitEnd: !since.IsZero()':
     A zero time is long ago.
-  'change.followRetention: waiting':
-    It only clears the record of a wait that has ended.
 
 supervisor/state/machine_commands.go:
   'RequestMachine.apply: cmd.Rehearsal':
