@@ -12,10 +12,12 @@ import (
 	"github.com/supervisord/supervisord/supervisor/plan"
 )
 
-// coverageRuns is the number of seeds with which everything that is not listed as unreached is
-// used by several of them or by a directed scenario. The order of goroutines varies, so a
-// single seed would not do.
-const coverageRuns = 200
+// coverageRuns is the number of seeds that, with the directed scenarios, use everything that is not
+// listed as unreached. The stock runtime needs more, because its order of goroutines varies.
+const (
+	coverageRuns      = 100
+	stockCoverageRuns = 200
+)
 
 // unreached maps the command kinds and passes that the seeds need not reach to the reason.
 func unreached() map[string]string {
@@ -80,6 +82,9 @@ func checkCoverage(t *testing.T, s *survey) {
 	}
 	complete := s.runs >= coverageRuns && *simSeed < 0 && *simFirst == 1 && *simFeature == ""
 	testenv.OnRequest(t, complete, fmt.Sprintf("-sim.runs=%d", coverageRuns))
+	if !exactReplay && s.runs < stockCoverageRuns {
+		testenv.Inapplicable(t, fmt.Sprintf("on the stock runtime, the coverage of fewer than %d seeds varies", stockCoverageRuns))
+	}
 	if 2*s.hits.inside <= s.hits.all {
 		t.Errorf("only %d of %d faults have hit an operation in progress", s.hits.inside, s.hits.all)
 	}

@@ -67,10 +67,15 @@ func traceInNewProcess(t *testing.T, order int, tests ...string) (traces [][]str
 	cmd := exec.CommandContext(t.Context(), self, "-test.run="+pattern,
 		"-sim.traces="+dir, "-sim.seed=-1", "-sim.runs=10", fmt.Sprint("-sim.order=", order))
 	// Without preemption, no goroutine could drain a pipe while this one waits.
-	cmd.Stdout = os.Stderr
-	cmd.Stderr = os.Stderr
-	if err := cmd.Run(); err != nil {
-		t.Fatalf("%s: %v", cmd, err)
+	output, err := os.Create(filepath.Join(dir, "output"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd.Stdout = output
+	cmd.Stderr = output
+	if err := errors.Join(cmd.Run(), output.Close()); err != nil {
+		text, readErr := os.ReadFile(output.Name())
+		t.Fatalf("%s: %v\n%s", cmd, errors.Join(err, readErr), text)
 	}
 	for _, test := range tests {
 		text, err := os.ReadFile(filepath.Join(dir, strings.ReplaceAll(test, "/", "-")))
