@@ -84,6 +84,13 @@ func startMaintained(t *testing.T) *maintainedScene {
 	return m
 }
 
+// in returns the same cluster for a subtest.
+func (m *maintainedScene) in(t *testing.T) *maintainedScene {
+	part := *m
+	part.pairScene = &pairScene{scene: &scene{T: t, Fleet: m.Fleet, dir: m.dir}, file: m.file}
+	return &part
+}
+
 // clients sends requests to the floating IP until the returned function is called, which fails the test if any was lost.
 func (m *maintainedScene) clients() (end func()) {
 	ctx, cancel := context.WithCancel(m.Context())

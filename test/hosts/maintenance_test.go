@@ -7,6 +7,7 @@ import (
 	"flag"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -18,16 +19,24 @@ import (
 
 var rounds = flag.Int("hosts.rounds", 3, "the `number` of rounds in TestMaintenance")
 
-// TestMaintenance updates and reboots three hosts under load, first in rounds and then by hand.
+// TestMaintenance updates and reboots three hosts under load. Each part can run alone.
 func TestMaintenance(t *testing.T) {
-	testenv.Full(t)
+	testenv.Release(t)
 	m := startMaintained(t)
+	t.Run("succeeds", func(t *testing.T) { maintainAndReboot(t, m.in(t)) })
+	// This part comes last, because a host stays off.
+	t.Run("fails", func(t *testing.T) { failRounds(t, m.in(t)) })
+}
+
+// maintainAndReboot runs rounds, and then reboots hosts by hand.
+func maintainAndReboot(t *testing.T, m *maintainedScene) {
 	plan := m.exec(m.Hosts[0], "supervisord", "hosts", "maintain", "--dry-run")
 	if m.Log(plan, m.exec(m.Hosts[0], "supervisord", "hosts")); !strings.Contains(plan, "uploads is down") || strings.Contains(plan, "db is down") {
 		t.Errorf("the plan must list only uploads as down")
 	}
 	copies, used := m.footprint()
-	end := m.clients()
+	end := sync.OnceFunc(m.clients())
+	defer end()
 	for range *rounds {
 		began := time.Now()
 		if e := m.round(); e.Kind != state.EventMaintenanceFinished {
@@ -94,6 +103,10 @@ func (m *maintainedScene) copiedNothing(since time.Time) {
 	m.Helper()
 	unwanted := ofKind(m.events(since), state.EventStandbyDropped, state.EventDataKept, state.EventBaseBackup, state.EventChainClosed,
 		state.EventFailover, state.EventProblemRaised)
+	// The hosts report the CPU usage of the machine that they share with the test.
+	unwanted = slices.DeleteFunc(unwanted, func(e state.Event) bool {
+		return e.Kind == state.EventProblemRaised && e.Alert.Key == "host_cpu"
+	})
 	for _, e := range unwanted {
 		m.Errorf("%s: %s of %s on %s: %s %+v", e.At.Format(time.TimeOnly), e.Kind, e.Service, e.Host, e.Reason, e.Alert)
 	}
@@ -102,10 +115,8 @@ func (m *maintainedScene) copiedNothing(since time.Time) {
 	}
 }
 
-// TestMaintenanceFails stops rounds with an update that fails, an update that breaks Docker, and a host that never returns.
-func TestMaintenanceFails(t *testing.T) {
-	testenv.Full(t)
-	m := startMaintained(t)
+// failRounds stops rounds with an update that fails, an update that breaks Docker, and a host that never returns.
+func failRounds(t *testing.T, m *maintainedScene) {
 	defer m.clients()()
 	fails := func(update, reason string, alerts ...string) *hosts.Host {
 		m.onAll(func(ctx context.Context, h *hosts.Host) error { return h.Write(ctx, "/etc/update", update) })
