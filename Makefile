@@ -18,7 +18,7 @@ FULL    := SUPERVISORD_TEST_TIER=full
 # The commit time orders the packages that have the same version number.
 DEBVERSION ?= $(NUMBER)+$(shell TZ=UTC git log -1 --format=%cd --date=format-local:%Y%m%d%H%M%S 2>/dev/null || echo 0)
 
-.PHONY: all build deb deb-path release publish vulncheck demo test test-ci test-full test-hosts test-vm test-databases unit lint lint-ui bench soak chaos sim docs clean
+.PHONY: all build deb deb-path release publish vulncheck demo test test-ci test-release test-full test-hosts test-vm test-databases unit lint lint-ui bench soak chaos sim docs clean
 
 all: build
 
@@ -52,7 +52,7 @@ demo: build
 	./.ci/install demo
 	./bin/supervisord demo
 
-# The three tiers of tests; see docs/testing.md. make test runs the quick tests of every package, and
+# The four tiers of tests; see docs/testing.md. make test runs the quick tests of every package, and
 # then proves the main job with Docker, nginx, PostgreSQL and Pebble.
 test:
 	@./.ci/test test
@@ -62,8 +62,12 @@ test:
 test-ci:
 	@./.ci/test ci
 
-# Every stage that has not passed on this commit yet. It takes hours, and can be interrupted.
-# PART=2/4 runs the second of four parts.
+# What a release must pass in addition, with fixed seeds. It skips the stages whose passes are still valid.
+test-release:
+	@./.ci/test release
+
+# The nightly search: every stage, with the seeds of the day or of SEED. It takes hours, and can be
+# interrupted. PART=2/4 runs the second of four parts.
 test-full:
 	@./.ci/test $(or $(PART),full)
 

@@ -1,8 +1,8 @@
 // Package testenv tells tests which tier they run in and which tools they can use.
 //
-// A test without a mark is quick and needs only Go. Any other test starts with a call of [MainJob], [CI]
-// or [Full]. [TierVariable] selects the tier; without it, "go test" runs [TierCI], or [TierUnit] with -short.
-// Tests are skipped only through this package.
+// A test without a mark is quick and needs only Go. Any other test starts with a call of [MainJob], [CI],
+// [Release] or [Full]. [TierVariable] selects the tier; without it, "go test" runs [TierCI], or [TierUnit]
+// with -short. Tests are skipped only through this package.
 package testenv
 
 import (

@@ -12,10 +12,11 @@ type Tier string
 
 // The tiers, in order. Each has the name of the make target that runs it.
 const (
-	TierUnit Tier = "unit"
-	TierTest Tier = "test"
-	TierCI   Tier = "ci"
-	TierFull Tier = "full"
+	TierUnit    Tier = "unit"
+	TierTest    Tier = "test"
+	TierCI      Tier = "ci"
+	TierRelease Tier = "release"
+	TierFull    Tier = "full"
 )
 
 // TierVariable is the environment variable that selects the tier.
@@ -31,13 +32,15 @@ const (
 // Includes reports whether t runs the tests of other.
 func (t Tier) Includes(other Tier) bool { return t.rank() >= other.rank() }
 
-func (t Tier) rank() int { return slices.Index([]Tier{TierUnit, TierTest, TierCI, TierFull}, t) }
+func (t Tier) rank() int {
+	return slices.Index([]Tier{TierUnit, TierTest, TierCI, TierRelease, TierFull}, t)
+}
 
 // selectTier returns the tier that the environment and the -short flag select.
 func selectTier(getenv func(string) string, short bool) (Tier, error) {
 	switch named := Tier(getenv(TierVariable)); {
 	case named != "" && named.rank() < 0:
-		return "", fmt.Errorf("%s is %q: expected unit, test, ci or full", TierVariable, named)
+		return "", fmt.Errorf("%s is %q: expected unit, test, ci, release or full", TierVariable, named)
 	case named != "":
 		return named, nil
 	case short:
@@ -59,6 +62,9 @@ func currentTier() Tier {
 // IsQuick reports whether the run is part of "make test", in which a test uses fewer inputs.
 func IsQuick() bool { return !currentTier().Includes(TierCI) }
 
+// IsRelease reports whether the run includes the tests of "make test-release".
+func IsRelease() bool { return currentTier().Includes(TierRelease) }
+
 // IsFull reports whether the run is part of "make test-full", in which a test uses more inputs.
 func IsFull() bool { return currentTier().Includes(TierFull) }
 
@@ -73,6 +79,12 @@ func MainJob(t testing.TB) {
 func CI(t testing.TB) {
 	t.Helper()
 	skipBefore(t, TierCI)
+}
+
+// Release puts a test into "make test-release". The test is too slow for each change.
+func Release(t testing.TB) {
+	t.Helper()
+	skipBefore(t, TierRelease)
 }
 
 // Full puts a test into "make test-full".

@@ -277,7 +277,7 @@ func (p *project) migratedFirst() {
 }
 
 func TestAdoptionUndoRestoresContainers(t *testing.T) {
-	testenv.CI(t)
+	testenv.Release(t)
 	t.Parallel()
 	p := composed(t)
 	before := p.containers()

@@ -82,7 +82,7 @@ func (s *site) viewPages() (stop func() pageViews) {
 
 // Each build of the application serves only its own script.
 func TestPagesKeepTheirAssets(t *testing.T) {
-	testenv.CI(t)
+	testenv.Release(t)
 	t.Parallel()
 	binary, _ := build(t)
 	image := buildApp(t)

@@ -94,7 +94,7 @@ func TestSharedFilesAreRestored(t *testing.T) {
 
 // TestFailedRestoreOfFilesChangesNothing also rolls back with data, once restores work again.
 func TestFailedRestoreOfFilesChangesNothing(t *testing.T) {
-	testenv.Full(t)
+	testenv.Release(t)
 	t.Parallel()
 	d := startGallery(t, strings.NewReplacer("gallery", "album", "thumbnailer", "resizer", "passerby", "onlooker"))
 	d.in("album", fillGallery)

@@ -56,7 +56,7 @@ func (v *vault) backUpWhenIdle(code int, output string) {
 }
 
 func TestShorterKeepWaitsUntilPruned(t *testing.T) {
-	testenv.CI(t)
+	testenv.Release(t)
 	t.Parallel()
 	v := startPostgresVault(t, func(*http.Request) bool { return false })
 	v.runs(0, "", "deploy", "-f", v.withKeep("keep: {last: 2}", "keep: {last: 4}, verify: never"))
@@ -141,7 +141,7 @@ func (v *vault) watchFreeSpace(during func()) int64 {
 }
 
 func TestFullTargetKeepsReserveAndCanBePruned(t *testing.T) {
-	testenv.Full(t)
+	testenv.Release(t)
 	t.Parallel()
 	v := startPostgresVault(t, func(*http.Request) bool { return false })
 	const size, reserve = 40 << 20, 2 << 20

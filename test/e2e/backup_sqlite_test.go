@@ -64,7 +64,7 @@ func (d *depot) entries(service string) int {
 // TestSQLiteUnderWrites backs up a database that is being written, and checks each backup with
 // tar and sqlite3 alone. It then loses the volume and restores it.
 func TestSQLiteUnderWrites(t *testing.T) {
-	testenv.CI(t)
+	testenv.Release(t)
 	t.Parallel()
 	d := startLedger(t, "tally")
 	rounds := 2
@@ -142,7 +142,7 @@ func (d *depot) freezeInPause(service string) api.TaskAnswer {
 
 // TestPauseEndsIfTheDaemonIsKilled kills first the daemon, and then the daemon and its guard.
 func TestPauseEndsIfTheDaemonIsKilled(t *testing.T) {
-	testenv.Full(t)
+	testenv.Release(t)
 	t.Parallel()
 	d := startLedger(t, "journal")
 	container, guards := d.container("journal"), []string{"ps", "-q", "--filter", "label=io.supervisord.pauses", "--filter", "label=io.supervisord.scratch=" + d.cluster()}

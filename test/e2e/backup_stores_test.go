@@ -32,7 +32,7 @@ func (a *archived) awaitDump(after string) (id string) {
 
 // TestChangeOfBackupStore moves to another endpoint with the same bucket name, moves back, and then loses files.
 func TestChangeOfBackupStore(t *testing.T) {
-	testenv.Full(t)
+	testenv.Release(t)
 	t.Parallel()
 	a, other := newArchived(t, "moved").start(t, "continuous: true, verify: never"), newArchived(t, "")
 	a.sql("CREATE TABLE t AS SELECT 1 AS n")
@@ -95,7 +95,7 @@ func TestChangeOfBackupStore(t *testing.T) {
 
 // TestBackupTimesSurviveAWrongClock takes a backup on each of three days, and one with a clock that is a year behind.
 func TestBackupTimesSurviveAWrongClock(t *testing.T) {
-	testenv.Full(t)
+	testenv.Release(t)
 	t.Parallel()
 	const day = 24 * time.Hour
 	a := newArchived(t, "dated").start(t, "verify: never, keep: {daily: 7}")

@@ -88,7 +88,7 @@ func (s *site) redis(password string) (address string) {
 // The clock of the only host jumps while requests are served, and is a year
 // ahead when the daemon starts.
 func TestAClockThatJumpsHarmsNothing(t *testing.T) {
-	testenv.Full(t)
+	testenv.Release(t)
 	t.Parallel()
 	box := &inbox{got: map[string][]string{}}
 	_, image := build(t)

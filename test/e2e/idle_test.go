@@ -29,7 +29,7 @@ func (s *site) awaitScaledToZero(service string) {
 }
 
 func TestAWorkerSleepsWhileItsQueueIsEmpty(t *testing.T) {
-	testenv.CI(t)
+	testenv.Release(t)
 	t.Parallel()
 	_, image := build(t)
 	s := startStorageSite(t, func(project string) string {

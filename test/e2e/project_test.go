@@ -101,7 +101,7 @@ func (l *laptop) awaitHealthy(revision uint64) {
 }
 
 func TestProjectTravelsWithRevision(t *testing.T) {
-	testenv.CI(t)
+	testenv.Release(t)
 	t.Parallel()
 	binary, image := build(t)
 	l := &laptop{storageSite: storageSite{newSite(t, binary, "1s")}, dir: t.TempDir(), environ: []string{"TOKEN=shell-m4rker"}}

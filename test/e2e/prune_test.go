@@ -16,7 +16,7 @@ import (
 )
 
 func TestASleepingProjectSurvivesAPrune(t *testing.T) {
-	testenv.CI(t)
+	testenv.Release(t)
 	t.Parallel()
 	binary, base := build(t)
 	s := storageSite{startWith(t, binary, base, "", "1s")}

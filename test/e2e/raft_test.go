@@ -22,7 +22,7 @@ import (
 
 // Deploys fill a segment of the Raft log while the disk has no space for the next one.
 func TestDaemonStartsAfterItsDiskWasFull(t *testing.T) {
-	testenv.Full(t)
+	testenv.Release(t)
 	t.Parallel()
 	binary, image := build(t)
 	s := newSite(t, binary, "1s")

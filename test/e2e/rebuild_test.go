@@ -16,7 +16,7 @@ import (
 
 // TestRebuild brings back a project of which only the files and a release's backups are left.
 func TestRebuild(t *testing.T) {
-	testenv.CI(t)
+	testenv.Release(t)
 	t.Parallel()
 	binary, _ := build(t)
 	tools, laptop := toolImage(t), t.TempDir()

@@ -128,7 +128,7 @@ func postgresClaiming(t *testing.T, major string) string {
 // TestMajorVersionUpgrade follows the steps in docs/databases.md. Both images run the same
 // binaries, so it does not show that a dump loads into another version.
 func TestMajorVersionUpgrade(t *testing.T) {
-	testenv.Full(t)
+	testenv.Release(t)
 	t.Parallel()
 	old, next := postgresClaiming(t, "15"), postgresClaiming(t, "16")
 	s := startMigratedSite(t, old)
@@ -167,7 +167,7 @@ func TestMajorVersionUpgrade(t *testing.T) {
 }
 
 func TestRestoreFailsIfTheServiceDoesNotReturn(t *testing.T) {
-	testenv.Full(t)
+	testenv.Release(t)
 	t.Parallel()
 	build(t)
 	d := startDepot(t, toolImage(t), `volumes: {data: {}}

@@ -12,7 +12,7 @@ import (
 )
 
 func TestOverlappingDeploysKeepTheirBackups(t *testing.T) {
-	testenv.Full(t)
+	testenv.Release(t)
 	t.Parallel()
 	s := startMigratedSite(t, dbtest.PostgresImage(t))
 	// The lock stalls the first deploy's backup, so the deploys overlap however slow the machine is.
@@ -46,7 +46,7 @@ func TestOverlappingDeploysKeepTheirBackups(t *testing.T) {
 }
 
 func TestRollbackWithDataAfterAutomaticRollback(t *testing.T) {
-	testenv.Full(t)
+	testenv.Release(t)
 	t.Parallel()
 	s := startMigratedSite(t, dbtest.PostgresImage(t))
 	// This version of web exits unless the table has its column.

@@ -16,7 +16,7 @@ import (
 
 // A daemon is down for longer than the grace period, while its containers keep running.
 func TestSilentHostKeepsWhatItRuns(t *testing.T) {
-	testenv.CI(t)
+	testenv.Release(t)
 	hosts := startThree(t)
 	_, image := build(t)
 	g := &gated{site: hosts["a"], control: script.New(t), image: image, job: "silent-migrate"}

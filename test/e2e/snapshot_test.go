@@ -92,7 +92,7 @@ func (a *archived) awaitArchived(at string) {
 // TestHostBootedFromSnapshot copies the state directory and the volume, keeps writing, puts the
 // copies back, and restores to a time after the copy.
 func TestHostBootedFromSnapshot(t *testing.T) {
-	testenv.Full(t)
+	testenv.Release(t)
 	t.Parallel()
 	a := newArchived(t, "snapped").start(t, "continuous: true, keep: {last: 2}, verify: never")
 	const rows = "SELECT string_agg(day, ' ') FROM t"

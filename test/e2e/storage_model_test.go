@@ -24,7 +24,7 @@ var (
 // everything that was written, and an operation that would have lost data has failed
 // and named the cause.
 func TestStorageModel(t *testing.T) {
-	testenv.CI(t)
+	testenv.Release(t)
 	t.Parallel()
 	seeds, rounds := uint64(1), 1
 	if testenv.IsFull() {

@@ -183,7 +183,7 @@ volumes: {db: {}}
 }
 
 func TestStorageChangeIsRejectedUnlessConfirmed(t *testing.T) {
-	testenv.CI(t)
+	testenv.Release(t)
 	t.Parallel()
 	image := dbtest.PostgresImage(t)
 	file := func(project, service string) string {
@@ -222,7 +222,7 @@ func TestStorageChangeIsRejectedUnlessConfirmed(t *testing.T) {
 }
 
 func TestServiceWaitsForMissingStorage(t *testing.T) {
-	testenv.CI(t)
+	testenv.Release(t)
 	t.Parallel()
 	image := dbtest.PostgresImage(t)
 	s := startStorageSite(t, func(project string) string {
@@ -269,7 +269,7 @@ func TestServiceWaitsForMissingStorage(t *testing.T) {
 
 // An image of another vendor stores its data elsewhere, and would start empty.
 func TestImageWithAnotherDataVolumeIsRolledBack(t *testing.T) {
-	testenv.CI(t)
+	testenv.Release(t)
 	t.Parallel()
 	image := dbtest.PostgresImage(t)
 	s := startStorageSite(t, func(project string) string {

@@ -73,7 +73,7 @@ func TestScaleInKeepsTheInstancesThatHaveWork(t *testing.T) {
 }
 
 func TestCleanExitsAreNoFailures(t *testing.T) {
-	testenv.CI(t)
+	testenv.Release(t)
 	t.Parallel()
 	binary, image := build(t)
 	s := runs(t, binary, "services:\n"+

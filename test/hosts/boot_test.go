@@ -27,7 +27,7 @@ var suite = flag.String("hosts.suite", hosts.Bookworm, "Debian's `suite` on the 
 // boot boots hosts without the daemon. They are removed when the test ends.
 func boot(t *testing.T, n int) *scene {
 	t.Helper()
-	return bootWith(t, n, testenv.IsFull())
+	return bootWith(t, n, testenv.IsRelease())
 }
 
 // bootWith is boot with forFaults as in hosts.Start.

@@ -42,7 +42,7 @@ docker exec -i $(docker ps -q -f label=io.supervisord.service=db) psql -U postgr
 
 // TestSmallDisks fills 60% of a disk with a database, and then triggers each large write under continuous commits.
 func TestSmallDisks(t *testing.T) {
-	testenv.Full(t)
+	testenv.Release(t)
 	fleet, err := hosts.StartWithDisks(t.Context(), 3, *suite, smallDisk)
 	if err != nil {
 		t.Fatal(err)

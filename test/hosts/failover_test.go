@@ -20,7 +20,7 @@ import (
 // TestFailover runs a database with a standby through switches, faults and its life cycle,
 // with a writer on each host. Each part can run alone.
 func TestFailover(t *testing.T) {
-	testenv.Full(t)
+	testenv.Release(t)
 	all := startPair(t)
 	for _, part := range []struct {
 		name string

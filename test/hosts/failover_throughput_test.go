@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/test/internal/hosts"
 )
 
@@ -49,6 +50,7 @@ func replicateByHand(p *pairScene, image string, primary, standby *hosts.Host) (
 // replication, and on a database without a standby. The client and the primaries are on one host, and
 // the standbys on another.
 func measureThroughput(p *pairScene, primary, standby, third *hosts.Host) {
+	testenv.Full(p.T)
 	image := regexp.MustCompile(`image: (.*)`).FindStringSubmatch(p.file)[1]
 	p.deployText(third, p.file+fmt.Sprintf(contenders, image, primary.Name))
 	defer replicateByHand(p, image, primary, standby)()

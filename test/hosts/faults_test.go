@@ -294,7 +294,7 @@ func quietVoter(s *scene, h *hosts.Host) {
 
 // TestFaults injects every fault, rotating through the hosts.
 func TestFaults(t *testing.T) {
-	testenv.Full(t)
+	testenv.Release(t)
 	s := start(t)
 	form(s)
 	for n, f := range faults {

@@ -14,8 +14,8 @@ import (
 	"github.com/supervisord/supervisord/test/internal/hosts"
 )
 
-// TestHosts runs a cluster of three real hosts through its life cycle. Before the
-// full tier, it runs only the parts that are fast enough for every change.
+// TestHosts runs a cluster of three real hosts through its life cycle. In the
+// gate, it runs only the parts that are fast enough for every change.
 func TestHosts(t *testing.T) {
 	testenv.CI(t)
 	s := start(t)
@@ -44,7 +44,7 @@ func TestHosts(t *testing.T) {
 		{"a quorum is lost for good", true, recoverAlone},
 		{"a lost host joins anew, from the package", true, joinPackaged},
 	} {
-		if part.long && !testenv.IsFull() {
+		if part.long && !testenv.IsRelease() {
 			continue
 		}
 		ok := t.Run(part.name, func(t *testing.T) {
@@ -220,6 +220,7 @@ func scale(s *scene) {
 
 // measureOverhead measures the daemons' resource usage with about forty instances.
 func measureOverhead(s *scene) {
+	testenv.Full(s.T)
 	s.exec(s.Hosts[1], "supervisord", "scale", "backend", "39")
 	s.eventually("39 are ready, 13 on each host", 3*time.Minute, s.spread(13))
 	leader := s.leader()

@@ -19,9 +19,14 @@ import (
 // TestMixedVersions upgrades a cluster of an earlier release one host at a time. While
 // the versions differ, each of them leads, deploys and rolls back.
 func TestMixedVersions(t *testing.T) {
-	testenv.Full(t)
+	testenv.Release(t)
 	for _, release := range []string{releases.Baseline, releases.Format8, releases.Latest} {
-		t.Run(release, func(t *testing.T) { testMixedVersions(t, releases.Binary(t, release)) })
+		t.Run(release, func(t *testing.T) {
+			if release != releases.Latest {
+				testenv.Full(t)
+			}
+			testMixedVersions(t, releases.Binary(t, release))
+		})
 	}
 }
 

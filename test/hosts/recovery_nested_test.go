@@ -40,7 +40,7 @@ services:
 // TestDatabasesInsideFilesRecovery checks that each database comes back from its own backup, and
 // not from the older copy in a backup of files.
 func TestDatabasesInsideFilesRecovery(t *testing.T) {
-	testenv.Full(t)
+	testenv.Release(t)
 	s := bootWith(t, 3, false)
 	first, second := s.Hosts[0], s.Hosts[1]
 	s.startPostgres(nestedSite)

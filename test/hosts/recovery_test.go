@@ -77,7 +77,7 @@ const (
 // TestRecovery grows a single host into a cluster, kills the database's host under
 // writes, and recovers by following the output of status.
 func TestRecovery(t *testing.T) {
-	testenv.Full(t)
+	testenv.Release(t)
 	s := bootWith(t, 3, false)
 	s.install()
 	s.serveBucket()

@@ -48,7 +48,7 @@ const sessionsFile = `services:
 // TestSessionsAndJobs scales and deploys a Socket.IO server and a Celery worker. The clients use long
 // polling, and send each request through another host. The jobs only wait.
 func TestSessionsAndJobs(t *testing.T) {
-	testenv.Full(t)
+	testenv.Release(t)
 	s := bootWith(t, 3, false)
 	s.installDaemon()
 	first := s.Hosts[0]

@@ -17,7 +17,7 @@ var sleepCycles = flag.Int("sleep.cycles", 18, "how many times the sites fall as
 
 // TestSleepAcrossHosts wakes sites through the nginx of every host, and while the leader fails.
 func TestSleepAcrossHosts(t *testing.T) {
-	testenv.Full(t)
+	testenv.Release(t)
 	s := bootWith(t, 3, false)
 	s.install()
 	services := []string{"parked1", "parked2", "parked3", "parked4", "removed1", "removed2"}

@@ -14,7 +14,7 @@ import (
 // TestUpgradeKeepsMountedDirectories deploys with this version's client before and after the daemon is
 // upgraded from a release that stores no directories.
 func TestUpgradeKeepsMountedDirectories(t *testing.T) {
-	testenv.CI(t)
+	testenv.Release(t)
 	t.Parallel()
 	current, old := currentBinary(t), releases.Binary(t, releases.Format9)
 	s, laptop := newStack(t, old), t.TempDir()

@@ -133,7 +133,7 @@ func (r releasing) wantDrainsAfterMigration() {
 }
 
 func TestUpgradeDuringMigration(t *testing.T) {
-	testenv.CI(t)
+	testenv.Release(t)
 	r := startRelease(t)
 	before := r.containers("web", "migrate")
 	endLoad := r.load()
@@ -148,7 +148,7 @@ func TestUpgradeDuringMigration(t *testing.T) {
 
 // At the upgrade, one instance has been replaced and the second replacement is starting.
 func TestUpgradeDuringReplacement(t *testing.T) {
-	testenv.CI(t)
+	testenv.Release(t)
 	r := startRelease(t)
 	endLoad := r.load()
 	r.control.Open("migrate-v2")

@@ -12,7 +12,7 @@ import (
 
 // The earlier release did not record the volume, and would have deleted it.
 func TestUpgradeKeepsAnonymousVolume(t *testing.T) {
-	testenv.CI(t)
+	testenv.Release(t)
 	t.Parallel()
 	current := currentBinary(t)
 	s := newStack(t, releases.Binary(t, releases.Baseline))

@@ -27,12 +27,12 @@ func TestUpgradeFromLatestRelease(t *testing.T) {
 }
 
 func TestUpgradeFromFormat12Release(t *testing.T) {
-	testenv.CI(t)
+	testenv.Release(t)
 	testUpgrade(t, releases.Format12, "")
 }
 
 func TestUpgradeFromBaselineRelease(t *testing.T) {
-	testenv.CI(t)
+	testenv.Release(t)
 	testUpgrade(t, releases.Baseline, "")
 }
 

@@ -83,6 +83,8 @@ func declaredTier(f *ast.FuncDecl) testenv.Tier {
 				return testenv.TierTest
 			case "testenv.CI":
 				return testenv.TierCI
+			case "testenv.Release":
+				return testenv.TierRelease
 			case "testenv.Full":
 				return testenv.TierFull
 			}

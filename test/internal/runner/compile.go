@@ -10,14 +10,17 @@ import (
 
 // binary returns the path of a package's test binary. The binaries stay in bin/tests, because go links
 // a test again unless it finds a current binary, and linking costs as much as running the quick tests.
-func (r *runner) binary(pkg string, race bool) string {
+func (r *runner) binary(pkg string, s stage) string {
 	// One go command names its outputs by the last element of their directories, so packages that share
 	// that element get different directories.
 	namesakes := r.catalog.where(func(t test) bool { return path.Base(t.pkg) == path.Base(pkg) }).byPackage()
 	n := slices.IndexFunc(namesakes, func(c catalog) bool { return c[0].pkg == pkg })
 	kind := "plain"
-	if race {
+	switch {
+	case s.race:
 		kind = "race"
+	case s.replay:
+		kind = "replay"
 	}
 	return filepath.Join(r.root, "bin", "tests", fmt.Sprint(kind, n), path.Base(pkg)+".test")
 }
@@ -26,7 +29,7 @@ func (r *runner) binary(pkg string, race bool) string {
 func (r *runner) compile(ctx context.Context, s stage) error {
 	packages := map[string][]string{}
 	for _, c := range s.tests.byPackage() {
-		dir := filepath.Dir(r.binary(c[0].pkg, s.race))
+		dir := filepath.Dir(r.binary(c[0].pkg, s))
 		packages[dir] = append(packages[dir], "./"+c[0].pkg)
 	}
 	for dir, list := range packages {

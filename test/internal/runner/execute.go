@@ -36,11 +36,22 @@ type outcome struct {
 	// failed holds the tests that failed, and flaky those that passed their rerun.
 	failed, flaky []*result
 	// errs holds the failures that belong to no test.
-	errs         []error
-	inapplicable []string
+	errs                  []error
+	inapplicable, defects []string
+	// results holds the first run of every test.
+	results []*result
 }
 
 func (o *outcome) passed() bool { return len(o.failed)+len(o.errs) == 0 }
+
+func (o *outcome) add(part outcome) {
+	o.passes += part.passes
+	o.failed = append(o.failed, part.failed...)
+	o.errs = append(o.errs, part.errs...)
+	o.inapplicable = append(o.inapplicable, part.inapplicable...)
+	o.defects = append(o.defects, part.defects...)
+	o.results = append(o.results, part.results...)
+}
 
 // command returns a command that runs in the root directory with the settings of a stage.
 func (r *runner) command(ctx context.Context, s stage, name string, args ...string) *exec.Cmd {
@@ -50,12 +61,7 @@ func (r *runner) command(ctx context.Context, s stage, name string, args ...stri
 		env = append(env, "CGO_ENABLED=1", "GORACE=atexit_sleep_ms=0 "+os.Getenv("GORACE"))
 	}
 	// A change must not fail on a rare case that it has nothing to do with. The full tier looks for those.
-	if s.tier != testenv.TierFull && os.Getenv("RAPID_SEED") == "" {
-		env = append(env, "RAPID_SEED=1")
-	}
-	if r.guard != nil && s.tier != testenv.TierUnit {
-		env = append(env, "DOCKER_HOST=unix://"+r.guard.socket)
-	}
+	env = append(env, "RAPID_SEED="+cmp.Or(os.Getenv("RAPID_SEED"), fmt.Sprint(max(1, s.seed))))
 	if s.cpuBound && r.sharing.Load() {
 		name, args = "nice", append([]string{"-n", "19", name}, args...)
 		env = append(env, "GOMAXPROCS=1")
@@ -91,13 +97,15 @@ func (r *runner) execute(ctx context.Context, s stage) *outcome {
 			part := r.executePackage(ctx, s, tests)
 			mu.Lock()
 			defer mu.Unlock()
-			o.failed, o.errs = append(o.failed, part.failed...), append(o.errs, part.errs...)
-			o.passes, o.inapplicable = o.passes+part.passes, append(o.inapplicable, part.inapplicable...)
+			o.add(part)
 		})
 	}
 	wg.Wait()
 	if err := ctx.Err(); err != nil {
 		o.failed, o.errs = nil, []error{errors.New("interrupted")}
+	}
+	if err := r.saveLog(s, "times.tsv", timesTable(o.results)); err != nil {
+		o.errs = append(o.errs, err)
 	}
 	return o
 }
@@ -134,6 +142,7 @@ func (r *runner) executePackage(ctx context.Context, s stage, tests catalog) (o 
 	var log strings.Builder
 	for _, name := range tests.names() {
 		result := t.results[name]
+		o.results = append(o.results, result)
 		log.WriteString(result.output.String())
 		if result.action == "pass" {
 			o.passes++
@@ -154,28 +163,30 @@ func (r *runner) executePackage(ctx context.Context, s stage, tests catalog) (o 
 			o.errs = append(o.errs, fmt.Errorf("%s: %w", pkg, err))
 		}
 	}
-	if err := r.saveLog(s, pkg, log.String()+t.other.String()); err != nil {
+	if err := r.saveLog(s, strings.ReplaceAll(pkg, "/", "_")+".log", log.String()+t.other.String()); err != nil {
 		o.errs = append(o.errs, err)
 	}
-	if o.inapplicable = t.inapplicable; o.passed() {
+	o.inapplicable = t.inapplicable
+	o.defects = t.defects
+	if o.passed() {
 		r.progress.printf("ok   %-50s %6.1f s", pkg, time.Since(start).Seconds())
 	}
 	return o
 }
 
-// saveLog stores the verbose output of a package, which has the figures that some tests measure.
-func (r *runner) saveLog(s stage, pkg, text string) error {
+// saveLog stores a file among the logs of a stage.
+func (r *runner) saveLog(s stage, name, text string) error {
 	dir := filepath.Join(r.root, "bin", "tests", "logs", s.name)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(dir, strings.ReplaceAll(pkg, "/", "_")+".log"), []byte(text), 0o644)
+	return os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644)
 }
 
 // executeBinary runs a test binary as go test would, and records its results in t.
 func (r *runner) executeBinary(ctx context.Context, s stage, tests catalog, t *transcript) error {
 	pkg := tests[0].pkg
-	binary := r.command(ctx, s, r.binary(pkg, s.race), append([]string{
+	binary := r.command(ctx, s, r.binary(pkg, s), append([]string{
 		"-test.v=test2json", "-test.paniconexit0", "-test.timeout=" + hangLimit(s.tier).String(),
 		fmt.Sprint("-test.parallel=", max(1, s.parallel)), "-test.run=^(" + strings.Join(tests.names(), "|") + ")$",
 	}, s.flags...)...)
@@ -193,16 +204,39 @@ func (r *runner) executeBinary(ctx context.Context, s stage, tests catalog, t *t
 	if err != nil {
 		return fmt.Errorf("start test2json: %w", err)
 	}
-	exited := make(chan error, 1)
-	go func() { exited <- errors.Join(binary.Run(), sink.Close()) }()
-	err = t.read(events, func(result *result) {
+	if err := binary.Start(); err != nil {
+		return errors.Join(err, sink.Close(), convert.Wait())
+	}
+	exited := make(chan struct{})
+	var exit error
+	go func() {
+		exit = binary.Wait()
+		close(exited)
+		sink.CloseWithError(nil)
+	}()
+	m := newMeter(func() (time.Duration, bool) {
+		if cpu, ok := processCPU(binary.Process.Pid); ok {
+			return cpu, true
+		}
+		select {
+		case <-exited:
+			return binary.ProcessState.UserTime() + binary.ProcessState.SystemTime(), true
+		default:
+			return 0, false
+		}
+	})
+	if in(endToEnd+"|"+machines)(tests[0]) && s.tier != testenv.TierUnit {
+		m = r.machine
+	}
+	err = t.read(events, m, func(result *result) {
 		if in(endToEnd+"|"+machines)(result.test) && result.tier != testenv.TierUnit {
 			r.progress.printf("%-4s %-70s %6.1f s", result.action, result.name, result.elapsed.Seconds())
 		}
 	})
 	// If reading has failed, this unblocks the binary and test2json.
 	err = errors.Join(err, output.Close(), events.Close())
-	return errors.Join(err, <-exited, convert.Wait())
+	<-exited
+	return errors.Join(err, exit, convert.Wait())
 }
 
 // maxReruns is the number of failures in a stage above which chance is no explanation.
@@ -220,7 +254,8 @@ func (r *runner) rerun(ctx context.Context, o *outcome) {
 		r.progress.printf("== rerun of %s", first.test)
 		alone, start := o.stage, time.Now()
 		alone.name, alone.parallel = o.name+"-rerun-"+first.name, 1
-		second := r.executePackage(ctx, alone, catalog{first.test})
+		var second outcome
+		o.errs = append(o.errs, r.guarded(alone, func(s stage) { second = r.executePackage(ctx, s, catalog{first.test}) })...)
 		o.elapsed += time.Since(start)
 		if !second.passed() || ctx.Err() != nil {
 			return false

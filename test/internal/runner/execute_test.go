@@ -1,8 +1,6 @@
 package main
 
 import (
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -33,15 +31,6 @@ func TestNoIPv6(t *testing.T)    { t.Skip("` + testenv.SkipInapplicable + `no IP
 func TestSkipped(t *testing.T)   { t.Skip("` + testenv.SkipTier + `") }
 func TestExits(t *testing.T)     { os.Exit(3) }
 `
-
-func git(t *testing.T, dir string, args ...string) {
-	t.Helper()
-	cmd := exec.CommandContext(t.Context(), testenv.Tool(t, "git"), append([]string{"-c", "user.name=Test", "-c", "user.email=test@example.com"}, args...)...)
-	cmd.Dir = dir
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("git %s: %v: %s", args[0], err, out)
-	}
-}
 
 func TestVerdictsAndReruns(t *testing.T) {
 	testenv.CI(t)
@@ -83,36 +72,6 @@ func TestVerdictsAndReruns(t *testing.T) {
 		}
 		if tc.flaky != "" && (!strings.Contains(out.String(), "TestByChance is FLAKY") || !strings.Contains(out.String(), "TestNoIPv6: no IPv6")) {
 			t.Errorf("the summary omits the flaky or the skipped test:\n%s", out.String())
-		}
-	}
-}
-
-func TestLedgerBelongsToOneUnchangedCommit(t *testing.T) {
-	dir, cache := t.TempDir(), t.TempDir()
-	stages := []stage{{name: "a"}, {name: "b"}}
-	left := func() int { return len(openLedger(t.Context(), dir, cache).left(stages)) }
-	record := func(passed bool) {
-		t.Helper()
-		if err := openLedger(t.Context(), dir, cache).record(stages[0], passed); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, step := range []struct {
-		name string
-		do   func()
-		want int
-	}{
-		{"a pass in a tarball", func() { record(true) }, 2},
-		{"the first commit", func() { git(t, dir, "init"); git(t, dir, "commit", "--allow-empty", "-m", "first") }, 2},
-		{"a pass", func() { record(true) }, 1},
-		{"a failure", func() { record(false) }, 2},
-		{"another pass", func() { record(true) }, 1},
-		{"a pass with an edit", func() { testenv.WriteFiles(t, dir, map[string]string{"file": ""}); record(true) }, 2},
-		{"the next commit", func() { git(t, dir, "add", filepath.Join(dir, "file")); git(t, dir, "commit", "-m", "next") }, 2},
-		{"the first commit again", func() { git(t, dir, "checkout", "HEAD~") }, 1},
-	} {
-		if step.do(); left() != step.want {
-			t.Fatalf("after %s, %d stages are left, want %d", step.name, left(), step.want)
 		}
 	}
 }

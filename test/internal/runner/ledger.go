@@ -1,55 +1,51 @@
 package main
 
 import (
-	"context"
+	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
 )
 
-// A ledger remembers which stages have passed on a commit, with one empty file for each stage. The
-// zero ledger remembers nothing.
-type ledger struct{ commit, dir string }
+// A ledger remembers the passes of stages, with one empty file for each stage and fingerprint.
+type ledger struct {
+	dir    string
+	module fs.FS
+	// opened is the source at the start of the run.
+	opened *source
+}
 
-// openLedger returns the ledger of the checkout at root, below the cache directory. A tarball or
-// a checkout with changes is no commit, and gets the zero ledger.
-func openLedger(ctx context.Context, root, cache string) ledger {
-	if _, err := os.Stat(filepath.Join(root, ".git")); err != nil {
-		return ledger{}
-	}
-	changes, err := exec.CommandContext(ctx, "git", "-C", root, "status", "--porcelain").Output()
-	if err != nil || len(changes) > 0 {
-		return ledger{}
-	}
-	head, err := exec.CommandContext(ctx, "git", "-C", root, "rev-parse", "HEAD").Output()
-	if err != nil {
-		return ledger{}
-	}
-	commit := strings.TrimSpace(string(head))
-	return ledger{commit: commit, dir: filepath.Join(cache, "supervisord-tests", "passed", commit)}
+// openLedger returns the ledger for the source in module, below the cache directory.
+func openLedger(module fs.FS, cache string) (ledger, error) {
+	opened, err := readSource(module)
+	return ledger{dir: filepath.Join(cache, "supervisord-tests", "passed"), module: module, opened: opened}, err
+}
+
+func (l ledger) entry(s stage) string {
+	return filepath.Join(l.dir, s.name+"."+l.opened.fingerprint(s))
 }
 
 func (l ledger) hasPassed(s stage) bool {
-	_, err := os.Stat(filepath.Join(l.dir, s.name))
-	return l.dir != "" && err == nil
+	_, err := os.Stat(l.entry(s))
+	return err == nil
 }
 
-// record notes a pass, or forgets an earlier pass after a failure.
+// record notes a pass, or forgets an earlier pass after a failure. If the stage's source has changed
+// during the run, the result belongs to neither version, and is not recorded.
 func (l ledger) record(s stage, passed bool) error {
-	switch {
-	case l.dir == "":
-		return nil
-	case !passed:
-		return os.RemoveAll(filepath.Join(l.dir, s.name))
+	now, err := readSource(l.module)
+	if err != nil || now.fingerprint(s) != l.opened.fingerprint(s) {
+		return err
+	}
+	if !passed {
+		return os.RemoveAll(l.entry(s))
 	}
 	if err := os.MkdirAll(l.dir, 0o755); err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(l.dir, s.name), nil, 0o644)
+	return os.WriteFile(l.entry(s), nil, 0o644)
 }
 
-// left returns the stages that have not passed.
+// left returns the stages that have no valid pass.
 func (l ledger) left(all []stage) (left []stage) {
 	for _, s := range all {
 		if !l.hasPassed(s) {

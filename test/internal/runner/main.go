@@ -4,7 +4,7 @@
 //	runner TIER|STAGE...          run stages
 //	runner compile unit           only compile the quick tests
 //	runner tier TIER|STAGE...     print the last tier among them
-//	runner list                   print every stage, and whether it has passed on this commit
+//	runner list                   print every stage, and whether it has passed on this source
 package main
 
 import (
@@ -17,6 +17,7 @@ import (
 	"os/signal"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -31,8 +32,8 @@ type runner struct {
 	catalog                catalog
 	progress               *progress
 	ledger                 ledger
-	// guard is nil if no stage uses Docker.
-	guard *guard
+	// machine measures the tests that do their work in containers.
+	machine *meter
 	// sharing is set while CPU-bound stages run alongside stages that depend on real time.
 	sharing atomic.Bool
 	// setUp is the set of setup commands that have succeeded.
@@ -57,7 +58,11 @@ func run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	all := allStages(r.catalog, runtime.GOMAXPROCS(0))
+	seed, err := searchSeed(os.Getenv("SEED"), time.Now())
+	if err != nil {
+		return err
+	}
+	all := allStages(r.catalog, runtime.GOMAXPROCS(0), seed)
 	if args[0] == "list" {
 		r.list(all)
 		return nil
@@ -75,7 +80,7 @@ func run(ctx context.Context, args []string) error {
 		r.progress.printf("%s", last)
 		return nil
 	}
-	if slices.Contains(args, string(testenv.TierFull)) {
+	if slices.Contains(args, string(testenv.TierRelease)) || slices.Contains(args, string(testenv.TierFull)) {
 		stages = r.ledger.left(stages)
 	}
 
@@ -88,16 +93,27 @@ func run(ctx context.Context, args []string) error {
 		defer r.progress.begin("compiling")()
 		return r.compile(ctx, all[0])
 	}
-	outcomes, err := r.runStages(ctx, stages, last)
-	err = errors.Join(err, r.summarize(outcomes))
-	if last == testenv.TierFull {
-		r.printLeft(all)
+	err = r.summarize(r.runStages(ctx, stages))
+	if last.Includes(testenv.TierRelease) {
+		r.printLeft(all, last)
 	}
 	return errors.Join(err, context.Cause(ctx))
 }
 
+// searchSeed returns the seed of the full tier: the value of SEED, or the number of the day.
+func searchSeed(value string, now time.Time) (int, error) {
+	if value == "" {
+		return int(now.Unix() / (24 * 60 * 60)), nil
+	}
+	seed, err := strconv.ParseUint(value, 10, 32)
+	if err != nil {
+		return 0, fmt.Errorf("invalid SEED: %w", err)
+	}
+	return int(seed), nil
+}
+
 func newRunner(ctx context.Context) (r *runner, err error) {
-	r = &runner{progress: &progress{out: os.Stdout, start: time.Now(), printed: time.Now()}}
+	r = &runner{progress: &progress{out: os.Stdout, start: time.Now(), printed: time.Now()}, machine: newMeter(machineCPU)}
 	if r.root, err = os.Getwd(); err != nil {
 		return nil, err
 	}
@@ -111,72 +127,7 @@ func newRunner(ctx context.Context) (r *runner, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("find test2json: %w", err)
 	}
-	r.test2json, r.ledger = strings.TrimSpace(string(tool)), openLedger(ctx, r.root, r.cache)
-	return r, nil
-}
-
-// runStages runs stages, the last of which is of the tier last. The full tier finishes and records each
-// stage before the next, so that an interruption loses only one.
-func (r *runner) runStages(ctx context.Context, stages []stage, last testenv.Tier) (outcomes []*outcome, err error) {
-	if last != testenv.TierUnit {
-		engine := testenv.DockerSocket()
-		if engine == "" {
-			return nil, errors.New("the tests need Docker on this machine: unset DOCKER_HOST, or set it to a unix:// address")
-		}
-		if r.guard, err = startGuard(engine, r.progress.activities); err != nil {
-			return nil, fmt.Errorf("start the guard for Docker: %w", err)
-		}
-		defer func() { err = errors.Join(err, r.guard.close()) }()
-	}
-	size := max(1, len(stages))
-	if last == testenv.TierFull {
-		size = 1
-	}
-	for batch := range slices.Chunk(stages, size) {
-		for _, o := range r.runBatch(ctx, batch) {
-			r.rerun(ctx, o)
-			o.errs = append(o.errs, r.offenses()...)
-			outcomes = append(outcomes, o)
-			// The checkout may have changed while the stage ran.
-			if ctx.Err() == nil && openLedger(ctx, r.root, r.cache) == r.ledger {
-				err = errors.Join(err, r.ledger.record(o.stage, o.passed()))
-			}
-		}
-	}
-	return outcomes, err
-}
-
-// runBatch runs the stages in order. CPU-bound stages run alongside the others, on one core and at the
-// lowest priority, because tests with real parts spend much of their time waiting.
-func (r *runner) runBatch(ctx context.Context, stages []stage) []*outcome {
-	outcomes := make([]*outcome, len(stages))
-	lane := func(cpuBound bool) {
-		for n, s := range stages {
-			if s.cpuBound == cpuBound && ctx.Err() == nil {
-				outcomes[n] = r.execute(ctx, s)
-				if !cpuBound {
-					outcomes[n].errs = append(outcomes[n].errs, r.offenses()...)
-				}
-			}
-		}
-	}
-	r.sharing.Store(slices.ContainsFunc(stages, func(s stage) bool { return !s.cpuBound }))
-	var wg sync.WaitGroup
-	wg.Go(func() { lane(true) })
-	lane(false)
-	r.sharing.Store(false)
-	wg.Wait()
-	return slices.DeleteFunc(outcomes, func(o *outcome) bool { return o == nil })
-}
-
-// offenses prints and returns what the guard has rejected since the last call.
-func (r *runner) offenses() []error {
-	if r.guard == nil {
-		return nil
-	}
-	offenses := r.guard.take()
-	for _, err := range offenses {
-		r.progress.printf("FAIL %v", err)
-	}
-	return offenses
+	r.test2json = strings.TrimSpace(string(tool))
+	r.ledger, err = openLedger(os.DirFS(r.root), r.cache)
+	return r, err
 }

@@ -15,15 +15,17 @@ import (
 // An event is a line of test2json's output.
 type event struct {
 	Action, Test, Output string
-	Elapsed              float64
+	Time                 time.Time
 }
 
 // A result is the outcome of a top-level test.
 type result struct {
 	test
 	// action is "pass", "fail" or "skip". It is empty if the test did not finish.
-	action  string
-	elapsed time.Duration
+	action string
+	// started is when the test got its turn. elapsed includes its parallel subtests.
+	started      time.Time
+	elapsed, cpu time.Duration
 	// output includes the output of the subtests.
 	output strings.Builder
 }
@@ -35,6 +37,8 @@ type transcript struct {
 	other strings.Builder
 	// inapplicable lists the tests and subtests that do not apply to this machine, with their reasons.
 	inapplicable []string
+	// defects lists the counts of known defects that the tests have logged.
+	defects []string
 }
 
 func newTranscript(tests catalog) *transcript {
@@ -46,7 +50,14 @@ func newTranscript(tests catalog) *transcript {
 }
 
 // read records events until their end, and calls finished for each top-level test.
-func (t *transcript) read(events io.Reader, finished func(*result)) error {
+func (t *transcript) read(events io.Reader, m *meter, finished func(*result)) error {
+	defer func() {
+		for _, r := range t.results {
+			if r.action == "" {
+				m.set(r, false)
+			}
+		}
+	}()
 	for decoder := json.NewDecoder(events); ; {
 		var e event
 		if err := decoder.Decode(&e); errors.Is(err, io.EOF) {
@@ -62,11 +73,22 @@ func (t *transcript) read(events io.Reader, finished func(*result)) error {
 			if _, why, ok := strings.Cut(e.Output, testenv.SkipInapplicable); ok {
 				t.inapplicable = append(t.inapplicable, r.pkg+"."+e.Test+": "+strings.TrimSpace(why))
 			}
+			if _, count, ok := strings.Cut(e.Output, "known defect: "); ok && !isSubtest {
+				t.defects = append(t.defects, strings.TrimSpace(count)+" of "+top)
+			}
 			if !strings.HasPrefix(e.Output, "=== ") {
 				r.output.WriteString(e.Output)
 			}
-		case !isSubtest && (e.Action == "pass" || e.Action == "fail" || e.Action == "skip"):
-			r.action, r.elapsed = e.Action, time.Duration(e.Elapsed*float64(time.Second))
+		case isSubtest:
+		case e.Action == "run" || e.Action == "cont":
+			r.started = e.Time
+			m.set(r, true)
+		case e.Action == "pause":
+			m.set(r, false)
+		case e.Action == "pass" || e.Action == "fail" || e.Action == "skip":
+			r.action = e.Action
+			r.elapsed = e.Time.Sub(r.started)
+			m.set(r, false)
 			finished(r)
 		}
 	}
@@ -81,7 +103,7 @@ func (r *result) failure(tier testenv.Tier) string {
 		return "failed"
 	case r.action == "pass" || strings.Contains(output, testenv.SkipInapplicable):
 		return ""
-	case strings.Contains(output, testenv.SkipOnRequest) && tier.Includes(testenv.TierFull):
+	case strings.Contains(output, testenv.SkipOnRequest) && tier.Includes(testenv.TierRelease):
 		return "lacks its flags"
 	case r.tier != testenv.TierUnit && !strings.Contains(output, testenv.SkipOnRequest):
 		return "was skipped in its tier"

@@ -1,10 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 // summarize prints the outcomes, and returns an error if a stage has failed.
@@ -17,7 +20,10 @@ func (r *runner) summarize(outcomes []*outcome) error {
 		if !o.passed() {
 			verdict, failed = "FAIL", append(failed, o.name)
 		}
-		r.progress.printf("%-4s %-40s %5.0f s", verdict, o.name, o.elapsed.Seconds())
+		r.progress.printf("%-4s %-40s %5.0f s, tests used %4.0f s of CPU", verdict, o.name, o.elapsed.Seconds(), o.cpu().Seconds())
+		for _, count := range o.defects {
+			r.progress.printf("     known defect: %s", count)
+		}
 		for _, t := range o.failed {
 			r.progress.printf("     %s %s", t.test, t.failure(o.tier))
 		}
@@ -43,21 +49,36 @@ func (r *runner) summarize(outcomes []*outcome) error {
 	return nil
 }
 
-// printLeft prints the stages that have yet to pass on this commit.
-func (r *runner) printLeft(all []stage) {
+func (o *outcome) cpu() (sum time.Duration) {
+	for _, r := range o.results {
+		sum += r.cpu
+	}
+	return sum
+}
+
+// timesTable returns the times of tests as tab-separated values, with the slowest test first.
+func timesTable(results []*result) string {
+	var table strings.Builder
+	table.WriteString("wall_seconds\tcpu_seconds\tresult\tpackage\ttest\n")
+	slowest := func(a, b *result) int { return cmp.Compare(b.elapsed, a.elapsed) }
+	for _, r := range slices.SortedStableFunc(slices.Values(results), slowest) {
+		fmt.Fprintf(&table, "%.2f\t%.2f\t%s\t%s\t%s\n", r.elapsed.Seconds(), r.cpu.Seconds(), cmp.Or(r.action, "unfinished"), r.pkg, r.name)
+	}
+	return table.String()
+}
+
+// printLeft prints the stages of a tier and of the tiers before it that have no valid pass.
+func (r *runner) printLeft(all []stage, tier testenv.Tier) {
+	all = slices.DeleteFunc(slices.Clone(all), func(s stage) bool { return !tier.Includes(s.tier) })
 	var names []string
 	for _, s := range r.ledger.left(all) {
 		names = append(names, s.name)
 	}
-	switch {
-	case r.ledger.commit == "":
-		r.progress.printf("No result is remembered, because the source is not an unchanged commit.")
-	case len(names) == 0:
-		r.progress.printf("All %d stages have passed on %.8s.", len(all), r.ledger.commit)
-	default:
-		r.progress.printf("%d of %d stages are left on %.8s, and make test-full continues with them:\n%s",
-			len(names), len(all), r.ledger.commit, strings.Join(names, " "))
+	if len(names) == 0 {
+		r.progress.printf("All %d stages have passed on this source.", len(all))
+		return
 	}
+	r.progress.printf("%d of %d stages have not passed on this source:\n%s", len(names), len(all), strings.Join(names, " "))
 }
 
 func (r *runner) list(all []stage) {
@@ -66,6 +87,6 @@ func (r *runner) list(all []stage) {
 		if r.ledger.hasPassed(s) {
 			status = "passed"
 		}
-		r.progress.printf("%-4s %-45s %-6s %4d tests", s.tier, s.name, status, len(s.tests))
+		r.progress.printf("%-7s %-45s %-6s %4d tests", s.tier, s.name, status, len(s.tests))
 	}
 }

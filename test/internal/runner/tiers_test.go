@@ -3,10 +3,13 @@ package main
 import (
 	"go/ast"
 	"os"
+	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
+	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
 )
@@ -29,7 +32,7 @@ func homeless(c catalog) (found []string) {
 		tier testenv.Tier
 	}
 	runs := map[place]bool{}
-	for _, s := range allStages(c, 2) {
+	for _, s := range allStages(c, 2, 1) {
 		for _, t := range s.tests {
 			// Only a stage with flags can request a test.
 			if !t.onRequest || len(s.flags)+len(s.setup) > 0 && !s.race {
@@ -44,7 +47,7 @@ func homeless(c catalog) (found []string) {
 			found = append(found, t.String()+" is in no stage of the tier "+string(t.tier))
 		case t.tier == testenv.TierUnit && !runs[place{t, testenv.TierFull}] && t.String() != "test/hosts.TestLedger":
 			// A helper may skip a test that has no mark.
-			found = append(found, t.String()+" must start with testenv.MainJob, CI or Full")
+			found = append(found, t.String()+" must start with testenv.MainJob, CI, Release or Full")
 		}
 	}
 	return found
@@ -61,7 +64,7 @@ func TestEveryTestIsInATier(t *testing.T) {
 		}
 	}
 	var names []string
-	for _, s := range allStages(c, 2) {
+	for _, s := range allStages(c, 2, 1) {
 		if len(s.tests) == 0 && len(s.setup) == 0 || slices.Contains(names, s.name) {
 			t.Errorf("the stage %s is empty or defined twice", s.name)
 		}
@@ -88,7 +91,7 @@ func TestTestsOutsideTheTiersAreFound(t *testing.T) {
 	if err != nil || !slices.Equal(c.names(), want) {
 		t.Fatalf("found %v, %v; want %v", c.names(), err, want)
 	}
-	want = []string{"a.TestNeedsFlag is in no stage of the tier unit", "test/hosts.TestUnmarked must start with testenv.MainJob, CI or Full"}
+	want = []string{"a.TestNeedsFlag is in no stage of the tier unit", "test/hosts.TestUnmarked must start with testenv.MainJob, CI, Release or Full"}
 	if got := homeless(c); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -132,10 +135,60 @@ func TestSelectingStages(t *testing.T) {
 }
 
 func TestNameWithoutNumberSelectsNumberedStages(t *testing.T) {
-	all := allStages(moduleCatalog(t), 2)
+	all := allStages(moduleCatalog(t), 2, 1)
 	for argument, want := range map[string]int{"collisions-full": 5, "collisions-full-2": 1, "scenarios": 1, "e2e-race-1": 1, "newest": 0} {
 		if selected, err := selectStages(all, []string{argument}); len(selected) != want || (err != nil) != (want == 0) {
 			t.Errorf("%s: got %d stages, %v; want %d", argument, len(selected), err, want)
 		}
+	}
+}
+
+func TestEveryGuaranteeIsProvenBeforeARelease(t *testing.T) {
+	page, err := os.ReadFile(root + "/docs/guarantees.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var proven []string
+	for _, s := range allStages(moduleCatalog(t), 2, 1) {
+		if s.tier != testenv.TierFull {
+			proven = append(proven, s.tests.where(upTo(s.tier)).names()...)
+		}
+	}
+	guarantees, _, _ := strings.Cut(string(page), "## Not guaranteed")
+	testName := regexp.MustCompile(`\bTest[A-Z]\w*`)
+	for _, guarantee := range strings.Split(guarantees, "\n- ") {
+		cited := testName.FindAllString(guarantee, -1)
+		if len(cited) == 0 {
+			t.Errorf("this guarantee names no test: %s", guarantee)
+		}
+		for _, name := range cited {
+			if !slices.Contains(proven, name) {
+				t.Errorf("%s runs neither in the gate nor in make test-release", name)
+			}
+		}
+	}
+}
+
+func TestOnlyTheFullTierDrawsNewSeeds(t *testing.T) {
+	c := moduleCatalog(t)
+	stagesOn := func(day int) []stage {
+		seed, err := searchSeed("", time.Date(2027, time.January, day, 12, 0, 0, 0, time.UTC))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return allStages(c, 2, seed)
+	}
+	tomorrow := stagesOn(2)
+	for n, s := range stagesOn(1) {
+		changes := !reflect.DeepEqual(s, tomorrow[n])
+		if changes && s.tier != testenv.TierFull {
+			t.Errorf("%s changes from day to day", s.name)
+		}
+		if !changes && s.tier == testenv.TierFull && s.replay {
+			t.Errorf("%s plays the same seeds each day", s.name)
+		}
+	}
+	if seed, err := searchSeed("-1", time.Now()); err == nil {
+		t.Errorf("SEED=-1 selects the seed %d, want an error", seed)
 	}
 }

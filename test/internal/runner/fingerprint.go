@@ -1,0 +1,92 @@
+package main
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+)
+
+// The kinds of files. Any other file is a part of the product or of the rigs, on which every stage depends.
+const (
+	// outputs are no part of the source.
+	outputs = `\.git|bin|dist|\.ci/ui/api\.d\.ts|.*/testdata/rapid`
+	// pages count for the stages whose tests name them.
+	pages = `[^/]*\.md|(docs|examples)/.*\.md|docs/(images|man)/.*`
+	// embeddedPage is a part of the product.
+	embeddedPage = "docs/runbooks.md"
+	// tooling runs the tests, and does not decide what they check.
+	tooling = `(\.github|test/internal/(runner|mutants))/.*`
+)
+
+// A source is the content of a checkout.
+type source struct {
+	// sums holds the checksum of each file.
+	sums map[string][sha256.Size]byte
+	// testFiles holds the texts of the _test.go files in each directory.
+	testFiles map[string][]string
+}
+
+func readSource(module fs.FS) (*source, error) {
+	src := &source{sums: map[string][sha256.Size]byte{}, testFiles: map[string][]string{}}
+	isOutput := matcher(outputs)
+	err := fs.WalkDir(module, ".", func(name string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case isOutput(name) && d.IsDir():
+			return fs.SkipDir
+		case isOutput(name) || !d.Type().IsRegular():
+			return nil
+		}
+		data, err := fs.ReadFile(module, name)
+		src.sums[name] = sha256.Sum256(data)
+		if dir := path.Dir(name); strings.HasSuffix(name, "_test.go") {
+			src.testFiles[dir] = append(src.testFiles[dir], string(data))
+		}
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read the source: %w", err)
+	}
+	return src, nil
+}
+
+// matcher returns a function that reports whether a regular expression matches all of a text.
+func matcher(pattern string) func(string) bool {
+	return regexp.MustCompile("^(" + pattern + ")$").MatchString
+}
+
+// fingerprint identifies what a stage's result depends on: the stage's settings, the version of Go, the
+// product, the rigs, and the test code and pages that the stage's tests use.
+func (src *source) fingerprint(s stage) string {
+	sum := sha256.New()
+	fmt.Fprintln(sum, runtime.Version(), s.tier, s.setup, s.tests, s.flags, s.env, s.race, s.replay, s.seed)
+	var code string
+	for _, tests := range s.tests.byPackage() {
+		code += usedCode(src.testFiles[tests[0].pkg], tests.names())
+	}
+	fmt.Fprintln(sum, code)
+
+	isRead, isPage, isTooling := matcher(s.reads), matcher(pages), matcher(tooling)
+	counts := func(name string) bool {
+		switch {
+		case isRead(name) || name == embeddedPage:
+			return true
+		case isPage(name):
+			return strings.Contains(code, path.Base(name))
+		}
+		return !isTooling(name) && !strings.HasSuffix(name, "_test.go")
+	}
+	for _, name := range slices.Sorted(maps.Keys(src.sums)) {
+		if counts(name) {
+			fmt.Fprintf(sum, "%s %x\n", name, src.sums[name])
+		}
+	}
+	return fmt.Sprintf("%.12x", sum.Sum(nil))
+}

@@ -1,0 +1,82 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/supervisord/supervisord/internal/testenv"
+)
+
+// runStages runs the stages in two lanes, each in order. CPU-bound stages run alongside the others, on one
+// core and at the lowest priority, because tests with real parts spend much of their time waiting.
+func (r *runner) runStages(ctx context.Context, stages []stage) []*outcome {
+	outcomes := make([]*outcome, len(stages))
+	lane := func(cpuBound bool) {
+		for n, s := range stages {
+			if s.cpuBound == cpuBound && ctx.Err() == nil {
+				outcomes[n] = r.runStage(ctx, s)
+			}
+		}
+	}
+	r.sharing.Store(slices.ContainsFunc(stages, func(s stage) bool { return !s.cpuBound }))
+	var wg sync.WaitGroup
+	wg.Go(func() { lane(true) })
+	lane(false)
+	r.sharing.Store(false)
+	wg.Wait()
+
+	outcomes = slices.DeleteFunc(outcomes, func(o *outcome) bool { return o == nil })
+	// A rerun has the machine to itself.
+	for _, o := range outcomes {
+		if len(o.failed) > 0 {
+			r.rerun(ctx, o)
+			r.record(ctx, o)
+		}
+	}
+	return outcomes
+}
+
+// runStage runs a stage and records its result at once, so that an interruption loses no pass.
+func (r *runner) runStage(ctx context.Context, s stage) *outcome {
+	o := &outcome{}
+	offenses := r.guarded(s, func(s stage) { o = r.execute(ctx, s) })
+	o.stage = s
+	o.errs = append(o.errs, offenses...)
+	r.record(ctx, o)
+	return o
+}
+
+func (r *runner) record(ctx context.Context, o *outcome) {
+	if ctx.Err() != nil {
+		return
+	}
+	if err := r.ledger.record(o.stage, o.passed()); err != nil {
+		o.errs = append(o.errs, fmt.Errorf("record the result: %w", err))
+	}
+}
+
+// guarded calls run with a copy of s that reaches Docker through a guard, and returns what the guard has rejected.
+func (r *runner) guarded(s stage, run func(stage)) []error {
+	if s.tier == testenv.TierUnit {
+		run(s)
+		return nil
+	}
+	engine := testenv.DockerSocket()
+	if engine == "" {
+		return []error{errors.New("the tests need Docker on this machine: unset DOCKER_HOST, or set it to a unix:// address")}
+	}
+	g, err := startGuard(engine, r.progress.activities)
+	if err != nil {
+		return []error{fmt.Errorf("start the guard for Docker: %w", err)}
+	}
+	s.env = append(slices.Clone(s.env), "DOCKER_HOST=unix://"+g.socket)
+	run(s)
+	offenses := g.take()
+	if err := g.close(); err != nil {
+		offenses = append(offenses, fmt.Errorf("stop the guard for Docker: %w", err))
+	}
+	return offenses
+}

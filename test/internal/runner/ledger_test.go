@@ -1,0 +1,101 @@
+package main
+
+import (
+	"strings"
+	"testing"
+	"testing/fstest"
+)
+
+const twoTests = `package p
+
+const page = "../docs/guide.md"
+
+func TestMain(m *testing.M) { println("main") }
+func TestA(t *testing.T)    { rig{}.read(page); shared() }
+func TestB(t *testing.T)    { println("b"); shared() }
+func shared()               { println("both") }
+func (rig) read(string)     { println("helper") }
+func (rig) ServeHTTP()      { println("handler") }
+`
+
+func twoStages() (fstest.MapFS, []stage) {
+	return fstest.MapFS{"p/p_test.go": {Data: []byte(twoTests)}}, []stage{
+		{name: "a", tests: catalog{{pkg: "p", name: "TestA"}}},
+		{name: "b", tests: catalog{{pkg: "p", name: "TestB"}}, reads: `data/.*`},
+	}
+}
+
+func mustOpen(t *testing.T, module fstest.MapFS, cache string) ledger {
+	t.Helper()
+	l, err := openLedger(module, cache)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return l
+}
+
+func mustRecord(t *testing.T, l ledger, passed bool, stages ...stage) {
+	t.Helper()
+	for _, s := range stages {
+		if err := l.record(s, passed); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestPassLastsWhileTheProductAndItsTestsAreUnchanged(t *testing.T) {
+	edit := func(word string) string { return strings.Replace(twoTests, `"`+word+`"`, `"edited"`, 1) }
+	for _, tc := range []struct{ file, text, left string }{
+		{file: "README.md"},
+		{file: "bin/supervisord"},
+		{file: "other/other_test.go"},
+		{file: "test/internal/runner/tiers.go"},
+		{file: "p/new_test.go", text: "package p\nfunc TestC(t *testing.T) {}"},
+		{file: "docs/guide.md", left: "a"},
+		{file: "data/data_test.go", left: "b"},
+		{file: "p/p_test.go", text: edit("helper"), left: "a"},
+		{file: "p/p_test.go", text: edit("b"), left: "b"},
+		{file: "p/p_test.go", text: edit("both"), left: "ab"},
+		{file: "p/p_test.go", text: edit("main"), left: "ab"},
+		{file: "p/p_test.go", text: edit("handler"), left: "ab"},
+		{file: "p/broken_test.go", text: "func", left: "ab"},
+		{file: "p/testdata/input", left: "ab"},
+		{file: "other/product.go", left: "ab"},
+		{file: "go.mod", left: "ab"},
+		{file: embeddedPage, left: "ab"},
+	} {
+		module, stages := twoStages()
+		cache := t.TempDir()
+		mustRecord(t, mustOpen(t, module, cache), true, stages...)
+		module[tc.file] = &fstest.MapFile{Data: []byte(tc.text)}
+		var left string
+		for _, s := range mustOpen(t, module, cache).left(stages) {
+			left += s.name
+		}
+		if left != tc.left {
+			t.Errorf("after a change of %s, the stages %q are left, want %q\n%s", tc.file, left, tc.left, tc.text)
+		}
+	}
+}
+
+func TestPassBelongsToWhatRan(t *testing.T) {
+	module, stages := twoStages()
+	cache := t.TempDir()
+	l := mustOpen(t, module, cache)
+	s := stages[0]
+	mustRecord(t, l, true, s)
+	otherSeed := s
+	otherSeed.flags = []string{"-seed=2"}
+	if !l.hasPassed(s) || l.hasPassed(otherSeed) {
+		t.Error("a pass must count for the flags with which the stage ran, and for no others")
+	}
+	mustRecord(t, l, false, s)
+	if l.hasPassed(s) {
+		t.Error("a pass outlasts a later failure")
+	}
+	module["product.go"] = &fstest.MapFile{}
+	mustRecord(t, l, true, s)
+	if l.hasPassed(s) || mustOpen(t, module, cache).hasPassed(s) {
+		t.Error("a pass counts although the product changed during the run")
+	}
+}

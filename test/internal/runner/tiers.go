@@ -1,0 +1,166 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/supervisord/supervisord/internal/testenv"
+)
+
+const (
+	// drawn matches the simulations that have stages of their own.
+	drawn = "TestSimGenerated|TestSimCollisions"
+	// collisions is the number of consecutive seeds that play each collision once.
+	collisions = 500
+
+	crashTests = "TestCrashPoints.*"
+	buildDeb   = "make --no-print-directory deb"
+)
+
+func testStages(c catalog, cores int) []stage {
+	return []stage{
+		// The quick tests are short-lived and small, so collecting garbage less often saves CPU.
+		{
+			name: "unit", tier: testenv.TierUnit, tests: c.where(of(testenv.TierUnit)), reads: everything,
+			env: []string{"GOGC=400"}, binaries: cores + 1, parallel: 2,
+		},
+		{name: "main-job", tier: testenv.TierTest, tests: c.where(of(testenv.TierTest))},
+	}
+}
+
+// ciStages returns the rest of the gate.
+func ciStages(c catalog, cores int) []stage {
+	c = c.where(upTo(testenv.TierCI))
+	return inTier(testenv.TierCI, []stage{
+		{name: "lint", setup: []string{"make --no-print-directory lint"}, reads: everything, cpuBound: true},
+		{name: "pure", tests: c.where(in(pure + "|" + commands)), reads: everything, parallel: cores, cpuBound: true},
+		simStage("sim", c.where(not(named(drawn))), 1, 10),
+		simStage("scenarios", c.where(named("TestSimGenerated")), 1, 100),
+		simStage("collisions", c.where(named("TestSimCollisions")), 1, collisions),
+		{name: "crashes", tests: c.where(named(crashTests)), parallel: 1},
+		raceStage("race", c.where(not(in(simulation)), not(named("TestSim.*|"+crashTests))), 1, cores),
+		{name: "e2e", tests: c.where(in(endToEnd), of(testenv.TierUnit, testenv.TierCI)), parallel: cores + 1},
+		// The other stages cover the oldest Docker and nginx, which this machine has.
+		{name: "hosts", tests: c.where(in(machines), of(testenv.TierCI)), flags: []string{"-hosts.suite=trixie", "-hosts.containerd"}},
+	})
+}
+
+// releaseStages returns what a release must pass after the gate. Every seed is fixed.
+func releaseStages(c catalog, cores int) []stage {
+	c = c.where(upTo(testenv.TierRelease))
+	all := []stage{
+		simStage("scenarios-release", c.where(named("TestSimGenerated")), 101, 200),
+		simStage("collisions-release", c.where(named("TestSimCollisions")), 1+collisions, collisions),
+		realStage("year", c, "TestYear", "-year.steps=36 -year.seed=1"),
+		realStage("maintenance", c, "TestMaintenance", "-hosts.rounds=1"),
+		realStage("recovery", c, "TestRecovery|TestDatabasesInsideFilesRecovery|TestSmallDisks", ""),
+		realStage("requests", c, "TestSessionsAndJobs|TestSleepAcrossHosts", ""),
+		realStage("life-cycle", c, "TestHosts", "", buildDeb),
+		realStage("faults", c, "TestFaults", ""),
+		realStage("failover", c, "TestFailover", ""),
+		realStage("upgrade", c, "TestMixedVersions", ""),
+		realStage("newest-Protocols", c, "TestProtocols", newestPlatform),
+		realStage("soak", c, "TestSoak", "-soak.scales=10 -soak.deploys=6 -soak.kills=3"),
+		realStage("soak-requests", c, "TestLongRequestsSurviveScalingAndDeploys", "-soak.duration=2m -soak.rate=200"),
+		realStage("vm", c, "TestVM", "", ".ci/install vm", buildDeb),
+		{name: "main-job-race", tests: c.where(of(testenv.TierTest)), race: true},
+	}
+	// Initials divide the tests, so that a new test changes only one stage.
+	for n, initials := range []string{"[A-E]", "[F-Q]", "R", "[^A-R]"} {
+		tests := c.where(in(endToEnd), of(testenv.TierRelease), not(onRequest), named("Test"+initials+".*"))
+		all = append(all, stage{name: fmt.Sprint("e2e-release-", n+1), tests: tests, parallel: cores + 1})
+	}
+	return inTier(testenv.TierRelease, all)
+}
+
+// fullStages returns the nightly search and the remaining tests.
+func fullStages(c catalog, cores, seed int) []stage {
+	all := slices.Concat(searchStages(c, cores, seed), platformStages(c), []stage{
+		{name: "compat-full", tests: c.where(in("test/compat")), parallel: cores, cpuBound: true},
+		{name: "crashes-full", tests: c.where(named(crashTests)), parallel: 1},
+		realStage("screenshots", c, "TestScreenshots", "-screenshots=../../dist/screenshots"),
+		{name: "packages", setup: []string{"make --no-print-directory release"}, reads: everything, cpuBound: true},
+	})
+	// The race detector makes the daemon several times slower.
+	for n, part := range slices.Collect(slices.Chunk(c.where(in(endToEnd), not(onRequest)), 10)) {
+		all = append(all, stage{name: fmt.Sprint("e2e-race-", n+1), tests: part, race: true, parallel: cores})
+	}
+	return inTier(testenv.TierFull, all)
+}
+
+// searchStages returns the stages that draw other cases for each seed.
+func searchStages(c catalog, cores, seed int) []stage {
+	all := []stage{
+		{name: "pure-full", tests: c.where(in(pure+"|"+commands), not(in("test/compat"))), reads: everything, parallel: cores, cpuBound: true},
+		raceStage("race-full-1", c.where(in(simulation)), 10, cores),
+		raceStage("race-full-2", c.where(not(in(simulation))), 10, cores),
+		realStage("chaos", c, "TestChaos", fmt.Sprint("-chaos.duration=12m -chaos.seed=", seed)),
+		realStage("year-full", c, "TestYear", fmt.Sprint("-year.steps=10 -year.seed=", seed)),
+		{name: "fuzz", setup: []string{`.ci/fuzz "${FUZZ_SECONDS:-300}"`}, reads: everything, cpuBound: true},
+	}
+	// No simulation plays more than 10,000 seeds, so two searches share none.
+	first := seed*10_000 + 1
+	const placements, clusters = "TestSimGlobal|TestSimSidecars", "TestSimLifecycle|TestSimCluster.*"
+	for n, part := range []func(test) bool{named(placements), named(clusters), not(named(placements + "|" + clusters))} {
+		all = append(all, simStage(fmt.Sprint("sim-full-", n+1), c.where(not(named(drawn)), part), first, 250))
+	}
+	for n := range 5 {
+		all = append(all,
+			simStage(fmt.Sprint("collisions-full-", n+1), c.where(named("TestSimCollisions")), first+2000*n, 2000),
+			simStage(fmt.Sprint("scenarios-", n+1), c.where(named("TestSimGenerated")), first+400*n, 400))
+	}
+	for n := range all {
+		all[n].seed = first
+	}
+	return all
+}
+
+const newestPlatform = "-hosts.suite=sid -hosts.containerd"
+
+// platformStages returns a stage for each test on other machines at its full size, and for each newer database.
+func platformStages(c catalog) (all []stage) {
+	for _, t := range c.where(in("test/hosts"), not(of(testenv.TierUnit)), not(onRequest), not(named("TestNginx"))) {
+		all = append(all, realStage("hosts-"+strings.TrimPrefix(t.name, "Test"), c, t.name, "", buildDeb))
+	}
+	all = append(all,
+		realStage("newest-Engine", c, "TestEngine", newestPlatform),
+		realStage("newest-Nginx", c, "TestNginx", newestPlatform),
+		realStage("cloud-init", c, "TestCloudInit", "-vm.suite=trixie", ".ci/install vm"))
+	for n, s := range all {
+		// These tests run the tests of other packages on a host.
+		if slices.ContainsFunc(s.tests, named("TestEngine|TestNginx")) {
+			all[n].reads = `(supervisor/engine|lbconfig/nginx)/.*`
+		}
+	}
+	for _, image := range []string{"debian13", "newest", "redis8", "postgres18", "across"} {
+		all = append(all, stage{
+			name: "databases-" + image, setup: []string{".ci/databases " + image},
+			reads: `(backup/dump|supervisor/internal/postgres|test/e2e|test/hosts)/.*`,
+		})
+	}
+	return all
+}
+
+// realStage runs the tests of entire installations that a pattern names, one at a time.
+func realStage(name string, c catalog, pattern, flags string, setup ...string) stage {
+	return stage{name: name, tests: c.where(in(endToEnd+"|"+machines), named(pattern)), flags: strings.Fields(flags), setup: setup}
+}
+
+// simStage plays consecutive seeds of the simulations in c.
+func simStage(name string, c catalog, first, runs int) stage {
+	return stage{
+		name: name, tests: c.where(in(simulation)), replay: true, cpuBound: true,
+		flags: []string{fmt.Sprint("-sim.first=", first), fmt.Sprint("-sim.runs=", runs)},
+	}
+}
+
+// raceStage runs the packages that have concurrency, with the race detector and real parts. Each process
+// gets one processor, because the timers of a synctest bubble share one context of the race detector,
+// which crashes if two of them fire in parallel (golang/go#78156).
+func raceStage(name string, c catalog, seeds, cores int) stage {
+	return stage{
+		name: name, tests: c.where(not(in(pure + "|" + endToEnd + "|" + machines))), race: true, reads: everything,
+		flags: []string{"-test.cpu=1"}, env: []string{fmt.Sprint("SIM_RUNS=", seeds)}, binaries: cores, parallel: 2,
+	}
+}
