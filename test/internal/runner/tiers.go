@@ -39,7 +39,7 @@ func ciStages(c catalog, cores int) []stage {
 		simStage("scenarios", c.where(named("TestSimGenerated")), 1, 100),
 		simStage("collisions", c.where(named("TestSimCollisions")), 1, collisions),
 		{name: "crashes", tests: c.where(named(crashTests)), parallel: 1},
-		raceStage("race", c.where(not(in(simulation)), not(named("TestSim.*|"+crashTests))), 1, cores),
+		raceStage("race", c.where(not(in(simulation)), not(named(crashTests))), 1, cores),
 		{name: "e2e", tests: c.where(in(endToEnd), of(testenv.TierUnit, testenv.TierCI)), parallel: cores + 1},
 		// The other stages cover the oldest Docker and nginx, which this machine has.
 		{name: "hosts", tests: c.where(in(machines), of(testenv.TierCI)), flags: []string{"-hosts.suite=trixie", "-hosts.containerd"}},
