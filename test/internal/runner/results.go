@@ -18,14 +18,18 @@ type event struct {
 	Time                 time.Time
 }
 
+func (e event) endsTest() bool { return e.Action == "pass" || e.Action == "fail" || e.Action == "skip" }
+
 // A result is the outcome of a top-level test.
 type result struct {
 	test
 	// action is "pass", "fail" or "skip". It is empty if the test did not finish.
 	action string
-	// started is when the test got its turn. elapsed includes its parallel subtests.
-	started      time.Time
+	// elapsed and cpu include the subtests, but not the time in which all of them wait for their turn.
 	elapsed, cpu time.Duration
+	// active and paused count the test and its subtests, as of the time updated.
+	active, paused int
+	updated        time.Time
 	// output includes the output of the subtests.
 	output strings.Builder
 }
@@ -53,7 +57,7 @@ func newTranscript(tests catalog) *transcript {
 func (t *transcript) read(events io.Reader, m *meter, finished func(*result)) error {
 	defer func() {
 		for _, r := range t.results {
-			if r.action == "" {
+			if r.running() {
 				m.set(r, false)
 			}
 		}
@@ -79,20 +83,39 @@ func (t *transcript) read(events io.Reader, m *meter, finished func(*result)) er
 			if !strings.HasPrefix(e.Output, "=== ") {
 				r.output.WriteString(e.Output)
 			}
-		case isSubtest:
-		case e.Action == "run" || e.Action == "cont":
-			r.started = e.Time
-			m.set(r, true)
-		case e.Action == "pause":
-			m.set(r, false)
-		case e.Action == "pass" || e.Action == "fail" || e.Action == "skip":
-			r.action = e.Action
-			r.elapsed = e.Time.Sub(r.started)
-			m.set(r, false)
-			finished(r)
+		default:
+			r.advance(e)
+			m.set(r, r.running())
+			if !isSubtest && e.endsTest() {
+				r.action = e.Action
+				finished(r)
+			}
 		}
 	}
 }
+
+// advance accounts for an event of the test or of a subtest.
+func (r *result) advance(e event) {
+	if r.running() {
+		r.elapsed += e.Time.Sub(r.updated)
+	}
+	r.updated = e.Time
+	switch {
+	case e.Action == "run":
+		r.active++
+	case e.Action == "pause":
+		r.active--
+		r.paused++
+	case e.Action == "cont":
+		r.active++
+		r.paused--
+	case e.endsTest():
+		r.active--
+	}
+}
+
+// running reports whether the test does more than wait for a turn.
+func (r *result) running() bool { return r.active > 1 || (r.active == 1 && r.paused == 0) }
 
 // failure returns why the result fails a stage of the tier, or "" if it does not.
 func (r *result) failure(tier testenv.Tier) string {

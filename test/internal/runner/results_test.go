@@ -11,7 +11,7 @@ import (
 func TestTimesAndKnownDefectsAreRecorded(t *testing.T) {
 	// One second and two seconds of CPU time pass between two events.
 	var events strings.Builder
-	for second, e := range []string{"run A", "pause A", "run B", "cont A", "pass B", "fail A"} {
+	for second, e := range []string{"run A", "run A/1", "pause A/1", "run B", "cont A/1", "pass B", "fail A/1", "fail A"} {
 		action, name, _ := strings.Cut(e, " ")
 		fmt.Fprintf(&events, `{"Time": "2027-01-01T00:00:0%dZ", "Action": %q, "Test": %q}`, second, action, name)
 	}
@@ -26,7 +26,7 @@ func TestTimesAndKnownDefectsAreRecorded(t *testing.T) {
 	if err := got.read(strings.NewReader(events.String()), m, func(r *result) { finished = append(finished, r) }); err != nil {
 		t.Fatal(err)
 	}
-	const want = "2.00\t3.00\tpass\tp\tB\n2.00\t5.00\tfail\tp\tA\n"
+	const want = "5.00\t9.00\tfail\tp\tA\n2.00\t3.00\tpass\tp\tB\n"
 	if _, rows, _ := strings.Cut(timesTable(finished), "\n"); rows != want {
 		t.Errorf("got the times\n%swant\n%s", rows, want)
 	}
