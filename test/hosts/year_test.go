@@ -78,6 +78,9 @@ func TestYear(t *testing.T) {
 		}
 	}
 	y.part(t, *yearSteps+1, "end", (*yearStep).awaitCopy)
+	if interrupted.Err() != nil {
+		t.Error("the test was interrupted")
+	}
 }
 
 // take runs a step and its checks.
