@@ -6,6 +6,8 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+
+	"github.com/supervisord/supervisord/test/internal/replay"
 )
 
 // binary returns the path of a package's test binary. The binaries stay in bin/tests, because go links
@@ -36,6 +38,13 @@ func (r *runner) compile(ctx context.Context, s stage) error {
 		args := []string{"test", "-c", "-vet=off", "-tags=hosts", "-ldflags=-s -w", "-o", dir + "/"}
 		if s.race {
 			args = append(args, "-race")
+		}
+		if s.replay {
+			flags, err := replay.Flags(ctx, filepath.Join(r.root, "bin", "tests", "overlay"))
+			if err != nil {
+				r.progress.printf("%s runs on the stock runtime, where a seed may not replay: %v", s.name, err)
+			}
+			args = append(args, flags...)
 		}
 		if out, err := r.command(ctx, s, "go", append(args, list...)...).CombinedOutput(); err != nil {
 			return fmt.Errorf("compile the tests: %w\n%s", err, out)

@@ -21,8 +21,11 @@ import (
 // hangLimit returns the time after which a test binary exits with a dump of its goroutines. Waits have
 // their own limits, so only a test that is blocked elsewhere reaches this one.
 func hangLimit(tier testenv.Tier) time.Duration {
-	if tier == testenv.TierUnit {
+	switch {
+	case tier == testenv.TierUnit:
 		return 10 * time.Minute
+	case tier.Includes(testenv.TierRelease):
+		return 3 * time.Hour
 	}
 	return time.Hour
 }

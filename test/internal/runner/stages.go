@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/test/internal/replay"
 )
 
 // A stage is the unit in which tests are selected, reported and remembered.
@@ -86,7 +87,7 @@ const (
 	// commands runs with the pure packages too, because it skips its CPU-bound scripts under the race detector.
 	commands = `cmd/supervisord/internal/commands`
 	// simulation runs entire clusters in virtual time.
-	simulation = `supervisor/internal/sim`
+	simulation = replay.Package
 	// endToEnd packages run entire installations on this machine.
 	endToEnd = `test/(conformance|e2e|upgrade)`
 	// machines are the packages that boot other machines.
