@@ -36,7 +36,9 @@ func drawPair(t *rapid.T, stateful string, memory int64) []state.Service {
 // TestSidecarsConverge interrupts releases of a service and its sidecar. Afterward, no release is open and
 // each instance has its sidecar.
 func TestSidecarsConverge(t *testing.T) {
+	var runs, untried int
 	rapid.Check(t, func(rt *rapid.T) {
+		runs++
 		stateful := rapid.SampledFrom([]string{"", "web", "proxy"}).Draw(rt, "stateful")
 		memory := rapid.SampledFrom([]int64{0, 1500 << 20}).Draw(rt, "memory")
 		w := paired(t, state.Service{Name: "other", Hash: "o1", Replicas: 1})
@@ -75,9 +77,15 @@ func TestSidecarsConverge(t *testing.T) {
 		want := 0
 		for name, s := range w.Spec.Services {
 			scale, _ := w.Scales.Get(name)
-			// A definition that was released while its service was stopped counts as healthy. A later
-			// release may roll back to that definition, and must then report that it has stalled.
-			if want += scale.Wanted(); s.Hash == "bad" && (w.Rollout.Revision == 0 || w.Rollout.Back && w.Rollout.Stalled && stops > 0) {
+			want += scale.Wanted()
+			if s.Hash != "bad" {
+				continue
+			}
+			// A definition that was released while its service was stopped counts as healthy, and a later
+			// release may roll back to that definition. The simulation's knownDefects has an example.
+			stalled := w.Rollout.Back && w.Rollout.Stalled && stops > 0
+			if stalled || w.Rollout.Revision == 0 {
+				untried++
 				return
 			}
 		}
@@ -85,4 +93,7 @@ func TestSidecarsConverge(t *testing.T) {
 			rt.Fatalf("the instances are %s, want %d; rollout %+v; %q", w.layout(), want, w.Rollout, w.round())
 		}
 	})
+	if untried > 0 {
+		t.Logf("known defect: rollback-to-untried-definition in %d of %d runs", untried, runs)
+	}
 }
