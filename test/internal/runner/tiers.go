@@ -32,6 +32,7 @@ func testStages(c catalog, cores int) []stage {
 // ciStages returns the rest of the gate.
 func ciStages(c catalog, cores int) []stage {
 	c = c.where(upTo(testenv.TierCI))
+	elsewhere := in(strings.Join([]string{pure, commands, simulation, concurrent, endToEnd, machines}, "|"))
 	return inTier(testenv.TierCI, []stage{
 		{name: "lint", setup: []string{"make --no-print-directory lint"}, reads: everything, cpuBound: true},
 		{name: "pure", tests: c.where(in(pure + "|" + commands)), reads: everything, parallel: cores, cpuBound: true},
@@ -39,7 +40,8 @@ func ciStages(c catalog, cores int) []stage {
 		simStage("scenarios", c.where(named("TestSimGenerated")), 1, 100),
 		simStage("collisions", c.where(named("TestSimCollisions")), 1, collisions),
 		{name: "crashes", tests: c.where(named(crashTests)), parallel: 1},
-		raceStage("race", c.where(not(in(simulation)), not(named(crashTests))), 1, cores),
+		raceStage("race", c.where(in(concurrent), not(named(crashTests))), 1, cores),
+		{name: "parts", tests: c.where(not(elsewhere), not(named(crashTests))), reads: everything, binaries: cores + 1, parallel: 2},
 		{name: "e2e", tests: c.where(in(endToEnd), of(testenv.TierUnit, testenv.TierCI)), parallel: cores + 1},
 		// The other stages cover the oldest Docker and nginx, which this machine has.
 		{name: "hosts", tests: c.where(in(machines), of(testenv.TierCI)), flags: []string{"-hosts.suite=trixie", "-hosts.containerd"}},
