@@ -108,18 +108,22 @@ lint-ui:
 	./.ci/install lint
 	$(GO) run ./.ci/ui | node .ci/ui/lint.js
 
-# The simulation, with RUNS seeds of each kind: 1,000 take about a quarter of an hour on
-# two cores. Generated scenarios start at seed FIRST.
+# The simulation, with RUNS seeds of each kind from seed FIRST on. The clusters run on one core, so that
+# each seed replays exactly.
 RUNS  ?= 1000
 FIRST ?= 1
 sim:
-	$(GO) test ./supervisor -run TestSim -sim.runs=$(RUNS) -sim.first=$(FIRST) -timeout 24h
+	$(GO) run ./test/internal/replay/sim -run TestSim -sim.runs=$(RUNS) -sim.first=$(FIRST) -timeout 24h
 	$(GO) test ./supervisor/internal/postgres/failover -run TestSim -sim.runs=$(RUNS) -timeout 24h
 
 # Plants one bug at a time, and counts those that the simulation's seeds of test-ci catch.
 # MUTANTS selects bugs by a regular expression.
 test-mutants:
 	$(GO) run ./test/internal/mutants -run '$(MUTANTS)'
+
+# Removes one guard at a time, and fails if no quick test notices and no reason is listed.
+test-guards:
+	$(GO) run ./test/internal/mutants -guards -run '$(MUTANTS)'
 
 # Sends long requests and RATE ordinary requests per second for DURATION, while doing
 # everything that could interrupt them.
@@ -183,7 +187,7 @@ screenshots:
 	pngquant --force --strip --output docs/images/web-ui-scaling.png $(SHOTS)/scaling-healthy-1440-light.png
 	pngquant --force --strip --output docs/images/web-ui-logs.png $(SHOTS)/logs-healthy-1440-dark.png
 
-.PHONY: test-mutants screenshots soak-deploys test-traces test-compose-files bench-rest
+.PHONY: test-mutants test-guards screenshots soak-deploys test-traces test-compose-files bench-rest
 
 clean:
 	rm -rf bin dist

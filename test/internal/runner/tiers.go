@@ -82,6 +82,7 @@ func fullStages(c catalog, cores, seed int) []stage {
 		{name: "compat-full", tests: c.where(in("test/compat")), parallel: cores, cpuBound: true},
 		{name: "crashes-full", tests: c.where(named(crashTests)), parallel: 1},
 		realStage("screenshots", c, "TestScreenshots", "-screenshots=../../dist/screenshots"),
+		{name: "guards", setup: []string{"make --no-print-directory test-guards"}, reads: everything, cpuBound: true},
 		{name: "packages", setup: []string{"make --no-print-directory release"}, reads: everything, cpuBound: true},
 	})
 	// The race detector makes the daemon several times slower.
