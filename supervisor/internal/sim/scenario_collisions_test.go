@@ -14,7 +14,7 @@ import (
 // decides the timing, the host and the settings, so each round differs from the last.
 
 // collisionRuns is the number of seeds that make test-ci runs.
-const collisionRuns = 500
+const collisionRuns = 546
 
 // TestSimCollisions plays each situation against each intrusion.
 func TestSimCollisions(t *testing.T) {
