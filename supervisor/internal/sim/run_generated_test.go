@@ -25,7 +25,7 @@ var (
 
 // TestSimGenerated plays generated scenarios.
 func TestSimGenerated(t *testing.T) {
-	all := playSeeds(t, func(seed uint64) scenario { return generate(seed, strings.Split(*simFeature, ",")) })
+	all := playSeeds(t, seedsToRun(5, 20), func(seed uint64) scenario { return generate(seed, strings.Split(*simFeature, ",")) })
 	if *simSurvey {
 		t.Log("seeds that reach each command and pass:", all.reached)
 		return
@@ -37,10 +37,10 @@ func TestSimGenerated(t *testing.T) {
 }
 
 // playSeeds plays the scenarios of the selected seeds, and shrinks the first one that violates each invariant.
-func playSeeds(t *testing.T, draw func(seed uint64) scenario) *survey {
+func playSeeds(t *testing.T, seeds []int, draw func(seed uint64) scenario) *survey {
 	all := &survey{seeds: map[string][]int{}, examples: map[string]violation{}, reached: map[string]int{}, defects: map[string]int{}}
 	t.Run("seeds", func(t *testing.T) {
-		for _, seed := range seedsToRun(20) {
+		for _, seed := range seeds {
 			t.Run(fmt.Sprint(seed), func(t *testing.T) {
 				inParallel(t)
 				playSeed(t, seed, draw(uint64(seed)), all)
@@ -61,13 +61,14 @@ func playSeeds(t *testing.T, draw func(seed uint64) scenario) *survey {
 	return all
 }
 
-// seedsToRun returns the seeds that the flags select.
-func seedsToRun(byDefault int) (seeds []int) {
+// seedsToRun returns the seeds that the flags select. The arguments are the default numbers of seeds in
+// the quick tests and in the other tiers.
+func seedsToRun(quick, byDefault int) (seeds []int) {
 	if *simSeed >= 0 {
 		return slices.Repeat([]int{*simSeed}, max(1, *simRuns))
 	}
 	if testenv.IsQuick() {
-		byDefault /= 4
+		byDefault = quick
 	}
 	for n := range cmp.Or(*simRuns, byDefault) {
 		seeds = append(seeds, *simFirst+n)

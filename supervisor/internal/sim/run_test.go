@@ -54,22 +54,7 @@ func TestSimClusterPlanned(t *testing.T) {
 }
 
 func simulateSeeds(t *testing.T, cfg simConfig) {
-	runs, first := *simRuns, 1
-	if runs == 0 {
-		runs = defaultSimRuns
-		if testenv.IsQuick() {
-			runs /= 8
-		}
-	}
-	if *simSeed >= 0 {
-		first = *simSeed
-		runs = max(1, *simRuns)
-	}
-	for n := range runs {
-		seed := first + n
-		if *simSeed >= 0 {
-			seed = first
-		}
+	for _, seed := range seedsToRun(5, defaultSimRuns) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			inParallel(t)
 			simulateSeed(t, cfg, uint64(seed))

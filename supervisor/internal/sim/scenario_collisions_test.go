@@ -13,15 +13,9 @@ import (
 // situation meets one intrusion, and consecutive seeds go through all pairs. The seed also
 // decides the timing, the host and the settings, so each round differs from the last.
 
-// collisionRuns is the number of seeds that make test-ci runs.
-const collisionRuns = 546
-
 // TestSimCollisions plays each situation against each intrusion.
 func TestSimCollisions(t *testing.T) {
-	if pairs := len(situations()) * len(intrusions()); pairs > collisionRuns {
-		t.Fatalf("%d seeds do not cover the %d pairs", collisionRuns, pairs)
-	}
-	playSeeds(t, collide)
+	playSeeds(t, seedsToRun(5, len(situations())*len(intrusions())), collide)
 }
 
 // A situation is something that the cluster is in the middle of.

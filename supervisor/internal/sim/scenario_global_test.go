@@ -13,14 +13,10 @@ import (
 // powered off and finally removed.
 func TestSimGlobal(t *testing.T) {
 	testenv.CI(t)
-	runs, first := max(*simRuns, 6), 1
-	if *simSeed >= 0 {
-		runs, first = 1, *simSeed
-	}
-	for n := range runs {
-		t.Run(fmt.Sprintf("seed=%d", first+n), func(t *testing.T) {
+	for _, seed := range seedsToRun(6, 6) {
+		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			inParallel(t)
-			simulateSeed(t, simConfig{hosts: 3, disturb: withGlobals}, uint64(first+n))
+			simulateSeed(t, simConfig{hosts: 3, disturb: withGlobals}, uint64(seed))
 		})
 	}
 }

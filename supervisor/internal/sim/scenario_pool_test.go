@@ -30,7 +30,7 @@ const (
 // hosts, elections and releases. The invariants of TestSimGenerated apply too.
 func TestSimPool(t *testing.T) {
 	testenv.CI(t)
-	seeds := seedsToRun(40)
+	seeds := seedsToRun(10, 40)
 	if *simSeed < 0 {
 		// A run takes as long as many runs of the other simulations.
 		seeds = seeds[:len(seeds)/10]

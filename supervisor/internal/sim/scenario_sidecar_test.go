@@ -13,14 +13,10 @@ import (
 // drained, partitioned and powered off.
 func TestSimSidecars(t *testing.T) {
 	testenv.CI(t)
-	runs, first := max(*simRuns, 2), 1
-	if *simSeed >= 0 {
-		runs, first = 1, *simSeed
-	}
-	for n := range runs {
-		t.Run(fmt.Sprintf("seed=%d", first+n), func(t *testing.T) {
+	for _, seed := range seedsToRun(2, 2) {
+		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			inParallel(t)
-			simulateSeed(t, simConfig{hosts: 3, disturb: withSidecars}, uint64(first+n))
+			simulateSeed(t, simConfig{hosts: 3, disturb: withSidecars}, uint64(seed))
 		})
 	}
 }
