@@ -116,7 +116,7 @@ sim:
 	$(GO) run ./test/internal/replay/sim -run TestSim -sim.runs=$(RUNS) -sim.first=$(FIRST) -timeout 24h
 	$(GO) test ./supervisor/internal/postgres/failover -run TestSim -sim.runs=$(RUNS) -timeout 24h
 
-# Plants one bug at a time, and counts those that the simulation's seeds of test-ci catch.
+# Plants one bug at a time, and counts those that the simulation catches.
 # MUTANTS selects bugs by a regular expression.
 test-mutants:
 	$(GO) run ./test/internal/mutants -run '$(MUTANTS)'

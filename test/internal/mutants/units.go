@@ -20,7 +20,7 @@ import (
 const (
 	module        = "github.com/supervisord/supervisord"
 	switchPackage = "internal/mutantswitch"
-	// These are the numbers of seeds in the stages "collisions", "scenarios" and "sim" of make test-ci.
+	// These are the numbers of seeds, which are about as many as the gate and make test-release play together.
 	collisions, scenarios, runs = 1000, 200, 25
 )
 

@@ -11,8 +11,10 @@ import (
 const (
 	// drawn matches the simulations that have stages of their own.
 	drawn = "TestSimGenerated|TestSimCollisions"
-	// collisions is the number of consecutive seeds that play each collision once.
-	collisions = 500
+	// eachPair is the number of runs with which TestSimCollisions plays each collision once.
+	eachPair = 0
+	// bulky tests check limits with large inputs, which take a minute under the race detector.
+	bulky = "TestLongestListOfDomainsCanBeReplicated|TestLargeEntriesAndSnapshotReachAFollower|TestDecompressionBombIsRejected"
 
 	crashTests = "TestCrashPoints.*"
 	buildDeb   = "make --no-print-directory deb"
@@ -32,16 +34,19 @@ func testStages(c catalog, cores int) []stage {
 // ciStages returns the rest of the gate.
 func ciStages(c catalog, cores int) []stage {
 	c = c.where(upTo(testenv.TierCI))
-	elsewhere := in(strings.Join([]string{pure, commands, simulation, concurrent, endToEnd, machines}, "|"))
+	elsewhere := in(strings.Join([]string{pure, commands, simulation, endToEnd, machines}, "|"))
+	parts := c.where(not(elsewhere), not(named(crashTests)))
+	isConcurrent, isBulky := in(concurrent), named(bulky)
+	raced := func(t test) bool { return isConcurrent(t) && !isBulky(t) }
 	return inTier(testenv.TierCI, []stage{
 		{name: "lint", setup: []string{"make --no-print-directory lint"}, reads: everything, cpuBound: true},
 		{name: "pure", tests: c.where(in(pure + "|" + commands)), reads: everything, parallel: cores, cpuBound: true},
 		simStage("sim", c.where(not(named(drawn))), 1, 10),
 		simStage("scenarios", c.where(named("TestSimGenerated")), 1, 100),
-		simStage("collisions", c.where(named("TestSimCollisions")), 1, collisions),
+		simStage("collisions", c.where(named("TestSimCollisions")), 1, eachPair),
 		{name: "crashes", tests: c.where(named(crashTests)), parallel: 1},
-		raceStage("race", c.where(in(concurrent), not(named(crashTests))), 1, cores),
-		{name: "parts", tests: c.where(not(elsewhere), not(named(crashTests))), reads: everything, binaries: cores + 1, parallel: 2},
+		raceStage("race", parts.where(raced), 1, cores),
+		{name: "parts", tests: parts.where(not(raced)), reads: everything, binaries: cores + 1, parallel: 2},
 		{name: "e2e", tests: c.where(in(endToEnd), of(testenv.TierUnit, testenv.TierCI)), parallel: cores + 1},
 		// The other stages cover the oldest Docker and nginx, which this machine has.
 		{name: "hosts", tests: c.where(in(machines), of(testenv.TierCI)), flags: []string{"-hosts.suite=trixie", "-hosts.containerd"}},
@@ -53,7 +58,7 @@ func releaseStages(c catalog, cores int) []stage {
 	c = c.where(upTo(testenv.TierRelease))
 	all := []stage{
 		simStage("scenarios-release", c.where(named("TestSimGenerated")), 101, 200),
-		simStage("collisions-release", c.where(named("TestSimCollisions")), 1+collisions, collisions),
+		simStage("collisions-release", c.where(named("TestSimCollisions")), 1001, eachPair),
 		realStage("year", c, "TestYear", "-year.steps=36 -year.seed=1"),
 		realStage("maintenance", c, "TestMaintenance", "-hosts.rounds=1"),
 		realStage("recovery", c, "TestRecovery|TestDatabasesInsideFilesRecovery|TestSmallDisks", ""),
