@@ -46,7 +46,8 @@ type generator struct {
 }
 
 // generate returns a file's text with each mutant behind its switch, and the mutants, numbered from first.
-func generate(name string, text []byte, first int) ([]byte, []removal, error) {
+// If functions are named, only they are mutated.
+func generate(name string, text []byte, first int, functions ...string) ([]byte, []removal, error) {
 	set := token.NewFileSet()
 	file, err := parser.ParseFile(set, name, text, parser.SkipObjectResolution)
 	if err != nil {
@@ -54,11 +55,16 @@ func generate(name string, text []byte, first int) ([]byte, []removal, error) {
 	}
 	g := generator{text: text, positions: set.File(file.Pos()), next: first, uses: map[string]int{}, covered: map[ast.Expr]bool{}}
 	for _, d := range file.Decls {
-		if f, ok := d.(*ast.FuncDecl); ok {
+		if f, ok := d.(*ast.FuncDecl); ok && (len(functions) == 0 || slices.Contains(functions, qualifiedName(f))) {
 			g.function = qualifiedName(f)
 			for n := range ast.Preorder(f) {
 				g.visit(n)
 			}
+		}
+	}
+	for _, function := range functions {
+		if !slices.ContainsFunc(g.removals, func(r removal) bool { return strings.HasPrefix(r.key, function+": ") }) {
+			return nil, nil, fmt.Errorf("%s has no guards in %s", name, function)
 		}
 	}
 	if len(g.removals) == 0 {

@@ -81,3 +81,13 @@ func TestSurvivorNeedsAReason(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyNamedFunctionsAreMutated(t *testing.T) {
+	source := []byte("package p; func f() { if a { return } }; func g() { if b { return } }")
+	if _, removals, err := generate("p.go", source, 1, "g"); err != nil || len(removals) != 1 || removals[0].key != "g: b" {
+		t.Errorf("got %v and %v, want only the guard of g", removals, err)
+	}
+	if _, _, err := generate("p.go", source, 1, "g", "renamed"); err == nil {
+		t.Error("a missing function was accepted")
+	}
+}

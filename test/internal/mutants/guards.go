@@ -40,12 +40,13 @@ func (g guard) String() string {
 func generateAll(root string) (files map[string][]byte, all []guard, err error) {
 	files = map[string][]byte{}
 	for _, s := range subjects() {
-		for _, name := range s.files {
+		for _, entry := range s.files {
+			name, functions, _ := strings.Cut(entry, " ")
 			text, err := os.ReadFile(filepath.Join(root, name))
 			if err != nil {
 				return nil, nil, err
 			}
-			mutated, removals, err := generate(name, text, len(all)+1)
+			mutated, removals, err := generate(name, text, len(all)+1, strings.Fields(functions)...)
 			if err != nil {
 				return nil, nil, err
 			}

@@ -4,11 +4,15 @@ import "path"
 
 // A subject is a feature whose guards protect data or availability.
 type subject struct {
-	name  string
+	name string
+	// files has paths. If a file has other jobs too, the functions to mutate follow its path.
 	files []string
 }
 
-const failoverPackage = "supervisor/internal/postgres/failover"
+const (
+	failoverPackage = "supervisor/internal/postgres/failover"
+	pitrPackage     = "supervisor/internal/postgres/pitr"
+)
 
 // subjects returns the files from which mutants are generated.
 func subjects() []subject {
@@ -31,6 +35,7 @@ func subjects() []subject {
 			"supervisor/internal/maintenance/decide.go",
 			"supervisor/internal/maintenance/drain.go",
 			"supervisor/internal/maintenance/host.go",
+			"supervisor/internal/maintenance/leader.go",
 			"supervisor/internal/maintenance/absence/absence.go",
 		}},
 		{"rollback", []string{
@@ -49,15 +54,25 @@ func subjects() []subject {
 			"supervisor/state/deletion_wait.go",
 			"supervisor/state/machine_commands.go",
 			"supervisor/state/project_removal.go",
+			"supervisor/state/volume.go sameSource Cluster.InUse ForgetStorage.apply change.releaseHome",
+			"supervisor/state/volume_anonymous.go Service.keepsAnonymous Cluster.KeepsVolume",
+			"supervisor/engine/volumes.go Data.RemoveVolume Data.RemoveTemporary",
 			"supervisor/plan/expiry.go",
 			"supervisor/images/gc.go",
 			"supervisor/images/unused.go",
 			"supervisor/internal/containers/removal/removal.go",
 			"supervisor/internal/pool/phases.go",
+			"supervisor/internal/pool/term.go call.succeeded call.due term.start term.step term.listedSince term.startList",
+			pitrPackage + "/base.go Prunable Archiver.prune Archiver.removeFiles removeFrom",
+			pitrPackage + "/decide.go configured walFloor settled",
+			"supervisor/tasks/backup.go Runner.prune",
+			"supervisor/tasks/restic.go resticFormat.prune",
+			"supervisor/tasks/restic_repository.go repository.forget",
 			"supervisor/tasks/swap_discard.go",
 		}},
 		{"reuse", []string{
 			"supervisor/state/silence.go",
+			"supervisor/plan/parking.go round.mayPark round.unpark keptParked round.uselessParked parkedOn",
 			"supervisor/agent/reuse.go",
 		}},
 	}

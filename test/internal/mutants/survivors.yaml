@@ -248,3 +248,29 @@ supervisor/internal/pool/phases.go:
 supervisor/tasks/swap_discard.go:
   'swapper.discardSwap: err != nil && !errors.Is(err, os.ErrNotExist)':
     The note stays, so the cleanup is repeated after the next change of the state.
+
+supervisor/internal/maintenance/leader.go:
+  'Leader.step: !errors.Is(err, state.ErrRefused)':
+    It only suppresses a warning.
+
+supervisor/internal/postgres/pitr/base.go:
+  'Prunable: e.Chain == h.ID':
+    ExpireBases ignores the IDs that its chain does not have.
+  'Archiver.prune: !errors.Is(err, witness.ErrUnreconciled)':
+    It only suppresses a warning.
+  'Archiver.prune: len(cmds) == 0':
+    An empty proposal changes nothing, and prune starts only if there was work.
+
+supervisor/tasks/restic.go:
+  'resticFormat.prune: !done[key]':
+    A shortcut. A second pass over a repository finds nothing more to forget.
+
+supervisor/plan/parking.go:
+  'round.unpark: i.Phase != state.Parked':
+    The state rejects Unpark for an instance that is not parked, and the loop tries the next instance.
+  'round.unpark: r.free.anyFull()':
+    A shortcut. The result matters only for a host that is full.
+
+supervisor/tasks/backup.go:
+  'Runner.prune: !ok':
+    A missing record has no copies and no size, so it is reported as removed either way.
