@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/agent/agenttest"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -17,17 +16,10 @@ import (
 // TestSimJobs deploys jobs while leaders are stopped and killed at random. Each
 // job must complete exactly once, followed by its dependents.
 func TestSimJobs(t *testing.T) {
-	runs, first := 20, 1
-	if testenv.IsQuick() {
-		runs = 4
-	}
-	if *simSeed >= 0 {
-		runs, first = 1, *simSeed
-	}
-	for n := range runs {
-		t.Run(fmt.Sprintf("seed=%d", first+n), func(t *testing.T) {
+	for _, seed := range seedsToRun(4, 20) {
+		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			inParallel(t)
-			inBubble(t, uint64(first+n), func(t *testing.T) { simulateJobs(t, uint64(first+n)) })
+			inBubble(t, uint64(seed), func(t *testing.T) { simulateJobs(t, uint64(seed)) })
 		})
 	}
 }

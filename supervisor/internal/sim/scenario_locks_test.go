@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/helper/origin"
-	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/agent/agenttest"
 	"github.com/supervisord/supervisord/supervisor/internal/node"
@@ -32,17 +31,10 @@ var lockCases = []string{"blocked", "no queue", "concurrent", "working", "short 
 
 // TestSimLockWait runs migrations behind a long transaction, while daemons are killed and clocks jump.
 func TestSimLockWait(t *testing.T) {
-	runs, first := 12, 1
-	if testenv.IsQuick() {
-		runs = 3
-	}
-	if *simSeed >= 0 {
-		runs, first = 1, *simSeed
-	}
-	for n := range runs {
-		t.Run(fmt.Sprintf("seed=%d", first+n), func(t *testing.T) {
+	for _, seed := range seedsToRun(3, 12) {
+		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			inParallel(t)
-			inBubble(t, uint64(first+n), func(t *testing.T) { simulateLocks(t, uint64(first+n)) })
+			inBubble(t, uint64(seed), func(t *testing.T) { simulateLocks(t, uint64(seed)) })
 		})
 	}
 }
