@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"os"
 	"path"
 	"regexp"
 	"runtime"
@@ -24,18 +25,25 @@ const (
 	tooling = `(\.github|test/internal/(runner|mutants))/.*`
 )
 
+// caseVariables lists the environment variables that change which cases the tests run.
+const caseVariables = "SIM_SEED SIM_RUNS RAPID_SEED RAPID_CHECKS RUN MUTANTS FUZZ_SECONDS TEST_POSTGRES_IMAGE TEST_DATABASES_IMAGE"
+
 // A source is the content of a checkout.
 type source struct {
 	// sums holds the checksum of each file.
 	sums map[string][sha256.Size]byte
 	// testFiles holds the texts of the _test.go files in each directory.
-	testFiles map[string][]string
+	testFiles  map[string][]string
+	hasHistory bool
 }
 
 func readSource(module fs.FS) (*source, error) {
 	src := &source{sums: map[string][sha256.Size]byte{}, testFiles: map[string][]string{}}
 	isOutput := matcher(outputs)
 	err := fs.WalkDir(module, ".", func(name string, d fs.DirEntry, err error) error {
+		if name == ".git" {
+			src.hasHistory = true
+		}
 		switch {
 		case err != nil:
 			return err
@@ -67,6 +75,11 @@ func matcher(pattern string) func(string) bool {
 func (src *source) fingerprint(s stage) string {
 	sum := sha256.New()
 	fmt.Fprintln(sum, runtime.Version(), s.tier, s.setup, s.tests, s.flags, s.env, s.race, s.replay, s.seed)
+	for _, name := range strings.Fields(caseVariables) {
+		fmt.Fprintln(sum, name, os.Getenv(name))
+	}
+	// Without the history, the tests of earlier versions are skipped.
+	fmt.Fprintln(sum, src.hasHistory)
 	var code string
 	for _, tests := range s.tests.byPackage() {
 		code += usedCode(src.testFiles[tests[0].pkg], tests.names())

@@ -16,10 +16,14 @@ func (r *runner) runStages(ctx context.Context, stages []stage) []*outcome {
 	outcomes := make([]*outcome, len(stages))
 	lane := func(cpuBound bool) {
 		for n, s := range stages {
-			if s.cpuBound == cpuBound && ctx.Err() == nil {
+			if s.cpuBound == cpuBound && outcomes[n] == nil && ctx.Err() == nil {
 				outcomes[n] = r.runStage(ctx, s)
 			}
 		}
+	}
+	// The first stage of all links the test binaries that both lanes use.
+	if len(stages) > 0 && stages[0].tier == testenv.TierUnit {
+		outcomes[0] = r.runStage(ctx, stages[0])
 	}
 	r.sharing.Store(slices.ContainsFunc(stages, func(s stage) bool { return !s.cpuBound }))
 	var wg sync.WaitGroup
@@ -53,7 +57,9 @@ func (r *runner) record(ctx context.Context, o *outcome) {
 	if ctx.Err() != nil {
 		return
 	}
-	if err := r.ledger.record(o.stage, o.passed()); err != nil {
+	if err := r.ledger.record(o.stage, o.passed()); errors.Is(err, errSourceChanged) {
+		r.progress.printf("The result of %s is not remembered: %v", o.name, err)
+	} else if err != nil {
 		o.errs = append(o.errs, fmt.Errorf("record the result: %w", err))
 	}
 }
@@ -75,6 +81,9 @@ func (r *runner) guarded(s stage, run func(stage)) []error {
 	s.env = append(slices.Clone(s.env), "DOCKER_HOST=unix://"+g.socket)
 	run(s)
 	offenses := g.take()
+	for _, err := range offenses {
+		r.progress.printf("FAIL %v", err)
+	}
 	if err := g.close(); err != nil {
 		offenses = append(offenses, fmt.Errorf("stop the guard for Docker: %w", err))
 	}

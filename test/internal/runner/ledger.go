@@ -1,10 +1,13 @@
 package main
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
 )
+
+var errSourceChanged = errors.New("files in the checkout changed during the run")
 
 // A ledger remembers the passes of stages, with one empty file for each stage and fingerprint.
 type ledger struct {
@@ -30,11 +33,14 @@ func (l ledger) hasPassed(s stage) bool {
 }
 
 // record notes a pass, or forgets an earlier pass after a failure. If the stage's source has changed
-// during the run, the result belongs to neither version, and is not recorded.
+// during the run, the result belongs to neither version, and record returns errSourceChanged.
 func (l ledger) record(s stage, passed bool) error {
 	now, err := readSource(l.module)
-	if err != nil || now.fingerprint(s) != l.opened.fingerprint(s) {
+	if err != nil {
 		return err
+	}
+	if now.fingerprint(s) != l.opened.fingerprint(s) {
+		return errSourceChanged
 	}
 	if !passed {
 		return os.RemoveAll(l.entry(s))

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -61,6 +62,7 @@ func TestPassLastsWhileTheProductAndItsTestsAreUnchanged(t *testing.T) {
 		{file: "p/broken_test.go", text: "func", left: "ab"},
 		{file: "p/testdata/input", left: "ab"},
 		{file: "other/product.go", left: "ab"},
+		{file: ".git/HEAD", left: "ab"},
 		{file: "go.mod", left: "ab"},
 		{file: embeddedPage, left: "ab"},
 	} {
@@ -89,12 +91,19 @@ func TestPassBelongsToWhatRan(t *testing.T) {
 	if !l.hasPassed(s) || l.hasPassed(otherSeed) {
 		t.Error("a pass must count for the flags with which the stage ran, and for no others")
 	}
+	t.Setenv("SIM_SEED", "another")
+	if l.hasPassed(s) {
+		t.Error("a pass counts for another SIM_SEED")
+	}
+	mustRecord(t, l, true, s)
 	mustRecord(t, l, false, s)
 	if l.hasPassed(s) {
 		t.Error("a pass outlasts a later failure")
 	}
 	module["product.go"] = &fstest.MapFile{}
-	mustRecord(t, l, true, s)
+	if err := l.record(s, true); !errors.Is(err, errSourceChanged) {
+		t.Errorf("got %v, want %v", err, errSourceChanged)
+	}
 	if l.hasPassed(s) || mustOpen(t, module, cache).hasPassed(s) {
 		t.Error("a pass counts although the product changed during the run")
 	}

@@ -94,6 +94,9 @@ func run(ctx context.Context, args []string) error {
 		return r.compile(ctx, all[0])
 	}
 	err = r.summarize(r.runStages(ctx, stages))
+	if last == testenv.TierFull {
+		r.progress.printf("SEED=%d repeats the cases of this run.", seed)
+	}
 	if last.Includes(testenv.TierRelease) {
 		r.printLeft(all, last)
 	}

@@ -86,9 +86,10 @@ const (
 		`internal/(diff|postgres/failover|symptoms)|plan|problems|seal|state|wording)`
 	// commands runs with the pure packages too, because it skips its CPU-bound scripts under the race detector.
 	commands = `cmd/supervisord/internal/commands`
-	// concurrent packages own the goroutines that share the daemon's data. The gate runs them under the race detector.
-	concurrent = `backup|raftstore(/wire)?|supervisor/(agent|api|balance|certs|health|history|images|lead|listen|membership|notify|` +
-		`peer|relay|release|replica|sample|tasks|telemetry|internal/(daemon|names|node|pool|ingress/(wake|domains/keeper)))`
+	// concurrent packages own most goroutines that share the daemon's data. The gate runs them under the race detector.
+	concurrent = `backup(/sink)?|raftstore(/wire)?|supervisor/(agent|api|appmetric|balance|certs|databases|health|history|images|` +
+		`instances|lead|listen|membership|network|notify|peer|relay|release|replica|sample|session|tasks|telemetry|` +
+		`internal/(daemon|names|node|pool|ingress/(wake|domains/keeper)|postgres/(locks|pitr|standby)))`
 	// simulation runs entire clusters in virtual time.
 	simulation = replay.Package
 	// endToEnd packages run entire installations on this machine.

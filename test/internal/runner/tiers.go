@@ -88,7 +88,7 @@ func fullStages(c catalog, cores, seed int) []stage {
 		{name: "crashes-full", tests: c.where(named(crashTests)), parallel: 1},
 		realStage("screenshots", c, "TestScreenshots", "-screenshots=../../dist/screenshots"),
 		{name: "guards", setup: []string{"make --no-print-directory test-guards"}, reads: everything, cpuBound: true},
-		{name: "packages", setup: []string{"make --no-print-directory release"}, reads: everything, cpuBound: true},
+		{name: "packages", setup: []string{"make --no-print-directory release"}, reads: everything},
 	})
 	// The race detector makes the daemon several times slower.
 	for n, part := range slices.Collect(slices.Chunk(c.where(in(endToEnd), not(onRequest)), 10)) {
@@ -105,7 +105,7 @@ func searchStages(c catalog, cores, seed int) []stage {
 		raceStage("race-full-2", c.where(not(in(simulation))), 10, cores),
 		realStage("chaos", c, "TestChaos", fmt.Sprint("-chaos.duration=12m -chaos.seed=", seed)),
 		realStage("year-full", c, "TestYear", fmt.Sprint("-year.steps=10 -year.seed=", seed)),
-		{name: "fuzz", setup: []string{`.ci/fuzz "${FUZZ_SECONDS:-300}"`}, reads: everything, cpuBound: true},
+		{name: "fuzz", setup: []string{`.ci/fuzz "${FUZZ_SECONDS:-300}"`}, reads: everything},
 	}
 	// No simulation plays more than 10,000 seeds, so two searches share none.
 	first := seed*10_000 + 1
