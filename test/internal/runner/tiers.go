@@ -15,6 +15,13 @@ const (
 	eachPair = 0
 	// bulky tests check limits with large inputs, which take a minute under the race detector.
 	bulky = "TestLongestListOfDomainsCanBeReplicated|TestLargeEntriesAndSnapshotReachAFollower|TestDecompressionBombIsRejected"
+	// rareCases start servers of their own for one rare case each, so they run in the release tier. They have no
+	// mark, because the stages for newer databases and nginx run them with the default tier.
+	rareCases = "TestRealDatabasesRestoreOnNewServer|TestRealDatabasesOutside|TestRedisConfigurations|TestMariaDB.*|" +
+		"TestStaleCollationsOfRealPostgres|TestStallLimitWithRealServers|TestRealDumpsAsTextRestore|TestCopyRunsNoCronJobs|" +
+		"TestNoPasswordsCreatesNoMySQLAccount|TestANewerClientRestoresIntoAnOlderServer|TestScratchLoadReplacesATemplate|" +
+		"TestPgCronRestoresInPlace|TestPostgresWithPeerAuthentication|TestRestoreRejectsAnotherCLibrary|TestRestoreByLocation.*|" +
+		"TestReplayWithInvalidDatabase|TestRestoreUndoesDropDatabase|TestOldWorkersAreBounded"
 
 	crashTests = "TestCrashPoints.*"
 	buildDeb   = "make --no-print-directory deb"
@@ -35,7 +42,7 @@ func testStages(c catalog, cores int) []stage {
 func ciStages(c catalog, cores int) []stage {
 	c = c.where(upTo(testenv.TierCI))
 	elsewhere := in(strings.Join([]string{pure, commands, simulation, endToEnd, machines}, "|"))
-	parts := c.where(not(elsewhere), not(named(crashTests)))
+	parts := c.where(not(elsewhere), not(named(crashTests)), not(named(rareCases)))
 	isConcurrent, isBulky := in(concurrent), named(bulky)
 	raced := func(t test) bool { return isConcurrent(t) && !isBulky(t) }
 	return inTier(testenv.TierCI, []stage{
@@ -71,6 +78,7 @@ func releaseStages(c catalog, cores int) []stage {
 		realStage("soak", c, "TestSoak", "-soak.scales=10 -soak.deploys=6 -soak.kills=3"),
 		realStage("soak-requests", c, "TestLongRequestsSurviveScalingAndDeploys", "-soak.duration=2m -soak.rate=200"),
 		realStage("vm", c, "TestVM", "", ".ci/install vm", buildDeb),
+		{name: "parts-release", tests: c.where(named(rareCases)), binaries: cores, parallel: 2},
 		{name: "main-job-race", tests: c.where(of(testenv.TierTest)), race: true},
 	}
 	// Initials divide the tests, so that a new test changes only one stage.
