@@ -9,9 +9,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
 )
@@ -85,4 +88,42 @@ func traceInNewProcess(t *testing.T, order int, tests ...string) (traces [][]str
 		traces = append(traces, strings.Split(string(text), "\n"))
 	}
 	return traces
+}
+
+// A select orders its channels by address, unless the overlay prevents that.
+func TestSimReplayIgnoresAddresses(t *testing.T) {
+	testenv.CI(t)
+	if !exactReplay {
+		testenv.Inapplicable(t, "the stock runtime does not replay seeds")
+	}
+	results := map[string]bool{}
+	for range 20 {
+		inBubble(t, 1, func(*testing.T) {
+			var winners []byte
+			for range 2000 {
+				select {
+				case <-time.After(time.Second):
+					winners = append(winners, 'a')
+				case <-time.After(time.Second):
+					winners = append(winners, 'b')
+				}
+			}
+			results[string(winners)] = true
+		})
+		runtime.GC()
+	}
+	if len(results) != 1 {
+		t.Errorf("one seed has %d different results", len(results))
+	}
+}
+
+func TestSimReplayKeepsTheCollectorOff(t *testing.T) {
+	testenv.CI(t)
+	if !exactReplay {
+		testenv.Inapplicable(t, "the stock runtime does not replay seeds")
+	}
+	debug.SetGCPercent(10)
+	if percent := debug.SetGCPercent(-1); percent != -1 {
+		t.Errorf("the collector was turned on, at %d%%", percent)
+	}
 }

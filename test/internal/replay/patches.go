@@ -24,6 +24,11 @@ func patches() []patch {
 		{"runtime/time.go", "t.rand = cheaprand()", "t.rand = uint32(replayNext())"},
 		after("runtime/proc.go", "func runqput(pp *p, gp *g, next bool) {", "if replayOn { gp, next = replayShuffle(pp, gp), false }"),
 
+		// A select starts its timers in the order of their channels, which must not depend on addresses.
+		after("runtime/chan.go", "lock mutex", "; serial uintptr"),
+		after("runtime/chan.go", "c.dataqsiz = uint(size)", "; c.serial = replayChannels.Add(1)"),
+		after("runtime/select.go", "func (c *hchan) sortkey() uintptr {", "return c.serial"),
+
 		// Goroutines outside the bubble would affect when the run queue overflows, and when the global queue is read.
 		{"runtime/runtime2.go", "[256]guintptr", "[2048]guintptr"},
 		{"runtime/proc.go", "[256]guintptr", "[2048]guintptr"},
@@ -33,6 +38,12 @@ func patches() []patch {
 		after("runtime/proc.go", "func retake(now int64) uint32 {", "if replayOn { return 0 }"),
 		after("runtime/sema.go", "func internal_sync_nanotime() int64 {", "if replayOn { return 1 }"),
 		after("runtime/synctest.go", "waitReasonSynctestRun, traceBlockSynctest, 0)", "; replayCollect(gp)"),
+
+		// Once the collector is off, it stays off. Package tasks would turn it on while a task runs.
+		{
+			"runtime/debug/garbage.go", "func SetGCPercent(percent int) int {",
+			"var replayOff bool; func SetGCPercent(percent int) int { if replayOff { return -1 }; replayOff = percent < 0",
+		},
 
 		// Raft draws its timeouts from math/rand. Temporary names must still differ between processes.
 		{"math/rand/rand.go", "runtime_rand runtime.rand", "runtime_rand runtime.replayRand"},

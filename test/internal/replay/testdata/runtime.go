@@ -1,6 +1,7 @@
 package runtime
 
 import (
+	"internal/runtime/atomic"
 	"internal/runtime/maps"
 	_ "unsafe" // for go:linkname
 )
@@ -8,6 +9,8 @@ import (
 var (
 	replayOn    bool
 	replayState uint64
+	// replayChannels counts the channels that have been created.
+	replayChannels atomic.Uintptr
 )
 
 // ReplaySeed restarts the sequence from which a bubble draws. GOMAXPROCS must be 1, and the
