@@ -106,6 +106,11 @@ func releaseDefects() map[string]defect {
 			underLoad(inTurn(3, siteProject().with(composeKeys{"services.web.environment.STARTS_IN": "20s"}),
 				step{action: "kill-daemon", service: "web", during: atRest, lasts: time.Minute})),
 		},
+		"returning-host-binds-clients": {
+			"A host that returns from a partition binds sticky clients to its own instances, and the other hosts move those clients.",
+			inTurn(3, siteProject().with(composeKeys{"services.web.x-ingress": "{hosts: [web.test], port: 4000, sticky: {cookie: session}}"}),
+				step{action: "partition", service: "web", during: atRest, lasts: time.Minute}),
+		},
 		"rollback-without-room": {
 			"A rollback stops a working stateful instance although the earlier definition does not fit on its host.",
 			rollbackOnFullHost(),

@@ -84,6 +84,8 @@ func (w *world) checkCommand(before, after state.Cluster, cmd state.Command) {
 	case state.Place:
 		w.notePlacement(before, after, cmd.Service)
 		w.checkShare(before, after, cmd.Service, cmd)
+	case state.HostReturned:
+		w.checkStickyReturn(before, cmd.Name)
 	case state.PlaceCanary:
 		w.notePlacement(before, after, cmd.Service)
 	case state.Unpark:

@@ -28,28 +28,58 @@ func (w *world) checkSticky(c state.Cluster) {
 		if i.Phase != state.Ready || s.Ingress == nil || s.Ingress.StickyCookie == "" || time.Since(i.PhaseAt).Abs() > lag {
 			continue
 		}
-		var binds, lacks string
+		var binds, lacks, retains string
 		for _, h := range w.hosts {
 			known, registered := c.Hosts.Get(h.name)
 			if !registered || known.IsLost() || w.machines[h].away {
 				continue
 			}
-			var servers []lbconfig.Server
-			for _, site := range h.balance.Config().Sites {
-				if site.Service == i.Service && site.Ingress.StickyCookie != "" {
-					servers = site.Servers
-				}
-			}
+			servers := stickyServers(h.balance.Config(), i.Service)
 			isOlder := func(s lbconfig.Server) bool { return !s.Joining && s.Instance != i.Name }
 			switch at := slices.IndexFunc(servers, func(s lbconfig.Server) bool { return s.Instance == i.Name }); {
 			case at < 0 && len(servers) > 0 && known.Routes < i.PhaseIndex:
 				lacks = h.name
 			case at >= 0 && servers[at].Address == i.Address && !servers[at].Joining && slices.ContainsFunc(servers, isOlder):
-				binds = h.name
+				if i.Host == h.name && known.Routes < i.PhaseIndex && time.Since(w.machines[h].awayAt) <= lag {
+					retains = h.name
+				} else {
+					binds = h.name
+				}
 			}
+		}
+		if retains != "" && lacks != "" {
+			w.fail("returning-host-binds-clients", "%s binds clients to %s, and %s would move them", retains, i.Name, lacks)
 		}
 		if binds != "" && lacks != "" {
 			w.fail("sticky-client-stays", "%s binds clients to %s, and %s would move them", binds, i.Name, lacks)
 		}
 	}
+}
+
+// checkStickyReturn checks that a host that has returned binds no clients to instances that other hosts have dropped.
+func (w *world) checkStickyReturn(c state.Cluster, host string) {
+	for i := range c.Instances.Values() {
+		if i.Host != host {
+			continue
+		}
+		isInstance := func(s lbconfig.Server) bool { return s.Instance == i.Name }
+		if !slices.ContainsFunc(stickyServers(w.hostNamed(host).balance.Config(), i.Service), isInstance) {
+			continue
+		}
+		for _, h := range w.hosts {
+			servers := stickyServers(h.balance.Config(), i.Service)
+			if !w.machines[h].away && len(servers) > 0 && !slices.ContainsFunc(servers, isInstance) {
+				w.fail("returning-host-binds-clients", "%s binds clients to %s, and %s would move them", host, i.Name, h.name)
+			}
+		}
+	}
+}
+
+func stickyServers(config lbconfig.Config, service string) (servers []lbconfig.Server) {
+	for _, site := range config.Sites {
+		if site.Service == service && site.Ingress.StickyCookie != "" {
+			servers = site.Servers
+		}
+	}
+	return servers
 }
