@@ -217,7 +217,8 @@ func (c *chats) check() {
 	c.mu.Unlock()
 	var running string
 	for _, h := range c.Hosts {
-		running += c.exec(h, "sh", "-ec", `for id in $(docker ps -q -f name=chat-[0-9]); do docker logs $id 2>&1 | grep ^process; done`)
+		// An instance that is still starting has printed nothing, and has no sessions.
+		running += c.exec(h, "sh", "-ec", `for id in $(docker ps -q -f name=chat-[0-9]); do docker logs $id 2>&1 | sed -n /^process/p; done`)
 	}
 	if running == "" {
 		c.Fatal("found no instance")
