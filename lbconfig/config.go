@@ -74,6 +74,9 @@ type Site struct {
 	// Leaving lists servers that get only requests for assets, because pages that
 	// they have just served may still need those. See Server.Definition.
 	Leaving []Server
+	// Reserve lists servers that get requests only in place of one of Servers that is avoided, or that is
+	// on trial and has yet to prove itself. It has no effect without Config.Instances.
+	Reserve []Server
 	// Certificates holds exactly one certificate for each hostname if
 	// Ingress.TLS is set.
 	Certificates []Certificate
@@ -104,6 +107,9 @@ type Server struct {
 	// Joining marks a server of a sticky site that other hosts may lack. It gets only the clients
 	// that are bound to it, unless all servers are joining. It has no effect without Config.Instances.
 	Joining bool
+	// Trial marks a server of a release or canary that has no verdict yet. It is avoided after fewer
+	// failures, and its concurrent requests grow with its good responses. It has no effect without Config.Instances.
+	Trial bool
 	// Definition identifies what the server runs. If the servers of a site differ in
 	// it, a GET or HEAD of a script, style sheet, font or image that gets a 404 is
 	// retried on a server of each other definition.

@@ -48,4 +48,6 @@ const (
 	// Migrations adds the limits of migrations, the tokens that may rehearse them, and customer domains.
 	// It also adds the phase that a failure applies to.
 	Migrations = 17
+	// Avoidance adds the instances that nginx avoids, and the old instances that a release holds in reserve.
+	Avoidance = 18
 )
