@@ -10,7 +10,7 @@ import (
 )
 
 // rewriteFile replaces a file's content with the result of change. A missing file is empty.
-func rewriteFile(t *testing.T, name string, change func(string) string) {
+func rewriteFile(t testing.TB, name string, change func(string) string) {
 	t.Helper()
 	text, err := os.ReadFile(name)
 	if err != nil && !os.IsNotExist(err) {
@@ -25,7 +25,7 @@ func rewriteFile(t *testing.T, name string, change func(string) string) {
 type sourceEdit struct{ file, old, new string }
 
 // versionImage builds an example's image after applying edits to a copy of its sources.
-func versionImage(t *testing.T, e exampleStack, edits ...sourceEdit) string {
+func versionImage(t testing.TB, e exampleStack, edits ...sourceEdit) string {
 	t.Helper()
 	dir := stacks.CopyDir(t, e.dir())
 	for _, edit := range edits {

@@ -154,24 +154,16 @@ type exampleRun struct {
 	afterBackup int
 }
 
-// composeExample starts a stack with docker-compose. Its compose files differ from the
+// copyExample copies a stack into a site's directory. Its compose files differ from the
 // example's only in the images, the project name and the directories on the host.
-func composeExample(t *testing.T, e exampleStack) *exampleRun {
-	binary, _ := build(t)
-	testenv.Tool(t, "docker-compose")
-	r := &exampleRun{stack: e, goodImage: versionImage(t, e, e.good...), badImage: versionImage(t, e, slices.Concat(e.good, e.bad)...)}
+func copyExample(s *site, e exampleStack, image string) *exampleRun {
+	t := s.t
 	images := []string{
-		e.image, versionImage(t, e), "nginx:1.28", stacks.StandIn(t, "nginx"),
+		e.image, image, "nginx:1.28", stacks.StandIn(t, "nginx"),
 		"postgres:15", dbtest.PostgresImage(t), "redis:7", dbtest.RedisImage(t), "mariadb:10.11", dbtest.MariaDBImage(t),
 	}
-	s := newSite(t, binary, "")
 	s.name = e.services[0]
-	if deadline, ok := t.Deadline(); ok {
-		// Fail in time to report the requests and remove the containers.
-		var cancel context.CancelFunc
-		s.ctx, cancel = context.WithDeadline(s.ctx, deadline.Add(-20*time.Second))
-		t.Cleanup(cancel)
-	}
+	r := &exampleRun{stack: e}
 	r.project = &project{s, strings.ReplaceAll(filepath.Base(s.Dir), "-", ""), filepath.Join(s.Dir, "docker-compose.yml")}
 	if err := os.CopyFS(s.Dir, os.DirFS(e.dir())); err != nil {
 		t.Fatal(err)
@@ -185,6 +177,23 @@ func composeExample(t *testing.T, e exampleStack) *exampleRun {
 	rewriteFile(t, filepath.Join(s.Dir, ".env"), func(string) string {
 		return "DB_PASSWORD=for-the-application\nDB_ROOT_PASSWORD=for-the-administrator\nLISTEN=" + r.visitors.address + "\n"
 	})
+	return r
+}
+
+// composeExample starts a stack with docker-compose.
+func composeExample(t *testing.T, e exampleStack) *exampleRun {
+	binary, _ := build(t)
+	testenv.Tool(t, "docker-compose")
+	s := newSite(t, binary, "")
+	if deadline, ok := t.Deadline(); ok {
+		// Fail in time to report the requests and remove the containers.
+		var cancel context.CancelFunc
+		s.ctx, cancel = context.WithDeadline(s.ctx, deadline.Add(-20*time.Second))
+		t.Cleanup(cancel)
+	}
+	r := copyExample(s, e, versionImage(t, e))
+	r.goodImage = versionImage(t, e, e.good...)
+	r.badImage = versionImage(t, e, slices.Concat(e.good, e.bad)...)
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 		defer cancel()

@@ -46,7 +46,7 @@ var (
 
 // StandIn returns an image that stands in for an official one: the packages that
 // .ci/install has unpacked under name, plus testdata/name.
-func StandIn(t *testing.T, name string) string {
+func StandIn(t testing.TB, name string) string {
 	t.Helper()
 	root := filepath.Join(unpackedPackages, name)
 	packages, err := os.ReadFile(filepath.Join(root, "packages"))
@@ -61,7 +61,7 @@ func StandIn(t *testing.T, name string) string {
 
 // Build builds the Dockerfile in dir on another base image, which already has the
 // dependencies. It rewrites the Dockerfile.
-func Build(t *testing.T, name, dir, base string) string {
+func Build(t testing.TB, name, dir, base string) string {
 	t.Helper()
 	file := filepath.Join(dir, "Dockerfile")
 	recipe, err := os.ReadFile(file)
@@ -91,7 +91,7 @@ func Build(t *testing.T, name, dir, base string) string {
 
 // cachedImage returns an image whose tag is a digest of its sources. It runs the build
 // command unless an earlier run has left the image.
-func cachedImage(t *testing.T, name string, sources []byte, command func(tag string) *exec.Cmd) string {
+func cachedImage(t testing.TB, name string, sources []byte, command func(tag string) *exec.Cmd) string {
 	t.Helper()
 	sum := sha256.Sum256(sources)
 	tag := fmt.Sprintf("supervisord-test/%s:%x", name, sum[:6])
@@ -107,7 +107,7 @@ func cachedImage(t *testing.T, name string, sources []byte, command func(tag str
 }
 
 // CopyDir returns a temporary copy of dir.
-func CopyDir(t *testing.T, dir string) string {
+func CopyDir(t testing.TB, dir string) string {
 	t.Helper()
 	to := t.TempDir()
 	if err := os.CopyFS(to, os.DirFS(dir)); err != nil {

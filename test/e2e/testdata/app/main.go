@@ -35,6 +35,10 @@ func main() {
 	if os.Getenv("PLAIN") != "" {
 		log.Fatal(servePlain(name))
 	}
+	if os.Getenv("SHOP") != "" {
+		serveShop()
+		return
+	}
 	if os.Getenv("NAMED") != "" {
 		log.Fatal(serveNamed(name))
 	}

@@ -1,0 +1,61 @@
+package main
+
+import (
+	"context"
+	"io"
+	"log"
+	"net/http"
+	"os"
+	"os/signal"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"time"
+)
+
+// serveShop serves pages that take 100 ms, and a health check that always passes. It listens after
+// START_SECONDS, and paths that start with BROKEN return 500. The instance that receives
+// /fall-sick?kind=fail, hang or slow treats all later pages that way, permanently or &for= a duration.
+func serveShop() {
+	time.Sleep(time.Duration(number("START_SECONDS")) * time.Second)
+	broken := os.Getenv("BROKEN")
+	var sickness atomic.Value
+	mux := http.NewServeMux()
+	mux.HandleFunc("/health", func(http.ResponseWriter, *http.Request) {})
+	mux.HandleFunc("/fall-sick", func(w http.ResponseWriter, r *http.Request) {
+		if text := r.FormValue("for"); text != "" {
+			lasts, err := time.ParseDuration(text)
+			if err != nil {
+				http.Error(w, err.Error(), http.StatusBadRequest)
+				return
+			}
+			time.AfterFunc(lasts, func() { sickness.Store("") })
+		}
+		sickness.Store(r.FormValue("kind"))
+	})
+	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		switch kind := sickness.Load(); {
+		case kind == "fail", broken != "" && strings.HasPrefix(r.URL.Path, broken):
+			w.WriteHeader(http.StatusInternalServerError)
+		case kind == "hang":
+			hang(w, r)
+		case kind == "slow":
+			time.Sleep(3 * time.Second)
+		default:
+			time.Sleep(100 * time.Millisecond)
+		}
+	})
+	server := &http.Server{Addr: ":4000", Handler: mux}
+	stop := make(chan os.Signal, 1)
+	signal.Notify(stop, syscall.SIGTERM)
+	go func() {
+		if err := server.ListenAndServe(); err != http.ErrServerClosed {
+			log.Fatal(err)
+		}
+	}()
+	<-stop
+	if err := server.Shutdown(context.Background()); err != nil {
+		log.Fatal(err)
+	}
+}

@@ -1,0 +1,74 @@
+//go:build hosts
+
+package hosts_test
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/test/internal/arrivals"
+)
+
+var mishapDuration = flag.Duration("mishaps.duration", 40*time.Second, "how long TestMishaps counts requests after each mishap")
+
+// mishapFile takes the prefix of the paths that fail.
+const mishapFile = `services:
+  web:
+    image: mishaps:1
+    environment: {SHOP: "1", START_SECONDS: "5", BROKEN: %q}
+    deploy: {replicas: 3}
+    x-ingress: {hosts: [_], port: 4000, health: {path: /health}}
+`
+
+// TestMishaps logs how many requests a broken release and a sick instance hurt on three hosts. Thirty
+// requests per second are spread over all three nginx. See BenchmarkMishaps in test/e2e.
+func TestMishaps(t *testing.T) {
+	testenv.Full(t)
+	s := bootWith(t, 3, false)
+	s.install()
+	first := s.Hosts[0]
+	join := strings.Fields(s.exec(first, "supervisord", "init", "--token-hosts", "2"))
+	for _, h := range s.Hosts[1:] {
+		s.exec(h, join...)
+	}
+	s.eventually("three voters", 3*time.Minute, s.voters(3))
+	s.must(first.Copy(s.Context(), s.build(module+"test/e2e/testdata/app", "app", ""), "/root/app", "755"))
+	s.exec(first, "sh", "-c", `tar -cC /root app | docker import -c 'ENTRYPOINT ["/app"]' - mishaps:1`)
+	s.deployText(first, fmt.Sprintf(mishapFile, ""))
+
+	s.countHurt("a broken release", func() {
+		out, err := first.Feed(s.Context(), strings.NewReader(fmt.Sprintf(mishapFile, "/")), "supervisord", "deploy", "-f", "-")
+		if err == nil || !strings.Contains(err.Error(), "rolled back") {
+			s.Fatalf("the release was not rolled back: %v\n%s", err, out)
+		}
+	})
+	s.countHurt("a sick instance", func() { s.exec(first, "curl", "-fsS", "http://127.0.0.1/fall-sick?kind=fail") })
+	s.Log(s.exec(first, "supervisord", "events"))
+}
+
+// countHurt causes a mishap under load, and logs the hurt requests.
+func (s *scene) countHurt(name string, mishap func()) {
+	const lead, slow = 10 * time.Second, 2 * time.Second
+	s.eventually("one instance on each host", 3*time.Minute, s.spread(1))
+	load := arrivals.Load{Schedule: arrivals.Schedule{{Rate: 30, For: time.Hour}}, Timeout: 5 * time.Second, Next: arrivals.Shop, Seed: rand.Uint64()}
+	for _, h := range s.Hosts {
+		load.Addresses = append(load.Addresses, h.IP+":80")
+	}
+	ctx, stop := context.WithCancel(s.Context())
+	defer stop()
+	results := make(chan arrivals.Results, 1)
+	go func() { results <- load.Run(ctx) }()
+	time.Sleep(lead)
+	start := time.Now()
+	mishap()
+	time.Sleep(max(time.Until(start.Add(*mishapDuration)), 2*time.Second))
+	stop()
+	before, after := (<-results).Split(start)
+	s.Logf("%s: %s (before the mishap: %s)", name, after.Summary(slow), before.Summary(slow))
+}
