@@ -43,3 +43,24 @@ func TestSiteIsReadyOnlyAfterItsDockerHealthCheckPasses(t *testing.T) {
 		})
 	}
 }
+
+type warmingUpError struct{}
+
+func (warmingUpError) Error() string   { return "503 Service Unavailable" }
+func (warmingUpError) Responded() bool { return true }
+
+func TestStartupChecksSpareTheRateLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, behaving(agenttest.Behaviour{}), agenttest.BalancerOptions{})
+		defer r.end()
+		r.engine.FailProbes(warmingUpError{})
+		r.start()
+		id := r.place("web", 1)
+		time.Sleep(30 * time.Second)
+		r.engine.FailProbes(nil)
+		r.until(3*time.Second, "readiness", func() bool { return r.phase(id) == state.Ready })
+		if n := r.probes.Load(); n > 50 {
+			t.Errorf("the application got %d checks", n)
+		}
+	})
+}

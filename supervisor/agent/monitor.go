@@ -24,6 +24,10 @@ import (
 const (
 	startFirst   = 10 * time.Millisecond
 	startLongest = 250 * time.Millisecond
+	// Checks that reach an application count against its rate limit. Their interval grows to
+	// 1/warmingDivisor of the time since its first response, up to warmingLongest.
+	warmingDivisor = 10
+	warmingLongest = 2 * time.Second
 	// relistStarting is the interval at which containers are relisted while a
 	// container's Docker health check has not passed yet.
 	relistStarting = 5 * time.Second
@@ -201,6 +205,7 @@ func (a *Agent) awaitReady(ctx context.Context, s state.Service, i state.Instanc
 	began, slow := time.Now(), false
 	cluster, _ := a.Replica.Current()
 	waking := cluster.Waking(i.Service)
+	var warming warmUp
 	for wait := startFirst; ; wait = min(wait*3/2, startLongest) {
 		if waking {
 			// Clients are waiting, so polling may add only 5% to the start.
@@ -209,6 +214,7 @@ func (a *Agent) awaitReady(ctx context.Context, s state.Service, i state.Instanc
 		// This comes first, so that a sidecar that becomes ready meanwhile gets another check.
 		extended := !s.Stateful && a.sidecarStarts(i)
 		err := a.check(ctx, s, c)
+		warming.record(s, err)
 		if err == nil {
 			err = a.checkSidecars(i)
 		}
@@ -248,10 +254,29 @@ func (a *Agent) awaitReady(ctx context.Context, s state.Service, i state.Instanc
 			a.Log.WarnContext(ctx, "cannot report, retrying", "instance", i.Name, "err", err)
 			wait = startLongest
 		}
-		if ctxtime.Sleep(ctx, wait) != nil {
+		if ctxtime.Sleep(ctx, max(wait, warming.interval())) != nil {
 			return
 		}
 	}
+}
+
+// warmUp tracks since when a starting site has responded to its checks.
+type warmUp struct{ since time.Time }
+
+func (w *warmUp) record(s state.Service, check error) {
+	var failure interface{ Responded() bool }
+	responded := check == nil || (errors.As(check, &failure) && failure.Responded())
+	if responded && s.Ingress != nil && w.since.IsZero() {
+		w.since = time.Now()
+	}
+}
+
+// interval returns the minimum time until the next check.
+func (w *warmUp) interval() time.Duration {
+	if w.since.IsZero() {
+		return 0
+	}
+	return min(time.Since(w.since)/warmingDivisor, warmingLongest)
 }
 
 // reportSlowStart records that an instance has exceeded its start timeout, and reports

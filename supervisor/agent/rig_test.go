@@ -139,6 +139,7 @@ func proposed[C state.Command](r *replicated) []C {
 
 // rig is one host: the state that outlives a daemon, and the daemon's agent.
 type rig struct {
+	probes  atomic.Int64
 	t       *testing.T
 	state   *replicated
 	engine  *agenttest.Engine
@@ -167,6 +168,7 @@ type rig struct {
 // Probe implements agent.Prober.
 func (r *rig) Probe(ctx context.Context, s state.Service, c agent.Container) (applies bool, err error) {
 	r.probed.Store(&c)
+	r.probes.Add(1)
 	if r.recovering.Load() {
 		return true, errors.New("it is recovering")
 	}

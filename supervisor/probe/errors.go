@@ -30,6 +30,8 @@ type failure struct {
 	kind  error
 	text  string
 	cause error
+	// responded is set if the application has handled an HTTP request.
+	responded bool
 }
 
 func (f *failure) Error() string { return f.text }
@@ -44,6 +46,14 @@ func (f *failure) Unwrap() []error {
 func badAnswer(format string, args ...any) error {
 	return &failure{kind: ErrBadAnswer, text: fmt.Sprintf(format, args...)}
 }
+
+// badResponse is badAnswer for a complete HTTP response.
+func badResponse(format string, args ...any) error {
+	return &failure{kind: ErrBadAnswer, text: fmt.Sprintf(format, args...), responded: true}
+}
+
+// Responded reports whether the check has reached the application, and not only a proxy for its port.
+func (f *failure) Responded() bool { return f.responded }
 
 // classify assigns a kind to a network error. The kind is otherwise, unless err
 // is a timeout or already has a kind.

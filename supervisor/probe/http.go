@@ -82,16 +82,16 @@ func checkResponse(ctx context.Context, doing string, res *http.Response, c Chec
 		// Ignore read errors. The status is already bad.
 		body, _ := io.ReadAll(io.LimitReader(res.Body, maxQuote))
 		if len(body) == 0 {
-			return badAnswer("%s: %s", doing, excerpt.Line(res.Status))
+			return badResponse("%s: %s", doing, excerpt.Line(res.Status))
 		}
-		return badAnswer("%s: %s: %s", doing, excerpt.Line(res.Status), quote.Output(string(body)))
+		return badResponse("%s: %s: %s", doing, excerpt.Line(res.Status), quote.Output(string(body)))
 	}
 	body, err := io.ReadAll(io.LimitReader(res.Body, maxBody))
 	if err != nil {
 		return classify(ctx, fmt.Sprintf("%s: %s: body", doing, excerpt.Line(res.Status)), err, ErrBadAnswer)
 	}
 	if !bytes.Contains(body, []byte(c.Pass.Body)) {
-		return badAnswer("%s: %s: the body does not contain %q: %s", doing, excerpt.Line(res.Status), c.Pass.Body, quote.Output(string(body)))
+		return badResponse("%s: %s: the body does not contain %q: %s", doing, excerpt.Line(res.Status), c.Pass.Body, quote.Output(string(body)))
 	}
 	return nil
 }
