@@ -62,7 +62,8 @@ func (r *reacher) run(ctx context.Context, a *Agent) error {
 func routedElsewhere(c state.Cluster, host string) map[string][]string {
 	at := map[string][]string{}
 	for i := range c.Instances.Values() {
-		if i.Phase == state.Ready && i.Address != "" && i.Host != host {
+		routed := i.Phase == state.Ready || c.IsLastResort(i)
+		if routed && i.Address != "" && i.Host != host {
 			at[i.Host] = append(at[i.Host], i.Address)
 		}
 	}

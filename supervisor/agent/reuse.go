@@ -35,6 +35,8 @@ func (a *Agent) reuse(ctx context.Context, c state.Cluster, op Op) error {
 	cmd := state.ReuseInstance{ID: op.Instance.ID}
 	if err := a.check(ctx, c.Spec.Services[op.Instance.Service], op.Container); err != nil {
 		cmd.Unfit = err.Error()
+	} else if op.Container.Health == HealthUnhealthy {
+		cmd.Unfit = "its Docker health check is failing"
 	}
 	if err := ctx.Err(); err != nil {
 		return err

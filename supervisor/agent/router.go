@@ -101,6 +101,7 @@ const minReloadInterval = 500 * time.Millisecond
 // changes.
 func (r *router) follow(ctx context.Context, c state.Cluster, force bool) (wait time.Duration, err error) {
 	sites, next := Sites(c, r.Listen, r.Status, r.Now())
+	sites = withLastResorts(sites, c, r.reach.unreachable())
 	sites = withZone(withoutForeignLoopback(sites, c, r.Host), c, r.Host)
 	sites, joined := withJoining(sites, c, r.Host, r.Now())
 	if site, ok := c.Spec.StatusSite(r.Pages); ok {

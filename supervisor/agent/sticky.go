@@ -29,7 +29,8 @@ func withJoining(cfg lbconfig.Config, c state.Cluster, host string, now time.Tim
 		for i := range c.Of(site.Service) {
 			at := slices.IndexFunc(servers, func(s lbconfig.Server) bool { return s.Instance == i.Name && s.Address == i.Address })
 			end := i.PhaseAt.Add(joinLimit)
-			if at < 0 || i.PhaseIndex <= confirmed || !now.Before(end) {
+			isNew := i.Phase == state.Ready && i.PhaseIndex > confirmed
+			if at < 0 || !isNew || !now.Before(end) {
 				continue
 			}
 			servers[at].Joining = true

@@ -369,10 +369,10 @@ func (c Cluster) InRole(service string, role Role) iter.Seq[Instance] {
 // have removed the instance since it began to drain. The host named caller is
 // checked even if the state marks it as lost.
 func (c Cluster) Unrouted(i Instance, caller string) bool {
-	if i.Phase == Ready {
+	if i.Phase == Ready || c.IsLastResort(i) {
 		return false
 	}
-	since := i.PhaseIndex
+	since := c.unroutedFrom(i)
 	if i.Role == RoleSpare {
 		if StaleSite(c, i.Service, caller) {
 			return false

@@ -302,6 +302,9 @@ func (cmd HostReturned) apply(ch *change) error {
 	ch.event(Event{Kind: EventHostBack, Host: h.Name, Duration: away})
 	ch.reportSuperseded(h)
 	ch.followRecoveries(h)
+	for _, i := range ch.OnHost(h.Name) {
+		ch.reconfirmRoutes(i)
+	}
 	if !h.DrainedAt.IsZero() && !h.Reboot.InProgress() {
 		// A drained host that is reset announces no reboot.
 		h.Reboot = Reboot{Began: h.Lost, Ended: ch.now}

@@ -334,6 +334,7 @@ func (cmd Gone) apply(ch *change) error {
 }
 
 func (ch *change) enter(i Instance, p Phase, reason string) {
+	ch.recordTriedBy(i)
 	i.Phase, i.PhaseAt, i.PhaseIndex = p, ch.now, ch.index
 	i.Unhealthy, i.UnhealthySince, i.Slow, i.SlowStart = "", time.Time{}, false, ""
 	if reason != "" {

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -135,7 +136,10 @@ func (ch *change) recordUntried() {
 	good, _ := ch.Releases.Get(ReleaseKey(ch.Rollout.Good))
 	for _, name := range ch.Rollout.Services {
 		s := ch.Spec.Services[name]
-		if scale, _ := ch.Scales.Get(name); scale.Stopped() && !s.Once() && s.Hash != good.Spec.Services[name].Hash {
+		scale, _ := ch.Scales.Get(name)
+		owner, _ := ch.Scales.Get(s.SidecarOf())
+		stopped := scale.Stopped() || (owner.Stopped() && ch.Supports(stateformat.Avoidance))
+		if stopped && !s.Once() && s.Hash != good.Spec.Services[name].Hash {
 			ch.amend(ch.Rollout.Revision, func(r *Release) { r.Untried = append(slices.Clone(r.Untried), name) })
 		}
 	}
@@ -146,9 +150,30 @@ func (ch *change) recordUntried() {
 func (ch *change) recordTried() {
 	for r := range ch.Releases.Values() {
 		for _, name := range r.Untried {
-			if r.Spec.Services[name].Hash == ch.Spec.Services[name].Hash && (ch.Working(name) > 0 || ch.Completed(name)) {
+			for i := range ch.Replicas(name) {
+				ch.recordTriedBy(i)
+			}
+			works := ch.Working(name) > 0 && !ch.Supports(stateformat.Avoidance)
+			if r.Spec.Services[name].Hash == ch.Spec.Services[name].Hash && (works || ch.Completed(name)) {
 				ch.amend(r.Revision, func(r *Release) { r.Untried = without(r.Untried, name) })
 			}
+		}
+	}
+}
+
+// recordTriedBy removes an instance's definition from Release.Untried if the instance has worked for the
+// monitor period. An instance that keeps crashing is also ready for moments.
+func (ch *change) recordTriedBy(i Instance) {
+	if i.Phase != Ready || i.Unhealthy != "" {
+		return
+	}
+	for r := range ch.Releases.Values() {
+		if !slices.Contains(r.Untried, i.Service) || !ch.Supports(stateformat.Avoidance) {
+			continue
+		}
+		s := r.Spec.Services[i.Service]
+		if s.Hash == i.Revision && ch.now.Sub(i.PhaseAt) >= cmp.Or(s.Update.Monitor, DefaultMonitor) {
+			ch.amend(r.Revision, func(r *Release) { r.Untried = without(r.Untried, i.Service) })
 		}
 	}
 }

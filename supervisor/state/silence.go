@@ -24,6 +24,7 @@ func (cmd ReuseInstance) apply(ch *change) error {
 	case !ch.MayReuse(i):
 		return refuse("%s is %s and is not needed again", i.Name, i.Phase)
 	}
+	i = ch.reconfirmRoutes(i)
 	if i.Reusable = false; cmd.Unfit != "" {
 		ch.Instances = ch.Instances.Put(i.ID, i)
 		return nil

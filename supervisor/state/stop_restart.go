@@ -138,6 +138,7 @@ func (cmd RestartService) apply(ch *change) error {
 			ch.Instances = ch.Instances.Put(i.ID, i)
 			replaced++
 		} else if i.Reusable {
+			i = ch.reconfirmRoutes(i)
 			i.Reusable = false
 			ch.Instances = ch.Instances.Put(i.ID, i)
 		}
