@@ -105,6 +105,8 @@ type Leader struct {
 	// poolHistory and previewHistory hold the observations of this leadership term.
 	poolHistory    plan.PoolHistory
 	previewHistory plan.PreviewHistory
+	// observation is reset with the telemetry.
+	observation plan.Observation
 	// settled is the last complete round that had no steps.
 	settled settledRound
 
@@ -142,6 +144,7 @@ func (l *Leader) Lead(ctx context.Context) error {
 	c, _ := l.Cluster.Current()
 	l.corrections = c.Corrections
 	l.Telemetry.Reset()
+	l.observation = plan.Observation{}
 	l.noEngineSince, l.poolHistory, l.previewHistory = time.Time{}, plan.PoolHistory{}, plan.PreviewHistory{}
 	defer l.clearRound()
 	span := l.inherit(c)
@@ -259,6 +262,7 @@ func (l *Leader) roundInput(c state.Cluster) (v plan.View, late time.Time) {
 		if c.Corrections != l.corrections {
 			l.corrections = c.Corrections
 			l.Telemetry.Reset()
+			l.observation = plan.Observation{}
 		}
 		v, late = l.Telemetry.View(c)
 		newest, _ := l.Cluster.Current()
@@ -272,6 +276,8 @@ func (l *Leader) roundInput(c state.Cluster) (v plan.View, late time.Time) {
 // plan runs one round and stores its result for the API.
 func (l *Leader) plan(ctx context.Context, c state.Cluster) (r plan.Result, late time.Time) {
 	v, late := l.roundInput(c)
+	l.observation = l.observation.With(v)
+	v.Observation = l.observation
 	v.Grace, v.PreviewHistory = l.Grace, l.previewHistory
 	if l.Memory != nil {
 		v.Memory = capacity.WithFootprints(l.Memory(), v.Memory)

@@ -22,6 +22,8 @@ type releaseTrial struct {
 type releaseJudge struct {
 	cluster state.Cluster
 	now     time.Time
+	// resumed is when the leader last started to observe a host again.
+	resumed time.Time
 	// good is the spec of the last good revision.
 	good       state.Spec
 	responses  map[string][]Second
@@ -43,13 +45,14 @@ func (r *round) judgeRelease() bool {
 		return false
 	}
 	j := releaseJudge{cluster: r.Cluster, now: r.Now, good: good.Spec, responses: r.Responses, sidecarsOf: r.sidecarsOf, doubts: r.doubts}
+	j.resumed = r.Observation.resumed
 	for _, name := range sortedNames(r.Cluster.Spec.Services) {
 		site := r.Cluster.Spec.Services[name]
 		if site.Ingress == nil || site.Ingress.Health.IgnoreErrors || len(r.Responses[name]) == 0 {
 			continue
 		}
 		for _, t := range []releaseTrial{j.ownTrial(site), j.dependencyTrial(site)} {
-			why := j.try(t)
+			why := cmp.Or(j.try(t), j.tryWithoutBaseline(t))
 			if why == "" {
 				continue
 			}
@@ -152,7 +155,7 @@ func (j releaseJudge) try(t releaseTrial) string {
 		if doubt == "" {
 			continue
 		}
-		if j.now.Before(newest.Add(monitor + doubtFactor*test.persists)) {
+		if j.now.Before(later(newest, j.resumed).Add(monitor + doubtFactor*test.persists)) {
 			for _, s := range t.suspects {
 				j.doubts[s.Name] = t.site.Name + ": " + doubt
 				if owner := s.SidecarOf(); owner != "" {

@@ -48,10 +48,14 @@ func correctTime(d *draft) {
 }
 
 // checkContact marks hosts as lost after the grace period without contact, and as
-// returned once contact resumes.
+// returned once contact resumes. Time in which the leader itself has stalled does not count.
 func checkContact(d *draft) {
 	if d.Contact == nil {
 		return
+	}
+	grace := d.Grace
+	if doubtsItself(d) {
+		grace *= selfDoubtFactor
 	}
 	for h := range d.Cluster.Hosts.Values() {
 		last, known := d.Contact[h.Name]
@@ -60,16 +64,38 @@ func checkContact(d *draft) {
 			continue
 		}
 		silent := d.Now.Sub(last)
+		due := d.Observation.stalls.after(last, grace)
 		switch {
 		case h.IsLost() && silent < d.Grace:
 			d.do(state.HostReturned{Name: h.Name}, "it is in contact")
-		case !h.IsLost() && silent >= d.Grace:
+		case !h.IsLost() && !d.Now.Before(due):
 			d.do(state.LoseHost{Name: h.Name, Why: fmt.Sprintf("no contact for %s", silent.Round(100*time.Millisecond))}, "no contact")
 		case !h.IsLost():
-			d.wake(last.Add(d.Grace))
+			d.wake(due)
 		}
 	}
 	endSilentRuns(d)
+}
+
+// selfDoubtFactor multiplies the grace period while the leader doubts itself.
+const selfDoubtFactor = 3
+
+// doubtsItself reports whether most permanent hosts have fallen silent, together or in turn. The
+// leader would have lost its majority if they were down, so the fault is probably its own.
+func doubtsItself(d *draft) bool {
+	permanent, silent := 0, 0
+	for h := range d.Cluster.Hosts.Values() {
+		if d.Cluster.InPool(h.Name) {
+			continue
+		}
+		permanent++
+		last, known := d.Contact[h.Name]
+		longGone := h.IsLost() && d.Now.Sub(h.Lost) >= selfDoubtFactor*d.Grace
+		if known && !longGone && d.Now.Sub(last) >= min(reportOverdue, d.Grace) {
+			silent++
+		}
+	}
+	return 2*silent > permanent
 }
 
 // silentRunGrace is how long the run of a scheduled job waits for its lost host. A migration waits

@@ -48,6 +48,10 @@ func (r *round) overdue(services []string, began time.Time) string {
 		}
 		p, _ := r.Cluster.Progress.Get(name)
 		last = later(last, p.Since)
+		if !p.Stage.Before(state.StageMonitoring) {
+			// A new leader repeats the monitor period.
+			last = later(last, r.Observation.began)
+		}
 		restoring = restoring || usedByRestore(r.Cluster, s) != ""
 		inHooks := hooks.PostStartTimeout(s) + hooks.PreStopTimeout(s)
 		timeouts = max(timeouts, s.StartTimeout()+s.Update.Delay+s.Update.Monitor+s.Drain+s.GracePeriod()+inHooks)
@@ -81,7 +85,8 @@ func (r *round) obstacle(services []string) string {
 		if !latest.Before(stage) || stage == state.StageVerdict && r.converged(r.Cluster.Spec.Services[name]) {
 			continue
 		}
-		cause, latest = name+": "+cmp.Or(r.Pending[name], r.doubts[name], whyUnfinished(r.Cluster, name)), stage
+		unobserved := r.Observation.obstacle(r.Cluster, name)
+		cause, latest = name+": "+cmp.Or(r.Pending[name], r.doubts[name], unobserved, whyUnfinished(r.Cluster, name)), stage
 	}
 	return cmp.Or(cause, "waiting for every host's nginx to apply the release")
 }

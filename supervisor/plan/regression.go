@@ -153,6 +153,9 @@ func (y symptom) worse(old, window []Second, z float64) string {
 			return ""
 		}
 	}
+	if len(old) > 0 && old[0].Definition == assumedDefinition {
+		return fmt.Sprintf("%d of %d requests %s (%s)", is.bad, is.of, y.what, percent(is.rate()))
+	}
 	return fmt.Sprintf("%d of %d requests %s (%s), compared with %d of %d (%s) for the previous revision",
 		is.bad, is.of, y.what, percent(is.rate()), was.bad, was.of, percent(was.rate()))
 }

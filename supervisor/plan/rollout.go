@@ -77,12 +77,13 @@ func rollBackOrPause(d *draft, s state.Service, why string) {
 		d.do(state.PauseRollout{Revision: ro.Revision, Why: why}, "failed")
 		return
 	}
-	if _, kept := d.Cluster.Releases.Get(state.ReleaseKey(ro.Good)); ro.Good == 0 || !kept {
-		why += "; there is no healthy revision to roll back to"
+	target, obstacle := automaticTarget(d.Cluster)
+	if obstacle != "" {
+		why += "; " + obstacle
 		d.do(state.PauseRollout{Revision: ro.Revision, Why: why}, "failed")
 		return
 	}
-	d.do(state.RollBack{Revision: ro.Revision, To: ro.Good, By: "supervisord", Failed: true, Why: why}, "failed")
+	d.do(state.RollBack{Revision: ro.Revision, To: target, By: "supervisord", Failed: true, Why: why}, "failed")
 }
 
 // nginxErrorTolerance is how long a rollout waits for an nginx that cannot be updated.
@@ -161,7 +162,7 @@ func (r *round) unplaced(s state.Service) int {
 }
 
 // converged reports whether a service is complete, and all of its instances are healthy,
-// receive requests, and have served for the monitor period.
+// receive requests, and have been observed for the monitor period.
 func (r *round) converged(s state.Service) bool {
 	if !r.complete(s) {
 		return false
@@ -173,7 +174,7 @@ func (r *round) converged(s state.Service) bool {
 	p, _ := r.Cluster.Progress.Get(s.Name)
 	f, _ := r.Cluster.Failures.Get(s.Name)
 	monitoring := !p.Stage.Before(state.StageMonitoring) && f.Last.Before(p.Since)
-	var newest time.Time
+	var until time.Time
 	for i := range r.Cluster.Replicas(s.Name) {
 		if !i.Active() {
 			continue
@@ -181,17 +182,17 @@ func (r *round) converged(s state.Service) bool {
 		if i.Unhealthy != "" || s.Ingress != nil && !i.RoutedIn(r.Cluster) {
 			return false
 		}
-		if at := since(i); monitoring && at.After(p.Since) {
-			newest = later(newest, p.Since)
-		} else {
-			newest = later(newest, at)
+		start := since(i)
+		if monitoring && start.After(p.Since) {
+			start = p.Since
 		}
+		until = later(until, r.Observation.monitoredAt(i.Host, start, cmp.Or(s.Update.Monitor, state.DefaultMonitor)))
 	}
-	if until := newest.Add(cmp.Or(s.Update.Monitor, state.DefaultMonitor)); r.Now.Before(until) {
+	if r.Now.Before(until) {
 		r.wake(until)
 		return false
 	}
-	return true
+	return r.Observation.obstacle(r.Cluster, s.Name) == ""
 }
 
 // finishRestart completes a service's restart once it has passed its stages.

@@ -53,6 +53,8 @@ type View struct {
 	// are not monitored. Grace is how long a host may be silent.
 	Contact map[string]time.Time
 	Grace   time.Duration
+	// Observation records when this leader could not observe the hosts. Like Now, every pass may read it.
+	Observation Observation
 	// NoEngine maps each host whose Docker is unreachable to the reason.
 	NoEngine map[string]string
 	// BrokenLinks maps host name to the links that its containers cannot use, with the reasons.

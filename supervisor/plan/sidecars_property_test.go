@@ -1,6 +1,8 @@
 package plan_test
 
 import (
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -36,9 +38,7 @@ func drawPair(t *rapid.T, stateful string, memory int64) []state.Service {
 // TestSidecarsConverge interrupts releases of a service and its sidecar. Afterward, no release is open and
 // each instance has its sidecar.
 func TestSidecarsConverge(t *testing.T) {
-	var runs, untried int
 	rapid.Check(t, func(rt *rapid.T) {
-		runs++
 		stateful := rapid.SampledFrom([]string{"", "web", "proxy"}).Draw(rt, "stateful")
 		memory := rapid.SampledFrom([]int64{0, 1500 << 20}).Draw(rt, "memory")
 		w := paired(t, state.Service{Name: "other", Hash: "o1", Replicas: 1})
@@ -47,7 +47,6 @@ func TestSidecarsConverge(t *testing.T) {
 		try := func(cmds ...state.Command) {
 			w.Cluster, _ = state.Apply(w.Cluster, w.Index+1, state.Proposal{At: w.now, Commands: cmds})
 		}
-		stops := 0
 		for range rapid.IntRange(1, 8).Draw(rt, "steps") {
 			service := rapid.SampledFrom([]string{"web", "proxy"}).Draw(rt, "service")
 			if rapid.Bool().Draw(rt, "release") {
@@ -57,9 +56,6 @@ func TestSidecarsConverge(t *testing.T) {
 					state.LoseHost{Name: "b"}, state.HostReturned{Name: "b"}, state.DrainHost{Name: "a"},
 					state.RestartService{Service: service, By: "root"}, state.StopService{Service: service, By: "root"},
 				}).Draw(rt, "command")
-				if _, ok := cmd.(state.StopService); ok {
-					stops++
-				}
 				try(cmd)
 			}
 			w.runPairsFor(rapid.SampledFrom([]int{1, 2, 3, 20}).Draw(rt, "rounds"))
@@ -69,23 +65,20 @@ func TestSidecarsConverge(t *testing.T) {
 		w.runPairs()
 		w.now = w.now.Add(5 * time.Minute)
 		w.runPairs()
-		if w.Rollout.Back && stops > 0 {
-			// Pass the deadline of a rollback that cannot succeed.
-			w.now = w.now.Add(time.Hour)
-			w.runPairs()
+		if good, _ := w.Releases.Get(state.ReleaseKey(w.Rollout.Good)); w.Rollout.Paused {
+			for _, s := range good.Spec.Services {
+				// No rollback is safe, and the release names the reason.
+				if _, why := w.stands(w.Rollout.Revision); w.isUntried(s) && strings.Contains(why, s.Name+" has never worked") {
+					return
+				}
+			}
 		}
 		want := 0
 		for name, s := range w.Spec.Services {
 			scale, _ := w.Scales.Get(name)
 			want += scale.Wanted()
-			if s.Hash != "bad" {
-				continue
-			}
-			// A definition that was released while its service was stopped counts as healthy, and a later
-			// release may roll back to that definition. The simulation's knownDefects has an example.
-			stalled := w.Rollout.Back && w.Rollout.Stalled && stops > 0
-			if stalled || w.Rollout.Revision == 0 {
-				untried++
+			// The operator has deployed a broken definition to a stopped service, and then started it.
+			if s.Hash == "bad" && w.Rollout.Revision == 0 && w.isUntried(s) {
 				return
 			}
 		}
@@ -93,7 +86,14 @@ func TestSidecarsConverge(t *testing.T) {
 			rt.Fatalf("the instances are %s, want %d; rollout %+v; %q", w.layout(), want, w.Rollout, w.round())
 		}
 	})
-	if untried > 0 {
-		t.Logf("known defect: rollback-to-untried-definition in %d of %d runs", untried, runs)
+}
+
+// isUntried reports whether a service's definition is recorded as untried.
+func (w *world) isUntried(s state.Service) bool {
+	for r := range w.Releases.Values() {
+		if slices.Contains(r.Untried, s.Name) && r.Spec.Services[s.Name].Hash == s.Hash {
+			return true
+		}
 	}
+	return false
 }

@@ -74,37 +74,12 @@ func TestSimKnownDefects(t *testing.T) {
 
 func releaseDefects() map[string]defect {
 	return map[string]defect{
-		"rollback-to-untried-definition": {
-			"A broken image that was deployed while its service was stopped becomes the target of a rollback, and the site stays down.",
-			inTurn(1, siteProject(),
-				step{action: "stop", service: "web", lasts: time.Minute},
-				step{action: "deploy", after: 20 * time.Second, edit: webImage("web:2-crash")},
-				step{action: "deploy", after: time.Minute, edit: webImage("web:3-crash")}),
-		},
-		"docker-outage-hides-crash": {
-			"A release becomes healthy although its instance has crashed, if Docker is down at the end of the monitor period.",
-			inTurn(1, siteProject().with(composeKeys{"services.web." + keyUpdate + "monitor": "1m"}),
-				deployOf(webImage("web:2")),
-				step{action: "restart-engine", after: 50 * time.Second, lasts: time.Minute},
-				step{action: "crash", service: "web", after: time.Second}),
-		},
-		"errors-pass-after-disturbance": {
-			"A release that fails half of its requests becomes healthy, if an election or a fault disturbs the comparison.",
-			underLoad(inTurn(1, siteProject(),
-				step{action: "deploy", after: 2 * time.Minute, edit: webImage("web:2-errors")},
-				step{action: "kill-daemon", after: 4 * time.Second, lasts: time.Second})),
-		},
 		"no-repair-during-storage-change": {
 			"A crashed instance is not replaced while a release that makes its service stateless waits.",
 			inTurn(1, migratedProject().with(composeKeys{"services.web.volumes": "[/srv/uploads:/data]"}),
 				step{action: "deploy", n: 1, edit: composeKeys{"services.migrate.environment.RUNS_FOR": "10m", "services.web.volumes": ""}},
 				step{action: "crash", service: "web", after: 30 * time.Second},
 				step{action: "wait", after: 9 * time.Minute}),
-		},
-		"silent-daemon-takes-site-down": {
-			"If only the daemon of a host is silent, the other hosts drop its working instances, even the last ones of a site.",
-			underLoad(inTurn(3, siteProject().with(composeKeys{"services.web.environment.STARTS_IN": "20s"}),
-				step{action: "kill-daemon", service: "web", during: atRest, lasts: time.Minute})),
 		},
 		"returning-host-binds-clients": {
 			"A host that returns from a partition binds sticky clients to its own instances, and the other hosts move those clients.",

@@ -10,7 +10,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// This file detects the known defects that need more than a branch in another check. The methods of
+// This file detects the known and former defects that need more than a branch in another check. The methods of
 // world need the guard.
 
 // noteUntried records the definitions that a healthy release has not run.
@@ -70,10 +70,20 @@ func (w *world) checkSilentDaemons(c state.Cluster) {
 		if !c.OnLostHost(i) || !b.answers() || w.machines[b.host].away {
 			continue
 		}
-		if b.served == 0 || wanted(c, serviceIn(c, i.Service)) == 0 {
+		s := serviceIn(c, i.Service)
+		if b.served == 0 || wanted(c, s) == 0 || c.HoldsRequests(s.Name) {
+			continue
+		}
+		// These must not serve: they were on their way out, or their code or data has been replaced.
+		if i.Phase != state.Ready && (!i.Reusable || i.Revision != s.Hash) {
 			continue
 		}
 		for _, h := range w.hosts {
+			// A host notices the end of a partition with its next dial.
+			const redial = 3 * time.Second
+			if time.Since(laterOf(w.machines[h].awayAt, w.machines[b.host].awayAt)) < redial {
+				continue
+			}
 			for _, site := range h.balance.Config().Sites {
 				if site.Service == i.Service && len(site.Servers) == 0 && !w.machines[h].away {
 					w.fail("silent-daemon-takes-site-down", "nginx on %s has no server for %s, although %s responds", h.name, i.Service, i.ID)

@@ -78,6 +78,7 @@ func directedScenarios() map[string]scenario {
 			step{action: "deploy", background: true, edit: composeKeys{"services.migrate.image": "migrate:2-crash", "services.web.image": "web:2"}},
 			step{action: "exit", service: "migrate", during: migrationKind, after: time.Second}),
 	}
+	maps.Copy(all, verdictScenarios())
 	maps.Copy(all, hookScenarios(on))
 	return all
 }
