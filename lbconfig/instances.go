@@ -32,6 +32,7 @@ func Instances(c Config) []byte {
 			lines++
 		}
 	}
+	unobserved := c.unobserved()
 	for _, site := range sortedSites(c.Sites) {
 		list(site.Service, forNewClients(site))
 		limit := DefaultZoneLimit
@@ -44,11 +45,12 @@ func Instances(c Config) []byte {
 			// an earlier version reads the list until nginx is reloaded.
 			list(fmt.Sprintf("_%d.%s", limit, site.Service), near)
 		}
-		// The pins, the definitions and the sleep settings have that form for the same reason.
+		// The entries below have that form for the same reason.
+		listAvoidance(site, unobserved[site.Service], list)
 		for _, p := range pinsOf(site) {
 			list(fmt.Sprintf("_p%s.%s", p.Token, site.Service), []Server{p.Server})
 		}
-		for n, servers := range definitions(site) {
+		for n, servers := range definitions(withAssetsOfReserve(site)) {
 			list(fmt.Sprintf("_d%d.%s", n, site.Service), servers)
 		}
 		if site.Sleep.Timeout > 0 {

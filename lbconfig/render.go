@@ -14,27 +14,16 @@ import (
 //go:embed templates
 var templateFiles embed.FS
 
-//go:embed templates/balancer.lua
-var balancer string
-
-//go:embed templates/downloads.lua
-var downloads string
-
-//go:embed templates/inflight.lua
-var inflight string
-
-//go:embed templates/sleep.lua
-var sleep string
-
-//go:embed templates/domains.lua
-var domains string
+// lua returns the source of a Lua module.
+func lua(name string) (string, error) {
+	source, err := templateFiles.ReadFile("templates/" + name + ".lua")
+	return string(source), err
+}
 
 var templates = template.Must(template.New("").
 	Funcs(template.FuncMap{
 		"q": quote, "time": nginxTime, "in": in, "of": of, "lookalikes": lookalikes, "list": list,
-		"balancer": func() string { return balancer }, "downloads": func() string { return downloads },
-		"sleep": func() string { return sleep }, "inflight": func() string { return inflight }, "holdInPlace": holdInPlace,
-		"domains": func() string { return domains }, "aliases": aliases, "trustedHeaders": trustedHeaders,
+		"lua": lua, "holdInPlace": holdInPlace, "aliases": aliases, "trustedHeaders": trustedHeaders,
 	}).
 	ParseFS(templateFiles, "templates/*.tmpl"))
 

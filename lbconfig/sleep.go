@@ -135,7 +135,7 @@ func (c Config) canHold(s Site) bool {
 		other := &c.Sites[n]
 		text := other.Ingress.Directives.Text
 		needsHandler := grpc && hostsKey(*other) == hostsKey(s) || passesTo(text, s.Service)
-		if needsHandler && (c.Supplement.AccessHandler || maySetAccessHandler(text)) {
+		if needsHandler && (c.Supplement.AccessHandler || maySet(text, "access_by_lua")) {
 			return false
 		}
 	}
@@ -148,10 +148,11 @@ func passesTo(directives, service string) bool {
 		slices.ContainsFunc(customPass.FindAllStringSubmatch(directives, -1), isService)
 }
 
-// maySetAccessHandler assumes the worst of included files, other than nginx's lists of parameters.
-func maySetAccessHandler(directives string) bool {
+// maySet reports whether custom directives may set a handler. It assumes the worst of included files,
+// other than nginx's lists of parameters.
+func maySet(directives, handler string) bool {
 	unknown := func(match []string) bool { return !strings.HasSuffix(match[1], "_params") }
-	return strings.Contains(directives, "access_by_lua") ||
+	return strings.Contains(directives, handler) ||
 		slices.ContainsFunc(customInclude.FindAllStringSubmatch(directives, -1), unknown)
 }
 

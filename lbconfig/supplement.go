@@ -21,6 +21,8 @@ type Supplement struct {
 	Hashes Hashes
 	// AccessHandler reports that the main file sets access_by_lua, which sites must not override.
 	AccessHandler bool
+	// HeaderFilter reports the same of header_filter_by_lua.
+	HeaderFilter bool
 }
 
 // Hashes selects hash tables of nginx. With their default size, names may have about 46 characters.

@@ -124,6 +124,7 @@ func (c Config) Validate() error {
 		site.Ingress.validate(&p)
 		validateServers(site, "servers", site.Servers, &p)
 		validateServers(site, "leaving", site.Leaving, &p)
+		validateServers(site, "reserve", site.Reserve, &p)
 		site.validateCertificates(&p)
 		for i, hidden := range site.Hidden {
 			validateDomainsPath(index("hidden", i), hidden, &p)

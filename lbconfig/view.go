@@ -128,6 +128,8 @@ type siteView struct {
 	Buffer bool
 	// BufferDownloads is set if the headers of each response decide whether it is buffered.
 	BufferDownloads bool
+	// Observes is set if the server block reports the headers of each response to the balancer.
+	Observes bool
 	// Closed makes all requests get a 503.
 	Closed bool
 	// MaySleep is set if requests can wait for a server.
@@ -198,6 +200,7 @@ func viewOf(site Site, l listeners, c Config) siteView {
 	// A location has only one header filter, so a custom filter takes precedence.
 	customFilter := strings.Contains(ingress.Directives.Text, "header_filter_by_lua")
 	v.BufferDownloads = v.Dynamic && !v.GRPC && !v.Buffer && !ingress.StreamResponses && !customFilter
+	v.Observes = v.Dynamic && !c.hasCustomFilter(site)
 	// A custom "satisfy" combines a password only with the directive "allow".
 	customRule := strings.Contains(ingress.Directives.Text, "satisfy")
 	v.AllowsByVariable = l.ProxyProtocol && len(v.Access.Allow) > 0 && !customRule

@@ -256,6 +256,7 @@ func mayImport() map[string][]string {
 		"supervisor/internal/ingress/direct": {
 			"lbconfig", "lbconfig/accesslog", "supervisor/agent", "supervisor/internal/ingress/served", "supervisor/state",
 		},
+		"supervisor/internal/ingress/avoid":  {"lbconfig", "lbconfig/accesslog", "supervisor/state"},
 		"supervisor/internal/ingress/wake":   {"internal/ctxtime", "lbconfig", "supervisor/state"},
 		"supervisor/internal/ingress/served": {"autoscale", "lbconfig", "lbconfig/accesslog", "supervisor/state"},
 
@@ -289,6 +290,7 @@ func mayImport() map[string][]string {
 			"supervisor/agent", "supervisor/appmetric", "supervisor/balance", "supervisor/certs", "supervisor/databases",
 			"supervisor/exchange", "supervisor/forecast", "supervisor/history", "supervisor/images", "supervisor/instances",
 			"supervisor/internal/containers/ordered", "supervisor/internal/containers/owners", "supervisor/internal/containers/removal",
+			"supervisor/internal/ingress/avoid",
 			"supervisor/internal/ingress/publish", "supervisor/internal/ingress/wake", "supervisor/internal/maintenance",
 			"supervisor/internal/names", "supervisor/internal/pool", "supervisor/internal/postgres/locks",
 			"supervisor/internal/postgres/pitr", "supervisor/internal/postgres/standby", "supervisor/internal/postgres/tunnel",

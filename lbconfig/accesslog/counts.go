@@ -19,6 +19,8 @@ type Counts struct {
 	// Clients is an unbiased sample of the clients: the lowest hashes, in
 	// order. The highest bit is set if the client had an unanswered request.
 	Clients []uint32 `json:"clients,omitempty"`
+	// FailedClients has the lowest few hashes of the clients that got an error or gave up, in order.
+	FailedClients []uint32 `json:"-"`
 	// Buckets counts the attempts by duration. Bucket n holds those above
 	// Bound(n-1) and up to Bound(n).
 	Buckets []uint64 `json:"buckets,omitempty"`
@@ -34,6 +36,8 @@ const (
 	flagged = 1 << 31
 	// clientSampleSize is the size of the client sample.
 	clientSampleSize = 16
+	// mostFailedClients limits FailedClients.
+	mostFailedClients = 4
 )
 
 // sampleClient adds a client, with or without its flag, to the sample. If shared
@@ -53,6 +57,14 @@ func (c *Counts) sampleClient(client uint32, shared bool) {
 		c.Clients[at] |= client
 	} else if at < clientSampleSize {
 		c.Clients = slices.Insert(c.Clients[:min(len(c.Clients), clientSampleSize-1)], at, client)
+	}
+}
+
+func (c *Counts) addFailedClient(client uint32) {
+	at, known := slices.BinarySearch(c.FailedClients, client)
+	if client != 0 && !known && at < mostFailedClients {
+		all := slices.Insert(slices.Clip(c.FailedClients), at, client)
+		c.FailedClients = all[:min(len(all), mostFailedClients)]
 	}
 }
 
@@ -82,6 +94,9 @@ func Bound(n int) time.Duration {
 // Add counts one attempt.
 func (c *Counts) Add(a Attempt) {
 	bucket, part := locate(a.Took)
+	if a.Status == 0 || a.Error() {
+		c.addFailedClient(a.Client)
+	}
 	if a.Status == 0 {
 		c.Abandoned = counted(c.Abandoned, bucket)
 		return
@@ -135,6 +150,9 @@ func (c *Counts) Absorb(o Counts) {
 	}
 	for _, client := range o.Clients {
 		c.sampleClient(client, false)
+	}
+	for _, client := range o.FailedClients {
+		c.addFailedClient(client)
 	}
 	c.Buckets, c.Abandoned = addBuckets(c.Buckets, o.Buckets), addBuckets(c.Abandoned, o.Abandoned)
 	c.Fine.Absorb(o.Fine)

@@ -100,6 +100,8 @@ func (m mainConf) supplement(accessLog, cacheDir string) (s lbconfig.Supplement,
 			cache = cache || slices.ContainsFunc(words, isZone)
 		case strings.HasPrefix(words[0], "access_by_lua"):
 			s.AccessHandler = true
+		case strings.HasPrefix(words[0], "header_filter_by_lua"):
+			s.HeaderFilter = true
 		case words[0] == "server_names_hash_bucket_size":
 			s.Hashes.ServerNames = false
 		case words[0] == "variables_hash_bucket_size":

@@ -59,6 +59,18 @@ func Activity(ctx context.Context, address string) (sites map[string]lbconfig.Si
 	return sites, nil
 }
 
+// Conditions queries the status server at address for the sites whose responses it judges, by service.
+func Conditions(ctx context.Context, address string) (sites map[string]lbconfig.SiteCondition, err error) {
+	text, err := askUpTo(ctx, address, "GET /conditions", 1<<20)
+	if err == nil {
+		err = json.Unmarshal([]byte(text), &sites)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("querying nginx at %s for the condition of its sites: %w", address, err)
+	}
+	return sites, nil
+}
+
 // askNumber sends a request whose response is a number.
 func askNumber(ctx context.Context, address, request string, bits int) (uint64, error) {
 	text, err := ask(ctx, address, request)

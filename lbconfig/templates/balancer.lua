@@ -4,6 +4,8 @@
 -- incomplete list is rejected, and the previous list stays active.
 local balancer = require "ngx.balancer"
 local ffi = require "ffi"
+local attempts = require "supervisord_attempts"
+local avoid = require "supervisord_avoid"
 local inflight = require "supervisord_inflight"
 local sleep = require "supervisord_sleep"
 local shared = ngx.shared.supervisord_instances
@@ -18,6 +20,9 @@ local AVOIDED = 5
 -- The seconds for which a direct route is trusted after a check. Docker takes many times longer to
 -- give an address to another container.
 local TRUSTED = 0.005
+
+-- The methods that bind a client to an instance.
+local BINDS = { sticky = true, hash = true, ip_hash = true }
 
 local file
 local version, sites = nil, {}
@@ -111,6 +116,15 @@ local function load()
     if not ok then
         return nil, file .. ": " .. why
     end
+    local listed = {}
+    for address in (shared:get("list") or ""):gmatch(" (%S+:%d+) ") do
+        listed[address] = true
+    end
+    for address in text:gmatch(" (%S+:%d+) ") do
+        if not listed[address] then
+            avoid.forget(address)
+        end
+    end
     local stored, full = shared:safe_set("list", text)
     if not stored then
         return nil, full
@@ -143,6 +157,39 @@ local function attach(all)
     end
 end
 
+-- attach_health prepares the sites for avoid.lua. The sites "_reserve.NAME" and "_trial.NAME" list
+-- instances of NAME. "_tolerant.NAME" turns avoidance off, and "_unobserved.NAME" leaves it to the daemon.
+local function attach_health(all)
+    local none, records, trial = group(), {}, {}
+    for name, site in pairs(all) do
+        if name:sub(1, 1) ~= "_" then
+            site.observed = not all["_unobserved." .. name]
+            site.avoids = site.observed and not all["_tolerant." .. name]
+            site.members = {}
+            for _, of in ipairs({ site, all["_reserve." .. name] or none }) do
+                for _, s in ipairs(of.servers) do
+                    s.canary = site.groups.canary.by_address[s.address] ~= nil
+                    table.insert(site.members, s)
+                end
+            end
+            for address in pairs((all["_trial." .. name] or none).by_address) do
+                trial[address] = true
+            end
+            for _, s in ipairs(site.avoids and none.servers or site.members) do
+                avoid.forget(s.address)
+            end
+        end
+    end
+    for _, site in pairs(all) do
+        for _, of in ipairs({ site, site.groups.server, site.groups.canary }) do
+            for _, s in ipairs(of.servers) do
+                records[s.address] = records[s.address] or avoid.record(s.address)
+                s.health, s.trial = records[s.address], trial[s.address] or false
+            end
+        end
+    end
+end
+
 -- intact reports whether a route's container still has its address. Docker releases the
 -- address only after it has deleted the interface. The process exits earlier, and
 -- connections would hang in between.
@@ -165,6 +212,7 @@ local function find(name)
         if all then
             sites, version = all, now
             attach(all)
+            attach_health(all)
             sleep.attach(all)
             for _, site in pairs(all) do
                 -- Workers must not all begin with the same instance.
@@ -218,9 +266,10 @@ local function draw(site)
     return site.servers[low]
 end
 
--- weigh looks up the requests in flight of an instance, by its weight.
+-- weigh looks up the requests in flight of an instance, by its weight. An avoided instance counts as
+-- idle, because only the requests that fall to it can test it or reach the reserve.
 local function weigh(s)
-    s.load = inflight.count(s.counter) / s.weight
+    s.load = s.health.avoided and 0 or inflight.count(s.counter) / s.weight
     return s.load
 end
 
@@ -363,8 +412,8 @@ end
 -- running returns s, or another instance if the container of s has just exited.
 local function running(site, s)
     if exited(s) then
-        for _, other in ipairs(site.servers) do
-            if not exited(other) then
+        for _, other in ipairs(site.members) do
+            if not exited(other) and not other.health.avoided then
                 return other
             end
         end
@@ -372,8 +421,11 @@ local function running(site, s)
     return s
 end
 
-local function send(site, instance)
+local function send(site, instance, client, checks)
     exited(instance)
+    if site.observed then
+        attempts.begin(site, instance, client, checks)
+    end
     if site.tokens then
         ngx.var.supervisord_instance = site.tokens[instance.address] or ""
     end
@@ -386,9 +438,9 @@ local function send(site, instance)
     end
 end
 
--- attempts maps the published address of each instance that was tried to its status.
+-- history maps the published address of each instance that was tried to its status.
 -- It also returns the last address.
-local function attempts()
+local function history()
     local tried, last = {}, nil
     local statuses = (ngx.var.upstream_status or ""):gmatch("[%d-]+")
     local addresses = ngx.var.upstream_addr or ""
@@ -425,7 +477,7 @@ end
 -- its definition lacks the asset. nginx retries a 404 only if it has a try left, so one
 -- is granted while another definition may have the asset.
 local function for_asset(site, s)
-    local tried, others, viable = attempts(), {}, false
+    local tried, others, viable = history(), {}, false
     for _, definition in ipairs(site.definitions) do
         local other = candidate(definition, tried)
         if other and s and definition.by_address[s.address] and not tried[s.address] then
@@ -447,6 +499,10 @@ local function wants_asset(site)
     return site.definitions and ngx.var.supervisord_asset == "1"
 end
 
+local function client_of(site)
+    return site.binds and site.avoids and avoid.current_client()
+end
+
 -- pick chooses the instance that a request is sent to first. nginx calls it again
 -- after a 404 for an asset.
 function M.pick(name, method, key, cookie)
@@ -457,12 +513,20 @@ function M.pick(name, method, key, cookie)
     if not site or #site.servers == 0 then
         return ngx.exit(ngx.DECLINED)
     end
-    if wants_asset(site) then
-        -- A retry does not advance the rotation, which would skew the shares.
-        local first = not balancer.get_last_failure() and choose[method](site, key, cookie) or nil
-        return send(site, for_asset(site, first) or choose[method](site, key, cookie))
+    attempts.retried()
+    site.binds = BINDS[method] or false
+    local client, asset = client_of(site), wants_asset(site)
+    -- A retry does not advance the rotation, which would skew the shares.
+    local s = asset and balancer.get_last_failure() and for_asset(site, nil)
+    if s then
+        return send(site, s, client)
     end
-    return send(site, running(site, choose[method](site, key, cookie)))
+    local checks
+    s = running(site, choose[method](site, key, cookie))
+    if site.avoids then
+        s, checks = avoid.steer(site, s, client)
+    end
+    return send(site, asset and for_asset(site, s) or s, client, checks)
 end
 
 -- call is pick for gRPC, whose requests nginx retries itself.
@@ -482,15 +546,19 @@ function M.again(name)
     if not site then
         return ngx.exit(ngx.DECLINED)
     end
-    local tried, last = attempts()
+    attempts.retried()
+    local tried, last = history()
     local servers, from, chosen = site.servers, last and site.by_address[last], nil
-    for n = 1, #servers do
-        local s = servers[((from and from.at or 0) + n - 1) % #servers + 1]
+    for n = 1, #site.members do
+        -- The reserve comes after the others, and an avoided instance comes last.
+        local s = n > #servers and site.members[n] or servers[((from and from.at or 0) + n - 1) % #servers + 1]
         local status = tried[s.address]
         -- An instance that has responded with 200 has sent X-Accel-Redirect, and has not seen the new path.
         if not status or status == "404" or status == "200" then
             chosen = s
-            break
+            if not s.health.avoided then
+                break
+            end
         end
     end
     if wants_asset(site) then
@@ -499,7 +567,7 @@ function M.again(name)
     if not chosen then
         return ngx.exit(ngx.DECLINED)
     end
-    return send(site, chosen)
+    return send(site, chosen, client_of(site))
 end
 
 -- done is called by the sites that versions before 0.16 wrote.
@@ -510,6 +578,7 @@ function M.done() end
 function M.start(path, daemon)
     file = path
     inflight.start()
+    avoid.start()
     sleep.start(find, daemon)
     if shared:get("version") then
         return
@@ -553,6 +622,12 @@ end
 function M.activity()
     find("") -- reads the latest list
     return sleep.report(sites)
+end
+
+-- conditions responds with the instances that are avoided.
+function M.conditions()
+    find("")
+    return avoid.report(sites)
 end
 
 return M

@@ -2,6 +2,7 @@
 -- stay unbuffered, because nginx would hold back a stream in its TLS and gzip buffers.
 local ffi = require "ffi"
 local get_request = require("resty.core.base").get_request
+local attempts = require "supervisord_attempts"
 local M = {}
 
 -- A smaller response fits in the buffers of nginx and its sockets.
@@ -80,8 +81,9 @@ local function is_download()
     return disposition and disposition:sub(1, 10):lower() == "attachment" or FILES[media_type()]
 end
 
--- filter is called with the headers of each response.
+-- filter is called with the headers of each response, in place of the server block's filter.
 function M.filter()
+    attempts.responded()
     if is_download() and not ngx.var.upstream_http_x_accel_buffering and media_type() ~= "text/event-stream" then
         buffer()
     end

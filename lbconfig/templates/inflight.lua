@@ -22,43 +22,65 @@ int supervisord_sem_init(void *counter, int shared, unsigned value) __asm__("sem
 int supervisord_sem_post(void *counter) __asm__("sem_post");
 int supervisord_sem_trywait(void *counter) __asm__("sem_trywait");
 int supervisord_sem_getvalue(void *counter, int *value) __asm__("sem_getvalue");
+extern volatile uintptr_t supervisord_msec __asm__("ngx_current_msec");
 ]]
 
 local add_cleanup, decrement = C.supervisord_cleanup_add, ffi.cast("void *", C.supervisord_sem_trywait)
 local value = ffi.new("int[1]")
 local memory
 
--- start runs in nginx's master process, which keeps the memory across reloads.
-function M.start()
-    local address = shared:get("counters")
+-- now returns the seconds of a monotonic clock that all workers share.
+function M.now()
+    return tonumber(C.supervisord_msec) / 1000
+end
+
+-- map returns shared memory with size bytes for each instance. It must run in nginx's master process,
+-- which keeps the memory across reloads.
+function M.map(name, size)
+    local address = shared:get(name)
     if not address then
-        address = tonumber(C.supervisord_mmap(nil, COUNTERS * SIZE, READ_WRITE, SHARED_ANONYMOUS, -1, 0))
-        assert(address ~= -1, "cannot map memory for the counts of requests")
-        assert(shared:safe_set("counters", address))
+        address = tonumber(C.supervisord_mmap(nil, COUNTERS * size, READ_WRITE, SHARED_ANONYMOUS, -1, 0))
+        assert(address ~= -1, "cannot map memory for " .. name)
+        assert(shared:safe_set(name, address))
     end
-    memory = ffi.cast("char *", ffi.cast("uintptr_t", address))
+    return ffi.cast("char *", ffi.cast("uintptr_t", address))
+end
+
+function M.start()
+    memory = M.map("counters", SIZE)
 end
 
 local function nth(n)
     return memory + n % COUNTERS * SIZE
 end
 
--- counter returns the counter of an instance's published address.
-function M.counter(address)
+-- index returns the position of an instance's published address in shared memory.
+function M.index(address)
     local key = "counter " .. address
     if not shared:get(key) then
         local n = shared:incr("last counter", 1, 0)
         C.supervisord_sem_init(nth(n), 1, 0)
         shared:add(key, n) -- fails if another worker was faster
     end
-    return nth(shared:get(key) or 0)
+    return (shared:get(key) or 0) % COUNTERS
+end
+
+function M.counter(address)
+    return nth(M.index(address))
+end
+
+-- on_free makes nginx call a C function when it frees the current request. The result is NULL if memory is short.
+function M.on_free(handler, data)
+    local cleanup = add_cleanup(get_request(), 0)
+    if cleanup ~= nil then
+        cleanup.handler, cleanup.data = handler, data
+    end
+    return cleanup
 end
 
 -- enter counts the current request until it ends.
 function M.enter(counter)
-    local cleanup = add_cleanup(get_request(), 0)
-    if cleanup ~= nil then
-        cleanup.handler, cleanup.data = decrement, counter
+    if M.on_free(decrement, counter) ~= nil then
         C.supervisord_sem_post(counter)
     end
 end

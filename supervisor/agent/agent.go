@@ -102,6 +102,8 @@ type Options struct {
 	// Dial checks that an instance on another host is reachable by connecting
 	// and disconnecting. If it is nil, TCP is used.
 	Dial func(ctx context.Context, address string) error
+	// Detours routes around failing instances if nginx cannot. It may be nil.
+	Detours Detours
 	// Certify supplies the certificates. It may be nil if no site uses TLS.
 	Certify Certifier
 	// Listen and Status are as in lbconfig.Config. Listen is the default if the

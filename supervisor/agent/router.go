@@ -31,6 +31,13 @@ type router struct {
 	leavers leavers
 }
 
+// Detours changes the routes that follow from the state.
+type Detours interface {
+	Adjust(lbconfig.Config) lbconfig.Config
+	// Changed receives a value when Adjust would return other routes.
+	Changed() <-chan struct{}
+}
+
 func newRouter(a *Agent) *router { return &router{Agent: a} }
 
 // recheck is the interval at which an unchanged configuration is reapplied,
@@ -40,6 +47,10 @@ const recheck = 30 * time.Second
 
 func (r *router) run(ctx context.Context) error {
 	var checked time.Time
+	var detoured <-chan struct{}
+	if r.Detours != nil {
+		detoured = r.Detours.Changed()
+	}
 	for {
 		c, changed := r.Replica.Current()
 		wait := recheck
@@ -67,6 +78,7 @@ func (r *router) run(ctx context.Context) error {
 			return ctx.Err()
 		case <-changed:
 		case <-r.reach.changed:
+		case <-detoured:
 		case <-t.C:
 		}
 		t.Stop()
@@ -111,6 +123,9 @@ func (r *router) follow(ctx context.Context, c state.Cluster, force bool) (wait 
 		sites.Wake = r.Pages
 	}
 	cfg := r.certified(ctx, c, r.reach.reachable(sites))
+	if r.Detours != nil {
+		cfg = r.Detours.Adjust(cfg)
+	}
 	cfg, r.leavers = r.leavers.update(c, r.applied, cfg, time.Now())
 	wait = recheck
 	for _, at := range []time.Time{next, joined} {

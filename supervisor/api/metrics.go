@@ -268,6 +268,7 @@ func (m metrics) service(name string) {
 	}
 	m.gauge("service_parked_memory_bytes", "Memory held by a service's parked instances.", float64(s.ParkedMemory), "service", name)
 	m.gauge("service_unhealthy_instances", "Ready instances that are failing their health checks.", float64(s.Unhealthy), "service", name)
+	m.gauge("service_avoided_instances", "Ready instances that nginx avoids because their requests fail, hang or are slow.", float64(s.Avoided), "service", name)
 	m.gauge("service_sick_instances", "Deprecated name of service_unhealthy_instances.", float64(s.Unhealthy), "service", name)
 	m.gauge("service_health_check_suspected", "Whether so many instances are unhealthy that the health check is suspect and they keep serving.", number(s.Suspected != ""), "service", name)
 	failures := 0

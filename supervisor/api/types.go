@@ -263,6 +263,8 @@ type Service struct {
 	// most instances do, Suspected explains why they continue to serve.
 	Unhealthy int    `json:"unhealthy,omitzero"`
 	Suspected string `json:"suspected,omitempty"`
+	// Avoided counts the ready instances that nginx avoids.
+	Avoided int `json:"avoided,omitzero"`
 	// Sick duplicates Unhealthy for clients of the previous version.
 	Sick int `json:"sick,omitzero"`
 	// CPU and Memory are the mean usage of the ready instances as fractions of

@@ -106,6 +106,9 @@ func (v view) service(name string) Service {
 		if i.Unhealthy != "" && !v.OnLostHost(i) {
 			out.Unhealthy++
 		}
+		if i.Avoided != "" && !v.OnLostHost(i) {
+			out.Avoided++
+		}
 	}
 	if i, exists := v.StandbyOf(name); exists && scale.Stopped() {
 		// A service has stopped when its standby has too.

@@ -19,3 +19,12 @@ func (b *Nginx) Activity(ctx context.Context) (map[string]lbconfig.SiteActivity,
 	}
 	return sites, err
 }
+
+// Conditions returns nginx's report on the sites whose responses it judges, by service. The error is
+// errors.ErrUnsupported if nginx does not use the Lua module.
+func (b *Nginx) Conditions(ctx context.Context) (map[string]lbconfig.SiteCondition, error) {
+	if b.currentApplier().Mode().Reloads {
+		return nil, errors.ErrUnsupported
+	}
+	return nginx.Conditions(ctx, b.Status)
+}

@@ -11,11 +11,8 @@ import (
 
 // health removes a service's failing instances.
 func (r *round) health(s state.Service) {
-	finding := state.Suspect{Service: s.Name, Why: r.heal(s)}
-	if one, why := r.checkPassiveHealth(s); finding.Why == "" {
-		finding.Instance, finding.Why = one, why
-	}
-	r.suspect(finding)
+	r.suspect(state.Suspect{Service: s.Name, Why: r.heal(s)})
+	r.checkPassiveHealth(s)
 	r.failUnhealthy(s.Name)
 }
 
@@ -118,17 +115,13 @@ func (r *round) suspect(finding state.Suspect) {
 	}
 }
 
-// disproved reports whether there is evidence against a suspicion. A lack of requests or
-// of ready instances is no evidence.
+// disproved reports whether there is evidence against a suspicion. A lack of ready instances is no
+// evidence. Only earlier versions suspect a single instance, which is now avoided instead.
 func (r *round) disproved(s state.Suspicion) bool {
 	healthy, unhealthy := 0, 0
 	for i := range r.Cluster.Replicas(s.Service) {
 		switch {
 		case i.Phase != state.Ready:
-		case i.Name == s.Instance && !i.PhaseAt.After(s.Since):
-			c := r.Traffic[i.ID]
-			return c.Requests >= passiveLeast && c.ErrorRate() <= passiveOthers ||
-				c.Requests > 0 && c.Errors == 0 && r.Now.Sub(s.Since) >= passivePause
 		case i.Unhealthy == "":
 			healthy++
 		default:

@@ -14,7 +14,8 @@ import (
 func (r *round) mayPark(s state.Service, i state.Instance) bool {
 	return s.Parking != nil && !r.held(s) && (s.Parking.For > 0 || comingParked(r.Cluster, s) < s.Parking.Spares) &&
 		!s.Stateful && i.Phase == state.Ready && r.Work[i.ID].Jobs == 0 &&
-		!i.IsAdopted() && i.Unhealthy == "" && r.unwanted(s, i) == "" && r.Cluster.CanPropose(state.Drain{Park: true}) == nil
+		!i.IsAdopted() && i.Unhealthy == "" && i.Avoided == "" &&
+		r.unwanted(s, i) == "" && r.Cluster.CanPropose(state.Drain{Park: true}) == nil
 }
 
 // unpark resumes one parked instance and reports whether there was an eligible

@@ -141,7 +141,7 @@ func actingPasses() []Pass {
 			run:      (*round).retire,
 		}, {
 			Name: "health", Reads: []Fact{FactTraffic, FactRoom}, Writes: []Fact{FactSuspects},
-			Commands: []state.Command{state.Fail{}, state.Drain{}, state.Suspect{}},
+			Commands: []state.Command{state.Fail{}, state.Drain{}, state.Suspect{}, state.ReportAvoidance{}},
 			run:      each((*round).health),
 		}, {
 			Name: "demand", clusterWide: true,

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -12,92 +11,76 @@ import (
 const TrafficWindow = 10 * time.Second
 
 const (
-	// passiveLeast is the minimum number of requests, for both an instance and
-	// the others together, before they are compared.
-	passiveLeast = 20
-	// passiveErrors is the error rate at which an instance counts as failing.
-	// passiveOthers is the maximum error rate of the other instances; above it,
-	// the instance is not at fault.
-	passiveErrors = 0.5
+	// An instance works if it has at least passiveLeast requests, and an error rate of at most passiveOthers.
+	passiveLeast  = 20
 	passiveOthers = 0.1
-	// passiveClients is the minimum number of clients that got no response.
-	// They must also be at least half of all clients, because one client
-	// requesting a broken page proves nothing about the instance.
-	passiveClients = 3
+	// replaceFailingAfter and replaceSlowAfter are how long an avoided instance must keep failing its
+	// tests before it is replaced.
+	replaceFailingAfter, replaceSlowAfter = 20 * time.Second, 45 * time.Second
 	// passivePause is how long all of a service's instances must have served
 	// before one is replaced for client errors. Since the replacement is new,
 	// this is also the minimum time between such replacements.
 	passivePause = time.Minute
+	// passivePatience limits that wait, because a service that keeps scaling always has a new instance.
+	passivePatience = 3 * time.Minute
 )
 
-// checkPassiveHealth is the passive health check. It compares the error rates of a
-// service's instances and replaces an instance that mostly fails while the
-// others do not, if the instance is certainly the cause. Otherwise it returns
-// the finding to be reported.
+// checkPassiveHealth records which of a service's instances nginx avoids, and replaces one that does not recover.
 //
 // The instance is drained rather than failed, because client traffic must never
 // add to the service's backoff.
-func (r *round) checkPassiveHealth(s state.Service) (instance, finding string) {
-	if s.Ingress == nil || s.Stateful || s.Ingress.Health.IgnoreErrors {
-		return "", ""
+func (r *round) checkPassiveHealth(s state.Service) {
+	if r.Avoided == nil {
+		return
 	}
-	var all accesslog.Counts
-	for i := range r.Cluster.Replicas(s.Name) {
-		all.Merge(r.Traffic[i.ID])
-	}
-	for i := range r.Cluster.Replicas(s.Name) {
-		c := r.Traffic[i.ID]
-		others := accesslog.Counts{Requests: all.Requests - c.Requests, Errors: all.Errors - c.Errors}
-		if i.Phase != state.Ready || i.Unhealthy != "" || !failsAlone(c, others) {
+	replaced := false
+	for i := range r.Cluster.Of(s.Name) {
+		if i.Phase != state.Ready {
 			continue
 		}
-		finding = fmt.Sprintf("%d of %d requests within %s failed, %d of %d at the others",
-			c.Errors, c.Requests, TrafficWindow, others.Errors, others.Requests)
-		if doubt := doubt(s.Ingress.BindsClients(), c); doubt != "" {
-			return i.Name, finding + "; it is not replaced: " + doubt
+		a := r.Avoided[i.ID]
+		if a.Lasted == 0 && i.Avoided == "" {
+			// Only an instance that has failed a test is worth an event.
+			continue
 		}
-		if until := steady(r.Cluster, s.Name); r.Now.Before(until) {
-			r.wake(until)
-		} else if !until.IsZero() {
-			r.do(state.Drain{ID: i.ID, Why: finding, KeepReady: r.count(s).ready / 2}, "clients get errors")
+		if a.Symptom != i.Avoided {
+			r.do(state.ReportAvoidance{ID: i.ID, Symptom: a.Symptom}, "nginx has compared the instances")
 		}
-		return "", ""
-	}
-	return "", ""
-}
-
-// failsAlone reports whether most requests fail on an instance and hardly any
-// fail on the others.
-func failsAlone(c, others accesslog.Counts) bool {
-	return c.Requests >= passiveLeast && c.ErrorRate() >= passiveErrors &&
-		others.Requests >= passiveLeast && others.ErrorRate() <= passiveOthers
-}
-
-// doubt returns the reason the errors do not prove that the instance is the
-// cause, or "" if they do. Sticky clients may be the cause themselves.
-func doubt(bound bool, c accesslog.Counts) string {
-	clients, of := c.ClientsUnanswered()
-	switch {
-	case bound:
-		return "its clients are sticky and may be the cause"
-	case float64(c.Unanswered) < passiveErrors*float64(c.Requests):
-		return "it still responds, although with errors"
-	case clients < passiveClients || 2*clients < of:
-		return "too few clients are affected"
-	}
-	return ""
-}
-
-// steady returns when all of a service's instances will have served for
-// passivePause, or the zero time if one is not ready.
-func steady(c state.Cluster, service string) (at time.Time) {
-	for i := range c.Replicas(service) {
-		if i.Phase != state.Ready {
-			return time.Time{}
-		}
-		if until := i.PhaseAt.Add(passivePause); until.After(at) {
-			at = until
+		if !replaced && r.isBeyondRecovery(s, i, a) && r.mayReplaceAvoided(s, a) {
+			why := fmt.Sprintf("it %s and has not recovered within %s", a.Symptom.Phrase(), a.Lasted.Round(time.Second))
+			replaced = r.do(state.Drain{ID: i.ID, Why: why, KeepReady: max(1, r.count(s).ready/2)}, "clients get errors")
 		}
 	}
-	return at
+}
+
+// isBeyondRecovery reports whether an instance has been avoided for so long that it needs a replacement.
+// The instances of a release or a canary are left to its verdict.
+func (r *round) isBeyondRecovery(s state.Service, i state.Instance, a state.Avoidance) bool {
+	if s.Ingress == nil || s.Ingress.Health.IgnoreErrors || r.Cluster.HoldsData(i) {
+		return false
+	}
+	if i.Role != state.RoleServing || i.Unhealthy != "" || newInRelease(r.Cluster, s, i) {
+		return false
+	}
+	// If the instance serves other hosts, or is needed although slow, a new one would be no better.
+	if c := r.Traffic[i.ID]; c.Requests >= passiveLeast && c.ErrorRate() <= passiveOthers {
+		return false
+	}
+	if a.Symptom == state.SymptomSlow {
+		return a.Lasted >= replaceSlowAfter
+	}
+	return a.Lasted >= replaceFailingAfter
+}
+
+// mayReplaceAvoided limits the rate of replacements, since a new instance may have the same trouble.
+func (r *round) mayReplaceAvoided(s state.Service, a state.Avoidance) bool {
+	var newest time.Time
+	for i := range r.Cluster.Replicas(s.Name) {
+		if i.Phase == state.Ready {
+			newest = later(newest, i.PhaseAt)
+		} else if i.Active() || r.Now.Sub(i.PhaseAt) < passivePause {
+			return false
+		}
+	}
+	return a.Lasted >= passivePatience || r.elapsed(newest, passivePause)
 }

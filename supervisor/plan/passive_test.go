@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -27,47 +26,33 @@ func requests(n, clients, failing, status int) (c accesslog.Counts) {
 }
 
 func TestPassiveHealthCheck(t *testing.T) {
-	good := requests(100, 10, 0, 200)
 	const replaced, reported = "replaced", "reported"
 	for _, tc := range []struct {
-		name    string
-		edit    func(*state.Service)
-		traffic map[string]accesslog.Counts
-		want    string
-		says    string
+		name       string
+		symptom    state.Symptom
+		lasted     time.Duration
+		traffic    accesslog.Counts
+		want, says string
 	}{
-		{"one instance does not answer several clients", nil, map[string]accesslog.Counts{"web-1": requests(30, 6, 4, 502), "web-2": good, "web-3": good},
-			replaced, "20 of 30 requests within 10s failed, 0 of 200 at the others"},
-		{"time-outs, too", nil, map[string]accesslog.Counts{"web-1": requests(30, 6, 4, 504), "web-2": good, "web-3": good}, replaced, "20 of 30"},
-		{"it answers, with errors", nil, map[string]accesslog.Counts{"web-1": requests(30, 6, 6, 500), "web-2": good, "web-3": good},
-			reported, "30 of 30 requests within 10s failed, 0 of 200 at the others; it is not replaced: it still responds, although with errors"},
-		{"one client asks for a page that fails", nil, map[string]accesslog.Counts{"web-1": requests(90, 1, 1, 504), "web-2": good, "web-3": good},
-			reported, "it is not replaced: too few clients are affected"},
-		{"affinity by address", func(s *state.Service) { s.Ingress.Balance = lbconfig.BalanceIPHash },
-			map[string]accesslog.Counts{"web-1": requests(30, 6, 6, 504), "web-2": good, "web-3": good}, reported, "its clients are sticky and may be the cause"},
-		{"affinity by cookie", func(s *state.Service) { s.Ingress.Balance, s.Ingress.StickyCookie = "", "sid" },
-			map[string]accesslog.Counts{"web-1": requests(30, 6, 6, 504), "web-2": good, "web-3": good}, reported, "its clients are sticky and may be the cause"},
-		{"all fail", nil, map[string]accesslog.Counts{"web-1": requests(30, 6, 6, 502), "web-2": requests(30, 6, 6, 502), "web-3": good}, "", ""},
-		{"too few requests", nil, map[string]accesslog.Counts{"web-1": requests(19, 6, 6, 502), "web-2": good, "web-3": good}, "", ""},
-		{"nothing to compare with", nil, map[string]accesslog.Counts{"web-1": requests(30, 6, 6, 502)}, "", ""},
-		{"less than half", nil, map[string]accesslog.Counts{"web-1": requests(100, 10, 4, 502), "web-2": good, "web-3": good}, "", ""},
-		{"errors are to be ignored", func(s *state.Service) { s.Ingress.Health.IgnoreErrors = true },
-			map[string]accesslog.Counts{"web-1": requests(30, 6, 6, 502), "web-2": good, "web-3": good}, "", ""},
+		{name: "no test has failed", symptom: state.SymptomErrors},
+		{name: "it may recover", symptom: state.SymptomErrors, lasted: 10 * time.Second, want: reported, says: "nginx avoids web-1, which fails"},
+		{name: "errors", symptom: state.SymptomErrors, lasted: 22 * time.Second, want: replaced, says: "has not recovered within 22s"},
+		{name: "hangs", symptom: state.SymptomHangs, lasted: 22 * time.Second, want: replaced, says: "does not respond"},
+		{name: "it may warm up", symptom: state.SymptomSlow, lasted: 22 * time.Second, want: reported, says: "far slower"},
+		{name: "slow", symptom: state.SymptomSlow, lasted: time.Minute, want: replaced, says: "far slower"},
+		{name: "it serves other hosts", symptom: state.SymptomErrors, lasted: time.Hour, traffic: requests(100, 100, 1, 502), want: reported},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			s := public("v1", 3)
-			if tc.edit != nil {
-				tc.edit(&s)
-			}
-			w := serving(t, s)
-			w.steps(plan.View{Traffic: w.traffic(tc.traffic)})
-			got := ""
-			said := w.last(state.EventInstanceDraining)
+			w := serving(t, public("v1", 3))
+			v := w.avoidingFirst(tc.symptom, tc.lasted)
+			v.Traffic = w.traffic(map[string]accesslog.Counts{"web-1": tc.traffic})
+			w.steps(v)
+			got, said := "", w.last(state.EventInstanceAvoided)
 			if said != "" {
-				got = replaced
+				got = reported
 			}
-			if s := w.last(state.EventCheckSuspected); s != "" {
-				got, said = reported, s
+			if s := w.last(state.EventInstanceDraining); s != "" {
+				got, said = replaced, s
 			}
 			if got != tc.want || !strings.Contains(said, tc.says) {
 				t.Errorf("%s: %q; want %s: %q", got, said, tc.want, tc.says)
@@ -77,6 +62,16 @@ func TestPassiveHealthCheck(t *testing.T) {
 			}
 		})
 	}
+}
+
+// avoidingFirst returns a view in which nginx avoids the first ready instance.
+func (w *world) avoidingFirst(symptom state.Symptom, lasted time.Duration) plan.View {
+	for i := range w.Instances.Values() {
+		if i.Phase == state.Ready {
+			return plan.View{Avoided: map[string]state.Avoidance{i.ID: {Symptom: symptom, Hurt: 5, Lasted: lasted}}}
+		}
+	}
+	return plan.View{}
 }
 
 // traffic rekeys counts from instance name to instance ID.
@@ -95,15 +90,7 @@ func TestPassiveHealthCheckReplacesOneInstanceAtATime(t *testing.T) {
 	w := serving(t, public("v1", 4))
 	drained := 0
 	for range 60 {
-		byName := map[string]accesslog.Counts{}
-		first := true
-		for i := range w.Instances.Values() {
-			byName[i.Name] = requests(60, 6, 0, 200)
-			if first && i.Phase == state.Ready {
-				byName[i.Name], first = requests(30, 6, 6, 502), false
-			}
-		}
-		for _, step := range w.steps(plan.View{Traffic: w.traffic(byName)}) {
+		for _, step := range w.steps(w.avoidingFirst(state.SymptomErrors, 22*time.Second)) {
 			if strings.HasPrefix(step, "drain") {
 				drained++
 			}
@@ -117,19 +104,13 @@ func TestPassiveHealthCheckReplacesOneInstanceAtATime(t *testing.T) {
 	}
 }
 
-func TestSuspicionOutlastsLowTraffic(t *testing.T) {
-	good := requests(100, 10, 0, 200)
+func TestAvoidanceOutlastsAnElection(t *testing.T) {
 	w := serving(t, public("v1", 3))
-	round := func(first accesslog.Counts) []string {
-		return w.steps(plan.View{Traffic: w.traffic(map[string]accesslog.Counts{"web-1": first, "web-2": good, "web-3": good})})
-	}
-	w.wants(round(requests(20, 5, 5, 500)), "state.Suspect")
-	w.wants(round(requests(19, 5, 5, 500)))
-	w.wants(round(requests(1, 1, 0, 200)))
-	w.now = w.now.Add(time.Hour)
-	w.wants(round(accesslog.Counts{}))
-	w.wants(round(requests(1, 1, 0, 200)), "state.Suspect")
-	if got := w.last(state.EventCheckTrusted); got != "web-1 no longer fails requests, after 1h0m0s" {
+	w.wants(w.steps(w.avoidingFirst(state.SymptomErrors, time.Second)), "state.ReportAvoidance")
+	w.wants(w.steps(w.avoidingFirst(state.SymptomErrors, 4*time.Second)))
+	w.wants(w.steps(plan.View{}))
+	w.wants(w.steps(plan.View{Avoided: map[string]state.Avoidance{}}), "state.ReportAvoidance")
+	if got := w.last(state.EventInstanceReadmitted); got != "nginx no longer avoids web-1" {
 		t.Errorf("the event is %q", got)
 	}
 }

@@ -351,6 +351,7 @@ func (r *round) victim(s state.Service, mayServe bool, spared []string) state.In
 		return cmp.Or(
 			cmpBool(surplusOn(r.Cluster, s, a.Host, perHost[a.Host]), surplusOn(r.Cluster, s, b.Host, perHost[b.Host])),
 			cmpBool(a.Unhealthy != "", b.Unhealthy != ""),
+			cmpBool(a.Avoided != "", b.Avoided != ""),
 			cmpBool(r.unwanted(s, a) != "", r.unwanted(s, b) != ""),
 			cmpBool(a.Revision != s.Hash, b.Revision != s.Hash),
 			cmpBool(!settled(a), !settled(b)),

@@ -33,7 +33,8 @@ type View struct {
 	// last TrafficWindow. Trials maps each canary service to its trial.
 	Traffic map[string]accesslog.Counts
 	Trials  map[string]Trial
-	// Avoided maps the ID of each instance that an nginx avoids to the evidence of all hosts.
+	// Avoided maps the ID of each instance that an nginx avoids to the evidence of all hosts. It is nil
+	// if that is unknown.
 	Avoided map[string]state.Avoidance
 	// Responses maps service name to its recent responses, oldest first. It is nil
 	// unless a rollout is in progress.

@@ -72,7 +72,7 @@ func (v View) serviceOf(subject string) string {
 // failing reports whether a kind of problem means that a service does not do its work.
 func failing(k Key) bool {
 	return slices.Contains([]Key{
-		ServiceDown, ServiceIncomplete, CrashLoop, InstancesUnhealthy, ErrorRatio, Latency, ActionPending, JobFailed,
+		ServiceDown, ServiceIncomplete, CrashLoop, InstancesUnhealthy, InstancesAvoided, ErrorRatio, Latency, ActionPending, JobFailed,
 	}, k)
 }
 

@@ -65,6 +65,8 @@ type Facts struct {
 	// TrafficUnknown is set if the host cannot count the requests to its nginx, or if a new
 	// leader has too few reports to compute their rate.
 	TrafficUnknown bool `json:"traffic_unknown,omitempty"`
+	// Avoided maps the ID of each instance that this host's nginx avoids to the evidence.
+	Avoided map[string]state.Avoidance `json:"avoided,omitempty"`
 	// Quiet maps the unused sites that may sleep, and whose requests this host can hold, to the time
 	// since they were last used. CannotHold is the reason why the host keeps sites awake, or "".
 	Quiet      map[string]time.Duration `json:"quiet,omitempty"`

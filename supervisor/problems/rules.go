@@ -71,6 +71,7 @@ func rules() map[Key]Rule {
 		ServiceIncomplete:  {For: time.Minute},
 		CrashLoop:          {},
 		InstancesUnhealthy: {For: 30 * time.Second},
+		InstancesAvoided:   {For: 2 * time.Minute},
 		ServiceAtMax:       {For: 5 * time.Minute, Measured: true},
 		HostFull:           {For: time.Minute, Measured: true},
 		Bottleneck:         {For: time.Minute, Measured: true},

@@ -100,7 +100,10 @@ func (v View) service(name string) (all []Problem) {
 			Summary: name + " fell asleep without a working instance", Hint: "to try again, run supervisord start " + name,
 		})
 	}
-	return slices.Concat(v.availability(name), crashing(v, name), atMax(v, name), v.site(name), responseProblems(v, name), imbalance(v, name), memory(v, name))
+	return slices.Concat(
+		v.availability(name), avoidedInstances(v, name), crashing(v, name), atMax(v, name), v.site(name),
+		responseProblems(v, name), imbalance(v, name), memory(v, name),
+	)
 }
 
 // resting reports whether a service is asleep or within the time that it may take to wake, and

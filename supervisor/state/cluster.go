@@ -266,6 +266,8 @@ type Instance struct {
 	// Slow reports whether the instance is unhealthy because its check times
 	// out.
 	Slow bool `json:"slow,omitempty"`
+	// Avoided is the reason that nginx avoids a ready instance, or "". It requires stateformat.Avoidance.
+	Avoided Symptom `json:"avoided,omitempty"`
 	// SlowStart is the health check result of a stateful instance that is still
 	// starting after its start timeout. It requires stateformat.Lifecycle.
 	SlowStart string `json:"slow_start,omitempty"`

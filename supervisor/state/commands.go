@@ -105,6 +105,7 @@ var definitions = []definition{
 	define[ReuseInstance]("reuse_instance", stateformat.DataFacts),
 	define[Park]("park", stateformat.Operations),
 	define[Unpark]("unpark", stateformat.Operations),
+	define[ReportAvoidance]("report_avoidance", stateformat.Avoidance),
 	define[ReportHealth]("report_health", stateformat.Tasks),
 	define[Complete]("complete", stateformat.Operations),
 	define[RunJob]("run_job", stateformat.Operations),
@@ -220,7 +221,7 @@ func Kind(cmd Command) string { return definitionOf(cmd).kind }
 func subjectOf(cmd Command) string {
 	field := "Service"
 	switch cmd.(type) {
-	case Observe, Fail, Drain, Gone, Park, Unpark, Complete, ResizeInstance, InstanceResized,
+	case Observe, Fail, Drain, Gone, Park, Unpark, Complete, ResizeInstance, InstanceResized, ReportAvoidance,
 		ReportHealth, ReportSlowStart, ReportKill, ReportExit, RecordStorage, ReuseInstance, FinishHooks:
 		field = "ID"
 	}

@@ -156,6 +156,10 @@ const (
 	EventInstanceResized   EventKind = "instance_resized"
 	EventCheckSuspected    EventKind = "check_suspected"
 	EventCheckTrusted      EventKind = "check_trusted"
+	// EventInstanceAvoided means that nginx avoids an instance. Its Reason is a Symptom.
+	// EventInstanceReadmitted means that nginx uses the instance again.
+	EventInstanceAvoided    EventKind = "instance_avoided"
+	EventInstanceReadmitted EventKind = "instance_readmitted"
 	// EventCheckRedirected means that a health check passes with a redirect.
 	EventCheckRedirected EventKind = "check_redirected"
 	// EventJobCompleted means that a job succeeded, and EventJobDue means that
@@ -333,7 +337,7 @@ func SeverityOf(k EventKind) Severity {
 	case EventHostLost, EventNginxFailed, EventSpecRejected, EventSiteRejected, EventInstanceFailed, EventReleaseFailed,
 		EventCanaryFailed, EventCertFailed, EventBackupFailed, EventDrillFailed, EventRestoreFailed, EventWALGap, EventDataStays:
 		return SeverityError
-	case EventClockSkew, EventTimeCorrected, EventSpecConflict, EventInstanceUnhealthy,
+	case EventClockSkew, EventTimeCorrected, EventSpecConflict, EventInstanceUnhealthy, EventInstanceAvoided,
 		EventCheckSuspected, EventReleasePaused, EventMachineFailed,
 		EventRolledBack, EventBackupSkipped, EventBackupPartial, EventPruneFailed,
 		EventChainClosed, EventDataSuperseded, EventAdoptionPending, EventProblemRaised,

@@ -337,6 +337,7 @@ func (ch *change) enter(i Instance, p Phase, reason string) {
 	ch.recordTriedBy(i)
 	i.Phase, i.PhaseAt, i.PhaseIndex = p, ch.now, ch.index
 	i.Unhealthy, i.UnhealthySince, i.Slow, i.SlowStart = "", time.Time{}, false, ""
+	i.Avoided = ""
 	if reason != "" {
 		i.Reason = reason
 	}

@@ -55,6 +55,8 @@ type Options struct {
 	Facts func() problems.Facts
 	// Quiet returns problems.Facts.Quiet. It may be nil.
 	Quiet func(ctx context.Context) map[string]time.Duration
+	// Avoided returns problems.Facts.Avoided, given a report's traffic and requests in flight. It may be nil.
+	Avoided func(context.Context, state.Cluster, map[string]accesslog.Counts, map[string]int) map[string]state.Avoidance
 	// NoEngine returns the reason why Docker is unreachable on this host, or ""
 	// if it is reachable. It may be nil.
 	NoEngine func() string
@@ -162,6 +164,9 @@ func (o *Observer) observe(ctx context.Context, now time.Time, c state.Cluster) 
 	r.Facts.TrafficUnknown = r.Traffic == nil
 	if o.Quiet != nil {
 		r.Facts.Quiet = o.Quiet(ctx)
+	}
+	if o.Avoided != nil {
+		r.Facts.Avoided = o.Avoided(ctx, c, r.Traffic, r.InFlight)
 	}
 	if o.NoEngine != nil {
 		r.NoEngine = o.NoEngine()

@@ -216,6 +216,10 @@ func instance(e state.Event) string {
 		return fmt.Sprintf("%s is unhealthy: %s", e.Instance, e.Reason)
 	case state.EventInstanceHealthy:
 		return fmt.Sprintf("%s is healthy again after %s", e.Instance, state.Brief(e.Duration))
+	case state.EventInstanceAvoided:
+		return fmt.Sprintf("nginx avoids %s, which %s", e.Instance, state.Symptom(e.Reason).Phrase())
+	case state.EventInstanceReadmitted:
+		return "nginx no longer avoids " + e.Instance
 	case state.EventInstanceResized:
 		if e.Reason != "" {
 			return fmt.Sprintf("%s is being replaced because its new limits cannot be applied while it runs: %s", e.Instance, e.Reason)

@@ -281,7 +281,8 @@ func marked(k state.EventKind) bool {
 		state.EventServiceAsleep, state.EventServiceWoken,
 		state.EventServiceRestarting, state.EventSpecAccepted, state.EventReleaseHealthy, state.EventReleaseFailed, state.EventReleasePaused,
 		state.EventRolledBack, state.EventCanaryStarted, state.EventCanaryPromoted, state.EventCanaryAborted, state.EventCanaryFailed,
-		state.EventInstanceFailed, state.EventInstanceUnhealthy, state.EventHostLost, state.EventHostBack, state.EventNginxFailed, state.EventNginxRecovered:
+		state.EventInstanceFailed, state.EventInstanceUnhealthy, state.EventInstanceAvoided,
+		state.EventHostLost, state.EventHostBack, state.EventNginxFailed, state.EventNginxRecovered:
 		return true
 	}
 	return false

@@ -155,6 +155,7 @@ func blockers(v problems.View) []problems.Problem {
 		problems.NoLeader, problems.HostLost, problems.EngineDown, problems.NginxDown, problems.NginxOutdated, problems.LoopStalled,
 		problems.ClockSkew, problems.LinkDown, problems.NameDown, problems.SiteRejected, problems.ImageMissing, problems.StorageMissing,
 		problems.ServiceDown, problems.ServiceIncomplete, problems.InstancesUnhealthy, problems.CrashLoop, problems.DatabaseDown,
+		problems.InstancesAvoided,
 		problems.ArchiveFailing, problems.RolloutPaused,
 	}
 	if len(v.Cluster.PermanentHosts()) > 1 {

@@ -101,7 +101,7 @@ func rankOf(i state.Instance) (rank, bool) {
 	switch {
 	case i.Role != state.RoleServing && i.Role != state.RoleCanary:
 		return 0, false
-	case i.Phase == state.Ready && i.Unhealthy == "":
+	case i.Phase == state.Ready && i.Unhealthy == "" && i.Avoided == "":
 		return healthy, true
 	case i.Phase == state.Ready:
 		return unhealthy, true

@@ -18,6 +18,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/history"
 	"github.com/supervisord/supervisord/supervisor/internal/containers/ordered"
 	"github.com/supervisord/supervisord/supervisor/internal/containers/owners"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/avoid"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/publish"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/wake"
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance"
@@ -49,6 +50,7 @@ type Node struct {
 	frames    *telemetry.Standby
 	board     *databases.Board
 	Observer  *telemetry.Observer
+	avoidance *avoid.Tracker
 	sender    *telemetry.Sender
 	Leader    *lead.Leader
 	view      *lead.View
@@ -102,6 +104,7 @@ func Assemble(p Parts) *Node {
 	host := p.Self.Name
 	n.assembleWaker(&p)
 	n.assembleAgentHelpers(p)
+	n.avoidance = avoid.New(p.Conditions, part("nginx"))
 	n.Agent = agent.New(n.agentOptions(p, part("agent")))
 	n.Collector, n.board = telemetry.NewCollector(n.Cluster.Now), databases.NewBoard(n.Cluster.Now)
 	freshDatabases := n.assembleDatabases(p)
@@ -225,7 +228,7 @@ func (n *Node) agentOptions(p Parts, log *slog.Logger) agent.Options {
 		Host: p.Self.Name, Address: p.Self.Address, Listen: p.Listen, Status: p.Status,
 		Balance: p.Balance, Prober: p.Prober, Connections: p.Connections, HasFiles: p.HasFiles, RunHook: p.RunHook,
 		Replica: n.Cluster, Report: n.Cluster, Connected: n.Cluster.Connected, Now: n.Cluster.Now,
-		Log: log,
+		Detours: n.avoidance, Log: log,
 	}
 	o.Work, _ = p.Sampler.(agent.WorkReader)
 	if p.Logs != nil {
@@ -261,6 +264,7 @@ func (n *Node) observerOptions(p Parts, freshDatabases func() []exchange.Databas
 	o := telemetry.Options{
 		Host: p.Self.Name, Cluster: n.Cluster, Measure: measure(p.Replica, n.Agent.Containers, p.Sampler), Access: p.Access, InFlight: p.InFlight,
 		Databases: freshDatabases, NoEngine: agent.OutageOf(n.Agent), Suspect: n.Agent.Suspect, Send: recorded(n.sender.Send, p.Record), Log: log,
+		Avoided: n.avoidance.Observe,
 	}
 	if n.metrics != nil {
 		o.Own = n.metrics.Values

@@ -21,6 +21,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/images"
 	"github.com/supervisord/supervisord/supervisor/instances"
 	"github.com/supervisord/supervisord/supervisor/internal/containers/removal"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/avoid"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/wake"
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance"
 	"github.com/supervisord/supervisord/supervisor/internal/names"
@@ -170,6 +171,8 @@ type Parts struct {
 	Removal []removal.Step
 	// Activity polls nginx. Nil keeps all sites awake.
 	Activity wake.Poll
+	// Conditions polls nginx. If it is nil, the daemon judges all instances by the access log.
+	Conditions avoid.Poll
 	// UIURL is notify.Options.UIURL.
 	UIURL string
 	// Project is specsync.Sync.Project.

@@ -346,6 +346,8 @@ func instanceRows(instances []api.Instance, now time.Time) [][]console.Cell {
 		switch {
 		case i.Phase == state.Ready && i.Unhealthy != "":
 			phase = console.Cell{Text: "unhealthy", As: console.Bad}
+		case i.Phase == state.Ready && i.Avoided != "":
+			phase = console.Cell{Text: "avoided (" + string(i.Avoided) + ")", As: console.Bad}
 		case i.Phase == state.Ready && i.Role == state.RoleJob:
 			phase = console.Cell{Text: "running", As: console.Good}
 		case i.Phase == state.Ready && i.Address != "" && !i.Routed:

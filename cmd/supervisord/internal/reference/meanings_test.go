@@ -81,7 +81,7 @@ func meanings() map[string]string {
 		"x-ingress.health.timeout":       fmt.Sprintf("health check timeout (default %s)", in.Health.Timeout),
 		"x-ingress.health.fall":          "consecutive failures before an instance is unhealthy (default 3)",
 		"x-ingress.health.rise":          "consecutive successes before an instance is healthy again (default 2)",
-		"x-ingress.health.ignore_errors": "do not replace an instance that returns errors to clients",
+		"x-ingress.health.ignore_errors": "do not avoid or replace an instance, or fail a release, because of its responses to clients",
 		"x-ingress.balance":              "load balancing method (default " + in.Balance + ")",
 		"x-ingress.sticky.cookie":        "the application's session cookie, or any name; nginx then binds each client to an instance",
 		"x-ingress.rate_limit.rate":      "maximum request rate per client address",

@@ -10,7 +10,7 @@ import { Icon } from "./icon.js";
 const tones = new Map(Object.entries({
   good: ["healthy", "ready", "serving", "completed", "good", "promoted", "done", "joined"],
   warn: ["degraded", "draining", "paused", "overdue", "warning"],
-  bad: ["down", "failed", "lost", "unhealthy", "expired", "error"],
+  bad: ["down", "failed", "lost", "unhealthy", "avoided", "expired", "error"],
   busy: ["starting", "updating", "assigned", "rolling", "running", "pending", "requested", "deleting"],
   info: ["info"],
 }).flatMap(([tone, states]) => states.map((state) => [state, tone])));

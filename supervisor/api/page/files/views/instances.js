@@ -14,13 +14,20 @@ import { Table } from "../parts/table.js";
 
 /** @param {api.Instance} i */
 function stateOf(i) {
+  if (i.phase === "ready" && i.avoided && !i.unhealthy) return "avoided";
   if (i.phase === "ready") return i.unhealthy ? "unhealthy" : i.role === "job" ? "running" : "ready";
   return i.phase === "done" ? "completed" : i.phase;
 }
 
+/** @type {Record<string, string>} */
+const symptoms = { errors: "fail", hangs: "get no response", slow: "are far slower than on the other instances" };
+
+/** @param {api.Instance} i */
+const troubleOf = (i) => i.unhealthy || (i.avoided && `requests ${symptoms[i.avoided]}, so nginx avoids this instance`);
+
 // In other phases, the reason is why the instance was placed on its host.
 /** @param {api.Instance} i */
-const reasonOf = (i) => i.unhealthy || (["draining", "failed"].includes(i.phase) ? i.reason : i.slow_start);
+const reasonOf = (i) => troubleOf(i) || (["draining", "failed"].includes(i.phase) ? i.reason : i.slow_start);
 
 /** @param {Props<{instance: api.Instance}>} props */
 const Status = ({ instance: i, pill }) => html`
@@ -89,7 +96,7 @@ export function Instance({ name, tab }) {
     <${Loaded} result=${result}>
       ${() => html`
         ${!i && html`<${Notice}>No instance has this name at the moment. The data below is from earlier instances of this name.<//>`}
-        ${i && (i.unhealthy || i.phase === "failed") && html`<${Notice} tone="bad">${format.capitalize(i.unhealthy || i.reason || "failed")}<//>`}
+        ${i && (troubleOf(i) || i.phase === "failed") && html`<${Notice} tone="bad">${format.capitalize(troubleOf(i) || i.reason || "failed")}<//>`}
         <${Tabs} base=${["instances", name]} tabs=${tabs} current=${tab} query=${rangeQuery(query)} />
         ${tab === "logs" ? html`<${Logs} service=${service} instance=${name} />`
           : tab === "events" ? html`<${Panel}><${Events} filter=${{ instance: name, limit: 1000 }} /><//>`

@@ -1,0 +1,111 @@
+-- Follows each of this worker's attempts from the choice of an instance to the response's headers.
+-- The body does not count, so a stream or a WebSocket is as quick as its headers.
+--
+-- A request whose client leaves gets no headers. nginx marks its attempt when it frees the request,
+-- and a timer finds the mark. A log phase would cost every request as much as the balancer does.
+local ffi = require "ffi"
+local get_request = require("resty.core.base").get_request
+local avoid = require "supervisord_avoid"
+local inflight = require "supervisord_inflight"
+local now = inflight.now
+local M = {}
+
+-- The seconds between two looks at the open attempts.
+local SWEEP = 0.25
+
+-- time(2) serves as the cleanup handler, because it stores a number other than 0 at its only argument.
+ffi.cdef [[long supervisord_time(void *at) __asm__("time");]]
+local mark = ffi.cast("void *", ffi.C.supervisord_time)
+local uintptr = ffi.typeof("uintptr_t")
+
+-- open lists the attempts without a response, and by_request maps a request's address to its attempt.
+-- Closed attempts stay in the list behind count, for reuse.
+local open, count, by_request = {}, 0, {}
+local sweeping = false
+
+local function current_request()
+    return tonumber(ffi.cast(uintptr, get_request()))
+end
+
+local function is_abandoned(attempt)
+    return attempt.freed[0] ~= 0
+end
+
+local function close(attempt)
+    if not is_abandoned(attempt) then
+        attempt.cleanup[0].handler = nil
+    end
+    if by_request[attempt.request] == attempt then
+        by_request[attempt.request] = nil
+    end
+    local last = open[count]
+    open[attempt.at], open[count] = last, attempt
+    last.at = attempt.at
+    count = count - 1
+    attempt.site, attempt.instance = false, false
+end
+
+local function sweep(exiting)
+    for n = count, 1, -1 do
+        local attempt = open[n]
+        local abandoned = is_abandoned(attempt)
+        avoid.unanswered(attempt, abandoned)
+        if abandoned then
+            close(attempt)
+        end
+    end
+    sweeping = count > 0 and not exiting and ngx.timer.at(SWEEP, sweep)
+end
+
+-- begin records that the current request is sent to an instance. client and checks are from avoid.steer.
+function M.begin(site, instance, client, checks)
+    local attempt = open[count + 1]
+    if not attempt then
+        attempt = { freed = ffi.new("int64_t[1]"), cleanup = ffi.new("supervisord_cleanup *[1]") }
+        open[count + 1] = attempt
+    end
+    local cleanup = inflight.on_free(mark, attempt.freed)
+    if cleanup == nil then
+        return
+    end
+    count = count + 1
+    attempt.at = count
+    attempt.freed[0] = 0
+    attempt.cleanup[0] = cleanup
+    attempt.request = current_request()
+    attempt.site, attempt.instance = site, instance
+    attempt.client, attempt.checks = client or false, checks or false
+    attempt.began = now()
+    attempt.late = false
+    by_request[attempt.request] = attempt
+    sweeping = sweeping or ngx.timer.at(SWEEP, sweep)
+end
+
+local function current()
+    local attempt = by_request[current_request()]
+    -- nginx reuses the address of a freed request.
+    return attempt and not is_abandoned(attempt) and attempt
+end
+
+local function finish(attempt, status)
+    avoid.answered(attempt, status)
+    close(attempt)
+end
+
+-- responded is called with the headers of each response.
+function M.responded()
+    local attempt = current()
+    if attempt then
+        finish(attempt, ngx.status)
+    end
+end
+
+-- retried ends the current request's earlier attempt, if there is one.
+function M.retried()
+    local attempt = current()
+    if attempt then
+        finish(attempt, tonumber((ngx.var.upstream_status or ""):match("(%d+)%D*$")) or ngx.HTTP_BAD_GATEWAY)
+    end
+end
+
+return M

@@ -1,0 +1,437 @@
+-- Keeps requests away from an instance that fails, hangs or is far slower than its siblings.
+--
+-- Each instance has a score, which is a cumulative sum test. A bad request adds the logarithm of how
+-- much likelier it is on a broken instance than on the siblings, and a good one subtracts 1. So four
+-- failures suffice if the siblings have none, and no number suffices if the siblings fail too.
+--
+-- Workers update the records without a lock. A lost update delays a decision by one request.
+local ffi = require "ffi"
+local inflight = require "supervisord_inflight"
+local now = inflight.now
+local M = {}
+
+-- The scores at which an instance is avoided.
+local LIMIT, TRIAL_LIMIT = 15, 11
+-- The fractions of bad requests that are assumed of a broken instance, and at least of a good one.
+local BROKEN, USUAL = 0.5, 0.01
+local NEARLY_ALL = 0.9
+-- A request is late after LATE_FACTOR times the siblings' latency plus LATE_EXCESS seconds.
+local LATE_FACTOR, LATE_EXCESS = 5, 0.5
+-- The seconds after which a late request counts as hanging.
+local HANGS_AFTER = 10
+-- The seconds between the requests that test an avoided instance.
+local PAUSES = { 1, 3, 6, 12, 24, 30 }
+-- The seconds for which a test waits for a GET of a page, and for another client than those that failed.
+local AWAIT_PAGE, AWAIT_CLIENT = 3, 30
+-- The seconds after which evidence expires.
+local MEMORY = 300
+-- The number of siblings to compare. If there are more, this many are sampled.
+local COMPARED = 8
+-- The numbers of good responses after which an instance is warm, and after which it has proved itself.
+local WARM, PROVEN = 10, 100
+-- The requests in flight from which an instance may have a queue.
+local QUEUE = 4
+
+local ERRORS, HANGS, SLOW = 1, 2, 3
+local SYMPTOMS = { "errors", "hangs", "slow" }
+
+-- Workers from before a reload share the records, so a new layout needs a new name in M.start.
+ffi.cdef [[
+typedef struct { double lately, now; } supervisord_fraction; /* of about the last 32 and 4 requests */
+typedef struct {
+    double score, latency;
+    supervisord_fraction failed, late;
+    double good_began;     /* when the latest good request was sent */
+    double good, proof;    /* good responses: in total, and since the last avoidance */
+    double route;          /* the hash of a failed route that no sibling has tried since, or 0 */
+    double since, test_at; /* since is 0 unless the instance was avoided and still has a score */
+    double bad_at, struck_at, lasted, tests, hurt, symptom;
+    double usual;          /* the siblings' latency before the avoidance */
+    double clients[3];     /* the last bound clients with a bad request */
+    bool avoided;
+} supervisord_health;
+]]
+local SIZE = ffi.sizeof("supervisord_health")
+local records
+
+function M.start()
+    records = ffi.cast("supervisord_health *", inflight.map("health 1", SIZE))
+end
+
+-- record returns the record of an instance's published address.
+function M.record(address)
+    return records + inflight.index(address)
+end
+
+-- forget clears the record of an address that a new instance has taken.
+function M.forget(address)
+    ffi.fill(M.record(address), SIZE)
+end
+
+local function acquit(h)
+    h.avoided = false
+    h.score, h.since, h.lasted, h.tests, h.hurt = 0, 0, 0, 0, 0
+    h.clients[0], h.clients[1], h.clients[2] = 0, 0, 0
+end
+
+local function limit_of(s)
+    return s.trial and TRIAL_LIMIT or LIMIT
+end
+
+-- siblings returns some of the other instances of a site for which accept returns true. The list starts
+-- at a random instance, so that ties are broken evenly.
+local function siblings(site, s, accept)
+    local all, found = site.members, {}
+    local from = math.random(#all)
+    for n = 1, #all do
+        local other = all[(from + n) % #all + 1]
+        if other.address ~= s.address and (not accept or accept(other)) then
+            found[#found + 1] = other
+            if #found == COMPARED then
+                break
+            end
+        end
+    end
+    return found
+end
+
+local function lowest(instances, value)
+    local best, least = nil, math.huge
+    for _, s in ipairs(instances) do
+        local x = value(s)
+        if x < least then
+            best, least = s, x
+        end
+    end
+    return best
+end
+
+-- fading discounts the failures of an instance that has had none for a while, as an idle one.
+local function fading(h)
+    return math.max(0, 1 - (now() - h.bad_at) / MEMORY)
+end
+
+-- fraction_of returns an instance's fraction of requests that could explain a symptom elsewhere. Long polls
+-- are late on every instance, so late requests explain errors only if nearly all are late.
+local function fraction_of(h, symptom, period)
+    local late = (symptom ~= ERRORS or h.late.now > NEARLY_ALL) and h.late[period] or 0
+    return (h.failed[period] + late) * fading(h)
+end
+
+local function bad_now(s, symptom)
+    return fraction_of(s.health, symptom, "now")
+end
+
+local function bad_lately(s, symptom)
+    return math.max(bad_now(s, symptom), fraction_of(s.health, symptom, "lately"))
+end
+
+-- baseline returns the mean fraction of bad requests in the better half of the siblings, since others
+-- may be sick too. It returns 1 if there are none.
+local function baseline(site, s, fraction, symptom)
+    local all = siblings(site, s)
+    for n, other in ipairs(all) do
+        all[n] = fraction(other, symptom)
+    end
+    table.sort(all)
+    local half, sum = math.max(1, math.floor(#all / 2)), 0
+    for n = 1, half do
+        sum = sum + (all[n] or 1)
+    end
+    return sum / half
+end
+
+local function in_service(s)
+    return not s.health.avoided
+end
+
+local function is_witness(s)
+    return in_service(s) and s.health.good >= WARM
+end
+
+-- usual_latency returns the mean latency of the siblings, or infinity if none has shown one.
+local function usual_latency(site, s)
+    if s.usual_at ~= now() then
+        local all, sum = siblings(site, s, is_witness), 0
+        for _, other in ipairs(all) do
+            sum = sum + other.health.latency
+        end
+        s.usual, s.usual_at = #all > 0 and sum / #all or math.huge, now()
+    end
+    return s.usual
+end
+
+local function is_late(attempt)
+    local excess = now() - attempt.began - LATE_EXCESS
+    return excess > 0 and excess > LATE_FACTOR * usual_latency(attempt.site, attempt.instance)
+end
+
+-- current_route returns a hash of the request's method and path, without the segments that have digits.
+local function current_route()
+    local path = (ngx.var.uri or ""):sub(1, 200):gsub("/[^/%d]*%d[^/]*", "/")
+    return 1 + ngx.crc32_short(ngx.req.get_method() .. path)
+end
+
+local function is_asset()
+    return ngx.var.supervisord_asset == "1"
+end
+
+local function has_failed_for(h, client)
+    return client and (client == h.clients[0] or client == h.clients[1] or client == h.clients[2])
+end
+
+local function schedule_test(h)
+    h.test_at = now() + PAUSES[math.min(h.tests + 1, #PAUSES)]
+end
+
+local function take_out(site, s)
+    local h = s.health
+    if h.since == 0 then
+        h.since, h.usual = now(), usual_latency(site, s)
+    end
+    h.avoided, h.proof = true, 0
+    schedule_test(h)
+end
+
+-- strike counts a bad request against its instance.
+local function strike(attempt, symptom)
+    local site, s = attempt.site, attempt.instance
+    local h = s.health
+    if not h.avoided and now() - h.struck_at > MEMORY then
+        acquit(h)
+    end
+    -- A bound client can aim all of its bad requests at one instance.
+    if has_failed_for(h, attempt.client) then
+        return
+    end
+    local weight = math.log(BROKEN / math.max(USUAL, baseline(site, s, bad_lately, symptom)))
+    if weight <= 0 then
+        return
+    end
+    h.clients[0], h.clients[1], h.clients[2] = attempt.client or 0, h.clients[0], h.clients[1]
+    -- Whether a late request is slow or hangs shows only later.
+    if symptom ~= SLOW or h.symptom ~= HANGS or h.hurt == 0 then
+        h.symptom = symptom
+    end
+    h.score = math.min(limit_of(s), h.score + weight)
+    h.hurt, h.struck_at = h.hurt + 1, now()
+    if h.since > 0 and attempt.began >= h.since + PAUSES[1] then
+        h.lasted = math.max(h.lasted, attempt.began - h.since)
+    end
+    if not h.avoided and h.score >= limit_of(s) and #siblings(site, s, in_service) > 0 then
+        take_out(site, s)
+    end
+end
+
+local function count_bad(h, f)
+    f.now = f.now + (1 - f.now) / 4
+    -- An outage must not hide the instance that fails to recover from it.
+    if f.now < NEARLY_ALL then
+        f.lately = f.lately + (1 - f.lately) / 32
+    end
+    h.bad_at = now()
+end
+
+local function count_good(f)
+    -- The addend prevents denormal numbers, which are slow.
+    f.lately = f.lately * (31 / 32) + 1e-12
+    f.now = f.now * (3 / 4) + 1e-12
+end
+
+local function on_late(attempt)
+    local h = attempt.instance.health
+    attempt.late = true
+    count_bad(h, h.late)
+    -- If a later request was quick, this one is a report or a long poll.
+    if h.good_began < attempt.began then
+        strike(attempt, SLOW)
+    end
+end
+
+local function on_error(attempt)
+    local h = attempt.instance.health
+    count_bad(h, h.failed)
+    if attempt.checks then
+        -- The route fails on the best sibling too.
+        return acquit(attempt.checks.health)
+    end
+    strike(attempt, ERRORS)
+    if h.score > 0 and not attempt.client then
+        h.route = current_route()
+    end
+end
+
+local function on_good(attempt)
+    local h = attempt.instance.health
+    count_good(h.late)
+    -- A broken application may still serve files. Matching the path is too slow to do it always.
+    local in_doubt = h.score > 0 or h.late.lately > USUAL or h.proof < PROVEN
+    local worth = in_doubt and is_asset() and 0.1 or 1
+    h.good, h.proof = h.good + worth, h.proof + worth
+    if worth == 1 and attempt.began > h.good_began then
+        h.good_began = attempt.began
+    end
+    if h.score > 0 and attempt.began > h.since then
+        -- The score stays high, so the next bad request takes the instance out again.
+        h.avoided, h.score = false, h.score - worth
+        if h.score <= 0 then
+            acquit(h)
+        end
+    end
+end
+
+-- learn_latency follows the quicker responses, so that a few slow reports hardly change the result.
+local function learn_latency(h, took)
+    local change = math.min(took, 2 * h.latency + 0.1) - h.latency
+    h.latency = h.latency + change * (change < 0 and 0.25 or 0.1) + 1e-9
+end
+
+-- answered judges the response to an attempt. nginx's own 502 and 504 count as responses.
+function M.answered(attempt, status)
+    local h = attempt.instance.health
+    if not attempt.site.avoids then
+        return
+    elseif status >= 500 then
+        if attempt.late then
+            h.symptom = status == ngx.HTTP_GATEWAY_TIMEOUT and HANGS or ERRORS
+        else
+            on_error(attempt)
+        end
+        return
+    end
+    count_good(h.failed)
+    learn_latency(h, now() - attempt.began)
+    if not attempt.late and not is_late(attempt) then
+        return on_good(attempt)
+    elseif not attempt.late then
+        on_late(attempt)
+    end
+    if h.symptom == HANGS then
+        h.symptom = SLOW
+    end
+    if h.good < WARM then
+        h.test_at = now() -- a cold instance needs requests to get faster
+    end
+end
+
+-- unanswered judges an attempt that still has no response. It runs outside of the request.
+function M.unanswered(attempt, abandoned)
+    if not attempt.late and attempt.site.avoids and is_late(attempt) then
+        on_late(attempt)
+    end
+    local h = attempt.instance.health
+    local hopeless = abandoned or now() - attempt.began > HANGS_AFTER
+    if attempt.late and hopeless and h.symptom == SLOW and h.good_began < attempt.began then
+        h.symptom = HANGS
+    end
+end
+
+-- is_rationed reports whether an unproven instance has all the requests that it may get. On a busy
+-- site, hundreds would otherwise be under way before the first one fails.
+local function is_rationed(s)
+    local h = s.health
+    local unproven = (s.trial or h.since > 0) and h.proof < PROVEN
+    return unproven and inflight.count(s.counter) > h.proof + (h.since == 0 and h.hurt or 0)
+end
+
+local function is_free(s)
+    return in_service(s) and not is_rationed(s)
+end
+
+local function load_of(s)
+    -- A canary gets more than its share only if no other instance is left.
+    return inflight.count(s.counter) + (s.canary and 1e6 or 0)
+end
+
+-- successor returns the instance for a bound client, which is the same on every host.
+local function successor(site, client)
+    return lowest(site.members, function(s)
+        return in_service(s) and tonumber(ngx.md5(client .. s.address):sub(1, 8), 16) or math.huge
+    end)
+end
+
+local function may_test(h, client)
+    local overdue = now() - h.test_at
+    if overdue < (has_failed_for(h, client) and AWAIT_CLIENT or 0) then
+        return false
+    end
+    return overdue >= AWAIT_PAGE or (ngx.req.get_method() == "GET" and not is_asset())
+end
+
+-- instead_of returns the instance that takes a request in place of an avoided one, which may be s itself.
+local function instead_of(site, s, client)
+    local h = s.health
+    if baseline(site, s, bad_now, h.symptom) >= BROKEN then
+        acquit(h)
+        return s
+    elseif may_test(h, client) then
+        h.tests = h.tests + 1
+        schedule_test(h)
+        return s
+    end
+    local other = client and successor(site, client)
+        or lowest(siblings(site, s, is_free), load_of)
+        or lowest(siblings(site, s, in_service), load_of)
+    if not other then
+        return s
+    end
+    -- Losing the excess is better than a queue in which every request times out.
+    local overloaded = inflight.count(other.counter) >= QUEUE and other.health.latency > 2 * h.usual + LATE_EXCESS
+    return overloaded and s or other
+end
+
+-- current_client returns a hash of the client's address. An IPv6 /64 network counts as one client.
+function M.current_client()
+    return 1 + ngx.crc32_short(ngx.var.binary_remote_addr:sub(1, 8))
+end
+
+-- steer returns the instance for a request for which the site's method has chosen s. client is set if the
+-- method binds clients. The second result is s, if the request tries a route on a sibling that has failed on s.
+function M.steer(site, s, client)
+    local h = s.health
+    if h.route ~= 0 then
+        if h.score == 0 then
+            h.route = 0
+        elseif h.route == current_route() then
+            h.route = 0
+            local other = lowest(siblings(site, s, is_free), bad_lately)
+            if other then
+                return other, s
+            end
+        end
+    end
+    if h.avoided then
+        return instead_of(site, s, client)
+    elseif not client and is_rationed(s) then
+        return lowest(siblings(site, s, is_free), load_of) or s
+    end
+    return s
+end
+
+local function is_reported(site, s)
+    local h = s.health
+    -- An instance that passes one test may fail the next request.
+    local recent = now() - h.struck_at < (h.avoided and MEMORY or PAUSES[2])
+    return h.since > 0 and recent and baseline(site, s, bad_now, h.symptom) < BROKEN
+end
+
+-- report responds with the avoided instances of the sites that this module judges, as JSON.
+function M.report(all)
+    local entries = {}
+    for name, site in pairs(all) do
+        if site.avoids then
+            local avoided = {}
+            for _, s in ipairs(site.members) do
+                if is_reported(site, s) then
+                    local h = s.health
+                    avoided[#avoided + 1] = string.format('"%s":{"symptom":"%s","hurt":%d,"seconds":%.3f}',
+                        s.address, SYMPTOMS[h.symptom], h.hurt, h.lasted)
+                end
+            end
+            entries[#entries + 1] = string.format('"%s":{"avoided":{%s}}', name, table.concat(avoided, ","))
+        end
+    end
+    ngx.say("{", table.concat(entries, ","), "}")
+end
+
+return M
