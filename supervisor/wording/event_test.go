@@ -54,6 +54,8 @@ func examples() []state.Event {
 		web(state.Event{Kind: state.EventInstanceParked}),
 		web(state.Event{Kind: state.EventInstanceUnparked}),
 		web(state.Event{Kind: state.EventInstanceFailed, Role: state.RoleSpare, Reason: "its container exited with code 137"}),
+		web(state.Event{Kind: state.EventInstanceAvoided, Reason: string(state.SymptomHangs)}),
+		web(state.Event{Kind: state.EventInstanceReadmitted}),
 		{Kind: state.EventTokenCreated, Object: "t1", Duration: time.Hour},
 		{Kind: state.EventTokenRevoked, Object: "t1"},
 		{Kind: state.EventHostAdmitted, Host: "b", Object: "t1"},

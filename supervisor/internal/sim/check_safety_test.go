@@ -394,7 +394,7 @@ func (w *world) floor(c state.Cluster, s state.Service, i state.Instance) int {
 // hasFailedRequests reports whether an instance has just been out of its clients' reach.
 func (w *world) hasFailedRequests(i state.Instance) bool {
 	b := w.boxes[i.ID]
-	return b != nil && (!b.running || time.Since(laterOf(b.hungAt, w.machines[b.host].awayAt)) < 20*time.Second)
+	return b != nil && (!b.running || b.sick || time.Since(laterOf(b.hungAt, w.machines[b.host].awayAt)) < 20*time.Second)
 }
 
 // mayMakeRoom reports whether an outdated instance of a global service may leave before its

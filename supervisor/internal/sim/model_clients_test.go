@@ -48,6 +48,8 @@ type servingState struct {
 	// queue is the number of waiting requests, and served the number of responses so far.
 	queue, served    float64
 	cores, throttled float64
+	// sick is set if every request fails.
+	sick bool
 }
 
 func (b *box) cost() float64 {
@@ -192,7 +194,7 @@ func (w *world) serve(b *box, cores float64, failing bool) {
 	busy := min(0.9, b.cores/cores)
 	took := work + cost*busy/(2*(1-busy)) + b.queue/capacity
 	failed := 0.0
-	if failing {
+	if failing || b.sick {
 		failed = 1
 	} else if flawOf(b.definition) == returnsErrors {
 		failed = 0.5

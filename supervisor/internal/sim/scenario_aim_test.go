@@ -166,7 +166,7 @@ func isFault(action string) bool {
 	return slices.Contains([]string{
 		"crash", "crash-all", "crash-often", "exit", "hang", "kill-daemon", "kill-leader", "restart-daemon", "reboot", "restart-engine",
 		"partition", "crash-alone", "lose-host", "remove-host", "fill-disk", "clock", "clocks", "boot-with-clocks", "congest",
-		"break-nginx", "fail-calls",
+		"break-nginx", "fail-calls", "fall-sick",
 	}, action)
 }
 

@@ -80,5 +80,6 @@ func directedScenarios() map[string]scenario {
 	}
 	maps.Copy(all, verdictScenarios())
 	maps.Copy(all, hookScenarios(on))
+	maps.Copy(all, sickScenarios(on, web))
 	return all
 }

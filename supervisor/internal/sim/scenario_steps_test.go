@@ -167,9 +167,10 @@ func (w *world) faultActions() map[string]func(step) {
 				w.crash(st.service, 1, 2)
 			}
 		},
-		"exit": func(st step) { w.crash(st.service, 1, 0) },
-		"hang": w.hang,
-		"load": w.changeLoad,
+		"exit":      func(st step) { w.crash(st.service, 1, 0) },
+		"hang":      w.hang,
+		"fall-sick": w.fallSick,
+		"load":      w.changeLoad,
 		"slow": func(st step) {
 			w.disturb(st.lasts, func() { w.locked(func() { w.slowed++ }); w.harm() }, func() { w.locked(func() { w.slowed-- }); w.harm() })
 		},
