@@ -253,6 +253,9 @@ func diffLeaving(want state.Cluster, here Local, op Op) (Op, bool) {
 	}
 	i, c := op.Instance, op.Container
 	op.End = drainEnd(want, here, i)
+	if i.Reserve && c.Running {
+		return op, false
+	}
 	switch {
 	case i.Phase == state.Failed:
 		op.Kind = OpClear

@@ -32,12 +32,14 @@ func withoutForeignLoopback(cfg lbconfig.Config, c state.Cluster, host string) l
 	if len(foreign) == 0 {
 		return cfg
 	}
+	isForeign := func(s lbconfig.Server) bool {
+		return foreign[lbconfig.Server{Instance: s.Instance, Address: s.Address}]
+	}
 	var sites []lbconfig.Site
 	for _, site := range cfg.Sites {
 		had := len(site.Servers)
-		site.Servers = slices.DeleteFunc(slices.Clone(site.Servers), func(s lbconfig.Server) bool {
-			return foreign[lbconfig.Server{Instance: s.Instance, Address: s.Address}]
-		})
+		site.Servers = slices.DeleteFunc(slices.Clone(site.Servers), isForeign)
+		site.Reserve = slices.DeleteFunc(slices.Clone(site.Reserve), isForeign)
 		if had == 0 || len(site.Servers) > 0 {
 			sites = append(sites, site)
 		}

@@ -45,9 +45,15 @@ func (was leavers) update(c state.Cluster, applied, cfg lbconfig.Config, now tim
 	is := leavers{}
 	cfg.Sites = slices.Clone(cfg.Sites)
 	for n, site := range cfg.Sites {
+		for _, server := range site.Reserve {
+			// A reserve may serve a page at any time. Its grace starts with its drain.
+			if needsAssetsOf(site, server) {
+				cfg.Sites[n].Leaving = append(cfg.Sites[n].Leaving, server)
+			}
+		}
 		for _, server := range routed[site.Service] {
 			i, ok := draining[server.Instance]
-			if !ok || i.Address != server.Address || !needsAssetsOf(site, server) {
+			if !ok || i.Reserve || i.Address != server.Address || !needsAssetsOf(site, server) {
 				continue
 			}
 			until := cmp.Or(was[i.ID].until, now.Add(min(AssetGrace, DrainTime(c, site.Service))))

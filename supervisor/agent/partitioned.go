@@ -13,8 +13,9 @@ import (
 type phases map[string]phaseSeen
 
 type phaseSeen struct {
-	phase state.Phase
-	at    time.Time
+	phase   state.Phase
+	reserve bool
+	at      time.Time
 }
 
 // look records the state at now and returns when each instance was first seen
@@ -23,8 +24,8 @@ func (p phases) look(c state.Cluster, host string, now time.Time) map[string]tim
 	since := make(map[string]time.Time, len(p))
 	for _, i := range c.OnHost(host) {
 		seen, ok := p[i.ID]
-		if !ok || seen.phase != i.Phase {
-			seen = phaseSeen{i.Phase, now}
+		if !ok || seen.phase != i.Phase || seen.reserve != i.Reserve {
+			seen = phaseSeen{i.Phase, i.Reserve, now}
 			p[i.ID] = seen
 		}
 		since[i.ID] = seen.at

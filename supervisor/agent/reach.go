@@ -62,7 +62,7 @@ func (r *reacher) run(ctx context.Context, a *Agent) error {
 func routedElsewhere(c state.Cluster, host string) map[string][]string {
 	at := map[string][]string{}
 	for i := range c.Instances.Values() {
-		routed := i.Phase == state.Ready || c.IsLastResort(i)
+		routed := i.Phase == state.Ready || i.Reserve || c.IsLastResort(i)
 		if routed && i.Address != "" && i.Host != host {
 			at[i.Host] = append(at[i.Host], i.Address)
 		}
@@ -193,6 +193,7 @@ func (r *reacher) reachable(cfg lbconfig.Config) lbconfig.Config {
 	}
 	cfg.Sites = slices.Clone(cfg.Sites)
 	for n, site := range cfg.Sites {
+		cfg.Sites[n].Reserve = slices.DeleteFunc(slices.Clone(site.Reserve), func(s lbconfig.Server) bool { return r.out[s.Address] })
 		left := slices.DeleteFunc(slices.Clone(site.Servers), func(s lbconfig.Server) bool { return r.out[s.Address] })
 		if len(left) > 0 {
 			cfg.Sites[n].Servers = left

@@ -38,7 +38,7 @@ func Sites(c state.Cluster, listen []string, status string, now time.Time) (cfg 
 		scale, _ := c.Scales.Get(name)
 		cfg.Sites = append(cfg.Sites, lbconfig.Site{
 			Service: name, Ingress: *s.Ingress, Servers: servers, Closed: s.Ingress.Maintenance.On || scale.Stopped(),
-			Project: s.Project, Sleep: sleep, Hidden: otherListPaths(lists[s.Project], s.Ingress),
+			Project: s.Project, Sleep: sleep, Hidden: otherListPaths(lists[s.Project], s.Ingress), Reserve: reserveOf(c, s),
 		})
 	}
 	return cfg, next
@@ -165,7 +165,7 @@ func serversOf(c state.Cluster, s state.Service, now time.Time) (servers []lbcon
 			continue
 		}
 		over := s.Ingress.SlowStart
-		if i.Warm() {
+		if i.Warm() || i.Reinstated {
 			over = 0
 		}
 		steps, due := ramp(now.Sub(i.PhaseAt), over)
@@ -173,6 +173,7 @@ func serversOf(c state.Cluster, s state.Service, now time.Time) (servers []lbcon
 			next = at
 		}
 		server := lbconfig.Server{Instance: i.Name, Address: i.Address, Canary: i.Role == state.RoleCanary, Definition: i.Revision}
+		server.Trial = onTrial(c, s, i)
 		all = append(all, served{i, server, steps})
 	}
 	slices.SortFunc(all, func(a, b served) int {

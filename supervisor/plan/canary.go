@@ -14,7 +14,7 @@ func judgeCanary(d *draft) {
 		return
 	}
 	for _, name := range k.Services {
-		v := Judge(d.Trials[name])
+		v := judgeAvoidedCanary(d, k.Spec.Services[name], Judge(d.Trials[name]))
 		d.Verdicts[name] = v
 		if v.Worse && d.do(state.EndCanary{Canary: k.ID, Failed: true, Why: name + ": " + v.Why}, "worse") {
 			return

@@ -48,6 +48,9 @@ func (r *round) judgeRelease() bool {
 	j.resumed = r.Observation.resumed
 	for _, name := range sortedNames(r.Cluster.Spec.Services) {
 		site := r.Cluster.Spec.Services[name]
+		if r.judgeAvoided(j, site) {
+			return true
+		}
 		if site.Ingress == nil || site.Ingress.Health.IgnoreErrors || len(r.Responses[name]) == 0 {
 			continue
 		}

@@ -34,6 +34,7 @@ type behavior struct {
 // visited is a world whose sites receive requests.
 type visited struct {
 	*world
+	avoider
 	rand *rand.Rand
 	// rate is the requests per second of each site, and startup the time until an instance is ready.
 	rate    float64
@@ -75,7 +76,8 @@ func (v *visited) serve(seconds int) {
 			c.Errors = c.Unanswered + v.poisson(rate*b.errors)
 			rate *= max(0, 1-b.errors-b.unanswered)
 			c.Buckets[9], c.Buckets[22] = c.Errors+v.poisson(rate*(1-b.slow)), v.poisson(rate*b.slow)
-			if c.Requests = c.Timed(); c.Requests > 0 {
+			c.Requests = c.Timed()
+			if c = v.admit(i, c); c.Requests > 0 {
 				v.record(i.Service, plan.Second{At: v.now, Definition: i.Revision, Overloaded: b.overloaded, Counts: c})
 			}
 		}
@@ -95,7 +97,10 @@ func (v *visited) record(service string, s plan.Second) {
 
 // step plans a round, lets the hosts act on it, and serves for a second.
 func (v *visited) step() {
-	r := plan.Round(plan.View{Now: v.now, Cluster: v.Cluster, Responses: v.seconds, Frames: func(string) []autoscale.Frame { return nil }})
+	r := plan.Round(plan.View{
+		Now: v.now, Cluster: v.Cluster, Responses: v.seconds, Frames: func(string) []autoscale.Frame { return nil },
+		Avoided: v.avoided, Traffic: v.admitted,
+	})
 	for _, s := range r.Steps {
 		v.must(s.Command)
 	}
@@ -340,9 +345,13 @@ func simulate(t testing.TB, seed uint64, broken float64) (outcome state.ReleaseS
 		return b
 	}
 	v.seconds = map[string][]plan.Second{}
+	v.avoider = newAvoider()
 	v.serve(60)
 	began := v.now
-	outcome, _ = v.deploy(shop("web", "v2", replicas))
+	outcome, why := v.deploy(shop("web", "v2", replicas))
+	if broken == 0 && outcome != state.ReleaseHealthy {
+		t.Logf("seed %d: %s", seed, why)
+	}
 	return outcome, v.now.Sub(began)
 }
 

@@ -107,6 +107,8 @@ func (r *round) reclaim(host, service string, memory int64) bool {
 	if !room.evicts(memory) || room.previews[r.Cluster.Scope()] {
 		return false
 	}
+	_, reserves := leavingAndReserves(r.Cluster, host)
+	r.drainReserves(reserves)
 	r.reclaiming[service]++
 	room.Memory -= memory
 	missing, here := -room.Memory, r.Cluster.OnHost(host)

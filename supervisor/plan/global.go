@@ -56,7 +56,7 @@ func (r *round) retireSurplus(s state.Service, want int) {
 				}
 			case n == 0 || best.Phase != state.Ready || best.Unhealthy != "" || r.unwanted(s, best) != "":
 			case why != "":
-				r.do(state.Drain{ID: i.ID, Why: why}, "replaced")
+				r.do(state.Drain{ID: i.ID, Why: why, Reserve: r.mayReserve(s, i)}, "replaced")
 			default:
 				r.retireDuplicate(s, i, all, want)
 			}

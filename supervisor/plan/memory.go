@@ -14,6 +14,7 @@ type remedy struct {
 // counts as free, and reclaim evicts them from the chosen host.
 func remedies() []remedy {
 	return []remedy{
+		{try: (*round).evictReserves},
 		{try: (*round).evictParked},
 		{try: (*round).stopOutdated},
 		{try: func(r *round, s state.Service) bool { return r.awaitsPool(s) && r.block(s) }},

@@ -254,10 +254,10 @@ func (rooms Rooms) unparked(i state.Instance, s state.Service) {
 	}
 }
 
-// withoutParked returns the cluster without the parked instances that the view's project may remove.
+// withoutParked returns the cluster without reserves and the parked instances that the view's project may remove.
 func withoutParked(c state.Cluster) state.Cluster {
 	for i := range c.Instances.Values() {
-		if i.Phase == state.Parked && mayDisplace(c, i) {
+		if i.Reserve || (i.Phase == state.Parked && mayDisplace(c, i)) {
 			c.Instances = c.Instances.Delete(i.ID)
 		}
 	}

@@ -82,14 +82,14 @@ func judgingPasses() []Pass {
 			Commands: []state.Command{state.RemoveProject{}},
 			run:      onDraft(expirePreviews),
 		}, {
-			Name: "rollout", Reads: []Fact{FactTraffic}, Writes: []Fact{FactDoubts},
-			Commands: []state.Command{state.PauseRollout{}, state.RollBack{}},
+			Name: "rollout", Reads: []Fact{FactTraffic, FactHosts}, Writes: []Fact{FactDoubts},
+			Commands: []state.Command{state.PauseRollout{}, state.RollBack{}, state.Fail{}},
 			run:      (*round).rollout,
 			// The leader commits a side project's rollback separately, so no other step may depend on it.
 			holds: func(r *round) bool { return r.Cluster.Scope() != "" && r.rollsBack() },
 		}, {
-			Name: "canary verdict", Reads: []Fact{FactTrials}, Writes: []Fact{FactVerdicts},
-			Commands: []state.Command{state.EndCanary{}},
+			Name: "canary verdict", Reads: []Fact{FactTrials, FactTraffic, FactHosts}, Writes: []Fact{FactVerdicts},
+			Commands: []state.Command{state.EndCanary{}, state.Drain{}},
 			run:      onDraft(judgeCanary),
 		}, {
 			Name: "room", clusterWide: true,
@@ -158,7 +158,7 @@ func actingPasses() []Pass {
 		}, {
 			Name:  "replicas",
 			Reads: []Fact{FactDays, FactWork, FactRoom, FactSuspects, FactDoubts, FactStages}, Writes: []Fact{FactRoom, FactPending},
-			Commands: []state.Command{state.Place{}, state.Unpark{}, state.Drain{}, state.ResizeInstance{}},
+			Commands: []state.Command{state.Place{}, state.Unpark{}, state.Reinstate{}, state.Drain{}, state.ResizeInstance{}},
 			run:      (*round).reconcileAll,
 		}, {
 			Name: "standbys", Reads: []Fact{FactRoom, FactLinks}, Writes: []Fact{FactRoom, FactPending},
@@ -171,6 +171,11 @@ func actingPasses() []Pass {
 		}, {
 			Name: "reservations", Reads: []Fact{FactRoom, FactSuspects, FactStages, FactPending}, Writes: []Fact{FactRoom},
 			run: (*round).reserveForMain,
+		}, {
+			Name: "reserves", clusterWide: true,
+			Reads:    []Fact{FactHosts, FactRoom, FactSuspects, FactPending},
+			Commands: []state.Command{state.Drain{}},
+			run:      (*round).tidyReserves,
 		}, {
 			Name: "host pool", clusterWide: true,
 			Reads: []Fact{FactDemand, FactRoom, FactSuspects, FactStages, FactPending},

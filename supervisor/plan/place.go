@@ -53,6 +53,8 @@ type HostUse struct {
 	// Disk is the usage of the daemon's or Docker's file system, whichever is
 	// fuller.
 	Disk float64
+	// Memory is the measured memory usage.
+	Memory float64
 }
 
 const (
@@ -101,7 +103,7 @@ func RoomsOf(c state.Cluster) Rooms {
 		s := definitionOf(c, i)
 		switch {
 		case !ok || i.Phase == state.Done:
-		case i.Phase == state.Parked:
+		case i.Phase == state.Parked, i.Reserve && !limitedPerHost(serviceOf(c, i.Service)):
 			room.hold(s.Project, s.Container.Resources.Memory())
 		default:
 			room.take(i.Service, s)
@@ -116,6 +118,10 @@ func RoomsOf(c state.Cluster) Rooms {
 	}
 	rooms.markPool(c)
 	return rooms
+}
+
+func limitedPerHost(s state.Service) bool {
+	return s.Placement.MaxPerHost > 0 || s.Container.PerHost() > 0
 }
 
 // setAside reserves the memory for a service's standby, if the host has that much.

@@ -95,6 +95,7 @@ func (r *round) converge(s state.Service, want int) {
 	}
 	// An anonymous volume can make a sidecar stateful after the file was loaded.
 	s.Update.StopFirst = s.Update.StopFirst || r.hasStatefulSidecar(s)
+	r.reinstate(s, want)
 	r.followSidecars(s)
 	if !r.held(s) {
 		r.spread(s, want)
@@ -105,6 +106,7 @@ func (r *round) converge(s state.Service, want int) {
 	r.stopFirst(s, want)
 	r.shrink(s, want)
 	r.grow(s, want)
+	r.makeRoomAhead(s)
 }
 
 // count holds a service's instance counts. An active instance counts as
@@ -312,7 +314,7 @@ func (r *round) shrink(s state.Service, want int) {
 		if r.held(s) && victim.Revision != s.Hash {
 			why += ", and its release is not ready for the new version"
 		}
-		cmd := state.Drain{ID: victim.ID, Why: why, Asleep: r.Cluster.Asleep(s.Name)}
+		cmd := state.Drain{ID: victim.ID, Why: why, Asleep: r.Cluster.Asleep(s.Name), Reserve: r.mayReserve(s, victim)}
 		if victim.Phase == state.Ready {
 			cmd.KeepReady, cmd.Park = want, (want > 0 || sleepsAlone(r.Cluster, s.Name)) && r.mayPark(s, victim)
 			if r.Cluster.Supports(stateformat.Tasks) {

@@ -127,7 +127,7 @@ func (y symptom) proof(old, fresh []Second) string {
 		if !persists {
 			continue
 		}
-		if why := y.worse(old, window, provenZ); why != "" {
+		if why := y.worse(old, window, provenZ); why != "" && !hasOutage(old, window[0].At) {
 			return why
 		}
 	}

@@ -121,7 +121,11 @@ func (w *world) routes(index uint64) (cmds []state.Command) {
 }
 
 func (w *world) gone() {
-	w.each(state.Draining, func(id string) state.Command { return state.Gone{ID: id} })
+	for id, i := range w.Instances.All() {
+		if i.Phase == state.Draining && !i.Reserve {
+			w.must(state.Gone{ID: id})
+		}
+	}
 	w.each(state.Failed, func(id string) state.Command { return state.Gone{ID: id} })
 }
 

@@ -281,6 +281,10 @@ type Instance struct {
 	// Reusable is set on a healthy instance that has failed because its host was lost; see
 	// Cluster.MayReuse. It requires stateformat.DataFacts.
 	Reusable bool `json:"reusable,omitempty"`
+	// Reserve is set on a draining instance that keeps running until the verdict on the release that replaces
+	// it. Reinstated is set once it serves again. Both require stateformat.Avoidance.
+	Reserve    bool `json:"reserve,omitempty"`
+	Reinstated bool `json:"reinstated,omitempty"`
 	// Resizing is set while the instance's limits are being changed to those of
 	// its definition, and ResizedAt is when that last happened. ResizeError is
 	// the reason they cannot be changed in place.
@@ -371,7 +375,7 @@ func (c Cluster) InRole(service string, role Role) iter.Seq[Instance] {
 // have removed the instance since it began to drain. The host named caller is
 // checked even if the state marks it as lost.
 func (c Cluster) Unrouted(i Instance, caller string) bool {
-	if i.Phase == Ready || c.IsLastResort(i) {
+	if i.Phase == Ready || i.Reserve || c.IsLastResort(i) {
 		return false
 	}
 	since := c.unroutedFrom(i)

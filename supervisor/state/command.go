@@ -176,6 +176,9 @@ type Drain struct {
 	// Asleep rejects the command unless the service is asleep: a wake may have overtaken the plan.
 	// It requires stateformat.HostPool.
 	Asleep bool `json:"asleep,omitempty"`
+	// Reserve holds a ready instance in reserve, until Reinstate or a Drain without Reserve.
+	// It requires stateformat.Avoidance.
+	Reserve bool `json:"reserve,omitempty"`
 }
 
 // Gone records that a draining or failed instance has been completely removed.

@@ -104,6 +104,7 @@ var definitions = []definition{
 	define[Gone]("gone", stateformat.Initial),
 	define[ReuseInstance]("reuse_instance", stateformat.DataFacts),
 	define[Park]("park", stateformat.Operations),
+	define[Reinstate]("reinstate", stateformat.Avoidance),
 	define[Unpark]("unpark", stateformat.Operations),
 	define[ReportAvoidance]("report_avoidance", stateformat.Avoidance),
 	define[ReportHealth]("report_health", stateformat.Tasks),
@@ -221,7 +222,7 @@ func Kind(cmd Command) string { return definitionOf(cmd).kind }
 func subjectOf(cmd Command) string {
 	field := "Service"
 	switch cmd.(type) {
-	case Observe, Fail, Drain, Gone, Park, Unpark, Complete, ResizeInstance, InstanceResized, ReportAvoidance,
+	case Observe, Fail, Drain, Gone, Park, Unpark, Reinstate, Complete, ResizeInstance, InstanceResized, ReportAvoidance,
 		ReportHealth, ReportSlowStart, ReportKill, ReportExit, RecordStorage, ReuseInstance, FinishHooks:
 		field = "ID"
 	}

@@ -145,6 +145,7 @@ const (
 	EventServiceRestarted  EventKind = "service_restarted"
 	EventInstanceReady     EventKind = "instance_ready"
 	EventInstanceDraining  EventKind = "instance_draining"
+	EventInstanceReserved  EventKind = "instance_reserved"
 	EventInstanceFailed    EventKind = "instance_failed"
 	EventInstanceGone      EventKind = "instance_gone"
 	// EventInstanceParked means that a container was paused, and

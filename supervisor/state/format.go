@@ -107,6 +107,9 @@ func (cmd Place) format() int {
 }
 
 func (cmd Drain) format() int {
+	if cmd.Reserve {
+		return stateformat.Avoidance
+	}
 	if cmd.Asleep {
 		return stateformat.HostPool
 	}

@@ -277,6 +277,11 @@ func (cmd Drain) apply(ch *change) error {
 		ch.enter(i, Draining, cmd.Why)
 		return nil
 	}
+	if i.Reserve && !cmd.Reserve {
+		// The phase starts again, so every nginx must confirm the removal.
+		ch.drain(i, cmd.Why)
+		return nil
+	}
 	if !i.Active() {
 		return refuse("%s is already %s", i.Name, i.Phase)
 	}
@@ -288,6 +293,10 @@ func (cmd Drain) apply(ch *change) error {
 	}
 	if left := ch.otherReady(i); left < cmd.KeepReady {
 		return refuse("without %s only %d of %s would be ready, %d must stay", i.Name, left, i.Service, cmd.KeepReady)
+	}
+	if cmd.Reserve && i.Phase == Ready {
+		ch.holdInReserve(i, cmd.Why)
+		return nil
 	}
 	i.Parking = cmd.Park && i.Phase == Ready
 	ch.drain(i, cmd.Why)
@@ -336,6 +345,7 @@ func (cmd Gone) apply(ch *change) error {
 func (ch *change) enter(i Instance, p Phase, reason string) {
 	ch.recordTriedBy(i)
 	i.Phase, i.PhaseAt, i.PhaseIndex = p, ch.now, ch.index
+	i.Reserve = false
 	i.Unhealthy, i.UnhealthySince, i.Slow, i.SlowStart = "", time.Time{}, false, ""
 	i.Avoided = ""
 	if reason != "" {

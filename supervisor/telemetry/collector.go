@@ -356,7 +356,7 @@ func (k *Collector) hostUse(c state.Cluster) map[string]plan.HostUse {
 	for name, f := range k.facts {
 		h, ok := c.Hosts.Get(name)
 		if ok && h.CPUs > 0 && k.now().Sub(k.contact[name]) <= hostUseMaxAge {
-			use[name] = plan.HostUse{CPU: f.Use.CPU, Waiting: f.Use.Waiting, Disk: f.Use.Disk, Instances: cores[name] / h.CPUs}
+			use[name] = plan.HostUse{CPU: f.Use.CPU, Waiting: f.Use.Waiting, Disk: f.Use.Disk, Memory: f.Use.Memory, Instances: cores[name] / h.CPUs}
 		}
 	}
 	return use

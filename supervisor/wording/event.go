@@ -196,6 +196,8 @@ func instance(e state.Event) string {
 			return e.Instance + " is ready again: " + e.Reason
 		}
 		return fmt.Sprintf("%s is ready after %s", e.Instance, state.Brief(e.Duration))
+	case state.EventInstanceReserved:
+		return e.Instance + " is replaced, and stays in reserve until the release is healthy"
 	case state.EventInstanceDraining:
 		return withReason(e.Instance+" is draining", e.Reason)
 	case state.EventInstanceGone:

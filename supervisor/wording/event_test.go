@@ -52,6 +52,7 @@ func examples() []state.Event {
 		{Kind: state.EventStorageForgotten, Service: "db", Host: "a", Object: "volume shop_db", By: "root"},
 		web(state.Event{Kind: state.EventInstanceParked, Bytes: 512 << 20}),
 		web(state.Event{Kind: state.EventInstanceParked}),
+		web(state.Event{Kind: state.EventInstanceReserved}),
 		web(state.Event{Kind: state.EventInstanceUnparked}),
 		web(state.Event{Kind: state.EventInstanceFailed, Role: state.RoleSpare, Reason: "its container exited with code 137"}),
 		web(state.Event{Kind: state.EventInstanceAvoided, Reason: string(state.SymptomHangs)}),

@@ -248,7 +248,8 @@ func TestDrainTimeStartsWhenNginxConfirms(t *testing.T) {
 	s := newSite(t, binary, "1m")
 	s.name, s.Flags = "drained", append(s.Flags, "--nginx-reload")
 	file := func(version string) string {
-		return s.file(image, `WORK_MS: "0", VERSION: `+version, "    deploy: {update_config: {monitor: 1s}}") + "      drain: 1s\n"
+		// A release that cannot fail holds no reserve, so the drain starts without a verdict.
+		return s.file(image, `WORK_MS: "0", VERSION: `+version, "    deploy: {update_config: {monitor: 1s, failure_action: continue}}") + "      drain: 1s\n"
 	}
 	if err := s.WriteCompose(file("v1")); err != nil {
 		t.Fatal(err)

@@ -57,7 +57,7 @@ func TestPromotionWaitsForMigration(t *testing.T) {
 
 	completions := g.eventsAbout(g.job, state.EventJobCompleted)
 	migrated := completions[len(completions)-1]
-	drains := g.eventsAbout(g.name, state.EventInstanceDraining)
+	drains := slices.Concat(g.eventsAbout(g.name, state.EventInstanceReserved), g.eventsAbout(g.name, state.EventInstanceDraining))
 	for _, i := range old {
 		n := slices.IndexFunc(drains, func(e state.Event) bool { return e.Instance == i.Name })
 		if n < 0 || drains[n].Seq < migrated.Seq {

@@ -122,6 +122,9 @@ func (r releasing) wantDrainsAfterMigration() {
 	must(r.t, err)
 	var order []string
 	for _, e := range all.Events {
+		if e.Kind == state.EventInstanceReserved && len(order) < 2 {
+			r.t.Errorf("%s left service before the migration had completed", e.Instance)
+		}
 		if e.Kind == state.EventJobCompleted || e.Kind == state.EventInstanceDraining && e.Service == "web" {
 			order = append(order, string(e.Kind))
 		}

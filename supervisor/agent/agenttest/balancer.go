@@ -137,7 +137,7 @@ func (b *Balancer) put(cfg lbconfig.Config) lbconfig.Outcome {
 }
 
 func sameServers(a, b lbconfig.Site) bool {
-	return a.Service == b.Service && slices.Equal(a.Servers, b.Servers) && slices.Equal(a.Leaving, b.Leaving)
+	return a.Service == b.Service && slices.Equal(a.Servers, b.Servers) && slices.Equal(a.Leaving, b.Leaving) && slices.Equal(a.Reserve, b.Reserve)
 }
 
 func site(c lbconfig.Config, service string) (lbconfig.Site, bool) {
@@ -152,7 +152,7 @@ func site(c lbconfig.Config, service string) (lbconfig.Site, bool) {
 func addresses(c lbconfig.Config) []string {
 	var all []string
 	for _, s := range c.Sites {
-		for _, server := range s.Servers {
+		for _, server := range slices.Concat(s.Servers, s.Reserve) {
 			all = append(all, server.Address)
 		}
 	}

@@ -322,6 +322,8 @@ func (w *world) checkInstance(c state.Cluster, i state.Instance) {
 	case m.away && i.Active() && !own.HasHome() && i.Role != state.RoleStandby && !isMigration(own):
 		w.owe("lost-host-vacated", i.ID, 3*time.Minute, detail("active on a lost host"))
 	case m.away:
+	case i.Reserve && c.For(i.Service).Rollout.Active():
+		w.owe("reserve-ends", i.ID, promptly+10*time.Minute+serviceIn(c, i.Service).Update.Monitor, detail("in reserve"))
 	case i.Phase == state.Draining, i.Phase == state.Failed:
 		w.owe("instance-leaves", i.ID, promptly+timeoutsOf(own), detail(string(i.Phase)))
 	case w.works(i) && i.Role.Routed() && i.Unhealthy == "":

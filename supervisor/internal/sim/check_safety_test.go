@@ -82,6 +82,7 @@ func (w *world) checkCommand(before, after state.Cluster, cmd state.Command) {
 	w.checkPreviewMigrations(before, after, cmd)
 	switch cmd := cmd.(type) {
 	case state.Place:
+		w.checkReserveUsed(before, cmd)
 		w.notePlacement(before, after, cmd.Service)
 		w.checkShare(before, after, cmd.Service, cmd)
 	case state.HostReturned:

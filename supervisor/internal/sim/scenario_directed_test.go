@@ -79,6 +79,7 @@ func directedScenarios() map[string]scenario {
 			step{action: "exit", service: "migrate", during: migrationKind, after: time.Second}),
 	}
 	maps.Copy(all, verdictScenarios())
+	maps.Copy(all, reserveScenarios(on, web))
 	maps.Copy(all, hookScenarios(on))
 	maps.Copy(all, sickScenarios(on, web))
 	return all

@@ -354,6 +354,8 @@ func instanceRows(instances []api.Instance, now time.Time) [][]console.Cell {
 			phase.Text = "ready, not routed"
 		case i.Phase == state.Ready, i.Phase == state.Done:
 			phase.As = console.Good
+		case i.Reserve && i.Phase == state.Draining:
+			phase = console.Cell{Text: "in reserve", As: console.Faint}
 		case i.Phase == state.Parked:
 			phase.As = console.Faint
 		case i.Phase == state.Failed, i.Phase == api.PhaseLost:

@@ -16,6 +16,7 @@ import { Table } from "../parts/table.js";
 function stateOf(i) {
   if (i.phase === "ready" && i.avoided && !i.unhealthy) return "avoided";
   if (i.phase === "ready") return i.unhealthy ? "unhealthy" : i.role === "job" ? "running" : "ready";
+  if (i.phase === "draining" && i.reserve) return "in reserve";
   return i.phase === "done" ? "completed" : i.phase;
 }
 
