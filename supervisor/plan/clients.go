@@ -22,7 +22,7 @@ type releaseTrial struct {
 type releaseJudge struct {
 	cluster state.Cluster
 	now     time.Time
-	// resumed is when the leader last started to observe a host again.
+	// resumed is when the leader last lost or regained sight of a host.
 	resumed time.Time
 	// good is the spec of the last good revision.
 	good       state.Spec
@@ -45,7 +45,7 @@ func (r *round) judgeRelease() bool {
 		return false
 	}
 	j := releaseJudge{cluster: r.Cluster, now: r.Now, good: good.Spec, responses: r.Responses, sidecarsOf: r.sidecarsOf, doubts: r.doubts}
-	j.resumed = r.Observation.resumed
+	j.resumed = later(r.Observation.resumed, r.Observation.interrupted)
 	for _, name := range sortedNames(r.Cluster.Spec.Services) {
 		site := r.Cluster.Spec.Services[name]
 		if r.judgeAvoided(j, site) {

@@ -53,6 +53,8 @@ type Observation struct {
 	began, at time.Time
 	// resumed is when the latest gap of any host ended.
 	resumed time.Time
+	// interrupted is when the leader last noticed the start of a gap.
+	interrupted time.Time
 	// stalls are the periods in which the leader itself did not run.
 	stalls gaps
 	hosts  map[string]hostObservation
@@ -91,6 +93,9 @@ func (o Observation) With(v View) Observation {
 			o.resumed = v.Now
 		default:
 			h.seen = contact
+		}
+		if h.obstacle != "" && o.hosts[name].obstacle == "" {
+			o.interrupted = v.Now
 		}
 		hosts[name] = h
 	}

@@ -21,6 +21,8 @@ func verdictScenarios() map[string]scenario {
 			step{action: "kill-daemon", after: 4 * time.Second, lasts: 2 * time.Minute})),
 		"verdict after an election": underLoad(inTurn(3, siteProject(), failing,
 			step{action: "kill-leader", after: 4 * time.Second, lasts: 5 * time.Second})),
+		"verdict after a partition of an old instance": underLoad(inTurn(3, siteProject().with(composeKeys{"services.web." + keyReplicas: "3"}),
+			failing, step{action: "partition", service: "web", after: time.Second, lasts: 25 * time.Second})),
 		"verdict on a silent daemon": underLoad(inTurn(3, slowSite,
 			step{action: "kill-daemon", service: "web", during: atRest, lasts: time.Minute})),
 		"verdict on a daemon that returns before the replacement": underLoad(inTurn(3, slowSite,
