@@ -127,7 +127,8 @@ func (y symptom) proof(old, fresh []Second) string {
 		if !persists {
 			continue
 		}
-		if why := y.worse(old, window, provenZ); why != "" && !hasOutage(old, window[0].At) {
+		why, during := y.worse(old, window, provenZ), from(old, window[0].At)
+		if why != "" && !hasOutage(during, errorSymptom().sum(old[:len(old)-len(during)]).rate()) {
 			return why
 		}
 	}

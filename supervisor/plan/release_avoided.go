@@ -96,7 +96,7 @@ func (r *round) judgeAvoided(j releaseJudge, site state.Service) bool {
 	t := tryAvoided(r.draft, site, state.RoleServing)
 	own := j.ownTrial(site)
 	doubt, proof := j.tryFlapping(own)
-	if len(t.proven) > 0 && !hasOutage(own.old, later(since(t.proven[0]), r.Now.Add(-retestWithin))) {
+	if len(t.proven) > 0 && !hasOutage(from(own.old, later(since(t.proven[0]), r.Now.Add(-retestWithin))), 0) {
 		if proof = describeAvoided(r.draft, t.proven[0]); t.isolated() {
 			r.do(state.Fail{ID: t.proven[0].ID, Reason: proof, Blameless: true}, "clients get errors")
 			return false
@@ -115,12 +115,12 @@ func (r *round) judgeAvoided(j releaseJudge, site state.Service) bool {
 	return false
 }
 
-// hasOutage reports whether the old instances have had a burst of errors since a time. The new
+// hasOutage reports whether the old instances have had a burst of errors well above their usual rate. The new
 // instances may then have failed for the same reason.
-func hasOutage(old []Second, since time.Time) bool {
+func hasOutage(seconds []Second, usual float64) bool {
 	const leastErrors, leastRate = 3, 0.3
-	y, seconds := errorSymptom(), from(old, since)
-	unusual := max(leastRate, regressionFactor*y.sum(old[:len(old)-len(seconds)]).rate())
+	y := errorSymptom()
+	unusual := max(leastRate, regressionFactor*usual)
 	for n := range seconds {
 		for _, length := range []int{lastSeconds, 2 * lastSeconds} {
 			if f := y.sum(tail(seconds[:n+1], length)); f.bad >= leastErrors && f.rate() >= unusual {
