@@ -34,6 +34,7 @@ func mayImport() map[string][]string {
 		// The replicated state holds policies and sites as values.
 		"supervisor/state": {"autoscale", "backup", "internal/ctxtime", "lbconfig"},
 		"supervisor/plan": {
+			"supervisor/internal/ingress/routestats",
 			"supervisor/plan/internal/pool", "supervisor/internal/containers/depends",
 			"supervisor/internal/containers/hooks", "supervisor/internal/ingress/allowance",
 			"supervisor/internal/maintenance/absence", "supervisor/internal/storage/footprint",
@@ -53,6 +54,7 @@ func mayImport() map[string][]string {
 		},
 		"supervisor/wording": {"internal/suggest", "supervisor/state"},
 		"supervisor/problems": {
+			"supervisor/internal/ingress/routestats",
 			"internal/suggest", "supervisor/internal/ingress/domains", "supervisor/internal/maintenance/absence",
 			"internal/diskspace", "supervisor/internal/storage/footprint", "supervisor/plan",
 			"autoscale", "supervisor/capacity", "supervisor/internal/ingress/served", "supervisor/state",
@@ -71,6 +73,7 @@ func mayImport() map[string][]string {
 		"supervisor/internal/fresh":             {"supervisor/state"},
 		// Values that hosts exchange and that the API returns.
 		"supervisor/exchange": {
+			"supervisor/internal/ingress/routestats",
 			"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/plan", "supervisor/problems", "supervisor/state",
 		},
 		// The daemon's components do not import each other, except that engine
@@ -87,6 +90,7 @@ func mayImport() map[string][]string {
 		"supervisor/internal/storage/dbversion": {"supervisor/state"},
 		"supervisor/specsync":                   {"supervisor/internal/storage/dbversion", "supervisor/internal/redact", "supervisor/state"},
 		"supervisor/telemetry": {
+			"supervisor/internal/ingress/routestats",
 			"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/exchange", "supervisor/history",
 			"supervisor/plan", "supervisor/problems", "supervisor/internal/ingress/served", "supervisor/state", "supervisor/tick",
 		},
@@ -147,6 +151,7 @@ func mayImport() map[string][]string {
 		"supervisor/api/runbook": {"docs"},
 		"docs":                   nil,
 		"supervisor/api": {
+			"supervisor/internal/ingress/routestats",
 			"supervisor/internal/ingress/domains", "supervisor/internal/postgres/rehearsal", "supervisor/internal/ingress/allowance",
 			"supervisor/internal/maintenance/absence", "supervisor/internal/maintenance", "internal/excerpt", "internal/textfile",
 			"autoscale", "internal/ctxtime", "internal/imagestream", "internal/logfilter", "lbconfig", "lbconfig/accesslog",
@@ -258,7 +263,10 @@ func mayImport() map[string][]string {
 		},
 		"supervisor/internal/ingress/avoid":  {"lbconfig", "lbconfig/accesslog", "supervisor/state"},
 		"supervisor/internal/ingress/wake":   {"internal/ctxtime", "lbconfig", "supervisor/state"},
-		"supervisor/internal/ingress/served": {"autoscale", "lbconfig", "lbconfig/accesslog", "supervisor/state"},
+		"supervisor/internal/ingress/served": {"autoscale", "lbconfig", "lbconfig/accesslog", "supervisor/internal/ingress/routestats", "supervisor/state"},
+
+		"internal/route":                         {},
+		"supervisor/internal/ingress/routestats": {"internal/route", "lbconfig/accesslog", "supervisor/state"},
 
 		"supervisor/internal/containers/depends": {"supervisor/state"},
 		"supervisor/internal/containers/hooks":   {"internal/excerpt", "internal/quote", "supervisor/internal/redact", "supervisor/state"},
@@ -286,6 +294,7 @@ func mayImport() map[string][]string {
 			"supervisor/sample", "supervisor/specsync", "supervisor/state", "supervisor/tasks", "systemd",
 		},
 		"supervisor/internal/node": {
+			"supervisor/internal/ingress/routestats",
 			"autoscale", "backup", "internal/helper/origin", "lbconfig/accesslog", "raftstore", "raftstore/pki", "supervisor/adoption",
 			"supervisor/agent", "supervisor/appmetric", "supervisor/balance", "supervisor/certs", "supervisor/databases",
 			"supervisor/exchange", "supervisor/forecast", "supervisor/history", "supervisor/images", "supervisor/instances",

@@ -10,6 +10,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/api/series"
 	"github.com/supervisord/supervisord/supervisor/capacity"
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/routestats"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/session"
@@ -166,6 +167,8 @@ type Local struct {
 	// Facts holds each host's view of its own health. This host's facts are
 	// rebuilt from its reports, links and machine data, which are newer.
 	Facts map[string]problems.Facts `json:"-"`
+	// FailingRoutes lists the routes that have been failing since a release.
+	FailingRoutes []routestats.Finding `json:"-"`
 	// Stalled is the reason why this host's loop counts as stuck, or empty if
 	// it does not.
 	Stalled string `json:"stalled,omitempty"`

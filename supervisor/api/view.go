@@ -367,7 +367,7 @@ func (v view) symptoms() problems.View {
 		Host: l.Host, Connected: l.Connected, Facts: FactsOf(l, v.reports), Receivers: l.Receivers,
 		Round: exchange.Round{
 			Facts: l.Facts, Pending: l.Pending, Decisions: l.Decisions, Samples: l.Samples,
-			Skew: l.Skew, Memory: l.Memory, FullAt: l.FullAt, Databases: l.Databases,
+			Skew: l.Skew, Memory: l.Memory, FullAt: l.FullAt, Databases: l.Databases, FailingRoutes: l.FailingRoutes,
 		},
 	}.View(v.entire, v.now)
 }

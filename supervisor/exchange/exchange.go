@@ -9,6 +9,7 @@ import (
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/capacity"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/routestats"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/problems"
 )
@@ -43,6 +44,8 @@ type Report struct {
 	// Own maps instance ID to its custom metric, for this host's instances of
 	// services scaled on one. Unknown values are omitted.
 	Own map[string]float64 `json:"own,omitempty"`
+	// Routes holds samples of the responses in Traffic.
+	Routes routestats.Report `json:"routes,omitempty"`
 	// Databases holds this host's recent database samples.
 	Databases []Database `json:"databases,omitempty"`
 	// Facts is the host's own health data.
@@ -83,6 +86,8 @@ type Round struct {
 	Databases []Database `json:"databases,omitempty"`
 	// Facts maps host name to its own health data.
 	Facts map[string]problems.Facts `json:"facts,omitempty"`
+	// FailingRoutes lists the routes that have been failing since a release.
+	FailingRoutes []routestats.Finding `json:"failing_routes,omitempty"`
 }
 
 // Standing is the status of a server's Raft log.

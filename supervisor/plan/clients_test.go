@@ -41,6 +41,7 @@ type visited struct {
 	startup time.Duration
 	behave  func(state.Instance) behavior
 	seconds map[string][]plan.Second
+	byRoute routeTraffic
 }
 
 // visit returns a world in which the services are healthy.
@@ -72,6 +73,7 @@ func (v *visited) serve(seconds int) {
 				continue
 			}
 			b, rate := v.behave(i), v.rate/float64(max(1, v.Working(i.Service)))
+			v.serveRoutes(i, b)
 			c := accesslog.Counts{Unanswered: v.poisson(rate * b.unanswered), Buckets: make([]uint64, 23)}
 			c.Errors = c.Unanswered + v.poisson(rate*b.errors)
 			rate *= max(0, 1-b.errors-b.unanswered)
@@ -81,6 +83,7 @@ func (v *visited) serve(seconds int) {
 				v.record(i.Service, plan.Second{At: v.now, Definition: i.Revision, Overloaded: b.overloaded, Counts: c})
 			}
 		}
+		v.reportRoutes()
 	}
 }
 
@@ -99,7 +102,7 @@ func (v *visited) record(service string, s plan.Second) {
 func (v *visited) step() {
 	r := plan.Round(plan.View{
 		Now: v.now, Cluster: v.Cluster, Responses: v.seconds, Frames: func(string) []autoscale.Frame { return nil },
-		Avoided: v.avoided, Traffic: v.admitted,
+		Avoided: v.avoided, Traffic: v.admitted, FailingRoutes: v.byRoute.findings,
 	})
 	for _, s := range r.Steps {
 		v.must(s.Command)
@@ -307,7 +310,7 @@ func TestClientsJudgeRenamedService(t *testing.T) {
 
 // simulate rolls out one release with random size, load and background trouble. The new
 // instances fail the fraction broken of their requests.
-func simulate(t testing.TB, seed uint64, broken float64) (outcome state.ReleaseState, took time.Duration) {
+func simulate(t testing.TB, seed uint64, broken float64, prepare ...func(*visited)) (outcome state.ReleaseState, took time.Duration) {
 	random := rand.New(rand.NewPCG(seed, 2))
 	replicas := 1 + random.IntN(6)
 	v := visit(t, seed, shop("web", "v1", replicas))
@@ -346,10 +349,13 @@ func simulate(t testing.TB, seed uint64, broken float64) (outcome state.ReleaseS
 	}
 	v.seconds = map[string][]plan.Second{}
 	v.avoider = newAvoider()
+	for _, f := range prepare {
+		f(v)
+	}
 	v.serve(60)
 	began := v.now
 	outcome, why := v.deploy(shop("web", "v2", replicas))
-	if broken == 0 && outcome != state.ReleaseHealthy {
+	if broken == 0 && len(prepare) == 0 && outcome != state.ReleaseHealthy {
 		t.Logf("seed %d: %s", seed, why)
 	}
 	return outcome, v.now.Sub(began)

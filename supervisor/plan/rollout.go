@@ -26,7 +26,7 @@ func (r *round) rollout() {
 			return
 		}
 	}
-	if !r.judgeRelease() && !r.inDoubt() {
+	if !r.judgeRelease() && !r.judgeRoutes() && !r.inDoubt() {
 		judgeSites(r.draft)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/capacity"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/routestats"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -39,6 +40,8 @@ type View struct {
 	// Responses maps service name to its recent responses, oldest first. It is nil
 	// unless a rollout is in progress.
 	Responses map[string][]Second
+	// FailingRoutes lists the routes that have been failing since a release.
+	FailingRoutes []routestats.Finding
 	// QuietSince maps each site that may sleep to the time since which every host that is not lost
 	// has reported no request and no open connection. A site is omitted if it is in use, if a report
 	// is missing, or if a host could not hold its requests.

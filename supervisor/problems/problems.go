@@ -8,6 +8,7 @@ import (
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/supervisor/capacity"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/routestats"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -80,6 +81,8 @@ type View struct {
 	Receivers map[string]Failure
 	// Databases is the connection usage of the databases.
 	Databases []Database
+	// FailingRoutes lists the routes that have been failing since a release.
+	FailingRoutes []routestats.Finding
 }
 
 // Find returns the current problems, most severe first. A problem based on a

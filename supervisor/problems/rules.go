@@ -83,6 +83,7 @@ func rules() map[Key]Rule {
 		Leak:               {For: 10 * time.Minute, Measured: true},
 		MetricUnknown:      {For: time.Minute},
 		SiteRejected:       {},
+		RouteBroken:        {},
 		JobFailed:          {},
 		JobMissed:          {},
 		SlowStart:          {},

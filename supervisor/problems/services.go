@@ -92,7 +92,7 @@ func (v View) service(name string) (all []Problem) {
 		return workerExited(name, exit)
 	}
 	if v.resting(name) {
-		return v.site(name)
+		return append(v.site(name), brokenRoutes(v, name)...)
 	}
 	if last, asleep := v.Cluster.SleepOf(name); asleep {
 		return append(v.site(name), Problem{
@@ -102,7 +102,7 @@ func (v View) service(name string) (all []Problem) {
 	}
 	return slices.Concat(
 		v.availability(name), avoidedInstances(v, name), crashing(v, name), atMax(v, name), v.site(name),
-		responseProblems(v, name), imbalance(v, name), memory(v, name),
+		responseProblems(v, name), brokenRoutes(v, name), imbalance(v, name), memory(v, name),
 	)
 }
 

@@ -57,6 +57,7 @@ type Collector struct {
 	queues queues
 	// responses is the evidence on which releases are judged.
 	responses responses
+	routes    routeEvidence
 	// quiet is keyed by host name.
 	quiet map[string]quietReport
 }
@@ -97,6 +98,7 @@ func (k *Collector) reset(now time.Time) {
 	k.databases, k.queues = databaseSamples{}, queues{}
 	k.quiet = map[string]quietReport{}
 	k.began, k.looked = now, now
+	k.routes = routeEvidence{}
 	k.starts, k.responses = history.NewStarts(k.began), responses{}
 	k.traffic, k.demand, k.learned = traffic{}, clients{}, map[string]learned{}
 }
@@ -126,6 +128,7 @@ func (k *Collector) Report(r exchange.Report) {
 		k.noEngine[r.Host] = r.NoEngine
 	}
 	k.responses.add(r.Traffic)
+	k.routes.ledger.Add(now, r.Routes)
 	k.traffic.add(now, r.Traffic)
 	k.demand.add(now, r)
 	k.databases.record(now, r.Databases)
@@ -172,6 +175,7 @@ func (k *Collector) View(c state.Cluster) (v plan.View, late time.Time) {
 	v.BrokenLinks, v.QuietSince, v.SpareDisk = k.brokenLinks(), k.quietSince(c), k.spareDisk()
 	v.Work, v.WorkDue = k.work(c)
 	v.Responses = k.responsesOf(c, v.Hosts)
+	v.FailingRoutes = k.failingRoutes(c, v.Hosts)
 	return v, late
 }
 
@@ -393,6 +397,7 @@ func (k *Collector) Measured() exchange.Round {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	r.Skew, r.Facts, r.Memory = map[string]time.Duration{}, maps.Clone(k.facts), footprints(k.learned)
+	r.FailingRoutes = k.routes.failing
 	for host, c := range k.clocks {
 		r.Skew[host] = c.Ahead
 	}

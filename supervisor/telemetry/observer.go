@@ -13,6 +13,7 @@ import (
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/history"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/routestats"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/served"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -51,6 +52,8 @@ type Options struct {
 	// Own returns the custom metrics of this host's instances, keyed by
 	// instance ID. It may be nil.
 	Own func() map[string]float64
+	// Routes returns samples of the responses that Access has read since the last call. It may be nil.
+	Routes func() routestats.Report
 	// Facts returns this host's health. It may be nil.
 	Facts func() problems.Facts
 	// Quiet returns problems.Facts.Quiet. It may be nil.
@@ -155,6 +158,7 @@ func (o *Observer) observe(ctx context.Context, now time.Time, c state.Cluster) 
 		r.Traffic = map[string]accesslog.Counts{}
 	}
 	o.totals.add(c, r.Traffic)
+	r.Routes = o.routeSamples()
 	if o.Databases != nil {
 		r.Databases = o.Databases()
 	}

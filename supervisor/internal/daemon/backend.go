@@ -79,7 +79,7 @@ func (s *Daemon) Local() api.Local {
 		Samples: round.Samples, Machine: own.Machine, Skew: round.Skew, Memory: round.Memory, FullAt: round.FullAt,
 		Connected: n.Cluster.Connected(), Members: membersOf(s.store),
 		Links: linksOf(n.Network), Names: own.Names, Metrics: own.Metrics, Traffic: n.Observer.Totals(), Databases: round.Databases,
-		Pool: round.Pool,
+		Pool: round.Pool, FailingRoutes: round.FailingRoutes,
 	}
 }
 

@@ -291,6 +291,7 @@ func (s *Daemon) assemble(ctx context.Context, m *membership.Record) (err error)
 		Runtime:    metricCommands{s.engine},
 		Journal:    s.history.Decisions,
 		Record:     s.history.Take,
+		Routes:     responses.Routes.Take,
 		Activity:   s.balance.Activity,
 		Conditions: s.balance.Conditions,
 		UIURL:      s.listeners.URL(),

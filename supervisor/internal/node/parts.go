@@ -22,6 +22,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/instances"
 	"github.com/supervisord/supervisord/supervisor/internal/containers/removal"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/avoid"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/routestats"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/wake"
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance"
 	"github.com/supervisord/supervisord/supervisor/internal/names"
@@ -121,6 +122,8 @@ type Parts struct {
 	Connections func(address string) (int, error)
 	// HasFiles is as in agent.Options.
 	HasFiles func(ctx context.Context, container, dir string) (bool, error)
+	// Routes returns samples of the responses that Access has read since the last call. It may be nil.
+	Routes func() routestats.Report
 	// InFlight counts the requests awaiting a response, by address. It includes
 	// IPv6 addresses only if ipv6 is set. It may be nil.
 	InFlight func(ipv6 bool) (map[string]int, error)

@@ -335,6 +335,7 @@ func (w *world) hasCause(c state.Cluster, spec state.Spec, began time.Time) bool
 // checkHealthyRelease checks that a release whose version fails half of its requests is not
 // called healthy, if nothing obscures the comparison with the old version.
 func (w *world) checkHealthyRelease(c state.Cluster) {
+	w.checkHealthyRoutes(c)
 	for _, name := range c.Rollout.Services {
 		for i := range c.Replicas(name) {
 			if i.Phase == state.Ready && flawOf(w.definitionOf(i)) == neverReady {

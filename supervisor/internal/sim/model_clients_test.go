@@ -39,6 +39,8 @@ type clients struct {
 	noise  *rand.Rand
 	// overloaded maps a service to the last time that its instances together were nearly saturated.
 	overloaded map[string]time.Time
+	// listening maps an address to its running container.
+	listening map[string]*box
 }
 
 // servingState is a container's work in the last second.
@@ -78,6 +80,7 @@ func (w *world) rateOf(s state.Service) float64 {
 // serveClients plays one second of requests. The caller must hold the guard.
 func (w *world) serveClients(c state.Cluster) {
 	at := map[string]*box{}
+	w.listening = at
 	for _, b := range w.boxes {
 		if b.arrivals = nil; b.running && b.address != "" {
 			at[b.address] = b
@@ -220,7 +223,7 @@ func (w *world) log(m *machine, address string, n float64, status int, seconds f
 	counts := m.logged[address]
 	for range w.round(n) {
 		took := time.Duration(seconds * (0.6 + 0.8*w.noise.Float64()) * float64(time.Second))
-		counts.Add(accesslog.Attempt{Status: status, Took: took, Client: 1 + w.noise.Uint32N(1000)})
+		counts.Add(m.sampleRoute(w.listening[address], accesslog.Attempt{Status: status, Took: took, Client: 1 + w.noise.Uint32N(1000)}))
 		m.logged[address] = counts
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/supervisord/supervisord/internal/helper/vip"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/agent"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/routestats"
 	"github.com/supervisord/supervisord/supervisor/internal/names"
 	"github.com/supervisord/supervisord/supervisor/internal/node"
 	"github.com/supervisord/supervisord/supervisor/lead"
@@ -24,6 +25,8 @@ import (
 
 // machine is what a generated scenario adds to a host. The world's guard protects it.
 type machine struct {
+	routeSampler routestats.Sampler
+
 	hostSize
 	world  *world
 	host   *simHost
@@ -66,6 +69,7 @@ func (w *world) assemble(h *simHost, p node.Parts) (*node.Node, []func(context.C
 	w.locked(func() { m = w.machines[h] })
 	p.Self.CPUs, p.Self.Memory = m.cpus, m.memory
 	p.Prober, p.Sampler, p.Health, p.Access, p.InFlight = m, m, m, m.readAccessLog, m.countInFlight
+	p.Routes = m.takeRoutes
 	p.Disk = m.reportDisk
 	p.Releases.File = loadedFiles{composeFile(), w.sim}
 	p.Names = &names.Options{

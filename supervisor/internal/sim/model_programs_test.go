@@ -42,7 +42,7 @@ func flawOf(s state.Service) flaw {
 		shows = !s.Once()
 	case neverReady:
 		shows = isChecked(s) || s.Scheduled() && s.Job.Timeout > 0
-	case returnsErrors, needsCPU:
+	case returnsErrors, needsCPU, breaksRoute:
 		shows = s.Ingress != nil
 	case needsMemory:
 		shows = s.Container.Resources.MemoryLimit > 0 && s.Container.Resources.MemoryLimit < hungryMemory
@@ -56,7 +56,7 @@ func flawOf(s state.Service) flaw {
 // staysUp reports whether the instances of a definition become ready and keep running.
 func staysUp(s state.Service) bool {
 	f := flawOf(s)
-	return f == "" || f == returnsErrors || f == needsCPU
+	return f == "" || f == returnsErrors || f == needsCPU || f == breaksRoute
 }
 
 // isChecked reports whether a service has a health check.

@@ -37,6 +37,8 @@ func directedScenarios() map[string]scenario {
 		"customer domains":           customersScenario(),
 
 		"bad canary": on(1, 30, web(keyReplicas, "2"), step{action: "canary", n: 30, lasts: time.Minute, edit: web("image", "web:2-errors")}),
+		"release that breaks a route": on(3, 55, web(keyReplicas, "3"),
+			step{action: "deploy", after: time.Minute, edit: web("image", "web:2-route")}),
 		"good canary of a busy site": on(1, 130, web(keyReplicas, "7"),
 			step{action: "canary-promote", n: 20, lasts: time.Minute, edit: web("image", "web:2")}),
 		"learned capacity through an election and a deploy": on(3, 100,

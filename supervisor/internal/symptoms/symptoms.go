@@ -31,7 +31,7 @@ func (in Input) View(c state.Cluster, now time.Time) problems.View {
 	maps.Copy(facts, r.Facts)
 	facts[in.Host] = in.Facts
 	return problems.View{
-		Now: now.UTC(), Cluster: c, Host: in.Host, Connected: in.Connected, Facts: facts,
+		Now: now.UTC(), Cluster: c, Host: in.Host, Connected: in.Connected, Facts: facts, FailingRoutes: r.FailingRoutes,
 		Pending: r.Pending, Decisions: r.Decisions, Samples: r.Samples, Skew: r.Skew, Memory: r.Memory, FullAt: r.FullAt,
 		Receivers: failingReceivers(in.Receivers), Databases: databaseLoads(Databases(c, r.Databases)),
 	}

@@ -48,6 +48,7 @@ func kinds() map[problems.Key]string {
 		problems.HostFull:            "the load needs more instances, but no host has spare CPU",
 		problems.ErrorRatio:          "percentage of responses with a 5xx status",
 		problems.Imbalance:           "one instance of a service is near its CPU or memory limit while the others use less than half as much",
+		problems.RouteBroken:         "a route that worked has failed nearly every time since a release",
 		problems.MemoryNotShared:     "a service scales on memory, but scaling out does not reduce its memory usage",
 		problems.Leak:                "an instance's memory grows over time regardless of load",
 		problems.Latency:             "95th percentile response time",

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/routestats"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -22,6 +23,8 @@ type Logs interface {
 type Counter struct {
 	Logs    Logs
 	Current func() (state.Cluster, <-chan struct{})
+	// Routes samples the responses of instances during Read.
+	Routes routestats.Sampler
 
 	// router was built for this state.Cluster.Generation.
 	router     Router
@@ -31,7 +34,7 @@ type Counter struct {
 // Read returns what nginx has logged since the last call: the attempts by address, and
 // the responses to clients as [EncodeTotals] adds them.
 func (k *Counter) Read() (map[string]accesslog.Counts, error) {
-	var owners map[string]string
+	var owners map[string]owner
 	responses := map[string]*accesslog.Counts{}
 	all, err := k.Logs.ReadEach(func(line []byte, last accesslog.Attempt) {
 		if owners == nil {
@@ -41,7 +44,11 @@ func (k *Counter) Read() (map[string]accesslog.Counts, error) {
 		if err != nil {
 			return // a line in another format
 		}
-		service, ours := owners[last.Address]
+		from, ours := owners[last.Address]
+		service := from.service
+		if ours {
+			k.Routes.Add(service, from.instance, field(line, `,"method":"`), field(line, `,"uri":"`), last)
+		}
 		// A response from another address came from the status page or a custom location.
 		if !ours && (last.Address == "" || last.Unanswered()) {
 			service = k.router.Service(string(field(line, `,"host":"`)), string(field(line, `,"uri":"`)))
@@ -64,17 +71,20 @@ func (k *Counter) Read() (map[string]accesslog.Counts, error) {
 	return all, err
 }
 
-// prepare updates the router, and returns a map from address to service.
-func (k *Counter) prepare() map[string]string {
+// owner is the service and the ID of the instance at an address.
+type owner struct{ service, instance string }
+
+// prepare updates the router, and returns a map from address to owner.
+func (k *Counter) prepare() map[string]owner {
 	c, _ := k.Current()
 	if k.generation != c.Generation() {
 		k.router, k.generation = NewRouter(c), c.Generation()
 	}
 	k.router.domains = c.Domains
-	owners := map[string]string{}
+	owners := map[string]owner{}
 	for i := range c.Instances.Values() {
 		if i.Address != "" {
-			owners[i.Address] = i.Service
+			owners[i.Address] = owner{i.Service, i.ID}
 		}
 	}
 	return owners

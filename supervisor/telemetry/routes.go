@@ -1,0 +1,28 @@
+package telemetry
+
+import (
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/routestats"
+	"github.com/supervisord/supervisord/supervisor/plan"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// routeEvidence is the evidence on which releases are judged by route.
+type routeEvidence struct {
+	ledger routestats.Ledger
+	// failing holds the findings of the latest round.
+	failing []routestats.Finding
+}
+
+func (k *Collector) failingRoutes(c state.Cluster, hosts map[string]plan.HostUse) []routestats.Finding {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.routes.failing = k.routes.ledger.Look(c, k.now(), func(host string) bool { return hosts[host].Overloaded() })
+	return k.routes.failing
+}
+
+func (o *Observer) routeSamples() routestats.Report {
+	if o.Routes == nil {
+		return nil
+	}
+	return o.Routes()
+}
