@@ -6,6 +6,7 @@ import "slices"
 type SiteCondition struct {
 	// Avoided is keyed by Server.Address.
 	Avoided map[string]AvoidedServer `json:"avoided"`
+	Queue   SiteQueue                `json:"queue"`
 }
 
 // AvoidedServer is the evidence against a server that nginx avoids.

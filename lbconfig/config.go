@@ -276,6 +276,8 @@ type Timeouts struct {
 	Send    time.Duration `json:"send,omitzero"`
 	// WebSocket is the idle timeout for WebSockets. It defaults to Read.
 	WebSocket time.Duration `json:"websocket,omitzero"`
+	// Queue is how long a request may wait in nginx while the site is overloaded, or QueueOff. It defaults to Read.
+	Queue time.Duration `json:"queue,omitzero"`
 }
 
 // Static is a path prefix whose responses are cached by nginx and by clients.

@@ -180,7 +180,7 @@ func (c Config) directivesOf(s Site) Text {
 
 // Unanswered returns the location that handles nginx's first 502 for a request.
 func (v siteView) Unanswered() string {
-	if v.MaySleep {
+	if v.Holds() {
 		return "@hold" + v.Suffix
 	}
 	return "@second_502" + v.Suffix

@@ -230,6 +230,9 @@ func (i Ingress) validate(p *problems) {
 	within(p, "timeouts.read", i.Timeouts.Read, time.Millisecond, 24*time.Hour)
 	within(p, "timeouts.send", i.Timeouts.Send, time.Millisecond, 24*time.Hour)
 	within(p, "timeouts.websocket", i.Timeouts.WebSocket, time.Second, 7*24*time.Hour)
+	if i.Timeouts.Queue != QueueOff {
+		within(p, "timeouts.queue", i.Timeouts.Queue, time.Millisecond, 24*time.Hour)
+	}
 	i.validateStatic(p)
 	switch limit := i.ZoneLimit; {
 	case limit == nil:

@@ -130,6 +130,8 @@ type siteView struct {
 	BufferDownloads bool
 	// Observes is set if the server block reports the headers of each response to the balancer.
 	Observes bool
+	// QueueSeconds is how long a request may wait while the site is overloaded, or 0.
+	QueueSeconds float64
 	// Closed makes all requests get a 503.
 	Closed bool
 	// MaySleep is set if requests can wait for a server.
@@ -200,6 +202,7 @@ func viewOf(site Site, l listeners, c Config) siteView {
 	// A location has only one header filter, so a custom filter takes precedence.
 	customFilter := strings.Contains(ingress.Directives.Text, "header_filter_by_lua")
 	v.BufferDownloads = v.Dynamic && !v.GRPC && !v.Buffer && !ingress.StreamResponses && !customFilter
+	v.QueueSeconds = c.queueSeconds(ingress)
 	v.Observes = v.Dynamic && !c.hasCustomFilter(site)
 	// A custom "satisfy" combines a password only with the directive "allow".
 	customRule := strings.Contains(ingress.Directives.Text, "satisfy")
@@ -397,6 +400,7 @@ func (v siteView) Sockets() siteView {
 	v.Suffix += "_websocket"
 	v.Timeouts.Read, v.Timeouts.Send = v.Timeouts.WebSocket, v.Timeouts.WebSocket
 	v.Timeouts.WebSocket = 0
+	v.QueueSeconds = 0
 	return v
 }
 

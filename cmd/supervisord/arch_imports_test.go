@@ -261,7 +261,7 @@ func mayImport() map[string][]string {
 		"supervisor/internal/ingress/direct": {
 			"lbconfig", "lbconfig/accesslog", "supervisor/agent", "supervisor/internal/ingress/served", "supervisor/state",
 		},
-		"supervisor/internal/ingress/avoid":  {"lbconfig", "lbconfig/accesslog", "supervisor/state"},
+		"supervisor/internal/ingress/avoid":  {"lbconfig", "lbconfig/accesslog", "supervisor/problems", "supervisor/state"},
 		"supervisor/internal/ingress/wake":   {"internal/ctxtime", "lbconfig", "supervisor/state"},
 		"supervisor/internal/ingress/served": {"autoscale", "lbconfig", "lbconfig/accesslog", "supervisor/internal/ingress/routestats", "supervisor/state"},
 

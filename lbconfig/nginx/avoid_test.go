@@ -222,7 +222,7 @@ func TestAvoidanceCanBeOff(t *testing.T) {
 			w := startWard(t, 2, edit, siteVariants()["round_robin"])
 			w.patients[0].fails.Store(true)
 			w.visit(60, "/page")
-			if hurt := w.patients[0].hurt.Load(); hurt < 25 || w.avoided() != nil {
+			if hurt := w.patients[0].hurt.Load(); hurt < 25 || len(w.avoided()) > 0 {
 				t.Errorf("the instance got %d of 60 requests, and nginx reports %v", hurt, w.avoided())
 			}
 		})

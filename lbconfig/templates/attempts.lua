@@ -7,6 +7,7 @@ local ffi = require "ffi"
 local get_request = require("resty.core.base").get_request
 local avoid = require "supervisord_avoid"
 local inflight = require "supervisord_inflight"
+local limit = require "supervisord_limit"
 local now = inflight.now
 local M = {}
 
@@ -31,8 +32,16 @@ local function is_abandoned(attempt)
     return attempt.freed[0] ~= 0
 end
 
+local function free_slot(attempt)
+    if attempt.has_slot then
+        attempt.has_slot = false
+        inflight.leave(attempt.cleanup[1])
+    end
+end
+
 local function close(attempt)
     if not is_abandoned(attempt) then
+        free_slot(attempt)
         attempt.cleanup[0].handler = nil
     end
     if by_request[attempt.request] == attempt then
@@ -51,7 +60,14 @@ local function sweep(exiting)
         local abandoned = is_abandoned(attempt)
         avoid.unanswered(attempt, abandoned)
         if abandoned then
+            if attempt.has_slot then
+                limit.abandoned(attempt)
+            end
             close(attempt)
+        elseif exiting or limit.is_long_poll(attempt) then
+            free_slot(attempt)
+        else
+            limit.unanswered(attempt)
         end
     end
     sweeping = count > 0 and not exiting and ngx.timer.at(SWEEP, sweep)
@@ -61,7 +77,7 @@ end
 function M.begin(site, instance, client, checks)
     local attempt = open[count + 1]
     if not attempt then
-        attempt = { freed = ffi.new("int64_t[1]"), cleanup = ffi.new("supervisord_cleanup *[1]") }
+        attempt = { freed = ffi.new("int64_t[1]"), cleanup = ffi.new("supervisord_cleanup *[2]") }
         open[count + 1] = attempt
     end
     local cleanup = inflight.on_free(mark, attempt.freed)
@@ -72,11 +88,14 @@ function M.begin(site, instance, client, checks)
     attempt.at = count
     attempt.freed[0] = 0
     attempt.cleanup[0] = cleanup
+    attempt.cleanup[1] = inflight.enter(instance.slots)
+    attempt.has_slot = true
     attempt.request = current_request()
     attempt.site, attempt.instance = site, instance
     attempt.client, attempt.checks = client or false, checks or false
     attempt.began = now()
     attempt.late = false
+    limit.sent(attempt)
     by_request[attempt.request] = attempt
     sweeping = sweeping or ngx.timer.at(SWEEP, sweep)
 end
@@ -89,6 +108,9 @@ end
 
 local function finish(attempt, status)
     avoid.answered(attempt, status)
+    if attempt.has_slot then
+        limit.answered(attempt, status)
+    end
     close(attempt)
 end
 

@@ -334,9 +334,10 @@ local function is_rationed(s)
     return unproven and inflight.count(s.counter) > h.proof + (h.since == 0 and h.hurt or 0)
 end
 
-local function is_free(s)
+function M.is_free(s)
     return in_service(s) and not is_rationed(s)
 end
+local is_free = M.is_free
 
 local function load_of(s)
     -- A canary gets more than its share only if no other instance is left.
@@ -375,9 +376,9 @@ local function instead_of(site, s, client)
     if not other then
         return s
     end
-    -- Losing the excess is better than a queue in which every request times out.
+    -- If nginx cannot hold the excess, losing it is better than a queue in which every request times out.
     local overloaded = inflight.count(other.counter) >= QUEUE and other.health.latency > 2 * h.usual + LATE_EXCESS
-    return overloaded and s or other
+    return overloaded and ngx.var.supervisord_queue == "" and s or other
 end
 
 -- current_client returns a hash of the client's address. An IPv6 /64 network counts as one client.
@@ -415,23 +416,17 @@ local function is_reported(site, s)
     return h.since > 0 and recent and baseline(site, s, bad_now, h.symptom) < BROKEN
 end
 
--- report responds with the avoided instances of the sites that this module judges, as JSON.
-function M.report(all)
-    local entries = {}
-    for name, site in pairs(all) do
-        if site.avoids then
-            local avoided = {}
-            for _, s in ipairs(site.members) do
-                if is_reported(site, s) then
-                    local h = s.health
-                    avoided[#avoided + 1] = string.format('"%s":{"symptom":"%s","hurt":%d,"seconds":%.3f}',
-                        s.address, SYMPTOMS[h.symptom], h.hurt, h.lasted)
-                end
-            end
-            entries[#entries + 1] = string.format('"%s":{"avoided":{%s}}', name, table.concat(avoided, ","))
+-- report returns the avoided instances of a site, as JSON.
+function M.report(site)
+    local avoided = {}
+    for _, s in ipairs(site.members) do
+        if is_reported(site, s) then
+            local h = s.health
+            avoided[#avoided + 1] = string.format('"%s":{"symptom":"%s","hurt":%d,"seconds":%.3f}',
+                s.address, SYMPTOMS[h.symptom], h.hurt, h.lasted)
         end
     end
-    ngx.say("{", table.concat(entries, ","), "}")
+    return "{" .. table.concat(avoided, ",") .. "}"
 end
 
 return M

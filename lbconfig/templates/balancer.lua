@@ -7,6 +7,8 @@ local ffi = require "ffi"
 local attempts = require "supervisord_attempts"
 local avoid = require "supervisord_avoid"
 local inflight = require "supervisord_inflight"
+local limits = require "supervisord_limit"
+local queue = require "supervisord_queue"
 local sleep = require "supervisord_sleep"
 local shared = ngx.shared.supervisord_instances
 local M = {}
@@ -152,6 +154,7 @@ local function attach(all)
             for _, s in ipairs(of.servers) do
                 counters[s.address] = counters[s.address] or inflight.counter(s.address)
                 s.peer, s.counter = routes[s.address] or s, counters[s.address]
+                s.slots = inflight.slots(s.counter)
             end
         end
     end
@@ -190,6 +193,20 @@ local function attach_health(all)
     end
 end
 
+-- attach_queues prepares the sites for queue.lua. The callers are the addresses from which instances connect.
+local function attach_queues(all)
+    local callers = {}
+    for name, site in pairs(all) do
+        for _, s in ipairs(site.servers) do
+            callers[s.host:gsub("[%[%]]", "")] = not s.host:find("^127%.") and s.host ~= "[::1]"
+        end
+        if site.members then
+            site.load, site.callers = limits.record(name), callers
+            site.held = inflight.counter("site " .. name)
+        end
+    end
+end
+
 -- intact reports whether a route's container still has its address. Docker releases the
 -- address only after it has deleted the interface. The process exits earlier, and
 -- connections would hang in between.
@@ -213,6 +230,7 @@ local function find(name)
             sites, version = all, now
             attach(all)
             attach_health(all)
+            attach_queues(all)
             sleep.attach(all)
             for _, site in pairs(all) do
                 -- Workers must not all begin with the same instance.
@@ -526,6 +544,14 @@ function M.pick(name, method, key, cookie)
     if site.avoids then
         s, checks = avoid.steer(site, s, client)
     end
+    if site.load.limit > 0 then
+        local admitted = queue.admit(site, s)
+        if not admitted then
+            return ngx.exit(ngx.DECLINED)
+        elseif admitted ~= s then
+            s, checks = admitted, nil
+        end
+    end
     return send(site, asset and for_asset(site, s) or s, client, checks)
 end
 
@@ -579,6 +605,8 @@ function M.start(path, daemon)
     file = path
     inflight.start()
     avoid.start()
+    limits.start()
+    queue.start(find)
     sleep.start(find, daemon)
     if shared:get("version") then
         return
@@ -624,10 +652,16 @@ function M.activity()
     return sleep.report(sites)
 end
 
--- conditions responds with the instances that are avoided.
+-- conditions responds with the avoided instances and the queue of each observed site, as JSON.
 function M.conditions()
     find("")
-    return avoid.report(sites)
+    local entries = {}
+    for name, site in pairs(sites) do
+        if site.observed then
+            entries[#entries + 1] = string.format('"%s":{"avoided":%s,"queue":%s}', name, avoid.report(site), queue.report(site))
+        end
+    end
+    ngx.say("{", table.concat(entries, ","), "}")
 end
 
 return M

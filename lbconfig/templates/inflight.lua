@@ -9,7 +9,8 @@ local shared = ngx.shared.supervisord_instances
 local C = ffi.C
 local M = {}
 
--- A counter fills a cache line, which is larger than any sem_t. Only pages in use take memory.
+-- An instance's two counters fill a cache line. No C library uses more than half of that for a semaphore.
+-- Only pages in use take memory.
 local COUNTERS, SIZE = 65536, 64
 local READ_WRITE, SHARED_ANONYMOUS = 0x3, 0x21
 
@@ -54,12 +55,18 @@ local function nth(n)
     return memory + n % COUNTERS * SIZE
 end
 
+-- slots returns an instance's second counter, for the requests that wait for their turn in the instance.
+function M.slots(counter)
+    return counter + SIZE / 2
+end
+
 -- index returns the position of an instance's published address in shared memory.
 function M.index(address)
     local key = "counter " .. address
     if not shared:get(key) then
         local n = shared:incr("last counter", 1, 0)
         C.supervisord_sem_init(nth(n), 1, 0)
+        C.supervisord_sem_init(M.slots(nth(n)), 1, 0)
         shared:add(key, n) -- fails if another worker was faster
     end
     return (shared:get(key) or 0) % COUNTERS
@@ -78,10 +85,20 @@ function M.on_free(handler, data)
     return cleanup
 end
 
--- enter counts the current request until it ends.
+-- enter counts the current request until it ends. The result is for leave.
 function M.enter(counter)
-    if M.on_free(decrement, counter) ~= nil then
+    local cleanup = M.on_free(decrement, counter)
+    if cleanup ~= nil then
         C.supervisord_sem_post(counter)
+    end
+    return cleanup
+end
+
+-- leave stops counting a request that nginx has not freed.
+function M.leave(cleanup)
+    if cleanup ~= nil then
+        cleanup.handler = nil
+        C.supervisord_sem_trywait(cleanup.data)
     end
 end
 
@@ -93,7 +110,7 @@ end
 -- reset sets all counts to 0. Requests that end later cannot make a count negative.
 function M.reset()
     for n = 1, math.min(shared:get("last counter") or 0, COUNTERS) do
-        while C.supervisord_sem_trywait(nth(n)) == 0 do
+        while C.supervisord_sem_trywait(nth(n)) == 0 or C.supervisord_sem_trywait(M.slots(nth(n))) == 0 do
         end
     end
 end

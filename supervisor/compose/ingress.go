@@ -33,7 +33,7 @@ type ingress struct {
 //	max_body: 10m
 //	max_response_headers: 64k
 //	retry: idempotent
-//	timeouts: {connect: 2s, read: 60s, send: 60s, websocket: 1h}
+//	timeouts: {connect: 2s, read: 60s, send: 60s, websocket: 1h, queue: 10s}
 //	static: [{path: /assets/, max_age: 1h, ignore_cookies: true}]
 //	slow_start: 30s
 //	idle_ignore: {paths: [/robots.txt], user_agents: [UptimeRobot]}
@@ -226,7 +226,26 @@ func readTimeouts(t *lbconfig.Timeouts) shape {
 		"send":    into(&t.Send, readDuration),
 
 		"websocket": into(&t.WebSocket, readDuration),
+		"queue":     into(&t.Queue, readQueueTimeout),
 	}}.check
+}
+
+// readQueueTimeout rejects 0, which could mean no wait as well as no queue.
+func readQueueTimeout(r *report, p place, v *value) time.Duration {
+	const want = "a duration such as 10s, or off"
+	if !isScalar(r, p, v, want) {
+		return 0
+	}
+	// Tools that use YAML 1.1 rewrite off as false.
+	if strings.EqualFold(v.text, "off") || strings.EqualFold(v.text, "false") {
+		return lbconfig.QueueOff
+	}
+	d, err := parseDuration(v.text)
+	if err != nil || d <= 0 {
+		r.at(p, v, v.written(), want)
+		return 0
+	}
+	return d
 }
 
 func readProtocol(r *report, p place, v *value) string {

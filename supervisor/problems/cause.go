@@ -29,7 +29,7 @@ func (v View) attribute(all []Problem) {
 		return n
 	}
 	// The order of the kinds selects the nearest of several possible causes.
-	for _, kind := range []Key{StorageMissing, AdoptionPending, EngineDown, HostLost, NginxDown, DatabaseLocked, ServiceDown} {
+	for _, kind := range []Key{StorageMissing, AdoptionPending, EngineDown, HostLost, NginxDown, DatabaseLocked, ServiceDown, Overloaded} {
 		for c, cause := range all {
 			if cause.Key != kind {
 				continue
@@ -72,7 +72,8 @@ func (v View) serviceOf(subject string) string {
 // failing reports whether a kind of problem means that a service does not do its work.
 func failing(k Key) bool {
 	return slices.Contains([]Key{
-		ServiceDown, ServiceIncomplete, CrashLoop, InstancesUnhealthy, InstancesAvoided, ErrorRatio, Latency, ActionPending, JobFailed,
+		ServiceDown, ServiceIncomplete, CrashLoop, InstancesUnhealthy, InstancesAvoided, ErrorRatio, Latency, Overloaded,
+		ActionPending, JobFailed,
 	}, k)
 }
 
@@ -83,8 +84,10 @@ func (v View) explains(cause, p Problem) bool {
 	case StorageMissing, AdoptionPending:
 		return p.Service == cause.Service && failing(p.Key)
 	case DatabaseLocked:
-		stalled := slices.Contains([]Key{ErrorRatio, Latency, InstancesUnhealthy, ConnectionsHigh}, p.Key)
+		stalled := slices.Contains([]Key{ErrorRatio, Latency, Overloaded, InstancesUnhealthy, ConnectionsHigh}, p.Key)
 		return stalled && cause.Severity == state.SeverityError && p.Project == cause.Project && !predates(p, cmp.Or(cause.Since, v.Now))
+	case Overloaded:
+		return p.Service == cause.Service && (p.Key == ErrorRatio || p.Key == Latency)
 	case NginxDown:
 		return (p.Key == NginxOutdated || p.Key == CannotSleep) && p.Subject == cause.Subject
 	case HostLost:

@@ -67,6 +67,8 @@ type Facts struct {
 	TrafficUnknown bool `json:"traffic_unknown,omitempty"`
 	// Avoided maps the ID of each instance that this host's nginx avoids to the evidence.
 	Avoided map[string]state.Avoidance `json:"avoided,omitempty"`
+	// Overloads maps each service whose requests wait in this host's nginx to their numbers.
+	Overloads map[string]Overload `json:"overloads,omitempty"`
 	// Quiet maps the unused sites that may sleep, and whose requests this host can hold, to the time
 	// since they were last used. CannotHold is the reason why the host keeps sites awake, or "".
 	Quiet      map[string]time.Duration `json:"quiet,omitempty"`

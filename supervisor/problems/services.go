@@ -102,7 +102,7 @@ func (v View) service(name string) (all []Problem) {
 	}
 	return slices.Concat(
 		v.availability(name), avoidedInstances(v, name), crashing(v, name), atMax(v, name), v.site(name),
-		responseProblems(v, name), brokenRoutes(v, name), imbalance(v, name), memory(v, name),
+		overloaded(v, name), responseProblems(v, name), brokenRoutes(v, name), imbalance(v, name), memory(v, name),
 	)
 }
 

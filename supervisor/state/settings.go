@@ -150,6 +150,8 @@ func (s Spec) format() int {
 	hasAddressing := func(n Network) bool { return len(n.Pools) > 0 || n.IPAMDriver != "" || n.IPv6 }
 
 	switch {
+	case slices.ContainsFunc(services, func(s Service) bool { return s.Ingress != nil && s.Ingress.Timeouts.Queue != 0 }):
+		return stateformat.Avoidance
 	case slices.ContainsFunc(services, func(s Service) bool { return s.Rehearsal != nil || s.Update.LockWait > 0 }):
 		return stateformat.Migrations
 	case slices.ContainsFunc(services, func(s Service) bool { return s.Ingress != nil && s.Ingress.Domains != nil }):

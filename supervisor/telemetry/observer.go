@@ -60,6 +60,8 @@ type Options struct {
 	Quiet func(ctx context.Context) map[string]time.Duration
 	// Avoided returns problems.Facts.Avoided, given a report's traffic and requests in flight. It may be nil.
 	Avoided func(context.Context, state.Cluster, map[string]accesslog.Counts, map[string]int) map[string]state.Avoidance
+	// Overloads returns problems.Facts.Overloads. It is called after Avoided, and may be nil.
+	Overloads func() map[string]problems.Overload
 	// NoEngine returns the reason why Docker is unreachable on this host, or ""
 	// if it is reachable. It may be nil.
 	NoEngine func() string
@@ -171,6 +173,9 @@ func (o *Observer) observe(ctx context.Context, now time.Time, c state.Cluster) 
 	}
 	if o.Avoided != nil {
 		r.Facts.Avoided = o.Avoided(ctx, c, r.Traffic, r.InFlight)
+	}
+	if o.Overloads != nil {
+		r.Facts.Overloads = o.Overloads()
 	}
 	if o.NoEngine != nil {
 		r.NoEngine = o.NoEngine()

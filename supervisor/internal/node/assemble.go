@@ -264,7 +264,7 @@ func (n *Node) observerOptions(p Parts, freshDatabases func() []exchange.Databas
 	o := telemetry.Options{
 		Host: p.Self.Name, Cluster: n.Cluster, Measure: measure(p.Replica, n.Agent.Containers, p.Sampler), Access: p.Access, InFlight: p.InFlight,
 		Databases: freshDatabases, NoEngine: agent.OutageOf(n.Agent), Suspect: n.Agent.Suspect, Send: recorded(n.sender.Send, p.Record), Log: log,
-		Avoided: n.avoidance.Observe, Routes: p.Routes,
+		Avoided: n.avoidance.Observe, Overloads: n.avoidance.Overloads, Routes: p.Routes,
 	}
 	if n.metrics != nil {
 		o.Own = n.metrics.Values

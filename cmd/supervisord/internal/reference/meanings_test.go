@@ -98,6 +98,7 @@ func meanings() map[string]string {
 		"x-ingress.timeouts.connect":     fmt.Sprintf("timeout for connecting to an instance (default %s)", in.Timeouts.Connect),
 		"x-ingress.timeouts.read":        fmt.Sprintf("timeout between reads of a response (default %s)", in.Timeouts.Read),
 		"x-ingress.timeouts.send":        fmt.Sprintf("timeout between writes of a request (default %s)", in.Timeouts.Send),
+		"x-ingress.timeouts.queue":       "how long a request may wait in nginx during an overload, or `off` (default: `read`)",
 		"x-ingress.timeouts.websocket":   "WebSocket idle timeout (default: `read`)",
 		"x-ingress.protocol": "`fastcgi`, `uwsgi`, or `grpc` for instances that speak gRPC without TLS, " +
 			"whose clients need `tls` (default: HTTP)",

@@ -41,6 +41,7 @@ func kinds() map[problems.Key]string {
 		problems.ServiceIncomplete:   "fewer instances than desired, because they fail or the hosts lack capacity",
 		problems.CrashLoop:           "instances fail three times in a row",
 		problems.InstancesAvoided:    "nginx avoids instances whose requests fail, hang or are slow",
+		problems.Overloaded:          "a site gets more requests than it can serve, and nginx holds the excess",
 		problems.InstancesUnhealthy:  "some instances fail their health check",
 		problems.ServiceAtMax:        "the load needs more instances than `x-autoscale.max`",
 		problems.Bottleneck:          "requests are waiting, and more instances did not serve more of them",

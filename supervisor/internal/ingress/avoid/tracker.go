@@ -1,5 +1,5 @@
 // Package avoid finds the instances that this host's nginx avoids, because they fail, hang or are far
-// slower than their siblings.
+// slower than their siblings. It also reports the requests that nginx holds back from overloaded instances.
 //
 // With the Lua module, nginx decides (lbconfig/templates/avoid.lua) and this package polls the result.
 // For any other site, this package applies the same test to the access log, and changes the routes.
@@ -30,7 +30,7 @@ const (
 	pollMaxAge = 10 * time.Second
 )
 
-// Tracker follows the sites of one host. Only one goroutine may call Observe.
+// Tracker follows the sites of one host. Only one goroutine may call Observe and Overloads.
 type Tracker struct {
 	poll    Poll
 	log     *slog.Logger
@@ -39,6 +39,8 @@ type Tracker struct {
 	polled   map[string]lbconfig.SiteCondition
 	polledAt time.Time
 	avoiding bool
+	// queues maps service name to the recent polls, oldest first.
+	queues map[string][]polledQueue
 
 	mu    sync.Mutex
 	sites []lbconfig.Site
@@ -73,7 +75,7 @@ func (t *Tracker) Adjust(cfg lbconfig.Config) lbconfig.Config {
 func (t *Tracker) Observe(
 	ctx context.Context, c state.Cluster, traffic map[string]accesslog.Counts, inFlight map[string]int,
 ) map[string]state.Avoidance {
-	if idle := traffic != nil && len(traffic) == 0 && len(inFlight) == 0; idle && !t.avoiding {
+	if idle := traffic != nil && len(traffic) == 0 && len(inFlight) == 0; idle && !t.avoiding && len(t.Overloads()) == 0 {
 		return nil
 	}
 	t.refresh(ctx)
@@ -136,6 +138,7 @@ func (t *Tracker) refresh(ctx context.Context) {
 	case err == nil, errors.Is(err, errors.ErrUnsupported):
 		t.polled = polled
 		t.polledAt = time.Now()
+		t.recordQueues()
 	case t.polled != nil && time.Since(t.polledAt) > pollMaxAge:
 		t.log.WarnContext(ctx, "nginx does not report the instances that it avoids; using its access log", "err", err)
 		t.polled = nil

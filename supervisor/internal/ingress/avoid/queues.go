@@ -1,0 +1,54 @@
+package avoid
+
+import (
+	"time"
+
+	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/supervisor/problems"
+)
+
+// queueWindow is the period of a queue's rates. It is that of the request rates, to which they are added.
+const queueWindow = 4 * time.Second
+
+// polledQueue is one report of nginx on a site's queue.
+type polledQueue struct {
+	at time.Time
+	lbconfig.SiteQueue
+}
+
+// recordQueues adds the latest poll to the recent ones.
+func (t *Tracker) recordQueues() {
+	queues := make(map[string][]polledQueue, len(t.polled))
+	for name, site := range t.polled {
+		all := t.queues[name]
+		if n := len(all); n > 0 && (site.Queue.Shed < all[n-1].Shed || site.Queue.Served < all[n-1].Served) {
+			all = nil // nginx has restarted
+		}
+		for len(all) > 0 && t.polledAt.Sub(all[0].at) > queueWindow {
+			all = all[1:]
+		}
+		queues[name] = append(all, polledQueue{t.polledAt, site.Queue})
+	}
+	t.queues = queues
+}
+
+// Overloads returns the sites for which nginx was holding or shedding requests at the last call of Observe.
+func (t *Tracker) Overloads() map[string]problems.Overload {
+	if time.Since(t.polledAt) > queueWindow {
+		return nil
+	}
+	overloads := map[string]problems.Overload{}
+	for name, all := range t.queues {
+		first, last := all[0], all[len(all)-1]
+		if first.Held == 0 && last.Held == 0 && first.Shed == last.Shed {
+			continue
+		}
+		o := problems.Overload{Held: last.Held, WaitSeconds: last.Seconds}
+		if seconds := last.at.Sub(first.at).Seconds(); seconds > 0 {
+			o.Served = float64(last.Served-first.Served) / seconds
+			o.Excess = (float64(last.Shed-first.Shed) + float64(last.Held-first.Held)) / seconds
+		}
+		overloads[name] = o
+	}
+	return overloads
+}
