@@ -35,17 +35,8 @@ func Instances(c Config) []byte {
 	unobserved := c.unobserved()
 	for _, site := range sortedSites(c.Sites) {
 		list(site.Service, forNewClients(site))
-		limit := DefaultZoneLimit
-		if site.Ingress.ZoneLimit != nil {
-			limit = *site.Ingress.ZoneLimit
-		}
-		near := slices.DeleteFunc(slices.Clone(site.Servers), func(s Server) bool { return !s.Near })
-		if limit > 0 && len(near) > 0 && len(near) < len(site.Servers) {
-			// The near servers have the form of another site, because the balancer of
-			// an earlier version reads the list until nginx is reloaded.
-			list(fmt.Sprintf("_%d.%s", limit, site.Service), near)
-		}
-		// The entries below have that form for the same reason.
+		listNear(site, list)
+		// The entries below also have the form of sites.
 		listAvoidance(site, unobserved[site.Service], list)
 		for _, p := range pinsOf(site) {
 			list(fmt.Sprintf("_p%s.%s", p.Token, site.Service), []Server{p.Server})
@@ -69,4 +60,18 @@ func Instances(c Config) []byte {
 	}
 	fmt.Fprintf(&b, "end %d\n", lines)
 	return []byte(b.String())
+}
+
+// listNear adds the servers in this host's zone to the list of instances.
+func listNear(site Site, list func(name string, servers []Server)) {
+	limit := DefaultZoneLimit
+	if site.Ingress.ZoneLimit != nil {
+		limit = *site.Ingress.ZoneLimit
+	}
+	near := slices.DeleteFunc(slices.Clone(site.Servers), func(s Server) bool { return !s.Near })
+	if limit > 0 && len(near) > 0 && len(near) < len(site.Servers) {
+		// The near servers have the form of another site, because the balancer of
+		// an earlier version reads the list until nginx is reloaded.
+		list(fmt.Sprintf("_%d.%s", limit, site.Service), near)
+	}
 }

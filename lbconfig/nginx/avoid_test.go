@@ -262,3 +262,17 @@ func TestUnprovenInstanceGetsFewRequestsAtOnce(t *testing.T) {
 	})
 	w.wantsHurt(0, 5, began)
 }
+
+func TestBrokenReleaseIsTriedOnOneInstance(t *testing.T) {
+	w := startWard(t, 3, func(s *lbconfig.Site) {
+		onTrial(s)
+		s.Servers = []lbconfig.Server{s.Servers[0], s.Reserve[0]}
+		s.Servers[1].Trial = true
+		s.Reserve = s.Reserve[1:]
+	})
+	w.patients[0].fails.Store(true)
+	w.patients[1].fails.Store(true)
+	if w.visit(100, "/page"); len(w.avoided()) != 1 {
+		t.Errorf("nginx has tried and avoids %v", w.avoided())
+	}
+}

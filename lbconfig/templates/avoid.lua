@@ -326,10 +326,23 @@ function M.unanswered(attempt, abandoned)
     end
 end
 
+-- has_broken_twin reports whether another instance of the same trial is avoided for failing.
+local function has_broken_twin(s)
+    for _, twin in ipairs(s.trial) do
+        if twin.health.avoided and twin.health.symptom ~= SLOW and twin.health.good < WARM then
+            return true
+        end
+    end
+    return false
+end
+
 -- is_rationed reports whether an unproven instance has all the requests that it may get. On a busy
 -- site, hundreds would otherwise be under way before the first one fails.
 local function is_rationed(s)
     local h = s.health
+    if s.trial and h.good < 1 and has_broken_twin(s) then
+        return true
+    end
     local unproven = (s.trial or h.since > 0) and h.proof < PROVEN
     return unproven and inflight.count(s.counter) > h.proof + (h.since == 0 and h.hurt or 0)
 end

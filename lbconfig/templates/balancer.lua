@@ -175,8 +175,9 @@ local function attach_health(all)
                     table.insert(site.members, s)
                 end
             end
-            for address in pairs((all["_trial." .. name] or none).by_address) do
-                trial[address] = true
+            local on_trial = (all["_trial." .. name] or none).servers
+            for _, s in ipairs(on_trial) do
+                trial[s.address] = on_trial
             end
             for _, s in ipairs(site.avoids and none.servers or site.members) do
                 avoid.forget(s.address)

@@ -81,6 +81,21 @@ func (v view) services() []Service {
 	return out
 }
 
+func (v view) countReplicas(s state.Service, out *Service) {
+	for i := range v.Replicas(out.Name) {
+		out.Phases.add(v.phaseOf(i))
+		if i.Revision != s.Hash {
+			out.Outdated++
+		}
+		if i.Unhealthy != "" && !v.OnLostHost(i) {
+			out.Unhealthy++
+		}
+		if i.Avoided != "" && !v.OnLostHost(i) {
+			out.Avoided++
+		}
+	}
+}
+
 func (v view) service(name string) Service {
 	v = v.forService(name)
 	s := v.Spec.Services[name]
@@ -98,18 +113,7 @@ func (v view) service(name string) Service {
 	} else if d, ok := v.local.Decisions[name]; ok {
 		out.Sentence, out.Reason = d.Sentence(name), d.Reason
 	}
-	for i := range v.Replicas(name) {
-		out.Phases.add(v.phaseOf(i))
-		if i.Revision != s.Hash {
-			out.Outdated++
-		}
-		if i.Unhealthy != "" && !v.OnLostHost(i) {
-			out.Unhealthy++
-		}
-		if i.Avoided != "" && !v.OnLostHost(i) {
-			out.Avoided++
-		}
-	}
+	v.countReplicas(s, &out)
 	if i, exists := v.StandbyOf(name); exists && scale.Stopped() {
 		// A service has stopped when its standby has too.
 		out.Phases.add(v.phaseOf(i))

@@ -143,7 +143,7 @@ func TestAnInstanceThatFailsOnlyForClientsIsReplaced(t *testing.T) {
 	}
 	_, end := s.lightLoad(demo.LoadOptions{Open: true, Rate: 60, Fresh: 0.5, Dial: dial})
 	post(t, s, before[0].Address, "/admin/fail?share=1&status=502")
-	s.event(state.EventInstanceDraining, " failed, 0 of ")
+	s.event(state.EventInstanceDraining, "has not recovered")
 	for _, i := range s.ready(4) {
 		if i.ID == before[0].ID {
 			t.Error("it is still there")

@@ -25,18 +25,25 @@ func (j *judge) adjust(site lbconfig.Site) lbconfig.Site {
 		return r != nil && r.out
 	}
 	var out []lbconfig.Server
-	rate := 0.0
+	rate, trialFails := 0.0, false
 	for _, s := range site.Servers {
 		if isOut(s) {
 			s.Weight = 1
 			out = append(out, s)
-			rate = max(rate, j.records[serverOf(s)].rate)
+			r := j.records[serverOf(s)]
+			rate = max(rate, r.rate)
+			trialFails = trialFails || (s.Trial && r.latency == 0)
 		}
 	}
 	if len(out) == 0 || site.Ingress.Health.IgnoreErrors {
 		return site
 	}
 	others := slices.DeleteFunc(slices.Concat(site.Servers, site.Reserve), isOut)
+	// A release whose first instance has never worked gets no second attempt on clients.
+	others = slices.DeleteFunc(others, func(s lbconfig.Server) bool {
+		r := j.records[serverOf(s)]
+		return trialFails && s.Trial && (r == nil || r.latency == 0)
+	})
 	if len(others) == 0 {
 		return site
 	}
