@@ -62,6 +62,8 @@ type mishapRig struct {
 	// port and fastCGI describe how HAProxy reaches a container.
 	port    int
 	fastCGI bool
+	// tuning ends the line of HAProxy's servers.
+	tuning string
 	// slots maps instance ID to its HAProxy server number, and enabled holds the IDs in service.
 	slots   map[string]int
 	enabled map[string]bool
@@ -116,6 +118,10 @@ func (m *mishapRig) measure(mishap func()) {
 		m.b.ReportMetric(float64(len(after)), p.name+"-requests")
 		m.b.Logf("%s: %s (before the mishap: %s)", p.name, after.Summary(mishapSlow), before.Summary(mishapSlow))
 	}
+	m.logEvents(start)
+}
+
+func (m *mishapRig) logEvents(start time.Time) {
 	events, err := m.Client.EventsAfter(m.ctx, 0, 1000)
 	m.check(err)
 	for _, e := range events.Events {
@@ -157,11 +163,11 @@ func (m *mishapRig) haproxySocket() string { return filepath.Join(m.Dir, "haprox
 
 func (m *mishapRig) startHAProxy() (address string) {
 	address = testenv.FreeAddress(m.b)
-	protocol := ""
+	options := m.tuning
 	if m.fastCGI {
-		protocol = "proto fcgi\n    use-fcgi-app php"
+		options = "proto fcgi\n    use-fcgi-app php"
 	}
-	testenv.WriteFiles(m.b, m.Dir, map[string]string{"haproxy.cfg": fmt.Sprintf(tunedHAProxy, m.haproxySocket(), address, protocol)})
+	testenv.WriteFiles(m.b, m.Dir, map[string]string{"haproxy.cfg": fmt.Sprintf(tunedHAProxy, m.haproxySocket(), address, options)})
 	cmd := exec.CommandContext(m.b.Context(), testenv.Tool(m.b, "haproxy"), "-f", filepath.Join(m.Dir, "haproxy.cfg"))
 	cmd.Stderr = m.log
 	cmd.SysProcAttr = demo.ChildProcess(syscall.SIGTERM)

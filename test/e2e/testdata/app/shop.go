@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -19,6 +20,7 @@ import (
 func serveShop() {
 	time.Sleep(time.Duration(number("START_SECONDS")) * time.Second)
 	broken := os.Getenv("BROKEN")
+	page := shopPage()
 	var sickness atomic.Value
 	mux := http.NewServeMux()
 	mux.HandleFunc("/health", func(http.ResponseWriter, *http.Request) {})
@@ -43,7 +45,7 @@ func serveShop() {
 		case kind == "slow":
 			time.Sleep(3 * time.Second)
 		default:
-			time.Sleep(100 * time.Millisecond)
+			page()
 		}
 	})
 	server := &http.Server{Addr: ":4000", Handler: mux}
@@ -58,4 +60,34 @@ func serveShop() {
 	if err := server.Shutdown(context.Background()); err != nil {
 		log.Fatal(err)
 	}
+}
+
+// shopPage returns the work of a page. With WORKERS, that many pages are served at a time, in 200 ms each.
+// With BURN_MS, a page takes that much CPU time. A page is finished even if its client has left.
+func shopPage() func() {
+	workers := make(chan struct{}, number("WORKERS"))
+	burn := time.Duration(number("BURN_MS")) * time.Millisecond
+	return func() {
+		switch {
+		case cap(workers) > 0:
+			workers <- struct{}{}
+			time.Sleep(200 * time.Millisecond)
+			<-workers
+		case burn > 0:
+			runtime.LockOSThread()
+			defer runtime.UnlockOSThread()
+			for end := threadTime() + burn; threadTime() < end; {
+			}
+		default:
+			time.Sleep(100 * time.Millisecond)
+		}
+	}
+}
+
+func threadTime() time.Duration {
+	var usage syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_THREAD, &usage); err != nil {
+		log.Fatal(err)
+	}
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }

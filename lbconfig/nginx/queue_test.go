@@ -1,0 +1,160 @@
+package nginx_test
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/supervisord/supervisord/internal/wait"
+	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/lbconfig/nginx"
+)
+
+// crowd overloads a site whose instance serves one request at a time, ten per second.
+type crowd struct {
+	*private
+	site lbconfig.Site
+	// relieved makes the instance respond immediately.
+	relieved atomic.Bool
+	// sent counts the crowd's requests, got those that reached the instance, and served those that were echoed.
+	sent, got, served atomic.Int64
+	// rejection is the latest response other than 200.
+	rejection atomic.Pointer[answer]
+	clients   sync.WaitGroup
+}
+
+func startCrowd(t *testing.T, queue time.Duration) *crowd {
+	t.Parallel()
+	c := &crowd{private: startNginx(t)}
+	c.change = append(c.change, withLua)
+	worker := make(chan struct{}, 1)
+	c.site = site("a", backend(t, "", func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body) // the client checks the echo
+		if r.Method == http.MethodPost {
+			c.got.Add(1)
+			worker <- struct{}{}
+			if !c.relieved.Load() {
+				time.Sleep(100 * time.Millisecond)
+			}
+			<-worker
+		}
+		_, _ = io.WriteString(w, r.RequestURI+" "+string(body))
+	}))
+	c.site.Ingress.Timeouts = lbconfig.Timeouts{Read: time.Hour, Queue: queue}
+	c.serve(c.site)
+	c.shares(20, "a.test", nil)
+	t.Cleanup(c.relieve)
+	return c
+}
+
+func (c *crowd) relieve() {
+	c.relieved.Store(true)
+	c.clients.Wait()
+}
+
+func (c *crowd) post(ctx context.Context) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+c.public+"/a%2Fb?c=d", strings.NewReader("order"))
+	if err != nil {
+		c.Error(err)
+		return
+	}
+	req.Host = "a.test"
+	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
+	if err != nil {
+		return // not counted as served
+	}
+	defer resp.Body.Close()
+	if body, err := io.ReadAll(resp.Body); err == nil && string(body) == "/a%2Fb?c=d order" {
+		c.served.Add(1)
+	} else if err == nil {
+		c.rejection.Store(&answer{resp, string(body)})
+	}
+}
+
+func (c *crowd) queue() lbconfig.SiteQueue {
+	sites, err := nginx.Conditions(c.Context(), c.status)
+	if err != nil {
+		c.Fatal(err)
+	}
+	return sites["a"].Queue
+}
+
+// surge sends about 40 requests per second until done returns true.
+func (c *crowd) surge(ctx context.Context, done func() bool) {
+	c.Helper()
+	wait.Until(c, "the surge has its effect", func(context.Context) error {
+		if done() {
+			return nil
+		}
+		for range 4 {
+			c.sent.Add(1)
+			c.clients.Go(func() { c.post(ctx) })
+		}
+		return wait.Expect(false, "the queue is %+v", c.queue())
+	}, wait.Every(100*time.Millisecond))
+}
+
+func (c *crowd) holdsMany() bool { return c.queue().Held >= 40 }
+
+func TestPatientClientsGetThroughAnOverloadAndAReload(t *testing.T) {
+	c := startCrowd(t, 0)
+	c.surge(t.Context(), c.holdsMany)
+	c.site.Ingress.MaxBody = 5 << 20
+	if !c.serve(c.site).Reloaded {
+		t.Fatal("nginx was not reloaded")
+	}
+	c.relieve()
+	if sent := c.sent.Load(); c.served.Load() != sent || c.got.Load() != sent {
+		t.Errorf("of %d requests, %d arrived and %d were served; %+v", sent, c.got.Load(), c.served.Load(), c.rejection.Load())
+	}
+}
+
+func TestHeldRequestsGoToANewInstance(t *testing.T) {
+	c := startCrowd(t, 0)
+	c.surge(t.Context(), c.holdsMany)
+	var moved atomic.Int64
+	fresh := backend(t, "", func(http.ResponseWriter, *http.Request) { moved.Add(1) })
+	c.site.Servers = append(c.site.Servers, lbconfig.Server{Instance: "a-2", Address: fresh})
+	c.serve(c.site)
+	wait.Until(t, "the queue is empty", func(context.Context) error { return wait.Expect(c.queue().Held == 0, "it is %+v", c.queue()) })
+	if c.relieve(); moved.Load() == 0 || moved.Load()+c.got.Load() != c.sent.Load() {
+		t.Errorf("of %d requests, the old instance got %d and the new one %d", c.sent.Load(), c.got.Load(), moved.Load())
+	}
+}
+
+func TestAbandonedRequestsNeverReachAnInstance(t *testing.T) {
+	c := startCrowd(t, 0)
+	ctx, leave := context.WithCancel(t.Context())
+	c.surge(ctx, c.holdsMany)
+	leave()
+	wait.Until(t, "the queue is empty", func(context.Context) error { return wait.Expect(c.queue().Held == 0, "it is %+v", c.queue()) })
+	if shed := int64(c.queue().Shed); shed == 0 || c.got.Load() > c.sent.Load()-shed {
+		t.Errorf("of %d requests, %d were shed and %d arrived", c.sent.Load(), shed, c.got.Load())
+	}
+}
+
+func TestQueueTimeoutSparesStreams(t *testing.T) {
+	c := startCrowd(t, time.Millisecond)
+	c.surge(t.Context(), func() bool { return c.rejection.Load() != nil })
+	if a := c.rejection.Load(); a.StatusCode != 503 || a.Header.Get("Retry-After") == "" || !strings.Contains(a.body, "overloaded") {
+		t.Errorf("got %d %v %q", a.StatusCode, a.Header, a.body)
+	}
+	for _, header := range []string{"Accept: text/event-stream", "Upgrade: websocket"} {
+		if a := c.do("GET /", "Host: a.test", header); a.StatusCode != http.StatusOK {
+			t.Errorf("%s: got %d", header, a.StatusCode)
+		}
+	}
+}
+
+func TestQueueCanBeOff(t *testing.T) {
+	c := startCrowd(t, lbconfig.QueueOff)
+	c.surge(t.Context(), func() bool { return c.served.Load() >= 60 })
+	if q := c.queue(); q.Held > 0 || q.Shed > 0 {
+		t.Errorf("the queue is %+v", q)
+	}
+}

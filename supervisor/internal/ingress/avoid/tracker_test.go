@@ -1,0 +1,39 @@
+package avoid
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/supervisor/problems"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+func TestOverloadsFollowNginx(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var queue lbconfig.SiteQueue
+		var err error
+		tracker := New(func(context.Context) (map[string]lbconfig.SiteCondition, error) {
+			return map[string]lbconfig.SiteCondition{"web": {Queue: queue}}, err
+		}, slog.New(slog.DiscardHandler))
+		wants := func(after time.Duration, reported lbconfig.SiteQueue, want problems.Overload) {
+			t.Helper()
+			time.Sleep(after)
+			queue = reported
+			tracker.Observe(t.Context(), state.New(), nil, nil)
+			if got := tracker.Overloads()["web"]; got != want {
+				t.Errorf("got %+v, want %+v", got, want)
+			}
+		}
+		wants(0, lbconfig.SiteQueue{Served: 100}, problems.Overload{})
+		wants(2*time.Second, lbconfig.SiteQueue{Served: 140, Held: 14, Shed: 6}, problems.Overload{Held: 14, Served: 20, Excess: 10})
+		// nginx restarts, and then stops.
+		wants(time.Second, lbconfig.SiteQueue{Served: 3, Held: 1}, problems.Overload{Held: 1})
+		err = errors.New("connection refused")
+		wants(5*time.Second, queue, problems.Overload{})
+	})
+}
