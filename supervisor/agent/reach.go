@@ -184,11 +184,12 @@ func refused(err error) bool {
 
 // reachable returns cfg without the unreachable servers. If all servers of a
 // site are unreachable, they are all retained, because this host is then more
-// likely to be at fault.
+// likely to be at fault. A reachable reserve serves instead, also if the site has no servers.
 func (r *reacher) reachable(cfg lbconfig.Config) lbconfig.Config {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.out) == 0 {
+	hasReserve := func(s lbconfig.Site) bool { return len(s.Reserve) > 0 }
+	if len(r.out) == 0 && !slices.ContainsFunc(cfg.Sites, hasReserve) {
 		return cfg
 	}
 	cfg.Sites = slices.Clone(cfg.Sites)
@@ -197,6 +198,9 @@ func (r *reacher) reachable(cfg lbconfig.Config) lbconfig.Config {
 		left := slices.DeleteFunc(slices.Clone(site.Servers), func(s lbconfig.Server) bool { return r.out[s.Address] })
 		if len(left) > 0 {
 			cfg.Sites[n].Servers = left
+		} else if hasReserve(cfg.Sites[n]) {
+			cfg.Sites[n].Servers = cfg.Sites[n].Reserve
+			cfg.Sites[n].Reserve = nil
 		}
 	}
 	return cfg
