@@ -240,7 +240,7 @@ func (j *judge) decide(r *record, siblings []*record) {
 	}
 	r.passed += r.good
 	if r.bad > 0 {
-		j.strike(r)
+		j.strike(r, most)
 	}
 
 	proven := r.bad > 0 && r.score >= most && (!j.bound || len(r.clients) >= boundClients)
@@ -263,13 +263,14 @@ func (j *judge) decide(r *record, siblings []*record) {
 	}
 }
 
-// strike records the bad requests of the latest observation.
-func (j *judge) strike(r *record) {
+// strike records the bad requests of the latest observation. They prolong an avoidance only if the score
+// has reached most again, which a stray error of a recovering instance does not achieve.
+func (j *judge) strike(r *record, most float64) {
 	r.passed = 0
 	r.struckAt = j.now
 	r.evidence.Symptom = r.symptom
 	r.evidence.Hurt += r.bad
-	if lasted := j.now.Sub(r.since); !r.since.IsZero() && lasted > settling {
+	if lasted := j.now.Sub(r.since); !r.since.IsZero() && lasted > settling && r.score >= most {
 		r.evidence.Lasted = lasted
 	}
 	clients := r.counts.FailedClients

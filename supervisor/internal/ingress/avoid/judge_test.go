@@ -117,3 +117,28 @@ func TestOverloadedSiblingsGetHelp(t *testing.T) {
 		t.Errorf("the evidence is %+v after %v", last, toFirst)
 	}
 }
+
+// The balancer prefers its own zone whatever the weights are.
+func TestAvoidedServerIsNotNear(t *testing.T) {
+	j := judge{records: map[server]*record{{name: "sick"}: {suspicion: suspicion{out: true}}}}
+	site := j.adjust(lbconfig.Site{Servers: []lbconfig.Server{{Instance: "sick", Near: true}, {Instance: "far"}}})
+	for _, s := range site.Servers {
+		if s.Near {
+			t.Errorf("%s is preferred", s.Instance)
+		}
+	}
+}
+
+func TestStrayErrorProlongsNoAvoidance(t *testing.T) {
+	site := lbconfig.Site{Servers: []lbconfig.Server{{Instance: "a"}, {Instance: "b"}}}
+	var j judge
+	for n, c := range []accesslog.Counts{{Requests: 4, Errors: 4}, {Requests: 10}, {Requests: 1, Errors: 1}} {
+		j.observe(time.Unix(int64(30*n), 0), site, map[server]observation{
+			{name: "a"}: {id: "a", counts: c},
+			{name: "b"}: {id: "b", counts: accesslog.Counts{Requests: 10}},
+		})
+	}
+	if got := j.avoided()["a"]; got.Lasted > 0 {
+		t.Errorf("the evidence is %+v", got)
+	}
+}

@@ -29,6 +29,7 @@ func (j *judge) adjust(site lbconfig.Site) lbconfig.Site {
 	for _, s := range site.Servers {
 		if isOut(s) {
 			s.Weight = 1
+			s.Near = false
 			out = append(out, s)
 			r := j.records[serverOf(s)]
 			rate = max(rate, r.rate)
