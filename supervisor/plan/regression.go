@@ -16,7 +16,7 @@ type Second struct {
 	At time.Time
 	// Definition is the instances' Revision.
 	Definition string
-	// Overloaded reports whether an instance's host had no CPU left.
+	// Overloaded reports whether an instance's host had no CPU left, was silent or had no working Docker.
 	Overloaded bool
 	accesslog.Counts
 }

@@ -174,8 +174,9 @@ func (k *Collector) View(c state.Cluster) (v plan.View, late time.Time) {
 	v.NoEngine, v.Hosts, v.Clocks = k.withoutEngine(), k.hostUse(c), k.clocksOf()
 	v.BrokenLinks, v.QuietSince, v.SpareDisk = k.brokenLinks(), k.quietSince(c), k.spareDisk()
 	v.Work, v.WorkDue = k.work(c)
-	v.Responses = k.responsesOf(c, v.Hosts)
-	v.FailingRoutes = k.failingRoutes(c, v.Hosts)
+	impaired := impairedHosts(v)
+	v.Responses = k.responsesOf(c, impaired)
+	v.FailingRoutes = k.failingRoutes(c, impaired)
 	return v, late
 }
 

@@ -34,11 +34,11 @@ func (p *responses) add(traffic map[string]accesslog.Counts) {
 
 // look records the queued reports. It returns a copy of the records of the projects that have
 // a rollout, or nil if none has.
-func (p *responses) look(c state.Cluster, now time.Time, hosts map[string]plan.HostUse) map[string][]plan.Second {
+func (p *responses) look(c state.Cluster, now time.Time, impaired map[string]bool) map[string][]plan.Second {
 	if p.byService == nil {
 		p.byService = map[string][]plan.Second{}
 	}
-	for of, second := range p.read(c, hosts) {
+	for of, second := range p.read(c, impaired) {
 		second.At, second.Definition = now, of.definition
 		p.byService[of.service] = appendSecond(p.byService[of.service], *second, c.For(of.service).Rollout)
 	}
@@ -71,7 +71,7 @@ func (p *responses) look(c state.Cluster, now time.Time, hosts map[string]plan.H
 type serviceDefinition struct{ service, definition string }
 
 // read sums and clears the queued reports.
-func (p *responses) read(c state.Cluster, hosts map[string]plan.HostUse) map[serviceDefinition]*plan.Second {
+func (p *responses) read(c state.Cluster, impaired map[string]bool) map[serviceDefinition]*plan.Second {
 	if len(p.unread) == 0 {
 		return nil
 	}
@@ -89,7 +89,7 @@ func (p *responses) read(c state.Cluster, hosts map[string]plan.HostUse) map[ser
 					sum = &plan.Second{}
 					sums[key] = sum
 				}
-				sum.Overloaded = sum.Overloaded || hosts[i.Host].Overloaded()
+				sum.Overloaded = sum.Overloaded || impaired[i.Host]
 				ofInstance[id] = sum
 			}
 			counts.Clients = nil
@@ -123,9 +123,21 @@ func appendSecond(all []plan.Second, s plan.Second, ro state.Rollout) []plan.Sec
 	return append(all, s)
 }
 
+// impairedHosts returns the set of hosts whose condition explains missing responses of their instances.
+func impairedHosts(v plan.View) map[string]bool {
+	const silentAfter = 3 * time.Second
+	impaired := map[string]bool{}
+	for name := range v.Cluster.Hosts.All() {
+		last, known := v.Contact[name]
+		silent := known && v.Now.Sub(last) >= silentAfter
+		impaired[name] = silent || v.NoEngine[name] != "" || v.Hosts[name].Overloaded()
+	}
+	return impaired
+}
+
 // responsesOf returns the services' recent responses during a rollout.
-func (k *Collector) responsesOf(c state.Cluster, hosts map[string]plan.HostUse) map[string][]plan.Second {
+func (k *Collector) responsesOf(c state.Cluster, impaired map[string]bool) map[string][]plan.Second {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.responses.look(c, k.now(), hosts)
+	return k.responses.look(c, k.now(), impaired)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
+	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -25,7 +26,7 @@ func TestResponsesRetainTheBaselineOfALongRollout(t *testing.T) {
 		do(state.SetSpec{Spec: spec, Base: c.Spec.Revision, By: "a test"}, state.Place{Service: "web", Slot: slot, Host: "a", Revision: hash})
 	}
 	var p responses
-	serve := func(id string, hosts map[string]plan.HostUse) (last map[string][]plan.Second) {
+	serve := func(id string, hosts map[string]bool) (last map[string][]plan.Second) {
 		for range 2 * 500 {
 			now = now.Add(time.Second / 2)
 			p.add(map[string]accesslog.Counts{id: {Requests: 1}, "removed-1.1": {Requests: 9}})
@@ -41,7 +42,7 @@ func TestResponsesRetainTheBaselineOfALongRollout(t *testing.T) {
 	}
 	now = now.Add(time.Second)
 	release("v2", 2)
-	got := serve("web-2.4", map[string]plan.HostUse{"a": {CPU: 1}})["web"]
+	got := serve("web-2.4", impairedHosts(plan.View{Cluster: c, Hosts: map[string]plan.HostUse{"a": {CPU: 1}}}))["web"]
 	if len(got) != secondsBefore+secondsDuring {
 		t.Fatalf("%d seconds are retained", len(got))
 	}
@@ -54,5 +55,28 @@ func TestResponsesRetainTheBaselineOfALongRollout(t *testing.T) {
 	do(state.FinishRollout{Revision: 2})
 	if p.look(c, now.Add(time.Hour), nil); len(p.byService) != 0 {
 		t.Errorf("old responses remain: %v", p.byService)
+	}
+}
+
+func TestFailedHostExcusesMissingResponses(t *testing.T) {
+	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	c := state.New()
+	c.Rollout.Revision = 1
+	k := NewCollector(func() time.Time { return now })
+	traffic := map[string]accesslog.Counts{}
+	for _, host := range []string{"working", "silent", "without-docker"} {
+		c.Hosts = c.Hosts.Put(host, state.Host{Name: host})
+		c.Instances = c.Instances.Put(host, state.Instance{ID: host, Service: host, Host: host})
+		traffic[host] = accesslog.Counts{Requests: 5, Errors: 5, Unanswered: 5}
+		k.Report(exchange.Report{Host: host, At: now})
+	}
+	now = now.Add(4 * time.Second)
+	k.Report(exchange.Report{Host: "working", At: now, Traffic: traffic})
+	k.Report(exchange.Report{Host: "without-docker", At: now, NoEngine: "Docker is down"})
+	v, _ := k.View(c)
+	for host := range traffic {
+		if got := v.Responses[host]; len(got) != 1 || got[0].Overloaded != (host != "working") {
+			t.Errorf("%s: the responses are %+v", host, got)
+		}
 	}
 }

@@ -2,7 +2,6 @@ package telemetry
 
 import (
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/routestats"
-	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -13,10 +12,10 @@ type routeEvidence struct {
 	failing []routestats.Finding
 }
 
-func (k *Collector) failingRoutes(c state.Cluster, hosts map[string]plan.HostUse) []routestats.Finding {
+func (k *Collector) failingRoutes(c state.Cluster, impaired map[string]bool) []routestats.Finding {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.routes.failing = k.routes.ledger.Look(c, k.now(), func(host string) bool { return hosts[host].Overloaded() })
+	k.routes.failing = k.routes.ledger.Look(c, k.now(), func(host string) bool { return impaired[host] })
 	return k.routes.failing
 }
 

@@ -160,9 +160,9 @@ func (l *Ledger) Add(now time.Time, r Report) {
 	}
 }
 
-// Look records the queued reports, and returns the findings sorted by service and route. overloaded
-// reports whether a host has no CPU left, which excuses missing responses.
-func (l *Ledger) Look(c state.Cluster, now time.Time, overloaded func(host string) bool) (all []Finding) {
+// Look records the queued reports, and returns the findings sorted by service and route. impaired
+// reports whether a host has failed or has no CPU left, which excuses missing responses.
+func (l *Ledger) Look(c state.Cluster, now time.Time, impaired func(host string) bool) (all []Finding) {
 	for _, name := range slices.Sorted(maps.Keys(l.sites)) {
 		if s, _ := c.Service(name); s.Ingress == nil || s.Ingress.Health.IgnoreErrors {
 			delete(l.sites, name)
@@ -170,7 +170,7 @@ func (l *Ledger) Look(c state.Cluster, now time.Time, overloaded func(host strin
 		}
 		s := l.sites[name]
 		if unread := l.unread[name]; len(unread) > 0 {
-			s.record(c.For(name), name, unread, overloaded)
+			s.record(c.For(name), name, unread, impaired)
 			s.prune(now)
 		}
 		if !s.hasSuspects() {
@@ -186,7 +186,7 @@ func (l *Ledger) Look(c state.Cluster, now time.Time, overloaded func(host strin
 	return all
 }
 
-func (s site) record(c state.Cluster, name string, unread []delivery, overloaded func(host string) bool) {
+func (s site) record(c state.Cluster, name string, unread []delivery, impaired func(host string) bool) {
 	dependencies, uniform := runningDependencies(c, name)
 	if !uniform {
 		return
@@ -196,7 +196,7 @@ func (s site) record(c state.Cluster, name string, unread []delivery, overloaded
 			for _, sample := range samples {
 				i, known := c.Instances.Get(sample.Instance)
 				a := accesslog.Attempt{Status: sample.Status}
-				if !known || (a.Unanswered() && overloaded(i.Host)) {
+				if !known || (a.Unanswered() && impaired(i.Host)) {
 					continue
 				}
 				if s[route] == nil {
