@@ -115,6 +115,18 @@ func (o Observation) monitoredAt(host string, start time.Time, period time.Durat
 	return end
 }
 
+// missedSince returns for how long this leader has been without sight of a host since a time. That
+// excludes the time before its first round.
+func (o Observation) missedSince(host string, start time.Time) (missed time.Duration) {
+	start = later(start, o.began)
+	for _, g := range o.hosts[host].gaps {
+		if g.to.After(start) {
+			missed += g.to.Sub(later(g.from, start))
+		}
+	}
+	return missed
+}
+
 // obstacle returns why an instance of a service cannot be observed now, or "".
 func (o Observation) obstacle(c state.Cluster, service string) string {
 	for i := range c.Replicas(service) {

@@ -331,7 +331,7 @@ func (r *round) shrink(s state.Service, want int) {
 }
 
 // victim returns the instance to remove first. It prefers unhealthy instances,
-// then unwanted ones, then those of another definition than s, then those not
+// then unwanted ones, then those of another definition than s, then avoided ones, then those not
 // serving, then those with the fewest jobs, then those on the host and in the zone with the most
 // instances, then those with the least load, then the youngest.
 // With a host pool, busy hosts come first and pool hosts lose ties. There must be a candidate that is not spared.
@@ -353,9 +353,9 @@ func (r *round) victim(s state.Service, mayServe bool, spared []string) state.In
 		return cmp.Or(
 			cmpBool(surplusOn(r.Cluster, s, a.Host, perHost[a.Host]), surplusOn(r.Cluster, s, b.Host, perHost[b.Host])),
 			cmpBool(a.Unhealthy != "", b.Unhealthy != ""),
-			cmpBool(a.Avoided != "", b.Avoided != ""),
 			cmpBool(r.unwanted(s, a) != "", r.unwanted(s, b) != ""),
 			cmpBool(a.Revision != s.Hash, b.Revision != s.Hash),
+			cmpBool(a.Avoided != "", b.Avoided != ""),
 			cmpBool(!settled(a), !settled(b)),
 			// Keep adopted containers, which cannot be returned once removed.
 			cmpBool(!a.IsAdopted(), !b.IsAdopted()),

@@ -32,11 +32,17 @@ type avoidedTrial struct {
 // isolated reports whether the fault is with single instances, and not with their definition.
 func (t avoidedTrial) isolated() bool { return t.good >= len(t.avoided) }
 
-// tryAvoided collects the evidence on the ready instances of a definition that have a role.
-func tryAvoided(d *draft, site state.Service, role state.Role) (t avoidedTrial) {
+// tryAvoided collects the evidence on the ready instances of a definition that have a role. suspect is
+// the site itself, or a sidecar whose current definition the instances must have.
+func tryAvoided(d *draft, site, suspect state.Service, role state.Role) (t avoidedTrial) {
 	for i := range d.Cluster.InRole(site.Name, role) {
 		if i.Phase != state.Ready || i.Revision != site.Hash {
 			continue
+		}
+		if suspect.Name != site.Name {
+			if sidecar, _ := d.Cluster.SidecarIn(i, suspect.Name); sidecar.Phase != state.Ready || sidecar.Revision != suspect.Hash {
+				continue
+			}
 		}
 		if _, avoided := d.Avoided[i.ID]; avoided {
 			if t.avoided = append(t.avoided, i); avoidanceProves(d, site, i) {
@@ -55,13 +61,14 @@ func servesWell(d *draft, i state.Instance) bool {
 }
 
 // avoidanceProves reports whether an instance has been avoided for longer than a cold start, an outage
-// of a dependency or a full CPU explains.
+// of a dependency or of its host, or a full CPU explains.
 func avoidanceProves(d *draft, site state.Service, i state.Instance) bool {
 	a, persists := d.Avoided[i.ID], avoidedPersists
 	if a.Symptom == state.SymptomSlow {
 		persists = slowPersists + site.Ingress.SlowStart
 	}
-	if a.Lasted < persists || lacksCPU(d, i) {
+	persists += d.Observation.missedSince(i.Host, later(since(i), d.Now.Add(-a.Lasted-retestWithin)))
+	if a.Lasted < persists || lacksCPU(d, i) || d.Observation.hosts[i.Host].obstacle != "" {
 		return false
 	}
 	undisturbed := releaseJudge{cluster: d.Cluster, now: d.Now}.undisturbedSince(releaseTrial{site: site})
@@ -90,10 +97,14 @@ func describeAvoided(d *draft, i state.Instance) string {
 // judgeAvoided fails the release if nginx keeps avoiding the new instances of a site, and reports whether
 // it did. It records doubts, and replaces an instance that fails alone.
 func (r *round) judgeAvoided(j releaseJudge, site state.Service) bool {
-	if site.Ingress == nil || site.Ingress.Health.IgnoreErrors || site.Stateful || !isJudged(r.Cluster, site, j.good) {
+	if site.Ingress == nil || site.Ingress.Health.IgnoreErrors || site.Stateful {
 		return false
 	}
-	t := tryAvoided(r.draft, site, state.RoleServing)
+	suspect, changed := j.suspectOfAvoidance(site)
+	if !changed {
+		return false
+	}
+	t := tryAvoided(r.draft, site, suspect, state.RoleServing)
 	own := j.ownTrial(site)
 	doubt, proof := j.tryFlapping(own)
 	if len(t.proven) > 0 && !hasOutage(from(own.old, later(since(t.proven[0]), r.Now.Add(-retestWithin))), 0) {
@@ -103,7 +114,7 @@ func (r *round) judgeAvoided(j releaseJudge, site state.Service) bool {
 		}
 	}
 	if proof != "" {
-		rollBackOrPause(r.draft, site, site.Name+": "+proof)
+		rollBackOrPause(r.draft, suspect, site.Name+": "+proof)
 		return true
 	}
 	if n := slices.IndexFunc(t.avoided, func(i state.Instance) bool { return r.awaitsRetest(site, i) }); n >= 0 {
@@ -111,8 +122,22 @@ func (r *round) judgeAvoided(j releaseJudge, site state.Service) bool {
 	}
 	if doubt != "" {
 		r.doubts[site.Name] = site.Name + ": " + doubt
+		r.doubts[suspect.Name] = r.doubts[site.Name]
 	}
 	return false
+}
+
+// suspectOfAvoidance returns the site if the release changes it, or else a stateless sidecar that it changes.
+func (j releaseJudge) suspectOfAvoidance(site state.Service) (suspect state.Service, changed bool) {
+	if isJudged(j.cluster, site, j.good) {
+		return site, true
+	}
+	for _, s := range j.sidecarsOf(site.Name) {
+		if isJudged(j.cluster, s, j.good) && !s.Stateful {
+			return s, true
+		}
+	}
+	return state.Service{}, false
 }
 
 // hasOutage reports whether the old instances have had a burst of errors well above their usual rate. The new
@@ -164,7 +189,7 @@ func (j releaseJudge) tryFlapping(t releaseTrial) (doubt, proof string) {
 
 // judgeAvoidedCanary amends the verdict on a canary with its avoided instances, and replaces one that fails alone.
 func judgeAvoidedCanary(d *draft, site state.Service, v Verdict) Verdict {
-	t := tryAvoided(d, site, state.RoleCanary)
+	t := tryAvoided(d, site, site, state.RoleCanary)
 	switch {
 	case v.Worse || len(t.avoided) == 0:
 		return v

@@ -1,6 +1,7 @@
 package plan_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -153,5 +154,54 @@ func TestAvoidedCanaryIsAborted(t *testing.T) {
 	}
 	if v.Canary.Active() || !strings.Contains(v.Canary.Why, "nginx avoids web-3") {
 		t.Errorf("the canary is %s: %s", v.Canary.State, v.Canary.Why)
+	}
+}
+
+func TestFailedHostExplainsAvoidance(t *testing.T) {
+	for name, tc := range map[string]struct {
+		downUntil, failsUntil int
+		fails                 bool
+	}{
+		"Docker is down":             {9999, 50, false},
+		"the next test is not due":   {25, 24, false},
+		"it fails after Docker does": {25, 50, true},
+	} {
+		v := visit(t, 1, shop("web", "v1", 1))
+		v.replaceAll(shop("web", "v2", 1))
+		end := v.now.Add(time.Minute)
+		v.secondsUntil(func() bool { return v.Rollout.Back || v.now.After(end) }, func(second int, view *plan.View) bool {
+			view.Avoided = v.avoidingFirst(state.SymptomErrors, time.Duration(min(second, tc.failsUntil))*time.Second).Avoided
+			return dockerDownBetween(0, tc.downUntil)(second, view)
+		})
+		if v.Rollout.Back != tc.fails {
+			t.Errorf("%s: rolled back: %v, want %v", name, v.Rollout.Back, tc.fails)
+		}
+	}
+}
+
+// Avoidance hides the errors of a new sidecar for as long as an old pair is left.
+func TestAvoidedOwnerFailsItsSidecarsRelease(t *testing.T) {
+	v := visit(t, 1, shop("web", "v1", 4), proxy("p1"))
+	v.avoider = newAvoider()
+	v.behave = func(owner state.Instance) behavior {
+		if i, _ := v.SidecarIn(owner, "proxy"); i.Revision == "p2" {
+			v.avoided[owner.ID] = state.Avoidance{Symptom: state.SymptomHangs, Hurt: 4, Lasted: v.age(owner)}
+		}
+		return behavior{}
+	}
+	is, why := v.deploy(shop("web", "v1", 4), proxy("p2"))
+	if !v.Rollout.Back || !strings.Contains(why, "nginx avoids") || !slices.Contains(v.pairs(), "v1+p1") {
+		t.Errorf("the release is %s (%s), and leaves %q", is, why, v.pairs())
+	}
+}
+
+func TestAvoidanceStallsNoUnjudgedRelease(t *testing.T) {
+	v := visit(t, 1, shop("web", "v1", 3))
+	v.avoider, v.behave = newAvoider(), v.ifNew(3600, behavior{errors: 1})
+	v.startup = 5 * time.Second
+	next := shop("web", "v2", 3)
+	next.Update.OnFailure = state.OnFailureContinue
+	if got, why := v.deploy(next); got != state.ReleaseHealthy {
+		t.Errorf("the release is %s (%s)", got, why)
 	}
 }
