@@ -276,3 +276,27 @@ func TestBrokenReleaseIsTriedOnOneInstance(t *testing.T) {
 		t.Errorf("nginx has tried and avoids %v", w.avoided())
 	}
 }
+
+func TestCanaryKeepsItsShareOfStickyClients(t *testing.T) {
+	w := startWard(t, 3, siteVariants()["sticky"], func(s *lbconfig.Site) {
+		s.Servers[0].Weight = 50
+		s.Servers[1].Weight = 49
+		s.Servers[2].Canary = true
+	})
+	w.patients[0].fails.Store(true)
+	if w.visit(200, "/page"); w.patients[2].got.Load() > 10 {
+		t.Errorf("a canary of 1%% got %d of 200 requests", w.patients[2].got.Load())
+	}
+}
+
+func TestClientWithManyBadPathsTakesNoInstanceOut(t *testing.T) {
+	w := startWard(t, 3, siteVariants()["round_robin"])
+	w.visit(60, "/page")
+	for letter := 'a'; letter < 'm'; letter++ {
+		w.get("/bad/"+string(letter), 7)
+		w.visit(2, "/page")
+	}
+	if got := w.avoided(); len(got) > 0 {
+		t.Errorf("nginx avoids %v", got)
+	}
+}

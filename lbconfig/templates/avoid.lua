@@ -44,6 +44,7 @@ typedef struct {
     double good_began;     /* when the latest good request was sent */
     double good, proof;    /* good responses: in total, and since the last avoidance */
     double route;          /* the hash of a failed route that no sibling has tried since, or 0 */
+    double sender;         /* the same for the client of that request, which may vary its paths */
     double since, test_at; /* since is 0 unless the instance was avoided and still has a score */
     double bad_at, struck_at, lasted, tests, hurt, symptom;
     double usual;          /* the siblings' latency before the avoidance */
@@ -215,7 +216,8 @@ local function strike(attempt, symptom)
     end
     h.score = math.min(limit_of(s), h.score + weight)
     h.hurt, h.struck_at = h.hurt + 1, now()
-    if h.since > 0 and attempt.began >= h.since + PAUSES[1] then
+    -- A stray error of an instance that is recovering proves nothing.
+    if h.since > 0 and h.score >= limit_of(s) and attempt.began >= h.since + PAUSES[1] then
         h.lasted = math.max(h.lasted, attempt.began - h.since)
     end
     if not h.avoided and h.score >= limit_of(s) and #siblings(site, s, in_service) > 0 then
@@ -257,7 +259,7 @@ local function on_error(attempt)
     end
     strike(attempt, ERRORS)
     if h.score > 0 and not attempt.client then
-        h.route = current_route()
+        h.route, h.sender = current_route(), M.current_client()
     end
 end
 
@@ -360,7 +362,8 @@ end
 -- successor returns the instance for a bound client, which is the same on every host.
 local function successor(site, client)
     return lowest(site.members, function(s)
-        return in_service(s) and tonumber(ngx.md5(client .. s.address):sub(1, 8), 16) or math.huge
+        local rank = tonumber(ngx.md5(client .. s.address):sub(1, 8), 16) + (s.canary and 2 ^ 32 or 0)
+        return in_service(s) and rank or math.huge
     end)
 end
 
@@ -399,6 +402,18 @@ function M.current_client()
     return 1 + ngx.crc32_short(ngx.var.binary_remote_addr:sub(1, 8))
 end
 
+-- repeats_failure reports whether a request is the first with the route, or from the client, of an instance's last error.
+local function repeats_failure(h)
+    if h.route == current_route() then
+        h.route = 0
+    elseif h.sender == M.current_client() then
+        h.sender = 0
+    else
+        return false
+    end
+    return true
+end
+
 -- steer returns the instance for a request for which the site's method has chosen s. client is set if the
 -- method binds clients. The second result is s, if the request tries a route on a sibling that has failed on s.
 function M.steer(site, s, client)
@@ -406,8 +421,7 @@ function M.steer(site, s, client)
     if h.route ~= 0 then
         if h.score == 0 then
             h.route = 0
-        elseif h.route == current_route() then
-            h.route = 0
+        elseif repeats_failure(h) then
             local other = lowest(siblings(site, s, is_free), bad_lately)
             if other then
                 return other, s
