@@ -125,7 +125,10 @@ const (
 	// garbage collector frees periodically.
 	leakBlocks = 8
 	// leakAge is the minimum instance age for leak detection.
-	leakAge = 40 * time.Minute
+	leakAge = 16 * time.Minute
+	// Until the age collectedBy, a growth of up to mostGarbage of the limit may still await its first collection.
+	collectedBy = 40 * time.Minute
+	mostGarbage = .5
 	// leakGrowth is the minimum growth, as a fraction of the limit.
 	leakGrowth = .1
 	// leakFrom is the minimum usage at which a leak is reported. Below it, the
@@ -174,12 +177,23 @@ func LeakOf(step time.Duration, cpu, memory []float64) (l Leak, leaks bool) {
 		}
 	}
 	// Memory that follows a rising load is not a leak.
-	if lowest[leakBlocks-1] < leakFrom || !growsSteadily(lowest[1:]) || !growsSteadily(withoutLoadEffect(load[1:], lowest[1:])) {
+	if !growsSteadily(lowest[1:]) || !growsSteadily(withoutLoadEffect(load[1:], lowest[1:])) {
 		return l, false
 	}
 	const last, middle = leakBlocks - 1, leakBlocks / 2
-	l.Use = lowest[last]
 	l.PerHour = (lowest[last] - lowest[middle]) / (time.Duration((last-middle)*n) * step).Hours()
+	// The lowest value of a block is as old as the block, so add what has leaked since each value.
+	l.Use = 1
+	for i, use := range memory[len(memory)-n:] {
+		if !math.IsNaN(use) {
+			l.Use = min(l.Use, use+l.PerHour*(time.Duration(n-i)*step).Hours())
+		}
+	}
+	young := time.Duration(len(memory))*step < collectedBy
+	mayBeGarbage := young && l.Use-lowest[0] < mostGarbage && l.Use < NearLimit
+	if l.Use < leakFrom || mayBeGarbage {
+		return Leak{}, false
+	}
 	return l, true
 }
 

@@ -60,7 +60,7 @@ func (d *Days) Expected(service string, from, to time.Time) (highest float64) {
 // Lead updates the forecast periodically until ctx is canceled. If the history
 // cannot be read, there is no forecast.
 func (d *Days) Lead(ctx context.Context) error {
-	return d.found.follow(ctx, func() Outlook {
+	return d.found.follow(ctx, updateInterval, func() Outlook {
 		found, err := d.look(ctx)
 		if err != nil && ctx.Err() == nil {
 			d.Log.InfoContext(ctx, "cannot read the load of previous days", "err", err)

@@ -29,10 +29,10 @@ func (e *estimate[T]) set(found T) {
 }
 
 // follow updates the estimate periodically until ctx is canceled.
-func (e *estimate[T]) follow(ctx context.Context, look func() T) error {
+func (e *estimate[T]) follow(ctx context.Context, every time.Duration, look func() T) error {
 	var none T
 	defer e.set(none)
-	tick := time.NewTicker(updateInterval)
+	tick := time.NewTicker(every)
 	defer tick.Stop()
 	for {
 		e.set(look())

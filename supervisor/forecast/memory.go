@@ -36,13 +36,28 @@ func (m *Memory) Found() map[string]capacity.Memory { return m.found.get() }
 // Lead updates the results periodically until ctx is canceled. Unreadable
 // history is treated as showing no problem.
 func (m *Memory) Lead(ctx context.Context) error {
-	return m.found.follow(ctx, func() map[string]capacity.Memory {
+	var looked time.Time
+	return m.found.follow(ctx, instanceStep, func() map[string]capacity.Memory {
+		// A known leak is checked at every step, because it may have only minutes left.
+		if last := m.Found(); !leaking(last) && time.Since(looked) < updateInterval-instanceStep/2 {
+			return last
+		}
+		looked = time.Now()
 		found, err := m.look(ctx)
 		if err != nil && ctx.Err() == nil {
 			m.Log.InfoContext(ctx, "cannot read the recorded memory usage", "err", err)
 		}
 		return found
 	})
+}
+
+func leaking(found map[string]capacity.Memory) bool {
+	for _, m := range found {
+		if len(m.Leaks) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 func (m *Memory) look(ctx context.Context) (map[string]capacity.Memory, error) {

@@ -92,8 +92,11 @@ func nextToMove(d *draft, s state.Service, serving map[string]int) state.Instanc
 }
 
 // recycleEvery is the minimum time between replacements of a service's leaking
-// instances.
+// instances, unless the next instance would not last that long.
 const recycleEvery = 10 * time.Minute
+
+// lastMinutes is the remaining time at which a fast leak is near its limit, whatever its usage.
+const lastMinutes = 5 * time.Minute
 
 // recycle replaces a leaking instance that is close to its memory limit before
 // the kernel kills it. Instances are replaced one at a time, as in a restart.
@@ -104,18 +107,20 @@ func (r *round) recycle(s state.Service, want int) {
 	}
 	leaks := map[string]capacity.Leak{}
 	for _, l := range r.Memory[s.Name].Leaks {
-		if l.Use >= capacity.NearLimit {
+		if l.Use >= capacity.NearLimit || l.Left() <= lastMinutes {
 			leaks[l.ID] = l
 		}
 	}
 	var worst capacity.Leak
 	var newest time.Time
 	active := 0
+	allReady := true
 	for i := range r.Cluster.Replicas(s.Name) {
 		if !i.Active() {
 			continue
 		}
 		active++
+		allReady = allReady && i.Phase == state.Ready
 		if i.PlacedAt.After(newest) {
 			newest = i.PlacedAt
 		}
@@ -123,9 +128,13 @@ func (r *round) recycle(s state.Service, want int) {
 			worst = l
 		}
 	}
+	if worst.ID == "" {
+		return
+	}
+	due := r.Now.Sub(newest) >= recycleEvery || (allReady && worst.Left() <= recycleEvery)
 	// If there are more instances than desired, the replacement already exists
 	// or is starting.
-	if worst.ID != "" && (active > want || active == want && r.Now.Sub(newest) >= recycleEvery) {
+	if active > want || (active == want && due) {
 		r.moving[worst.ID] = fmt.Sprintf("it appears to leak memory and is at %.0f%% of its limit", 100*worst.Use)
 	}
 }

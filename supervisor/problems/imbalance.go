@@ -42,6 +42,10 @@ func memory(v View, name string) (all []Problem) {
 		if n := len(found.Leaks); n > 1 {
 			others = fmt.Sprintf(" (%d of its instances are affected)", n)
 		}
+		left := max(time.Minute, worst.Left().Round(time.Minute))
+		if left > 20*time.Minute {
+			left = left.Round(10 * time.Minute)
+		}
 		remedy := "the instance is replaced before it runs out of memory"
 		if v.definition(name).HasHome() {
 			remedy = "run supervisord restart " + name + " at a quiet time, because an instance with data is not replaced"
@@ -49,7 +53,7 @@ func memory(v View, name string) (all []Problem) {
 		all = append(all, Problem{
 			Key: Leak, Severity: state.SeverityWarning, Subject: subject,
 			Summary: fmt.Sprintf("the memory of %s grows over time regardless of load%s: it uses %.0f%% of its limit and will reach the limit in about %s",
-				worst.Name, others, 100*worst.Use, state.Brief(worst.Left().Round(10*time.Minute))),
+				worst.Name, others, 100*worst.Use, state.Brief(left)),
 			Hint: "look for a memory leak in the application; until it is fixed, " + remedy,
 		})
 	}
