@@ -33,6 +33,7 @@ type decider struct {
 	usable       float64
 	// footprint is the estimated memory footprint.
 	footprint autoscale.Footprint
+	retention autoscale.Retention
 	parking   autoscale.Parking
 	// waiting is the number of queued requests at the previous observation.
 	waiting float64
@@ -87,6 +88,7 @@ func (d *decider) Count(l autoscaletest.Look) int {
 		d.waiting = l.Waiting
 		f.Use[autoscale.InFlight] = max(0, math.Round(busy+l.Waiting+math.Sqrt(busy)*d.noise.NormFloat64()))
 	}
+	d.retention.Mark(d.policy, &f)
 	d.frames = append(d.frames, f)
 	if span := int(d.policy.Span()/d.Every()) + 2; len(d.frames) > 2*span {
 		d.frames = append(d.frames[:0], d.frames[len(d.frames)-span:]...)

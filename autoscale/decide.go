@@ -133,13 +133,15 @@ func (c *evaluation) measure(cores float64) {
 
 // byLoad decides from the load alone, ignoring any operator hold.
 func (c *evaluation) byLoad() {
-	switch {
+	switch killed := c.killedByLoad(); {
 	case c.Desired < c.min:
 		c.d.limit(ReasonAtMin, c.min)
 		c.d.Reason = ReasonAtMin
 	case c.Desired > c.max:
 		c.d.limit(ReasonAtMax, c.max)
 		c.d.Reason = ReasonAtMax
+	case killed > 0:
+		c.scaleOutForKills(killed)
 	case c.Ready == 0 && c.Starting > 0, c.Ready > 0 && c.d.Warming > 0 && c.d.Counted+c.d.Missing == 0:
 		c.d.hold(ReasonWarmingUp)
 	case c.Ready == 0 || c.d.Counted == 0 || c.out.frames < 2 && (c.capacity.queueFrom < 0 || len(c.h.frames) < 2):

@@ -70,6 +70,12 @@ type Basis struct {
 	PeakFor time.Duration `json:"peak_for,omitzero"`
 	// Connections is set if a database's connections limited the count.
 	Connections ConnectionBound `json:"connections,omitzero"`
+	// IdleMemory is the memory utilization that was ignored because the load does not explain it.
+	IdleMemory float64 `json:"idle_memory,omitzero"`
+	// CheckCPU is the highest recent CPU utilization of health checks, which was ignored.
+	CheckCPU float64 `json:"check_cpu,omitzero"`
+	// Killed is the number of kills for running out of memory that called for more instances.
+	Killed int `json:"killed,omitzero"`
 }
 
 // ByModel is the Metric of a decision that the queueing model made.
@@ -124,7 +130,7 @@ type Record struct {
 
 // Algorithm identifies the rules of Decide. It is incremented whenever the same
 // input can lead to a different decision.
-const Algorithm = 3
+const Algorithm = 4
 
 // Replay recomputes the decision of r. If r.Algorithm equals Algorithm, the
 // result equals r.Decision.

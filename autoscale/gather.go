@@ -24,7 +24,7 @@ func Gather(at time.Time, p Policy, members []Member, samples map[string]Sample)
 	p = p.resolved()
 	f := Frame{At: at}
 	var use PerMetric[fixed]
-	var throttled, cores fixed
+	var throttled, cores, checks fixed
 	for _, m := range members {
 		warm := m.ReadySince.Add(p.WarmUp)
 		if at.Before(warm) {
@@ -43,6 +43,12 @@ func Gather(at time.Time, p Policy, members []Member, samples map[string]Sample)
 			continue
 		}
 		f.Counted++
+		checks.add(min(s.CheckCPU, 1))
+		s = s.withoutCheck()
+		if p.Bands[Memory] != (Band{}) {
+			f.Jobs += s.Jobs
+			f.Sockets += s.Sockets
+		}
 		for m := range use {
 			if Metric(m).OfInstance() {
 				use[m].add(min(s.Use[m], 1))
@@ -58,6 +64,7 @@ func Gather(at time.Time, p Policy, members []Member, samples map[string]Sample)
 		f.Use[m] = use[m].mean(f.Counted)
 	}
 	f.Throttled = throttled.mean(f.Counted)
+	f.CheckCPU = checks.mean(f.Counted)
 	if use[CPU] > 0 {
 		f.CPUs = float64(cores) / float64(use[CPU])
 	}
@@ -65,6 +72,20 @@ func Gather(at time.Time, p Policy, members []Member, samples map[string]Sample)
 		f.CPU, f.Memory = f.Use[CPU], f.Use[Memory]
 	}
 	return f
+}
+
+// withoutCheck returns s without the CPU usage and the throttling that its health check caused.
+func (s Sample) withoutCheck() Sample {
+	if s.CheckCPU == 0 || s.Use[CPU] == 0 {
+		return s
+	}
+	own := max(0, s.Use[CPU]-s.CheckCPU)
+	s.CPUCores *= own / s.Use[CPU]
+	s.Use[CPU] = own
+	if own < saturation {
+		s.Throttled = 0
+	}
+	return s
 }
 
 // WithClients returns s with the request metrics of o.
@@ -85,7 +106,7 @@ func (s Sample) sane() bool {
 			return false
 		}
 	}
-	return measurement(s.Throttled)
+	return measurement(s.Throttled) && measurement(s.CheckCPU)
 }
 
 func measurement(x float64) bool { return x >= 0 && x <= maxUtilisation }

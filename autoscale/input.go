@@ -12,6 +12,8 @@ type Sample struct {
 	// Throttled is the fraction of scheduling periods since the previous sample
 	// in which the CPU limit throttled the instance.
 	Throttled float64 `json:"throttled"`
+	// CheckCPU is the part of the CPU utilization that the container's health check caused.
+	CheckCPU float64 `json:"check_cpu,omitzero"`
 	// CPUCores and MemoryBytes are the CPU and memory usage in absolute units.
 	CPUCores    float64 `json:"cpu_cores"`
 	MemoryBytes uint64  `json:"memory_bytes"`
@@ -22,7 +24,7 @@ type Sample struct {
 	// nil if unknown. Their requests count as in flight.
 	Queued *int `json:"queued,omitempty"`
 	// Jobs is the number of jobs that the application has declared, and Sockets is the number of its
-	// TCP sockets. They do not affect the count, but which instance leaves. Both are 0 if not measured.
+	// TCP sockets. They show whether it is idle, and decide which instance leaves. Both are 0 if not measured.
 	Jobs    int `json:"jobs,omitempty"`
 	Sockets int `json:"sockets,omitempty"`
 	// CPU and Memory are used if Use is zero.
@@ -58,6 +60,13 @@ type Frame struct {
 	CPUs float64 `json:"cpus,omitzero"`
 	// Queued is the number of connections in the instances' accept queues.
 	Queued float64 `json:"queued,omitzero"`
+	// Jobs and Sockets are the totals of the counted instances. They are set only with a memory threshold.
+	Jobs    int `json:"jobs,omitzero"`
+	Sockets int `json:"sockets,omitzero"`
+	// CheckCPU is the mean CPU utilization of health checks, which Use excludes.
+	CheckCPU float64 `json:"check_cpu,omitzero"`
+	// IdleMemory is the part of the memory in Use that thresholds ignore. See Retention.
+	IdleMemory float64 `json:"idle_memory,omitzero"`
 	// Blind is set if some load balancers, or some instances that supply the
 	// application metric, have not reported, so the real load may be higher.
 	Blind bool `json:"blind,omitzero"`
@@ -115,6 +124,8 @@ type Input struct {
 	// MemoryNotShared is set if memory per instance does not depend on the
 	// instance count, so scaling out would not reduce it.
 	MemoryNotShared bool `json:"memory_not_shared,omitzero"`
+	// Kills counts the recent kills for running out of memory.
+	Kills Kills `json:"kills,omitzero"`
 	// Foreseen is the count needed at the same time on earlier days, or 0 if
 	// unknown.
 	Foreseen int `json:"foreseen,omitzero"`

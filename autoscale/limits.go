@@ -90,7 +90,7 @@ func (c *evaluation) scaleIn(v vote, reason Reason) {
 		d.hold(ReasonHostFull)
 	case c.capacity.queueFrom >= 0:
 		d.hold(ReasonQueueing)
-	case !c.h.covers(in, c.Policy.In.span()) || v.stood >= c.Desired,
+	case !c.h.covers(in, c.Policy.In.span()) || v.stood >= c.Desired, c.recentlyKilled(),
 		c.Now.Sub(c.capacity.queuedAt) < min(time.Minute, c.Policy.In.span()):
 		d.hold(ReasonStabilizing)
 	default:

@@ -30,7 +30,7 @@ func Merge(every time.Duration, parts ...[]Frame) []Frame {
 	for _, k := range slices.Sorted(maps.Keys(intervals)) {
 		var whole Frame
 		var use PerMetric[fixed]
-		var throttled, cores fixed
+		var throttled, cores, checks fixed
 		for _, part := range newest {
 			f, ok := lastOf(part, k, int64(staleAfter(every)/every))
 			if !ok {
@@ -43,6 +43,9 @@ func Merge(every time.Duration, parts ...[]Frame) []Frame {
 			whole.Missing += f.Missing
 			whole.Warming += f.Warming
 			whole.Queued += f.Queued
+			whole.Jobs += f.Jobs
+			whole.Sockets += f.Sockets
+			checks.add(f.CheckCPU * float64(f.Counted))
 			for m := range use {
 				switch metricTable[m].origin {
 				case ofInstance:
@@ -69,6 +72,7 @@ func Merge(every time.Duration, parts ...[]Frame) []Frame {
 			}
 		}
 		whole.Throttled = throttled.mean(whole.Counted)
+		whole.CheckCPU = checks.mean(whole.Counted)
 		merged = append(merged, whole)
 	}
 	return fillDeprecated(merged, parts)

@@ -13,9 +13,9 @@ import (
 // calculation is in Formula.
 func (d Decision) Sentence(service string) string {
 	if d.Changes() {
-		return fmt.Sprintf("%s scales from %d to %d: %s", service, d.From, d.To, d.because())
+		return fmt.Sprintf("%s scales from %d to %d: %s", service, d.From, d.To, d.because()+d.ignored())
 	}
-	return fmt.Sprintf("%s stays at %d: %s", service, d.To, d.because())
+	return fmt.Sprintf("%s stays at %d: %s", service, d.To, d.because()+d.ignored())
 }
 
 func (d Decision) because() string {
@@ -26,6 +26,9 @@ func (d Decision) because() string {
 	case ReasonAboveThreshold:
 		return d.aboveThreshold() + d.callsFor()
 	case ReasonSaturated:
+		if kills := d.kills(); kills != "" {
+			return kills + d.callsFor()
+		}
 		if d.Arriving > 0 {
 			return fmt.Sprintf("cpu at %s is saturated, and incoming requests need %.1f fully used instances%s", share(d.Measures[CPU].Out), d.Arriving, d.callsFor())
 		}
@@ -55,7 +58,7 @@ func (d Decision) because() string {
 		return fmt.Sprintf("%s, which calls for %d, but more instances would not help: no host has spare CPU", d.aboveThreshold(), d.Wanted)
 	case ReasonMemoryNotShared:
 		memory := d.Measures[Memory]
-		return memory.is(Memory, share(memory.Out)) + " regardless of the instance count, so its threshold is ignored"
+		return memory.is(Memory, share(memory.Out+d.Basis.IdleMemory)) + " regardless of the instance count, so its threshold is ignored"
 	case ReasonConnections:
 		return fmt.Sprintf("%s, but %s", d.demandForMore(), d.Basis.Connections)
 	case ReasonWarmingUp:
@@ -127,6 +130,9 @@ func (d Decision) beyondThreshold() string {
 }
 
 func (d Decision) aboveThreshold() string {
+	if kills := d.kills(); kills != "" {
+		return kills
+	}
 	if d.Metric == ByModel {
 		return d.load()
 	}

@@ -13,6 +13,7 @@ func (c *evaluation) describe() {
 	if !c.fresh {
 		return
 	}
+	c.describeIgnored()
 	b := &c.d.Basis
 	b.Requests, b.Waiting = c.h.newest().Use[Requests], int(c.queues.waiting(len(c.queues.frames)-1))
 	if c.d.Metric != ByModel {

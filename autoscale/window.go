@@ -48,6 +48,9 @@ func (dir direction) load(f *Frame, m Metric, full float64) float64 {
 		}
 		return use
 	}
+	if m == Memory {
+		use = max(0, use-f.IdleMemory)
+	}
 	if dir == out {
 		return float64(f.Counted) * use
 	}

@@ -59,7 +59,10 @@ func exitReport(c state.Cluster, op Op) state.Command {
 	if uptime := k.EndedAt.Sub(k.StartedAt); clean && served && !database && uptime >= usefulRun && c.Supports(stateformat.Work) {
 		return state.ReportExit{ID: i.ID, Uptime: uptime}
 	}
-	return state.Fail{ID: i.ID, Reason: op.Why, Stopped: stopped && c.Supports(stateformat.Operations)}
+	return state.Fail{
+		ID: i.ID, Reason: op.Why, Stopped: stopped && c.Supports(stateformat.Operations),
+		OutOfMemory: k.OOMKilled && c.Supports(stateformat.Avoidance),
+	}
 }
 
 // onlyIn limits a failure to the phase that the instance has failed to complete.

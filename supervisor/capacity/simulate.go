@@ -112,6 +112,7 @@ type service struct {
 	// queue is the waiting work in instance-seconds.
 	queue           float64
 	frames          []autoscale.Frame
+	retention       autoscale.Retention
 	lastOut, lastIn time.Time
 	work            float64
 	out             Outcome
@@ -156,7 +157,9 @@ func (s *service) second(now int, m Moment) {
 	s.out.ParkedHours += float64(len(s.parked))
 
 	at := epoch().Add(time.Duration(now+1) * time.Second)
-	s.remember(s.frame(at, now, served/n, wait, m))
+	f := s.frame(at, now, served/n, wait, m)
+	s.retention.Mark(s.policy, &f)
+	s.remember(f)
 	d := autoscale.Decide(s.load.Parking.Allow(autoscale.Input{
 		Now: at, Policy: s.policy, Desired: desired, Ready: len(s.ready), Starting: len(s.starting),
 		Frames: s.frames, LastOut: s.lastOut, LastIn: s.lastIn, TimeToServe: s.serves,

@@ -77,6 +77,9 @@ func at(in autoscale.Input, m autoscale.Metric, use, usable float64) autoscale.D
 	for n := range in.Frames {
 		f := &in.Frames[n]
 		f.Use[m] = use
+		if m == autoscale.Memory {
+			f.IdleMemory = 0
+		}
 		if m == autoscale.Requests || m == autoscale.InFlight {
 			f.Use[m] = use * float64(max(1, f.Counted+f.Missing+f.Warming))
 		}

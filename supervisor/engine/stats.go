@@ -84,8 +84,9 @@ func (e *Engine) statsEnd(ctx context.Context, id string, err error) error {
 func reading(s container.StatsResponse) Stat {
 	m := s.MemoryStats
 	cache, ok := m.Stats["total_inactive_file"] // cgroup v1
+	cache += m.Stats["total_active_file"]
 	if !ok {
-		cache = m.Stats["inactive_file"]
+		cache = m.Stats["inactive_file"] + m.Stats["active_file"]
 	}
 	return Stat{
 		At:          s.Read,

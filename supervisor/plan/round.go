@@ -254,6 +254,9 @@ func (r *round) scale(s state.Service) {
 	in = s.Parks().Allow(in, parkedOf(r.Cluster, s))
 	in.HostsFull = r.crowded(s) && !r.heldByLimit(s, in.Frames)
 	in.MemoryNotShared = r.Memory[s.Name].NotShared
+	if len(r.Memory[s.Name].Leaks) == 0 {
+		in.Kills = scale.Kills
+	}
 	for i := range r.Cluster.Replicas(s.Name) {
 		switch i.Phase {
 		case state.Ready:
@@ -268,6 +271,11 @@ func (r *round) scale(s state.Service) {
 	r.recordCapacity(scale)
 	if !r.Cluster.Supports(stateformat.Capacity) {
 		d.Basis = autoscale.Basis{}
+	}
+	if !r.Cluster.Supports(stateformat.Avoidance) {
+		d.Basis.IdleMemory = 0
+		d.Basis.CheckCPU = 0
+		d.Basis.Killed = 0
 	}
 	if d.Changes() {
 		r.do(state.ScaleTo{Service: s.Name, Decision: d}, string(d.Reason))

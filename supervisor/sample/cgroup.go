@@ -192,13 +192,19 @@ func (s *Sampler) readGroup(g *group, now time.Time) (figures, error) {
 	}
 	f.MemoryLimit = g.memoryLimit
 	f.Memory = r.number(g.memory)
-	name := "inactive_file"
-	if g.usage != nil {
-		name = "total_inactive_file"
-	}
-	f.Memory -= min(f.Memory, r.field(r.text(g.stat), g.stat, name, true))
+	f.Memory -= min(f.Memory, g.pageCache(&r))
 	s.buffer = r.buffer
 	return f, r.err
+}
+
+// pageCache returns the bytes of cached files, which the kernel reclaims before it kills a process.
+// Shared memory and tmpfs are on neither list.
+func (g *group) pageCache(r *reader) uint64 {
+	stat := r.text(g.stat)
+	if g.usage != nil {
+		return r.field(stat, g.stat, "total_inactive_file", true) + r.field(stat, g.stat, "total_active_file", false)
+	}
+	return r.field(stat, g.stat, "inactive_file", true) + r.field(stat, g.stat, "active_file", false)
 }
 
 // ratio converts a quota to cores. It returns 0 if there is no quota.

@@ -31,6 +31,8 @@ type Target struct {
 	Port int
 	// Work enables the counting of jobs and sockets.
 	Work bool
+	// CheckTimeout is the timeout of the container's health check. If it is not 0, the check's CPU usage is measured.
+	CheckTimeout time.Duration
 }
 
 // Options configures a Sampler. All fields are optional.
@@ -152,6 +154,9 @@ func (s *Sampler) Sample(ctx context.Context, now time.Time, targets []Target) (
 			errs = append(errs, &TargetError{targets[i].Instance, err})
 			continue
 		}
+		if err := s.readProcesses(e); err != nil {
+			errs = append(errs, &TargetError{targets[i].Instance, err})
+		}
 		if err := s.readQueue(e, now); err != nil {
 			errs = append(errs, &TargetError{targets[i].Instance, err})
 		}
@@ -174,6 +179,7 @@ type entry struct {
 	stream *stream
 	queue  queue
 	work   work
+	check  check
 	// last is the reading that the next one is compared with.
 	last figures
 	read bool
@@ -286,6 +292,7 @@ func (s *Sampler) advance(e *entry, f figures) (autoscale.Sample, bool) {
 	switch {
 	case !e.read || f.CPU < e.last.CPU || f.Periods < e.last.Periods || f.Throttled < e.last.Throttled || elapsed < 0:
 		e.last, e.read, e.measured = f, !f.clock.IsZero(), false
+		e.check.last = e.check.next
 		return autoscale.Sample{}, false
 	case elapsed < minRateInterval:
 		return e.sample, e.measured
@@ -299,6 +306,7 @@ func (s *Sampler) advance(e *entry, f figures) (autoscale.Sample, bool) {
 		},
 		CPUCores: cores, MemoryBytes: f.Memory, Queued: e.queue.length, Jobs: e.work.jobs, Sockets: e.work.sockets,
 	}
+	e.sample.CheckCPU = e.check.advance(f.CPU-e.last.CPU, e.sample.Use[autoscale.CPU])
 	if periods := f.Periods - e.last.Periods; periods > 0 {
 		e.sample.Throttled = float64(f.Throttled-e.last.Throttled) / float64(periods)
 	}

@@ -394,6 +394,7 @@ func (cmd ConfirmRoutes) apply(ch *change) error {
 }
 
 func (cmd Note) apply(ch *change) error {
+	ch.countProcessKill(cmd.Event)
 	ch.event(cmd.Event)
 	return nil
 }

@@ -147,6 +147,8 @@ type Scale struct {
 	Decision autoscale.Decision `json:"decision,omitzero"`
 	// Capacity is the confirmed capacity of an instance. It requires stateformat.Capacity.
 	Capacity Capacity `json:"capacity,omitzero"`
+	// Kills counts the recent kills for running out of memory. It requires stateformat.Avoidance.
+	Kills autoscale.Kills `json:"kills,omitzero"`
 	// Asleep makes Wanted return 0, and Sleep describes its last change. They require stateformat.HostPool.
 	Asleep bool  `json:"asleep,omitempty"`
 	Sleep  Sleep `json:"sleep,omitzero"`

@@ -152,6 +152,8 @@ type Fail struct {
 	// host or Docker, which does not count against the service or its release.
 	// It requires stateformat.Operations.
 	Stopped bool `json:"stopped,omitempty"`
+	// OutOfMemory means that the kernel killed the container for memory. It requires stateformat.Avoidance.
+	OutOfMemory bool `json:"out_of_memory,omitempty"`
 	// Phase, if set, is the phase that the instance has failed to complete. The command is rejected
 	// in any other phase, because a report can arrive after a later attempt has succeeded.
 	// It requires stateformat.Migrations.

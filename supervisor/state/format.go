@@ -87,6 +87,9 @@ func formatOf(cmd Command) int {
 }
 
 func (cmd Fail) format() int {
+	if cmd.OutOfMemory {
+		return stateformat.Avoidance
+	}
 	if cmd.Phase != "" {
 		return stateformat.Migrations
 	}

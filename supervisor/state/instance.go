@@ -192,6 +192,9 @@ func (cmd Fail) apply(ch *change) error {
 		return nil
 	}
 	cmd.Reason = jobs{ch}.withCancellation(i, cmd.Reason)
+	if cmd.OutOfMemory {
+		ch.countKill(i)
+	}
 	f := ch.extendStreak(i, cmd)
 	// A failure that was not the instance's fault does not count as a run.
 	if cmd.NameTaken || cmd.Blameless || !(jobs{ch}).fail(i, cmd.Reason) {

@@ -228,9 +228,8 @@ func (k *Collector) gather(c state.Cluster) (late time.Time) {
 		}
 		f := autoscale.Gather(now, *s.Autoscale, members(c, name, ""), k.latest)
 		k.demand.complete(&f, seen, c, s, "")
-		k.frames.RecordFrame(name, f)
 		k.watchStarts(c, name)
-		k.learn(c, s, f)
+		k.record(c, s, f)
 	}
 	maps.DeleteFunc(k.learned, func(name string, _ learned) bool { return policyOf(c, name) == nil })
 	k.starts.Keep(func(id string) bool { _, ok := c.Instances.Get(id); return ok })

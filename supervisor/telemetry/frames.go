@@ -38,7 +38,7 @@ func (k *Collector) framesOf(c state.Cluster) func(service string) []autoscale.F
 			if len(own) > 0 {
 				begins = own[0].At
 			}
-			all = k.earlier(service, policy.SampleEvery)
+			all = k.earlier(service, *policy)
 			all = slices.Clip(all[:firstFrom(all, begins)])
 		}
 		if len(all) > 0 {
@@ -52,7 +52,8 @@ func (k *Collector) framesOf(c state.Cluster) func(service string) []autoscale.F
 
 // earlier returns the previous leader's frames of a service, continued by the
 // parts that the hosts recalled.
-func (k *Collector) earlier(service string, every time.Duration) []autoscale.Frame {
+func (k *Collector) earlier(service string, p autoscale.Policy) []autoscale.Frame {
+	every := p.SampleEvery
 	inherited := k.inherited[service]
 	var from time.Time
 	if n := len(inherited); n > 0 {
@@ -69,7 +70,15 @@ func (k *Collector) earlier(service string, every time.Duration) []autoscale.Fra
 		// Some hosts may have cut their parts one frame later than others.
 		merged = merged[1:]
 	}
-	return slices.Concat(inherited, merged[firstFrom(merged, from):])
+	all := slices.Concat(inherited, merged[firstFrom(merged, from):])
+	// Only a leader marks idle memory, so the hosts' parts lack it.
+	var retention autoscale.Retention
+	for n, f := range all {
+		if retention.Mark(p, &f); n >= len(inherited) {
+			all[n] = f
+		}
+	}
+	return all
 }
 
 // firstFrom returns the index of the first frame that is not before at.

@@ -15,11 +15,12 @@ type learned struct {
 	// since is when the definition became active. Earlier frames are no evidence about it.
 	since     time.Time
 	footprint autoscale.Footprint
+	retention autoscale.Retention
 }
 
-// learn updates a service's estimates with its newest frame. A new leader starts with the
+// record stores a service's newest frame and updates its estimates. A new leader starts with the
 // replicated capacity, and a new definition with the capacity of the previous definition.
-func (k *Collector) learn(c state.Cluster, s state.Service, f autoscale.Frame) {
+func (k *Collector) record(c state.Cluster, s state.Service, f autoscale.Frame) {
 	known, ok := k.learned[s.Name]
 	if !ok {
 		scale, _ := c.Scales.Get(s.Name)
@@ -29,6 +30,8 @@ func (k *Collector) learn(c state.Cluster, s state.Service, f autoscale.Frame) {
 		inherited := autoscale.Estimate{Cores: known.Estimate.Cores, Inherited: true}
 		known = learned{Capacity: state.Capacity{Estimate: inherited, Revision: s.Hash}, since: f.At}
 	}
+	known.retention.Mark(*s.Autoscale, &f)
+	k.frames.RecordFrame(s.Name, f)
 	frames, unlimited := k.frames.Frames(s.Name), s.Container.Resources.CPULimit == 0
 	known.Estimate = known.Estimate.After(*s.Autoscale, frames[firstFrom(frames, known.since):], unlimited)
 	known.footprint = known.footprint.After(*s.Autoscale, f)

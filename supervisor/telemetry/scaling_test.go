@@ -23,6 +23,8 @@ type scalingRig struct {
 	now time.Time
 	c   state.Cluster
 	k   *Collector
+	// memory is the utilization of every instance.
+	memory float64
 }
 
 func newScalingRig(t *testing.T, format int) *scalingRig {
@@ -64,7 +66,7 @@ func (r *scalingRig) run(seconds int, cpu float64, databases ...exchange.Databas
 				r.apply(state.Observe{ID: i.ID, Phase: state.Starting, Container: i.ID})
 				r.apply(state.Observe{ID: i.ID, Phase: state.Ready, Container: i.ID})
 			}
-			sample := autoscale.Sample{Instance: i.ID, At: r.now, Use: autoscale.Use{autoscale.CPU: cpu}, CPUCores: cpu}
+			sample := autoscale.Sample{Instance: i.ID, At: r.now, Use: autoscale.Use{autoscale.CPU: cpu, autoscale.Memory: r.memory}, CPUCores: cpu}
 			report.Samples = append(report.Samples, sample)
 		}
 		r.k.Report(report)

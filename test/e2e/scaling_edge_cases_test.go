@@ -43,7 +43,7 @@ func (s *site) decides(service string, count int, reason autoscale.Reason) {
 	})
 }
 
-// The instances always use two thirds of their memory limit.
+// The instances are always busy, and always use two thirds of their memory limit.
 func TestScaleInDespiteFixedMemoryFootprint(t *testing.T) {
 	testenv.Release(t)
 	t.Parallel()
@@ -51,13 +51,13 @@ func TestScaleInDespiteFixedMemoryFootprint(t *testing.T) {
 	s := runs(t, binary, `services:
   backend:
     image: `+buildApp(t)+`
-    environment: {HOLD_MIB: "170"}
-    deploy: {resources: {limits: {cpus: "1", memory: 256M}}}
+    environment: {HOLD_MIB: "170", BUSY_THREADS: "1"}
+    deploy: {resources: {limits: {cpus: "0.2", memory: 256M}}}
     x-ingress: {hosts: [_], port: 4000, health: {path: /up}}
     x-autoscale:
       min: 1
       max: 2
-      cpu: {scale_out_above: 80%, scale_in_below: 50%}
+      requests: {per_instance: 100/s}
       memory: {scale_out_above: 50%, scale_in_below: 30%}
       # Longer than frames are kept for the windows below.
       warm_up: 5s

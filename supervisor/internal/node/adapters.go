@@ -28,8 +28,12 @@ func measure(r *replica.Replica, containers func() []agent.Container, s Sampler)
 				continue
 			}
 			t := sample.Target{Instance: k.Instance, Container: k.ID, PID: k.PID, CPULimit: k.CPULimit, MemoryLimit: k.MemoryLimit}
-			if service, _ := c.Service(k.Service); service.Ingress != nil {
+			service, _ := c.Service(k.Service)
+			if service.Ingress != nil {
 				t.Port = service.Ingress.Port
+			}
+			if service.Autoscale != nil && len(k.HealthCommand) > 0 {
+				t.CheckTimeout = k.HealthTimeout
 			}
 			t.Work = mayBeChosen(c, k.Service)
 			targets = append(targets, t)

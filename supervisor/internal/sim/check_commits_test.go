@@ -324,7 +324,7 @@ func (k *checker) scaleTo(c, next state.Cluster, cmd state.ScaleTo) {
 						Now: d.At, Policy: p, Desired: d.From, Ready: d.Ready, Starting: d.Starting,
 						Frames: frames, LastOut: scale.LastOut, LastIn: scale.LastIn, Hold: hold,
 						TimeToServe: d.TimeToServe, TimeToReturn: back, Parked: d.Parked, TimeToStart: d.TimeToStart, OfHost: ofHost, HostsFull: full,
-						UsableCores: d.Measures[autoscale.CPU].Cores,
+						UsableCores: d.Measures[autoscale.CPU].Cores, Kills: autoscale.Kills{Count: d.Basis.Killed, Last: d.At},
 					})
 					if sameDecision(again, d) {
 						return
