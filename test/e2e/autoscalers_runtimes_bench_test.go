@@ -20,6 +20,8 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
+var benchKeys = flag.String("autoscalers.keys", "", "more keys of x-autoscale for the runtimes, such as 'spares: 2'")
+
 var benchRounds = flag.Int("autoscalers.rounds", 3, "the most runs in which HPA's targets are adjusted to equal hours")
 
 // runtimesDatabase is the service that the applications query.
@@ -52,7 +54,7 @@ func runtimeApps(b *testing.B, dir string) (all []*contestant) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		all = append(all, &contestant{name: app.name, keys: "min: 1, max: 12", app: fmt.Sprintf(`entrypoint: [%s, %s]
+		all = append(all, &contestant{name: app.name, keys: "min: 1, max: 12, " + *benchKeys, app: fmt.Sprintf(`entrypoint: [%s, %s]
     environment: {PGHOST: runtimes-db, QUERY: "SELECT pg_sleep(0.178) FROM item"}
     depends_on: {runtimes-db: {condition: service_healthy}}
     volumes: [%s, "/etc/java-17-openjdk:/etc/java-17-openjdk:ro", "%s:/app:ro"]

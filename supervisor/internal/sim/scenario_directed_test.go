@@ -47,6 +47,8 @@ func directedScenarios() map[string]scenario {
 			step{action: "kill-leader", after: 2 * time.Minute, lasts: 10 * time.Second},
 			step{action: "deploy", edit: web("image", "web:2", "x-autoscale.max", "3")},
 			step{action: "slow", lasts: 8 * time.Second}),
+		"round of maintenance": on(3, 15, web(keyReplicas, "2").with(composeKeys{"x-supervisor.maintenance.exec": "[/bin/true]"}),
+			step{action: "maintain"}),
 		"restart without room": on(1, 0, web("deploy.placement.max_replicas_per_node", "1"), step{action: "restart", service: "web"}),
 		"release that fails only its healthcheck": on(1, 0, web(keyCheck, "[CMD, check]"),
 			step{action: "deploy", edit: web("image", "web:2-mute")}),
