@@ -208,24 +208,34 @@ func healthcheck(h *state.Healthcheck) *container.HealthConfig {
 	return &container.HealthConfig{Test: h.Test, Interval: h.Interval, Timeout: h.Timeout, StartPeriod: h.StartPeriod, Retries: h.Retries}
 }
 
-// sharesPerCore is the CPU weight of one core, as in Kubernetes requests.
-const sharesPerCore = 1024
+const (
+	// baseShares is the weight of a container without shares, 100, under the linear conversion of runc
+	// before 1.3.2. Later versions and cgroup v1 give it more.
+	baseShares    = 2600
+	sharesPerCore = 512
+	// maxShares is below the daemon's CPUWeight of 500 under every conversion.
+	maxShares = 5000
+)
+
+// reservedShares returns the CPU shares for a reservation, or 0 for the default weight.
+func reservedShares(cores float64) int64 {
+	if cores <= 0 {
+		return 0
+	}
+	return int64(min(maxShares, baseShares+math.Round(cores*sharesPerCore)))
+}
 
 // resources converts limits and reservations. Docker cannot reserve CPU, so a
 // CPU reservation becomes the container's weight under contention.
 func resources(s state.Container) container.Resources {
 	r := container.Resources{
 		NanoCPUs:          int64(math.Round(s.Resources.CPULimit * 1e9)),
-		CPUShares:         int64(math.Round(s.Resources.CPUReservation * sharesPerCore)),
+		CPUShares:         reservedShares(s.Resources.CPUReservation),
 		Memory:            s.Resources.MemoryLimit,
 		MemoryReservation: s.Resources.MemoryReservation,
 	}
 	if s.Resources.PidsLimit != 0 {
 		r.PidsLimit = &s.Resources.PidsLimit
-	}
-	if r.CPUShares > 0 {
-		// This is the kernel's minimum.
-		r.CPUShares = max(2, r.CPUShares)
 	}
 	for _, u := range s.Ulimits {
 		r.Ulimits = append(r.Ulimits, &container.Ulimit{Name: u.Name, Soft: u.Soft, Hard: u.Hard})

@@ -84,7 +84,7 @@ func TestEveryFieldOfADefinitionReachesTheEngine(t *testing.T) {
 				{Type: "bind", Source: "/etc/acme", Target: "/etc/acme", ReadOnly: true, BindOptions: &mount.BindOptions{Propagation: "rslave"}},
 				{Type: "tmpfs", Target: "/cache", TmpfsOptions: &mount.TmpfsOptions{SizeBytes: 1 << 20, Mode: 0o700}},
 			},
-			Resources: container.Resources{NanoCPUs: 1_500_000_000, CPUShares: 256, Memory: 1 << 30, MemoryReservation: 1 << 29,
+			Resources: container.Resources{NanoCPUs: 1_500_000_000, CPUShares: 2728, Memory: 1 << 30, MemoryReservation: 1 << 29,
 				PidsLimit: ptr(int64(100)), Ulimits: []*container.Ulimit{{Name: "nofile", Soft: 10, Hard: 20}}},
 		},
 		network: &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{"shop_default": {Aliases: []string{"web", "tasks.web"}}}},

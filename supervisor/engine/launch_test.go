@@ -155,7 +155,7 @@ func TestLaunchAppliesDefinition(t *testing.T) {
 		"security_opt": strings.Join(h.SecurityOpt, " ") == "no-new-privileges:true",
 		"ulimits":      len(h.Ulimits) == 1 && *h.Ulimits[0] == container.Ulimit{Name: "nofile", Soft: 512, Hard: 1024},
 		"labels":       c.Config.Labels["team"] == "a",
-		"cpu":          h.NanoCPUs == 5e8 && h.CPUShares == 256,
+		"cpu":          h.NanoCPUs == 5e8 && h.CPUShares == 2728,
 		"memory":       h.Memory == 64<<20 && h.MemoryReservation == 32<<20,
 		"pids":         h.PidsLimit != nil && *h.PidsLimit == 50,
 		"mounts":       len(c.Mounts) == 2,

@@ -209,7 +209,7 @@
     resources.limits.cpus: ["0.5", sent, '"NanoCpus":500000000']
     resources.limits.memory: [8m, sent, '"Memory":8388608']
     resources.limits.pids: [7, sent, '"PidsLimit":7']
-    resources.reservations.cpus: ["0.5", sent, '"CpuShares":512']
+    resources.reservations.cpus: ["0.5", sent, '"CpuShares":2856']
     resources.reservations.devices.[].capabilities: [[tpu], sent, '"Capabilities":[["tpu"]]']
     resources.reservations.generic_resources: [[], rejected]
     resources.reservations.memory: [8m, sent, '"MemoryReservation":8388608']
