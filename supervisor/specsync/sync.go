@@ -63,6 +63,8 @@ type Sync struct {
 
 	// last is the latest edit, or nil before the first.
 	last *Edit
+	// heldUntil is the end of the latest edit's removalDelay, or zero if none has started.
+	heldUntil time.Time
 	// reported is the last problem that was logged, and failedWith is its system error, or 0.
 	reported   string
 	failedWith syscall.Errno
@@ -91,6 +93,7 @@ func (s *Sync) Run(ctx context.Context, edits <-chan Edit) error {
 		settled := s.cluster.Settled()
 		c, changed := s.cluster.Current()
 		var again <-chan time.Time
+		began := time.Now()
 		if !settled || c.ID == "" {
 			again = time.After(retryDelay)
 		} else if err := s.step(ctx, c); err != nil {
@@ -104,12 +107,16 @@ func (s *Sync) Run(ctx context.Context, edits <-chan Edit) error {
 			again = time.After(retryDelay)
 		} else {
 			failing = ""
+			if s.heldUntil.After(began) {
+				again = time.After(time.Until(s.heldUntil))
+			}
 		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case e := <-edits:
 			s.last, s.pending, s.failedWith = &e, nil, 0
+			s.heldUntil = time.Time{}
 		case <-changed:
 			// Most state changes do not affect the spec.
 			if now, _ := s.cluster.Current(); now.Spec.Revision == c.Spec.Revision && now.Hosts == c.Hosts && again == nil {
@@ -210,7 +217,7 @@ func (s *Sync) checkUnchangedText(ctx context.Context, c state.Cluster, was Sync
 
 // commitEdit commits an edit as the cluster's spec.
 func (s *Sync) commitEdit(ctx context.Context, c state.Cluster, text string) error {
-	if !s.seen(text) {
+	if !s.seen(text) || time.Now().Before(s.heldUntil) {
 		return nil
 	}
 	edit, err := s.resolve(ctx, c)
@@ -219,6 +226,8 @@ func (s *Sync) commitEdit(ctx context.Context, c state.Cluster, text string) err
 		return err
 	case edit.Err != nil:
 		return s.problem(ctx, c, edit.Err)
+	case s.postpones(ctx, c.Spec, *edit.Spec):
+		return nil
 	}
 	read := edit.Spec.Hash
 	spec, unsupported := c.WithSupportedScaling(s.pin(ctx, c, *edit.Spec))
@@ -228,7 +237,7 @@ func (s *Sync) commitEdit(ctx context.Context, c state.Cluster, text string) err
 	if err := s.checkEdit(ctx, c, spec); err != nil {
 		return s.problem(ctx, c, err)
 	}
-	err = s.cluster.Propose(ctx, state.SetSpec{Spec: spec, Base: c.Spec.Revision, Host: s.host, By: "an edit on " + s.host})
+	err = s.cluster.Propose(ctx, state.SetSpec{Spec: spec, Base: c.Spec.Revision, Host: s.host, By: editAuthor + s.host})
 	if err != nil {
 		return err
 	}
@@ -243,7 +252,8 @@ func (s *Sync) commitEdit(ctx context.Context, c state.Cluster, text string) err
 			return err
 		}
 	}
-	return s.record(c, Synced{Revision: revision, Text: text, Hash: read, Inputs: encodeInputs(s.last.Inputs)})
+	err = s.record(c, Synced{Revision: revision, Text: text, Hash: read, Inputs: encodeInputs(s.last.Inputs)})
+	return errors.Join(err, s.warnOfUndoneDeploys(ctx, c, spec, revision))
 }
 
 // checkEdit returns an error if an edit would separate a service from its data.

@@ -126,6 +126,9 @@ const (
 	// EventSpecReinterpreted reports that the upgraded daemon on Host reads the
 	// unchanged compose file differently. The next revision replaces the services in Names.
 	EventSpecReinterpreted EventKind = "spec_reinterpreted"
+	// EventDeployUndone reports that the edit on Host that became Revision replaces the image Object of
+	// Service with Target. By had deployed Object as the revision Previous.
+	EventDeployUndone EventKind = "deploy_undone"
 	// EventSettingNotApplied reports in Detail a setting of Revision that Docker on
 	// Host does not apply.
 	EventSettingNotApplied EventKind = "setting_not_applied"

@@ -112,6 +112,9 @@ func spec(e state.Event) string {
 		return fmt.Sprintf("revision %d is active: %s", e.Revision, change(e))
 	case state.EventSpecRejected:
 		return fmt.Sprintf("the compose file on %s was rejected, revision %d stays active: %s", e.Host, e.Revision, e.Reason)
+	case state.EventDeployUndone:
+		return fmt.Sprintf("the edit on %s undoes revision %d (%s): revision %d changes the image of %s from %s to %s",
+			e.Host, e.Previous, e.By, e.Revision, e.Service, e.Object, e.Target)
 	case state.EventSpecReinterpreted:
 		return fmt.Sprintf("the new version on %s reads the compose file differently: revision %d stays active, "+
 			"and the next deploy or edit replaces %s",

@@ -74,6 +74,10 @@ func examples() []state.Event {
 		{Kind: state.EventClockSkew, Host: "b", Object: "a"},
 		{Kind: state.EventTimeCorrected, Duration: time.Hour + 10*time.Millisecond},
 		{Kind: state.EventTimeCorrected, Duration: -time.Hour},
+		{
+			Kind: state.EventDeployUndone, Severity: state.SeverityWarning, Host: "b", Service: "web",
+			Revision: 4, Previous: 3, By: "a deploy by ci", Object: "web:2", Target: "web:1",
+		},
 		{Kind: state.EventSpecReinterpreted, Severity: state.SeverityWarning, Host: "b", Revision: 4, Names: []string{"db", "web"}},
 		{
 			Kind: state.EventSettingNotApplied, Severity: state.SeverityWarning, Host: "b",

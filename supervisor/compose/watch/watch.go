@@ -34,6 +34,8 @@ type pace struct {
 	// poll is the polling interval in the absence of events. blind is the
 	// interval used instead if the kernel provides no events.
 	poll, blind time.Duration
+	// unclosed is how long a writer may delay an edit by not closing its file.
+	unclosed time.Duration
 }
 
 // defaultPace returns timings that apply an edit within a second even in the
@@ -42,7 +44,7 @@ type pace struct {
 func defaultPace() pace {
 	return pace{
 		quiet: 100 * time.Millisecond, limit: 500 * time.Millisecond, grace: 400 * time.Millisecond,
-		poll: 10 * time.Second, blind: 500 * time.Millisecond,
+		poll: 10 * time.Second, blind: 500 * time.Millisecond, unclosed: time.Minute,
 	}
 }
 
@@ -76,6 +78,8 @@ func watchWith(ctx context.Context, file compose.File, more More, onChange func(
 	}
 	defer source.Close()
 	w.source = source
+	w.writers = newWriters()
+	defer w.writers.close()
 	return w.run(ctx, source.Events, source.Errors)
 }
 
@@ -100,6 +104,7 @@ type watch struct {
 	onChange func(*compose.Project, error)
 	pace     pace
 	source   source
+	writers  *writers
 	// files lists the files whose content matters, and names is the set of
 	// paths visited in resolving them. Events for other names are ignored.
 	files []string
@@ -139,6 +144,8 @@ func (w *watch) run(ctx context.Context, events <-chan fsnotify.Event, failures 
 		case <-ctx.Done():
 			return ctx.Err()
 		case e := <-events:
+			// Writes to other files must not fill the queue.
+			w.writers.update()
 			if w.names[filepath.Clean(e.Name)] || w.listed[filepath.Dir(e.Name)] {
 				soon()
 			}
@@ -181,7 +188,7 @@ func stopped() *time.Timer {
 
 // reloadIfChanged reloads and delivers the file if its content, or that of a file it
 // refers to, differs from the last delivery. It reports whether it is waiting
-// for a missing file instead, which it does only if mayWait is set.
+// instead: for a writer to close a file, or for a missing file if mayWait is set.
 func (w *watch) reloadIfChanged(ctx context.Context, mayWait bool) (waits bool) {
 	if w.more != nil {
 		w.extra, w.wake = w.more()
@@ -191,13 +198,17 @@ func (w *watch) reloadIfChanged(ctx context.Context, mayWait bool) (waits bool) 
 		if w.fingerprint() == w.content {
 			return false
 		}
-		if mayWait && w.gone() {
+		if w.beingWritten() || (mayWait && w.gone()) {
 			return true
 		}
 	}
 	project, content, err := w.read(ctx)
 	if content == w.content {
 		return false
+	}
+	if w.beingWritten() {
+		// A writer started during the load, or the file refers to another that has one.
+		return true
 	}
 	w.content = content
 	w.onChange(project, err)
@@ -224,6 +235,10 @@ func (w *watch) read(ctx context.Context) (project *compose.Project, content str
 		content = before
 	}
 	return project, content, err
+}
+
+func (w *watch) beingWritten() bool {
+	return w.writers.busy(slices.Concat(w.files, w.extra), w.pace.unclosed)
 }
 
 // gone reports whether the file is missing or empty.
@@ -316,6 +331,7 @@ func (w *watch) updateWatches() {
 			w.listed[dir], dirs[dir] = true, true
 		}
 	}
+	w.writers.watch(dirs)
 	w.blind = false
 	for dir := range dirs {
 		// Adding a directory again picks it up if it was recreated.

@@ -33,6 +33,8 @@ type duties struct {
 	// stepped is the time of the last step. pending counts the steps and faults that have not ended.
 	stepped time.Time
 	pending int
+	// editDue is when a daemon applies the latest edit if that edit only removes things.
+	editDue time.Time
 	// busyAt is the last time at which the cluster had not settled, and busyWith is the reason.
 	busyAt   time.Time
 	busyWith string
@@ -87,7 +89,8 @@ func (w *world) checkLiveness(seen observation) {
 		}
 	}()
 	defer maps.DeleteFunc(w.open, func(key string, _ time.Time) bool { return !w.seen[key] })
-	if w.pending > 0 || seen.unsettled != "" || seen.leaderless {
+	stepping := w.pending > 0 || time.Now().Before(w.editDue)
+	if stepping || seen.unsettled != "" || seen.leaderless {
 		w.busyAt, w.busyWith = time.Now(), cmp.Or(seen.unsettled, "a step or an election is in progress")
 	}
 	w.checkSilentDaemons(seen.Cluster)

@@ -26,7 +26,7 @@ func (w *world) operatorActions() map[string]func(step) {
 	}
 	return map[string]func(step){
 		"deploy":          func(st step) { w.deploy(st, 0) },
-		"edit":            func(st step) { w.host(st).write(w.edited(st.edit)) },
+		"edit":            w.editFile,
 		"rollback":        w.rollBack,
 		"deploy-when-due": w.deployWhenDue,
 		"releases": func(st step) {
@@ -367,4 +367,10 @@ func (k *checker) excuse(id string, until time.Time) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.troubled[id] = laterOf(k.troubled[id], until)
+}
+
+// editFile edits a host's compose file. The cluster has not settled while the daemon may be delaying a removal.
+func (w *world) editFile(st step) {
+	w.host(st).write(w.edited(st.edit))
+	w.locked(func() { w.editDue = time.Now().Add(5 * time.Second) })
 }
