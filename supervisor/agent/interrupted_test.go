@@ -82,3 +82,30 @@ func TestInterruptedWorkHasTheSameSeverityOnEveryHost(t *testing.T) {
 		}
 	})
 }
+
+func TestOptionalStopWaitsForJobs(t *testing.T) {
+	for name, tc := range map[string]struct {
+		jobTakes, goneWithin time.Duration
+		then                 func(*rig)
+	}{
+		"the job ends": {5 * time.Minute, 5 * time.Minute, func(*rig) {}},
+		"a release":    {time.Hour, time.Minute, func(r *rig) { r.deploy("web", func(*state.Service) {}) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onHost(t, behaving(agenttest.Behaviour{}), agenttest.BalancerOptions{}, func(r *rig) {
+				r.state.must(t, state.RegisterHost{Name: "a", Address: "10.0.0.1", Format: state.Format})
+				i := r.ready("web", 1)
+				r.stop(nil)
+				r.work = declaredWork{r.engine, time.Now().Add(tc.jobTakes), 0}
+				r.state.must(t, state.Drain{ID: i.ID, AfterJobs: true})
+				r.start()
+				time.Sleep(4 * time.Minute)
+				if r.phase(i.ID) != state.Draining {
+					t.Error("the instance was stopped during its job")
+				}
+				tc.then(r)
+				r.until(tc.goneWithin, "gone", func() bool { return r.phase(i.ID) == "" })
+			})
+		})
+	}
+}

@@ -39,6 +39,9 @@ func (p *Agent) park(ctx context.Context, c state.Cluster, op Op) error {
 		if !time.Now().Before(op.End) {
 			return p.end(ctx, c, op)
 		}
+		if err := p.awaitJobs(ctx, op); err != nil {
+			return err
+		}
 		if err := p.stillUnrouted(c, op); err != nil {
 			return err
 		}

@@ -354,6 +354,9 @@ func (a *Agent) end(ctx context.Context, c state.Cluster, op Op) error {
 			if err := a.quiet(ctx, op.Container, op.End); err != nil {
 				return err
 			}
+			if err := a.awaitJobs(ctx, op); err != nil {
+				return err
+			}
 			// The wait may have been long, so recheck: a lost host may be back,
 			// with an nginx that still routes to the instance.
 			if err := a.cutOff(); err != nil {

@@ -128,7 +128,7 @@ func judgingPasses() []Pass {
 func actingPasses() []Pass {
 	return []Pass{
 		{
-			Name: "sleep", Reads: []Fact{FactActivity},
+			Name: "sleep", Reads: []Fact{FactActivity, FactWork},
 			Commands: []state.Command{state.SleepService{}, state.WakeService{}},
 			run:      (*round).sleep,
 		}, {

@@ -59,6 +59,9 @@ func (r *round) balance() {
 	}
 	for _, m := range moves {
 		r.moving[m.id] = m.why
+		if i, _ := r.Cluster.Instances.Get(m.id); i.Host != k.host {
+			r.rebalancing[m.id] = m.why
+		}
 	}
 	r.NextPoolHistory.moves = moves
 }

@@ -315,6 +315,7 @@ func (r *round) shrink(s state.Service, want int) {
 			why += ", and its release is not ready for the new version"
 		}
 		cmd := state.Drain{ID: victim.ID, Why: why, Asleep: r.Cluster.Asleep(s.Name), Reserve: r.mayReserve(s, victim)}
+		cmd.AfterJobs = r.stopIsOptional(s, victim, want)
 		if victim.Phase == state.Ready {
 			cmd.KeepReady, cmd.Park = want, (want > 0 || sleepsAlone(r.Cluster, s.Name)) && r.mayPark(s, victim)
 			if r.Cluster.Supports(stateformat.Tasks) {

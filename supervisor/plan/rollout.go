@@ -295,6 +295,7 @@ func (r *round) stopFirst(s state.Service, want int) {
 			continue
 		}
 		// Another instance may fail between the plan and its commit.
-		r.do(state.Drain{ID: i.ID, Why: r.unwanted(s, i), KeepReady: max(0, want-r.parallelism(s))}, "outdated")
+		keep := max(0, want-r.parallelism(s))
+		r.do(state.Drain{ID: i.ID, Why: r.unwanted(s, i), KeepReady: keep, AfterJobs: r.stopIsOptional(s, i, want)}, "outdated")
 	}
 }

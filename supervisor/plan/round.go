@@ -129,6 +129,8 @@ type round struct {
 	// moving maps the ID of each instance that should move to another host to
 	// the reason.
 	moving map[string]string
+	// rebalancing is the part of moving that only evens out the hosts.
+	rebalancing map[string]string
 	// owners caches the services that have sidecars as of ownersGeneration.
 	owners           map[string][]state.Service
 	ownersGeneration uint64
@@ -176,6 +178,7 @@ func newRound(v View) *round {
 	}
 	return &round{
 		draft: d, moving: map[string]string{}, panics: map[string]bool{}, relieved: map[string]bool{}, fits: map[[2]string]bool{},
+		rebalancing:   map[string]string{},
 		sidecarMemory: map[string]int64{}, keep: map[string]int{}, reclaiming: map[string]int{},
 		doubts: map[string]string{}, stages: map[string]state.Stage{}, waits: map[string]string{},
 		makingRoom: map[string]bool{}, followed: map[string]string{}, blocked: map[string]state.Service{},

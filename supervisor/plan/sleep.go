@@ -159,7 +159,7 @@ func (sl sleeper) idleSince(s state.Service) (since time.Time, idle bool) {
 	}
 	_, failing := state.Failing(sl.Cluster, s.Name, sl.Now)
 	for i := range sl.Cluster.Replicas(s.Name) {
-		if i.Phase == state.Assigned || i.Phase == state.Starting {
+		if i.Phase == state.Assigned || i.Phase == state.Starting || sl.Work[i.ID].Jobs > 0 {
 			return since, false
 		}
 		if i.Phase == state.Ready && !failing {

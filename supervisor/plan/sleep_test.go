@@ -20,6 +20,7 @@ type sleepWorld struct {
 	project string
 	quiet   map[string]time.Time
 	queues  map[string]plan.Queue
+	work    map[string]plan.Work
 }
 
 // newSleepWorld runs services that have been idle from the start. A side project gets --idle.
@@ -55,6 +56,7 @@ func (w *sleepWorld) after(delay time.Duration) (steps []string) {
 	w.t.Helper()
 	w.now = w.now.Add(delay)
 	v := plan.View{Now: w.now, Cluster: w.Cluster, QuietSince: w.quiet, Queues: w.queues, Frames: func(string) []autoscale.Frame { return nil }}
+	v.Work = w.work
 	for _, s := range plan.Round(v).Steps {
 		steps = append(steps, strings.TrimPrefix(w.say(s.Command), "state."))
 		w.must(s.Command)

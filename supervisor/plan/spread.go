@@ -50,6 +50,7 @@ func (r *round) spread(s state.Service, want int) {
 	secondZone := want > 1 && serving[to] == 0 && !s.Update.StopFirst && r.separates(s, to, serving)
 	if serving[to]+2 <= serving[most.Host] || secondZone {
 		r.moving[most.ID] = fmt.Sprintf("its host %s has %d of %s and %s has %d", most.Host, serving[most.Host], s.Name, to, serving[to])
+		r.rebalancing[most.ID] = r.moving[most.ID]
 	}
 }
 

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -109,4 +111,41 @@ func zoneCrowds(c state.Cluster, s state.Service, perHost map[string]int) map[st
 		}
 	}
 	return crowds
+}
+
+// stopIsOptional reports whether an instance leaves only to sleep or to even out the hosts. Its host
+// then waits for the declared jobs, which may have started after the last sample. A preview does not
+// wait, because a permanent project may need its memory.
+func (r *round) stopIsOptional(s state.Service, i state.Instance, want int) bool {
+	if !r.Cluster.Supports(stateformat.Avoidance) || r.Cluster.InPreview(s.Name) || i.Unhealthy != "" {
+		return false
+	}
+	if why := r.unwanted(s, i); why != "" {
+		return why == r.rebalancing[i.ID]
+	}
+	return r.Cluster.Asleep(s.Name) || r.completesMove(s, want)
+}
+
+// moveEndsWithin is how long after its replacement is ready a moved instance may be drained. It covers an election.
+const moveEndsWithin = time.Minute
+
+// completesMove reports whether a service's one surplus instance is the result of spread, which marks
+// no instance once the replacement is ready: the newest instance has just started on a host with fewer than another.
+func (r *round) completesMove(s state.Service, want int) bool {
+	var newest state.Instance
+	var active, most int
+	perHost := map[string]int{}
+	for i := range r.Cluster.Replicas(s.Name) {
+		if !i.Active() {
+			continue
+		}
+		active++
+		perHost[i.Host]++
+		most = max(most, perHost[i.Host])
+		if !i.PlacedAt.Before(newest.PlacedAt) {
+			newest = i
+		}
+	}
+	recent := newest.Phase != state.Ready || r.Now.Sub(newest.PhaseAt) < moveEndsWithin
+	return active == want+1 && recent && perHost[newest.Host] < most
 }

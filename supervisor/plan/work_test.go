@@ -164,3 +164,41 @@ func TestCleanExitsDoNotExtendTheUpdateDelay(t *testing.T) {
 		t.Errorf("%s is active after %s, want v2 after two delays", w.Spec.Services["web"].Hash, took)
 	}
 }
+
+func TestOnlyRebalancingWaitsForJobs(t *testing.T) {
+	wantDrain := func(what string, w *world, work []plan.Work, afterJobs bool) {
+		for _, s := range w.planWith(work, time.Time{}).Steps {
+			if drain, ok := s.Command.(state.Drain); ok && drain.AfterJobs == afterJobs {
+				return
+			}
+		}
+		t.Errorf("%s: no drain with AfterJobs %t", what, afterJobs)
+	}
+	busy := []plan.Work{{Jobs: 1}, {Jobs: 1}, {Jobs: 1}}
+	s := web("v1", 2)
+	wantDrain("a scale-in", workersOn(t, s, "aab"), busy, false)
+	w := workersOn(t, s, "aa")
+	w.round()
+	w.ready()
+	wantDrain("a move", w, busy, true)
+	s.Update.StopFirst = true
+	wantDrain("a move that stops first", workersOn(t, s, "aa"), nil, true)
+}
+
+func TestSiteWithAJobStaysAwake(t *testing.T) {
+	w := newSleepWorld(t, "", idleSite("v1"))
+	w.work = map[string]plan.Work{}
+	for id := range w.Instances.All() {
+		w.work[id] = plan.Work{Jobs: 1}
+	}
+	if w.after(idleTime); w.Asleep("web") {
+		t.Fatal("the site fell asleep during a job")
+	}
+	w.work = nil
+	w.after(time.Second)
+	for i := range w.Instances.Values() {
+		if !w.Asleep("web") || !i.AfterJobs {
+			t.Errorf("want an optional drain after the job: %+v", i)
+		}
+	}
+}

@@ -287,6 +287,8 @@ type Instance struct {
 	// it. Reinstated is set once it serves again. Both require stateformat.Avoidance.
 	Reserve    bool `json:"reserve,omitempty"`
 	Reinstated bool `json:"reinstated,omitempty"`
+	// AfterJobs is set during an optional drain, which waits for the declared jobs. It requires stateformat.Avoidance.
+	AfterJobs bool `json:"after_jobs,omitempty"`
 	// Resizing is set while the instance's limits are being changed to those of
 	// its definition, and ResizedAt is when that last happened. ResizeError is
 	// the reason they cannot be changed in place.

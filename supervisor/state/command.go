@@ -181,6 +181,8 @@ type Drain struct {
 	// Reserve holds a ready instance in reserve, until Reinstate or a Drain without Reserve.
 	// It requires stateformat.Avoidance.
 	Reserve bool `json:"reserve,omitempty"`
+	// AfterJobs sets Instance.AfterJobs. It requires stateformat.Avoidance.
+	AfterJobs bool `json:"after_jobs,omitempty"`
 }
 
 // Gone records that a draining or failed instance has been completely removed.

@@ -110,7 +110,7 @@ func (cmd Place) format() int {
 }
 
 func (cmd Drain) format() int {
-	if cmd.Reserve {
+	if cmd.Reserve || cmd.AfterJobs {
 		return stateformat.Avoidance
 	}
 	if cmd.Asleep {

@@ -302,6 +302,7 @@ func (cmd Drain) apply(ch *change) error {
 		return nil
 	}
 	i.Parking = cmd.Park && i.Phase == Ready
+	i.AfterJobs = cmd.AfterJobs
 	ch.drain(i, cmd.Why)
 	return nil
 }
@@ -349,6 +350,7 @@ func (ch *change) enter(i Instance, p Phase, reason string) {
 	ch.recordTriedBy(i)
 	i.Phase, i.PhaseAt, i.PhaseIndex = p, ch.now, ch.index
 	i.Reserve = false
+	i.AfterJobs = i.AfterJobs && p == Draining
 	i.Unhealthy, i.UnhealthySince, i.Slow, i.SlowStart = "", time.Time{}, false, ""
 	i.Avoided = ""
 	if reason != "" {

@@ -1,0 +1,63 @@
+package agent
+
+import (
+	"context"
+	"time"
+
+	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// maxJobWait is the time after which a job counts as stuck, as it does in samples.
+const maxJobWait = 24 * time.Hour
+
+// awaitJobs delays an optional stop or pause until the container has no declared job.
+func (a *Agent) awaitJobs(ctx context.Context, op Op) error {
+	if a.Work == nil || !op.Instance.AfterJobs {
+		return nil
+	}
+	k := op.Container
+	if k.PID == 0 {
+		// After a restart of the daemon, the container has only been listed.
+		inspected, err := a.Engine.Inspect(ctx, k.ID)
+		a.warnUnreadWork(ctx, k, err)
+		k.PID = inspected.PID
+	}
+	end := time.Now().Add(maxJobWait)
+	for first := true; k.PID != 0 && time.Now().Before(end); first = false {
+		jobs, err := a.Work.Jobs(k.PID)
+		a.warnUnreadWork(ctx, k, err)
+		if c, _ := a.Replica.Current(); len(jobs) == 0 || !stopCanWait(c, op.Instance.ID) {
+			return nil
+		}
+		if first {
+			a.Log.InfoContext(ctx, "waiting for declared jobs before stopping an instance", "instance", k.Name, "jobs", len(jobs))
+		}
+		if err := ctxtime.Sleep(ctx, jobsEvery); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// stopCanWait reports whether a drain is still optional: nothing since its start needs the instance gone.
+func stopCanWait(c state.Cluster, id string) bool {
+	i, _ := c.Instances.Get(id)
+	c = c.For(i.Service)
+	s, _ := c.Service(i.Service)
+	scale, _ := c.Scales.Get(i.Service)
+	host, _ := c.Hosts.Get(i.Host)
+	if !i.AfterJobs || s.Hash != i.Revision {
+		return false
+	}
+	for t := range c.Tasks.Values() {
+		if t.Kind != state.TaskBackup && t.Uses() != "" && c.Owns(t.Uses()) {
+			// The project's data is being restored or moved.
+			return false
+		}
+	}
+	restarted := scale.Restart != nil && scale.Restart.Began.After(i.PhaseAt)
+	byOperator := scale.Stopped() || host.Draining || restarted
+	blocksWake := scale.Sleep.Waking && (s.Stateful || s.Update.StopFirst)
+	return !byOperator && !blocksWake
+}
