@@ -111,6 +111,7 @@ func mayImport() map[string][]string {
 		},
 		"supervisor/adoption": {"supervisor/exchange", "supervisor/state"},
 		"supervisor/balance": {
+			"supervisor/internal/ingress/ranking",
 			"supervisor/internal/ingress/served", "internal/excerpt", "lbconfig", "lbconfig/accesslog",
 			"lbconfig/logfile", "lbconfig/nginx", "supervisor/exchange", "supervisor/state",
 		},
@@ -151,6 +152,7 @@ func mayImport() map[string][]string {
 		"supervisor/api/runbook": {"docs"},
 		"docs":                   nil,
 		"supervisor/api": {
+			"supervisor/internal/ingress/ranking",
 			"supervisor/internal/ingress/routestats",
 			"supervisor/internal/ingress/domains", "supervisor/internal/postgres/rehearsal", "supervisor/internal/ingress/allowance",
 			"supervisor/internal/maintenance/absence", "supervisor/internal/maintenance", "internal/excerpt", "internal/textfile",
@@ -266,6 +268,7 @@ func mayImport() map[string][]string {
 		"supervisor/internal/ingress/served": {"autoscale", "lbconfig", "lbconfig/accesslog", "supervisor/internal/ingress/routestats", "supervisor/state"},
 
 		"internal/route":                         {},
+		"supervisor/internal/ingress/ranking":    {"internal/excerpt", "internal/route", "lbconfig/accesslog"},
 		"supervisor/internal/ingress/routestats": {"internal/route", "lbconfig/accesslog", "supervisor/state"},
 
 		"supervisor/internal/containers/depends": {"supervisor/state"},

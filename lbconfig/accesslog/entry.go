@@ -22,6 +22,8 @@ type Entry struct {
 	// Upstream lists the addresses of the instances that were tried. It is
 	// empty if nginx responded itself.
 	Upstream string `json:"upstream"`
+	// Agent is the User-Agent header.
+	Agent string `json:"user_agent"`
 }
 
 // Read parses a log line. ok is false if the line has another format.

@@ -121,6 +121,7 @@ func TestPermissionMatrix(t *testing.T) {
 				{http.MethodGet, "/metrics", "", c.read},
 				{http.MethodGet, "/", "", c.read},
 				{http.MethodGet, "/v1/logs/backend", "", c.logs},
+				{http.MethodGet, "/v1/services/backend/top", "", c.logs},
 				{http.MethodPost, scaleBackend, `{"count": 7}`, c.change},
 				{http.MethodPost, "/v1/session", order, c.change},
 			} {

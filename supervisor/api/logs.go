@@ -130,7 +130,7 @@ func logParts(r *http.Request, c state.Cluster, service string, since time.Time)
 	case !ofNginx:
 		return withSaved(saved, selected), nil
 	case ok && s.Ingress == nil:
-		return nil, &Error{Status: http.StatusConflict, Message: "nginx sends no requests to " + service, Hint: "nginx only sends requests to services with x-ingress"}
+		return nil, noIngress(service)
 	case service == "" && selected.project != "":
 		return loggedForProject(selected.project), nil
 	}

@@ -130,6 +130,9 @@ func (s *server) streamRoutes() []route {
 		{pattern: "GET /v1/logs/{service}", needs: needsRead, scope: scopeProject, projectToken: needsRead,
 			summary: "Read a service's logs",
 			query:   logs, produces: mediaText, serve: s.logs},
+		{pattern: "GET /v1/services/{name}/top", needs: needsRead, scope: scopeProject, projectToken: needsRead,
+			summary: "Rank a service's requests of the last five minutes by instance time",
+			query:   []param{{"by", paramString, "Group by route (the default), agent or client"}}, response: Top{}, answer: s.top},
 	}
 }
 

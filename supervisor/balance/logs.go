@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/lbconfig/logfile"
 	"github.com/supervisord/supervisord/lbconfig/nginx"
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/ranking"
 )
 
 // followEvery is the polling interval for a followed log. nginx writes about
@@ -23,6 +25,9 @@ func (b *Nginx) Logs(ctx context.Context, q exchange.LogQuery, out io.Writer) er
 	c, _ := b.Cluster.Current()
 	if name := c.Spec.Nginx.Container; name != "" {
 		return fmt.Errorf(`nginx runs in the container %s: run "docker logs %s" to see its log`, name, name)
+	}
+	if by, ranked := strings.CutPrefix(q.Nginx, ranking.LogPrefix); ranked {
+		return b.rank(ctx, q, by, out)
 	}
 	path := map[string]string{exchange.NginxAccess: b.AccessLog, exchange.NginxRequests: nginx.RequestLog(b.AccessLog), exchange.NginxErrors: b.ErrorLog}[q.Nginx]
 	if path == "" {

@@ -43,6 +43,13 @@ func TestResponsesOfNginxCountForTheirService(t *testing.T) {
 		})
 	}
 	responds(http.StatusOK)
+	s.eventually("wait until top ranks the request", func() string {
+		out, code := s.command("", "top", "counted", "--by", "agent")
+		if code != 0 || !strings.Contains(out, "Go-http-client") {
+			return fmt.Sprint(code, out)
+		}
+		return ""
+	})
 	if out, code := s.command("", "stop", "counted"); code != 0 {
 		t.Fatalf("stop: exit code %d: %s", code, out)
 	}

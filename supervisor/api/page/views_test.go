@@ -164,3 +164,25 @@ func TestLogsAreOrderedAndSafe(t *testing.T) {
 	tab.Has(".log-line", 3)
 	tab.Shows(".log-text", "GET / 200 GET / 200 GET / 200")
 }
+
+func TestRequestsAreRankedForLogReaders(t *testing.T) {
+	b := apitest.Example()
+	for by, name := range map[string]string{"route": "GET /search", "agent": "<img src=x>"} {
+		log := "alphatop-" + by + "backend"
+		b.Say(log, `2027-01-01T00:00:00Z {"total":{"requests":9,"seconds":8},"truncated":true}`)
+		b.Say(log, `2027-01-01T00:00:00Z {"name":"`+name+`","requests":3,"seconds":6}`)
+	}
+	d := serve(t, b, "")
+	tab := browsertest.Open(t, d.url+"#/services/backend/requests")
+	tab.Shows("main", "rank requests")
+	tab = browsertest.Open(t, d.link("read"))
+	tab.Settle()
+	tab.Go("#/services/backend")
+	tab.Click("main .tabs", "Requests")
+	const panel = `[aria-label="Instance time"]`
+	tab.Shows(panel, "GET /search", "75%", "only the latest requests")
+	tab.Click(panel, "User agent")
+	tab.Shows(panel, "<img src=x>")
+	tab.Click(panel, "Client")
+	tab.Shows(panel, "Requests through alpha are missing")
+}

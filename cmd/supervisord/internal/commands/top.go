@@ -19,22 +19,34 @@ import (
 func Top(e cli.Env) *cobra.Command {
 	every := 2 * time.Second
 	c := &cobra.Command{
-		Use:   "top",
-		Short: "Show live load for all services",
+		Use:   "top [SERVICE]",
+		Short: "Show live load for all services, or what causes the load of one",
 		Long: `Show service load, problems and recent events, refreshing until you press
 Ctrl-C. If the output is not a terminal, it is printed once.
 
 REQUESTS and ERRORS include the responses of nginx itself, such as the 503 of a
 service that is down. IN FLIGHT counts requests that are waiting for a response;
 queued requests have not been accepted yet. P95 is the 95th percentile response
-time. --json prints the load once.`,
+time. --json prints the load once.
+
+With SERVICE, rank its requests of the last five minutes on all hosts by the time
+that its instances spent on them. This prints once, and requires the read role.`,
 		Example: `  supervisord top
-  supervisord top --every 10s`,
-		Args: cli.Want(),
+  supervisord top --every 10s
+  supervisord top backend --by agent`,
+		Args:              cli.AtMostOne("SERVICE"),
+		ValidArgsFunction: cli.Names(e, cli.Services),
 	}
 	c.Flags().DurationVar(&every, "every", every, "refresh interval")
+	by := c.Flags().String("by", "route", "group the requests of SERVICE by route, agent or client")
 	p := cli.NewPrinter(e, c)
-	c.RunE = func(cmd *cobra.Command, _ []string) error {
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 1 {
+			return topOfService(cmd, e, p, args[0], *by)
+		}
+		if cmd.Flags().Changed("by") {
+			return cli.Usage(fmt.Errorf("--by %s: requires a SERVICE", *by))
+		}
 		if every <= 0 {
 			return cli.Usage(fmt.Errorf("--every %s: must be positive", every))
 		}

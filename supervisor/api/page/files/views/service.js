@@ -16,6 +16,7 @@ import { Problems } from "../parts/problems.js";
 import { InstanceTable } from "./instances.js";
 import { Job } from "./jobs.js";
 import { Exposure } from "./protection.js";
+import { Requests } from "./requests.js";
 import { Scaling } from "./scaling.js";
 
 // errorShare returns the fraction of requests that failed, which is unknown without requests.
@@ -95,6 +96,7 @@ function Tab({ service: s, tab }) {
   switch (tab) {
     case "logs": return html`<${Logs} service=${s.name} nginx=${nginx} instances=${nginx ? [] : instances}>${s.hostnames && html`<${LogSource} />`}<//>`;
     case "events": return html`<${Panel}><${Events} filter=${{ service: s.name, limit: 1000 }} /><//>`;
+    case "requests": return html`<${Requests} name=${s.name} />`;
     case "scaling": return html`<${Scaling} service=${s} />`;
     case "configuration": return html`<${Loaded} result=${result}>${(detail) => html`<${Configuration} detail=${detail} />`}<//>`;
     default: return html`
@@ -104,7 +106,7 @@ function Tab({ service: s, tab }) {
   }
 }
 
-const tabs = [["", "Metrics"], ["scaling", "Scaling"], ["logs", "Logs"], ["events", "Events"], ["configuration", "Configuration"]];
+const tabs = [["", "Metrics"], ["scaling", "Scaling"], ["requests", "Requests"], ["logs", "Logs"], ["events", "Events"], ["configuration", "Configuration"]];
 
 export function Service({ name, tab }) {
   const status = useStatus();
@@ -131,6 +133,6 @@ export function Service({ name, tab }) {
     ${s.stopped && html`<${Notice}>Stopped by ${s.stopped.by}, <${Ago} at=${s.stopped.since} />.<//>`}
     ${s.sleep?.asleep && html`<${Notice}>Fell asleep <${Ago} at=${s.sleep.since} />, after ${s.sleep.why}.<//>`}
     ${s.pending && s.state !== "down" && html`<${Notice}>Waiting: ${format.localTimes(s.pending)}<//>`}
-    <${Tabs} base=${["services", name]} tabs=${tabs} current=${tab} query=${rangeQuery(query)} />
+    <${Tabs} base=${["services", name]} tabs=${tabs.filter(([one]) => one !== "requests" || s.hostnames)} current=${tab} query=${rangeQuery(query)} />
     <${Tab} service=${s} tab=${tab} />`;
 }
