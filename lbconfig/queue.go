@@ -3,6 +3,7 @@ package lbconfig
 import (
 	"cmp"
 	"regexp"
+	"slices"
 	"time"
 )
 
@@ -22,11 +23,27 @@ type SiteQueue struct {
 // customBadGateway matches a directive that would get the 502 with which the balancer holds a request.
 var customBadGateway = regexp.MustCompile(`\berror_page\b[^;]*\b502\b`)
 
+// unrepeatable matches the directives with which a request cannot continue in another location. A subrequest
+// would be repeated and would overwrite $supervisord_queue, and the rest of an unbuffered body would be lost.
+var unrepeatable = regexp.MustCompile(`(?m)(?:^|[;{}])\s*(?:auth_request\s|mirror\s|\w+_request_buffering\s+["']?off)`)
+
+// canResume reports whether the custom directives of a site's server block let a held request continue.
+func (c Config) canResume(ingress Ingress) bool {
+	if len(ingress.Paths) == 0 {
+		return !unrepeatable.MatchString(ingress.Directives.Text)
+	}
+	hosts := hostsKey(Site{Ingress: ingress})
+	return !slices.ContainsFunc(c.Sites, func(s Site) bool {
+		text := s.Ingress.Directives.Text
+		return text != "" && hostsKey(s) == hosts && unrepeatable.MatchString(text)
+	})
+}
+
 // queueSeconds returns how long nginx may hold a request of an overloaded site, or 0 if nginx holds none.
 // ingress must have its defaults.
 func (c Config) queueSeconds(ingress Ingress) float64 {
 	off := c.Instances == "" || ingress.Timeouts.Queue == QueueOff
-	if off || ingress.Protocol == ProtocolGRPC || customBadGateway.MatchString(ingress.Directives.Text) {
+	if off || ingress.Protocol == ProtocolGRPC || customBadGateway.MatchString(ingress.Directives.Text) || !c.canResume(ingress) {
 		return 0
 	}
 	return cmp.Or(ingress.Timeouts.Queue, ingress.Timeouts.Read).Seconds()

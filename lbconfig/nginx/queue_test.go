@@ -2,8 +2,10 @@ package nginx_test
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -26,11 +28,13 @@ type crowd struct {
 	// rejection is the latest response other than 200.
 	rejection atomic.Pointer[answer]
 	clients   sync.WaitGroup
+	// cookie is sent with the crowd's requests.
+	cookie string
 }
 
-func startCrowd(t *testing.T, queue time.Duration) *crowd {
+func startCrowd(t *testing.T, queue time.Duration, change ...func(base string) string) *crowd {
 	t.Parallel()
-	c := &crowd{private: startNginx(t)}
+	c := &crowd{private: startNginx(t, change...)}
 	c.change = append(c.change, withLua)
 	worker := make(chan struct{}, 1)
 	c.site = site("a", backend(t, "", func(w http.ResponseWriter, r *http.Request) {
@@ -64,6 +68,7 @@ func (c *crowd) post(ctx context.Context) {
 		return
 	}
 	req.Host = "a.test"
+	req.Header.Set("Cookie", c.cookie)
 	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
 	if err != nil {
 		return // not counted as served
@@ -157,4 +162,88 @@ func TestQueueCanBeOff(t *testing.T) {
 	if q := c.queue(); q.Held > 0 || q.Shed > 0 {
 		t.Errorf("the queue is %+v", q)
 	}
+}
+
+func TestHeldRequestsGet503WithoutInstances(t *testing.T) {
+	c := startCrowd(t, 0)
+	c.surge(t.Context(), c.holdsMany)
+	c.site.Servers = nil
+	c.serve(c.site)
+	c.clients.Wait()
+	a := c.rejection.Load()
+	if a == nil {
+		t.Fatal("no request was rejected")
+	}
+	if a.StatusCode != 503 || a.Header.Get("Retry-After") == "" || !strings.Contains(a.body, "no instance") {
+		t.Errorf("got %d %v %q", a.StatusCode, a.Header, a.body)
+	}
+}
+
+func TestOverloadBehindAuthRequestRejectsNothing(t *testing.T) {
+	c := startCrowd(t, 0)
+	// The subrequest announces a body that it lacks, so the connection cannot be reused.
+	login := site("login", backend(t, "", func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Connection", "close") }))
+	login.Ingress.Hosts = c.site.Ingress.Hosts
+	login.Ingress.Paths = []string{"/login"}
+	c.site.Ingress.Directives = text("a.conf", "auth_request /login/check;\n")
+	c.serve(c.site, login)
+	c.surge(t.Context(), func() bool { return c.served.Load() >= 60 })
+	if c.relieve(); c.served.Load() != c.sent.Load() {
+		t.Errorf("of %d requests, %d were served; %+v", c.sent.Load(), c.served.Load(), c.rejection.Load())
+	}
+}
+
+func withOneWorker(base string) string {
+	return regexp.MustCompile(`worker_processes .*;`).ReplaceAllString(base, "worker_processes 1;")
+}
+
+func TestStickyClientsWaitOnlyForTheirOwnInstance(t *testing.T) {
+	c := startCrowd(t, 0, withOneWorker)
+	calm := backend(t, "", func(http.ResponseWriter, *http.Request) { time.Sleep(100 * time.Millisecond) })
+	c.site.Servers = append(c.site.Servers, lbconfig.Server{Instance: "a-2", Address: calm})
+	c.site.Ingress.StickyCookie = "sid"
+	c.site.Ingress.Health.IgnoreErrors = true
+	c.serve(c.site)
+	var other string
+	for n := 0; c.cookie == "" || other == ""; n++ {
+		if cookie := fmt.Sprint("sid=", n); c.do("GET /", "Host: a.test", "Cookie: "+cookie).body == "" {
+			other = cookie
+		} else {
+			c.cookie = cookie
+		}
+	}
+	c.surge(t.Context(), func() bool { return c.queue().Held >= 140 })
+	var others sync.WaitGroup
+	for range 30 {
+		others.Go(func() {
+			if _, err := c.try("GET /", "Host: a.test", "Cookie: "+other); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	if others.Wait(); c.queue().Held < 70 {
+		t.Errorf("the clients of the idle instance waited until the queue was %+v", c.queue())
+	}
+}
+
+// nginx also drops a timer if the worker has no free connection.
+func TestQueueSurvivesADroppedTimer(t *testing.T) {
+	c := startCrowd(t, 0, withOneWorker)
+	c.site.Ingress.Directives = text("a.conf", `location = /timers {
+    content_by_lua_block {
+        package.loaded.busy = ngx.var.arg_busy
+        for _ = 1, 300 do
+            ngx.timer.at(0, function()
+                while package.loaded.busy and not ngx.worker.exiting() do ngx.sleep(0.1) end
+            end)
+        end
+    }
+}
+`)
+	c.serve(c.site)
+	c.do("GET /timers?busy=1", "Host: a.test")
+	c.surge(t.Context(), c.holdsMany)
+	c.do("GET /timers", "Host: a.test")
+	c.relieved.Store(true)
+	wait.Until(t, "the queue is empty", func(context.Context) error { return wait.Expect(c.queue().Held == 0, "it is %+v", c.queue()) })
 }

@@ -21,16 +21,18 @@ local IMPATIENT = 3
 local SLACK, CLAIM = 0.1, 0.05
 -- The size of a request body that counts as an upload.
 local UPLOAD = 1024 * 1024
--- The number of bound clients that a look passes over, if their own instances are full.
-local SKIPPED = 64
+-- The seconds after which a held request checks that its worker polls.
+local RECHECK = 1
 
 -- $supervisord_queue is "open" in a location whose requests may be held. It becomes "held ADDRESS",
--- with the address of a bound client's instance, and then "released" or "expired".
+-- with the address of a bound client's instance, and then "released", "expired" or "unready".
 
 -- find returns a service's entry in the latest list.
 local find
 -- lines maps a service to a circular list of this worker's held requests. The list's head is no request.
 local lines, held, polling = {}, 0, false
+-- scheduled_at is the time of the latest attempt to start polling, unless that attempt has succeeded.
+local scheduled_at
 
 function M.start(lookup)
     find = lookup
@@ -129,21 +131,23 @@ local function dispatch(name, line)
     end
     local most = site and #site.servers > 0 and limit.current(site)
     if not most then
+        -- After a second attempt without an address, nginx would respond with 502 instead of 503.
+        local may_serve = site and (#site.servers > 0 or site.sleep)
         while line.length > 0 do
-            leave(line.newer, "released")
+            leave(line.newer, may_serve and "released" or "unready")
         end
         return
     end
     local free, total = free_slots(site, most)
     local direction = newest_first(site) and "older" or "newer"
-    local entry, skipped = line[direction], 0
-    while entry ~= line and skipped < SKIPPED do
+    local entry = line[direction]
+    while entry ~= line do
         local own = free[entry.address]
-        if own == 0 then
-            skipped = skipped + 1
-        elseif own then
-            free[entry.address] = own - 1
-            leave(entry, "released")
+        if own then
+            if own > 0 then
+                free[entry.address] = own - 1
+                leave(entry, "released")
+            end
         elseif claims_turn(site, entry) and total > 0 then
             total = total - 1
             leave(entry, "released")
@@ -155,6 +159,11 @@ local function dispatch(name, line)
 end
 
 local function poll()
+    scheduled_at = nil
+    if polling then
+        return
+    end
+    polling = true
     while held > 0 do
         for name, line in pairs(lines) do
             if line.length == 0 then
@@ -166,6 +175,14 @@ local function poll()
         ngx.sleep(POLL)
     end
     polling = false
+end
+
+-- start_polling may have no effect, because nginx drops a timer if the worker has no free connection.
+local function start_polling()
+    local pending = scheduled_at and now() - scheduled_at < POLL
+    if not polling and not pending then
+        scheduled_at = ngx.timer.at(0, poll) and now()
+    end
 end
 
 local function longest_line()
@@ -195,19 +212,22 @@ local function join(name, site, address)
     return entry
 end
 
--- wait holds the current request for up to timeout seconds, and returns "released" or "expired".
+-- wait holds the current request for up to timeout seconds, and returns the new value of $supervisord_queue.
 local function wait(name, address, timeout)
     local site = find(name)
-    polling = polling or ngx.timer.at(0, poll)
-    if not site or not polling then
-        return "released"
+    if not site then
+        return "unready"
     end
     local entry, counted = join(name, site, address), inflight.enter(site.held)
     ngx.on_abort(function()
         leave(entry, "abandoned")
         ngx.exit(499)
     end)
-    entry.wakeup:wait(timeout)
+    while timeout > 0 and not entry.outcome do
+        start_polling()
+        entry.wakeup:wait(math.min(timeout, RECHECK))
+        timeout = timeout - RECHECK
+    end
     leave(entry, "expired")
     inflight.leave(counted)
     return entry.outcome
