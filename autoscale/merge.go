@@ -39,12 +39,7 @@ func Merge(every time.Duration, parts ...[]Frame) []Frame {
 			if _, here := part[k]; here && f.At.After(whole.At) {
 				whole.At = f.At
 			}
-			whole.Counted += f.Counted
-			whole.Missing += f.Missing
-			whole.Warming += f.Warming
-			whole.Queued += f.Queued
-			whole.Jobs += f.Jobs
-			whole.Sockets += f.Sockets
+			whole.addCounts(&f)
 			checks.add(f.CheckCPU * float64(f.Counted))
 			for m := range use {
 				switch metricTable[m].origin {
@@ -76,6 +71,15 @@ func Merge(every time.Duration, parts ...[]Frame) []Frame {
 		merged = append(merged, whole)
 	}
 	return fillDeprecated(merged, parts)
+}
+
+func (f *Frame) addCounts(part *Frame) {
+	f.Counted += part.Counted
+	f.Missing += part.Missing
+	f.Warming += part.Warming
+	f.Queued += part.Queued
+	f.Jobs += part.Jobs
+	f.Sockets += part.Sockets
 }
 
 // lastOf returns the frame of part in interval k, or else the latest earlier
