@@ -22,7 +22,8 @@ local uintptr = ffi.typeof("uintptr_t")
 -- open lists the attempts without a response, and by_request maps a request's address to its attempt.
 -- Closed attempts stay in the list behind count, for reuse.
 local open, count, by_request = {}, 0, {}
-local sweeping = false
+-- due is the time of the next sweep, or 0. A flag would not do, because nginx drops timers if it lacks connections.
+local due = 0
 
 local function current_request()
     return tonumber(ffi.cast(uintptr, get_request()))
@@ -55,6 +56,9 @@ local function close(attempt)
 end
 
 local function sweep(exiting)
+    if not exiting and now() < due - SWEEP / 2 then
+        return -- this timer was late and has been replaced
+    end
     for n = count, 1, -1 do
         local attempt = open[n]
         local abandoned = is_abandoned(attempt)
@@ -70,7 +74,10 @@ local function sweep(exiting)
             limit.unanswered(attempt)
         end
     end
-    sweeping = count > 0 and not exiting and ngx.timer.at(SWEEP, sweep)
+    due = 0
+    if count > 0 and not exiting and ngx.timer.at(SWEEP, sweep) then
+        due = now() + SWEEP
+    end
 end
 
 -- begin records that the current request is sent to an instance. client and checks are from avoid.steer.
@@ -97,7 +104,9 @@ function M.begin(site, instance, client, checks)
     attempt.late = false
     limit.sent(attempt)
     by_request[attempt.request] = attempt
-    sweeping = sweeping or ngx.timer.at(SWEEP, sweep)
+    if now() > due + 1 and ngx.timer.at(SWEEP, sweep) then
+        due = now() + SWEEP
+    end
 end
 
 local function current()

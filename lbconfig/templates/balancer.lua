@@ -550,7 +550,7 @@ function M.pick(name, method, key, cookie)
         if not admitted then
             return ngx.exit(ngx.DECLINED)
         elseif admitted ~= s then
-            s, checks = admitted, nil
+            s, checks = running(site, admitted), nil
         end
     end
     return send(site, asset and for_asset(site, s) or s, client, checks)
