@@ -27,6 +27,7 @@ type releaseJudge struct {
 	// good is the spec of the last good revision.
 	good       state.Spec
 	responses  map[string][]Second
+	excess     map[string]float64
 	sidecarsOf func(owner string) []state.Service
 	// doubts is the round's map, to which try adds.
 	doubts map[string]string
@@ -45,6 +46,7 @@ func (r *round) judgeRelease() bool {
 		return false
 	}
 	j := releaseJudge{cluster: r.Cluster, now: r.Now, good: good.Spec, responses: r.Responses, sidecarsOf: r.sidecarsOf, doubts: r.doubts}
+	j.excess = r.Excess
 	j.resumed = later(r.Observation.resumed, r.Observation.interrupted)
 	for _, name := range sortedNames(r.Cluster.Spec.Services) {
 		site := r.Cluster.Spec.Services[name]
@@ -143,7 +145,8 @@ func (j releaseJudge) try(t releaseTrial) string {
 	}
 	// Latency counts only at a comparable load.
 	warming := from(t.fresh, newest)
-	if before := t.old[:len(t.old)-len(from(t.old, j.cluster.Rollout.Began))]; requestRate(warming) > moreLoad*requestRate(before) {
+	offered := requestRate(warming) + j.excess[t.site.Name]
+	if before := t.old[:len(t.old)-len(from(t.old, j.cluster.Rollout.Began))]; offered > moreLoad*requestRate(before) {
 		warming = nil
 	}
 	for _, test := range []struct {

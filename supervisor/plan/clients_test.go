@@ -42,6 +42,7 @@ type visited struct {
 	behave  func(state.Instance) behavior
 	seconds map[string][]plan.Second
 	byRoute routeTraffic
+	excess  map[string]float64
 }
 
 // visit returns a world in which the services are healthy.
@@ -102,7 +103,7 @@ func (v *visited) record(service string, s plan.Second) {
 func (v *visited) step() {
 	r := plan.Round(plan.View{
 		Now: v.now, Cluster: v.Cluster, Responses: v.seconds, Frames: func(string) []autoscale.Frame { return nil },
-		Avoided: v.avoided, Traffic: v.admitted, FailingRoutes: v.byRoute.findings,
+		Avoided: v.avoided, Traffic: v.admitted, FailingRoutes: v.byRoute.findings, Excess: v.excess,
 	})
 	for _, s := range r.Steps {
 		v.must(s.Command)

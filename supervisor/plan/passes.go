@@ -222,6 +222,7 @@ func (v View) only(reads []Fact) View {
 	if !slices.Contains(reads, FactTraffic) {
 		v.Traffic, v.Responses = nil, nil
 		v.Avoided = nil
+		v.Excess = nil
 		v.FailingRoutes = nil
 	}
 	if !slices.Contains(reads, FactTrials) {

@@ -59,9 +59,10 @@ func (r *round) roomComing(s state.Service) string {
 	return ""
 }
 
-// isLeaving reports whether an instance is about to free its memory. A parked instance retains it.
+// isLeaving reports whether an instance is about to free its memory. A parked instance retains it, and a
+// job may take hours.
 func isLeaving(i state.Instance) bool {
-	return (i.Phase == state.Draining || i.Phase == state.Failed) && !i.Parking
+	return (i.Phase == state.Draining || i.Phase == state.Failed) && !i.Parking && !i.AfterJobs
 }
 
 // candidateHosts returns the hosts that the next instance of a service may go to, given room.

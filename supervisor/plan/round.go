@@ -37,6 +37,8 @@ type View struct {
 	// Avoided maps the ID of each instance that an nginx avoids to the evidence of all hosts. It is nil
 	// if that is unknown.
 	Avoided map[string]state.Avoidance
+	// Excess maps each overloaded site to the requests per second that nginx keeps from its instances.
+	Excess map[string]float64
 	// Responses maps service name to its recent responses, oldest first. It is nil
 	// unless a rollout is in progress.
 	Responses map[string][]Second

@@ -7,7 +7,9 @@ import "github.com/supervisord/supervisord/supervisor/internal/stateformat"
 func (ch *change) countKill(i Instance) {
 	scale, known := ch.Scales.Get(i.Service)
 	serves := i.Phase == Ready && i.Role == RoleServing
-	if known && serves && ch.Supports(stateformat.Avoidance) {
+	// During a release or its rollback, the new definition is the likelier cause.
+	releasing := ch.Rollout.Active() && ch.Rollout.Good != 0 && ch.Rollout.Of(i.Service)
+	if known && serves && !releasing && ch.Supports(stateformat.Avoidance) {
 		scale.Kills = scale.Kills.After(ch.now, scale.LastOut)
 		ch.Scales = ch.Scales.Put(i.Service, scale)
 	}

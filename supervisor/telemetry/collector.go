@@ -170,6 +170,7 @@ func (k *Collector) View(c state.Cluster) (v plan.View, late time.Time) {
 	k.addLearned(&v)
 	v.Connections, v.Queues = k.connectionUsage(c), k.watchQueues(c)
 	v.Traffic, v.Trials = k.clients(c)
+	v.Excess = k.excess()
 	v.Avoided = k.avoided(c)
 	v.NoEngine, v.Hosts, v.Clocks = k.withoutEngine(), k.hostUse(c), k.clocksOf()
 	v.BrokenLinks, v.QuietSince, v.SpareDisk = k.brokenLinks(), k.quietSince(c), k.spareDisk()

@@ -20,3 +20,18 @@ func (k *clients) addHeld(f *autoscale.Frame, service string, hosts []string) {
 		f.Use[latency] += o.WaitSeconds
 	}
 }
+
+// excess returns plan.View.Excess.
+func (k *Collector) excess() map[string]float64 {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	all := map[string]float64{}
+	for host, f := range k.facts {
+		for name, o := range f.Overloads {
+			if k.now().Sub(k.contact[host]) <= clientsStale {
+				all[name] += max(0, o.Excess)
+			}
+		}
+	}
+	return all
+}
