@@ -105,6 +105,6 @@ func restrictedExtensionKeys() map[string]string {
 		"x-ingress.rate_limit":  "burst rate",
 		"x-ingress.static":      "ignore_cookies max_age path",
 		"x-ingress.sticky":      "cookie",
-		"x-ingress.timeouts":    "connect read send websocket",
+		"x-ingress.timeouts":    "connect queue read send websocket",
 	}
 }

@@ -137,7 +137,7 @@ func Decode(in io.Reader) (Tally, error) {
 	var t Tally
 	lines := json.NewDecoder(in)
 	if err := lines.Decode(&t); errors.Is(err, io.EOF) {
-		return Tally{}, errors.New("its version of supervisord cannot rank requests")
+		return Tally{}, errors.New("its version cannot rank requests")
 	} else if err != nil {
 		return Tally{}, fmt.Errorf("read the total: %w", err)
 	}
