@@ -82,6 +82,7 @@ func BenchmarkQueue(b *testing.B) {
 		{name: "3x-long-polls", app: withWorkers, rate: 60, hosts: 1, patience: usual, polls: 100},
 		{name: "patient", app: withWorkers, rate: 25, hosts: 1, patience: 15 * time.Second},
 		{name: "slow-dependency", app: withSlowDependency, rate: 12, hosts: 1, patience: usual},
+		{name: "too-slow-for-half", app: withSlowDependency, rate: 12, hosts: 1, patience: usual / 2},
 		{name: "slow-surge", app: withSlowDependency, rate: 40, hosts: 1, patience: usual},
 	} {
 		s := site("a", backend(b, "", c.app()), backend(b, "", c.app()))

@@ -24,8 +24,8 @@ local STEPS, RUN, STEP, SLOWER, QUICKER = 3, 8, 0.4, 1.1, 4
 local SURGE = 1.3
 -- The seconds without a step after which a delay is normal.
 local NORMAL = 30
--- The least number of requests by which a surge must outrun the responses.
-local STALLED = 8
+-- The least numbers of overdue requests in a row, and of those by which a surge outruns the responses.
+local STALLED, OUTRUN = 8, 12
 -- The fraction of requests whose clients give up, at which the instances work for nothing.
 local DESERTED = 0.8
 -- The factor by which a useless limit misses the goal, and for how many seconds if the case is unclear.
@@ -37,14 +37,25 @@ local CALM = 5
 ffi.cdef [[
 typedef struct {
     double usual, recent, pace; /* latencies over minutes, and over about 32 and 8 responses */
-    double responses, responded_at, count, span;
+    double responses, responded_at;
+    double count, span;         /* the usual rate is count / span */
     double sent, answered;      /* the numbers of the latest attempts that were sent and answered */
-    double leaving;
-    double slow_at, quick;      /* quick is the fraction of about 16 responses within the usual latency */
-    struct { double steps, step_at, bar, run, run_at, count, sum, backlog; } delay;
-    double limit, ended_at;        /* limit is 0 while there is none */
+    double leaving, quick;      /* fractions of about 16 attempts: abandoned, and within the usual latency */
+    double slow_at, ended_at;   /* the times of the last slow response, and of the last end of an attempt */
+    struct {
+        double steps, step_at, bar;     /* bar is the latency that the next step must exceed */
+        double run, run_at, count, sum; /* the progress toward that step */
+        double backlog;                 /* at the first step */
+    } delay;
+    double limit;               /* 0 while there is none */
     double depth, took;         /* the means of about 16 attempts under the limit */
-    struct { double first, from, ghost, rate, since, count, depth, took, misses; bool worked; } trial;
+    struct {
+        double first, from, ghost;        /* the last attempts before the limit, to ignore, and abandoned */
+        double rate;                      /* an instance's responses per second while it had enough work */
+        double since, count, depth, took; /* the current run of responses */
+        double misses;                    /* the seconds for which the goal has been missed */
+        bool worked;
+    } trial;
     /* These belong to queue.lua. */
     double held_at, shed, gave_up, turn, turn_at, wait;
 } supervisord_load;
@@ -201,7 +212,7 @@ function M.unanswered(attempt)
         return
     end
     local arrivals = q.sent - attempt.number
-    local outrun = arrivals - (q.responses - attempt.responses) >= math.max(1.5 * STALLED, arrivals / 3)
+    local outrun = arrivals - (q.responses - attempt.responses) >= math.max(OUTRUN, arrivals / 3)
     -- A wave of long polls leaves the other requests quick.
     local all_wait = attempt.number - q.answered >= STALLED or (q.pace > goal(q) / 2 + q.usual and q.quick < 0.2)
     if outrun and all_wait and is_surge(q, arrivals, waited) then
@@ -244,7 +255,8 @@ function M.abandoned(attempt)
         return
     end
     q.ended_at, q.gave_up = now(), q.gave_up + 1
-    if q.leaving > 0.05 or took < goal(q) then
+    -- Any other request has held its slot for long, so few of its kind can be in an instance.
+    if q.limit == 0 or attempt.number <= q.trial.first or took < goal(q) then
         q.trial.ghost = math.max(q.trial.ghost, attempt.number)
     end
     if took < 0.8 * wait then
@@ -256,12 +268,17 @@ function M.abandoned(attempt)
     if (has_queue or q.leaving > DESERTED) and q.usual > took / 8 then
         q.usual = 0.8 * q.usual
     end
-    local too_many = q.leaving > (q.delay.steps > 1 and 0.1 or DESERTED / 2)
+    -- Behind a queue, the requests that succeed take nearly as long as those that fail.
+    local at_the_edge = q.delay.steps > 1 and q.pace > 0.8 * took
+    local too_many = q.leaving > (at_the_edge and 0.1 or DESERTED)
     if q.limit == 0 and too_many and took > 2 * goal(q) and now() - q.responded_at < NORMAL then
         start_limit(q, attempt.depth, took)
     end
     if q.limit > 0 and took > goal(q) then
         adapt(attempt, took)
+        if q.trial.ghost == 0 and q.leaving < DESERTED then
+            verify(attempt, took)
+        end
     end
 end
 
