@@ -35,7 +35,7 @@ func overloaded(v View, name string) []Problem {
 	for _, host := range v.reporting() {
 		o.Add(v.Facts[host].Overloads[name])
 	}
-	if o.Held == 0 && o.Excess <= 0 {
+	if o.WaitSeconds < 1 && o.Excess < 1 {
 		return nil
 	}
 	summary := fmt.Sprintf("%s is overloaded and nginx holds %d of its requests", name, o.Held)

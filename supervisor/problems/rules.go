@@ -72,7 +72,7 @@ func rules() map[Key]Rule {
 		CrashLoop:          {},
 		InstancesUnhealthy: {For: 30 * time.Second},
 		InstancesAvoided:   {For: 2 * time.Minute},
-		Overloaded:         {For: time.Minute, Measured: true},
+		Overloaded:         {For: time.Minute},
 		ServiceAtMax:       {For: 5 * time.Minute, Measured: true},
 		HostFull:           {For: time.Minute, Measured: true},
 		Bottleneck:         {For: time.Minute, Measured: true},

@@ -85,7 +85,8 @@ func TestCanaryPromotionAndFailure(t *testing.T) {
 	_, end = s.lightLoad(demo.LoadOptions{Open: true, Rate: 60, Fresh: 0.5})
 	begin := time.Now()
 	s.deploys(s.file(image, `WORK_MS: "3", FAIL: "0.5"`, four), 0, "the canary receives", "--canary", "20%")
-	s.event(state.EventCanaryFailed, "requests to the canary failed")
+	// The evidence is the error rate or the avoidance, whichever comes first. Both name the service.
+	s.event(state.EventCanaryFailed, "no longer receives requests: tried: ")
 	t.Logf("a canary with errors is taken out %s after it was deployed", time.Since(begin).Round(100*time.Millisecond))
 	s.serves(4, "WORK_MS=3")
 	r := end()

@@ -29,6 +29,8 @@ func (in Input) View(c state.Cluster, now time.Time) problems.View {
 	r := in.Round
 	facts := map[string]problems.Facts{}
 	maps.Copy(facts, r.Facts)
+	// Only a host's reports have the requests that its nginx holds.
+	in.Facts.Overloads = facts[in.Host].Overloads
 	facts[in.Host] = in.Facts
 	return problems.View{
 		Now: now.UTC(), Cluster: c, Host: in.Host, Connected: in.Connected, Facts: facts, FailingRoutes: r.FailingRoutes,

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"net/http"
 	"strconv"
+	"time"
 
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/routestats"
@@ -60,6 +61,9 @@ func (k *Counter) Read() (map[string]accesslog.Counts, error) {
 			responses[service] = &accesslog.Counts{}
 		}
 		count(responses[service], status, last)
+		if status == statusClientClosed && last.Address == "" {
+			countHeld(responses[service], line)
+		}
 	})
 	if all != nil {
 		totals := make(Totals, len(responses))
@@ -107,6 +111,14 @@ func count(c *accesslog.Counts, status int, last accesslog.Attempt) {
 		if status >= http.StatusInternalServerError {
 			c.Errors++
 		}
+	}
+}
+
+// countHeld adds a request whose client gave up while nginx held it. Such a request has an attempt without an address.
+func countHeld(c *accesslog.Counts, line []byte) {
+	waited, err := time.ParseDuration(string(field(line, `,"request_time":"`)) + "s")
+	if err == nil && string(field(line, `,"upstream_status":"`)) == "502" {
+		c.Add(accesslog.Attempt{Took: waited})
 	}
 }
 
