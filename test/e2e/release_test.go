@@ -38,7 +38,8 @@ func TestReleasesAsClientsSeeThem(t *testing.T) {
 	s.lightLoad(demo.LoadOptions{Open: true, Rate: 40, Fresh: 0.5})
 	broken := s.file(image, `FAIL: "1"`, strings.Replace(keys, "monitor: 1s", "monitor: 5m", 1))
 	s.deploys(broken, 1, "revision 3 failed and was rolled back: judged: ")
-	s.event(state.EventReleaseFailed, "requests failed")
+	// The verdicts by error rate, by avoidance and by route all count requests, and any may come first.
+	s.event(state.EventReleaseFailed, " requests")
 	s.serves(1, "WORK_MS=6")
 }
 
