@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -81,6 +82,12 @@ func (s *server) switchPrimary(r *http.Request) (any, error) {
 	primary, _ := v.PrimaryOf(name)
 	if why := plan.SwitchCutsOff(v.entire.For(name), name, problems.BrokenLinks(v.symptoms().Facts)); why != "" && primary.Unhealthy == "" {
 		return nil, &Error{Status: http.StatusConflict, Message: name + " was not switched, because " + why, Hint: "run supervisord status"}
+	}
+	// A failover waits for nothing.
+	planned := primary.Phase == state.Ready && !v.OnLostHost(primary) && (primary.Unhealthy == "" || !body.Force) && !body.Cancel
+	b, blocked := v.entire.BlockerOf(v.Time, state.Operation{Kind: state.OperationSwitch, Service: name})
+	if planned && blocked && v.Spec.Services[name].HasStandby() {
+		return nil, exchange.Busy(b)
 	}
 	if err := s.propose(r, state.SwitchPrimary{Service: name, By: cmp.Or(body.By, "an operator"), Force: body.Force, Cancel: body.Cancel}); err != nil {
 		return nil, err

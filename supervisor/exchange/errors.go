@@ -64,6 +64,9 @@ type Error struct {
 	// known.
 	Message string `json:"error"`
 	Hint    string `json:"hint,omitempty"`
+	// WaitsFor names an operation in progress. If it is set, the request can be repeated once
+	// that operation has finished.
+	WaitsFor string `json:"waits_for,omitempty"`
 }
 
 func (e *Error) Error() string { return e.Message }

@@ -39,7 +39,7 @@ func (r *round) enforceDeadlines() {
 
 // overdue returns what an update of services is waiting for, or "" if it has time left.
 func (r *round) overdue(services []string, began time.Time) string {
-	last, timeouts, restoring := began, time.Duration(0), false
+	last, timeouts, queued := began, time.Duration(0), false
 	for _, name := range services {
 		s := r.Cluster.Spec.Services[name]
 		if t, _ := r.Cluster.Takeovers.Get(name); t.State != "" && adoptionUndecided(r.Cluster, s) != "" {
@@ -52,13 +52,13 @@ func (r *round) overdue(services []string, began time.Time) string {
 			// A new leader repeats the monitor period.
 			last = later(last, r.Observation.began)
 		}
-		restoring = restoring || usedByRestore(r.Cluster, s) != ""
+		queued = queued || r.isQueued(s)
 		inHooks := hooks.PostStartTimeout(s) + hooks.PreStopTimeout(s)
 		timeouts = max(timeouts, s.StartTimeout()+s.Update.Delay+s.Update.Monitor+s.Drain+s.GracePeriod()+inHooks)
 	}
 	limit, tasks := progressDeadline+timeouts, slices.Collect(owned(r.Cluster, r.Cluster.Tasks))
 	working := slices.ContainsFunc(runningJobs(r.Cluster), func(i state.Instance) bool { return !r.Cluster.OnLostHost(i) })
-	if working || restoring || len(r.Cluster.Rollout.Backups)+len(r.Cluster.Rollout.Restores) > 0 && len(tasks) > 0 {
+	if working || queued || len(r.Cluster.Rollout.Backups)+len(r.Cluster.Rollout.Restores) > 0 && len(tasks) > 0 {
 		limit = max(limit, workDeadline)
 	}
 	if r.Now.Before(last.Add(limit)) {

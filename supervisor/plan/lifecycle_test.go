@@ -342,7 +342,7 @@ func TestScheduledBackupWaitsForMigrationUpToAnHour(t *testing.T) {
 	w.release(database(nil), migration("v1", 1))
 	w.round()
 	w.at("2026-01-03 03:58")
-	w.wants(w.round(), "pending db: a backup is due and is waiting for migrate to finish")
+	w.wants(w.round(), "pending db: a backup is due and is waiting for migrate-1 to finish, because it uses db")
 	w.at("2026-01-03 03:59")
 	w.wants(w.round(), "state.BeginTask", "state.StallRollout")
 }

@@ -231,7 +231,7 @@ func abandonInstances(d *draft, here []state.Instance) {
 	for _, i := range here {
 		switch {
 		case i.Active() && i.Role == state.RoleJob:
-			d.do(state.Drain{ID: i.ID, Why: "its host " + i.Host + " cannot reach its container engine"}, "no engine")
+			d.do(urgentDrain(d.Cluster, i, "its host "+i.Host+" cannot reach its container engine"), "no engine")
 		case !i.Active() && d.Now.Sub(i.PhaseAt) >= engineGrace+definitionOf(d.Cluster, i).Drain:
 			d.do(state.Gone{ID: i.ID}, "no engine")
 		}

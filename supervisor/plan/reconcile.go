@@ -213,9 +213,9 @@ func (r *round) retireOutdated(s state.Service) {
 			continue
 		}
 		unfit, displaces := r.replaceable(s, i)
-		if s.Database != nil && i.Unhealthy == "" && state.StageReplacement.Before(r.stages[s.Name]) {
-			// A standby of the earlier definition was promoted after the release's jobs had started.
-			unfit = cmp.Or(r.usedByRunningJob(s), unfit)
+		if settled(i) && i.Unhealthy == "" {
+			// Another operation may have started since the update has passed its stages.
+			unfit = cmp.Or(r.stopAwaitsTurn(s), unfit)
 		}
 		if settled(i) && unfit != "" {
 			r.Pending[s.Name] = unfit

@@ -43,27 +43,6 @@ func RestoredBy(c state.Cluster, r state.TaskResult) (services []string) {
 	return services
 }
 
-// usedByRestore returns why the update of a database must wait for a restore, or "". A restore that loses
-// its server can neither remove its temporary copy nor undo a partial swap. An unhealthy server does not
-// wait, because the update may be the fix.
-func usedByRestore(c state.Cluster, s state.Service) string {
-	if s.Database == nil && !s.Backup.OfDatabase() {
-		return ""
-	}
-	for t := range c.Tasks.Values() {
-		own := t.Service == s.Name && (t.To == "" || strings.HasPrefix(t.To, "database:"))
-		if t.Kind != state.TaskRestore || !own && t.To != "service:"+s.Name {
-			continue
-		}
-		for i := range c.Replicas(s.Name) {
-			if i.Phase == state.Ready && i.Unhealthy == "" && superseded(s, i) && !c.OnLostHost(i) {
-				return "waiting for the restore of " + t.Backup + " to finish"
-			}
-		}
-	}
-	return ""
-}
-
 // RecoveredStorage returns the mounts that the recovery of a service fills on a host, and that
 // must be empty there. It omits the storage that another service has brought to that host,
 // or that all hosts share.

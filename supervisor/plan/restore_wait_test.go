@@ -36,7 +36,7 @@ func TestDatabaseIsNotReplacedUnderRestore(t *testing.T) {
 			w, task := duringRestore(t, tc.source, tc.to)
 			db := w.newest("db")
 			tc.update(w)
-			if said := w.round(); !slices.Contains(said, "pending db: waiting for the restore of b1 to finish") {
+			if said := w.round(); !slices.Contains(said, "pending db: waiting for the restore of db to finish") {
 				t.Errorf("the round is %q", said)
 			}
 			w.now = w.now.Add(50 * time.Minute)
@@ -78,4 +78,18 @@ func TestRestartFailsIfRestoreOutlastsItsDeadline(t *testing.T) {
 		t.Errorf("the restart is %+v", scale.Restart)
 	}
 	w.wantPhase(w.newest("db").ID, state.Ready)
+}
+
+func TestRestartWaitsForBackup(t *testing.T) {
+	w := backedUp(t, nil)
+	db := w.newest("db")
+	w.must(state.BeginTask{Kind: state.TaskBackup, Service: "db", Host: "a", By: "root"})
+	restartDatabase(w)
+	if said := w.round(); !slices.Contains(said, "pending db: waiting for the backup of db to finish") {
+		t.Errorf("the round is %q", said)
+	}
+	w.wantPhase(db.ID, state.Ready)
+	w.finish("")
+	w.round()
+	w.wantPhase(db.ID, state.Draining)
 }

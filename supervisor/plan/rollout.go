@@ -278,6 +278,9 @@ func (r *round) stopFirst(s state.Service, want int) {
 			continue
 		}
 		why, displaces := r.replaceable(s, i)
+		if i.Unhealthy == "" {
+			why = cmp.Or(r.stopAwaitsTurn(s), why)
+		}
 		if why != "" {
 			r.pend(s.Name, why)
 			continue

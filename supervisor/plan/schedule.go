@@ -48,7 +48,8 @@ func endStrandedTasks(d *draft) {
 // awaitsSilentJob returns why a move would wait for a job on a lost host, or "". No backup could run meanwhile.
 func awaitsSilentJob(c state.Cluster, t state.Task) string {
 	for _, name := range t.Services() {
-		if job, used := c.MigrationUsing(name); used && t.Kind == state.TaskMove && c.OnLostHost(job) && c.Working(name) > 0 {
+		b, _ := c.BlockerOf(c.Time, state.Operation{Kind: state.OperationInterrupt, Service: name})
+		if job := b.Job; job.Active() && t.Kind == state.TaskMove && c.OnLostHost(job) && c.Working(name) > 0 {
 			return fmt.Sprintf("%s may still be using %s%s", job.Name, name, abortHint(c, job))
 		}
 	}
@@ -190,8 +191,8 @@ func (s backupSchedule) beginBackup(line state.BackupLine) bool {
 		s.pend(s.name, "a backup is due and is waiting for "+backupAwaits(s.Cluster, s.name))
 		return false
 	}
-	if job := migrating(s.draft, s.name); job != "" {
-		s.pend(s.name, "a backup is due and is waiting for "+job+" to finish")
+	if waiting := s.backupAwaitsTurn(s.name, host); waiting != "" {
+		s.pend(s.name, "a backup is due and is "+waiting)
 		return false
 	}
 	cmd := state.BeginTask{Kind: state.TaskBackup, Service: s.name, Host: host, By: "schedule"}

@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -53,10 +52,10 @@ func (r *round) stageComplete(s state.Service) bool {
 	case state.StageJobs:
 		why = r.awaitsJobs(s)
 	case state.StageDependencies:
-		// A job may have started on this service's data while the service was waiting.
+		// Another operation may have started on this service's data while the service was waiting.
 		why = r.awaitsDependencies(s)
 		if why == "" {
-			why = cmp.Or(r.usedByRunningJob(s), usedByRestore(r.Cluster, s))
+			why = r.updateAwaitsTurn(s)
 		}
 	case state.StageReplacement:
 		return r.complete(s)
@@ -131,7 +130,7 @@ func awaitsBackups(c state.Cluster, s state.Service) string {
 func (r *round) awaitsJobs(s state.Service) string {
 	if ro := r.Cluster.Rollout; !ro.Of(s.Name) || ro.Back {
 		// Restarts and rollbacks run no jobs.
-		return r.usedByRunningJob(s)
+		return r.updateAwaitsTurn(s)
 	}
 	for _, i := range runningJobs(r.Cluster) {
 		// Two migrations never run side by side, even if the job has been renamed.
@@ -148,23 +147,7 @@ func (r *round) awaitsJobs(s state.Service) string {
 			return openJob(r.Cluster, d.Service)
 		}
 	}
-	return r.usedByRunningJob(s)
-}
-
-// usedByRunningJob returns why a database, or a service that is down during its replacement, must wait
-// for a job, or "".
-func (r *round) usedByRunningJob(s state.Service) string {
-	if s.Once() || !s.Stateful && !s.Update.StopFirst && s.Database == nil {
-		return ""
-	}
-	if r.count(s).active == 0 {
-		// The update takes nothing away from the job, which may even be waiting for it.
-		return ""
-	}
-	if i, running := r.Cluster.MigrationUsing(s.Name); running {
-		return fmt.Sprintf("waiting for %s to finish, because it uses %s%s", i.Name, s.Name, abortHint(r.Cluster, i))
-	}
-	return ""
+	return r.updateAwaitsTurn(s)
 }
 
 // abortHint tells how to end the run of a job that is on a lost host, or that is no longer in the
@@ -198,14 +181,14 @@ func backUpBeforeRelease(d *draft) {
 		}
 		scale, isService := d.Cluster.Scales.Get(name)
 		host, skip := ServingHost(d.Cluster, name), state.SkipReleaseBackup{Revision: ro.Revision, Service: name}
-		switch job := migrating(d, name); {
+		switch waiting := d.backupAwaitsTurn(name, host); {
 		case busy:
 		case gainsStorage(previous.Spec, d.Cluster.Spec, name):
 			// The backup would read storage that no instance has created yet.
 			skip.Why = "the release changes its storage"
 			d.do(skip, skip.Why)
-		case job != "":
-			d.pend(name, "the backup before the release is waiting for "+job+" to finish")
+		case waiting != "":
+			d.pend(name, "the backup before the release is "+waiting)
 		case host != "":
 			cmd := state.BeginTask{Kind: state.TaskBackup, Service: name, Host: host, By: release.By, Before: ro.Revision}
 			d.do(cmd, "before the release")

@@ -67,7 +67,7 @@ func (r *round) leaveDrainingHost(s state.Service) {
 	if !from.Draining || !s.Eligible(to) || r.Cluster.Working(s.Name) == 0 || r.Cluster.Rollout.Of(s.Name) {
 		return
 	}
-	if why := r.usedByRunningJob(s); why != "" {
+	if why := r.awaitsTurn(state.Operation{Kind: state.OperationSwitch, Service: s.Name}); why != "" {
 		r.pend(s.Name, why)
 		return
 	}

@@ -280,7 +280,7 @@ func (r *round) vacated(s state.Service) bool {
 	why := "its data is being moved to " + t.Host
 	if t.Kind == state.TaskRecover {
 		why = fmt.Sprintf("its data is being recovered on %s from %s", t.Host, cmp.Or(t.Backup, "empty storage"))
-	} else if used := r.usedByRunningJob(s); used != "" {
+	} else if used := r.stopAwaitsTurn(s); used != "" {
 		why = used
 	} else {
 		for i := range r.Cluster.Of(s.Name) {

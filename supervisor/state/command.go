@@ -178,6 +178,8 @@ type Drain struct {
 	// Asleep rejects the command unless the service is asleep: a wake may have overtaken the plan.
 	// It requires stateformat.HostPool.
 	Asleep bool `json:"asleep,omitempty"`
+	// Urgent stops a database even if another operation uses it. It requires stateformat.Avoidance.
+	Urgent bool `json:"urgent,omitempty"`
 	// Reserve holds a ready instance in reserve, until Reinstate or a Drain without Reserve.
 	// It requires stateformat.Avoidance.
 	Reserve bool `json:"reserve,omitempty"`

@@ -194,7 +194,7 @@ const (
 	EventInstanceKilled EventKind = "instance_killed"
 	// EventProcessKilled reports that a process was killed for memory in an instance that keeps running.
 	EventProcessKilled EventKind = "process_killed"
-	// EventJobWaiting reports that a job waits for the backup or restore task in Object. Without an
+	// EventJobWaiting reports that a job waits for the task, service or host in Object. Without an
 	// Object, it reports a wait for a lock in a database.
 	EventJobWaiting EventKind = "job_waiting"
 	// EventStatementCanceled reports that x-deploy.lock_wait has canceled a statement of the instance whose ID is Object.

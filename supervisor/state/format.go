@@ -110,7 +110,7 @@ func (cmd Place) format() int {
 }
 
 func (cmd Drain) format() int {
-	if cmd.Reserve || cmd.AfterJobs {
+	if cmd.Reserve || cmd.AfterJobs || cmd.Urgent {
 		return stateformat.Avoidance
 	}
 	if cmd.Asleep {

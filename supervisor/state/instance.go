@@ -35,6 +35,11 @@ func (cmd Place) apply(ch *change) error {
 	if scale, _ := ch.Scales.Get(cmd.Service); scale.Wanted() < cmd.Desired {
 		return refuse("the desired count of %s is now %d, not %d", cmd.Service, scale.Wanted(), cmd.Desired)
 	}
+	if s.Once() {
+		if err := ch.checkOverlap(ch.JobOperations(s)...); err != nil {
+			return err
+		}
+	}
 	owner, err := ch.ownerFor(s, cmd)
 	if err != nil {
 		return err
@@ -296,6 +301,9 @@ func (cmd Drain) apply(ch *change) error {
 	}
 	if left := ch.otherReady(i); left < cmd.KeepReady {
 		return refuse("without %s only %d of %s would be ready, %d must stay", i.Name, left, i.Service, cmd.KeepReady)
+	}
+	if err := cmd.checkOverlap(ch, i); err != nil {
+		return err
 	}
 	if cmd.Reserve && i.Phase == Ready {
 		ch.holdInReserve(i, cmd.Why)

@@ -138,6 +138,11 @@ func (cmd AdvanceMaintenance) apply(ch *change) error {
 	if m.ID != cmd.ID || m.Phase == "" || m.Phase != cmd.Phase || m.Host() != cmd.Host {
 		return refuse("the round of maintenance has changed")
 	}
+	if cmd.Error == "" && (m.Phase == MaintenanceDraining || m.Phase == MaintenanceUpdated) {
+		if err := ch.checkOverlap(Operation{Kind: OperationReboot, Host: cmd.Host}); err != nil {
+			return err
+		}
+	}
 	h, known := ch.Hosts.Get(cmd.Host)
 	switch {
 	case cmd.Error != "":

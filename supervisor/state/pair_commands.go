@@ -151,17 +151,31 @@ func (cmd SwitchPrimary) apply(ch *change) error {
 
 // switchObstacle returns why a primary that serves must not be shut down for a switch, or "".
 func (c Cluster) switchObstacle(p Pair) string {
-	t, busy := c.Tasks.Get(p.Service)
-	job, migrating := c.MigrationUsing(p.Service)
-	switch {
-	case migrating && c.Supports(stateformat.DataFacts):
-		return fmt.Sprintf("%s is running and may use %s; wait for it to finish", job.Name, p.Service)
-	case busy && t.Kind != TaskDrill && t.Kind != TaskPrune:
-		return fmt.Sprintf("a %s of %s is in progress (%s)", t.Kind, t.Service, t.ID)
+	switch busy := c.switchOverlap(p); {
+	case busy != "":
+		return busy
 	case p.Standby.Unfit != "":
 		return fmt.Sprintf("the standby of %s cannot take over: %s", p.Service, p.Standby.Unfit)
 	case !p.Standby.Streaming:
 		return fmt.Sprintf("the standby of %s is not connected to the primary", p.Service)
+	}
+	return ""
+}
+
+// switchOverlap describes the operation that a switch must wait for, or returns "".
+func (c Cluster) switchOverlap(p Pair) string {
+	if c.Supports(stateformat.Avoidance) {
+		if b, blocked := c.BlockerOf(c.Time, Operation{Kind: OperationSwitch, Service: p.Service}); blocked {
+			return b.InProgress()
+		}
+		return ""
+	}
+	// Raft logs of earlier formats must replay to the same state.
+	if job, migrating := c.MigrationUsing(p.Service); migrating && c.Supports(stateformat.DataFacts) {
+		return fmt.Sprintf("%s is running and may use %s; wait for it to finish", job.Name, p.Service)
+	}
+	if t, busy := c.Tasks.Get(p.Service); busy && t.Kind != TaskDrill && t.Kind != TaskPrune {
+		return fmt.Sprintf("a %s of %s is in progress (%s)", t.Kind, t.Service, t.ID)
 	}
 	return ""
 }

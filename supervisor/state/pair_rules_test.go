@@ -274,7 +274,7 @@ func TestDataDoesNotMoveBehindAStandbysBack(t *testing.T) {
 	expect("a lost standby", "", loseB)
 
 	expect = statetest.Rules(t, statetest.New, rejection(state.BeginTask{Kind: state.TaskMove, Service: "db", Host: "c"}))
-	expect("a move in a switch", "being switched", preparing)
+	expect("a move in a switch", "the switch of db is in progress", preparing)
 
 	expect = statetest.Rules(t, statetest.New, rejection(state.RemoveHost{Name: "c", Force: true}))
 	expect("an uninvolved host is removed in a promotion", "", promoting)

@@ -99,6 +99,7 @@ func (ch *change) failOnLostHost(i Instance, why string) {
 
 // MigrationUsing returns a running job of a release, such as a migration, that may use a service.
 // A job that names no database in depends_on may use any. The job's host may be lost.
+// This is the rule of the formats before stateformat.Avoidance. New code uses BlockerOf.
 func (c Cluster) MigrationUsing(service string) (Instance, bool) {
 	c = c.For(service)
 	for i := range c.Instances.Values() {

@@ -216,6 +216,9 @@ func (cmd BeginTask) apply(ch *change) error {
 		ID: fmt.Sprintf("%s.%d", cmd.Service, ch.index), Kind: cmd.Kind, Service: cmd.Service, Host: cmd.Host,
 		Backup: cmd.Backup, Backups: cmd.Backups, To: cmd.To, By: cmd.By, Before: cmd.Before, Began: ch.now, RestoreOptions: cmd.RestoreOptions,
 	}
+	if err := ch.checkOverlap(ch.TaskOperations(t)...); err != nil {
+		return err
+	}
 	line, _ := ch.BackupLines.Get(cmd.Service)
 	line.Service = cmd.Service
 	switch cmd.Kind {

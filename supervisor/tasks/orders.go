@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,8 +41,13 @@ func (b Orders) BeginTask(ctx context.Context, o exchange.TaskOrder) (state.Task
 		o.RestoreOptions = options
 	}
 	service, host, err := plan.TaskHost(c, plan.TaskOrder{Kind: o.Kind, Service: o.Service, Backup: o.Backup, To: o.To, From: o.From, Empty: o.Empty, Join: o.Join})
+	if err = orderError(err); errors.Is(err, exchange.ErrRefused) {
+		// The server may be down because of another operation.
+		source, _ := c.FindBackup(o.Backup)
+		err = cmp.Or(b.checkTurn(c, o, cmp.Or(source.Service, o.Service), ""), err)
+	}
 	if err != nil {
-		return state.Task{}, orderError(err)
+		return state.Task{}, err
 	}
 	if o.Kind == state.TaskDrill {
 		host = b.Runner.roomyTestHost(c, o.Backup, host)
@@ -57,17 +63,41 @@ func (b Orders) BeginTask(ctx context.Context, o exchange.TaskOrder) (state.Task
 	if o.Kind == state.TaskRecover && o.Backup == "" && !o.Empty {
 		cmd.Backup, cmd.Backups = newestFirst(c, service, host)
 	}
+	if err := b.checkTurn(c, o, service, host); err != nil {
+		return state.Task{}, err
+	}
 	before := c.Index
 	cmds := []state.Command{cmd}
 	if c.Supports(stateformat.Lifecycle) {
 		// An operator never waits for a scheduled restore test.
 		cmds = []state.Command{state.PostponeRestoreTest{Service: service}, cmd}
 	}
-	if err := b.Runner.Cluster.Propose(ctx, cmds...); err != nil {
+	if err = b.Runner.Cluster.Propose(ctx, cmds...); errors.Is(err, state.ErrRefused) {
+		// Another operation may have started since the check.
+		c, _ = b.Runner.Cluster.Current()
+		err = cmp.Or(b.checkTurn(c, o, service, host), err)
+	}
+	if err != nil {
 		return state.Task{}, err
 	}
-	// The task is committed, but this host may apply it slightly later than the
-	// leader.
+	return b.awaitBegun(ctx, cmd, before)
+}
+
+// checkTurn returns an error if an order must wait for another operation.
+func (b Orders) checkTurn(c state.Cluster, o exchange.TaskOrder, service, host string) error {
+	if running, _ := c.Tasks.Get(service); running.IsScheduledRestoreTest() && c.Supports(stateformat.Lifecycle) {
+		// The order postpones the test.
+		c.Tasks = c.Tasks.Delete(service)
+	}
+	t := state.Task{Kind: o.Kind, Service: service, Host: host, Backup: o.Backup, To: o.To}
+	if blocker, blocked := c.BlockerOf(b.Runner.Cluster.Now(), c.TaskOperations(t)...); blocked {
+		return exchange.Busy(blocker)
+	}
+	return nil
+}
+
+// awaitBegun waits for a committed task, which this host may apply slightly later than the leader.
+func (b Orders) awaitBegun(ctx context.Context, cmd state.BeginTask, before uint64) (state.Task, error) {
 	late := time.NewTimer(seenWithin)
 	defer late.Stop()
 	for {
@@ -197,8 +227,8 @@ func notBackedUp(service, why string) error {
 	}
 }
 
-// BeginWhenFree is like BeginTask, but first waits for a running task to
-// finish.
+// BeginWhenFree is like BeginTask, but first waits for the operations that the task
+// must not overlap.
 func (b Orders) BeginWhenFree(ctx context.Context, o exchange.TaskOrder) (state.Task, error) {
 	// A rejected order changes the state too, so the order is repeated only after a task has ended.
 	var obstacles []string
@@ -206,10 +236,14 @@ func (b Orders) BeginWhenFree(ctx context.Context, o exchange.TaskOrder) (state.
 		c, changed := b.Runner.Cluster.Current()
 		ids := taskIDs(c)
 		ended := obstacles == nil || slices.ContainsFunc(obstacles, func(id string) bool { return !slices.Contains(ids, id) })
-		if running, busy := c.Tasks.Get(o.Service); ended && (!busy || running.IsScheduledRestoreTest() && c.Supports(stateformat.Lifecycle)) {
+		if ended {
 			t, err := b.BeginTask(ctx, o)
 			now, _ := b.Runner.Cluster.Current()
-			if obstacles = append(ids, taskIDs(now)...); !errors.Is(err, state.ErrRefused) || obstacles == nil {
+			obstacles = append(ids, taskIDs(now)...)
+			if _, busy := exchange.AsBusy(err); busy {
+				// Such an order is not proposed again until it can start.
+				obstacles = nil
+			} else if !errors.Is(err, state.ErrRefused) || obstacles == nil {
 				return t, err
 			}
 		}

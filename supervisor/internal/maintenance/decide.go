@@ -143,7 +143,7 @@ func Obstacle(v problems.View, hosts []string) string {
 		if all := c.PermanentHosts(); len(all) > 1 && !slices.ContainsFunc(all, serving) {
 			why = cmp.Or(why, "all hosts but "+name+" are drained")
 		}
-		why = cmp.Or(why, runningTask(c, name), lacksMemory(c, name))
+		why = cmp.Or(why, interrupted(v, name), lacksMemory(c, name))
 	}
 	return why
 }

@@ -92,7 +92,7 @@ func Unsafe(v problems.View, h state.Host) string {
 	if h.IsLost() || v.Cluster.InPool(h.Name) {
 		return ""
 	}
-	return cmp.Or(unmoved(v, h), unsafeDatabase(v.Cluster, h), runningTask(v.Cluster, h.Name), cachedAddress(v, h), neededVote(v, h),
+	return cmp.Or(unmoved(v, h), interrupted(v, h.Name), unsafeDatabase(v.Cluster, h), cachedAddress(v, h), neededVote(v, h),
 		leavingReceiver(v.Cluster, h))
 }
 
@@ -127,8 +127,6 @@ func unmoved(v problems.View, h state.Host) string {
 func unsafeDatabase(c state.Cluster, h state.Host) string {
 	for p := range c.Pairs.Values() {
 		switch here := p.Standby.Host == h.Name; {
-		case p.Switch.Phase != "" && (p.Switch.From == h.Name || p.Switch.To == h.Name):
-			return "the primary of " + p.Service + " is being switched"
 		case !here && p.Primary != h.Name, !h.Draining:
 		case here && p.Sync != state.SyncOff && c.Working(p.Service) > 0:
 			return "the commits of " + p.Service + " still wait for " + h.Name
@@ -161,12 +159,10 @@ func wanted(c state.Cluster, service string) bool {
 	return scale.Wanted() > 0
 }
 
-// runningTask returns a backup, a restore or a move that a host's reboot would interrupt, or "".
-func runningTask(c state.Cluster, host string) string {
-	for t := range c.Tasks.Values() {
-		if home, _ := c.Homes.Get(t.Service); t.Host == host || home.Host == host {
-			return fmt.Sprintf("a task of %s is in progress (%s)", t.Service, t.ID)
-		}
+// interrupted returns an operation that a host's reboot would interrupt, or "".
+func interrupted(v problems.View, host string) string {
+	if b, blocked := v.Cluster.BlockerOf(v.Now, state.Operation{Kind: state.OperationReboot, Host: host}); blocked {
+		return b.InProgress()
 	}
 	return ""
 }

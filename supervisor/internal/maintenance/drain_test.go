@@ -101,7 +101,6 @@ func TestRebootWaitsForDatabases(t *testing.T) {
 	unbuilt := func(s *scene) { s.Pair.Standby.Stage = state.StandbyOffered }
 
 	expect := statetest.Rules(t, healthy, func(s *scene) string { return unsafeDatabase(s.Build(), s.A) })
-	expect("a switch from the host", "being switched", switching)
 	expect("a switch that has ended", "", func(s *scene) { s.Switch("") })
 	expect("the primary works", "", drainA, former, unbuilt)
 	expect("the primary restarts", "still on a", drainA, down)
@@ -109,7 +108,6 @@ func TestRebootWaitsForDatabases(t *testing.T) {
 	expect("it is stopped", "", drainA, down, func(s *scene) { s.DBScale.Desired = 0 })
 
 	expect = statetest.Rules(t, healthy, func(s *scene) string { return unsafeDatabase(s.Build(), s.B) })
-	expect("a switch to the host", "being switched", switching)
 	expect("no drain", "")
 	expect("a synchronous standby", "still wait for b", drainB)
 	expect("nothing commits", "", drainB, down)
@@ -122,13 +120,25 @@ func TestRebootWaitsForDatabases(t *testing.T) {
 	expect("an uninvolved host", "", drainC, switching, down)
 }
 
+func TestRebootWaitsForSwitchesAndMigrations(t *testing.T) {
+	switching := func(s *scene) { s.Switch(state.SwitchPreparing) }
+	migrating := func(s *scene) { s.Migrate() }
+	expect := statetest.Rules(t, healthy, unsafeToReboot("a"))
+	expect("a switch from the host", "the switch of db", switching)
+	expect("a migration on another host", "migrate-1 is running and may use db", migrating)
+
+	expect = statetest.Rules(t, healthy, unsafeToReboot("b"))
+	expect("a switch to the host", "the switch of db", switching)
+	expect("a migration does not use the standby", "", migrating)
+}
+
 func TestRebootWaitsForTasksAndTheQuorum(t *testing.T) {
 	expect := statetest.Rules(t, statetest.With(healthy, drainC, emptyC), unsafeToReboot("c"))
 	elsewhere := func(s *scene) { s.StartTask(state.TaskMove, "b") }
 	lost := func(s *scene) { s.B.Lost = s.Time }
-	expect("a task on the host", "a task of db", func(s *scene) { s.StartTask(state.TaskBackup, "c") })
+	expect("a task on the host", "of db is in progress", func(s *scene) { s.StartTask(state.TaskBackup, "c") })
 	expect("a task elsewhere", "", elsewhere)
-	expect("a task that reads the host's data", "a task of db", elsewhere, func(s *scene) { s.Home.Host = "c" })
+	expect("a task that reads the host's data", "of db is in progress", elsewhere, func(s *scene) { s.Home.Host = "c" })
 	expect("one of three hosts is lost", "quorum", lost)
 	expect("one of five hosts is lost", "", lost, func(s *scene) {
 		s.Hosts = s.Hosts.Put("d", state.Host{Name: "d"}).Put("e", state.Host{Name: "e"})

@@ -187,15 +187,7 @@ func (d *dataModel) checkDumps() {
 			if !uses || !isMigration(k.service) || !job.Active() || hangs {
 				continue
 			}
-			// The planner may have decided some time before its commit.
-			intrudes := t.By != "schedule" && !t.Began.Before(job.PlacedAt.Add(-d.w.roundDelay()))
-			invariant := "dumps-take-turns"
-			if intrudes && t.Kind == state.TaskBackup {
-				invariant = "backup-during-migration"
-			} else if intrudes {
-				invariant = "restore-during-migration"
-			}
-			d.fail(invariant, "%s runs together with the %s %s", job.ID, t.Kind, t.ID)
+			d.fail("dumps-take-turns", "%s runs together with the %s %s", job.ID, t.Kind, t.ID)
 		}
 	}
 }

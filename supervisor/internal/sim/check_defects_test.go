@@ -98,9 +98,6 @@ func restoreDefects() map[string]defect {
 	migrate := deployOf(composeKeys{
 		"services.web.image": "web:2", "services.migrate.image": "migrate:2", "services.migrate.environment.RUNS_FOR": "1m",
 	})
-	midMigration := func(action string) step {
-		return step{action: action, service: "db", during: migrationKind, after: 5 * time.Second}
-	}
 	return map[string]defect{
 		"rollback-without-its-data": {
 			"If the restore of rollback --with-data fails or cannot start, the earlier code is left on the later data.",
@@ -120,18 +117,6 @@ func restoreDefects() map[string]defect {
 		"recovery-undoes-migration": {
 			"data recover from a backup from before a migration succeeds with the new code on the old schema.",
 			inTurn(3, project, migrate, step{action: "recover", service: "db"}),
-		},
-		"backup-during-migration": {
-			"An unscheduled backup starts during a migration, so queries can queue behind the locks of both.",
-			inTurn(1, project, migrate, midMigration("backup")),
-		},
-		"restore-during-migration": {
-			"A restore loads a dump into a database that a migration is changing.",
-			inTurn(1, project, migrate, midMigration("restore")),
-		},
-		"restore-stops-migrating-database": {
-			"A restore of files or of a point in time stops a database that a migration is changing.",
-			inTurn(1, project.with(composeKeys{"services.db.x-backup.engine": "files"}), migrate, midMigration("restore")),
 		},
 		"failed-restore-replaces-data": {
 			"A restore that is reported as failed because its host is partitioned still replaces the database.",

@@ -71,12 +71,8 @@ func (w *world) checkDatabases(before, after state.Cluster) {
 			if !w.works(was) || is.Phase != state.Draining || w.definitionOf(was).Database == nil {
 				continue
 			}
-			invariant := "database-stays-during-migration"
-			if t, _ := state.Vacated(after, d.Service); t.Swapping() {
-				invariant = "restore-stops-migrating-database"
-			}
 			if s, kept := after.Service(d.Service); kept && wanted(after, s) > 0 && was.Unhealthy == "" && !w.isAbandoned(b) {
-				w.fail(invariant, "%s is stopped while %s runs: %s", was.ID, b.instance, is.Reason)
+				w.fail("database-stays-during-migration", "%s is stopped while %s runs: %s", was.ID, b.instance, is.Reason)
 			}
 		}
 	}

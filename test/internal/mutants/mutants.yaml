@@ -58,9 +58,9 @@
 
 - name: database-replaced-under-job
   harm: A database is stopped for an update while a migration uses it.
-  file: supervisor/plan/stages.go
-  func: round.usedByRunningJob
-  find: s.Once() || !s.Stateful && !s.Update.StopFirst && s.Database == nil
+  file: supervisor/plan/overlap.go
+  func: draft.stopAwaitsTurn
+  find: s.Once() || seamless
   with: "true"
 
 - name: paused-release-continues
@@ -86,16 +86,16 @@
 
 - name: migration-during-restore
   harm: A migration runs on a database that a restore is about to replace.
-  file: supervisor/plan/migrations.go
-  func: round.waitForBackups
-  find: t.Kind == state.TaskRestore && t.To == ""
+  file: supervisor/state/operations.go
+  func: Cluster.TaskOperations
+  find: t.replacesData()
   with: "false"
 
 - name: backup-during-migration
   harm: A scheduled dump blocks a migration, and captures half of its changes.
-  file: supervisor/plan/schedule.go
-  func: backupSchedule.beginBackup
-  find: job != ""
+  file: supervisor/state/operations.go
+  func: Cluster.TaskOperations
+  find: dumps && spec.hasSchema(t.Service)
   with: "false"
 
 - name: prune-ignores-hold

@@ -11,6 +11,7 @@ import (
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/progress"
 	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
@@ -40,7 +41,9 @@ data, and waits until the database serves.`,
 	cli.RegisterTimeout(c, &timeout, 10*time.Minute)
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, args []string) (api.Standby, error) {
 		order.By = e.User()
-		begun, err := api.Data{Client: client}.Switch(ctx, args[0], order)
+		begun, err := progress.InTurn(ctx, e.Err, timeout, func() (api.Standby, error) {
+			return api.Data{Client: client}.Switch(ctx, args[0], order)
+		})
 		if err != nil {
 			return begun, cli.AboutService(ctx, client, args[0], err)
 		}

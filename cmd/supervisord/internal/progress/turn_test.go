@@ -1,0 +1,33 @@
+package progress
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+func TestRequestWaitsForItsTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		free := time.Now().Add(time.Minute)
+		request := func() (string, error) {
+			if time.Now().Before(free) {
+				return "", exchange.Busy(state.Blocker{Operation: state.Operation{Kind: state.OperationSwitch, Service: "db"}})
+			}
+			return "started", nil
+		}
+		var out strings.Builder
+		_, err := InTurn(t.Context(), &out, 5*time.Second, request)
+		if _, repeatable := exchange.AsBusy(err); err == nil || repeatable || !strings.Contains(err.Error(), "nothing was started") {
+			t.Errorf("after the timeout: %v", err)
+		}
+		out.Reset()
+		got, err := InTurn(t.Context(), &out, 0, request)
+		if err != nil || got != "started" || out.String() != "waiting for the switch of db to finish\n" {
+			t.Errorf("got %q, %v and the output %q", got, err, out.String())
+		}
+	})
+}
