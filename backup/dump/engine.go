@@ -36,8 +36,16 @@ type Engine interface {
 	Restorer
 	// Ready returns nil if the database accepts commands.
 	Ready(ctx context.Context) error
-	// Swap replaces the live databases with the loaded and checked ones, and
-	// describes where the old data is.
+	// Swap replaces the live databases with the copy that Load stored under into, which must
+	// start with RestorePrefix, and describes where the old data is. It may be called on another
+	// Engine than Load, and after a restart of the server. It renames databases or tables. Redis
+	// instead reloads its data, using disk space that Load has reserved.
+	//
+	// Swap is repeatable until Drop: it finishes an interrupted swap, and changes nothing if the
+	// swap is complete. It fails if the copy is missing and was never swapped in.
+	//
+	// If the error wraps ErrSwapUnfinished, call Swap again. After any other error, the old data
+	// is entirely in use.
 	Swap(ctx context.Context, into string, c backup.Content) (old string, err error)
 }
 
@@ -46,13 +54,13 @@ type Restorer interface {
 	// Load restores the databases listed in c into new databases. A single
 	// database is named into, and several are named into_1, into_2 and so on.
 	// It is an error if such a name exists. The notes list what was not
-	// restored.
+	// restored. The copy is stored on disk, and the live data is unchanged.
 	Load(ctx context.Context, dump io.Reader, c backup.Content, into string) (notes []string, err error)
 	// Check compares the result of Load with what was dumped. It returns
 	// ErrMismatch if they differ, and ErrUncounted if they cannot be compared.
 	Check(ctx context.Context, c backup.Content, into string) error
 	// Drop removes the databases that Load created, complete or not. It
-	// succeeds if they do not exist.
+	// succeeds if they do not exist. It first stops the clients of an interrupted Load.
 	Drop(ctx context.Context, into string) error
 }
 

@@ -41,6 +41,26 @@ var ErrCannotRestore = errors.New("cannot restore in place")
 // ErrReplica is returned if the server is a replica. Its primary may accept the restore.
 var ErrReplica = errors.New("the server is a replica; restore to its primary with --to service:NAME")
 
+// ErrSwapUnfinished indicates that a swap has neither finished nor been undone, or that the server could not
+// be asked. Calling Swap again resumes it.
+var ErrSwapUnfinished = errors.New("the switch to the restored data is unfinished")
+
+// unfinished wraps err in ErrSwapUnfinished, unless it is nil.
+func unfinished(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: %w", ErrSwapUnfinished, err)
+}
+
+const noCopy = "the restored copy is missing or incomplete"
+
+var errNoCopy = errors.New(noCopy)
+
+func nameTaken(old string) error {
+	return fmt.Errorf("%w: database %s from an earlier restore is in the way; drop it", ErrCannotRestore, old)
+}
+
 // creation records whether a Load has created a database.
 type creation struct{ atomic.Bool }
 

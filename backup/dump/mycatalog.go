@@ -14,7 +14,7 @@ import (
 const myStableSettings = "SET SESSION time_zone = '+00:00', sql_mode = '', group_concat_max_len = 1048576;"
 
 // myFacts returns a query for the properties of a database that its dump does
-// not include.
+// not include. Older versions of supervisord need nextval and sequences to restore it.
 func myFacts(name string) string {
 	db := quoteMy(name)
 	return `SET SESSION group_concat_max_len = 16777216;
@@ -31,18 +31,6 @@ type myDatabase struct {
 	// Comment is nil if the server does not support database comments, as with
 	// MySQL.
 	Comment *string `json:"comment"`
-	// Nextval counts the columns that default to the next value of a sequence.
-	// The server stores such a sequence name qualified with its database.
-	Nextval int `json:"nextval"`
-	// Sequences is a JSON array of sequence names.
-	Sequences string `json:"sequences"`
-}
-
-func (d myDatabase) sequences() (names []string, err error) {
-	if d.Sequences != "" {
-		err = json.Unmarshal([]byte(d.Sequences), &names)
-	}
-	return names, err
 }
 
 func (d myDatabase) options() string {
@@ -187,4 +175,24 @@ func myCount(ctx context.Context, s *session, name string) (f found, err error) 
 		f.tables[i].Uncounted = uncounted[t.Name]
 	}
 	return f, nil
+}
+
+// roundedColumns returns an entry for Content.Left if a database has FLOAT columns without a scale. The server
+// prints six digits of their values, for the dump tool and for the checksums alike.
+func (m *mysql) roundedColumns(ctx context.Context, database string) ([]string, error) {
+	db := quoteMy(database)
+	columns, err := myRows[string](ctx, m, `SELECT JSON_QUOTE(CONCAT(TABLE_NAME, '.', COLUMN_NAME)) FROM information_schema.COLUMNS
+WHERE TABLE_SCHEMA = `+db+` AND DATA_TYPE = 'float' AND NUMERIC_SCALE IS NULL
+	AND TABLE_NAME NOT IN (SELECT TABLE_NAME FROM information_schema.VIEWS WHERE TABLE_SCHEMA = `+db+`) ORDER BY 1;`)
+	if err != nil {
+		return nil, fmt.Errorf("list the FLOAT columns of %s: %w", database, err)
+	}
+	if len(columns) == 0 {
+		return nil, nil
+	}
+	const most = 20
+	if n := len(columns); n > most {
+		columns = append(columns[:most], fmt.Sprintf("and %d more", n-most))
+	}
+	return []string{fmt.Sprintf("digits after the sixth in the FLOAT columns of database %s (%s): change them to DOUBLE", database, strings.Join(columns, ", "))}, nil
 }

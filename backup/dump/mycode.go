@@ -9,16 +9,7 @@ import (
 	"strings"
 )
 
-// This file handles MySQL objects that do not move with their tables, and
-// objects that belong to no database.
-
-// myAccount is a server account or role.
-type myAccount struct {
-	// Name is quoted for use in SQL.
-	Name   string   `json:"name"`
-	Create string   `json:"create"`
-	Grants []string `json:"grants"`
-}
+// This file handles MySQL objects that do not move with their tables.
 
 // myShow is like myAsk but escapes special characters in the output, so that
 // SHOW prints each statement on one line, whatever names it contains.
@@ -27,33 +18,6 @@ var myShow = strings.Replace(myAsk, " --raw", "", 1)
 // unescapeField unescapes a field printed by myShow.
 func unescapeField(field string) string {
 	return strings.NewReplacer(`\\`, `\`, `\n`, "\n", `\t`, "\t", `\0`, "\x00").Replace(field)
-}
-
-// accountNames lists the account names, quoted for SQL. MariaDB roles have no
-// host.
-func accountNames(ctx context.Context, s *session) (names []string, mariadb bool, err error) {
-	role, err := s.one(ctx, "SELECT COUNT(*) FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = 'mysql' AND TABLE_NAME = 'user' AND COLUMN_NAME = 'is_role';")
-	if err != nil {
-		return nil, false, err
-	}
-	mariadb = role == "1"
-	is := "'N'"
-	if mariadb {
-		is = "is_role"
-	}
-	lines, err := s.ask(ctx, "SELECT User, Host, "+is+" FROM mysql.user ORDER BY 3 DESC, 1, 2;")
-	for _, line := range lines {
-		f := strings.Split(line, "\t")
-		if len(f) != 3 {
-			return nil, false, fmt.Errorf("unexpected response from the database: %q", line)
-		}
-		name := quoteMy(unescapeField(f[0])) + "@" + quoteMy(unescapeField(f[1]))
-		if f[2] == "Y" {
-			name = quoteName(unescapeField(f[0]))
-		}
-		names = append(names, name)
-	}
-	return names, mariadb, err
 }
 
 // withShowSession calls f with a myShow session in the given database and returns its
@@ -65,48 +29,6 @@ func withShowSession[T any](ctx context.Context, t tools, database string, f fun
 	defer s.close()
 	return f(ctx, s)
 }
-
-// accounts returns the server's accounts with their stored passwords and
-// grants.
-func accounts(ctx context.Context, s *session) ([]myAccount, error) {
-	names, mariadb, err := accountNames(ctx, s)
-	if err != nil {
-		return nil, err
-	}
-	version, err := s.one(ctx, "SELECT VERSION();")
-	if err == nil && !mariadb && !strings.HasPrefix(version, "5.") {
-		// Stored passwords may contain arbitrary bytes.
-		_, err = s.ask(ctx, "SET SESSION print_identified_with_as_hex = ON;")
-	}
-	if err != nil {
-		return nil, err
-	}
-	all := make([]myAccount, 0, len(names))
-	for _, name := range names {
-		a := myAccount{Name: name, Create: "CREATE ROLE IF NOT EXISTS " + name}
-		if !strings.HasPrefix(name, "`") {
-			create, err := s.one(ctx, "SHOW CREATE USER "+name+";")
-			if err != nil {
-				return nil, err
-			}
-			a.Create = strings.Replace(unescapeField(create), "CREATE USER ", "CREATE USER IF NOT EXISTS ", 1)
-		}
-		grants, err := s.ask(ctx, "SHOW GRANTS FOR "+name+";")
-		if err != nil {
-			return nil, err
-		}
-		for _, g := range grants {
-			a.Grants = append(a.Grants, unescapeField(g))
-		}
-		all = append(all, a)
-	}
-	return all, nil
-}
-
-// mySecondaryPasswords lists the accounts that retain a secondary password, which no
-// statement shows. MariaDB and older MySQL versions have none and treat this
-// query as a comment.
-const mySecondaryPasswords = "/*!80014 SELECT CONCAT(User, '@', Host) FROM mysql.user WHERE JSON_CONTAINS_PATH(User_attributes, 'one', '$.additional_password') */;"
 
 // myViews holds the views of a database.
 type myViews struct {
@@ -208,120 +130,126 @@ func withoutStatement(err error) error {
 	return &ToolError{tool.Code, begin + output}
 }
 
-// makeAccounts creates the accounts that the server lacks. Their grants are
-// applied later, once the objects they name exist.
-func makeAccounts(ctx context.Context, m *mysql, r io.Reader) (notes []string, err error) {
-	var all []myAccount
-	if err := readJSON(serverMember, r, &all); err != nil || len(all) == 0 {
-		return nil, err
-	}
-	there, err := withShowSession(ctx, m.tools, "", func(ctx context.Context, s *session) ([]string, error) {
-		names, _, err := accountNames(ctx, s)
-		return names, err
-	})
-	if err != nil {
-		return []string{fmt.Sprintf("accounts were not restored: %v", err)}, nil
-	}
-	var create []statement
-	m.grants, m.former = nil, nil
-	for _, a := range all {
-		if slices.Contains(there, a.Name) {
-			m.former = append(m.former, a.Grants...)
-			continue
-		}
-		if m.NoPasswords {
-			notes = append(notes, "account "+a.Name+" was not created")
-			continue
-		}
-		create = append(create, statement{"", a.Create})
-		m.grants = append(m.grants, statementsIn("", a.Grants)...)
-	}
-	failed, err := runAll(ctx, m, create)
-	if len(failed) > 0 {
-		notes = append(notes, fmt.Sprintf("some accounts were not restored (%d): %v", len(failed), err))
-	}
-	return notes, nil
-}
-
-// giveGrants applies the pending grants.
-func giveGrants(ctx context.Context, m *mysql) (notes []string) {
-	failed, err := runAll(ctx, m, m.grants)
-	if len(failed) > 0 {
-		notes = append(notes, fmt.Sprintf("some grants were not restored (%d): %v", len(failed), err))
-	}
-	m.grants = nil
-	return notes
-}
-
-// myCode holds the objects of a database that cannot move with its tables.
+// myCode describes a database, with the objects that cannot move with its tables.
 type myCode struct {
-	tables []string
-	// drop removes the objects. text and views recreate them.
-	drop, text string
-	views      myViews
-	// routines holds the kind and name of each routine. grants restores the
-	// privileges on them, which are lost when a routine is dropped.
-	routines [][2]string
-	grants   []myRoutineGrant
+	// Options holds the options of CREATE DATABASE.
+	Options string `json:"options"`
+	// Objects holds the kind and name of each object. Tables names the objects that can move.
+	Objects [][2]string `json:"objects"`
+	Tables  []string    `json:"tables"`
+	// Triggers and Routines are confined dumps, which may mix character sets. Routines includes the events.
+	Triggers []byte `json:"triggers"`
+	Routines []byte `json:"routines"`
+	// Views and BrokenViews are as in myViews.
+	Views       []string `json:"views"`
+	BrokenViews []string `json:"broken_views"`
+	// Grants restores the privileges that are lost when a routine is dropped.
+	Grants []myRoutineGrant `json:"grants"`
 }
 
 type myRoutineGrant struct {
-	routine [2]string
-	sql     string
+	Routine [2]string `json:"routine"`
+	SQL     string    `json:"sql"`
 }
 
-// myCodeDump prints the triggers, routines and events of database $1. The other
-// arguments exclude its views, because mysqldump reads them anyway and fails on
-// a broken one.
-const myCodeDump = myEnv + guard + myMore + `
-db=$1; shift
-guard $dump` + myLogin + `--single-transaction --no-data --no-create-info --triggers --routines --events --no-tablespaces --default-character-set=utf8mb4 $more "$@" -- "$db"`
+func routineKinds() []string { return []string{"PROCEDURE", "FUNCTION", "PACKAGE", "PACKAGE BODY"} }
 
-func (m *mysql) code(ctx context.Context, database string) (c myCode, err error) {
+// names returns the names of the objects of the given kinds.
+func (c myCode) names(kinds ...string) (names []string) {
+	for _, o := range c.Objects {
+		if slices.Contains(kinds, o[0]) {
+			names = append(names, o[1])
+		}
+	}
+	return names
+}
+
+// drop returns statements that drop the objects of the given kinds from a database.
+func (c myCode) drop(database string, kinds ...string) string {
+	var sql strings.Builder
+	for _, kind := range kinds {
+		for _, name := range c.names(kind) {
+			fmt.Fprintf(&sql, "%sDROP %s IF EXISTS %s;\n", mysqlModeFor(kind), kind, qualified(database, name))
+		}
+	}
+	return sql.String()
+}
+
+func (c myCode) dropRoutines(database string) string {
+	return c.drop(database, append(routineKinds(), "EVENT")...)
+}
+
+func (c myCode) createTriggers(database string) string {
+	return c.drop(database, "TRIGGER") + "USE " + quoteName(database) + ";\n" + string(c.Triggers)
+}
+
+func (c myCode) createRoutines(database string) string {
+	return c.dropRoutines(database) + "USE " + quoteName(database) + ";\n" + string(c.Routines)
+}
+
+// objects returns a myCode with only Objects and Tables.
+func (m *mysql) objects(ctx context.Context, database string) (c myCode, err error) {
 	db := quoteMy(database)
-	out, err := m.sql(ctx, "", `SELECT JSON_ARRAY(TABLE_TYPE, TABLE_NAME) FROM information_schema.TABLES WHERE TABLE_SCHEMA = `+db+`
+	c.Objects, err = myRows[[2]string](ctx, m, `SELECT JSON_ARRAY(TABLE_TYPE, TABLE_NAME) FROM information_schema.TABLES WHERE TABLE_SCHEMA = `+db+`
 UNION ALL SELECT JSON_ARRAY('TRIGGER', TRIGGER_NAME) FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = `+db+`
 UNION ALL SELECT JSON_ARRAY(ROUTINE_TYPE, ROUTINE_NAME) FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA = `+db+`
 UNION ALL SELECT JSON_ARRAY('EVENT', EVENT_NAME) FROM information_schema.EVENTS WHERE EVENT_SCHEMA = `+db+`;`)
 	if err != nil {
 		return c, fmt.Errorf("inspect database %s: %w", database, err)
 	}
-	objects, err := decode[[2]string](slices.Collect(strings.Lines(out)))
-	if err != nil {
-		return c, fmt.Errorf("inspect database %s: %w", database, err)
+	c.Tables = c.names("BASE TABLE", "SYSTEM VERSIONED", "SEQUENCE")
+	return c, nil
+}
+
+func (m *mysql) code(ctx context.Context, database string) (c myCode, err error) {
+	if c, err = m.objects(ctx, database); err != nil {
+		return c, err
 	}
-	var drop strings.Builder
-	others, dump := false, []string{database}
-	for _, o := range objects {
-		switch o[0] {
-		case "VIEW":
-			dump = append(dump, "--ignore-table="+database+"."+o[1])
-		case "TRIGGER", "EVENT":
-			others = true
-		case "PROCEDURE", "FUNCTION", "PACKAGE", "PACKAGE BODY":
-			others = true
-			c.routines = append(c.routines, o)
-		default:
-			c.tables = append(c.tables, o[1])
-			continue
-		}
-		fmt.Fprintf(&drop, "%sDROP %s IF EXISTS %s.%s;\n", mysqlModeFor(o[0]), o[0], quoteName(database), quoteName(o[1]))
+	if c.Options, err = m.optionsOf(ctx, database); err != nil {
+		return c, err
 	}
-	c.drop = drop.String()
-	if others {
-		if c.text, err = m.read(ctx, myCodeDump, dump...); err != nil {
-			return c, fmt.Errorf("read the triggers, routines and events of %s: %w", database, err)
+	if len(c.names("TRIGGER")) > 0 {
+		if c.Triggers, err = m.dumpCode(ctx, database, c, "--triggers", "--skip-routines", "--skip-events"); err != nil {
+			return c, fmt.Errorf("read the triggers of %s: %w", database, err)
 		}
 	}
-	if len(c.routines) > 0 {
-		if c.grants, err = routineGrants(ctx, m, database); err != nil {
+	hasRoutines := len(c.names(routineKinds()...)) > 0
+	if hasRoutines || len(c.names("EVENT")) > 0 {
+		if c.Routines, err = m.dumpCode(ctx, database, c, "--skip-triggers", "--routines", "--events"); err != nil {
+			return c, fmt.Errorf("read the routines and events of %s: %w", database, err)
+		}
+	}
+	if hasRoutines {
+		if c.Grants, err = routineGrants(ctx, m, database); err != nil {
 			return c, fmt.Errorf("read the grants on the routines of %s: %w", database, err)
 		}
 	}
-	if c.views, err = withShowSession(ctx, m.tools, database, views); err != nil {
-		return c, fmt.Errorf("read the views of %s: %w", database, err)
+	if len(c.names("VIEW")) > 0 {
+		v, err := withShowSession(ctx, m.tools, database, views)
+		if err != nil {
+			return c, fmt.Errorf("read the views of %s: %w", database, err)
+		}
+		c.Views = v.make
+		c.BrokenViews = v.broken
 	}
 	return c, nil
+}
+
+// myCodeDump dumps database $1 without its tables. The other arguments select the objects.
+const myCodeDump = myEnv + guard + myMore + `
+db=$1; shift
+guard $dump` + myLogin + `--single-transaction --no-data --no-create-info --no-tablespaces --default-character-set=utf8mb4 $more "$@" -- "$db"`
+
+func (m *mysql) dumpCode(ctx context.Context, database string, c myCode, options ...string) ([]byte, error) {
+	// The tool would fail on a broken view, and would print the values of sequences.
+	for _, name := range c.names("VIEW", "SEQUENCE") {
+		options = append(options, "--ignore-table="+database+"."+name)
+	}
+	text, err := m.read(ctx, myCodeDump, append([]string{database}, options...)...)
+	if err != nil {
+		return nil, err
+	}
+	return io.ReadAll(confine(strings.NewReader(text + "\n")))
 }
 
 // mysqlModeFor returns a statement that sets the SQL mode needed for a kind of
@@ -356,8 +284,8 @@ func routineGrants(ctx context.Context, m *mysql, database string) ([]myRoutineG
 			what = []string{"USAGE"}
 		}
 		all = append(all, myRoutineGrant{
-			routine: [2]string{r[2], r[3]},
-			sql:     fmt.Sprintf("%sGRANT %s ON %s TO %s", mysqlModeFor(r[2]), strings.Join(what, ", "), routineIn(database, [2]string{r[2], r[3]}), whose),
+			Routine: [2]string{r[2], r[3]},
+			SQL:     fmt.Sprintf("%sGRANT %s ON %s TO %s", mysqlModeFor(r[2]), strings.Join(what, ", "), routineIn(database, [2]string{r[2], r[3]}), whose),
 		})
 	}
 	return all, nil
@@ -368,50 +296,23 @@ func routineIn(database string, routine [2]string) string {
 	return routine[0] + " " + quoteName(database) + "." + quoteName(routine[1])
 }
 
-// regrant preserves the privileges on the routines of a database that are
-// recreated. Routines that did not exist before get the grants from the dump.
-func regrant(m *mysql, database string, was, now myCode) {
-	for _, g := range was.grants {
-		if slices.Contains(now.routines, g.routine) {
-			m.grants = append(m.grants, statement{"", g.sql})
+// routineGrants returns the statements that preserve the privileges on recreated routines.
+// Routines that did not exist before get their privileges from the dumped grants.
+func (v myMove) routineGrants(dumped []string) (grants []string) {
+	for _, g := range v.Replaced.Grants {
+		if slices.Contains(v.Restored.Objects, g.Routine) {
+			grants = append(grants, g.SQL)
 		}
 	}
-	for _, r := range now.routines {
-		if slices.Contains(was.routines, r) {
+	for _, r := range v.Restored.Objects {
+		if !slices.Contains(routineKinds(), r[0]) || slices.Contains(v.Replaced.Objects, r) {
 			continue
 		}
-		for _, g := range m.former {
-			if _, what, _ := strings.Cut(g, " ON "); strings.HasPrefix(what, routineIn(database, r)+" TO ") {
-				m.grants = append(m.grants, statement{"", mysqlModeFor(r[0]) + g})
+		for _, g := range dumped {
+			if _, what, _ := strings.Cut(g, " ON "); strings.HasPrefix(what, routineIn(v.Live, r)+" TO ") {
+				grants = append(grants, mysqlModeFor(r[0])+g)
 			}
 		}
 	}
-}
-
-func (m *mysql) makeCode(ctx context.Context, database string, c myCode) error {
-	if c.text == "" {
-		return nil
-	}
-	_, err := m.sql(ctx, database, c.text+"\n")
-	return err
-}
-
-// myReferences returns a query that generates statements to point foreign keys
-// in other databases at the restored database. A foreign key follows the table
-// it references, which has moved to the old database.
-func myReferences(old, inUse string) string {
-	const name = "CONCAT('`', REPLACE(%s, '`', '``'), '`')"
-	quoted := func(column string) string { return fmt.Sprintf(name, column) }
-	list := func(column string) string {
-		return "GROUP_CONCAT(" + quoted(column) + " ORDER BY k.ORDINAL_POSITION)"
-	}
-	table := quoted("k.TABLE_SCHEMA") + ", '.', " + quoted("k.TABLE_NAME")
-	return `SET SESSION group_concat_max_len = 1048576;
-SELECT JSON_QUOTE(CONCAT('SET foreign_key_checks = 0; ALTER TABLE ', ` + table + `, ' DROP FOREIGN KEY ', ` + quoted("k.CONSTRAINT_NAME") + `, '; ALTER TABLE ', ` + table + `,
-	' ADD CONSTRAINT ', ` + quoted("k.CONSTRAINT_NAME") + `, ' FOREIGN KEY (', ` + list("k.COLUMN_NAME") + `, ') REFERENCES ', ` + quoteMy(quoteName(inUse)) + `, '.', ` + quoted("k.REFERENCED_TABLE_NAME") + `,
-	' (', ` + list("k.REFERENCED_COLUMN_NAME") + `, ') ON DELETE ', r.DELETE_RULE, ' ON UPDATE ', r.UPDATE_RULE, ';\n'))
-FROM information_schema.KEY_COLUMN_USAGE k JOIN information_schema.REFERENTIAL_CONSTRAINTS r
-	ON r.CONSTRAINT_SCHEMA = k.CONSTRAINT_SCHEMA AND r.TABLE_NAME = k.TABLE_NAME AND r.CONSTRAINT_NAME = k.CONSTRAINT_NAME
-WHERE k.REFERENCED_TABLE_SCHEMA = ` + quoteMy(old) + ` AND k.TABLE_SCHEMA NOT REGEXP '_before_[0-9]+$'
-GROUP BY k.TABLE_SCHEMA, k.TABLE_NAME, k.CONSTRAINT_NAME, k.REFERENCED_TABLE_NAME, r.DELETE_RULE, r.UPDATE_RULE;`
+	return grants
 }

@@ -45,8 +45,16 @@ func (m *mysql) restorable(ctx context.Context, c backup.Content) error {
 const (
 	myDatabaseDenied  = 1044
 	myUnknownDatabase = 1049
+	myUnknownKey      = 1091
+	myUnknownSession  = 1094
+	myUnknownAccount  = 1133
+	myUnknownGrant    = 1141
 	myTableDenied     = 1142
+	myUnsupported     = 1235
 	myReadOnly        = 1290
+	myRoutineDenied   = 1370
+	myAccountFailed   = 1396
+	myUnknownDefiner  = 1449
 )
 
 // myErrorCode returns the server's error code in a client's error, or 0.

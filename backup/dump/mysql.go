@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -17,17 +18,10 @@ import (
 // with the rest.
 type mysql struct {
 	tools
-	// events maps each database to the events that Load found enabled. They
-	// stay disabled until Swap.
-	events map[string][]string
-	// views holds the views of the loaded databases. late holds the views that
-	// Load could not create because they refer to objects that are in place
-	// only after Swap. The same applies to grants, which are for new accounts.
-	views, late, grants []statement
-	// former holds the dumped grants of the accounts that already exist.
-	former []string
-	// direct is set if Load has loaded a fresh server's databases under their own names.
-	direct bool
+	// preamble starts every session of a restore. See claim.
+	preamble string
+	// direct is set if Load has loaded a fresh server's databases under their own names, without a journal.
+	direct []myMove
 	made   creation
 }
 
@@ -65,11 +59,7 @@ const myLogin = ` ${SVD_LOGIN:+"--defaults-extra-file=$SVD_LOGIN"} ${SVD_HOST:+-
 const myAsk = myEnv + `exec $client` + myLogin + `--batch --raw --unbuffered --skip-column-names --binary-mode --default-character-set=utf8mb4 ${1:+--database="$1"}`
 
 // myLoad loads a dump into database $1, in the same mode as myAsk.
-const myLoad = myEnv + plain + `
-db=$1
-load() { $client` + myLogin + `--batch --binary-mode --default-character-set=utf8mb4 --database="$db"; }
-plain
-`
+const myLoad = myEnv + `exec $client` + myLogin + `--batch --binary-mode --default-character-set=utf8mb4 --database="$1"`
 
 // myMain prints the database name from the environment.
 const myMain = myEnv + `printf %s "$main"`
@@ -103,7 +93,7 @@ printf %s "$mark"
 `
 
 func (m *mysql) sql(ctx context.Context, database, text string) (string, error) {
-	return m.ask(ctx, myAsk, text, database)
+	return m.ask(ctx, myAsk, m.preamble+text, database)
 }
 
 func (m *mysql) Ready(ctx context.Context) error {
@@ -153,17 +143,8 @@ func (m *mysql) Dump(ctx context.Context, to io.Writer) (backup.Content, error) 
 		return c, fmt.Errorf("database %q does not exist", m.Database)
 	}
 	out := newBundler(to)
-	second := ""
-	all, err := withShowSession(ctx, m.tools, "", accounts)
-	if err == nil {
-		second, err = m.sql(ctx, "", mySecondaryPasswords)
-	}
-	if err != nil {
-		c.Left = append(c.Left, "accounts and grants: the backup account may not read them")
-	}
-	for name := range strings.Lines(second) {
-		c.Left = append(c.Left, "the second password of account "+strings.TrimSpace(name))
-	}
+	all, left := m.dumpAccounts(ctx)
+	c.Left = left
 	if err := out.putJSON(serverMember, all); err != nil {
 		return c, err
 	}
@@ -178,6 +159,11 @@ func (m *mysql) Dump(ctx context.Context, to io.Writer) (backup.Content, error) 
 		if err := m.dumpOne(ctx, out, name, &c); err != nil {
 			return c, fmt.Errorf("dump database %s: %w", name, err)
 		}
+		rounded, err := m.roundedColumns(ctx, name)
+		if err != nil {
+			return c, err
+		}
+		c.Left = append(c.Left, rounded...)
 	}
 	if len(c.Databases) == 0 {
 		return c, errors.New("the server has no database to back up")
@@ -310,18 +296,13 @@ func quoteMy(text string) string {
 
 func quoteName(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }
 
-func (m *mysql) Drop(ctx context.Context, into string) error {
-	s, err := m.server(ctx)
+func qualified(database, name string) string { return quoteName(database) + "." + quoteName(name) }
+
+// myRows runs a query that returns one JSON value per line.
+func myRows[T any](ctx context.Context, m *mysql, query string) ([]T, error) {
+	out, err := m.sql(ctx, "", query)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	for _, name := range s.names {
-		if !loadedBy(into, name) {
-			continue
-		}
-		if _, err := m.sql(ctx, "", "DROP DATABASE IF EXISTS "+quoteName(name)+";"); err != nil {
-			return fmt.Errorf("drop database %s: %w", name, err)
-		}
-	}
-	return nil
+	return decode[T](slices.Collect(strings.Lines(out)))
 }

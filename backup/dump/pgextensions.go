@@ -61,7 +61,7 @@ func installTimescale(into string, e pgExtension) string {
 // installCron returns a psql script that installs pg_cron. The extension refuses any
 // database except the live one and "contrib_regression", so the new database takes that
 // name for a moment. It is renamed back even if the installation fails, in which case
-// pg_restore reports the error.
+// pg_restore reports the error. If the script is interrupted, Drop finds the database by its comment.
 func installCron(into string, e pgExtension) string {
 	schema := ""
 	if e.inBuiltinSchema() {
@@ -69,6 +69,7 @@ func installCron(into string, e pgExtension) string {
 	}
 	return fmt.Sprintf(`SELECT current_database() AS home \gset
 %[3]sdatname = %[4]s;
+COMMENT ON DATABASE %[1]s IS %[4]s;
 ALTER DATABASE %[1]s RENAME TO contrib_regression;
 \connect contrib_regression
 \set ON_ERROR_STOP off
@@ -76,6 +77,7 @@ CREATE EXTENSION pg_cron%[2]s;
 \set ON_ERROR_STOP on
 \connect :home
 ALTER DATABASE contrib_regression RENAME TO %[1]s;
+COMMENT ON DATABASE %[1]s IS NULL;
 `, quoteIdent(into), schema, pgTerminate, quoteText(into))
 }
 
@@ -95,9 +97,9 @@ func (p *postgres) finishExtensions(ctx context.Context, into string, all []pgEx
 // restored to another server in order to replace the primary's data.
 func (p *postgres) copies(d pgDatabase) bool { return p.Copy && !d.Replica }
 
-// disableJobs turns off the scheduled jobs of a loaded database, which the notes call name.
-func (p *postgres) disableJobs(ctx context.Context, loaded, name string) (notes []string) {
-	for _, e := range p.loaded[loaded].Extensions {
+// disableJobs turns off the scheduled jobs of a loaded database.
+func (p *postgres) disableJobs(ctx context.Context, move pgMove) (notes []string) {
+	for _, e := range move.Extensions {
 		var disable string
 		switch e.Name {
 		case pgCron:
@@ -109,10 +111,10 @@ func (p *postgres) disableJobs(ctx context.Context, loaded, name string) (notes 
 		default:
 			continue
 		}
-		if _, err := p.sql(ctx, loaded, disable); err != nil {
-			notes = append(notes, fmt.Sprintf("cannot disable the %s jobs in the copy of %s: %v", e.Name, name, err))
+		if _, err := p.sql(ctx, move.Loaded, disable); err != nil {
+			notes = append(notes, fmt.Sprintf("cannot disable the %s jobs in the copy of %s: %v", e.Name, move.Live, err))
 		} else {
-			notes = append(notes, fmt.Sprintf("the %s jobs in the copy of %s are disabled", e.Name, name))
+			notes = append(notes, fmt.Sprintf("the %s jobs in the copy of %s are disabled", e.Name, move.Live))
 		}
 	}
 	return notes
@@ -120,14 +122,14 @@ func (p *postgres) disableJobs(ctx context.Context, loaded, name string) (notes 
 
 // resumeExtensions restarts background jobs after a swap. The data is in place by then,
 // so it returns what is left to do as notes.
-func (p *postgres) resumeExtensions(ctx context.Context, database string, d pgDatabase) (notes []string) {
-	for _, e := range d.Extensions {
+func (p *postgres) resumeExtensions(ctx context.Context, move pgMove) (notes []string) {
+	for _, e := range move.Extensions {
 		switch {
 		case e.Name == timescale:
-			if _, err := p.sql(ctx, database, "SELECT "+quoteIdent(e.Schema)+".timescaledb_post_restore();"); err != nil {
-				notes = append(notes, fmt.Sprintf("timescaledb_post_restore() failed in database %s, so its jobs may not run: %v", database, err))
+			if _, err := p.sql(ctx, move.Live, "SELECT "+quoteIdent(e.Schema)+".timescaledb_post_restore();"); err != nil {
+				notes = append(notes, fmt.Sprintf("timescaledb_post_restore() failed in database %s, so its jobs may not run: %v", move.Live, err))
 			}
-		case e.Name == pgCron && !p.Fresh && !p.copies(d):
+		case e.Name == pgCron && !p.Fresh && !move.Copy:
 			notes = append(notes, "restart the service so that pg_cron resumes its jobs")
 		}
 	}

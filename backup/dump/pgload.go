@@ -62,19 +62,30 @@ plain
 const pgReadOnly = "ALTER SYSTEM SET default_transaction_read_only = on;\nSELECT pg_reload_conf();"
 
 // Load creates the missing roles and then the databases.
-func (p *postgres) Load(ctx context.Context, dump io.Reader, c backup.Content, into string) (_ []string, err error) {
+func (p *postgres) Load(ctx context.Context, dump io.Reader, c backup.Content, into string) (notes []string, err error) {
 	defer p.made.explain(into, &err)
-	head := bufio.NewReader(dump)
-	if !isBundle(head) {
-		return nil, p.loadText(ctx, head, c, into)
+	p.loaded = map[string]pgDatabase{}
+	if head := bufio.NewReader(dump); isBundle(head) {
+		notes, err = p.loadBundle(ctx, head, c, into)
+	} else {
+		err = p.loadText(ctx, head, c, into)
 	}
+	if err == nil && p.swaps(into) {
+		err = p.createJournal(ctx, c, into)
+	}
+	return notes, err
+}
+
+func (p *postgres) loadBundle(ctx context.Context, head *bufio.Reader, c backup.Content, into string) (_ []string, err error) {
 	if p.Scratch {
 		if _, err := p.sql(ctx, "postgres", pgReadOnly); err != nil {
 			return nil, fmt.Errorf("prepare the server: %w", err)
 		}
 	}
-	p.loaded = map[string]pgDatabase{}
 	l := pgLoad{p: p, into: map[string]string{}}
+	if l.limited, l.jobs, err = p.limitLoad(ctx); err != nil {
+		return nil, err
+	}
 	spaces, err := p.global(ctx, "SELECT json_agg(spcname) FROM pg_tablespace")
 	if err == nil {
 		err = json.Unmarshal([]byte(spaces), &l.spaces)
@@ -101,6 +112,9 @@ func (p *postgres) Load(ctx context.Context, dump io.Reader, c backup.Content, i
 // pgLoad is the state of a Load in progress.
 type pgLoad struct {
 	p *postgres
+	// limited and jobs are the results of limitLoad.
+	limited tools
+	jobs    int
 	// into maps a database's name in the archive to its target name.
 	into map[string]string
 	// spaces are the tablespaces of the server.
@@ -140,13 +154,13 @@ func (l *pgLoad) member(ctx context.Context, name string, r io.Reader) (err erro
 	case postEnding:
 		// A parallel restore corrupts the catalog of TimescaleDB.
 		if !hasExtension(l.p.loaded[into].Extensions, timescale) {
-			args = append(args[:1], strconv.Itoa(l.p.loadJobs()), rand.Text())
+			args = append(args[:1], strconv.Itoa(l.jobs), rand.Text())
 		}
 	}
 	if len(l.p.loaded[into].Tablespaces) == 0 {
 		args = append(args, "--no-tablespaces")
 	}
-	if err := l.p.feed(ctx, pgRestore, name, r, args...); err != nil {
+	if err := l.limited.feed(ctx, pgRestore, name, r, args...); err != nil {
 		return fmt.Errorf("load database %s: %w", into, err)
 	}
 	return nil

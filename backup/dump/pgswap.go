@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -29,82 +30,131 @@ const pgCloses = "svd.closes="
 // the server's own workers; the server stops autovacuum itself.
 const pgTerminate = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE pid <> pg_backend_pid() AND (usesysid IS NOT NULL OR current_setting('is_superuser') = 'on') AND "
 
-// pgSwap returns SQL that exchanges two databases in one transaction. It first
-// blocks new connections to the live database and terminates existing ones.
-func pgSwap(loaded, inUse, old string) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "ALTER ROLE SESSION_USER IN DATABASE %s SET application_name TO %s;\n", quoteIdent(loaded), quoteText(pgCloses+inUse))
-	fmt.Fprintf(&b, "ALTER DATABASE %s ALLOW_CONNECTIONS false;\n", quoteIdent(inUse))
-	fmt.Fprintf(&b, pgTerminate+"datname IN (%s, %s);\n", quoteText(inUse), quoteText(loaded))
-	// Terminated connections take a moment to disappear.
-	fmt.Fprintf(&b, `DO $svd$ BEGIN
-	FOR i IN 1..100 LOOP
-		EXIT WHEN NOT EXISTS (SELECT 1 FROM pg_stat_activity WHERE datname IN (%s, %s));
-		PERFORM pg_sleep(0.1);
-		PERFORM pg_stat_clear_snapshot();
-	END LOOP;
-END $svd$;
-`, quoteText(inUse), quoteText(loaded))
-	fmt.Fprintf(&b, "BEGIN;\nALTER ROLE SESSION_USER IN DATABASE %[2]s RESET application_name;\nALTER DATABASE %[1]s RENAME TO %[3]s;\nALTER DATABASE %[2]s RENAME TO %[1]s;\nCOMMIT;\n",
-		quoteIdent(inUse), quoteIdent(loaded), quoteIdent(old))
-	// A template database could not be dropped.
-	fmt.Fprintf(&b, "ALTER DATABASE %s ALLOW_CONNECTIONS true IS_TEMPLATE false;\n", quoteIdent(old))
-	return b.String()
+// pgSwapLock serializes swaps, because the client of a killed daemon continues its script.
+const pgSwapLock = "SELECT pg_advisory_lock(hashtext('supervisord swap'));\n"
+
+// pgSwap returns SQL that exchanges all databases and runs record in one transaction. It first
+// blocks new connections to the live databases and terminates existing ones. If another client has
+// finished the swap, the script fails before it closes a database.
+func pgSwap(moves []pgMove, record string) string {
+	var closing, renames strings.Builder
+	var names []string
+	for _, move := range moves {
+		loaded, live, old := quoteIdent(move.Loaded), quoteIdent(move.Live), quoteIdent(move.Old)
+		names = append(names, quoteText(move.Loaded))
+		if move.Old != "" {
+			names = append(names, quoteText(move.Live))
+			fmt.Fprintf(&closing, "ALTER ROLE SESSION_USER IN DATABASE %s SET application_name TO %s;\n", loaded, quoteText(pgCloses+move.Live))
+			fmt.Fprintf(&closing, "ALTER DATABASE %s ALLOW_CONNECTIONS false;\n", live)
+			fmt.Fprintf(&renames, "ALTER ROLE SESSION_USER IN DATABASE %s RESET application_name;\n", loaded)
+			// A template database could not be dropped.
+			fmt.Fprintf(&renames, "ALTER DATABASE %s RENAME TO %s;\nALTER DATABASE %[2]s ALLOW_CONNECTIONS true IS_TEMPLATE false;\n", live, old)
+		}
+		fmt.Fprintf(&renames, "ALTER DATABASE %s RENAME TO %s;\n", loaded, live)
+	}
+	return pgSwapLock + closing.String() + pgDisconnect("datname IN ("+strings.Join(names, ", ")+")") + "BEGIN;\n" + renames.String() + record + "COMMIT;\n"
 }
 
-// Swap exchanges the existing databases one at a time. A loaded database with
-// no live counterpart is just renamed.
-func (p *postgres) Swap(ctx context.Context, into string, c backup.Content) (string, error) {
-	f, err := p.server(ctx)
+// pgDisconnect returns a statement that closes the connections that match a condition, and waits up to
+// ten seconds for them to disappear.
+func pgDisconnect(condition string) string {
+	return "DO " + quoteText(`BEGIN
+	FOR i IN 1..500 LOOP
+		PERFORM`+strings.TrimPrefix(pgTerminate, "SELECT")+condition+`;
+		EXIT WHEN NOT FOUND;
+		PERFORM pg_sleep(0.02);
+		PERFORM pg_stat_clear_snapshot();
+	END LOOP;
+END`) + ";\n"
+}
+
+// Swap exchanges all databases in one transaction. A loaded database with no live counterpart is just renamed.
+func (p *postgres) Swap(ctx context.Context, into string, _ backup.Content) (string, error) {
+	j, err := p.readJournal(ctx, into)
 	if err != nil {
 		return "", err
 	}
-	there := map[string]bool{}
-	for _, d := range f.Databases {
-		there[d.Name] = true
+	if !j.Swapped {
+		if failure := p.exchange(ctx, into, &j); failure != nil {
+			if j, err = p.reopen(ctx, into, j); err != nil || !j.Swapped {
+				return "", errors.Join(failure, err)
+			}
+		}
 	}
-	var olds, notes []string
-	for i, inUse := range swapTargets(c, there, f.Main) {
-		loaded, old := loadedName(c, i, into), ""
-		if there[inUse] {
-			old = fit(inUse, kept+strings.TrimPrefix(into, RestorePrefix))
+	var olds []string
+	notes := j.Notes
+	for _, move := range j.Moves {
+		notes = append(notes, p.resumeExtensions(ctx, move)...)
+		if move.Old == "" {
+			continue
 		}
-		if p.copies(p.loaded[loaded]) {
-			notes = append(notes, p.disableJobs(ctx, loaded, inUse)...)
+		if !p.Fresh {
+			olds = append(olds, strconv.Quote(move.Old))
+		} else if _, err := p.maintain(ctx, move.Old, "DROP DATABASE IF EXISTS "+quoteIdent(move.Old)); err != nil {
+			notes = append(notes, fmt.Sprintf("cannot drop the empty database %s: %v", move.Old, err))
 		}
-		if err := p.swapOne(ctx, loaded, inUse, old); err != nil {
-			return "", err
-		}
-		if old != "" && !p.Fresh {
-			olds = append(olds, strconv.Quote(old))
-		}
-		notes = append(notes, p.resumeExtensions(ctx, inUse, p.loaded[loaded])...)
 	}
 	return strings.Join(append([]string{keptAs(olds)}, notes...), "; "), nil
 }
 
-// swapOne renames loaded to inUse, and inUse to old. If old is empty, inUse does not exist.
-func (p *postgres) swapOne(ctx context.Context, loaded, inUse, old string) error {
-	if old == "" {
-		rename := fmt.Sprintf(pgTerminate+"datname = %s;\nALTER DATABASE %s RENAME TO %s;", quoteText(loaded), quoteIdent(loaded), quoteIdent(inUse))
-		if _, err := p.maintain(ctx, inUse, rename); err != nil {
-			return fmt.Errorf("rename the restored database to %s: %w", inUse, err)
-		}
-		return nil
+func (p *postgres) exchange(ctx context.Context, into string, j *pgJournal) error {
+	f, err := p.server(ctx)
+	if err != nil {
+		return err
 	}
-	if _, err := p.maintain(ctx, inUse, pgSwap(loaded, inUse, old)); err != nil {
-		// Whatever failed, reopen the live database.
-		ctx, cancel := p.cleanup(ctx)
-		defer cancel()
-		_, undo := p.maintain(ctx, inUse, "ALTER DATABASE "+quoteIdent(inUse)+" ALLOW_CONNECTIONS true")
-		return errors.Join(fmt.Errorf("replace database %s: %w", inUse, err), undo)
-	}
-	if p.Fresh {
-		if _, err := p.maintain(ctx, old, "DROP DATABASE "+quoteIdent(old)); err != nil {
-			return fmt.Errorf("drop the empty database %s: %w", old, err)
+	there := f.names()
+	for i, move := range j.Moves {
+		if !there[move.Loaded] {
+			return errNoCopy
 		}
+		if there[move.Live] {
+			j.Moves[i].Old = keptName(move.Live, into)
+		}
+		if move.Copy {
+			j.Notes = append(j.Notes, p.disableJobs(ctx, move)...)
+		}
+	}
+	j.Swapped = true
+	record, err := j.store(into)
+	if err == nil {
+		err = p.outside(ctx, j.Moves, pgSwap(j.Moves, record))
+	}
+	if err != nil {
+		return fmt.Errorf("replace the databases: %w", err)
 	}
 	return nil
+}
+
+// reopen allows connections to the live databases after a failed exchange. It returns the stored journal,
+// because the transaction may have committed nevertheless.
+func (p *postgres) reopen(ctx context.Context, into string, j pgJournal) (pgJournal, error) {
+	ctx, cancel := p.cleanup(ctx)
+	defer cancel()
+	sql := pgDisconnect(pgClientsOf(into)) + pgSwapLock
+	for _, move := range j.Moves {
+		sql += "SELECT format('ALTER DATABASE %I ALLOW_CONNECTIONS true', datname) FROM pg_database WHERE NOT datallowconn AND datname = " +
+			quoteText(move.Live) + "\n\\gexec\n"
+	}
+	if err := p.outside(ctx, j.Moves, sql); err != nil {
+		return j, unfinished(fmt.Errorf("reopen the databases: %w", err))
+	}
+	return p.readJournal(ctx, into)
+}
+
+// outside runs statements in a database that is not being swapped.
+func (p *postgres) outside(ctx context.Context, moves []pgMove, sql string) error {
+	avoid := ""
+	if slices.ContainsFunc(moves, func(move pgMove) bool { return move.Live == "postgres" }) {
+		avoid = "postgres"
+	}
+	_, err := p.maintain(ctx, avoid, sql)
+	return err
+}
+
+// pgClientsOf returns the condition for this package's sessions that create or alter the databases of a restore.
+func pgClientsOf(into string) string {
+	return "application_name = '" + pgApplication + "' AND usename = session_user AND query ~ " +
+		quoteText(`DATABASE "`+regexp.QuoteMeta(into)+`(_[0-9]+)?"`)
 }
 
 // swapTargets returns the names of the databases that those in a dump replace,
@@ -143,21 +193,30 @@ func fit(name, ending string) string {
 }
 
 func (p *postgres) Drop(ctx context.Context, into string) error {
-	const list = `SELECT json_build_object('name', datname, 'closes', (SELECT substr(s, strpos(s, 'svd.closes=') + length('svd.closes='))
+	const list = `SELECT json_build_object('name', datname, 'invalid', datconnlimit = -2,
+	'was', CASE datname WHEN 'contrib_regression' THEN shobj_description(oid, 'pg_database') END,
+	'closes', (SELECT substr(s, strpos(s, 'svd.closes=') + length('svd.closes='))
 	FROM pg_db_role_setting, unnest(setconfig) s WHERE setdatabase = d.oid AND s ~ '^(application_name=)?svd[.]closes=' LIMIT 1)) FROM pg_database d`
-	out, err := p.global(ctx, list)
+	out, err := p.global(ctx, pgDisconnect(pgClientsOf(into))+list)
 	if err != nil {
 		return fmt.Errorf("list temporary databases: %w", err)
 	}
-	databases, err := decode[struct{ Name, Closes string }](slices.Collect(strings.Lines(out)))
+	databases, err := decode[struct {
+		Name, Was, Closes string
+		Invalid           bool
+	}](slices.Collect(strings.Lines(out)))
 	if err != nil {
 		return fmt.Errorf("list temporary databases: %w", err)
 	}
 	for _, d := range databases {
-		if !loadedBy(into, d.Name) {
+		if !loadedBy(into, d.Name) && !loadedBy(into, d.Was) {
 			continue
 		}
-		end := fmt.Sprintf(pgTerminate+"datname = %s;\nALTER DATABASE %[2]s IS_TEMPLATE false;\nDROP DATABASE %[2]s;", quoteText(d.Name), quoteIdent(d.Name))
+		end := pgDisconnect("datname = "+quoteText(d.Name)) + "DROP DATABASE IF EXISTS " + quoteIdent(d.Name) + ";"
+		// An interrupted DROP leaves an invalid database, which cannot be altered.
+		if !d.Invalid {
+			end = "ALTER DATABASE " + quoteIdent(d.Name) + " IS_TEMPLATE false ALLOW_CONNECTIONS false;\n" + end
+		}
 		if d.Closes != "" {
 			end = "ALTER DATABASE " + quoteIdent(d.Closes) + " ALLOW_CONNECTIONS true;\n" + end
 		}

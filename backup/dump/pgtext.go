@@ -84,7 +84,11 @@ func (p *postgres) loadText(ctx context.Context, dump io.Reader, c backup.Conten
 		return fmt.Errorf("%w: %s: %w", ErrNotMade, into, err)
 	}
 	p.made.Store(true)
-	if err := p.run(ctx, pgLoadText, restricted(dump), nil, conn(into)); err != nil {
+	limited, _, err := p.limitLoad(ctx)
+	if err != nil {
+		return err
+	}
+	if err := limited.run(ctx, pgLoadText, restricted(dump), nil, conn(into)); err != nil {
 		return fmt.Errorf("load database %s: %w", into, err)
 	}
 	if p.Scratch {

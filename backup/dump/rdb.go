@@ -1,10 +1,15 @@
 package dump
 
 import (
+	"bytes"
 	"encoding/binary"
 	"hash/crc64"
 	"io"
 	"math/bits"
+	"strconv"
+	"strings"
+
+	"github.com/supervisord/supervisord/backup"
 )
 
 // rdbWatch forwards a snapshot and verifies that it is complete: it starts with
@@ -68,3 +73,35 @@ func (w *rdbWatch) end() error {
 
 // rdbEOF is the opcode that ends a snapshot.
 const rdbEOF = 255
+
+// rdbHead is the length of a snapshot's start that contains its format and its memory usage.
+const rdbHead = 512
+
+// rdbMemory returns the memory usage of the server that wrote a snapshot, or 0 if it is not recorded.
+func rdbMemory(head []byte) int64 {
+	const int32Encoding, mostDigits = 0xc2, 19
+	_, value, _ := bytes.Cut(head, []byte("\xfa\x08used-mem"))
+	if len(value) > 4 && value[0] == int32Encoding {
+		return int64(binary.LittleEndian.Uint32(value[1:]))
+	}
+	// Larger numbers are stored as a length and digits.
+	if len(value) > mostDigits && value[0] <= mostDigits {
+		if n, err := strconv.ParseInt(string(value[1:1+value[0]]), 10, 64); err == nil {
+			return n
+		}
+	}
+	return 0
+}
+
+// rdbSample returns a snapshot without keys that has the given databases and the same format as head.
+func rdbSample(head []byte, databases []backup.Table) []byte {
+	const formatLength, selectDB, length32 = 9, 0xfe, 0x80
+	sample := bytes.Clone(head[:min(formatLength, len(head))])
+	for _, d := range databases {
+		if n, err := strconv.ParseUint(strings.TrimPrefix(d.Name, "db"), 10, 32); err == nil {
+			sample = binary.BigEndian.AppendUint32(append(sample, selectDB, length32), uint32(n))
+		}
+	}
+	// The server does not verify a checksum of zero.
+	return binary.LittleEndian.AppendUint64(append(sample, rdbEOF), 0)
+}

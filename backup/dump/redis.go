@@ -3,7 +3,6 @@ package dump
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"strconv"
@@ -12,10 +11,8 @@ import (
 	"github.com/supervisord/supervisord/backup"
 )
 
-// redis dumps the snapshot that a server sends to its replicas. A restore loads
-// it into a second server, and the live server replicates from that one until
-// it has all the data, which replaces its dataset atomically. Both servers need
-// their full memory during that time.
+// redis dumps the snapshot that a server sends to its replicas. A restore stores it on
+// disk, and the live server then replicates it, which replaces its dataset atomically.
 type redis struct{ tools }
 
 func (*redis) Extension() string { return ".rdb" }
@@ -101,6 +98,9 @@ func countLibraries(functions string) (n int64) {
 
 const libraries = "libraries of functions"
 
+// leftModule starts the entries of Content.Left that name a module. Stored backups depend on it.
+const leftModule = "module "
+
 // left lists the server state that a snapshot omits. Commands that the server
 // does not support, or denies to this account, are treated as having nothing to
 // report.
@@ -121,7 +121,7 @@ func (r *redis) left(ctx context.Context) []string {
 					// These modules are built into Valkey 9.1 and Redis 8.
 					continue
 				}
-				left = append(left, "module "+name+": the target of a restore must load it too")
+				left = append(left, leftModule+name+": the target of a restore must load it too")
 			}
 		}
 	}
@@ -136,98 +136,6 @@ func field(info, name string) string {
 		}
 	}
 	return ""
-}
-
-// redisSide locates the second server. Its directory is next to the live
-// server's data, where there is disk space, and holds a file with its port.
-const redisSide = redisEnv + `
-second() { read -r _; IFS= read -r value; printf %s "$value"; }
-base=$($client --no-auth-warning CONFIG GET dir | second)
-case $base in /*) [ -w "$base" ] || base=${TMPDIR:-/tmp};; *) base=${TMPDIR:-/tmp};; esac
-dir=$base/$1
-side() { port=$(cat "$dir/port"); ( unset REDISCLI_AUTH; exec $program -h 127.0.0.1 -p "$port" "$@" ); }
-`
-
-// redisLoad starts the second server on the dump, and waits until it has read
-// all of it. The arguments after $1 are options for that server.
-const redisLoad = redisSide + `
-shift
-databases=$($client --no-auth-warning CONFIG GET databases | second)
-case $databases in ''|*[!0-9]*) databases=16;; esac
-umask 077
-mkdir "$dir" && cat >"$dir/dump.rdb" || exit
-port=$((20000 + $$ % 20000))
-for try in 1 2 3 4 5; do
-	port=$((port + 7 * try))
-	echo "$port" >"$dir/port"
-	$server --port "$port" --bind 127.0.0.1 --dir "$dir" --dbfilename dump.rdb --save '' --appendonly no \
-		--databases "$databases" --repl-diskless-sync-delay 0 --daemonize yes --pidfile "$dir/pid" --logfile "$dir/log" "$@" >/dev/null || continue
-	while :; do
-		case $(side PING 2>&1) in
-		PONG) [ "$(side CONFIG GET dir | second)" = "$(cd "$dir" && pwd -P)" ] && exit 0; break;;
-		*LOADING*) ;;
-		*) [ -s "$dir/pid" ] && kill -0 "$(cat "$dir/pid")" 2>/dev/null || { sleep 0.3; [ "$(side PING 2>&1)" = PONG ] || break; };;
-		esac
-		sleep 0.1
-	done
-done
-cat "$dir/log" >&2
-exit 1
-`
-
-func (r *redis) Load(ctx context.Context, dump io.Reader, _ backup.Content, into string) ([]string, error) {
-	if !strings.HasPrefix(into, RestorePrefix) {
-		return nil, fmt.Errorf("%w: Redis has no named databases; restore in place, to a file or to another service", ErrNotMade)
-	}
-	args := []string{into}
-	// A server that rejects the command has no modules that could be loaded here.
-	if modules, err := r.ask(ctx, redisAsk, "", "MODULE", "LIST"); err == nil {
-		args = append(args, moduleOptions(modules)...)
-	}
-	if err := r.run(ctx, redisLoad, dump, nil, args...); err != nil {
-		return nil, fmt.Errorf("load the snapshot into a temporary server: %w", err)
-	}
-	return nil, nil
-}
-
-// moduleOptions converts the output of MODULE LIST into the options that load the same
-// modules. Built-in modules have no absolute path.
-func moduleOptions(list string) (options []string) {
-	for _, module := range strings.Split("\n"+list+"\n", "\nname\n")[1:] {
-		_, rest, _ := strings.Cut(module, "\npath\n")
-		path, args, _ := strings.Cut(rest, "\nargs")
-		if !strings.HasPrefix(path, "/") {
-			continue
-		}
-		options = append(options, "--loadmodule", path)
-		for arg := range strings.SplitSeq(args, "\n") {
-			if arg != "" {
-				options = append(options, arg)
-			}
-		}
-	}
-	return options
-}
-
-// redisCount prints the key counts of the second server.
-const redisCount = redisSide + `side INFO keyspace`
-
-// redisLibraries prints the names of the function libraries.
-const redisLibraries = redisSide + "side" + listFunctions
-
-func (r *redis) Check(ctx context.Context, c backup.Content, into string) error {
-	if !countedRedis(c) {
-		return ErrUncounted
-	}
-	out, err := r.ask(ctx, redisCount, "", into)
-	if err != nil {
-		return fmt.Errorf("count the keys: %w", err)
-	}
-	functions, err := r.ask(ctx, redisLibraries, "", into)
-	if err != nil {
-		return fmt.Errorf("count the functions: %w", err)
-	}
-	return compareRedis(c, out, functions)
 }
 
 // countedRedis reports whether the snapshot's key count is known. Legacy
@@ -270,40 +178,6 @@ func keyspace(info string) ([]backup.Table, error) {
 	return tables, nil
 }
 
-// redisSwap makes the server in use a replica of the second one until it has
-// all of its data, and its own master again whatever happens. A server keeps
-// its old data until it has the new whole. It rejects writes in the meantime, so the
-// script gives up after about a minute in which nothing is being transferred.
-const redisSwap = redisSide + `
-case $($client INFO replication) in *role:master*) ;; *) echo "the server is a replica" >&2; exit 1;; esac
-# The server presents this password to whatever it replicates.
-auth=$($client CONFIG GET masterauth | second)
-[ -z "$auth" ] || printf %s "$auth" | side -x CONFIG SET requirepass >/dev/null
-promote() { $client REPLICAOF NO ONE >/dev/null; }
-trap promote EXIT
-trap 'exit 1' HUP INT TERM
-out=$($client REPLICAOF 127.0.0.1 "$(cat "$dir/port")")
-[ "$out" = OK ] || { echo "$out" >&2; exit 1; }
-idle=0 polls=0
-while :; do
-	case $($client INFO) in
-	*master_link_status:up*) break;;
-	*master_sync_in_progress:1*|*loading:1*) ;;
-	*) idle=$((idle + 1));;
-	esac
-	polls=$((polls + 1))
-	kill -0 "$(cat "$dir/pid")" 2>/dev/null || { echo "the temporary server with the restored data exited" >&2; exit 1; }
-	[ "$idle" -lt 600 ] && [ "$polls" -lt 36000 ] || { echo "the server did not replicate the restored data; see its log" >&2; exit 1; }
-	sleep 0.1
-done
-# Count before clients can write again.
-$client INFO keyspace
-echo '` + redisSeparator + `'
-$client FUNCTION LIST 2>/dev/null
-[ "$($client REPLICAOF NO ONE)" = OK ] || exit 1
-trap - EXIT
-`
-
 // redisRights prints what a restore depends on. REPLICAOF without arguments changes
 // nothing, but its error shows whether the command is available.
 const redisRights = redisEnv + `
@@ -331,39 +205,6 @@ func (r *redis) restorable(ctx context.Context, _ backup.Content) error {
 		return fmt.Errorf("%w: the image has no redis-server or valkey-server in its PATH; use --to file:PATH", ErrCannotRestore)
 	case !strings.Contains(field(info, "replicaof"), "wrong number of arguments"):
 		return fmt.Errorf("%w: the REPLICAOF command is disabled; enable it, or use --to file:PATH", ErrCannotRestore)
-	}
-	return nil
-}
-
-// redisSeparator separates the two outputs of redisSwap.
-const redisSeparator = "-- functions --"
-
-func (r *redis) Swap(ctx context.Context, loaded string, c backup.Content) (string, error) {
-	out, err := r.ask(ctx, redisSwap, "", loaded)
-	if err != nil {
-		return "", fmt.Errorf("switch to the restored data: %w", err)
-	}
-	keys, functions, _ := strings.Cut(out, redisSeparator)
-	if err := compareRedis(c, keys, functions); err != nil && !errors.Is(err, ErrUncounted) {
-		return "", fmt.Errorf("switch to the restored data: %w", err)
-	}
-	return "the previous data was replaced and is available only from its backups", nil
-}
-
-const redisDrop = redisSide + `
-[ -d "$dir" ] || exit 0
-if [ -s "$dir/pid" ]; then
-	pid=$(cat "$dir/pid")
-	side SHUTDOWN NOSAVE >/dev/null 2>&1
-	for i in 1 2 3 4 5 6 7 8 9 10; do kill -0 "$pid" 2>/dev/null || break; sleep 0.1; done
-	kill -0 "$pid" 2>/dev/null && kill -9 "$pid"
-fi
-rm -rf "$dir"
-`
-
-func (r *redis) Drop(ctx context.Context, database string) error {
-	if _, err := r.ask(ctx, redisDrop, "", database); err != nil {
-		return fmt.Errorf("stop the temporary server: %w", err)
 	}
 	return nil
 }

@@ -84,6 +84,9 @@ func (w watched) step(ctx context.Context, doing string, f func(context.Context)
 	})
 	err := f(ctx)
 	if cause := context.Cause(ctx); err != nil && errors.Is(cause, ErrStalled) {
+		if errors.Is(err, ErrSwapUnfinished) {
+			return unfinished(cause)
+		}
 		return cause
 	}
 	return err
@@ -138,7 +141,7 @@ func (*mysql) working(ctx context.Context, probe tools) bool {
 // redisWorking prints the status of the server and of any temporary server.
 const redisWorking = redisSide + `
 $client INFO
-for dir in "$base"/` + RestorePrefix + `*; do [ ! -f "$dir/port" ] || side INFO persistence; done
+for dir in "$base"/` + RestorePrefix + `*; do running side && read -r side_port <"$dir/side/port" && side INFO persistence; done
 exit 0
 `
 

@@ -20,6 +20,8 @@ type tools struct {
 	compressed bool
 	// passwordScript is shell code that prints the password.
 	passwordScript string
+	// pgOptions holds additional options for PostgreSQL sessions.
+	pgOptions string
 	// moved counts the bytes and commands that have passed, for the stall limit.
 	moved *atomic.Int64
 	// overTCP is set once PostgreSQL has rejected a login on its socket.
@@ -72,6 +74,7 @@ func (t tools) env() []string {
 		{"SVD_VARIABLE", t.PasswordVariable, t.PasswordVariable != ""},
 		{"SVD_CONFIG", t.Config, t.Config != ""},
 		{"SVD_PORT", strconv.Itoa(t.Port), t.Port != 0},
+		{"SVD_PGOPTIONS", t.pgOptions, t.pgOptions != ""},
 		{"SVD_ZSTD", "1", t.compressed},
 		{"SVD_NICE", "1", t.LowPriority},
 		{"SVD_TCP", "1", t.overTCP.Load()},

@@ -36,7 +36,7 @@ func (s servers) programs() []string {
 	tools := []string{
 		"/bin/dash", "/bin/cat", "/bin/mkdir", "/bin/chown", "/bin/chmod", "/bin/cp", "/bin/rm", "/bin/sleep", "/bin/grep", "/usr/bin/head", "/usr/bin/tail",
 		"/usr/bin/seq", "/usr/bin/tr", "/usr/bin/id", "/usr/bin/stat", "/bin/sync", "/bin/touch", "/usr/bin/sort", "/usr/bin/nice", "/usr/bin/ionice", "/usr/bin/setpriv", "/usr/bin/env", "/bin/ls",
-		"/bin/sed", "/bin/mv", "/bin/date", "/usr/bin/du", "/usr/bin/cut", "/usr/bin/wc", "/usr/bin/stdbuf", "/usr/libexec/coreutils/libstdbuf.so",
+		"/bin/sed", "/bin/mv", "/bin/ln", "/bin/date", "/usr/bin/du", "/usr/bin/cut", "/usr/bin/wc", "/usr/bin/stdbuf", "/usr/libexec/coreutils/libstdbuf.so",
 	}
 	if s == onlyPostgres {
 		return tools
