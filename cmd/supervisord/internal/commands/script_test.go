@@ -49,6 +49,7 @@ func TestScripts(t *testing.T) {
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"supervisord": cmdSupervisord,
 			"exits":       cmdExits,
+			"completes":   cmdCompletes,
 			"until":       cmdUntil,
 			"daemon":      cmdDaemon,
 			"pool":        cmdPool,
@@ -172,6 +173,22 @@ func cmdSupervisord(ts *testscript.TestScript, neg bool, args []string) {
 	if code := execute(ts, context.Background(), ts.Stdout(), args); (code != 0) != neg {
 		ts.Fatalf("exit code %d", code)
 	}
+}
+
+// cmdCompletes requests completions from the daemon: completes ARGS…
+// A completion gives up after a second, which a busy machine can exceed, so it is repeated until it succeeds.
+func cmdCompletes(ts *testscript.TestScript, _ bool, args []string) {
+	failed := fmt.Sprintf(":%d\n", cobra.ShellCompDirectiveError)
+	for range 120 {
+		var out strings.Builder
+		code := execute(ts, context.Background(), &out, append([]string{cobra.ShellCompRequestCmd}, args...))
+		if code == 0 && out.String() != failed {
+			_, err := io.WriteString(ts.Stdout(), out.String())
+			ts.Check(err)
+			return
+		}
+	}
+	ts.Fatalf("the completion keeps failing")
 }
 
 // cmdExits runs supervisord and expects an exit code: exits CODE ARGS…
