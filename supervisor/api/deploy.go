@@ -77,6 +77,8 @@ type Release struct {
 	// Progress lists the stage of each service that the release is updating. It is set only
 	// while the release is open.
 	Progress []ReleaseProgress `json:"progress,omitempty"`
+	// Rollback is the last rollback with data that was requested while this revision was active.
+	Rollback *PreparedRollback `json:"rollback,omitempty"`
 	// Text is the compose file. It is set only in the response to GET
 	// /v1/revisions/{n}.
 	Text string `json:"text,omitempty"`
@@ -108,7 +110,7 @@ func (v view) releaseData(r state.Release) *ReleaseData {
 func (v view) release(r state.Release) Release {
 	out := Release{
 		Revision: r.Revision, At: r.At, By: r.By, Change: r.Change, State: r.State, Why: suggest.In(v.Scope(), r.Why), Ended: r.Ended,
-		Back: r.Back, InForce: r.Revision == v.Spec.Revision, Images: map[string]string{},
+		Back: r.Back, InForce: r.Revision == v.Spec.Revision, Images: map[string]string{}, Rollback: v.preparedRollback(r.Rollback),
 	}
 	if out.InForce {
 		out.Services, out.Progress = releaseServices(v.Cluster), v.releaseProgress()

@@ -27,6 +27,9 @@ type Rollback struct {
 	// WithData also restores the backups that were taken when the revision was replaced. If the
 	// active release is a rollback, its target is then the default revision.
 	WithData bool `json:"with_data,omitempty"`
+	// Detach responds before the backups are loaded. The response then has the active release, with
+	// the rollback in Release.Rollback. Set it only if RollbackPlan.LoadsFirst is not empty.
+	Detach bool `json:"detach,omitempty"`
 }
 
 // RollbackPlan is the response to GET /v1/rollback/plan.
@@ -39,6 +42,8 @@ type RollbackPlan struct {
 	// and so the period whose writes are discarded.
 	Backups        []Backup `json:"backups,omitempty"`
 	DiscardedHours float64  `json:"discarded_hours,omitempty"`
+	// LoadsFirst lists the IDs of the backups that are loaded and checked before the revision changes.
+	LoadsFirst []string `json:"loads_first,omitempty"`
 	// ClientRestores reports that some hosts do not support Rollback.WithData yet. The client must
 	// then restore the backups after the rollback.
 	ClientRestores bool     `json:"client_restores,omitempty"`
@@ -98,6 +103,9 @@ func (s *server) rollbackPlan(r *http.Request) (any, error) {
 	for _, b := range p.Backups {
 		body.Backups = append(body.Backups, v.backupOf(b))
 	}
+	for _, load := range p.Loads(s.current(r)) {
+		body.LoadsFirst = append(body.LoadsFirst, load.Backup)
+	}
 	return body, nil
 }
 
@@ -133,11 +141,12 @@ func (s *server) rollback(r *http.Request) (any, error) {
 		return nil, notCommitted(err)
 	}
 	p.Command.By, p.Command.Confirm = body.By, body.Confirm
-	if err := s.proposeIfSupported(r, c.Scoped(p.Command)); err != nil {
+	revision, err := s.startRollback(r, c, p, body.Detach)
+	if err != nil {
 		return nil, err
 	}
 	v := s.view(r)
-	found, _ := v.Releases.Get(state.ReleaseKey(v.Spec.Revision))
+	found, _ := v.Releases.Get(state.ReleaseKey(revision))
 	change := state.ChangedInputs(c.Spec, target.Spec)
 	return Deployed{
 		Release: v.release(found), LastEvent: c.LastEvent, Variables: change.Variables, Files: change.Files,

@@ -381,7 +381,8 @@ const rollbackCheckTimeout = 10 * time.Second
 // restored, so that the remaining instances keep serving.
 func (l *Leader) checkRollback(ctx context.Context, s plan.Step) state.Command {
 	project, back, ok := s.RollBack()
-	if !ok {
+	// An operator's rollback with data was checked when it was requested.
+	if !ok || back.Data != nil {
 		return s.Command
 	}
 	ctx, cancel := context.WithTimeout(ctx, rollbackCheckTimeout)

@@ -18,18 +18,21 @@ type draft struct {
 // do applies a step to the round's copy of the state and records it. A step
 // that the state rejects, or that some host does not support yet, is dropped,
 // so that the round's copy stays accurate.
-func (d *draft) do(cmd state.Command, why string) bool {
-	if d.Cluster.CanPropose(cmd) != nil {
-		return false
+func (d *draft) do(cmd state.Command, why string) bool { return d.try(cmd, why) == nil }
+
+// try is like do, but returns the reason for a rejection.
+func (d *draft) try(cmd state.Command, why string) error {
+	if err := d.Cluster.CanPropose(cmd); err != nil {
+		return err
 	}
 	p := state.Proposal{At: d.Now, Commands: []state.Command{cmd}, Corrections: d.Cluster.Corrections}
 	after, errs := state.Apply(d.Cluster, d.Cluster.Index+1, p)
 	if errs[0] != nil {
-		return false
+		return errs[0]
 	}
 	d.Cluster = after
 	d.Steps = append(d.Steps, Step{Command: d.Cluster.Scoped(cmd), Why: why, Pass: d.pass})
-	return true
+	return nil
 }
 
 // wake schedules a round for a time, unless an earlier round is scheduled.

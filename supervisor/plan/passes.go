@@ -61,10 +61,10 @@ type Pass struct {
 }
 
 // Passes returns the passes of a round, in order.
-func Passes() []Pass { return append(judgingPasses(), actingPasses()...) }
+func Passes() []Pass { return slices.Concat(clusterPasses(), judgingPasses(), actingPasses()) }
 
-// judgingPasses returns the passes that decide where hosts, releases and restarts stand.
-func judgingPasses() []Pass {
+// clusterPasses returns the passes that follow the time and the hosts.
+func clusterPasses() []Pass {
 	return []Pass{
 		{
 			Name: "time", clusterWide: true,
@@ -81,12 +81,23 @@ func judgingPasses() []Pass {
 			Reads:    []Fact{FactClocks},
 			Commands: []state.Command{state.RemoveProject{}},
 			run:      onDraft(expirePreviews),
+		},
+	}
+}
+
+// judgingPasses returns the passes that decide the status of releases and restarts.
+func judgingPasses() []Pass {
+	return []Pass{
+		{
+			Name: "rollback loads", Writes: []Fact{FactPending},
+			Commands: []state.Command{state.BeginTask{}, state.PostponeRestoreTest{}, state.CancelRollback{}, state.RollBack{}, state.PauseRollout{}},
+			run:      onDraft(prepareRollback),
+			holds:    (*round).rollsBackSideProject,
 		}, {
 			Name: "rollout", Reads: []Fact{FactTraffic, FactHosts}, Writes: []Fact{FactDoubts},
 			Commands: []state.Command{state.PauseRollout{}, state.RollBack{}, state.Fail{}},
 			run:      (*round).rollout,
-			// The leader commits a side project's rollback separately, so no other step may depend on it.
-			holds: func(r *round) bool { return r.Cluster.Scope() != "" && r.rollsBack() },
+			holds:    (*round).rollsBackSideProject,
 		}, {
 			Name: "canary verdict", Reads: []Fact{FactTrials, FactTraffic, FactHosts}, Writes: []Fact{FactVerdicts},
 			Commands: []state.Command{state.EndCanary{}, state.Drain{}},
@@ -106,7 +117,7 @@ func judgingPasses() []Pass {
 			run:      onDraft(backUpBeforeRelease),
 		}, {
 			Name: "release restores", Writes: []Fact{FactPending},
-			Commands: []state.Command{state.BeginTask{}, state.PostponeRestoreTest{}, state.Drain{}},
+			Commands: []state.Command{state.BeginTask{}, state.PostponeRestoreTest{}, state.Drain{}, state.CommitSwap{}},
 			run:      onDraft(restoreForRollback),
 		}, {
 			Name: "stages", Reads: []Fact{FactRoom, FactDoubts}, Writes: []Fact{FactStages},

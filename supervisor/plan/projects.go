@@ -91,3 +91,7 @@ func (r *round) inDoubt() bool {
 	}
 	return false
 }
+
+// rollsBackSideProject reports whether this round rolls back the current side project. The leader commits
+// such a rollback separately, so no other step may depend on it.
+func (r *round) rollsBackSideProject() bool { return r.Cluster.Scope() != "" && r.rollsBack() }

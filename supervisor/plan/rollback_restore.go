@@ -9,8 +9,8 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// A rollback with data replaces the instances first, so that the site stays up and the replaced code
-// never writes to the restored data. If the earlier code cannot start on the damaged data, the
+// A rollback with data replaces the instances before its swaps, so that the site stays up and the replaced
+// code never writes to the restored data. If the earlier code cannot start on the damaged data, the
 // replaced code is stopped without a successor, and the restore ends the outage.
 
 // restorePatience is how long a service's rollback may go without advancing, in addition to its
@@ -31,10 +31,12 @@ func restoreForRollback(d *draft) {
 	}
 }
 
-// beginRestore starts a restore unless it is running. It returns the obstacle, if there is one.
+// beginRestore commits the swap of a loaded copy, or starts a restore if no copy could be loaded
+// ahead. It returns the obstacle, if there is one.
 func beginRestore(d *draft, next state.Restore) (obstacle string) {
-	task, busy := d.Cluster.Tasks.Get(next.Service)
-	if busy && task.Kind == state.TaskRestore && task.Backup == next.Backup && task.To == "" {
+	task, _ := d.Cluster.Tasks.Get(next.Service)
+	started := task.Kind == state.TaskRestore && task.Backup == next.Backup && task.To == ""
+	if started && (!task.ForRollback || task.Committed) {
 		return ""
 	}
 	// No instance is stopped for a restore that could not start afterward.
@@ -42,21 +44,45 @@ func beginRestore(d *draft, next state.Restore) (obstacle string) {
 	if err != nil {
 		return err.Error()
 	}
-	if jobs := runningJobs(d.Cluster); len(jobs) > 0 {
-		return jobs[0].Name + " is still running" + abortHint(d.Cluster, jobs[0])
-	}
-	if busy && !(task.IsScheduledRestoreTest() && d.do(state.PostponeRestoreTest{Service: next.Service}, "a rollback is waiting")) {
-		return "task " + task.ID + " is still running"
+	release, _ := d.Cluster.Releases.Get(state.ReleaseKey(d.Cluster.Rollout.Revision))
+	begin := state.BeginTask{Kind: state.TaskRestore, Service: next.Service, Host: host, Backup: next.Backup, By: release.By}
+	var cmd state.Command = begin
+	if started {
+		cmd = state.CommitSwap{Task: task.ID, Service: task.Service}
+	} else if why := makeWayForRestore(d, begin); why != "" {
+		return why
 	}
 	if outdated := outdatedWriters(d.Cluster); len(outdated) > 0 {
 		stopForRestore(d, outdated)
 		return outdated[0].Name + " still runs a replaced revision"
 	}
-	release, _ := d.Cluster.Releases.Get(state.ReleaseKey(d.Cluster.Rollout.Revision))
-	if !d.do(state.BeginTask{Kind: state.TaskRestore, Service: next.Service, Host: host, Backup: next.Backup, By: release.By}, "a rollback") {
-		return host + " cannot start it now"
+	if err := d.try(cmd, "a rollback"); err != nil {
+		return err.Error()
 	}
 	return ""
+}
+
+// makeWayForRestore returns what a rollback's restore must wait for, or "". A scheduled restore test gives way.
+func makeWayForRestore(d *draft, cmd state.BeginTask) string {
+	if task, _ := d.Cluster.Tasks.Get(cmd.Service); task.IsScheduledRestoreTest() {
+		d.do(state.PostponeRestoreTest{Service: cmd.Service}, "a rollback is waiting")
+	}
+	restore := state.Task{Kind: cmd.Kind, Service: cmd.Service, Host: cmd.Host, Backup: cmd.Backup}
+	switch b, blocked := d.Cluster.BlockerOf(d.Now, d.Cluster.TaskOperations(restore)...); {
+	case !blocked:
+		return ""
+	case b.Kind == state.OperationMigrate:
+		return b.Job.Name + " is still running" + abortHint(d.Cluster, b.Job)
+	default:
+		return b.InProgress()
+	}
+}
+
+// holdsCopy reports whether a database has a rollback's copy. Its own update then follows the swap.
+func holdsCopy(c state.Cluster, service string) bool {
+	task, _ := c.Tasks.Get(service)
+	s := c.Spec.Services[service]
+	return task.ForRollback && (s.Database != nil || s.Backup.OfDatabase())
 }
 
 // outdatedWriters returns the instances of other revisions whose containers may still be running. Any
@@ -64,7 +90,9 @@ func beginRestore(d *draft, next state.Restore) (obstacle string) {
 func outdatedWriters(c state.Cluster) (all []state.Instance) {
 	for i := range owned(c, c.Instances) {
 		current := i.Revision == c.Spec.Services[i.Service].Hash || i.IsAdopted()
-		if !current && i.Phase != state.Done && i.Role != state.RoleStandby && !c.OnLostHost(i) {
+		mayRun := i.Phase != state.Done && !c.OnLostHost(i)
+		isServer := i.Role == state.RoleStandby || holdsCopy(c, i.Service)
+		if !current && mayRun && !isServer {
 			all = append(all, i)
 		}
 	}

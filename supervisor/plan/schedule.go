@@ -30,10 +30,12 @@ func scheduleBackups(d *draft) {
 // continues, because it must not leave that storage incomplete.
 func endStrandedTasks(d *draft) {
 	for t := range owned(d.Cluster, d.Cluster.Tasks) {
-		if h, ok := d.Cluster.Hosts.Get(t.Host); !ok || h.IsLost() && !t.Swapping() {
+		if h, ok := d.Cluster.Hosts.Get(t.Host); !ok || (h.IsLost() && !awaitsHost(d, t, h)) {
 			d.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: "its host " + t.Host + " is lost"}, "host lost")
-		} else if p := currentProject(d.Cluster); p.Removing() && (p.Removal.Volumes || !t.Swapping()) {
+		} else if p := currentProject(d.Cluster); p.Removing() && (p.Removal.Volumes || !t.Irrevocable()) {
 			d.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: "its project is being removed"}, "project removed")
+		} else if t.ForRollback && !t.Committed && !d.Cluster.AwaitsCopy(t) {
+			d.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: "its rollback has ended"}, "its copy is not needed")
 		} else if why := t.Overtaken(d.Cluster); why != "" {
 			// This is committed no later than the release's first step.
 			d.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: why}, "a release has overtaken it")
@@ -43,6 +45,14 @@ func endStrandedTasks(d *draft) {
 			}
 		}
 	}
+}
+
+// awaitsHost reports whether a task stays with its lost host.
+func awaitsHost(d *draft, t state.Task, h state.Host) bool {
+	if t.Irrevocable() {
+		return true
+	}
+	return d.Cluster.OutlastsSilence(t) && !d.elapsed(h.Lost, loadPatience)
 }
 
 // awaitsSilentJob returns why a move would wait for a job on a lost host, or "". No backup could run meanwhile.

@@ -71,6 +71,9 @@ func (r *Releases) resolveOnHost(ctx context.Context, c state.Cluster, text []by
 // commit activates a spec and returns the active revision. An operator who edits a file on a
 // host and deploys there races with the host's own commit of that edit, which is no conflict.
 func (r *Releases) commit(ctx context.Context, cmd state.SetSpec, before ...state.Command) (uint64, error) {
+	if p, loading := r.current().LoadingRollback(); loading {
+		return cmd.Base, conflict(fmt.Errorf("a rollback to revision %d has started meanwhile", p.Command.To))
+	}
 	err := r.propose(ctx, append(before, cmd)...)
 	if err == nil {
 		return cmd.Base + 1, nil

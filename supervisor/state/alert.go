@@ -313,7 +313,7 @@ func TopicOf(k EventKind) Topic {
 	case EventProblemRaised, EventProblemCleared:
 		return TopicProblems
 	case EventSpecAccepted, EventReleaseHealthy, EventReleaseFailed, EventReleasePaused, EventReleaseResumed, EventRolledBack,
-		EventCanaryStarted, EventCanaryPromoted, EventCanaryAborted, EventCanaryFailed, EventDomainsRemoved:
+		EventRollbackCanceled, EventCanaryStarted, EventCanaryPromoted, EventCanaryAborted, EventCanaryFailed, EventDomainsRemoved:
 		return TopicDeploys
 	case EventScaledOut, EventScaledIn, EventHeld, EventReleased:
 		return TopicScaling

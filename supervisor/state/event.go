@@ -168,22 +168,23 @@ const (
 	EventCheckRedirected EventKind = "check_redirected"
 	// EventJobCompleted means that a job succeeded, and EventJobDue means that
 	// an operator requested another run.
-	EventJobCompleted   EventKind = "job_completed"
-	EventJobDue         EventKind = "job_due"
-	EventInstanceLog    EventKind = "instance_log"
-	EventSiteRejected   EventKind = "site_rejected"
-	EventSiteAccepted   EventKind = "site_accepted"
-	EventNginxFailed    EventKind = "nginx_failed"
-	EventNginxRecovered EventKind = "nginx_recovered"
-	EventOrphanRemoved  EventKind = "orphan_removed"
-	EventReleaseHealthy EventKind = "release_healthy"
-	EventReleaseFailed  EventKind = "release_failed"
-	EventReleasePaused  EventKind = "release_paused"
-	EventRolledBack     EventKind = "rolled_back"
-	EventCanaryStarted  EventKind = "canary_started"
-	EventCanaryPromoted EventKind = "canary_promoted"
-	EventCanaryAborted  EventKind = "canary_aborted"
-	EventCanaryFailed   EventKind = "canary_failed"
+	EventJobCompleted     EventKind = "job_completed"
+	EventJobDue           EventKind = "job_due"
+	EventInstanceLog      EventKind = "instance_log"
+	EventSiteRejected     EventKind = "site_rejected"
+	EventSiteAccepted     EventKind = "site_accepted"
+	EventNginxFailed      EventKind = "nginx_failed"
+	EventNginxRecovered   EventKind = "nginx_recovered"
+	EventOrphanRemoved    EventKind = "orphan_removed"
+	EventReleaseHealthy   EventKind = "release_healthy"
+	EventReleaseFailed    EventKind = "release_failed"
+	EventReleasePaused    EventKind = "release_paused"
+	EventRolledBack       EventKind = "rolled_back"
+	EventRollbackCanceled EventKind = "rollback_canceled"
+	EventCanaryStarted    EventKind = "canary_started"
+	EventCanaryPromoted   EventKind = "canary_promoted"
+	EventCanaryAborted    EventKind = "canary_aborted"
+	EventCanaryFailed     EventKind = "canary_failed"
 )
 
 // Event kinds for slow starts, kills and delayed jobs.
@@ -343,7 +344,7 @@ func SeverityOf(k EventKind) Severity {
 		return SeverityError
 	case EventClockSkew, EventTimeCorrected, EventSpecConflict, EventInstanceUnhealthy, EventInstanceAvoided,
 		EventCheckSuspected, EventReleasePaused, EventMachineFailed,
-		EventRolledBack, EventBackupSkipped, EventBackupPartial, EventPruneFailed,
+		EventRolledBack, EventRollbackCanceled, EventBackupSkipped, EventBackupPartial, EventPruneFailed,
 		EventChainClosed, EventDataSuperseded, EventAdoptionPending, EventProblemRaised,
 		EventWorkInterrupted, EventStatementCanceled:
 		return SeverityWarning

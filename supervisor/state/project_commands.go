@@ -50,7 +50,7 @@ func (c Cluster) Scoped(cmd Command) Command {
 		return cmd
 	}
 	switch cmd.(type) {
-	case SetSpec, RollBack, FinishRollout, PauseRollout, StallRollout, ResumeRollout, Note:
+	case SetSpec, RollBack, PrepareRollback, CancelRollback, FinishRollout, PauseRollout, StallRollout, ResumeRollout, Note:
 		return InProject{c.view.name, cmd}
 	case StartCanary, Promote, EndCanary, BeginRebuild, Adopt, FinishAdoption, ReturnAdopted, IgnoreForeign:
 		// InProject rejects these, which would otherwise change the main project.
@@ -67,7 +67,7 @@ func (cmd InProject) apply(ch *change) error {
 	switch inner := cmd.Command.(type) {
 	case SetSpec:
 		return ch.deployProject(inner)
-	case RollBack, FinishRollout, PauseRollout, StallRollout, ResumeRollout, Note:
+	case RollBack, PrepareRollback, CancelRollback, FinishRollout, PauseRollout, StallRollout, ResumeRollout, Note:
 		if p, ok := ch.Projects.Get(cmd.Project); !ok || p.Removed() {
 			return refuse("project %q not found", cmd.Project)
 		}

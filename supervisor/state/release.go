@@ -37,6 +37,10 @@ type Release struct {
 	Migration MigrationState    `json:"migration,omitempty"`
 	// Untried lists the services whose new definition has never run, because they were stopped.
 	Untried []string `json:"untried,omitempty"`
+
+	// Rollback is the last rollback with data that was prepared while this release was active. It requires
+	// stateformat.Avoidance.
+	Rollback *PreparedRollback `json:"rollback,omitempty"`
 }
 
 // ReleaseState is the status of a release.
@@ -291,6 +295,7 @@ func (ch *change) end(s ReleaseState, why string) {
 
 // install replaces the active spec with s.
 func (ch *change) install(s Spec) {
+	ch.cancelRollback(fmt.Sprintf("revision %d came in between", ch.Spec.Revision+1))
 	ch.leaveRelease(s)
 	old := ch.Spec
 	ch.Spec = ch.WithStorage(s)
@@ -368,22 +373,29 @@ func (cmd PauseRollout) apply(ch *change) error {
 }
 
 func (ch *change) pause(why string) {
+	ch.forgetAbandonment()
 	ch.Rollout.Paused, ch.Rollout.Stalled = true, false
 	ch.end(ReleasePaused, why)
 	ch.event(Event{Kind: EventReleasePaused, Revision: ch.Rollout.Revision, Reason: why})
 }
 
-func (cmd RollBack) apply(ch *change) error {
+// check returns the target and the restores of a rollback, or the reason why it is impossible.
+func (cmd RollBack) check(ch *change) (Release, []Restore, error) {
 	to, ok := ch.Releases.Get(ReleaseKey(cmd.To))
 	switch {
 	case cmd.Revision != ch.Spec.Revision:
-		return refuse("revision %d is active, not %d", ch.Spec.Revision, cmd.Revision)
+		return to, nil, refuse("revision %d is active, not %d", ch.Spec.Revision, cmd.Revision)
 	case !ok:
-		return refuse("revision %d is no longer retained", cmd.To)
+		return to, nil, refuse("revision %d is no longer retained", cmd.To)
 	case cmd.To == cmd.Revision:
-		return refuse("revision %d is already active", cmd.To)
+		return to, nil, refuse("revision %d is already active", cmd.To)
 	}
 	restores, err := cmd.restores(ch.Cluster, to)
+	return to, restores, err
+}
+
+func (cmd RollBack) apply(ch *change) error {
+	to, restores, err := cmd.check(ch)
 	if err != nil {
 		return err
 	}
@@ -404,7 +416,7 @@ func (cmd RollBack) apply(ch *change) error {
 		ch.end(ReleaseSuperseded, "")
 	}
 	ch.endCanary(CanaryAborted, fmt.Sprintf("revision %d came in between", old.Revision+1))
-	ch.beginRollback(cmd, to, restores)
+	ch.passOnRollback(cmd, func() { ch.beginRollback(cmd, to, restores) })
 	changed := difference(old, ch.Spec)
 	ch.event(Event{Kind: EventRolledBack, Revision: ch.Spec.Revision, Previous: cmd.To, By: cmd.By, Change: &changed})
 	return nil

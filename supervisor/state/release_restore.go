@@ -56,6 +56,10 @@ func (cmd RollBack) restores(c Cluster, to Release) (all []Restore, err error) {
 
 // beginRollback replaces the active spec with that of a release.
 func (ch *change) beginRollback(cmd RollBack, to Release, restores []Restore) {
+	if _, abandoned := ch.AbandonedRollback(); abandoned && cmd.Failed && to.Migration == MigrationUndone {
+		// No data was restored after all.
+		ch.amend(to.Revision, func(r *Release) { r.Migration = MigrationDone })
+	}
 	old, unmigrated := ch.Spec, len(restores) == 0 && ch.NeedsMigration(to)
 	ch.installEarlier(to.Spec)
 	if unmigrated && !cmd.Failed {
@@ -99,7 +103,7 @@ func (ch *change) endReleaseRestore(t Task, failure string) {
 		return
 	}
 	switch {
-	case t.Began.Before(ro.Began), failure != "" && ro.Paused:
+	case t.Began.Before(ro.Began) && !t.ForRollback, failure != "" && ro.Paused:
 		return
 	case failure != "":
 		ch.pause(fmt.Sprintf("the restore of %s from %s failed: %s", t.Service, t.Backup, failure))

@@ -65,10 +65,10 @@ func (c Cluster) swapOf(service string) (Task, bool) {
 	return Task{}, false
 }
 
-// strandedSwap reports whether t is a swap on a lost host, which a recovery may replace.
+// strandedSwap reports whether t is a restore on a lost host, which a recovery may replace.
 func (c Cluster) strandedSwap(t Task) bool {
 	h, _ := c.Hosts.Get(t.Host)
-	return t.Swapping() && h.IsLost()
+	return c.OutlastsSilence(t) && h.IsLost()
 }
 
 // endSwap lets the services of a successful swap start without a backoff, because their

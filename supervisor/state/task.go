@@ -63,6 +63,7 @@ type Task struct {
 	Storage []Mount `json:"storage,omitempty"`
 	// Transfer is what a move takes along.
 	Transfer Transfer `json:"transfer,omitzero"`
+	RestoreSteps
 }
 
 // Overtaken returns the reason why a backup for a revision can no longer capture the data from
@@ -135,6 +136,8 @@ type BeginTask struct {
 	// time gets one run even across leader changes.
 	Due  time.Time `json:"due,omitzero"`
 	Next time.Time `json:"next,omitzero"`
+	// ForRollback is as in RestoreSteps.
+	ForRollback bool `json:"for_rollback,omitempty"`
 }
 
 // FinishTask records the result of a task.
@@ -161,9 +164,15 @@ type FinishTask struct {
 	// Needs is the least disk space that another attempt needs, if a restore test had too little. It requires
 	// stateformat.DataFacts.
 	Needs int64 `json:"needs,omitempty"`
+	// Unchanged is a host's assurance that a failed restore has left the live data alone, although its swap
+	// was committed. It requires stateformat.Avoidance.
+	Unchanged bool `json:"unchanged,omitempty"`
 }
 
 func (cmd BeginTask) format() int {
+	if cmd.ForRollback {
+		return stateformat.Avoidance
+	}
 	if cmd.Kind == TaskRecover && cmd.From != "" {
 		return stateformat.Checkouts
 	}
@@ -183,6 +192,9 @@ func (cmd BeginTask) format() int {
 }
 
 func (cmd FinishTask) format() int {
+	if cmd.Unchanged {
+		return stateformat.Avoidance
+	}
 	if cmd.Record != nil && cmd.Record.Store != "" || cmd.Needs != 0 {
 		return stateformat.DataFacts
 	}
@@ -215,6 +227,7 @@ func (cmd BeginTask) apply(ch *change) error {
 	t := Task{
 		ID: fmt.Sprintf("%s.%d", cmd.Service, ch.index), Kind: cmd.Kind, Service: cmd.Service, Host: cmd.Host,
 		Backup: cmd.Backup, Backups: cmd.Backups, To: cmd.To, By: cmd.By, Before: cmd.Before, Began: ch.now, RestoreOptions: cmd.RestoreOptions,
+		RestoreSteps: RestoreSteps{ForRollback: cmd.ForRollback},
 	}
 	if err := ch.checkOverlap(ch.TaskOperations(t)...); err != nil {
 		return err
@@ -339,6 +352,9 @@ func (cmd FinishTask) apply(ch *change) error {
 		cmd.Error = ch.endRelocation(t, cmd)
 		ch.pauseRebuild(t, cmd.Error)
 	}
+	if cmd.leavesDoubt(t) {
+		cmd.Error += "; the swap may have happened, so check which data is in use"
+	}
 	result := TaskResult{Task: t, Ended: ch.now, Error: cmd.Error, Detail: cmd.Detail}
 	if cmd.Error == "" && t.replacesData() {
 		result.Jobs = jobs{ch}.repeatInPreview(t.Kind.Of(t.Uses()))
@@ -361,7 +377,9 @@ func (cmd FinishTask) apply(ch *change) error {
 		line = cmd.drill(ch, t, line)
 	case TaskRestore:
 		cmd.restore(ch, t)
-		ch.endReleaseRestore(t, cmd.Error)
+		if !ch.abandonRollback(t, cmd) {
+			ch.endReleaseRestore(t, cmd.Error)
+		}
 	case TaskPrune:
 		line = cmd.prune(ch, t, line)
 	}

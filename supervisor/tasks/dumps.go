@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -65,7 +63,7 @@ func (k dumpKind) tryRestore(ctx context.Context, s state.Service, w *work, a ar
 	got, err := k.replace(ctx, db, []archive{a}, w)
 	if errors.Is(err, dump.ErrReplica) {
 		// A replica's backup is restored to its primary, whose definition is unknown here.
-		got.content, got.notes, err = k.load(ctx, db, []archive{a}, dump.RestorePrefix+serial(w.task), w)
+		got.content, got.notes, err = k.load(ctx, db, []archive{a}, copyName(w.task), w)
 		got.notes = append(got.notes, "the service is a replica, so the switch to the restored data was not tested")
 	}
 	if err != nil && !gone(err) && !errors.Is(err, dump.ErrStalled) && db.Ready(ctx) != nil {
@@ -79,76 +77,33 @@ func (k dumpKind) tryRestore(ctx context.Context, s state.Service, w *work, a ar
 		k.Cluster.Now().Sub(begun).Round(100*time.Millisecond), noted(got.notes)), nil
 }
 
-func (k dumpKind) restore(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) error {
-	t, service := w.task, restoredService(w.task)
-	b := c.Spec.BackupOf(service)
-	if b == nil {
-		return notBacked(service)
-	}
-	if err := k.awaitWake(ctx, w, service); err != nil {
-		return err
-	}
-	db, err := k.liveDatabase(c, service, dump.Options{})
-	if err != nil {
-		return err
-	}
-	if fresh, err := noteBegun(k.Notes, t); err != nil || !fresh {
-		if err == nil {
-			err = errors.New("the daemon stopped during the restore; check which data is in use, and repeat the restore if it is the old data")
-		}
-		return errors.Join(err, db.Drop(ctx, dump.RestorePrefix+serial(t)))
-	}
-	all, r, _, err := k.archives(ctx, c, w)
-	if err != nil {
-		return err
-	}
-	if err := checkEngine(r, *b, service); err != nil {
-		return err
-	}
-	if name, ok := strings.CutPrefix(t.To, "database:"); ok {
-		content, notes, err := k.load(ctx, db, all, name, w)
-		if err == nil {
-			cmd.Detail = fmt.Sprintf("%s restored to database %s%s", quantity(content.Rows(), "row"), name, noted(notes))
-		}
-		return err
-	}
-	// If the backup's service is gone, the destination is its successor.
-	source := all[0].manifest.Service
-	if _, exists := c.Service(source); exists && source != service || !c.Owns(source) {
-		if db, err = k.liveDatabase(c, service, dump.Options{Copy: true, NoPasswords: !c.Owns(source)}); err != nil {
-			return err
-		}
-	}
-	got, err := k.replace(ctx, db, all, w)
-	if err == nil {
-		cmd.Detail = fmt.Sprintf("%s; %s%s", quantity(got.content.Rows(), "row"), got.previous, noted(got.notes))
-	}
-	return err
-}
-
 // replaced is the result of a restore in place.
 type replaced struct {
 	content backup.Content
-	// previous describes what happened to the data that was in use.
-	previous string
-	notes    []string
+	notes   []string
 }
 
-// replace restores a backup in place of a server's databases. Restores and restore tests
-// both use it, so a test proves every step of a restore.
+// loadChecked loads the copy that will replace a server's databases.
+func (k dumpKind) loadChecked(ctx context.Context, db dump.Engine, all []archive, w *work) (backup.Content, []string, error) {
+	content, err := selected(all[0].manifest.Content, w.task)
+	if err != nil {
+		return content, nil, err
+	}
+	if err := dump.CheckRestore(ctx, db, content); err != nil {
+		return content, nil, serverError{err}
+	}
+	return k.load(ctx, db, all, copyName(w.task), w)
+}
+
+// replace restores a backup in place of a temporary server's databases. It takes the same steps as a
+// restore, so that a restore test proves each of them.
 func (k dumpKind) replace(ctx context.Context, db dump.Engine, all []archive, w *work) (got replaced, err error) {
-	if got.content, err = selected(all[0].manifest.Content, w.task); err != nil {
-		return got, err
-	}
-	if err := dump.CheckRestore(ctx, db, got.content); err != nil {
-		return got, serverError{err}
-	}
-	into := dump.RestorePrefix + serial(w.task)
-	if got.content, got.notes, err = k.load(ctx, db, all, into, w); err != nil {
+	into := copyName(w.task)
+	if got.content, got.notes, err = k.loadChecked(ctx, db, all, w); err != nil {
 		return got, err
 	}
 	w.progress.Enter("swap")
-	got.previous, err = db.Swap(ctx, into, got.content)
+	_, err = db.Swap(ctx, into, got.content)
 	// Whatever remains under the temporary name is no longer in use.
 	dropped := db.Drop(context.WithoutCancel(ctx), into)
 	if err != nil {
@@ -240,23 +195,6 @@ func selected(c backup.Content, t state.Task) (backup.Content, error) {
 		return c, fmt.Errorf("the backup contains %d databases; select one with --only", len(c.Databases))
 	}
 	return c, nil
-}
-
-// noteBegun records in dir that a task has started. It returns false if the
-// task had started before.
-func noteBegun(dir string, t state.Task) (fresh bool, err error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return false, fmt.Errorf("record the start of the restore: %w", err)
-	}
-	name := filepath.Join(dir, t.ID)
-	f, err := os.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if errors.Is(err, os.ErrExist) {
-		return false, nil
-	}
-	if err != nil {
-		return false, fmt.Errorf("record the start of the restore: %w", err)
-	}
-	return true, errors.Join(f.Sync(), f.Close())
 }
 
 func (k dumpKind) recover(ctx context.Context, _ state.Cluster, w *work, cmd *state.FinishTask) error {

@@ -161,8 +161,7 @@ func noted(notes []string) string {
 // serial returns the part of a task's ID that is never reused.
 func serial(t state.Task) string { return t.ID[strings.LastIndex(t.ID, ".")+1:] }
 
-// restore restores a backup to the task's destination. It never runs twice:
-// after an interruption, an operator must check the data.
+// restore restores a backup to the task's destination.
 func (r *Runner) restore(ctx context.Context, c state.Cluster, w *work, cmd *state.FinishTask) error {
 	if !replays(w.task.Backup) {
 		if revision, ok := state.ParseRestoreCheck(w.task.To); ok {

@@ -26,10 +26,15 @@ type scriptedDatabase struct {
 	live, loaded string
 	// crashAt is the step during which the server dies.
 	crashAt string
+	// during maps a step to something that happens meanwhile.
+	during map[string]func()
 }
 
 func (d *scriptedDatabase) step(name string) error {
 	d.steps = append(d.steps, name)
+	if happen := d.during[name]; happen != nil {
+		happen()
+	}
 	return d.fail[name]
 }
 
@@ -287,17 +292,6 @@ func TestFailedRestoreDropsNoExistingDatabase(t *testing.T) {
 	f.live.steps = nil
 	if cmd := f.run(state.TaskRestore, "database:shop"); cmd.Error == "" || len(f.live.steps) > 0 {
 		t.Errorf("without an intact copy: error %q, steps %q", cmd.Error, f.live.steps)
-	}
-}
-
-func TestInterruptedRestoreIsNotRepeated(t *testing.T) {
-	f := newRestoreFixture(t)
-	w := f.begin(state.TaskRestore, "")
-	if _, err := noteBegun(f.runner.Notes, w.task); err != nil {
-		t.Fatal(err)
-	}
-	if cmd := f.finish(w); !strings.Contains(cmd.Error, "the daemon stopped") || !slices.Equal(f.live.steps, []string{"drop"}) {
-		t.Errorf("error %q, steps %q", cmd.Error, f.live.steps)
 	}
 }
 

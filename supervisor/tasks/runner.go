@@ -94,8 +94,7 @@ type Options struct {
 	Signer func(context.Context) (backup.Signer, error)
 	// Secret returns a secret that all hosts derive from the cluster key. It may be nil.
 	Secret func(ctx context.Context, purpose string) ([]byte, error)
-	// Notes is a local directory that records operations that must not run
-	// twice.
+	// Notes is a local directory that records the progress of restores and moves.
 	Notes string
 	// Cache is the directory of restic's cache for buckets. If it is "", each run starts without a cache.
 	Cache string
@@ -162,6 +161,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	if r.Signer != nil {
 		wg.Go(func() { r.witness().Watch(ctx) })
 	}
+	wg.Go(func() { r.discardCopies(ctx) })
 	if r.storage != nil {
 		wg.Go(func() { r.settleSwaps(ctx) })
 	}
@@ -299,6 +299,9 @@ func (r *Runner) do(ctx context.Context, c state.Cluster, w *work) (cmd state.Fi
 		if full, ok := errors.AsType[*diskspace.Error](err); ok && t.Kind == state.TaskDrill && c.Supports(stateformat.DataFacts) {
 			cmd.Needs = full.Needs
 		}
+		_, inDoubt := errors.AsType[doubtful](err)
+		latest, _ := r.current(t.Service).Tasks.Get(t.Service)
+		cmd.Unchanged = latest.Committed && !inDoubt
 		log.WarnContext(ctx, "task failed", "err", err)
 	} else {
 		log.InfoContext(ctx, "task completed", "detail", cmd.Detail)

@@ -14,6 +14,7 @@ import (
 	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/internal/helper/volumetool"
 	"github.com/supervisord/supervisord/supervisor/internal/containers/hooks"
+	"github.com/supervisord/supervisord/supervisor/internal/storage/swapcommit"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -166,7 +167,7 @@ func (sw swapper) resumeSwap(ctx context.Context, w *work) (detail string, resum
 	case errors.Is(err, os.ErrNotExist):
 		return "", false, nil
 	case err != nil:
-		return "", true, err
+		return "", true, doubtful{err}
 	case note.Filled && len(note.Places) == 0:
 		return note.Detail, true, nil
 	case note.Filled:
@@ -234,6 +235,10 @@ func (sw swapper) completeSwap(ctx context.Context, w *work, note swapNote) (str
 	// The marker shows that a swap may have started. From then on only its outcome ends the task.
 	started := sw.swapNotePath(t.ID) + ".started"
 	if _, err := os.Stat(started); errors.Is(err, os.ErrNotExist) {
+		w.progress.Enter("commit")
+		if err := swapcommit.Await(ctx, sw.Cluster, t); err != nil {
+			return "", err
+		}
 		w.progress.Enter("stop")
 		if err := sw.vacateStorage(ctx, t, liveMounts(places)); err != nil {
 			return "", err
@@ -271,7 +276,7 @@ func (sw swapper) completeSwap(ctx context.Context, w *work, note swapNote) (str
 	}
 	detail := note.Detail + noted(append(remarks, result.Notes...))
 	if err := sw.confirmSwap(ctx, t, places); err != nil {
-		return "", fmt.Errorf("the storage was replaced (%s), but its check failed: %w", detail, err)
+		return "", doubtful{fmt.Errorf("the storage was replaced (%s), but its check failed: %w", detail, err)}
 	}
 	return detail, nil
 }

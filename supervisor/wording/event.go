@@ -297,6 +297,8 @@ func release(e state.Event) string {
 		return fmt.Sprintf("revision %d reduces the protection of %s: %s", e.Revision, e.Service, e.Detail)
 	case state.EventRolledBack:
 		return fmt.Sprintf("rolled back to revision %d, as revision %d: %s", e.Previous, e.Revision, change(e))
+	case state.EventRollbackCanceled:
+		return fmt.Sprintf("the rollback with data to revision %d has changed nothing: %s", e.Previous, e.Reason)
 	case state.EventCanaryStarted:
 		return fmt.Sprintf("a canary gets %g%% of the requests: %s", 100*e.Share, change(e))
 	case state.EventCanaryPromoted:

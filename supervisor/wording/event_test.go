@@ -163,6 +163,7 @@ func examples() []state.Event {
 		{Kind: state.EventReleasePaused, Revision: 4, Reason: "web-3 on a failed: exit code 1"},
 		{Kind: state.EventReleaseResumed, Revision: 4, By: "a deploy by root"},
 		{Kind: state.EventBackupSkipped, Revision: 4, Service: "db", Reason: "it is stopped"},
+		{Kind: state.EventRollbackCanceled, Revision: 4, Previous: 3, Reason: "no instance of db is ready"},
 		{Kind: state.EventRolledBack, Revision: 5, Previous: 3, Change: change},
 		{Kind: state.EventCanaryStarted, Share: .1, Change: change},
 		{Kind: state.EventCanaryPromoted, Revision: 5, Change: change},

@@ -76,7 +76,7 @@ func (d *dataModel) unfinished(c state.Cluster) string {
 	const recent = 10 * time.Second
 	for t := range c.Tasks.Values() {
 		// A swap waits for its lost host.
-		if h, _ := c.Hosts.Get(t.Host); (t.By != "schedule" || time.Since(t.Began) > recent) && !(t.Swapping() && h.IsLost()) {
+		if h, _ := c.Hosts.Get(t.Host); (t.By != "schedule" || time.Since(t.Began) > recent) && !(t.Irrevocable() && h.IsLost()) {
 			return fmt.Sprintf("the %s %s has not ended", t.Kind, t.ID)
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/wording"
 )
 
@@ -99,12 +98,6 @@ func restoreDefects() map[string]defect {
 		"services.web.image": "web:2", "services.migrate.image": "migrate:2", "services.migrate.environment.RUNS_FOR": "1m",
 	})
 	return map[string]defect{
-		"rollback-without-its-data": {
-			"If the restore of rollback --with-data fails or cannot start, the earlier code is left on the later data.",
-			withLargeData(inTurn(1, project, migrate,
-				step{action: "rollback-with-data"},
-				step{action: "kill-daemon", during: string(state.TaskRestore), after: 2 * time.Second, lasts: time.Second})),
-		},
 		"rollback-skips-newer-backup": {
 			"After a long pause of a release and another deploy, rollback --with-data defaults to the backup from before the pause.",
 			inTurn(1, project.with(composeKeys{"services.web." + keyUpdate + "failure_action": "pause"}),
@@ -117,11 +110,6 @@ func restoreDefects() map[string]defect {
 		"recovery-undoes-migration": {
 			"data recover from a backup from before a migration succeeds with the new code on the old schema.",
 			inTurn(3, project, migrate, step{action: "recover", service: "db"}),
-		},
-		"failed-restore-replaces-data": {
-			"A restore that is reported as failed because its host is partitioned still replaces the database.",
-			withLargeData(inTurn(3, project, step{action: "backup", service: "db"}, step{action: "restore", service: "db"},
-				step{action: "partition", during: string(state.TaskRestore), after: time.Second, lasts: time.Minute})),
 		},
 	}
 }

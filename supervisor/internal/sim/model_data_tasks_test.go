@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/internal/storage/swapcommit"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/replica"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -21,13 +22,13 @@ import (
 // modeled reports whether backupRunner carries out a task.
 func modeled(t state.Task) bool { return t.Kind != state.TaskMove && !t.Empty }
 
-var errRestoreInterrupted = errors.New("the daemon stopped during the restore")
-
 // taskNote is what a host has recorded about a task.
 type taskNote struct {
 	// staged holds the restored data until it is swapped in, and swapped is set from then on.
 	staged  []restoredPlace
 	swapped bool
+	// dump is the copy that has been loaded into a database.
+	dump *storedBackup
 	// reserved lists the storage that a recovery fills.
 	reserved []state.Mount
 }
@@ -96,6 +97,9 @@ func (r backupRunner) carryOut(ctx context.Context, c state.Cluster, t state.Tas
 	}
 	if err != nil {
 		cmd.Error = err.Error()
+		now, _ := r.cluster.Current()
+		latest, _ := now.Tasks.Get(t.Service)
+		cmd.Unchanged = latest.Committed
 	}
 	for ctx.Err() == nil {
 		err := r.cluster.Propose(ctx, cmd)
@@ -277,7 +281,6 @@ func (r backupRunner) restore(ctx context.Context, c state.Cluster, t state.Task
 	}
 	unlock := r.model.lock()
 	note, again := r.note(t)
-	db, err := r.serving(c, t.Service)
 	staged := note.staged
 	unlock()
 	_, isPoint := state.ParsePoint(t.Backup)
@@ -289,25 +292,7 @@ func (r backupRunner) restore(ctx context.Context, c state.Cluster, t state.Task
 		}
 		return r.swap(ctx, t, note)
 	}
-	if again {
-		return errRestoreInterrupted
-	}
-	var b storedBackup
-	if err == nil {
-		defer r.model.lockTables(t)()
-		b, err = r.readFor(ctx, c, t, c.Spec)
-	}
-	if err != nil {
-		return err
-	}
-	defer r.model.lock()()
-	if !db.running {
-		return errors.New("the container is not running")
-	}
-	r.model.loadDump(db, b.contents())
-	r.model.backups.loaded[t.ID] = true
-	r.model.checkFailedRestore(t.ID)
-	return nil
+	return r.restoreDump(ctx, c, t, note, again)
 }
 
 // stage mirrors swapPlaces in package tasks, up to the point from which a swap is completed.
@@ -343,6 +328,9 @@ func (r backupRunner) swap(ctx context.Context, t state.Task, note *taskNote) er
 	var storage []state.Mount
 	for _, p := range note.staged {
 		storage = append(storage, state.Mount{Type: p.mount.Type, Source: p.mount.Source, Target: p.mount.Target})
+	}
+	if err := swapcommit.Await(ctx, r.cluster, t); err != nil {
+		return err
 	}
 	if err := r.vacate(ctx, t, storage); err != nil {
 		return err

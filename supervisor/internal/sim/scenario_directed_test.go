@@ -87,5 +87,6 @@ func directedScenarios() map[string]scenario {
 	maps.Copy(all, turnScenarios())
 	maps.Copy(all, hookScenarios(on))
 	maps.Copy(all, sickScenarios(on, web))
+	maps.Copy(all, restoreFaultScenarios())
 	return all
 }

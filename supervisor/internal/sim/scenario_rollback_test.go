@@ -107,13 +107,16 @@ func (d *dataModel) rollBackWithData(revision uint64) {
 		if revision == 0 {
 			d.checkDefaultBackup(c, b)
 		}
+		if slices.Contains(p.Loads(c), state.Restore{Service: b.Service, Backup: b.ID}) {
+			continue
+		}
 		if !d.complete(exchange.TaskOrder{Kind: state.TaskRestore, Service: b.Service, Backup: b.ID, To: state.RestoreCheck(p.Target.Revision)}) {
 			return
 		}
 	}
 	// The API chooses again, because the data may have moved during the checks.
 	if p, ok = d.w.chooseRollback(d.w.state(), p.Target.Revision, true); ok && p.Command.Confirm == nil {
-		d.w.command(p.Command)
+		d.w.command(p.Start(d.w.state()))
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -29,7 +30,7 @@ their migration.
 --with-data also restores databases from the backups taken before the release
 that replaced that revision (x-backup.before_deploy), and fails if one is missing.
 After any other rollback, the default is the revision that it restored.
-It asks for confirmation and reads each backup in full before it changes anything.
+It asks for confirmation and loads and checks each backup before it changes anything.
 The cluster then finishes the restore, even if you close the terminal.
 With --with-data, --timeout applies only if you set it.`,
 		Example: `  supervisord rollback
@@ -68,6 +69,9 @@ func rollback(ctx context.Context, client *api.Client, w *progress.Watch, body a
 	if err != nil {
 		return err
 	}
+	if begun, err = w.Loads(ctx, client, begun); err != nil {
+		return err
+	}
 	printInputChanges(w.Env, "taking back", begun)
 	return w.Release(ctx, client, begun)
 }
@@ -89,7 +93,9 @@ func rollbackWithData(ctx context.Context, client *api.Client, w *progress.Watch
 	} else if err := w.Confirm(rollbackQuestion(plan)); err != nil {
 		return err
 	}
-	if err := checkAll(ctx, client, w.Env, plan.Backups, plan.Revision); err != nil {
+	// A load proves more than a check.
+	loadedLater := slices.DeleteFunc(slices.Clone(plan.Backups), func(b api.Backup) bool { return slices.Contains(plan.LoadsFirst, b.ID) })
+	if err := checkAll(ctx, client, w.Env, loadedLater, plan.Revision); err != nil {
 		return err
 	}
 	// The default may have changed since the confirmation.
@@ -97,6 +103,8 @@ func rollbackWithData(ctx context.Context, client *api.Client, w *progress.Watch
 	if body.WithData {
 		// Scripts rely on the data being restored when the command exits, even with --detach.
 		w.Detach = false
+		// Polling outlasts a restart of the daemon, unlike one long request.
+		body.Detach = len(plan.LoadsFirst) > 0
 		return rollback(ctx, client, w, body)
 	}
 	if err := rollback(ctx, client, w, body); err != nil {

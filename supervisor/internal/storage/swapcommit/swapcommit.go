@@ -1,0 +1,47 @@
+// Package swapcommit obtains the cluster's consent before a restore replaces live data.
+package swapcommit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// Cluster provides a host's view of the cluster.
+type Cluster interface {
+	Current() (state.Cluster, <-chan struct{})
+	Propose(ctx context.Context, cmds ...state.Command) error
+}
+
+// retryDelay is the pause before repeating a report whose outcome is unknown.
+const retryDelay = 2 * time.Second
+
+// Await reports that a task's copy is loaded, and waits until its swap is committed. It waits through
+// a partition. If some hosts cannot record the commit, it returns immediately.
+func Await(ctx context.Context, cluster Cluster, t state.Task) error {
+	for {
+		c, changed := cluster.Current()
+		now, _ := c.Tasks.Get(t.Service)
+		switch {
+		case now.ID != t.ID:
+			return fmt.Errorf("task %s was canceled", t.ID)
+		case now.Irrevocable(), !now.ForRollback && !c.Supports(stateformat.Avoidance):
+			return nil
+		case now.Loaded.IsZero():
+			// After any other error, the outcome shows in the state.
+			if err := cluster.Propose(ctx, state.ReportLoaded{Task: t.ID, Service: t.Service}); errors.Is(err, state.ErrRefused) {
+				return err
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-changed:
+		case <-time.After(retryDelay):
+		}
+	}
+}
