@@ -133,9 +133,9 @@ func TestRollbackRestoresOnlyOnceNoReplacedCodeCanWrite(t *testing.T) {
 	test := func(s *scene) { s.Task.Kind = state.TaskDrill }
 	expect("nothing is in the way", "")
 	expect("it is running", "", running)
-	expect("another backup is being restored", "task db.90", running, func(s *scene) { s.Task.Backup = "db-2" })
-	expect("a restore into a file", "task db.90", running, func(s *scene) { s.Task.To = "file:/dump" })
-	expect("an operator's restore test", "task db.90", running, test)
+	expect("another backup is being restored", "(db.90)", running, func(s *scene) { s.Task.Backup = "db-2" })
+	expect("a restore into a file", "(db.90)", running, func(s *scene) { s.Task.To = "file:/dump" })
+	expect("an operator's restore test", "(db.90)", running, test)
 	expect("a scheduled restore test", "", running, test, func(s *scene) { s.Task.By = "schedule" })
 	expect("a migration", "migrate-1 is still running", func(s *scene) { s.Migrate() })
 	expect("replaced code", "web-1 still runs", outdatedWeb)

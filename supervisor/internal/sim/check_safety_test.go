@@ -2,7 +2,6 @@ package sim
 
 import (
 	"cmp"
-	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
