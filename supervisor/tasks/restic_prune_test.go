@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/supervisord/supervisord/backup/dump"
 	"github.com/supervisord/supervisord/backup/sink"
@@ -89,4 +90,21 @@ func TestResticDoesNotRepackOnAFullDisk(t *testing.T) {
 	if err != nil || !slices.Contains(last.argv, "--max-repack-size=0") {
 		t.Errorf("got %v after %q, want a prune without repacking", err, last.argv)
 	}
+}
+
+func TestResticKeepsARecordedSnapshotWhoseManifestHasJustVanished(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newSigningFixture(t)
+		restic, repositories := f.withRestic()
+		// The backup has failed in the second target, so its snapshot there is a leftover.
+		b := state.BackupRecord{ID: state.BackupID("db", time.Now(), 98), Service: "db", Copies: []string{f.dirs[0]}}
+		f.c.Backups = f.c.Backups.Put(state.BackupKey("db", b.ID), b)
+		restic.snapshots = append(restic.snapshots, resticSnapshot{"recorded", []string{b.ID}})
+		cmd := f.prune(f.backup)
+		for n, want := range [][]string{{"expired"}, {"expired", "recorded"}} {
+			if got := restic.forgotten[repositories[n]]; cmd.Error != "" || !slices.Equal(got, want) {
+				t.Errorf("restic forgot %v in target %d, want %v (%s)", got, n, want, cmd.Error)
+			}
+		}
+	})
 }

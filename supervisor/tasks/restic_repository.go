@@ -308,7 +308,15 @@ func (r repository) forget(ctx context.Context, c state.Cluster, target backup.S
 		if _, absent := record.Absent[target.String()]; absent {
 			continue
 		}
-		if _, err := backup.ReadManifest(ctx, target, p, s.Tags[0]); slices.Contains(t.Backups, s.Tags[0]) || errors.Is(err, fs.ErrNotExist) {
+		if slices.Contains(t.Backups, s.Tags[0]) {
+			old = append(old, s.ID)
+			continue
+		}
+		// A recorded copy is marked as absent only by the next listing of the target.
+		if slices.Contains(record.Copies, target.String()) {
+			continue
+		}
+		if _, err := backup.ReadManifest(ctx, target, p, s.Tags[0]); errors.Is(err, fs.ErrNotExist) {
 			old = append(old, s.ID)
 		}
 	}
