@@ -3,10 +3,12 @@ package api
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/supervisord/supervisord/supervisor/internal/diff"
 	"github.com/supervisord/supervisord/supervisor/internal/storage/dbversion"
@@ -30,12 +32,33 @@ type Rollback struct {
 	// Detach responds before the backups are loaded. The response then has the active release, with
 	// the rollback in Release.Rollback. Set it only if RollbackPlan.LoadsFirst is not empty.
 	Detach bool `json:"detach,omitempty"`
+	// Data selects other backups for WithData.
+	Data *RollbackBackups `json:"data,omitempty"`
+	// Active, if set, rejects the request unless that revision is still active.
+	Active uint64 `json:"active,omitempty"`
+}
+
+// RollbackBackups selects the data of a rollback separately from its revision.
+type RollbackBackups struct {
+	// Backups lists at most one backup ID for each service. Any other service gets its backup
+	// from the same deploy.
+	Backups []string `json:"backups"`
+}
+
+func (r Rollback) backups() []string {
+	if r.Data == nil {
+		return nil
+	}
+	return r.Data.Backups
 }
 
 // RollbackPlan is the response to GET /v1/rollback/plan.
 type RollbackPlan struct {
 	// Revision is the revision to roll back to.
 	Revision uint64 `json:"revision"`
+	// Active is the revision that the plan replaces. It is omitted by a daemon that supports neither
+	// Rollback.Active nor Rollback.Data.
+	Active uint64 `json:"active,omitempty"`
 	// Migrates reports whether the revision's jobs run, because the data lacks their effect.
 	Migrates bool `json:"migrates,omitempty"`
 	// Backups are in the order in which they are restored. DiscardedHours is the age of the oldest,
@@ -53,6 +76,9 @@ type RollbackPlan struct {
 // PlanRollback returns what a rollback would restore. An older daemon responds with ErrNotFound.
 func (c *Client) PlanRollback(ctx context.Context, r Rollback) (RollbackPlan, error) {
 	query := url.Values{"revision": {strconv.FormatUint(r.Revision, 10)}, "with_data": {strconv.FormatBool(r.WithData)}}
+	if ids := r.backups(); len(ids) > 0 {
+		query.Set("backups", strings.Join(ids, ","))
+	}
 	return get[RollbackPlan](ctx, c, "v1/rollback/plan", query)
 }
 
@@ -60,22 +86,35 @@ func rollbackPlanParams() []param {
 	return []param{
 		{"revision", paramInt, "The revision to roll back to. The default is that of POST /v1/rollback"},
 		{"with_data", paramBool, "Also restore the revision's data"},
+		{"backups", paramString, "With with_data, the comma-separated IDs of the backups to restore instead"},
 	}
 }
 
-func (s *server) chooseRollback(r *http.Request, c state.Cluster, revision uint64, withData bool) (plan.Rollback, error) {
+func (s *server) chooseRollback(r *http.Request, c state.Cluster, want Rollback) (p plan.Rollback, err error) {
 	// A project token may roll back, but not restore backups.
-	if who := callerOf(r); withData && who.limited() && !who.has(needsAdmin) {
+	if who := callerOf(r); want.WithData && who.limited() && !who.has(needsAdmin) {
 		return plan.Rollback{}, who.outOfScope(needsClusterToken)
 	}
-	p, err := plan.ChooseRollback(c, revision, withData, s.Now())
+	switch {
+	case want.Active != 0 && want.Active != c.Spec.Revision:
+		return p, &Error{
+			Status: http.StatusConflict, Hint: "check supervisord revisions, and repeat the command",
+			Message: fmt.Sprintf("nothing was changed: revision %d has replaced revision %d in the meantime", c.Spec.Revision, want.Active),
+		}
+	case want.WithData:
+		p, err = plan.ChooseRollbackWithData(c, want.Revision, want.backups(), s.Now())
+	case want.Data != nil:
+		return p, invalid("a choice of backups requires with_data")
+	default:
+		p, err = plan.ChooseRollback(c, want.Revision, false, s.Now())
+	}
 	refusal, refused := errors.AsType[*plan.Refusal](err)
 	switch {
 	case !refused:
 		return p, err
 	case refusal.Reason == plan.RefusalUnknown:
 		return p, &Error{Status: http.StatusNotFound, Message: refusal.Message, Hint: refusal.Hint}
-	case withData:
+	case want.WithData:
 		return p, &Error{Status: http.StatusConflict, Message: "nothing was changed: " + refusal.Message, Hint: refusal.Hint}
 	}
 	return p, &Error{Status: http.StatusConflict, Message: refusal.Message, Hint: refusal.Hint}
@@ -91,12 +130,16 @@ func (s *server) rollbackPlan(r *http.Request) (any, error) {
 		return nil, err
 	}
 	v := s.view(r)
-	p, err := s.chooseRollback(r, s.current(r), revision, withData)
+	want := Rollback{Revision: revision, WithData: withData}
+	if query := r.URL.Query(); query.Has("backups") {
+		want.Data = &RollbackBackups{Backups: strings.Split(query.Get("backups"), ",")}
+	}
+	p, err := s.chooseRollback(r, s.current(r), want)
 	if err != nil {
 		return nil, err
 	}
 	body := RollbackPlan{
-		Revision: p.Target.Revision, Migrates: p.Migrates, DiscardedHours: p.Discards.Hours(),
+		Revision: p.Target.Revision, Active: p.Command.Revision, Migrates: p.Migrates, DiscardedHours: p.Discards.Hours(),
 		Warnings:       warningsIn(v.Scope(), p.Warnings),
 		ClientRestores: withData && v.CanPropose(p.Command) != nil,
 	}
@@ -116,7 +159,7 @@ func (s *server) rollback(r *http.Request) (any, error) {
 		return nil, err
 	}
 	c := s.current(r)
-	p, err := s.chooseRollback(r, c, body.Revision, body.WithData)
+	p, err := s.chooseRollback(r, c, body)
 	if err != nil {
 		return nil, err
 	}

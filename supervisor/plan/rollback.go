@@ -26,14 +26,19 @@ type Rollback struct {
 // ChooseRollback plans a rollback of the view's project to a revision, or to the default for 0.
 // Any error is a *Refusal.
 func ChooseRollback(c state.Cluster, revision uint64, withData bool, now time.Time) (p Rollback, err error) {
-	if revision == 0 && withData {
-		revision = beforeDamage(c)
-		if refusal := refuseDoubtfulData(c, revision); refusal != nil {
-			return p, refusal
-		}
-	} else if revision == 0 {
-		revision = lastHealthy(c)
+	if withData {
+		return ChooseRollbackWithData(c, revision, nil, now)
 	}
+	if p, err = rollbackOfCode(c, cmp.Or(revision, lastHealthy(c))); err != nil {
+		return p, err
+	}
+	if p.Migrates = c.NeedsMigration(p.Target); p.Migrates {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("the data lacks the migration of revision %d, so its jobs run as in a deploy", p.Target.Revision))
+	}
+	return p, nil
+}
+
+func rollbackOfCode(c state.Cluster, revision uint64) (p Rollback, err error) {
 	target, retained := c.Releases.Get(state.ReleaseKey(revision))
 	switch {
 	case revision == 0:
@@ -48,72 +53,48 @@ func ChooseRollback(c state.Cluster, revision uint64, withData bool, now time.Ti
 	}
 	p = Rollback{Command: state.RollBack{Revision: c.Spec.Revision, To: revision}, Target: target}
 	p.Warnings = append(rollbackWarnings(c.Spec, target.Spec), c.DomainWarnings(target.Spec)...)
-	if !withData {
-		if p.Migrates = c.NeedsMigration(target); p.Migrates {
-			p.Warnings = append(p.Warnings, fmt.Sprintf("the data lacks the migration of revision %d, so its jobs run as in a deploy", revision))
+	return p, nil
+}
+
+// ChooseRollbackWithData is ChooseRollback with data. backups lists the IDs of the backups to restore
+// instead of the revision's own, and may be empty.
+func ChooseRollbackWithData(c state.Cluster, revision uint64, backups []string, now time.Time) (p Rollback, err error) {
+	if revision == 0 && len(backups) == 0 {
+		if choices := RollbackChoices(c); len(choices) > 0 {
+			return p, refuseToGuess(c, choices, now)
 		}
-		return p, nil
 	}
-	if p.Backups, err = RollbackBackups(c, target); err != nil {
+	if p, err = rollbackOfCode(c, cmp.Or(revision, beforeDamage(c))); err != nil {
+		return p, err
+	}
+	target := p.Target
+	if len(backups) > 0 {
+		p.Backups, err = namedBackups(c, target, backups)
+	} else {
+		p.Backups, err = RollbackBackups(c, target)
+	}
+	if err != nil {
 		return Rollback{}, err
 	}
-	p.Command.Data, p.Warnings = &state.RollbackData{}, append(p.Warnings, lostWriterWarnings(c, target.Spec)...)
-	if revertsOnlyCode(target) {
-		p.Warnings = append(p.Warnings, fmt.Sprintf("revision %d was a rollback without data, so its data includes what revision %d "+
-			"changed; for earlier data, see supervisord backup list", revision, revision-1))
-	}
+	p.Command.Data = &state.RollbackData{}
+	p.Warnings = append(p.Warnings, lostWriterWarnings(c, target.Spec)...)
 	for _, b := range p.Backups {
 		// The code must not be rolled back for a restore that can never start.
 		home := c.HomeOf(c.Spec.Services[b.Service])
-		if refusal := refuseOtherStore(c, target, b, home); refusal != nil {
+		if refusal := cmp.Or(refuseOtherStore(c, target, b, home), refuseUnusable(b), refuseUnmigrated(c, target, b)); refusal != nil {
 			return Rollback{}, refusal
 		}
-		if b.Unavailable() {
-			return Rollback{}, &Refusal{Reason: RefusalUnavailable, Message: b.Absence(), Hint: "see backup_missing in the runbooks"}
-		} else if home != "" && !b.ReadableOn(home) {
+		if home != "" && !b.ReadableOn(home) {
 			return Rollback{}, &Refusal{
 				Reason: RefusalUnavailable, Message: fmt.Sprintf("%s is stored only on host %s, and the data of %s is on %s", b.ID, b.Host, b.Service, home),
 				Hint: fmt.Sprintf("move the data back first: supervisord data move %s --to %s", b.Service, b.Host),
 			}
 		}
 		p.Command.Data.Backups = append(p.Command.Data.Backups, b.ID)
+		p.Warnings = slices.Compact(append(p.Warnings, dataWarnings(c, target, b)...))
 		p.Discards = max(p.Discards, now.Sub(b.Began))
 	}
 	return p, nil
-}
-
-// unnoticedDamage is how long a team may use data that a failed release has damaged without noticing it.
-const unnoticedDamage = 4 * 24 * time.Hour
-
-func revertsOnlyCode(r state.Release) bool { return r.Back != 0 && !r.WithData }
-
-// refuseDoubtfulData rejects a default revision whose data a recent failed release may have damaged, as when
-// CI repeats a deploy. Only an operator can weigh that against the writes that earlier data lacks.
-func refuseDoubtfulData(c state.Cluster, revision uint64) *Refusal {
-	release := func(n uint64) state.Release {
-		r, _ := c.Releases.Get(state.ReleaseKey(n))
-		return r
-	}
-	undone, target, next := release(revision-1), release(revision), release(revision+1)
-	failedAgain := undone.State == state.ReleaseFailed && next.State == state.ReleaseFailed
-	doubtful := revertsOnlyCode(target) && failedAgain
-	alreadyChosen := release(c.Spec.Revision).WithData
-	if !doubtful || alreadyChosen || next.At.Sub(target.At) > unnoticedDamage {
-		return nil
-	}
-	earlier := target
-	for revertsOnlyCode(earlier) {
-		earlier = release(earlier.Back)
-	}
-	step := "restore a backup from supervisord backup list"
-	if earlier.Revision != 0 {
-		step = fmt.Sprintf("run supervisord rollback %d --with-data", earlier.Revision)
-	}
-	return &Refusal{
-		Reason:  RefusalUnavailable,
-		Message: fmt.Sprintf("the data of revision %d includes what revision %d changed before it was rolled back", revision, undone.Revision),
-		Hint:    fmt.Sprintf("for earlier data, %s; to accept this data, run supervisord rollback %d --with-data", step, revision),
-	}
 }
 
 // refuseOtherStore rejects a backup that must be read from a bucket, if the rollback changes the store.
@@ -189,6 +170,10 @@ func introducesUntried(c state.Cluster, spec state.Spec) bool {
 // target of the active release if it is a rollback, and otherwise the last healthy revision. Unlike
 // lastHealthy it skips nothing, because each step further back discards more writes.
 func beforeDamage(c state.Cluster) uint64 {
+	if abandoned, _ := c.Releases.Get(state.ReleaseKey(c.Spec.Revision - 1)); abandoned.WithData && abandoned.State == state.ReleaseFailed {
+		// The active release has only undone an attempt at the same rollback.
+		return abandoned.Back
+	}
 	for revision := c.Spec.Revision; revision > 0; revision-- {
 		switch r, _ := c.Releases.Get(state.ReleaseKey(revision)); {
 		case r.State == state.ReleaseHealthy && revision != c.Spec.Revision:

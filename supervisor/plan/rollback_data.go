@@ -19,12 +19,54 @@ const deployDelay = time.Hour
 // x-backup.before_deploy has no such backup, the error is a *Refusal: any later backup may
 // contain that release's migrations.
 func RollbackBackups(c state.Cluster, target state.Release) (data []state.BackupRecord, err error) {
+	if refusal := refuseIncomplete(target); refusal != nil {
+		return nil, refusal
+	}
+	found, last := backupsOfRevision(c, target)
+	var missing, ids []string
+	for _, service := range target.Spec.BackedUp() {
+		if b, ok := found[service]; ok {
+			data, ids = append(data, b), append(ids, b.ID)
+		} else if target.Spec.BackupOf(service).BeforeDeploy {
+			missing = append(missing, service)
+		}
+	}
+	hint := "choose a backup from supervisord backup list with --backup, or roll back without --with-data"
+	switch {
+	case len(missing) > 0:
+		if len(ids) > 0 {
+			hint += "; the backups of the other services are " + strings.Join(ids, ", ")
+		}
+		return nil, &Refusal{Reason: RefusalUnavailable, Hint: hint, Message: fmt.Sprintf(
+			"%s has no backup from just before revision %d, which replaced revision %d", strings.Join(missing, ", "), last, target.Revision)}
+	case len(data) == 0:
+		return nil, &Refusal{Reason: RefusalUnavailable, Hint: hint, Message: fmt.Sprintf(
+			"no backup was taken before a deploy after revision %d (x-backup.before_deploy)", target.Revision)}
+	}
+	return inRestoreOrder(data), nil
+}
+
+func refuseIncomplete(target state.Release) *Refusal {
 	if target.Migration == state.MigrationIncomplete {
-		return nil, &Refusal{
+		return &Refusal{
 			Reason: RefusalUnavailable, Message: fmt.Sprintf("the migration of revision %d did not complete, so its data lacks it", target.Revision),
 			Hint: "restore the data of an earlier revision, or roll back without --with-data, which runs the migration",
 		}
 	}
+	return nil
+}
+
+func inRestoreOrder(data []state.BackupRecord) []state.BackupRecord {
+	// Files come first, because they may include an older copy of a database.
+	slices.SortStableFunc(data, func(a, b state.BackupRecord) int {
+		return cmpBool(state.IsFilesEngine(a.Engine), state.IsFilesEngine(b.Engine))
+	})
+	return data
+}
+
+// backupsOfRevision maps each service to its backup with the data of a revision. It also returns the
+// revision that replaced that revision's code.
+func backupsOfRevision(c state.Cluster, target state.Release) (map[string]state.BackupRecord, uint64) {
 	found, last := map[string]state.BackupRecord{}, target.Revision+1
 	for ; ; last++ {
 		next, retained := c.Releases.Get(state.ReleaseKey(last))
@@ -40,31 +82,7 @@ func RollbackBackups(c state.Cluster, target state.Release) (data []state.Backup
 			break
 		}
 	}
-	var missing, ids []string
-	for _, service := range target.Spec.BackedUp() {
-		if b, ok := found[service]; ok {
-			data, ids = append(data, b), append(ids, b.ID)
-		} else if target.Spec.BackupOf(service).BeforeDeploy {
-			missing = append(missing, service)
-		}
-	}
-	hint := "roll back without --with-data and restore a backup yourself: supervisord backup list"
-	switch {
-	case len(missing) > 0:
-		if len(ids) > 0 {
-			hint += "; the backups of the other services are " + strings.Join(ids, ", ")
-		}
-		return nil, &Refusal{Reason: RefusalUnavailable, Hint: hint, Message: fmt.Sprintf(
-			"%s has no backup from just before revision %d, which replaced revision %d", strings.Join(missing, ", "), last, target.Revision)}
-	case len(data) == 0:
-		return nil, &Refusal{Reason: RefusalUnavailable, Hint: hint, Message: fmt.Sprintf(
-			"no backup was taken before a deploy after revision %d (x-backup.before_deploy)", target.Revision)}
-	}
-	// Files come first, because they may include an older copy of a database.
-	slices.SortStableFunc(data, func(a, b state.BackupRecord) int {
-		return cmpBool(state.IsFilesEngine(a.Engine), state.IsFilesEngine(b.Engine))
-	})
-	return data, nil
+	return found, last
 }
 
 // backupsOfRelease returns each service's undamaged backup from when a revision was replaced.

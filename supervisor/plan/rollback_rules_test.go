@@ -58,13 +58,19 @@ func TestDefaultRollbackSkipsFailedRevisions(t *testing.T) {
 	})
 
 	third := func(back uint64, withData bool) state.Release {
-		return state.Release{Revision: 3, State: state.ReleaseHealthy, Back: back, WithData: withData, Backups: map[string]string{"db": "db-1"}}
+		return state.Release{Revision: 3, State: state.ReleaseHealthy, Back: back, WithData: withData, Backups: map[string]string{"db": "db-2"}}
 	}
-	expect = statetest.Rules(t, afterDeploy, rollbackTo(0, true))
-	expect("only the code of a failure was reverted", "includes what revision 2 changed", retained(failed(2), third(1, false), failed(4)))
+	secondBackup := func(s *scene) {
+		s.Newer = s.Backup(2, time.Second)
+		s.Newer.Before = 4
+	}
+	expect = statetest.Rules(t, statetest.With(afterDeploy, secondBackup), rollbackTo(0, true))
+	expect("only the code of a failure was reverted", "several backups", retained(failed(2), third(1, false), failed(4)))
 	expect("its data was reverted too", "to 3", retained(failed(2), third(1, true), failed(4)))
+	expect("an attempt was abandoned", "to 1", retained(
+		state.Release{Revision: 3, State: state.ReleaseFailed, Back: 1, WithData: true}, state.Release{Revision: 4, Back: 2}))
 	expect("a deploy has repaired it", "to 3", retained(failed(2), third(0, false), failed(4)))
-	expect("a healthy revision was reverted", "to 3", retained(third(1, false), failed(4)))
+	expect("a healthy revision was reverted", "several backups", retained(third(1, false), failed(4)))
 }
 
 func TestRollbackWithDataNeedsTheRevisionsOwnBackup(t *testing.T) {

@@ -193,7 +193,7 @@ func TestRollbackRunsAMigrationThatTheDataLacks(t *testing.T) {
 			taken := w.startMigration("v3")
 			w.wantRunning("web", "v2:2")
 			w.finishRelease()
-			if p, err := plan.ChooseRollback(w.Cluster, 0, true, w.now); err != nil || p.Target.Revision != replaced || p.Backups[0].ID != taken {
+			if p, err := plan.ChooseRollback(w.Cluster, replaced, true, w.now); err != nil || p.Backups[0].ID != taken {
 				t.Errorf("a rollback with data restores %+v (%v), want %s", p.Backups, err, taken)
 			}
 
@@ -347,9 +347,9 @@ func TestRollbackWarnsOfDataThatAnUndoneReleaseChanged(t *testing.T) {
 	w := migrated(t, shopAt("v1")...)
 	for _, want := range []bool{false, true} {
 		w.deployShop("v2")
-		w.rollBack(0, false)
+		target := w.rollBack(0, false).Target
 		w.converge()
-		p, err := plan.ChooseRollback(w.Cluster, 0, true, w.now)
+		p, err := plan.ChooseRollback(w.Cluster, target.Revision, true, w.now)
 		if err != nil || strings.Contains(strings.Join(p.Warnings, ";"), "was a rollback without data") != want {
 			t.Errorf("revision %d has the warnings %q (%v)", p.Target.Revision, p.Warnings, err)
 		}
@@ -374,7 +374,7 @@ func TestRollbackWithDataStopsAfterRepeatedFailures(t *testing.T) {
 		hint     string
 	}{
 		"the intact revision is retained": {3, time.Hour, "supervisord rollback 2 --with-data"},
-		"only its backup is retained":     {6, time.Hour, "supervisord backup list"},
+		"only its backup is retained":     {6, time.Hour, "from before revision 3:"},
 		"the failures are weeks apart":    {2, 14 * oneDay, ""},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -52,7 +52,7 @@ func (v View) backups() (all []Problem) {
 			all = append(all, p)
 		}
 	}
-	return append(all, v.unreconciled()...)
+	return slices.Concat(all, v.unreconciled(), v.missingMigrations())
 }
 
 // backupShrank returns the oldest unacknowledged drop in a database's backups.

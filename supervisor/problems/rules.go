@@ -125,6 +125,7 @@ func dataRules() map[Key]Rule {
 		BackupUnrestorable: {},
 		DrillFailed:        {},
 		BackupPartial:      {},
+		MigrationMissing:   {},
 		BackupMissing:      {},
 		PrunePending:       {},
 		PruneFailed:        {},

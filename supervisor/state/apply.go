@@ -125,6 +125,9 @@ func setBack(c Cluster, was time.Time) Cluster {
 		c.Archives = convert(c.Archives, func(a Archive) Archive { return a.setBack(s) })
 	}
 	c.Rollout, c.Canary, c.CertOrderTimes = shiftedOne(s, c.Rollout), shiftedOne(s, c.Canary), shiftedOne(s, c.CertOrderTimes)
+	if c.DataHistories.Len() > 0 {
+		c.DataHistories = shifted(s, c.DataHistories)
+	}
 	c.SideOrders = shiftedOne(s, c.SideOrders)
 	c.Publication.ErrorSince, c.Publication.ConfirmedAt = shiftedOne(s, c.Publication.ErrorSince), shiftedOne(s, c.Publication.ConfirmedAt)
 	c.Certificates = convert(c.Certificates, func(old Certificate) Certificate { return old.setBack(s) })

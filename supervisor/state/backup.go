@@ -114,6 +114,8 @@ type BackupRecord struct {
 	// the revision that the backup was taken ahead of, if any.
 	By     string `json:"by"`
 	Before uint64 `json:"before,omitempty"`
+	// Data is nil if the backup's revision and migrations are unknown. It requires stateformat.Avoidance.
+	Data *BackupData `json:"data,omitempty"`
 	// Verified is when the backup last passed a restore test, or zero, and
 	// DrillSeconds is how long that took. Damaged is the damage that a later
 	// restore test found.

@@ -97,6 +97,8 @@ type Cluster struct {
 	BackupLines Table[BackupLine]   `json:"backup_lines,omitzero"`
 	Tasks       Table[Task]         `json:"tasks,omitzero"`
 	TaskResults Table[TaskResult]   `json:"task_results,omitzero"`
+	// DataHistories holds the migrations of the live data by service. It requires stateformat.Avoidance.
+	DataHistories Table[DataHistory] `json:"data_histories,omitzero"`
 	// Archives holds the continuous backups by service. It requires stateformat.Sealed.
 	Archives Table[Archive] `json:"archives,omitzero"`
 	// Pruning holds the delays of deletions by service. It requires stateformat.Stages.

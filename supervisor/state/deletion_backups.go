@@ -63,12 +63,13 @@ func (c Cluster) ExpiredBackups(service string, now time.Time) (all []Expiry) {
 		})
 	}
 	needed := c.rollbackBackups(service)
+	outliving := c.outlivingBackups(service)
 	for _, e := range c.expire(service, now, dropped) {
 		b, _ := c.Backups.Get(BackupKey(service, e.ID))
 		e.At, e.Size = b.Began, b.Size
 		if needed[b.Before] == b.ID || c.For(service).Rollout.restoring(b.ID) {
 			e.Hold, e.Until = HeldByRevision, time.Time{}
-		} else if until := b.originalBegan().Add(preDeployHold); now.Before(until) && c.outlivedRevision(b) {
+		} else if until := b.originalBegan().Add(PreDeployHold); now.Before(until) && outliving[b.ID] {
 			e.Hold, e.Until = HeldByRevision, until
 		} else if e.Hold == "" && c.stranded(b) {
 			e.Hold = HeldByLostHost
@@ -135,21 +136,6 @@ func (c Cluster) rollbackBackups(service string) map[uint64]string {
 		}
 	}
 	return ids
-}
-
-// preDeployHold is the minimum lifetime of the backup from before a deploy. A few failed deploys displace
-// every retained revision, and their damage may be noticed only after a long weekend.
-const preDeployHold = 4 * 24 * time.Hour
-
-// outlivedRevision reports whether b is a usable backup from before a deploy, with the data of a revision that is
-// not retained.
-func (c Cluster) outlivedRevision(b BackupRecord) bool {
-	c = c.For(b.Service)
-	if p, _ := c.Pruning.Get(b.Service); b.Before <= p.GivenUp || b.Damaged != "" {
-		return false
-	}
-	_, retained := c.Releases.Get(ReleaseKey(b.Before - 1))
-	return !retained
 }
 
 // stranded reports whether a backup has a copy that cannot be removed, because it is in a directory

@@ -249,9 +249,13 @@ func TestFailedDeploysDeleteNoBackupFromBeforeTheDamage(t *testing.T) {
 		p.finish()
 	}
 	p.wait(3 * 24 * time.Hour)
-	p.wants(holds{state.HeldByRevision: 7})
-	p.pruneNow(2)
-	p.wants(holds{state.HeldByRevision: 6, due: 1})
+	p.wants(holds{state.HeldByRevision: 1, due: 6})
+	if all := p.Expired("db", p.now); all[len(all)-1].Hold != state.HeldByRevision {
+		t.Errorf("the backup from before the first failure has no hold: %+v", all)
+	}
+	forced := &pruned{log: &log{p.Cluster, p.index, p.now}, t: t}
+	forced.pruneNow(p.Spec.Revision)
+	forced.wants(holds{due: 7})
 	// The five backups from before the first deploy have not been displaced.
 	p.wait(24 * time.Hour)
 	p.wants(holds{due: 7})

@@ -46,6 +46,8 @@ type JobRun struct {
 	// Again means that the job has already completed for its release and is
 	// running again.
 	Again bool `json:"again,omitempty"`
+	// AfterRecovery is set if recovered data lacks the job's effect. It requires stateformat.Avoidance.
+	AfterRecovery bool `json:"after_recovery,omitempty"`
 	// Args, if set by an operator, replaces the command for this run.
 	Args []string `json:"args,omitempty"`
 	// Next is the next scheduled time, computed from Schedule and Timezone.
@@ -217,6 +219,7 @@ func (cmd Complete) apply(ch *change) error {
 	completed := instanceEvent(EventJobCompleted, i)
 	completed.Duration = ch.now.Sub(i.PlacedAt)
 	ch.event(completed)
+	ch.recordMigration(i)
 	ch.enter(i, Done, "")
 	ch.Failures = ch.Failures.Delete(i.Service)
 	if s.Worker() && ch.Supports(stateformat.Lifecycle) {

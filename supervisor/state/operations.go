@@ -61,22 +61,27 @@ func (c Cluster) JobOperations(job Service) (all []Operation) {
 	if job.Scheduled() {
 		return nil
 	}
-	spec := c.For(job.Name).Spec
-	used := spec.dependenciesOf(job)
-	if !slices.ContainsFunc(used, spec.hasSchema) {
-		for _, name := range slices.Sorted(maps.Keys(spec.Services)) {
-			if s := spec.Services[name]; s.isDatabase() && !slices.Contains(spec.dependenciesOf(s), job.Name) {
-				used = append(used, name)
-			}
-		}
-	}
-	for _, db := range spec.Databases {
-		used = append(used, db.Name)
-	}
+	used := c.For(job.Name).Spec.usedByJob(job)
 	for _, name := range append(used, job.Name) {
 		all = append(all, Operation{Kind: OperationMigrate, Service: name})
 	}
 	return all
+}
+
+// usedByJob returns the services and external databases that a job may connect to.
+func (s Spec) usedByJob(job Service) []string {
+	used := s.dependenciesOf(job)
+	if !slices.ContainsFunc(used, s.hasSchema) {
+		for _, name := range slices.Sorted(maps.Keys(s.Services)) {
+			if db := s.Services[name]; db.isDatabase() && !slices.Contains(s.dependenciesOf(db), job.Name) {
+				used = append(used, name)
+			}
+		}
+	}
+	for _, db := range s.Databases {
+		used = append(used, db.Name)
+	}
+	return used
 }
 
 // hasSchema reports whether a name belongs to a database other than Redis.

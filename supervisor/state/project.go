@@ -230,6 +230,7 @@ func (c *Cluster) keepServices(keep func(service string) bool) {
 	c.Suspicions, c.Takeovers = filterKeys(c.Suspicions, keep), filterKeys(c.Takeovers, keep)
 	c.BackupLines, c.Tasks = filterKeys(c.BackupLines, keep), filterKeys(c.Tasks, keep)
 	c.Archives, c.Pruning, c.Ledgers = filterKeys(c.Archives, keep), filterKeys(c.Pruning, keep), filterKeys(c.Ledgers, keep)
+	c.DataHistories = filterKeys(c.DataHistories, keep)
 	c.Instances = filter(c.Instances, func(_ string, i Instance) bool { return keep(i.Service) })
 	c.Storage = filter(c.Storage, func(_ string, s Storage) bool { return keep(s.Service) })
 	c.Backups = filter(c.Backups, func(_ string, b BackupRecord) bool { return keep(b.Service) })

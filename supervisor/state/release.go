@@ -186,6 +186,7 @@ func (ch *change) beginRelease(old Spec, r Release) {
 			ch.Rollout.Good = r.Back
 		}
 		ch.Rollout.Back = true
+		ch.recordFailure(r.Back, old.Revision)
 	}
 	for _, name := range slices.Sorted(maps.Keys(ch.Spec.Services)) {
 		// Include the services of the previous rollout, although their change

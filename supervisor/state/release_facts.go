@@ -39,6 +39,9 @@ func (s Spec) migrations() map[string]string {
 // NeedsMigration reports whether a rollback to a release must run its jobs, because the data may
 // lack their effect.
 func (c Cluster) NeedsMigration(to Release) bool {
+	if c.restoredWithout(to.Spec) {
+		return true
+	}
 	own := to.Spec.migrations()
 	if len(own) == 0 || to.Migration == "" && to.State == ReleaseHealthy || !c.Supports(stateformat.DataFacts) {
 		return false
@@ -88,6 +91,10 @@ func (ch *change) leaveRelease(next Spec) {
 		}
 	})
 	ch.recordTried()
+	ch.settleData(next)
+	if ch.Rollout.Revision != 0 {
+		ch.recordFailure(revision-1, revision)
+	}
 	for _, p := range lostProtection(ch.Spec, next) {
 		ch.event(Event{Kind: EventProtectionRemoved, Severity: SeverityWarning, Service: p.service, Revision: revision + 1, Detail: p.effect})
 	}

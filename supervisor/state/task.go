@@ -104,8 +104,10 @@ type TaskResult struct {
 	Error  string `json:"error,omitempty"`
 	Detail string `json:"detail,omitempty"`
 	// Jobs lists the jobs, such as migrations, that run again because the task has replaced a
-	// preview's data. It requires stateformat.Maintenance.
+	// preview's data or is a recovery. It requires stateformat.Maintenance.
 	Jobs []string `json:"jobs,omitempty"`
+	// Missing is set if the restored data needs other jobs. It requires stateformat.Avoidance.
+	Missing *MissingMigrations `json:"missing_migrations,omitempty"`
 }
 
 // replacesData reports whether the task replaces the live data of a service.
@@ -192,7 +194,7 @@ func (cmd BeginTask) format() int {
 }
 
 func (cmd FinishTask) format() int {
-	if cmd.Unchanged {
+	if cmd.Unchanged || (cmd.Record != nil && cmd.Record.Data != nil) {
 		return stateformat.Avoidance
 	}
 	if cmd.Record != nil && cmd.Record.Store != "" || cmd.Needs != 0 {
@@ -357,7 +359,7 @@ func (cmd FinishTask) apply(ch *change) error {
 	}
 	result := TaskResult{Task: t, Ended: ch.now, Error: cmd.Error, Detail: cmd.Detail}
 	if cmd.Error == "" && t.replacesData() {
-		result.Jobs = jobs{ch}.repeatInPreview(t.Kind.Of(t.Uses()))
+		ch.followReplacedData(&result)
 	}
 	ch.TaskResults = ch.TaskResults.Put(eventKey(ch.index)+t.ID, result)
 	for ch.TaskResults.Len() > maxTaskResults {
@@ -403,6 +405,7 @@ func (cmd FinishTask) backup(ch *change, t Task, line BackupLine) BackupLine {
 	}
 	r := *cmd.Record
 	r.ID, r.Service, r.Host, r.By, r.Before = t.Backup, t.Service, t.Host, t.By, t.Before
+	r.Data = ch.backupData(t)
 	ch.addReleaseBackup(t)
 	if active := ch.Spec.Backup.Store(); r.Store != "" && r.Store != active {
 		r = r.afterSwitch(r.Store, active)

@@ -76,7 +76,14 @@ func (s *yearStep) replacedUntil(l *ledger, start, end, from, to time.Time) {
 func (s *yearStep) restoreMoment() {
 	at, start := s.randomMoment(true), time.Now()
 	s.announce("db")
-	s.operate("backup", "restore", "db", "--at", at.UTC().Format(time.RFC3339Nano), "--yes")
+	out, err := attempt(s.Context(), s.pick(s.Hosts), "backup", "restore", "db", "--at", at.UTC().Format(time.RFC3339Nano), "--yes")
+	s.note("restored db to %s: %s", clockTime(at), strings.TrimSpace(out))
+	if strings.Contains(fmt.Sprint(out, err), "supervisord run-job migrate") {
+		// The moment is before the last migration.
+		s.operate("run-job", "migrate")
+	} else {
+		s.must(err)
+	}
 	s.replaced(s.db, start, at, at)
 }
 

@@ -22,7 +22,6 @@ type defect struct {
 // counted, fails no test and does not end its run. Deleting an entry turns its check into a guard.
 func knownDefects() map[string]defect {
 	all := releaseDefects()
-	maps.Copy(all, restoreDefects())
 	maps.Copy(all, storageDefects())
 	return all
 }
@@ -88,28 +87,6 @@ func releaseDefects() map[string]defect {
 		"rollback-without-room": {
 			"A rollback stops a working stateful instance although the earlier definition does not fit on its host.",
 			rollbackOnFullHost(),
-		},
-	}
-}
-
-func restoreDefects() map[string]defect {
-	project := withBackup(migratedProject(), "db", "{last: 9}")
-	migrate := deployOf(composeKeys{
-		"services.web.image": "web:2", "services.migrate.image": "migrate:2", "services.migrate.environment.RUNS_FOR": "1m",
-	})
-	return map[string]defect{
-		"rollback-skips-newer-backup": {
-			"After a long pause of a release and another deploy, rollback --with-data defaults to the backup from before the pause.",
-			inTurn(1, project.with(composeKeys{"services.web." + keyUpdate + "failure_action": "pause"}),
-				deployOf(webImage("web:1-crash")), step{action: "idle", lasts: 3 * day}, migrate, step{action: "rollback-with-data"}),
-		},
-		"restore-undoes-migration": {
-			"A restore of a backup from before a migration leaves the new code on the old schema, and no problem reports it.",
-			inTurn(1, project, migrate, step{action: "restore", service: "db"}),
-		},
-		"recovery-undoes-migration": {
-			"data recover from a backup from before a migration succeeds with the new code on the old schema.",
-			inTurn(3, project, migrate, step{action: "recover", service: "db"}),
 		},
 	}
 }

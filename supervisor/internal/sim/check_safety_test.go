@@ -78,6 +78,7 @@ func (w *world) checkCommand(before, after state.Cluster, cmd state.Command) {
 	w.checkDatabases(before, after)
 	w.checkInterruption(before, after, cmd)
 	w.followShortages(before, after, cmd)
+	w.allowRunsAfterRecovery(after, cmd)
 	w.checkPreviewMigrations(before, after, cmd)
 	switch cmd := cmd.(type) {
 	case state.Place:

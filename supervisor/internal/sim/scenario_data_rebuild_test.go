@@ -23,6 +23,9 @@ func TestSimRebuild(t *testing.T) {
 	project := withBackup(dataProject(map[string]string{"db": "[data:" + postgresDirectory + "]"}), "db", "{last: 9}")
 	project.set("db", "x-database.standby", "true")
 	addService(project, "web", "web:1")
+	project.set("migrate", "image", "migrate:1")
+	project.set("migrate", "depends_on.db.condition", "service_started")
+	project.set("web", "depends_on.migrate.condition", "service_completed_successfully")
 	const during = 5 * time.Second
 	everyHost := func(action string) (steps []step) {
 		for n := range 3 {

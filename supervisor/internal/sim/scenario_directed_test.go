@@ -83,6 +83,7 @@ func directedScenarios() map[string]scenario {
 			step{action: "exit", service: "migrate", during: migrationKind, after: time.Second}),
 	}
 	maps.Copy(all, verdictScenarios())
+	maps.Copy(all, restoredDataScenarios())
 	maps.Copy(all, reserveScenarios(on, web))
 	maps.Copy(all, turnScenarios())
 	maps.Copy(all, hookScenarios(on))

@@ -95,6 +95,10 @@ func (d *dataModel) rollBackWithData(revision uint64) {
 	var undone time.Time
 	var c state.Cluster
 	d.w.locked(func() { c, undone = d.w.latest, d.w.of(d.w.latest).undone })
+	if choices := plan.RollbackChoices(c); revision == 0 && len(choices) > 0 {
+		// The command lists them, and the operator names a revision.
+		revision = choices[len(choices)-1].Revision
+	}
 	p, ok := d.w.chooseRollback(c, revision, true)
 	if !ok {
 		d.checkNothingToRollBack(c, revision)

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,7 +24,8 @@ func list(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list [SERVICE | LOCATION]",
 		Short: "List backups and the backup status of each service",
-		Long: `List the backups that the cluster has a record of.
+		Long: `List the backups that the cluster has a record of. REVISION is the revision that
+was using the data. In MIGRATIONS, migrate@7 is the job migrate of revision 7.
 
 With a LOCATION, list what a bucket or directory holds instead, including the backups
 of other clusters. LOCATION is a target, TARGET/CLUSTER or TARGET/CLUSTER/SERVICE; the
@@ -102,7 +105,7 @@ func statusRows(all []api.BackupStatus, now time.Time) [][]console.Cell {
 const maxFailureWidth = 40
 
 func backupRows(all []api.Backup, now time.Time) [][]console.Cell {
-	rows := [][]console.Cell{console.Cells("BACKUP", "AGE", "SIZE", "ROWS", "VERIFIED", "COPIES")}
+	rows := [][]console.Cell{console.Cells("BACKUP", "AGE", "SIZE", "ROWS", "REVISION", "MIGRATIONS", "VERIFIED", "COPIES")}
 	for _, b := range all {
 		verified := console.Cell{Text: "not yet", As: console.Faint}
 		switch failure := cmp.Or(b.Damaged, b.TestError); {
@@ -129,10 +132,27 @@ func backupRows(all []api.Backup, now time.Time) [][]console.Cell {
 		if b.HoldsPruning() {
 			count = console.Cell{Text: count.Text + " (shrank)", As: console.Bad}
 		}
+		revision, migrations := dataCells(b.Data)
 		rows = append(rows, []console.Cell{
 			{Text: b.ID}, {Text: console.Age(now.Sub(b.Began))}, {Text: console.Bytes(b.Size)},
-			count, verified, copies,
+			count, revision, migrations, verified, copies,
 		})
 	}
 	return rows
+}
+
+func dataCells(d *state.BackupData) (revision, migrations console.Cell) {
+	unknown := console.Cell{Text: "unknown", As: console.Faint}
+	if d == nil {
+		return unknown, unknown
+	}
+	revision = console.Cell{Text: fmt.Sprint(d.Revision)}
+	if d.Unknown {
+		return revision, unknown
+	}
+	var jobs []string
+	for _, job := range slices.Sorted(maps.Keys(d.Migrations)) {
+		jobs = append(jobs, fmt.Sprintf("%s@%d", job, d.Migrations[job].Revision))
+	}
+	return revision, console.Cell{Text: cmp.Or(strings.Join(jobs, ","), "none")}
 }

@@ -33,7 +33,7 @@ func recoverData(e cli.Env) *cobra.Command {
 		Short: "Start stateful services on other hosts after their host is lost",
 		Long: `recover restores the services of a lost host from their backups, starts them on
 other hosts, and waits until they are ready. Name one service, or use --from for all
-services of the host.
+services of the host. Migrations that the data lacks run again, and must complete.
 
 Power the lost host off first. If it is only cut off from the network, its databases
 keep accepting writes that the recovered ones will not have.
@@ -154,11 +154,7 @@ func (f *recoverFlags) run(ctx context.Context, client *api.Client, args []strin
 		}
 	}
 	recovered, err := f.executeInWaves(ctx, client, plans)
-	errs = append(errs, err)
-	since := time.Now()
-	for _, r := range recovered {
-		errs = append(errs, f.awaitReady(ctx, client, r, since))
-	}
+	errs = append(errs, err, f.awaitRecovered(ctx, client, recovered))
 	if _, err := f.executeInWaves(ctx, client, previews); err != nil {
 		fmt.Fprintf(f.Err, "warning: %v\n", err)
 	}
@@ -298,9 +294,10 @@ func (f *recoverFlags) execute(ctx context.Context, client *api.Client, pending 
 		}
 		pending = nil
 		for _, r := range started {
-			failed := f.Follow(ctx, client, r.task)
+			end, failed := f.Result(ctx, client, r.task)
 			switch {
 			case failed == nil:
+				r.task = end
 				done = append(done, r)
 				continue
 			case ctx.Err() != nil:
@@ -331,6 +328,24 @@ func (f *recoverFlags) start(ctx context.Context, client *api.Client, r *recover
 		r.errs = append(r.errs, err)
 	}
 	return false
+}
+
+// awaitRecovered waits for the jobs that the recovered data lacks, and then for the services, which
+// may depend on those jobs.
+func (f *recoverFlags) awaitRecovered(ctx context.Context, client *api.Client, recovered []*recovery) error {
+	var ended []api.TaskAnswer
+	for _, r := range recovered {
+		ended = append(ended, r.task)
+	}
+	since := time.Now()
+	err := f.AwaitMigrations(ctx, client, ended)
+	if err == nil {
+		since = time.Now()
+	}
+	for _, r := range recovered {
+		err = errors.Join(err, f.awaitReady(ctx, client, r, since))
+	}
+	return err
 }
 
 // awaitReady waits until a recovered service has a ready instance, if it needs one.

@@ -75,9 +75,13 @@ func serveLostHost(t *testing.T, b recoveringBackend) string {
 	b.Must(state.LoseHost{Name: "old"})
 	// The host has had the time to reboot.
 	b.Advance(5 * time.Minute)
+	return serveTasks(t, b.Backend, b)
+}
 
+// serveTasks serves a cluster with custom tasks, and returns the socket.
+func serveTasks(t *testing.T, b *apitest.Backend, tasks api.TaskBackend) string {
 	backend, log := b.API(), slog.New(slog.DiscardHandler)
-	backend.TaskBackend = b
+	backend.TaskBackend = tasks
 	socket := filepath.Join(t.TempDir(), "s")
 	handler, err := api.Handler(backend, api.Options{Trusted: true, Log: log, Now: b.Now})
 	l, listenErr := net.Listen("unix", socket)

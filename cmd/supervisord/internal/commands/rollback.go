@@ -17,6 +17,7 @@ import (
 func Rollback(e cli.Env) *cobra.Command {
 	w := &progress.Watch{Env: e}
 	var withData, yes bool
+	var backups []string
 	var confirm confirmFlags
 	c := &cobra.Command{
 		Use:   "rollback [REVISION]",
@@ -30,12 +31,15 @@ their migration.
 --with-data also restores databases from the backups taken before the release
 that replaced that revision (x-backup.before_deploy), and fails if one is missing.
 After any other rollback, the default is the revision that it restored.
+If several backups could be from before the damage, it lists them and stops.
+REVISION then selects the code, and --backup selects other data than its own.
 It asks for confirmation and loads and checks each backup before it changes anything.
 The cluster then finishes the restore, even if you close the terminal.
 With --with-data, --timeout applies only if you set it.`,
 		Example: `  supervisord rollback
   supervisord rollback 7
-  supervisord rollback --with-data`,
+  supervisord rollback --with-data
+  supervisord rollback 7 --with-data --backup db-20260301-020000-412`,
 		Args: cli.AtMostOne("REVISION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			body := api.Rollback{By: e.User(), Confirm: confirm.confirmed(), NoVersionCheck: confirm.noVersionCheck}
@@ -44,6 +48,12 @@ With --with-data, --timeout applies only if you set it.`,
 				if body.Revision, err = parseRevision(args[0]); err != nil {
 					return err
 				}
+			}
+			if cmd.Flags().Changed("backup") {
+				if !withData {
+					return cli.Usage(errors.New("--backup requires --with-data"))
+				}
+				body.Data = &api.RollbackBackups{Backups: backups}
 			}
 			if withData && !cmd.Flags().Changed("timeout") {
 				// A large restore outlasts the default, and the release has its own deadline.
@@ -58,6 +68,7 @@ With --with-data, --timeout applies only if you set it.`,
 		},
 	}
 	c.Flags().BoolVar(&withData, "with-data", false, "also restore databases to their state before the deploy that followed the revision")
+	c.Flags().StringArrayVar(&backups, "backup", nil, "with --with-data, restore the backup with this `ID` (repeat for other services)")
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "with --with-data, skip the confirmation prompt")
 	confirm.register(c)
 	w.Register(c)
@@ -79,7 +90,7 @@ func rollback(ctx context.Context, client *api.Client, w *progress.Watch, body a
 func rollbackWithData(ctx context.Context, client *api.Client, w *progress.Watch, body api.Rollback, yes bool) error {
 	body.WithData = true
 	plan, err := client.PlanRollback(ctx, body)
-	if errors.Is(err, api.ErrNotFound) {
+	if errors.Is(err, api.ErrNotFound) && body.Data == nil {
 		plan, err = planOnOlderDaemon(ctx, client, body.Revision)
 	} else if e, ok := errors.AsType[*api.Error](err); ok && e.Hint != "" && errors.Is(err, api.ErrRefused) {
 		// A missing backup has the same exit code whichever version finds it.
@@ -87,6 +98,9 @@ func rollbackWithData(ctx context.Context, client *api.Client, w *progress.Watch
 	}
 	if err != nil {
 		return err
+	}
+	if body.Data != nil && plan.Active == 0 {
+		return errors.New("nothing was changed: the daemon does not support --backup; upgrade it")
 	}
 	if yes {
 		fmt.Fprintln(w.Err, rollbackSummary(plan))
@@ -100,6 +114,7 @@ func rollbackWithData(ctx context.Context, client *api.Client, w *progress.Watch
 	}
 	// The default may have changed since the confirmation.
 	body.Revision, body.WithData = plan.Revision, !plan.ClientRestores
+	body.Active = plan.Active
 	if body.WithData {
 		// Scripts rely on the data being restored when the command exits, even with --detach.
 		w.Detach = false
@@ -107,6 +122,7 @@ func rollbackWithData(ctx context.Context, client *api.Client, w *progress.Watch
 		body.Detach = len(plan.LoadsFirst) > 0
 		return rollback(ctx, client, w, body)
 	}
+	body.Data = nil
 	if err := rollback(ctx, client, w, body); err != nil {
 		fmt.Fprintf(w.Err, "no data was restored; the backups of revision %d are %s\n", body.Revision, backupIDs(plan.Backups))
 		return err

@@ -15,14 +15,14 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// rollbackSummary describes a rollback with data in one sentence.
+// rollbackSummary describes a rollback with data and what it discards.
 func rollbackSummary(plan api.RollbackPlan) string {
 	period := fmt.Sprintf("%.1f hours", plan.DiscardedHours)
 	if plan.DiscardedHours < 1 {
 		period = state.Brief(time.Duration(plan.DiscardedHours * float64(time.Hour)).Round(time.Second))
 	}
-	return fmt.Sprintf("This rolls back to revision %d and restores its data, which discards the writes of the last %s.",
-		plan.Revision, period)
+	return fmt.Sprintf("This rolls back to revision %d and restores its data, which discards the writes of the last %s.\n"+
+		"Writes from now until the restored data is swapped in are discarded too.", plan.Revision, period)
 }
 
 func rollbackQuestion(plan api.RollbackPlan) string {

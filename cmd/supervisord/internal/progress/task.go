@@ -39,7 +39,11 @@ func (w *Task) Register(c *cobra.Command) {
 // and the jobs that run again have completed.
 func (w *Task) Follow(ctx context.Context, client *api.Client, begun api.TaskAnswer) error {
 	end, err := w.Result(ctx, client, begun)
-	if err != nil {
+	if err != nil || w.Detach {
+		return err
+	}
+	// A service may be unable to become ready without the migration.
+	if err := w.checkMigrations(end); err != nil {
 		return err
 	}
 	if err := w.AwaitRestored(ctx, client, end.Restored); err != nil || len(end.Restored) == 0 {

@@ -93,11 +93,19 @@ function BackupState({ backup: b }) {
 /** @param {api.Backup} backup */
 const hasCopies = (backup) => ["postgres", "mysql", "mariadb"].includes(backup.engine);
 
+/** @param {api.Backup} backup */
+function migrationsOf({ data }) {
+  if (!data || data.unknown) return "Unknown";
+  return Object.entries(data.migrations ?? {}).map(([job, m]) => `${job}@${m.revision}`).join(", ") || "None";
+}
+
 /** @type {Column<api.Backup>[]} */
 const backupColumns = [
   { title: "Taken", class: "lead", cell: (b) => html`<${Time} at=${b.began} />` },
   { title: "State", class: "lead", cell: (b) => html`<${BackupState} backup=${b} />` },
   { title: "ID", class: "wide", cell: (b) => html`<code>${b.id}</code>` },
+  { title: "Revision", numeric: true, class: "medium", cell: (b) => b.data?.revision ?? "Unknown" },
+  { title: "Migrations", class: "wide clip", cell: migrationsOf },
   { title: "By", class: "medium grow clip muted", cell: (b) => b.by },
   { title: "Size", numeric: true, class: "medium", cell: (b) => format.bytes(b.size) },
   { title: "Duration", numeric: true, class: "wide", cell: (b) => format.between(b.began, b.ended) },
