@@ -95,6 +95,8 @@ const (
 	Stop    Operation = "stop"
 	Start   Operation = "start"
 	Restart Operation = "restart"
+	// Accept continues with data that has gone back in time.
+	Accept Operation = "accept"
 )
 
 // Operate requests an operation on a service and returns once the cluster has

@@ -65,6 +65,10 @@ func (s *server) standbyRoutes() []route {
 		{pattern: "POST /v1/services/{name}/switch", needs: needsAdmin, scope: scopeProject,
 			summary: "Make a database's standby its primary",
 			request: SwitchOrder{}, response: Standby{}, answer: s.switchPrimary},
+		{pattern: "POST /v1/services/{name}/accept", needs: needsAdmin, scope: scopeProject,
+			summary: "Continue with data that has gone back in time",
+			request: Operator{}, response: Operated{},
+			answer: s.operate(func(name, by string) state.Command { return state.AcceptRewind{Service: name, By: by} })},
 	}
 }
 

@@ -55,6 +55,10 @@ func (r *round) reconcile(s state.Service) {
 	if r.vacated(s) || r.resting(s, scale) {
 		return
 	}
+	if scale.Rewind.Held && !scale.Stopped() {
+		r.Pending[s.Name] = "its data has gone back in time; run supervisord status for the choices"
+		return
+	}
 	if scale.Stopped() {
 		if r.count(s).active > 0 && r.awaitsDependents(s.Name, scale.Rest.Since) {
 			r.Pending[s.Name] = "waiting for the services that depend on it to stop"

@@ -29,7 +29,7 @@ func (v View) attribute(all []Problem) {
 		return n
 	}
 	// The order of the kinds selects the nearest of several possible causes.
-	for _, kind := range []Key{StorageMissing, AdoptionPending, EngineDown, HostLost, NginxDown, DatabaseLocked, ServiceDown, Overloaded} {
+	for _, kind := range []Key{StorageMissing, DataRewound, AdoptionPending, EngineDown, HostLost, NginxDown, DatabaseLocked, ServiceDown, Overloaded} {
 		for c, cause := range all {
 			if cause.Key != kind {
 				continue
@@ -83,6 +83,8 @@ func (v View) explains(cause, p Problem) bool {
 	switch cause.Key {
 	case StorageMissing, AdoptionPending:
 		return p.Service == cause.Service && failing(p.Key)
+	case DataRewound:
+		return p.Service == cause.Service && v.Cluster.HeldByRewind(p.Service) && (failing(p.Key) || p.Key == StandbyNotReady)
 	case DatabaseLocked:
 		stalled := slices.Contains([]Key{ErrorRatio, Latency, Overloaded, InstancesUnhealthy, ConnectionsHigh}, p.Key)
 		return stalled && cause.Severity == state.SeverityError && p.Project == cause.Project && !predates(p, cmp.Or(cause.Since, v.Now))

@@ -111,6 +111,7 @@ func rules() map[Key]Rule {
 // dataRules returns the default rules for storage, databases and backups.
 func dataRules() map[Key]Rule {
 	return map[Key]Rule{
+		DataRewound:        {},
 		StorageMissing:     {},
 		StorageSplit:       {For: time.Minute},
 		DatabaseDown:       {For: 15 * time.Second},

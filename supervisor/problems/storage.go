@@ -56,7 +56,7 @@ func (v View) storage() (all []Problem) {
 			Hint:    v.missingStorageHint(s),
 		})
 	}
-	return all
+	return append(all, v.rewinds()...)
 }
 
 func (v View) missingStorageHint(s state.Storage) string {

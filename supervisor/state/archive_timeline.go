@@ -83,11 +83,24 @@ func (ch *change) interruptArchive(service string, forced bool) {
 	if !archived || !ch.Supports(stateformat.Stages) {
 		return
 	}
-	a.Server.Streaming, a.Chains = false, slices.Clone(a.Chains)
+	a.Server.Streaming = false
+	ch.Archives = ch.Archives.Put(service, a)
+	if forced {
+		ch.closeChains(service, "a forced failover may have lost commits")
+	}
+}
+
+// closeChains ends the open chains of a service whose data does not continue their WAL.
+func (ch *change) closeChains(service, why string) {
+	a, archived := ch.Archives.Get(service)
+	if !archived {
+		return
+	}
+	a.Chains = slices.Clone(a.Chains)
 	for k, h := range a.Chains {
-		if forced && h.Open() {
+		if h.Open() {
 			a.Chains[k].Closed = ch.now
-			ch.event(Event{Kind: EventChainClosed, Service: service, Object: h.ID, Reason: "a forced failover may have lost commits"})
+			ch.event(Event{Kind: EventChainClosed, Service: service, Object: h.ID, Reason: why})
 		}
 	}
 	ch.Archives = ch.Archives.Put(service, a)

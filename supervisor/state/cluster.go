@@ -154,6 +154,8 @@ type Scale struct {
 	// Asleep makes Wanted return 0, and Sleep describes its last change. They require stateformat.HostPool.
 	Asleep bool  `json:"asleep,omitempty"`
 	Sleep  Sleep `json:"sleep,omitzero"`
+	// Rewind is set while the service's data has gone back in time. It requires stateformat.Avoidance.
+	Rewind Rewind `json:"rewind,omitzero"`
 }
 
 // FailureStreak counts a service's consecutive failures, for backoff.

@@ -190,6 +190,9 @@ var definitions = []definition{
 	define[RecordStorage]("record_storage", stateformat.Lifecycle),
 	define[ReportStorage]("report_storage", stateformat.Lifecycle),
 	define[ForgetStorage]("forget_storage", stateformat.Lifecycle),
+	define[MarkDisk]("mark_disk", stateformat.Avoidance),
+	define[ReportRewind]("report_rewind", stateformat.Avoidance),
+	define[AcceptRewind]("accept_rewind", stateformat.Avoidance),
 
 	define[RaiseAlert]("raise_alert", stateformat.Operations),
 	define[ClearAlert]("clear_alert", stateformat.Operations),

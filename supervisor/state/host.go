@@ -70,6 +70,8 @@ type Host struct {
 	Superseded []SupersededData `json:"superseded,omitempty"`
 	// Leftovers lists the previews that were removed while the host was lost. It requires stateformat.Maintenance.
 	Leftovers []Leftover `json:"leftovers,omitempty"`
+	// DiskMark is a counter that the host has stored on its disk. It requires stateformat.Avoidance.
+	DiskMark uint64 `json:"disk_mark,omitempty"`
 }
 
 // IsLost reports whether the leader has declared the host lost.
@@ -398,6 +400,7 @@ func (ch *change) dropHost(h Host, data []string) {
 	}
 	for _, service := range data {
 		ch.Homes = ch.Homes.Delete(service)
+		ch.endRewind(service)
 	}
 	ch.dropStorage(h.Name)
 	ch.Hosts = ch.Hosts.Delete(h.Name)

@@ -78,6 +78,8 @@ func (ch *change) place(s Service, cmd Place) (Instance, error) {
 		return Instance{}, refuse("the data of %s is being restored", cmd.Service)
 	case vacated:
 		return Instance{}, refuse("the data of %s is being moved to %s", cmd.Service, t.Host)
+	case ch.HeldByRewind(cmd.Service):
+		return Instance{}, refuse("the data of %s has gone back in time", cmd.Service)
 	case ch.switching(cmd.Service):
 		return Instance{}, refuse("the primary of %s is being switched", cmd.Service)
 	case h.IsLost():

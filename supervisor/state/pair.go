@@ -89,6 +89,8 @@ type Standby struct {
 	Revision string       `json:"revision,omitempty"`
 	Limits   ServerLimits `json:"limits,omitzero"`
 	Unfit    string       `json:"unfit,omitempty"`
+	// Reached is a WAL position that the standby has replayed. It requires stateformat.Avoidance.
+	Reached uint64 `json:"reached,omitempty"`
 }
 
 // StandbyStage is the progress in building a standby.
@@ -279,6 +281,9 @@ func (ch *change) assignStandby(p *Pair, host string) {
 func (ch *change) takeOver(p *Pair) {
 	for i := range ch.Of(p.Service) {
 		ch.Instances = ch.Instances.Delete(i.ID)
+	}
+	if ch.HeldByRewind(p.Service) {
+		ch.endRewind(p.Service)
 	}
 	ch.interruptArchive(p.Service, false)
 	ch.failRestore(*p, "the standby on "+p.Standby.Host+" has taken over")

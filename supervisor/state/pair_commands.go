@@ -199,6 +199,8 @@ const (
 	StepLeave PairStep = "leave"
 	// StepStop shuts down Instance for a switch. It sets Position.
 	StepStop PairStep = "stop"
+	// StepRewound: Instance is behind the standby, and must stop. It requires stateformat.Avoidance.
+	StepRewound PairStep = "rewound"
 	// StepForget: the primary has no replication settings left.
 	StepForget PairStep = "forget"
 )
@@ -211,6 +213,8 @@ const (
 	StepRestart PairStep = "restart"
 	// StepFitness records why the standby could not take over, or clears that. It requires stateformat.Checkouts.
 	StepFitness PairStep = "fitness"
+	// StepReached: the standby has replayed the WAL up to Position. It requires stateformat.Avoidance.
+	StepReached PairStep = "reached"
 	// StepHandOver: the standby has replayed the primary's shutdown checkpoint at Position.
 	StepHandOver PairStep = "hand_over"
 	// StepFailOver: the primary is silent and its host is lost.
@@ -268,6 +272,8 @@ func (cmd AdvancePair) report(p *Pair) (applied bool) {
 	switch {
 	case cmd.Step == StepError:
 		p.Error = cmd.Reason
+	case cmd.Step == StepReached && p.Standby.Stage == StandbyBuilt:
+		p.Standby.Reached = max(p.Standby.Reached, cmd.Position)
 	case cmd.Step == StepFitness && p.Standby.Stage == StandbyBuilt:
 		p.Standby.Unfit = cmd.Reason
 	case cmd.Step == StepReport && p.Standby.Stage == StandbyBuilt:
@@ -290,6 +296,8 @@ func (cmd AdvancePair) replicate(ch *change, p *Pair) (applied bool) {
 		ch.restartStandby(p, cmd.Limits)
 	case p.Switch.Phase == SwitchPromoting:
 		return false
+	case cmd.Step == StepRewound && verified:
+		ch.rewind(Home{Service: p.Service, Host: p.Primary}, true)
 	case cmd.Step == StepLimits && verified:
 		p.Limits = cmd.Limits
 	case cmd.Step == StepOffer && stage == StandbyAssigned && verified:

@@ -92,6 +92,9 @@ func (ch *change) restartStandby(p *Pair, needed ServerLimits) {
 }
 
 func (cmd AdvancePair) format() int {
+	if cmd.Step == StepReached || cmd.Step == StepRewound {
+		return stateformat.Avoidance
+	}
 	if cmd.Step == StepLimits || cmd.Step == StepRestart || cmd.Step == StepFitness {
 		return stateformat.Checkouts
 	}

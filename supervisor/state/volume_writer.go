@@ -82,6 +82,7 @@ func (ch *change) recordWriter(id string) {
 // recordRestore records the writer of the storage that a task has replaced. A database is restored by
 // the server of the active definition, whichever version took the backup.
 func (ch *change) recordRestore(t Task) {
+	ch.endRewindsBy(t)
 	if !ch.Supports(stateformat.DataFacts) {
 		return
 	}

@@ -125,6 +125,8 @@ func TestHostBootedFromSnapshot(t *testing.T) {
 	a.check(a.Start(a.ctx))
 	a.awaitProblem(problems.BackupsUnreconciled)
 	a.event(state.EventChainClosed, "WAL that this cluster did not write")
+	a.awaitProblem(problems.DataRewound)
+	a.runs(0, "is accepted", "data", "accept", a.db, "--yes")
 	a.awaitSQL(rows, "sunday")
 	a.sql("INSERT INTO t VALUES ('saturday')")
 	a.awaitBase(booted)

@@ -315,6 +315,7 @@ func (s *Daemon) assemble(ctx context.Context, m *membership.Record) (err error)
 	parts.OpenProvider = s.openProvider
 	if s.wire != nil {
 		parts.Network, parts.Pairs = s.networkOptions(own), s.pairOptions(own)
+		parts.DiskMark = filepath.Join(o.StateDir, "disk-mark")
 		parts.Tasks.FetchImage = s.engine.Fetch
 		s.checks = s.newChecks(own)
 		parts.CheckMachine = s.checks.Run

@@ -27,6 +27,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/pitr"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/standby"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/tunnel"
+	"github.com/supervisord/supervisord/supervisor/internal/storage/diskmark"
 	"github.com/supervisord/supervisord/supervisor/lead"
 	"github.com/supervisord/supervisord/supervisor/network"
 	"github.com/supervisord/supervisord/supervisor/notify"
@@ -68,6 +69,7 @@ type Node struct {
 	names      *names.Names
 	tunnels    *tunnel.Tunnels
 	archiver   *pitr.Archiver
+	marker     *diskmark.Marker
 	pairs      *standby.Standbys
 	Releases   *release.Releases
 	health     HostHealth
@@ -147,6 +149,10 @@ func (n *Node) assembleAgentHelpers(p Parts) {
 		o.Host, o.Cluster, o.Log, o.Peers, o.Logger = host, n.Cluster, p.Log, p.Peers, part("certs")
 		n.Certs = certs.NewCertifier(o)
 		n.AddLoop(n.Certs.Run)
+	}
+	if p.DiskMark != "" {
+		n.marker = diskmark.New(host, p.DiskMark, n.Cluster, part("storage"))
+		n.AddLoop(n.marker.Run)
 	}
 	n.assembleNetwork(p)
 	n.assembleNames(p)
@@ -229,6 +235,9 @@ func (n *Node) agentOptions(p Parts, log *slog.Logger) agent.Options {
 		Balance: p.Balance, Prober: p.Prober, Connections: p.Connections, HasFiles: p.HasFiles, RunHook: p.RunHook,
 		Replica: n.Cluster, Report: n.Cluster, Connected: n.Cluster.Connected, Now: n.Cluster.Now,
 		Detours: n.avoidance, Log: log,
+	}
+	if n.marker != nil {
+		o.Connected = n.marker.Connected
 	}
 	o.Work, _ = p.Sampler.(agent.WorkReader)
 	if p.Logs != nil {

@@ -159,6 +159,8 @@ type Parts struct {
 	Health HostHealth
 	// Disk reports on this host's disks. It may be nil.
 	Disk func() problems.Disk
+	// DiskMark is the file of package diskmark. If it is empty, a disk that has gone back in time is not detected.
+	DiskMark string
 	// System updates and reboots this host. Nil disables maintenance.
 	System maintenance.System
 	// Recorded reads the history of all hosts. Nil disables forecasts.

@@ -286,8 +286,8 @@
   harm: A standby that lacks earlier commits is recorded as synchronous.
   file: supervisor/internal/postgres/failover/primary.go
   func: turn.synchronize
-  find: s.Flushed < t.mark
-  with: "false"
+  find: "!marked || s.Flushed < t.mark || !t.sharesHistory(s)"
+  with: "!marked"
 
 - name: synced-without-lease
   harm: A failover becomes possible although no lease would close the old primary.

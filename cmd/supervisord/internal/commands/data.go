@@ -26,7 +26,7 @@ func Data(e cli.Env) *cobra.Command {
 		Args: cli.Subcommand,
 		RunE: e.NeedsSubcommand,
 	}
-	c.AddCommand(move(e), switchData(e), recoverData(e))
+	c.AddCommand(move(e), switchData(e), acceptData(e), recoverData(e))
 	return c
 }
 

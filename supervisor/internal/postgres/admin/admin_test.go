@@ -35,7 +35,7 @@ func (l local) Run(ctx context.Context, _ string, c dump.Command) (int, error) {
 func start(t *testing.T, settings ...string) (db *dbtest.DB, containers local, port int) {
 	t.Helper()
 	hba := filepath.Join(os.TempDir(), fmt.Sprintf("hba-%d-%s", os.Getpid(), t.Name()))
-	if err := os.WriteFile(hba, []byte("local all all trust\nhost all all 127.0.0.1/32 trust\n"), 0o644); err != nil {
+	if err := os.WriteFile(hba, []byte("local all all trust\nhost all all 127.0.0.1/32 trust\nhost replication all 127.0.0.1/32 trust\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.Remove(hba) })

@@ -151,6 +151,8 @@ type Machine struct {
 	// started is the first WAL position that was observed on a primary, and replayed is the last
 	// that was observed on a standby.
 	started, replayed uint64
+	// firstReplayed is the first replay position that a primary has seen of its standby.
+	firstReplayed uint64
 	// control holds the limits in a standby's control file, and controlRead is the time of the
 	// last attempt to read them.
 	control     state.ServerLimits

@@ -60,6 +60,10 @@ func (t turn) primary() Action {
 		t.release, t.dropOverflowingSlot, t.limitSlots,
 		t.leave, t.dropSlots, t.forget, t.reportLimits, t.offer, t.checkSlot, t.report, t.synchronize, t.prepareSwitch, t.join,
 	}
+	if behind := t.observeReplay(s); behind {
+		// The other rules could give up the standby, which has the newer data.
+		rules = []func() Action{t.release, t.reportRewind}
+	}
 	if !t.instance.Active() {
 		rules = []func() Action{t.release, t.dropSlots}
 	}
@@ -264,7 +268,7 @@ func (t turn) synchronize() Action {
 		return Action{}
 	}
 	// Commits start to wait only when the checkpointer has read the setting.
-	if a, marked := t.markAfterCheckpoint(); !marked || s.Flushed < t.mark {
+	if a, marked := t.markAfterCheckpoint(); !marked || s.Flushed < t.mark || !t.sharesHistory(s) {
 		return a
 	}
 	return t.step(state.StepSynced, "")

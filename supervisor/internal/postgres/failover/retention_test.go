@@ -49,7 +49,8 @@ func TestOnlyAWorkingStandbyMayFallFarBehind(t *testing.T) {
 		w, primary, standby := settled(3)
 		standby.disk.attached, standby.server.receiving, primary.server.retained = "", false, 10<<30
 		for range 600 {
-			standby.disk.wal = append(standby.disk.wal, heartbeat)
+			primary.disk.wal = append(primary.disk.wal, heartbeat)
+			standby.disk.wal = append(standby.disk.wal, primary.disk.wal[len(standby.disk.wal)])
 			standby.replay()
 			w.tick()
 		}

@@ -41,7 +41,7 @@ func (t turn) standby() Action {
 	case p.Switch.Phase == state.SwitchStopping:
 		return t.handOver()
 	}
-	return firstOf(t.reportFitness, t.raiseLimits, t.failOver, t.prepareHandOver)
+	return firstOf(t.reportFitness, t.raiseLimits, t.failOver, t.prepareHandOver, t.reportReached)
 }
 
 // prepareHandOver writes the standby's dirty pages while the primary still serves, so that the

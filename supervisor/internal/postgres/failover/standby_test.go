@@ -16,6 +16,7 @@ func onStandby() *scene {
 	s.server = failover.Server{Instance: s.Standby.ID, Status: admin.Status{
 		System: "1", Recovery: true, Attached: true, Receiving: true, Position: walEnd, Replayed: walEnd,
 	}}
+	s.Pair.Standby.Reached = walEnd
 	return s
 }
 

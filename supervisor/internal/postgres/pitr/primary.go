@@ -116,6 +116,10 @@ func (t *slotKeeper) reconcile(ctx context.Context, c state.Cluster, p *server, 
 		_, err := t.retire(ctx, c, p, f, func(state.Chain) string { return why })
 		return errors.Join(errors.New(why), err)
 	}
+	if h, ahead := chainAhead(c, t.service, f.Status); ahead {
+		// The chain stays open, so that its end remains the latest point to restore.
+		return t.propose(ctx, state.ReportRewind{Service: t.service, Host: t.Host, Chain: h.ID})
+	}
 	if c, err = t.follow(ctx, c, p, f, limit); err != nil {
 		return err
 	}

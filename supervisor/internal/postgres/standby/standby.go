@@ -267,7 +267,7 @@ func (w *worker) step(ctx context.Context, c state.Cluster) (failover.Action, er
 	}
 	if err == nil {
 		w.machine.Done(a)
-		if a.Kind != failover.ReadControl && a.Step.Step != state.StepReport {
+		if a.Kind != failover.ReadControl && a.Step.Step != state.StepReport && a.Step.Step != state.StepReached {
 			w.log.InfoContext(ctx, "replication changed", "action", a.Kind, "name", a.Name, "step", a.Step.Step, "reason", a.Step.Reason)
 		}
 	}

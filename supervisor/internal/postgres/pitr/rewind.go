@@ -1,0 +1,35 @@
+package pitr
+
+import (
+	"github.com/supervisord/supervisord/supervisor/internal/postgres/admin"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// chainAhead returns an open chain that can restore WAL that a server has lost. The state must have
+// been read before the status. A replay starts a new timeline, and a restore of files closes the chains.
+func chainAhead(c state.Cluster, service string, f admin.Status) (state.Chain, bool) {
+	a, _ := c.Archives.Get(service)
+	for _, h := range a.Chains {
+		sameHistory := f.System == h.Source.System && f.Timeline == currentSource(h).Timeline
+		if sameHistory && state.LSN(f.Position) < h.Head().End && canUndoRewind(c, h) && !storageChanged(c, service, h) {
+			return h, true
+		}
+	}
+	return state.Chain{}, false
+}
+
+// canUndoRewind reports whether a database should stop so that it can be restored from a chain.
+func canUndoRewind(c state.Cluster, h state.Chain) bool {
+	return h.Open() && len(h.Bases) > 0 && c.Supports(stateformat.Avoidance)
+}
+
+// storageChanged reports whether a service was given other storage after a chain's last transaction.
+func storageChanged(c state.Cluster, service string, h state.Chain) bool {
+	for s := range c.Storage.Values() {
+		if s.Service == service && s.Replaced.After(h.Head().Until) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,66 @@
+package diskmark
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/supervisord/supervisord/supervisor/internal/statetest"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+type cluster struct{ state.Cluster }
+
+func (c *cluster) Current() (state.Cluster, <-chan struct{}) { return c.Cluster, nil }
+
+func (c *cluster) Connected() bool { return true }
+
+func (c *cluster) Propose(_ context.Context, cmds ...state.Command) error {
+	after, errs := state.Apply(c.Cluster, c.Index+1, state.Proposal{At: c.Time, Commands: cmds})
+	c.Cluster = after
+	return errors.Join(errs...)
+}
+
+func TestOnlyAnEarlierMarkIsARewind(t *testing.T) {
+	write := func(text string) func(string) error {
+		return func(file string) error { return os.WriteFile(file, []byte(text), 0o600) }
+	}
+	for name, tc := range map[string]struct {
+		change  func(file string) error
+		rewound bool
+	}{
+		"a restart":                        {func(string) error { return nil }, false},
+		"a power loss before the commit":   {write("3"), false},
+		"a damaged file":                   {write("?"), false},
+		"a snapshot":                       {write("1"), true},
+		"a snapshot before the first mark": {os.Remove, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := &cluster{statetest.New().Build()}
+			file := filepath.Join(t.TempDir(), "mark")
+			m := New("a", file, c, slog.New(slog.DiscardHandler))
+			if err := errors.Join(m.step(t.Context()), m.step(t.Context()), tc.change(file)); err != nil {
+				t.Fatal(err)
+			}
+			m = New("a", file, c, m.log)
+			if m.Connected() == tc.rewound {
+				t.Errorf("before its report, the host may start containers: %t", m.Connected())
+			}
+			if err := m.step(t.Context()); err != nil || !m.Connected() || c.HeldByRewind("db") != tc.rewound {
+				t.Errorf("error %v, connected %t, held %t", err, m.Connected(), c.HeldByRewind("db"))
+			}
+		})
+	}
+}
+
+func TestMarkIsNotCommittedUnlessItIsStored(t *testing.T) {
+	c := &cluster{statetest.New().Build()}
+	// A file cannot replace a directory.
+	err := New("a", t.TempDir(), c, slog.New(slog.DiscardHandler)).step(t.Context())
+	if h, _ := c.Hosts.Get("a"); err == nil || h.DiskMark != 0 {
+		t.Errorf("got %v and the mark %d", err, h.DiskMark)
+	}
+}
