@@ -8,7 +8,7 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/busy"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -91,7 +91,7 @@ func (s *server) switchPrimary(r *http.Request) (any, error) {
 	planned := primary.Phase == state.Ready && !v.OnLostHost(primary) && (primary.Unhealthy == "" || !body.Force) && !body.Cancel
 	b, blocked := v.entire.BlockerOf(v.Time, state.Operation{Kind: state.OperationSwitch, Service: name})
 	if planned && blocked && v.Spec.Services[name].HasStandby() {
-		return nil, exchange.Busy(b)
+		return nil, busy.Error(b)
 	}
 	if err := s.propose(r, state.SwitchPrimary{Service: name, By: cmp.Or(body.By, "an operator"), Force: body.Force, Cancel: body.Cancel}); err != nil {
 		return nil, err

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/busy"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/pitr"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/plan"
@@ -91,7 +92,7 @@ func (b Orders) checkTurn(c state.Cluster, o exchange.TaskOrder, service, host s
 	}
 	t := state.Task{Kind: o.Kind, Service: service, Host: host, Backup: o.Backup, To: o.To}
 	if blocker, blocked := c.BlockerOf(b.Runner.Cluster.Now(), c.TaskOperations(t)...); blocked {
-		return exchange.Busy(blocker)
+		return busy.Error(blocker)
 	}
 	return nil
 }
@@ -240,7 +241,7 @@ func (b Orders) BeginWhenFree(ctx context.Context, o exchange.TaskOrder) (state.
 			t, err := b.BeginTask(ctx, o)
 			now, _ := b.Runner.Cluster.Current()
 			obstacles = append(ids, taskIDs(now)...)
-			if _, busy := exchange.AsBusy(err); busy {
+			if busy.Is(err) {
 				// Such an order is not proposed again until it can start.
 				obstacles = nil
 			} else if !errors.Is(err, state.ErrRefused) || obstacles == nil {

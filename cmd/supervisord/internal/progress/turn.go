@@ -2,6 +2,7 @@ package progress
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -9,7 +10,6 @@ import (
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/exchange"
 )
 
 // turnInterval is the pause before a request that must wait is repeated.
@@ -23,8 +23,8 @@ func InTurn[T any](ctx context.Context, out io.Writer, timeout time.Duration, re
 	announced := ""
 	for {
 		response, err := request()
-		busy, waits := exchange.AsBusy(err)
-		if !waits {
+		busy, rejected := errors.AsType[*api.Error](err)
+		if !rejected || busy.WaitsFor == "" {
 			return response, err
 		}
 		if busy.WaitsFor != announced {
@@ -35,7 +35,7 @@ func InTurn[T any](ctx context.Context, out io.Writer, timeout time.Duration, re
 			}
 		}
 		if ctxtime.Sleep(ctx, turnInterval) != nil {
-			return response, &exchange.Error{Status: busy.Status, Message: "nothing was started, because " + busy.Message, Hint: busy.Hint}
+			return response, &api.Error{Status: busy.Status, Message: "nothing was started, because " + busy.Message, Hint: busy.Hint}
 		}
 	}
 }

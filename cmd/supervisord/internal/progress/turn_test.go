@@ -1,13 +1,13 @@
 package progress
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/exchange"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/supervisor/api"
 )
 
 func TestRequestWaitsForItsTurn(t *testing.T) {
@@ -15,13 +15,13 @@ func TestRequestWaitsForItsTurn(t *testing.T) {
 		free := time.Now().Add(time.Minute)
 		request := func() (string, error) {
 			if time.Now().Before(free) {
-				return "", exchange.Busy(state.Blocker{Operation: state.Operation{Kind: state.OperationSwitch, Service: "db"}})
+				return "", &api.Error{WaitsFor: "the switch of db"}
 			}
 			return "started", nil
 		}
 		var out strings.Builder
 		_, err := InTurn(t.Context(), &out, 5*time.Second, request)
-		if _, repeatable := exchange.AsBusy(err); err == nil || repeatable || !strings.Contains(err.Error(), "nothing was started") {
+		if e, ok := errors.AsType[*api.Error](err); !ok || e.WaitsFor != "" || !strings.Contains(err.Error(), "nothing was started") {
 			t.Errorf("after the timeout: %v", err)
 		}
 		out.Reset()
