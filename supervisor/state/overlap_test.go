@@ -119,3 +119,12 @@ func TestExceptionsToOverlaps(t *testing.T) {
 		s.Web.Container = s.DB.Container
 	})
 }
+
+func TestFailoverEndsRestoreFromAnotherService(t *testing.T) {
+	s := statetest.With(idleDatabase, loseA)()
+	s.Task = state.Task{ID: "other.90", Kind: state.TaskRestore, Service: "other", Host: "a", To: "service:db"}
+	c, err := s.Apply(state.SwitchPrimary{Service: "db"})
+	if result, _ := c.TaskResultOf(s.Task.ID); err != nil || !strings.Contains(result.Error, "has taken over") {
+		t.Errorf("got %v and the result %+v", err, result)
+	}
+}

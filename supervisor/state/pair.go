@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
 // RoleStandby instances replicate their service's database on another host. Cluster.Of and
@@ -298,9 +300,12 @@ func (ch *change) takeOver(p *Pair) {
 
 // failRestore ends a restore on the primary's host, whose data the service is about to leave.
 func (ch *change) failRestore(p Pair, why string) {
-	if t, busy := ch.Tasks.Get(p.Service); busy && t.Kind == TaskRestore && t.Host == p.Primary {
-		// FinishTask accepts any current task.
-		_ = FinishTask{ID: t.ID, Service: t.Service, Error: why}.apply(ch)
+	for t := range ch.Tasks.Values() {
+		affected := t.Service == p.Service || (t.Uses() == p.Service && ch.Supports(stateformat.Avoidance))
+		if affected && t.Kind == TaskRestore && t.Host == p.Primary {
+			// FinishTask accepts any current task.
+			_ = FinishTask{ID: t.ID, Service: t.Service, Error: why}.apply(ch)
+		}
 	}
 }
 
