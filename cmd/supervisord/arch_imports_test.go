@@ -54,7 +54,7 @@ func mayImport() map[string][]string {
 		},
 		"supervisor/wording": {"internal/suggest", "supervisor/state"},
 		"supervisor/problems": {
-			"supervisor/internal/ingress/routestats",
+			"supervisor/internal/ingress/routestats", "supervisor/wording",
 			"internal/suggest", "supervisor/internal/ingress/domains", "supervisor/internal/maintenance/absence",
 			"internal/diskspace", "supervisor/internal/storage/footprint", "supervisor/plan",
 			"autoscale", "supervisor/capacity", "supervisor/internal/ingress/served", "supervisor/state",
@@ -352,7 +352,7 @@ func mayImport() map[string][]string {
 		},
 		"cmd/supervisord/internal/progress": {
 			"internal/suggest", "cmd/supervisord/internal/cli", "cmd/supervisord/internal/console",
-			"internal/ctxtime", "supervisor/api", "supervisor/problems", "supervisor/state",
+			"internal/ctxtime", "supervisor/api", "supervisor/problems", "supervisor/state", "supervisor/wording",
 		},
 		"cmd/supervisord/internal/preview":   {"autoscale", "supervisor/api", "supervisor/capacity", "supervisor/state"},
 		"cmd/supervisord/internal/firewall":  nil,
