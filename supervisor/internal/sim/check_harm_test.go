@@ -109,7 +109,12 @@ func (d *dataModel) checkRestoredSchema(result state.TaskResult) {
 			continue
 		}
 		changes := d.changesBy(job, result.Service)
-		if changes.count() > 0 && changes.intersect(b.contents()).count() == 0 && !advisesRun(d.cluster) {
+		// The model records no write for a run that starts before its database is routed. If such a run has
+		// succeeded before the backup, the write of a later run of the same image is no new migration.
+		if changes.count() == 0 || (b.schemas[schemaOf(job)] && d.writes[changes.first()].at.After(b.taken)) {
+			continue
+		}
+		if changes.intersect(b.contents()).count() == 0 && !advisesRun(d.cluster) {
 			d.fail(invariant, "%s lacks the changes of %s, which counts as completed", result.Backup, job.Container.Image)
 		}
 	}
