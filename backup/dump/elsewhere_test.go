@@ -46,7 +46,7 @@ func TestRealDatabasesRestoreOnNewServer(t *testing.T) {
 			before := from.read()
 			for _, o := range []dump.Options{{Engine: name, Scratch: true, Cores: 4}, {Engine: name, Fresh: true, Cores: 4}} {
 				if name == "redis" && o.Scratch {
-					// A restore test only examines the second server.
+					// Redis has no databases to load under their own names.
 					continue
 				}
 				to := start(t)

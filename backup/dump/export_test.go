@@ -1,6 +1,10 @@
 package dump
 
-import "context"
+import (
+	"context"
+	"io"
+	"strings"
+)
 
 // Working exposes the stall limit's probe to the tests with real servers.
 func Working(ctx context.Context, e Engine) bool {
@@ -14,4 +18,15 @@ func RunSQL(ctx context.Context, e Engine, text string) error {
 		sql(ctx context.Context, database, text string) (string, error)
 	}).sql(ctx, "shop", text)
 	return err
+}
+
+// TextOf returns a command's input without consuming it, unless the input is a stream.
+func TextOf(stdin io.Reader) (text string, finite bool) {
+	counting, _ := stdin.(countingReader)
+	r, finite := counting.r.(*strings.Reader)
+	if !finite {
+		return "", false
+	}
+	data, err := io.ReadAll(io.NewSectionReader(r, 0, r.Size()))
+	return string(data), err == nil
 }

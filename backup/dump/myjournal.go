@@ -31,6 +31,8 @@ type myJournal struct {
 	Parents []string `json:"parents"`
 	// Keys holds the foreign keys to recreate once the tables have moved.
 	Keys []myKey `json:"keys"`
+	// ReadOnly is set if the swap makes the server read-only until the restored tables have their triggers.
+	ReadOnly bool `json:"read_only"`
 	// Report is the result of Swap.
 	Report string `json:"report"`
 }

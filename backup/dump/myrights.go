@@ -45,13 +45,18 @@ func (m *mysql) restorable(ctx context.Context, c backup.Content) error {
 const (
 	myDatabaseDenied  = 1044
 	myUnknownDatabase = 1049
+	myUnknownColumn   = 1054
 	myUnknownKey      = 1091
 	myUnknownSession  = 1094
 	myUnknownAccount  = 1133
 	myUnknownGrant    = 1141
 	myTableDenied     = 1142
+	myColumnDenied    = 1143
+	myUnknownTable    = 1146
+	myPrivilegeDenied = 1227
 	myUnsupported     = 1235
 	myReadOnly        = 1290
+	myInvalidView     = 1356
 	myRoutineDenied   = 1370
 	myAccountFailed   = 1396
 	myUnknownDefiner  = 1449

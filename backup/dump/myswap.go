@@ -57,7 +57,7 @@ func (m *mysql) resume(ctx context.Context, into string) (j myJournal, done bool
 	case stage == myPlanned:
 		return j, false, unfinished(m.undo(ctx, into, j))
 	case stage == myMoved:
-		if _, err = m.sql(ctx, "", myLockTimeout+j.installCode()); err == nil {
+		if _, err = m.sql(ctx, "", myLockTimeout+j.setReadOnly("ON")+j.installCode()); err == nil {
 			err = m.finish(ctx, into, &j)
 		}
 	}
@@ -90,7 +90,23 @@ func (m *mysql) plan(ctx context.Context, into string, j *myJournal) error {
 	if j.Keys, err = m.keysToRepoint(ctx, into, *j); err != nil {
 		return err
 	}
+	if slices.ContainsFunc(j.Moves, func(move myMove) bool { return len(move.Restored.Triggers) > 0 }) {
+		// Managed servers deny this setting.
+		writable, err := m.sql(ctx, "", "SET GLOBAL read_only = @@GLOBAL.read_only; SELECT CONCAT(@@GLOBAL.read_only) IN ('0', 'OFF');")
+		if err != nil && myErrorCode(err) != myPrivilegeDenied {
+			return fmt.Errorf("query read_only: %w", err)
+		}
+		j.ReadOnly = writable == "1"
+	}
 	return m.writeJournal(ctx, into, *j, myLoaded, myPlanned)
+}
+
+// setReadOnly returns the statement that sets read_only to ON or OFF, if the swap uses it.
+func (j myJournal) setReadOnly(value string) string {
+	if !j.ReadOnly {
+		return ""
+	}
+	return "SET GLOBAL read_only = " + value + ";\n"
 }
 
 // exchange moves the tables and creates their code. It uses one client, so that tables lack their triggers
@@ -133,7 +149,7 @@ func (m *mysql) exchange(ctx context.Context, into string, j *myJournal) error {
 	}
 	renames = append(renames, myPlanned.table(into)+" TO "+myMoved.table(into))
 	// If the daemon dies, the client runs whatever input it has. The comment makes a truncated list invalid.
-	sql += obstacles.String() + "/*!50000 RENAME TABLE " + strings.Join(renames, ", ") + " */;\n"
+	sql += j.setReadOnly("ON") + obstacles.String() + "/*!50000 RENAME TABLE " + strings.Join(renames, ", ") + " */;\n"
 	if _, err := m.sql(ctx, "", sql+j.installCode()); err != nil {
 		return fmt.Errorf("replace the tables: %w", withoutStatement(err))
 	}
@@ -172,7 +188,7 @@ func (j myJournal) installCode() string {
 		triggers.WriteString(options + v.Restored.createTriggers(v.Live))
 		routines.WriteString(v.Replaced.dropRoutines(v.Live) + v.Restored.createRoutines(v.Live))
 	}
-	return triggers.String() + routines.String()
+	return triggers.String() + routines.String() + j.setReadOnly("OFF")
 }
 
 // undo reverts an exchange that did not move the tables.
@@ -182,7 +198,7 @@ func (m *mysql) undo(ctx context.Context, into string, j myJournal) error {
 			return fmt.Errorf("undo the changes to database %s: %w", move.Live, err)
 		}
 	}
-	_, err := m.sql(ctx, "", myPlanned.advance(into, myLoaded))
+	_, err := m.sql(ctx, "", j.setReadOnly("OFF")+myPlanned.advance(into, myLoaded))
 	return err
 }
 
@@ -231,7 +247,9 @@ func (m *mysql) finish(ctx context.Context, into string, j *myJournal) error {
 	for _, s := range pending {
 		if s.database == "" {
 			grants = append(grants, s.sql)
-		} else if _, err := m.sql(ctx, s.database, s.sql+";\n"); err != nil {
+		} else if _, err := m.sql(ctx, s.database, s.sql+";\n"); invalidView(err) {
+			notes = append(notes, fmt.Sprintf("a view of %s was not restored: %v", s.database, withoutStatement(err)))
+		} else if err != nil {
 			return fmt.Errorf("create the views of %s: %w", s.database, withoutStatement(err))
 		}
 	}

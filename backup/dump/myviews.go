@@ -72,3 +72,10 @@ func (l *myLoading) inCopy(path string) string {
 	}
 	return path
 }
+
+// invalidView reports whether a view lacks an object or a privilege, which repeating the swap would not change.
+func invalidView(err error) bool {
+	return slices.Contains([]int{
+		myUnknownColumn, myTableDenied, myColumnDenied, myUnknownTable, myPrivilegeDenied, myInvalidView, myRoutineDenied, myUnknownDefiner,
+	}, myErrorCode(err))
+}

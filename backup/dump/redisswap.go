@@ -120,11 +120,13 @@ func (r *redis) Swap(ctx context.Context, into string, c backup.Content) (string
 	if err != nil {
 		return "", unfinished(err)
 	}
+	report := "the previous data was replaced and is available only from its backups"
 	keys, functions, _ := strings.Cut(out, redisSeparator)
 	if err := compareRedis(c, keys, functions); err != nil && !errors.Is(err, ErrUncounted) {
-		return "", unfinished(err)
+		// The server has loaded the entire snapshot, so another attempt would have the same result.
+		report += "; " + err.Error()
 	}
-	return "the previous data was replaced and is available only from its backups", nil
+	return report, nil
 }
 
 const redisDrop = redisSide + `

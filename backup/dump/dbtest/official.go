@@ -93,6 +93,24 @@ func RedisImage(t testing.TB) string {
 	return derive(t, "redis", nil, "ENV DBTEST_SERVER=redis-server", "VOLUME /data", "WORKDIR /data", "EXPOSE 6379", `CMD ["redis-server"]`)
 }
 
+// BusyBoxImage is like Image, but its shell and basic tools are those of BusyBox, as in Alpine images.
+func BusyBoxImage(t testing.TB) string {
+	t.Helper()
+	skip(t)
+	busybox := Program(t, "/bin/busybox")
+	return derive(t, "busybox-databases", func(p packer) error {
+		list, err := exec.CommandContext(t.Context(), busybox, "--list").Output()
+		err = errors.Join(err, p.program(t, busybox))
+		for applet := range strings.FieldsSeq(string(list)) {
+			// The entrypoint needs options that this applet lacks.
+			if applet != "setpriv" {
+				err = errors.Join(err, p.link("/usr/local/bin/"+applet, busybox))
+			}
+		}
+		return err
+	}, "VOLUME /data")
+}
+
 // derive returns an image that adds Dockerfile instructions, and optionally files, to the
 // base image. The last element of its repository name is kind, so the compose loader
 // detects the engine as it does for the official image.

@@ -17,7 +17,9 @@ const (
 	databasesSQL = `SELECT json_agg(datname ORDER BY datname) FROM pg_database WHERE datallowconn AND NOT datistemplate;`
 
 	// settleSQL does what autovacuum and the checkpointer would otherwise do during the first job.
-	settleSQL = `VACUUM;
+	// A parallel vacuum allocates maintenance_work_mem in /dev/shm, which Docker limits to 64 MB.
+	settleSQL = `SELECT set_config(name, '0', false) FROM pg_settings WHERE name = 'max_parallel_maintenance_workers';
+VACUUM;
 SELECT 'CHECKPOINT' WHERE current_setting('is_superuser') = 'on' \gexec
 `
 
