@@ -94,7 +94,11 @@ func mayImport() map[string][]string {
 			"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/exchange", "supervisor/history",
 			"supervisor/plan", "supervisor/problems", "supervisor/internal/ingress/served", "supervisor/state", "supervisor/tick",
 		},
+		"supervisor/internal/busy":               {"supervisor/exchange", "supervisor/state"},
+		"supervisor/internal/storage/diskmark":   {"internal/ctxtime", "internal/durable", "supervisor/state"},
+		"supervisor/internal/storage/swapcommit": {"supervisor/state"},
 		"supervisor/tasks": {
+			"supervisor/internal/busy", "supervisor/internal/storage/swapcommit",
 			"supervisor/internal/postgres/rehearsal", "supervisor/internal/containers/hooks", "internal/diskspace",
 			"supervisor/internal/storage/footprint", "supervisor/internal/storage/tempname", "internal/excerpt",
 			"supervisor/internal/redact", "backup", "backup/dump", "backup/sink", "internal/ctxtime", "internal/quote",
@@ -152,6 +156,7 @@ func mayImport() map[string][]string {
 		"supervisor/api/runbook": {"docs"},
 		"docs":                   nil,
 		"supervisor/api": {
+			"supervisor/internal/busy",
 			"supervisor/internal/ingress/ranking",
 			"supervisor/internal/ingress/routestats",
 			"supervisor/internal/ingress/domains", "supervisor/internal/postgres/rehearsal", "supervisor/internal/ingress/allowance",
@@ -297,6 +302,7 @@ func mayImport() map[string][]string {
 			"supervisor/sample", "supervisor/specsync", "supervisor/state", "supervisor/tasks", "systemd",
 		},
 		"supervisor/internal/node": {
+			"supervisor/internal/storage/diskmark",
 			"supervisor/internal/ingress/routestats",
 			"autoscale", "backup", "internal/helper/origin", "lbconfig/accesslog", "raftstore", "raftstore/pki", "supervisor/adoption",
 			"supervisor/agent", "supervisor/appmetric", "supervisor/balance", "supervisor/certs", "supervisor/databases",

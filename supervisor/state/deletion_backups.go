@@ -67,7 +67,7 @@ func (c Cluster) ExpiredBackups(service string, now time.Time) (all []Expiry) {
 	for _, e := range c.expire(service, now, dropped) {
 		b, _ := c.Backups.Get(BackupKey(service, e.ID))
 		e.At, e.Size = b.Began, b.Size
-		if needed[b.Before] == b.ID || c.For(service).Rollout.restoring(b.ID) {
+		if needed[b.Before] == b.ID || c.For(service).rollbackRestores(b.ID) {
 			e.Hold, e.Until = HeldByRevision, time.Time{}
 		} else if until := b.originalBegan().Add(PreDeployHold); now.Before(until) && outliving[b.ID] {
 			e.Hold, e.Until = HeldByRevision, until

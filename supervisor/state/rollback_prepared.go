@@ -68,6 +68,12 @@ func (c Cluster) AwaitsCopy(t Task) bool {
 	return c.Rollout.Active() && c.Rollout.restoring(t.Backup)
 }
 
+// rollbackRestores reports whether a rollback in progress has yet to restore a backup.
+func (c Cluster) rollbackRestores(id string) bool {
+	p, loading := c.LoadingRollback()
+	return (loading && slices.Contains(p.Command.Data.Backups, id)) || c.Rollout.restoring(id)
+}
+
 func (ch *change) putRollback(p PreparedRollback) {
 	ch.amend(p.Command.Revision, func(r *Release) { r.Rollback = &p })
 }

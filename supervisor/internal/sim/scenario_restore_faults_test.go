@@ -6,6 +6,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/supervisor/wording"
 )
 
 // disturbedRestore migrates a large database, starts an action that restores it, and takes more steps.
@@ -50,6 +51,9 @@ func TestSimRestoreFaults(t *testing.T) {
 				}
 				restored, rolledBack := o.reached[eventReached(state.EventRestored)], o.reached[eventReached(state.EventRolledBack)]
 				if restored != outlasted || rolledBack != (outlasted && action != "restore") {
+					for _, e := range o.events {
+						t.Log(e.At.Format(time.TimeOnly), wording.Event(e))
+					}
 					t.Errorf("restored: %v, rolled back: %v", restored, rolledBack)
 				}
 			})

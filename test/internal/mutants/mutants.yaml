@@ -109,7 +109,7 @@
   harm: A restore is failed in the middle of its swap, so the service starts on incomplete storage.
   file: supervisor/plan/schedule.go
   func: endStrandedTasks
-  find: h.IsLost() && !t.Swapping()
+  find: h.IsLost() && !awaitsHost(d, t, h)
   with: h.IsLost()
 
 - name: unhealthy-database-killed
@@ -261,10 +261,10 @@
   survives: The tasks that write backups are a model in the simulation.
 
 - name: restore-runs-twice
-  harm: A daemon that restarts repeats a restore, which discards the writes since the first one.
-  file: supervisor/tasks/dumps.go
+  harm: A daemon that restarts repeats a completed swap, and reports the restore as failed.
+  file: supervisor/tasks/dump_restore.go
   func: dumpKind.restore
-  find: "!fresh"
+  find: note.Result != ""
   with: "false"
   survives: The tasks that restore backups are a model in the simulation.
 

@@ -152,8 +152,6 @@ supervisor/plan/rollback_data.go:
     Every backup is newer than the zero record.
 
 supervisor/plan/rollback_restore.go:
-  'beginRestore: busy':
-    A missing task has no kind.
   'stopForRestore: !i.Active() && i.Phase != state.Parked':
     The state rejects the drain of a failed or draining instance.
 
