@@ -33,6 +33,9 @@ type loadNote struct {
 // maxLoadAttempts ends a restore whose load keeps taking the daemon or the host down.
 const maxLoadAttempts = 5
 
+// lateStart is the age at which a task may have been assigned before this host rebooted.
+const lateStart = 10 * time.Second
+
 var errInterrupted = errors.New("the daemon stopped during the restore; check which data is in use, and repeat the restore if it is the old data")
 
 // doubtful marks the error of a restore that may have replaced the live data.
@@ -154,9 +157,9 @@ func (k dumpKind) loadCopy(ctx context.Context, c state.Cluster, w *work, note l
 		return note, err
 	}
 	note.Source = all[0].manifest.Service
-	if note.Attempts > 1 {
+	if note.Attempts > 1 || w.begun.Sub(w.task.Began) > lateStart {
 		if err := k.dropInterrupted(ctx, c, w, note); err != nil {
-			return note, fmt.Errorf("remove the copy of an interrupted load: %w", err)
+			return note, fmt.Errorf("continue after an interruption: %w", err)
 		}
 	}
 	db, err := k.destination(c, w.task, note)

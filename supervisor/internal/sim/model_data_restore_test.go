@@ -38,7 +38,7 @@ func (r backupRunner) restoreDump(ctx context.Context, c state.Cluster, t state.
 
 func (r backupRunner) loadCopy(ctx context.Context, c state.Cluster, t state.Task, note *taskNote, again bool) error {
 	var patience time.Duration
-	if again {
+	if again || r.cluster.Now().Sub(t.Began) > 10*time.Second {
 		patience = 5 * time.Minute
 	}
 	starting, cancel := context.WithTimeout(ctx, patience)
