@@ -13,7 +13,7 @@ import (
 
 // myLockTimeout limits how long a swap waits for the application's open transactions.
 // All other queries on the same tables queue behind the swap while it waits.
-const myLockTimeout = "SET SESSION lock_wait_timeout = LEAST(60, @@lock_wait_timeout);\n"
+const myLockTimeout = "SET SESSION lock_wait_timeout = CAST(LEAST(60, @@lock_wait_timeout) AS UNSIGNED);\n"
 
 // Swap moves the tables of all databases in one atomic statement. Objects that cannot move (views, triggers,
 // routines, events) are recreated from the journal.
