@@ -138,26 +138,26 @@ CREATE TRIGGER quiet BEFORE UPDATE ON t FOR EACH ROW EXECUTE FUNCTION suppress_r
 CREATE VIEW total AS SELECT count(*) FROM t;`
 
 func TestPostgresRestoresWithinItsMemoryLimit(t *testing.T) {
-	for name, rows := range map[string]int{"small": 60_000, "over 1 GiB": 1_100_000} {
-		t.Run(name, func(t *testing.T) {
-			o := dump.Options{Engine: "postgres", Cores: 8, Large: 1}
-			if name != "small" {
-				testenv.Release(t)
-				o.Large = 0
-			}
-			t.Parallel()
-			c := StartContainer(t, "192m", "postgres", "-c", "shared_buffers=32MB", "-c", "maintenance_work_mem=256MB")
-			sql := func(text string) string {
-				return c.Must(text, "psql", "-qAt", "-v", "ON_ERROR_STOP=1", "-U", "postgres", "shop")
-			}
-			sql(fmt.Sprintf(pgShop, rows))
-			b := store(t, c, o)
-			sql("TRUNCATE t")
-			b.restore(c)
-			expect(t, "rows", fmt.Sprint(rows), sql("TABLE total"))
-			expect(t, "parallel workers during the load", "0|0", sql("TABLE workers"))
-		})
+	restorePostgres(t, 60_000, 1)
+}
+
+func TestPostgresRestoresOverOneGiB(t *testing.T) {
+	testenv.Release(t)
+	restorePostgres(t, 1_100_000, 1<<30)
+}
+
+func restorePostgres(t *testing.T, rows int, large int64) {
+	t.Parallel()
+	c := StartContainer(t, "192m", "postgres", "-c", "shared_buffers=32MB", "-c", "maintenance_work_mem=256MB")
+	sql := func(text string) string {
+		return c.Must(text, "psql", "-qAt", "-v", "ON_ERROR_STOP=1", "-U", "postgres", "shop")
 	}
+	sql(fmt.Sprintf(pgShop, rows))
+	b := store(t, c, dump.Options{Engine: "postgres", Cores: 8, Large: large})
+	sql("TRUNCATE t")
+	b.restore(c)
+	expect(t, "rows", fmt.Sprint(rows), sql("TABLE total"))
+	expect(t, "parallel workers during the load", "0|0", sql("TABLE workers"))
 }
 
 func TestMariaDBNamesWhatItsBackupLacks(t *testing.T) {

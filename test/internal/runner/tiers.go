@@ -21,6 +21,7 @@ const (
 		"TestStaleCollationsOfRealPostgres|TestStallLimitWithRealServers|TestRealDumpsAsTextRestore|TestCopyRunsNoCronJobs|" +
 		"TestNoPasswordsCreatesNoMySQLAccount|TestANewerClientRestoresIntoAnOlderServer|TestScratchLoadReplacesATemplate|" +
 		"TestPgCronRestoresInPlace|TestPostgresWithPeerAuthentication|TestRestoreRejectsAnotherCLibrary|TestRestoreByLocation.*|" +
+		"TestInterruptedSwapIsFinishedOnce|TestPostgresRestoresOverOneGiB|TestSettleFitsDefaultSharedMemory|" +
 		"TestReplayWithInvalidDatabase|TestRestoreUndoesDropDatabase|TestOldWorkersAreBounded"
 
 	crashTests = "TestCrashPoints.*"
