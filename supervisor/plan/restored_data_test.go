@@ -188,3 +188,20 @@ func TestRecoveryRunsOnlyWhatTheDataLacks(t *testing.T) {
 		})
 	}
 }
+
+func TestDoubtfulSwapMakesTheMigrationsUnknown(t *testing.T) {
+	w := migrated(t, shopAt("v1")...)
+	old := w.deployAfterBackup("v2")
+	failSwap := func(id string, unchanged bool) {
+		w.must(state.BeginTask{Kind: state.TaskRestore, Service: "db", Host: "a", Backup: id})
+		w.must(state.ReportLoaded{Task: w.task().ID, Service: "db"})
+		w.must(state.FinishTask{ID: w.task().ID, Service: "db", Error: "the server is down", Unchanged: unchanged})
+	}
+	failSwap(old, true)
+	failSwap(w.backUpNow(), false)
+	w.wantMissing("")
+	failSwap(old, false)
+	w.wantMissing("unknown")
+	w.runMigration()
+	w.wantMissing("")
+}

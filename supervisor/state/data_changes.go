@@ -1,6 +1,7 @@
 package state
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
@@ -84,6 +85,20 @@ func (ch *change) followReplacedData(result *TaskResult) {
 		result.Jobs = jobs{ch}.repeatAfterRecovery(service, v)
 	}
 	result.Missing = ch.MissingMigrationsOf(service)
+}
+
+// followDoubtfulSwap records that a service has either its previous data or the data that a task restores.
+func (ch *change) followDoubtfulSwap(t Task) {
+	h := ch.historyOf(t.Uses())
+	v := h.current().shared(ch.restoredVersion(t))
+	if maps.Equal(v.Migrations, h.current().Migrations) {
+		return
+	}
+	v.Unknown = true
+	h.Restored = ch.now
+	h.Backup = t.Backup
+	h.Behind = true
+	ch.recordVersion(t.Uses(), h, v)
 }
 
 // restoredVersion returns the version of the data that a task restores.

@@ -128,3 +128,15 @@ func TestFailoverEndsRestoreFromAnotherService(t *testing.T) {
 		t.Errorf("got %v and the result %+v", err, result)
 	}
 }
+
+func TestRecoveryEndsRestoreFromAnotherService(t *testing.T) {
+	for _, committed := range []bool{false, true} {
+		s := statetest.With(idleDatabase, (*scene).NoStandby, loseA)()
+		s.Task = state.Task{ID: "other.90", Kind: state.TaskRestore, Service: "other", Host: "a", To: "service:db"}
+		s.Task.Committed = committed
+		c, err := s.Apply(state.BeginTask{Kind: state.TaskRecover, Service: "db", Host: "c", Backup: "db-1"})
+		if result, _ := c.TaskResultOf(s.Task.ID); err != nil || !strings.Contains(result.Error, "is lost") {
+			t.Errorf("got %v and the result %+v", err, result)
+		}
+	}
+}

@@ -74,10 +74,8 @@ func (ch *change) beginRelocation(t Task) error {
 			return err
 		}
 	}
-	if swap, busy := ch.Tasks.Get(t.Service); busy {
-		if err := (FinishTask{ID: swap.ID, Service: swap.Service, Error: "its host " + swap.Host + " is lost"}).apply(ch); err != nil {
-			return err
-		}
+	if err := ch.endStrandedRestores(t.Service); err != nil {
+		return err
 	}
 	ch.Tasks = ch.Tasks.Put(t.Service, t)
 	e := t.relocationEvent(EventDataLeaving)
@@ -85,6 +83,21 @@ func (ch *change) beginRelocation(t Task) error {
 		e.Detail = sharedStorageDetail
 	}
 	ch.event(e)
+	return nil
+}
+
+// endStrandedRestores fails the restores on a lost host that the recovery of a service replaces. A restore
+// from another service's backup would otherwise block both services until that host returns.
+func (ch *change) endStrandedRestores(service string) error {
+	for t := range ch.Tasks.Values() {
+		fromOther := t.Uses() == service && ch.strandedSwap(t) && ch.Supports(stateformat.Avoidance)
+		if t.Service != service && !fromOther {
+			continue
+		}
+		if err := (FinishTask{ID: t.ID, Service: t.Service, Error: "its host " + t.Host + " is lost"}).apply(ch); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

@@ -22,6 +22,7 @@ func (cmd FinishTask) apply(ch *change) error {
 	}
 	if cmd.leavesDoubt(t) {
 		cmd.Error += "; the swap may have happened, so check which data is in use"
+		ch.followDoubtfulSwap(t)
 	}
 	result := TaskResult{Task: t, Ended: ch.now, Error: cmd.Error, Detail: cmd.Detail}
 	if cmd.Error == "" && t.replacesData() {
