@@ -1,7 +1,9 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -59,11 +61,20 @@ func canLoadAhead(c state.Cluster, target state.Spec, b state.BackupRecord) bool
 	if activeServer.Address != earlierServer.Address || !sameStorage {
 		return false
 	}
-	// If the database is down, the rollback may be its repair.
+	if activeServer.Engine == "redis" {
+		// An external Redis cannot be restored, which the check of the backup reports immediately.
+		return false
+	}
 	changes := func(name string) bool { return c.Spec.Services[name].Hash != target.Services[name].Hash }
+	if active.Engine == state.EngineCommand && (changes(b.Service) || !reflect.DeepEqual(active.Storage, earlier.Storage)) {
+		// The active image and commands may write files that the target cannot read.
+		return false
+	}
+	// If the database is down or unhealthy, the rollback may be its repair.
 	mayRepair := slices.ContainsFunc(append(dependencies(c.Spec, b.Service), b.Service), changes)
 	_, _, err := TaskHost(c, TaskOrder{Kind: state.TaskRestore, Backup: b.ID})
-	return err == nil || !mayRepair
+	isUnhealthy := !active.SwapsStorage() && readyHost(c, b.Service) != "" && c.Working(b.Service) == 0
+	return (err == nil && !isUnhealthy) || !mayRepair
 }
 
 // prepareRollback loads the copies of a rollback with data, and changes the revision once all are ready.
@@ -78,14 +89,15 @@ func prepareRollback(d *draft) {
 	if !loading {
 		return
 	}
-	ready := true
+	var waits []loadWait
 	for _, load := range p.Loads {
-		if why := loadCopy(d, p, load); why != "" {
-			d.pend(load.Service, fmt.Sprintf("the rollback to revision %d is waiting: %s", p.Command.To, why))
-			ready = false
+		if wait := loadCopy(d, p, load); wait.why != "" {
+			d.pend(load.Service, fmt.Sprintf("the rollback to revision %d is waiting: %s", p.Command.To, wait.why))
+			waits = append(waits, wait)
 		}
 	}
-	if !ready {
+	if len(waits) > 0 {
+		cancelOverdueRollback(d, p, waits)
 		return
 	}
 	if err := d.try(p.Command, "its copies are ready"); err != nil {
@@ -93,32 +105,51 @@ func prepareRollback(d *draft) {
 	}
 }
 
-// loadCopy starts a load unless it has started. It returns "" if the copy could be swapped in now, and
-// otherwise what the rollback is waiting for.
-func loadCopy(d *draft, p state.PreparedRollback, load state.Restore) string {
+// loadWait is the reason why a copy cannot be swapped in yet, and the timeout for that wait.
+type loadWait struct {
+	why     string
+	timeout time.Duration
+}
+
+// cancelOverdueRollback ends a rollback that has waited too long, because it holds up deploys and backups.
+// No timeout applies while one of the project's tasks is working, which may take hours.
+func cancelOverdueRollback(d *draft, p state.PreparedRollback, waits []loadWait) {
+	since := p.Began
+	for t := range owned(d.Cluster, d.Cluster.Tasks) {
+		if t.Loaded.IsZero() {
+			return
+		}
+		since = later(since, t.Loaded)
+	}
+	wait := slices.MinFunc(waits, func(a, b loadWait) int { return cmp.Compare(a.timeout, b.timeout) })
+	if d.elapsed(since, wait.timeout) {
+		d.do(state.CancelRollback{ID: p.ID, Why: wait.why}, "it has waited too long")
+	}
+}
+
+// loadCopy starts a load unless it has started. The result has no reason if the copy could be swapped in now.
+func loadCopy(d *draft, p state.PreparedRollback, load state.Restore) loadWait {
+	loading := loadWait{load.Backup + " is being loaded alongside the live data", workDeadline}
 	task, _ := d.Cluster.Tasks.Get(load.Service)
 	started := task.ForRollback && task.Backup == load.Backup && !task.Committed
 	if started && task.Loaded.IsZero() {
-		return load.Backup + " is being loaded alongside the live data"
+		return loading
 	}
 	_, host, err := TaskHost(d.Cluster, TaskOrder{Kind: state.TaskRestore, Backup: load.Backup})
 	switch {
 	case err != nil:
-		if d.elapsed(later(p.Began, task.Loaded), loadPatience) {
-			d.do(state.CancelRollback{ID: p.ID, Why: err.Error()}, "a copy cannot be loaded")
-		}
-		return err.Error()
+		return loadWait{err.Error(), loadPatience}
 	case started:
-		return delaysSwap(d.Cluster, p, task)
+		return loadWait{delaysSwap(d.Cluster, p, task), workDeadline}
 	}
 	cmd := state.BeginTask{Kind: state.TaskRestore, Service: load.Service, Host: host, Backup: load.Backup, By: p.Command.By, ForRollback: true}
 	if why := makeWayForRestore(d, cmd); why != "" {
-		return why
+		return loadWait{why, workDeadline}
 	}
 	if err := d.try(cmd, "a rollback"); err != nil {
-		return err.Error()
+		return loadWait{err.Error(), workDeadline}
 	}
-	return load.Backup + " is being loaded alongside the live data"
+	return loading
 }
 
 // delaysSwap returns what would keep the earlier code waiting for a loaded copy, or "". Jobs that
