@@ -138,7 +138,8 @@ func (s *server) releases(r *http.Request) (any, error) {
 // progress or have just finished.
 type Pulls struct {
 	Pulls []ImagePull `json:"pulls"`
-	// Waiting describes each deploy of the project that is waiting for its turn, in order.
+	// Waiting describes each deploy of the project that is waiting for its turn, in order. It starts with
+	// the operations that hold up the first deploy's backups.
 	Waiting []string `json:"waiting,omitempty"`
 }
 
@@ -151,9 +152,29 @@ func (s *server) pulls(r *http.Request) (any, error) {
 	for _, turn := range plan.DeployQueue(c) {
 		if turn.Awaits != "" {
 			body.Waiting = append(body.Waiting, fmt.Sprintf("%s is waiting for %s", turn.Lock.Owner, turn.Awaits))
+		} else {
+			body.Waiting = append(body.Waiting, backupWaits(c, turn, s.Now())...)
 		}
 	}
 	return body, nil
+}
+
+// backupWaits describes what holds up the backups that a deploy has yet to start. The state does not
+// record whether the deploy skips them.
+func backupWaits(c state.Cluster, turn plan.DeployTurn, now time.Time) (all []string) {
+	isOwn := func(before uint64, id string) bool { return before != 0 && state.BackupIndex(id) > turn.Lock.Token }
+	isTaken := func(b state.BackupRecord) bool { return isOwn(b.Before, b.ID) && b.Before > c.Spec.Revision }
+	for _, name := range c.Spec.BackedUp() {
+		if !c.Spec.BackupOf(name).BeforeDeploy || slices.ContainsFunc(slices.Collect(c.BackupsOf(name)), isTaken) {
+			continue
+		}
+		backup := state.Task{Kind: state.TaskBackup, Service: name, Host: plan.ServingHost(c, name)}
+		b, blocked := c.BlockerOf(now, c.TaskOperations(backup)...)
+		if blocked && !isOwn(b.Task.Before, b.Task.Backup) && !b.Task.IsScheduledRestoreTest() {
+			all = append(all, fmt.Sprintf("a backup of %s before a deploy must wait for %s to finish", name, b.Phrase()))
+		}
+	}
+	return all
 }
 
 func noRevision(text string) error {

@@ -91,10 +91,18 @@ func (b Orders) checkTurn(c state.Cluster, o exchange.TaskOrder, service, host s
 		c.Tasks = c.Tasks.Delete(service)
 	}
 	t := state.Task{Kind: o.Kind, Service: service, Host: host, Backup: o.Backup, To: o.To}
-	if blocker, blocked := c.BlockerOf(b.Runner.Cluster.Now(), c.TaskOperations(t)...); blocked {
-		return busy.Error(blocker)
+	blocker, blocked := c.BlockerOf(b.Runner.Cluster.Now(), c.TaskOperations(t)...)
+	if !blocked {
+		return nil
 	}
-	return nil
+	if h, _ := c.Hosts.Get(blocker.Task.Host); h.IsLost() && blocker.Task.Irrevocable() {
+		// The host may never return, so the order fails instead of waiting.
+		return &exchange.Error{
+			Status: http.StatusConflict, Message: blocker.InProgress() + ", and its host " + h.Name + " is lost",
+			Hint: "if the host will not return, power it off and follow host_lost in the runbooks",
+		}
+	}
+	return busy.Error(blocker)
 }
 
 // awaitBegun waits for a committed task, which this host may apply slightly later than the leader.

@@ -62,3 +62,15 @@ func TestRejectedOrderIsNotRepeatedUntilATaskEnds(t *testing.T) {
 		t.Errorf("the order returned %v after %d proposals", err, cluster.proposals)
 	}
 }
+
+func TestOrderDoesNotWaitForASwapOnALostHost(t *testing.T) {
+	f := newRestoreFixture(t)
+	from := state.RestoreOptions{From: "/backups", Trust: true}
+	f.commit(state.BeginTask{Kind: state.TaskRestore, Service: "db", Host: "a", Backup: "db-1", RestoreOptions: from})
+	task, _ := f.c.Tasks.Get("db")
+	f.commit(state.ReportLoaded{Task: task.ID, Service: "db"}, state.LoseHost{Name: "a"})
+	_, err := Orders{Runner: f.runner}.BeginTask(t.Context(), exchange.TaskOrder{Kind: state.TaskBackup, Service: "db"})
+	if e, ok := errors.AsType[*exchange.Error](err); !ok || e.WaitsFor != "" || !strings.Contains(e.Message, "host a is lost") {
+		t.Errorf("the order returned %#v", err)
+	}
+}

@@ -181,17 +181,18 @@ func restoreAll(ctx context.Context, client *api.Client, e cli.Env, data []api.B
 // waits for others, such as a scheduled backup, instead of failing.
 func whenIdle(ctx context.Context, client *api.Client, e cli.Env, service string, start func() (api.TaskAnswer, error)) (api.TaskAnswer, error) {
 	for waiting := false; ; waiting = true {
-		begun, err := start()
+		begun, err := progress.InTurn(ctx, e.Err, 0, start)
 		if !errors.Is(err, api.ErrRefused) {
 			return begun, err
 		}
+		// An older daemon does not report what the task must wait for.
 		all, listErr := client.Backups(ctx, service)
 		if listErr != nil {
 			return begun, errors.Join(err, listErr)
 		}
 		if len(all.Services) == 0 || all.Services[0].Task == nil {
 			// The other task may have ended just now.
-			return start()
+			return progress.InTurn(ctx, e.Err, 0, start)
 		}
 		if !waiting {
 			fmt.Fprintf(e.Err, "waiting for task %s\n", all.Services[0].Task.ID)
