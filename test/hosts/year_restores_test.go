@@ -78,11 +78,10 @@ func (s *yearStep) restoreMoment() {
 	s.announce("db")
 	out, err := attempt(s.Context(), s.pick(s.Hosts), "backup", "restore", "db", "--at", at.UTC().Format(time.RFC3339Nano), "--yes")
 	s.note("restored db to %s: %s", clockTime(at), strings.TrimSpace(out))
-	if strings.Contains(fmt.Sprint(out, err), "supervisord run-job migrate") {
+	s.must(err)
+	if strings.Contains(out, "supervisord run-job migrate") {
 		// The moment is before the last migration.
 		s.operate("run-job", "migrate")
-	} else {
-		s.must(err)
 	}
 	s.replaced(s.db, start, at, at)
 }

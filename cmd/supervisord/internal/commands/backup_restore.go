@@ -30,7 +30,7 @@ The command fails unless the services become ready again.
 --to file:/PATH      write the decrypted dump to a file on the backup's host
 
 After a restore into a preview, its migrations and other jobs run again, and the
-command fails unless they complete. In any other project, the command fails if
+command fails unless they complete. In any other project, the command warns if
 the restored data lacks a migration, and names the run-job or rollback to run.
 
 With --at, name a PostgreSQL service that has x-backup.continuous instead of a

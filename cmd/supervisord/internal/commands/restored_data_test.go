@@ -94,10 +94,11 @@ func (s *migratedShop) runs(args string, input io.Reader, code int, want ...stri
 }
 
 func TestRestoreOfOlderSchema(t *testing.T) {
+	t.Parallel()
 	s := newMigratedShop(t)
 	advice := []string{"data of db lacks", "supervisord run-job migrate", "supervisord rollback 2"}
 	s.runs("backup list", nil, 0, "REVISION MIGRATIONS", " 2 migrate@2 ")
-	s.runs("backup restore -y "+s.backup, nil, 1, advice...)
+	s.runs("backup restore -y "+s.backup, nil, 0, append(advice, "warning: requests may fail", "db is ready")...)
 	s.runs("status", nil, 0, advice...)
 }
 

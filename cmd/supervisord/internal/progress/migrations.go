@@ -8,23 +8,21 @@ import (
 
 	"github.com/supervisord/supervisord/internal/suggest"
 	"github.com/supervisord/supervisord/supervisor/api"
+	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/wording"
 )
 
-// checkMigrations returns an error if a finished task has restored data that lacks a migration. It only
-// warns if the migrations of the data are unknown.
-func (w *Task) checkMigrations(end api.TaskAnswer) error {
-	missing := end.Result.Missing
-	if missing == nil {
-		return nil
+// warnOfMigrations prints what restored data lacks, unless missing is nil. That is no error: most changes
+// of a job leave the schema alone, and a script may run the job next.
+func (w *Task) warnOfMigrations(missing *state.MissingMigrations) {
+	if missing != nil {
+		fmt.Fprintf(w.Err, "\nwarning: requests may fail, because %s\n\n", describeMissing(*missing))
 	}
-	summary, hint := wording.MissingMigrations(*missing)
-	text := summary + "; " + suggest.In(missing.Project, hint)
-	if !missing.Unknown {
-		return errors.New(text)
-	}
-	fmt.Fprintf(w.Err, "warning: %s\n", text)
-	return nil
+}
+
+func describeMissing(missing state.MissingMigrations) string {
+	summary, hint := wording.MissingMigrations(missing)
+	return summary + "; " + suggest.In(missing.Project, hint)
 }
 
 // AwaitMigrations waits for the jobs that finished recoveries have made due. It returns an error unless
@@ -36,7 +34,11 @@ func (w *Task) AwaitMigrations(ctx context.Context, client *api.Client, ended []
 	var jobs []string
 	for _, end := range ended {
 		jobs = append(jobs, end.Result.Jobs...)
-		err = errors.Join(err, w.checkMigrations(end))
+		if missing := end.Result.Missing; missing != nil && !missing.Unknown {
+			err = errors.Join(err, errors.New(describeMissing(*missing)))
+		} else {
+			w.warnOfMigrations(missing)
+		}
 	}
 	slices.Sort(jobs)
 	return errors.Join(err, w.awaitJobs(ctx, client, slices.Compact(jobs)))

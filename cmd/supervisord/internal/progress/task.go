@@ -42,10 +42,8 @@ func (w *Task) Follow(ctx context.Context, client *api.Client, begun api.TaskAns
 	if err != nil || w.Detach {
 		return err
 	}
-	// A service may be unable to become ready without the migration.
-	if err := w.checkMigrations(end); err != nil {
-		return err
-	}
+	// The warning comes first, because a service may be unable to become ready without the migration.
+	w.warnOfMigrations(end.Result.Missing)
 	if err := w.AwaitRestored(ctx, client, end.Restored); err != nil || len(end.Restored) == 0 {
 		return err
 	}
