@@ -253,11 +253,13 @@ func clear(ctx context.Context, cluster string) error {
 	anonymous, err := anonymousVolumes(ctx, filter)
 	errs := []error{err}
 	for _, kind := range []struct{ list, remove []string }{
-		{[]string{"ps", "-aq"}, []string{"rm", "-f", "-v"}},
-		{[]string{"network", "ls", "-q"}, []string{"network", "rm"}},
-		{[]string{"volume", "ls", "-q"}, []string{"volume", "rm"}},
+		// A daemon that was killed leaves the container of a restore test.
+		{[]string{"ps", "-aq", "--filter", "label=io.supervisord.scratch=" + cluster}, []string{"rm", "-f", "-v"}},
+		{[]string{"ps", "-aq", "--filter", filter}, []string{"rm", "-f", "-v"}},
+		{[]string{"network", "ls", "-q", "--filter", filter}, []string{"network", "rm"}},
+		{[]string{"volume", "ls", "-q", "--filter", filter}, []string{"volume", "rm"}},
 	} {
-		out, err := Docker(ctx, append(kind.list, "--filter", filter)...)
+		out, err := Docker(ctx, kind.list...)
 		if ids := strings.Fields(out); err == nil && len(ids) > 0 {
 			_, err = Docker(ctx, append(kind.remove, ids...)...)
 		}

@@ -21,7 +21,7 @@ import (
 )
 
 var (
-	restoreCases  = flag.String("restores.only", "", "a pattern for the cases of TestInterruptedRestores, such as rollback/swap/partition")
+	restoreCases  = flag.String("restores.only", "", "a pattern for the cases of TestInterruptedRestores, such as redis/rollback/swap/partition")
 	restoreBinary = flag.String("restores.binary", "", "the daemon for BenchmarkRollbackWithData, instead of a build of this tree")
 )
 
@@ -46,15 +46,21 @@ func TestInterruptedRestores(t *testing.T) {
 	for n, engine := range orderEngines() {
 		t.Run(engine.name, func(t *testing.T) {
 			t.Parallel()
-			s := startFaultyShop(t, engine, app, 61000+n)
 			for _, command := range []string{"restore", "rollback"} {
-				for _, step := range steps[command] {
-					for _, fault := range []string{"kill-daemon", "kill-database", "full-disk", "partition"} {
-						if selected.MatchString(command + "/" + step + "/" + fault) {
-							s.interrupt(command, step, fault)
+				t.Run(command, func(t *testing.T) {
+					var shop *faultyShop
+					for _, step := range steps[command] {
+						for _, fault := range []string{"kill-daemon", "kill-database", "full-disk", "partition"} {
+							if !selected.MatchString(engine.name + "/" + command + "/" + step + "/" + fault) {
+								continue
+							}
+							if shop == nil {
+								shop = startFaultyShop(t, engine, app, 61000+n)
+							}
+							shop.interrupt(command, step, fault)
 						}
 					}
-				}
+				})
 			}
 		})
 	}

@@ -96,11 +96,12 @@ func fullStages(c catalog, cores, seed int) []stage {
 		{name: "compat-full", tests: c.where(in("test/compat")), parallel: cores, cpuBound: true},
 		{name: "crashes-full", tests: c.where(named(crashTests)), parallel: 1},
 		realStage("screenshots", c, "TestScreenshots", "-screenshots=../../dist/screenshots"),
+		{name: "restores", tests: c.where(named("TestInterruptedRestores")), parallel: 3},
 		{name: "guards", setup: []string{"make --no-print-directory test-guards"}, reads: everything, cpuBound: true},
 		{name: "packages", setup: []string{"make --no-print-directory release"}, reads: everything},
 	})
 	// The race detector makes the daemon several times slower.
-	for n, part := range slices.Collect(slices.Chunk(c.where(in(endToEnd), not(onRequest)), 10)) {
+	for n, part := range slices.Collect(slices.Chunk(c.where(in(endToEnd), not(onRequest), not(named("TestInterruptedRestores"))), 10)) {
 		all = append(all, stage{name: fmt.Sprint("e2e-race-", n+1), tests: part, race: true, parallel: cores})
 	}
 	return inTier(testenv.TierFull, all)
