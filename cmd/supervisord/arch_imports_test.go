@@ -28,9 +28,11 @@ func mayImport() map[string][]string {
 		"supervisor/seal":            {"internal/durable"},
 		"supervisor/tick":            nil,
 		"supervisor/session":         nil,
-		"supervisor/relay":           {"internal/ctxtime", "internal/helper/listener", "internal/helper/origin", "internal/helper/vip", "raftstore/pki"},
-		"supervisor/mirror":          {"internal/xattr"},
-		"supervisor/compose/values":  nil,
+		"supervisor/relay": {
+			"internal/durable", "internal/ctxtime", "internal/helper/listener", "internal/helper/origin", "internal/helper/vip", "raftstore/pki",
+		},
+		"supervisor/mirror":         {"internal/xattr"},
+		"supervisor/compose/values": nil,
 		// The replicated state holds policies and sites as values.
 		"supervisor/state": {"autoscale", "backup", "internal/ctxtime", "lbconfig"},
 		"supervisor/plan": {
@@ -88,7 +90,9 @@ func mayImport() map[string][]string {
 		},
 		"supervisor/internal/storage/volumes":   {"supervisor/state"},
 		"supervisor/internal/storage/dbversion": {"supervisor/state"},
-		"supervisor/specsync":                   {"supervisor/internal/storage/dbversion", "supervisor/internal/redact", "supervisor/state"},
+		"supervisor/specsync": {
+			"internal/durable", "supervisor/internal/storage/dbversion", "supervisor/internal/redact", "supervisor/state",
+		},
 		"supervisor/telemetry": {
 			"supervisor/internal/ingress/routestats",
 			"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/exchange", "supervisor/history",
@@ -104,6 +108,7 @@ func mayImport() map[string][]string {
 			"supervisor/internal/redact", "backup", "backup/dump", "backup/sink", "internal/ctxtime", "internal/quote",
 			"internal/helper/volumetool", "supervisor/exchange", "supervisor/internal/postgres/pitr",
 			"supervisor/internal/storage/witness", "supervisor/plan", "supervisor/state", "supervisor/tick",
+			"internal/durable",
 		},
 		"supervisor/appmetric":  {"internal/excerpt", "internal/quote", "supervisor/internal/redact", "supervisor/state"},
 		"supervisor/statuspage": {"supervisor/exchange", "supervisor/problems", "supervisor/internal/ingress/served", "supervisor/state"},
@@ -186,6 +191,7 @@ func mayImport() map[string][]string {
 			"supervisor/internal/maintenance/absence", "internal/excerpt", "backup", "internal/ctxtime",
 			"supervisor/internal/sidecar", "supervisor/internal/postgres/admin", "supervisor/internal/postgres/tunnel",
 			"supervisor/internal/storage/witness", "supervisor/plan", "supervisor/state", "supervisor/tick",
+			"internal/durable",
 		},
 		"supervisor/internal/storage/witness": {"backup", "internal/ctxtime", "supervisor/plan", "supervisor/state"},
 		"supervisor/internal/sidecar":         nil,
@@ -204,8 +210,9 @@ func mayImport() map[string][]string {
 
 		"supervisor/internal/project": {
 			"supervisor/compose", "supervisor/exchange", "supervisor/internal/redact", "supervisor/seal", "supervisor/state",
+			"internal/durable",
 		},
-		"internal/helper/lease":                 {"internal/ctxtime"},
+		"internal/helper/lease":                 {"internal/durable", "internal/ctxtime"},
 		"supervisor/internal/postgres/admin":    {"internal/excerpt", "backup/dump", "supervisor/state"},
 		"supervisor/internal/containers/owners": {"internal/helper/origin"},
 		"supervisor/internal/postgres/locks": {
@@ -219,8 +226,10 @@ func mayImport() map[string][]string {
 			"supervisor/internal/sidecar", "supervisor/internal/postgres/tunnel", "supervisor/state",
 		},
 
-		"internal/helper/vip":       {"internal/helper/listener", "internal/helper/origin"},
-		"supervisor/internal/names": {"internal/ctxtime", "internal/helper/vip", "supervisor/plan", "supervisor/state", "supervisor/tick"},
+		"internal/helper/vip": {"internal/helper/listener", "internal/helper/origin"},
+		"supervisor/internal/names": {
+			"internal/durable", "internal/ctxtime", "internal/helper/vip", "supervisor/plan", "supervisor/state", "supervisor/tick",
+		},
 
 		"supervisor/internal/ingress/domains": {"internal/excerpt", "lbconfig", "supervisor/internal/ingress/allowance", "supervisor/state"},
 		"supervisor/internal/ingress/domains/keeper": {
@@ -349,9 +358,10 @@ func mayImport() map[string][]string {
 			"supervisor/engine", "supervisor/engine/build", "supervisor/exchange", "supervisor/idle", "supervisor/membership",
 			"supervisor/mirror", "supervisor/plan", "supervisor/problems", "supervisor/relay",
 			"supervisor/replica", "supervisor/session", "supervisor/state",
+			"internal/durable",
 		},
 		"cmd/supervisord/internal/console": {"internal/diskspace"},
-		"cmd/supervisord/internal/remote":  {"internal/excerpt", "internal/textfile"},
+		"cmd/supervisord/internal/remote":  {"internal/durable", "internal/excerpt", "internal/textfile"},
 		"cmd/supervisord/internal/cli": {
 			"internal/suggest", "cmd/supervisord/internal/remote", "cmd/supervisord/internal/console",
 			"supervisor/api", "supervisor/membership", "supervisor/state",

@@ -31,6 +31,7 @@ func ownedBy() map[string][]string {
 		"github.com/docker/go-connections":    {"supervisor/engine"},
 		"github.com/shirou/gopsutil":          {"supervisor/sample"},
 		"github.com/compose-spec":             {"supervisor/compose"},
+		"github.com/google/renameio":          {"internal/durable", "test/internal/clocktest"},
 		"github.com/fsnotify":                 {"supervisor/compose/watch"},
 		"go.yaml.in/yaml":                     {"supervisor/compose", "test/internal/mutants"},
 		"github.com/prometheus/client_golang": {"supervisor/api"},

@@ -18,8 +18,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/google/renameio/v2"
-
 	"github.com/supervisord/supervisord/internal/durable"
 )
 
@@ -87,7 +85,7 @@ func (f *Files) Remember(name string, p Pair) error {
 	if now, err := os.Readlink(link); err == nil && now == target {
 		return nil
 	}
-	if err := renameio.Symlink(target, link); err != nil {
+	if err := durable.Symlink(target, link); err != nil {
 		return fmt.Errorf("record the certificate of %s: %w", name, err)
 	}
 	return nil

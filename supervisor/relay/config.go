@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/google/renameio/v2"
+	"github.com/supervisord/supervisord/internal/durable"
 )
 
 // Config is a relay's configuration. A gateway uses Instances and Denied. A
@@ -80,10 +80,7 @@ func Write(dir string, c Config) error {
 	if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, text) {
 		return nil
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("configure a relay: %w", err)
-	}
-	if err := renameio.WriteFile(path, text, 0o600); err != nil {
+	if err := durable.WriteFile(path, text, 0o600); err != nil {
 		return fmt.Errorf("configure a relay: %w", err)
 	}
 	return nil

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/google/renameio/v2"
+	"github.com/supervisord/supervisord/internal/durable"
 )
 
 // File is this host's compose file together with its sync record.
@@ -65,12 +65,12 @@ func (f DiskFile) Read() (string, error) {
 func (f DiskFile) Write(text string) error {
 	path, err := filepath.EvalSymlinks(f.path)
 	if errors.Is(err, fs.ErrNotExist) {
-		path, err = f.path, os.MkdirAll(filepath.Dir(f.path), 0o755)
+		path, err = f.path, durable.MkdirAllMode(filepath.Dir(f.path), 0o755)
 	}
 	if err != nil {
 		return fmt.Errorf("write the compose file: %w", err)
 	}
-	if err := renameio.WriteFile(path, []byte(text), f.mode(path)); err != nil {
+	if err := durable.WriteFile(path, []byte(text), f.mode(path)); err != nil {
 		return fmt.Errorf("write the compose file: %w", err)
 	}
 	return nil
@@ -89,7 +89,7 @@ func (f DiskFile) mode(path string) fs.FileMode {
 // lacks a compose file extension.
 func (f DiskFile) Aside(text string, at time.Time) (string, error) {
 	path := f.path + ".conflict-" + at.UTC().Format("20060102T150405.000Z")
-	if err := renameio.WriteFile(path, []byte(text), f.mode(f.path)); err != nil {
+	if err := durable.WriteFile(path, []byte(text), f.mode(f.path)); err != nil {
 		return "", fmt.Errorf("save the edit next to the compose file: %w", err)
 	}
 	return path, nil
@@ -116,7 +116,7 @@ func (f DiskFile) Sync(s Synced) error {
 	if err != nil {
 		return err
 	}
-	if err := renameio.WriteFile(f.memory, data, 0o600); err != nil {
+	if err := durable.WriteFile(f.memory, data, 0o600); err != nil {
 		return fmt.Errorf("save the compose file's sync state: %w", err)
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump"
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/internal/durable"
 	"github.com/supervisord/supervisord/supervisor/internal/storage/swapcommit"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -66,7 +67,7 @@ func (k dumpKind) readLoadNote(t state.Task) (note loadNote, err error) {
 func (k dumpKind) saveLoadNote(t state.Task, note loadNote) error {
 	text, err := json.Marshal(note)
 	if err == nil {
-		err = writeDurably(filepath.Join(k.Notes, t.ID), text)
+		err = durable.WriteFile(filepath.Join(k.Notes, t.ID), text, 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("record the progress of the restore: %w", err)

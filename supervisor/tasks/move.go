@@ -13,10 +13,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/google/renameio/v2"
-
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/internal/diskspace"
+	"github.com/supervisord/supervisord/internal/durable"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/internal/storage/footprint"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -265,27 +264,8 @@ func writeNote(path string, spec state.Spec) error {
 	if err != nil {
 		return err
 	}
-	return writeDurably(path, text)
-}
-
-func writeDurably(path string, text []byte) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return err
-	}
-	// Without the note, a half copy that survives a power loss would look like
-	// someone else's data. The directory may be new, so its parent is synced too.
-	if err := renameio.WriteFile(path, text, 0o600, renameio.WithTempDir(filepath.Dir(path))); err != nil {
-		return err
-	}
-	return errors.Join(syncDir(filepath.Dir(path)), syncDir(filepath.Dir(filepath.Dir(path))))
-}
-
-func syncDir(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
+	// Without the note, a half copy that survives a power loss would look like someone else's data.
+	return durable.WriteFile(path, text, 0o600)
 }
 
 // noteSuffix is the file name suffix of the notes that track data brought here

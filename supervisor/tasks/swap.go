@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/internal/durable"
 	"github.com/supervisord/supervisord/internal/helper/volumetool"
 	"github.com/supervisord/supervisord/supervisor/internal/containers/hooks"
 	"github.com/supervisord/supervisord/supervisor/internal/storage/swapcommit"
@@ -68,7 +69,7 @@ func readSwapNote(name string) (note swapNote, err error) {
 func (sw swapper) saveSwapNote(task string, note swapNote) error {
 	text, err := json.Marshal(note)
 	if err == nil {
-		err = writeDurably(sw.swapNotePath(task), text)
+		err = durable.WriteFile(sw.swapNotePath(task), text, 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("record the progress of the restore: %w", err)
@@ -253,7 +254,7 @@ func (sw swapper) completeSwap(ctx context.Context, w *work, note swapNote) (str
 		if len(readers) > 0 {
 			remarks = append(remarks, "restart "+strings.Join(readers, ", ")+", which may still read the previous data")
 		}
-		if err := writeDurably(started, nil); err != nil {
+		if err := durable.WriteFile(started, nil, 0o600); err != nil {
 			return "", fmt.Errorf("record the progress of the restore: %w", err)
 		}
 	}

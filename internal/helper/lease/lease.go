@@ -25,10 +25,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/google/renameio/v2"
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/internal/durable"
 )
 
 const (
@@ -59,10 +59,7 @@ func Write(dir string, c Config) error {
 	}
 	text, err := json.Marshal(c)
 	if err == nil {
-		err = os.MkdirAll(dir, 0o700)
-	}
-	if err == nil {
-		err = renameio.WriteFile(filepath.Join(dir, configFile), text, 0o600, renameio.WithTempDir(dir))
+		err = durable.WriteFile(filepath.Join(dir, configFile), text, 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("configure a lease: %w", err)

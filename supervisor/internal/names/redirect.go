@@ -10,15 +10,13 @@ import (
 	"maps"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/google/renameio/v2"
-
+	"github.com/supervisord/supervisord/internal/durable"
 	"github.com/supervisord/supervisord/internal/helper/vip"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -301,10 +299,7 @@ func (r *redirects) save(file string) error {
 	if err != nil || bytes.Equal(text, r.saved) {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
-		return err
-	}
-	if err := renameio.WriteFile(file, text, 0o600); err != nil {
+	if err := durable.WriteFile(file, text, 0o600); err != nil {
 		return err
 	}
 	r.saved = text

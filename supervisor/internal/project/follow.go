@@ -11,8 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/google/renameio/v2"
-
+	"github.com/supervisord/supervisord/internal/durable"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -263,9 +262,9 @@ func hostPermissions(want state.InputFile, disk diskFile) permissions {
 
 // writeFile replaces a file atomically. It also replaces an empty directory, which Docker
 // creates for a mounted file that is missing.
-func writeFile(path string, data []byte, p permissions) (err error) {
+func writeFile(path string, data []byte, p permissions) error {
 	path = resolved(path)
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+	if err := durable.MkdirAllMode(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
@@ -273,18 +272,7 @@ func writeFile(path string, data []byte, p permissions) (err error) {
 			return err
 		}
 	}
-	file, err := renameio.NewPendingFile(path, renameio.WithTempDir(filepath.Dir(path)), renameio.WithStaticPermissions(0o600))
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, file.Cleanup()) }()
-	if _, err := file.Write(data); err != nil {
-		return err
-	}
-	if err := setPermissions(file.Name(), p); err != nil {
-		return err
-	}
-	return file.CloseAtomicallyReplace()
+	return durable.WritePrepared(path, data, func(temporary string) error { return setPermissions(temporary, p) })
 }
 
 func setPermissions(path string, p permissions) error {

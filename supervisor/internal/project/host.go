@@ -21,8 +21,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/google/renameio/v2"
-
+	"github.com/supervisord/supervisord/internal/durable"
 	"github.com/supervisord/supervisord/supervisor/compose"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -174,7 +173,7 @@ func (h *Host) load() (record, error) {
 func (h *Host) save(r record) error {
 	data, err := json.Marshal(r)
 	if err == nil {
-		err = renameio.WriteFile(h.recordPath, data, 0o600)
+		err = durable.WriteFile(h.recordPath, data, 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("save the sync state of the project's files: %w", err)

@@ -9,11 +9,11 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/google/renameio/v2"
 	"github.com/spf13/cobra"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/firewall"
+	"github.com/supervisord/supervisord/internal/durable"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor"
 	"github.com/supervisord/supervisord/systemd"
@@ -172,10 +172,10 @@ func (i installation) program() error {
 
 // write replaces a file atomically.
 func (i installation) write(path string, data []byte, mode fs.FileMode) error {
-	if err := os.MkdirAll(filepath.Dir(i.root+path), 0o755); err != nil {
+	if err := durable.MkdirAllMode(filepath.Dir(i.root+path), 0o755); err != nil {
 		return err
 	}
-	if err := renameio.WriteFile(i.root+path, data, mode); err != nil {
+	if err := durable.WriteFile(i.root+path, data, mode); err != nil {
 		return err
 	}
 	i.say("wrote %s", i.root+path)

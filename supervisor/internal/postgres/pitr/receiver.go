@@ -11,9 +11,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/google/renameio/v2"
 	"golang.org/x/sys/unix"
 
+	"github.com/supervisord/supervisord/internal/durable"
 	"github.com/supervisord/supervisord/supervisor/internal/sidecar"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -175,7 +175,7 @@ func writeIfChanged(name, text string) error {
 	if old, err := os.ReadFile(name); err == nil && string(old) == text {
 		return nil
 	}
-	return renameio.WriteFile(name, []byte(text), 0o600, renameio.WithTempDir(filepath.Dir(name)))
+	return durable.WriteFile(name, []byte(text), 0o600)
 }
 
 // trimSpools removes the segments that all targets have, and sets the receiver's limit. If
