@@ -29,6 +29,8 @@ const unlimited = math.MaxInt64 >> 8
 type Usage struct {
 	Size, Free         int64
 	Inodes, FreeInodes int64
+	// lent and lentInodes are the parts of the reserves that the writer may use; see Borrowing.
+	lent, lentInodes int64
 }
 
 func usageOf(s *syscall.Statfs_t) Usage {
@@ -63,11 +65,15 @@ func MeasureFile(f *os.File) (Usage, error) {
 	return usageOf(&s), nil
 }
 
-func (u Usage) reserve() int64 { return min(u.Size/reserveDivisor, maxReserve) }
+func (u Usage) reserve() int64 { return min(u.Size/reserveDivisor, maxReserve) - u.lent }
+
+func (u Usage) reservedInodes() int64 {
+	return min(u.Inodes/reserveDivisor, inodesReserve) - u.lentInodes
+}
 
 func (u Usage) lacksInodes() bool {
 	// CephFS reports -1 free inodes.
-	return u.Inodes > 0 && u.FreeInodes >= 0 && u.FreeInodes < min(u.Inodes/reserveDivisor, inodesReserve)
+	return u.Inodes > 0 && u.FreeInodes >= 0 && u.FreeInodes < u.reservedInodes()
 }
 
 // Spare returns the number of bytes that may be written before the reserve is reached.

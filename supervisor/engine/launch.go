@@ -301,7 +301,7 @@ func (e *Engine) pull(ctx context.Context, ref, platform string, onProgress func
 	defer stall.Stop()
 	e.log.InfoContext(ctx, "pulling an image that is not on this host", "image", ref)
 	_, images := e.Roots(ctx)
-	err := diskspace.Within(limited, diskspace.Visible(images), 0, func(ctx context.Context) error {
+	err := diskspace.Within(limited, diskspace.Borrowing(diskspace.Visible(images)), 0, func(ctx context.Context) error {
 		return e.pullImage(ctx, ref, platform, progress.OnChange(stall.Progress, progress.Layers(onProgress)))
 	})
 	switch {

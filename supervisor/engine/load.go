@@ -19,7 +19,7 @@ import (
 // image is removed. If onProgress is not nil, it receives the progress of each layer.
 func (e *Engine) Load(ctx context.Context, from io.Reader, onProgress func(exchange.ImageLayer)) (err error) {
 	_, images := e.Roots(ctx)
-	archive := &unpackable{Reader: from, disks: diskspace.Visible(images)}
+	archive := &unpackable{Reader: from, disks: diskspace.Borrowing(diskspace.Visible(images))}
 	err = diskspace.Within(ctx, archive.disks, 0, func(ctx context.Context) error { return e.load(ctx, archive, onProgress) })
 	if full := archive.full.Load(); err != nil && full != nil {
 		return fmt.Errorf("load an image: %w", *full)
