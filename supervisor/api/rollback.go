@@ -190,7 +190,7 @@ func (s *server) rollback(r *http.Request) (any, error) {
 	}
 	v := s.view(r)
 	found, _ := v.Releases.Get(state.ReleaseKey(revision))
-	change := state.ChangedInputs(c.Spec, target.Spec)
+	change := state.ChangedInputs(c.Spec, c.WithActiveCredentials(target.Spec))
 	return Deployed{
 		Release: v.release(found), LastEvent: c.LastEvent, Variables: change.Variables, Files: change.Files,
 		Warnings: warningsIn(v.Scope(), slices.Concat(p.Warnings, v.RetentionWarnings(c.Spec, v.now), diff.PoolWarnings(c, v.Spec))),

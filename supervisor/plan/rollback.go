@@ -52,7 +52,7 @@ func rollbackOfCode(c state.Cluster, revision uint64) (p Rollback, err error) {
 		return p, unavailable("revision %d is already active", revision)
 	}
 	p = Rollback{Command: state.RollBack{Revision: c.Spec.Revision, To: revision}, Target: target}
-	p.Warnings = append(rollbackWarnings(c.Spec, target.Spec), c.DomainWarnings(target.Spec)...)
+	p.Warnings = append(rollbackWarnings(c, target.Spec), c.DomainWarnings(target.Spec)...)
 	return p, nil
 }
 
@@ -128,11 +128,15 @@ func lostWriterWarnings(c state.Cluster, target state.Spec) (warnings []string) 
 }
 
 // rollbackWarnings returns what a rollback removes, and what it does not restore.
-func rollbackWarnings(active, target state.Spec) []string {
+func rollbackWarnings(c state.Cluster, target state.Spec) []string {
+	active := c.Spec
 	warnings := append(state.PasswordWarnings(active, target), state.ProtectionWarnings(active, target)...)
 	if target.Inputs == nil && active.Inputs != nil && len(active.Inputs.Files) > 0 {
 		warnings = append(warnings, fmt.Sprintf(
 			"revision %d has no record of its files, so secrets and mounted files keep the content that they have on each host", target.Revision))
+	}
+	for _, name := range state.ChangedInputs(target, c.WithActiveCredentials(target)).Files {
+		warnings = append(warnings, name+" keeps the current credentials, because the earlier ones may be revoked; to change them, deploy the file")
 	}
 	return warnings
 }

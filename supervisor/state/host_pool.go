@@ -147,7 +147,7 @@ func providerToken(s Spec) string {
 // is. The earlier token may have been revoked, and machines are billed until they can be deleted.
 func (ch *change) installEarlier(s Spec) {
 	newest, was := ch.Pool.TokenRevision, ch.PoolSpec()
-	ch.install(s)
+	ch.install(ch.WithActiveCredentials(s))
 	before, after := providerToken(was), providerToken(ch.PoolSpec())
 	if newest == 0 && before != "" && before != after {
 		newest = was.Revision
