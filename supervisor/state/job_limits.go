@@ -10,7 +10,7 @@ type RehearsalLimits struct {
 	MaxLock time.Duration `json:"max_lock,omitempty"`
 	// MaxGrowth is in bytes.
 	MaxGrowth int64 `json:"max_growth,omitempty"`
-	// MayDrop lists the tables and columns that the job may drop or rename. An empty list
+	// MayDrop lists the tables and columns that the job may drop, rename, or add as required. An empty list
 	// allows none, and nil allows all.
 	MayDrop []string `json:"may_drop,omitzero"`
 }

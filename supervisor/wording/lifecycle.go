@@ -20,7 +20,9 @@ func lifecycle(e state.Event) string {
 	case state.EventWorkInterrupted:
 		return interrupted(e)
 	case state.EventStatementCanceled:
-		return e.Instance + ": " + e.Reason
+		return e.Instance + ": " + e.Reason +
+			"; if the tool rejects the next run, undo what the migration has committed and clear its record: " +
+			"migrate force PREVIOUS_VERSION (golang-migrate), or prisma migrate resolve --rolled-back NAME"
 	case state.EventHookFailed:
 		return e.Instance + ": " + e.Reason + "; " + e.Detail
 	case state.EventInstanceKilled:

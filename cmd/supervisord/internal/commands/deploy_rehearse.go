@@ -128,20 +128,7 @@ func printRehearsedJob(s console.Screen, j api.MigrationJob) {
 	if len(j.Tables) > 0 {
 		s.Table(rows)
 	}
-	for _, r := range j.Removed {
-		kind, change := "table", "dropped"
-		if r.Column != "" {
-			kind = "column"
-		}
-		if r.Renamed {
-			change = strings.TrimSuffix("renamed to "+r.RenamedTo, " to ")
-		}
-		effect := "old instances and a rollback fail if they use it"
-		if r.Allowed {
-			effect = "may_drop allows this"
-		}
-		s.Printf("%s\n", console.Printable(fmt.Sprintf("%s %s is %s: %s", kind, r.Name(), change, effect)))
-	}
+	printSchemaChanges(s, j)
 	if j.Omitted > 0 {
 		s.Printf("%d more entries are omitted\n", j.Omitted)
 	}
@@ -158,4 +145,38 @@ func printRehearsedJob(s console.Screen, j api.MigrationJob) {
 		}
 		s.Printf("%s exceeds x-deploy.rehearsal.%s%s\n", j.Service, e.Key, limit)
 	}
+}
+
+// printSchemaChanges prints the changes of a job that can break the active revision.
+func printSchemaChanges(s console.Screen, j api.MigrationJob) {
+	for _, r := range j.Removed {
+		kind, change := "table", "dropped"
+		if r.Column != "" {
+			kind = "column"
+		}
+		if r.Renamed {
+			change = strings.TrimSuffix("renamed to "+r.RenamedTo, " to ")
+		}
+		effect := "old instances and a rollback fail if they use it"
+		if r.Allowed {
+			effect = "may_drop allows this"
+		}
+		s.Printf("%s\n", console.Printable(fmt.Sprintf("%s %s is %s: %s", kind, r.Name(), change, effect)))
+	}
+	for _, r := range j.Required {
+		s.Printf("%s\n", console.Printable(describeRequired(r.Table, r.Column, r.Allowed)))
+	}
+}
+
+// describeRequired describes a column that inserts must set. column is empty if the caller may not see its name.
+func describeRequired(table, column string, allowed bool) string {
+	name := "column " + table + "." + column
+	if column == "" {
+		name = "a new column of " + table
+	}
+	effect := "old instances and a rollback fail if their inserts omit it"
+	if allowed {
+		effect = "may_drop allows this"
+	}
+	return name + " is required and has no default: " + effect
 }

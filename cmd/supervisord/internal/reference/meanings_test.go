@@ -143,7 +143,7 @@ func meanings() map[string]string {
 		"x-deploy.rehearsal.max_duration": "time after which the job is stopped and the rehearsal fails (default 1h0m0s)",
 		"x-deploy.rehearsal.max_lock":     "longest time for which one transaction may block the reads or writes of a table",
 		"x-deploy.rehearsal.max_growth":   "size by which the database may grow",
-		"x-deploy.rehearsal.may_drop": "the only tables and columns that the job may drop or rename, " +
+		"x-deploy.rehearsal.may_drop": "the only tables and columns that the job may drop, rename, or add as required without a default, " +
 			"as `TABLE` or `TABLE.COLUMN`; `[]` allows none",
 		"x-deploy.ready_within": fmt.Sprintf("time a container has to become ready, "+
 			"in addition to its healthcheck.start_period (default %s)", state.DefaultReadyWithin),

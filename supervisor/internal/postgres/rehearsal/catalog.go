@@ -27,6 +27,8 @@ type Relation struct {
 	Indexes   []int64
 	// Columns maps each name to the column's number, which a rename does not change.
 	Columns map[string]int
+	// Required lists the columns that an insert must set.
+	Required []string
 }
 
 // Size returns the size of all databases in bytes.
@@ -76,6 +78,25 @@ func removed(base, after Catalog) (all []Removal) {
 					}
 				}
 				all = append(all, r)
+			}
+		}
+	}
+	return all
+}
+
+// required returns the columns that an insert into a table of base could omit, and must set in after.
+func required(base, after Catalog) (all []Requirement) {
+	for _, db := range base {
+		byName, _ := after.index(db.Name)
+		for _, was := range db.Relations {
+			now := byName[was.Name]
+			for _, column := range now.Required {
+				_, existed := was.Columns[column]
+				// A rename is reported as a removal.
+				renamed := !existed && now.OID == was.OID && slices.Contains(slices.Collect(maps.Values(was.Columns)), now.Columns[column])
+				if !was.Partition && !renamed && !slices.Contains(was.Required, column) {
+					all = append(all, Requirement{Database: db.Name, Table: was.Name, Column: column, Added: !existed})
+				}
 			}
 		}
 	}

@@ -23,7 +23,7 @@ type Observation struct {
 	Base, Before, After Catalog
 }
 
-// maxListed limits the tables and the removals in the report of a job.
+// maxListed limits each list in the report of a job.
 const maxListed = 200
 
 // Judge returns the outcome of a new job. activeFailed lists the controls that failed.
@@ -45,6 +45,7 @@ func (o Order) Judge(run Run, seen Observation, activeFailed []string) Job {
 		}
 		j.Removed = append(j.Removed, r)
 	}
+	j.Required = o.requirements(run, seen)
 	j.Exceeded = exceeded(run, j)
 	// A job without a predecessor may have taken over the work of any control.
 	isNew := !slices.ContainsFunc(o.Controls, func(c Run) bool { return c.Service == run.Service })
@@ -54,9 +55,27 @@ func (o Order) Judge(run Run, seen Observation, activeFailed []string) Job {
 	case j.ExitCode != 0 || len(j.Exceeded) > 0:
 		j.Result = Failed
 	}
-	j.Omitted = max(0, len(j.Tables)-maxListed) + max(0, len(j.Removed)-maxListed)
+	j.Omitted = max(0, len(j.Tables)-maxListed) + max(0, len(j.Removed)-maxListed) + max(0, len(j.Required)-maxListed)
+	j.Required = j.Required[:min(len(j.Required), maxListed)]
 	j.Tables, j.Removed = j.Tables[:min(len(j.Tables), maxListed)], j.Removed[:min(len(j.Removed), maxListed)]
 	return j
+}
+
+// requirements returns the columns that one job has made required.
+func (o Order) requirements(run Run, seen Observation) (all []Requirement) {
+	earlier := required(seen.Base, seen.Before)
+	for _, r := range required(seen.Base, seen.After) {
+		if slices.Contains(earlier, r) {
+			continue
+		}
+		r.Allowed = slices.Contains(run.Limits.MayDrop, r.Table+"."+r.Column)
+		if o.Private && r.Added {
+			// A job can name a column after the value of a row.
+			r.Column = ""
+		}
+		all = append(all, r)
+	}
+	return all
 }
 
 func exceeded(run Run, j Job) (all []Excess) {
@@ -71,7 +90,9 @@ func exceeded(run Run, j Job) (all []Excess) {
 	if l.MaxGrowth > 0 && j.Growth > l.MaxGrowth {
 		all = append(all, Excess{"max_growth", float64(l.MaxGrowth)})
 	}
-	if l.MayDrop != nil && slices.ContainsFunc(j.Removed, func(r Removal) bool { return !r.Allowed }) {
+	removes := slices.ContainsFunc(j.Removed, func(r Removal) bool { return !r.Allowed })
+	breaksInserts := slices.ContainsFunc(j.Required, func(r Requirement) bool { return r.Added && !r.Allowed })
+	if l.MayDrop != nil && (removes || breaksInserts) {
 		all = append(all, Excess{Key: "may_drop"})
 	}
 	return all

@@ -67,7 +67,9 @@ type Job struct {
 	Tables []Table `json:"tables,omitempty"`
 	// Removed lists the names that no longer work for the active revision.
 	Removed []Removal `json:"removed,omitempty"`
-	// Omitted is the number of entries that did not fit into Tables and Removed.
+	// Required lists the columns that the active revision's inserts can no longer omit.
+	Required []Requirement `json:"required,omitempty"`
+	// Omitted is the number of entries that did not fit into Tables, Removed and Required.
 	Omitted  int      `json:"omitted,omitempty"`
 	Exceeded []Excess `json:"exceeded,omitempty"`
 	// Withheld lists the targets of the mounts that the job did not get.
@@ -113,6 +115,18 @@ func (r Removal) Name() string {
 		return r.Table
 	}
 	return r.Table + "." + r.Column
+}
+
+// Requirement is a column that has become NOT NULL without a default.
+type Requirement struct {
+	Database string `json:"database"`
+	Table    string `json:"table"`
+	// Column is omitted for a token with the rehearse role if the column is new.
+	Column string `json:"column,omitempty"`
+	// Added reports whether the column is new, so that the active revision cannot be setting it.
+	Added bool `json:"added,omitempty"`
+	// Allowed reports whether may_drop lists the column.
+	Allowed bool `json:"allowed,omitempty"`
 }
 
 // Excess is a limit that a job has exceeded.

@@ -29,6 +29,9 @@ SELECT json_build_object('oid', oid::int8, 'name', datname, 'size', pg_database_
 	'relations', (SELECT json_agg(json_build_object('oid', c.oid::int8, 'file', relfilenode::int8, 'partition', relispartition,
 		'name', CASE nspname WHEN 'public' THEN relname::text ELSE nspname || '.' || relname END,
 		'indexes', (SELECT json_agg(indexrelid::int8) FROM pg_index WHERE indrelid = c.oid),
+		'required', (SELECT json_agg(attname ORDER BY attnum) FROM pg_attribute JOIN pg_type t ON t.oid = atttypid
+			WHERE attrelid = c.oid AND relkind IN ('r', 'p') AND attnum > 0 AND (attnotnull OR typnotnull)
+			AND NOT atthasdef AND attidentity = '' AND typdefault IS NULL),
 		'columns', (SELECT json_object_agg(attname, attnum) FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped)
 		) ORDER BY nspname, relname)
 		FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
