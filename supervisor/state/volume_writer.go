@@ -18,6 +18,8 @@ type StorageWriter struct {
 	Directory string `json:"directory,omitempty"`
 	// Volatile is set if the server was configured to save nothing.
 	Volatile bool `json:"volatile,omitempty"`
+	// Definition is the hash of the instance's definition. It requires stateformat.Avoidance.
+	Definition string `json:"definition,omitempty"`
 	// Instance is the server's instance, or empty after a restore. Index is the Raft log index of the record.
 	Instance string `json:"instance,omitempty"`
 	Index    uint64 `json:"index"`
@@ -65,6 +67,9 @@ func (c Cluster) newlyWritten(i Instance) (all []Storage) {
 			}
 			s.Writer = own.Writer()
 			s.Writer.Instance, s.Writer.Index = i.ID, c.Index
+			if c.Supports(stateformat.Avoidance) {
+				s.Writer.Definition = own.Hash
+			}
 			all = append(all, s)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -19,18 +20,46 @@ func checkPersistence(c state.Cluster, next state.Spec) error {
 			continue
 		}
 		for _, m := range next.DatabaseStorage(name) {
-			old := lastDefinition(c, next, s, m)
-			at := slices.IndexFunc(old.service.Container.Mounts, func(other state.Mount) bool { return sameStorage(other, m) })
-			if at < 0 {
-				continue
-			}
-			from, to := comparableSettings(old, definition{s, next.Inputs})
-			if reason, step := lossOfKeys(from.in(old.service.Container.Mounts[at]), to.in(m)); reason != "" {
+			if reason, step := lossIn(c, next, s, m); reason != "" {
 				return &Error{service: name, storage: m, reason: reason, step: step}
 			}
 		}
 	}
 	return nil
+}
+
+// lossIn is lossOfKeys for the data that s finds in mount m.
+func lossIn(c state.Cluster, next state.Spec, s state.Service, m state.Mount) (reason, step string) {
+	writer := writingDefinition(c, next, s, m)
+	target := definition{s, next.Inputs}
+	if reason, step = lossOfKeys(comparePersistence(writer, target, m)); reason != "" {
+		return reason, step
+	}
+	// The active definition may never have become ready, although the operator has prepared the files for it.
+	active := definition{c.Spec.Services[s.Name], c.Spec.Inputs}
+	if _, taken := lossOfKeys(comparePersistence(writer, active, m)); taken == "" {
+		return "", ""
+	}
+	return lossOfKeys(comparePersistence(active, target, m))
+}
+
+// writingDefinition is like lastDefinition, but prefers the record of the storage. A server also
+// writes during a release that never becomes healthy.
+func writingDefinition(c state.Cluster, next state.Spec, s state.Service, m state.Mount) definition {
+	if hash := lastWriter(c, next, s, m).Definition; hash != "" {
+		for _, spec := range c.RetainedSpecs() {
+			if old := c.WithStorage(spec).Services[s.Name]; old.Hash == hash {
+				return definition{old, spec.Inputs}
+			}
+		}
+	}
+	return lastDefinition(c, next, s, m)
+}
+
+// comparePersistence returns how two definitions save keys in the storage of m.
+func comparePersistence(a, b definition, m state.Mount) (from, to persistence) {
+	before, after := comparableSettings(a, b)
+	return before.in(a.service.Container, m), after.in(b.service.Container, m)
 }
 
 func isRedis(s state.Service) bool {
@@ -53,15 +82,19 @@ func lossOfKeys(from, to persistence) (reason, step string) {
 	}
 	switch {
 	case !saved:
+	case !to.appendOnly && !to.snapshots:
+		return "it would save nothing, and every restart would take it back to its last snapshot",
+			"to give up the keys, stop the service and delete its snapshot and its append-only files"
 	case moved:
 		return "it would look for them in another file", "stop the service and move its files to the new path, without changing appendonly"
 	case to.appendOnly && !from.appendOnly:
 		return "with appendonly, it ignores its snapshot",
 			"send CONFIG SET appendonly yes to the running server, and wait until INFO persistence shows " +
 				"aof_rewrite_in_progress:0, aof_rewrite_scheduled:0 and aof_last_bgrewrite_status:ok"
-	case !to.appendOnly && !from.snapshots:
-		return "without appendonly, it loads only a snapshot, and it has been saving none",
-			`send CONFIG SET save "3600 1" and SAVE to the running server`
+	case !to.appendOnly && from.appendOnly:
+		// Even a server with save points writes no snapshot if it crashes or is killed.
+		return "without appendonly, it loads its snapshot, which may be older",
+			"stop the services that write to it, and send SAVE to the running server"
 	}
 	return "", ""
 }
@@ -69,10 +102,15 @@ func lossOfKeys(from, to persistence) (reason, step string) {
 // settings maps each directive of a server to its first argument.
 type settings map[string]string
 
-func (s settings) in(m state.Mount) persistence {
+func (s settings) in(k state.Container, storage state.Mount) persistence {
+	at := slices.IndexFunc(k.Mounts, func(m state.Mount) bool { return sameStorage(m, storage) })
+	if at < 0 {
+		return persistence{}
+	}
+	m := k.Mounts[at]
 	save, set := s["save"]
 	p := persistence{appendOnly: strings.EqualFold(s["appendonly"], "yes"), snapshots: !set || save != ""}
-	if dir, inside := below(absolute(m.Target, s["dir"]), m.Target); inside {
+	if dir, inside := below(absolute(cmp.Or(k.WorkingDir, m.Target), s["dir"]), m.Target); inside {
 		p.snapshotPath = path.Join(dir, cmp.Or(s["dbfilename"], "dump.rdb"))
 		p.appendPath = path.Join(dir, cmp.Or(s["appenddirname"], "appendonlydir"), cmp.Or(s["appendfilename"], "appendonly.aof"))
 	}
@@ -109,10 +147,36 @@ func parseSettings(configuration string, command []string) settings {
 	return s
 }
 
-// words returns the words of the command line, including those of a script for sh -c.
+var shellVariable = regexp.MustCompile(`\$(?:\w+|\{[^}]*\})`)
+
+// words returns the words of the command line, including those of a script for sh -c, and
+// the flags that the image's start script takes from variables.
 func (d definition) words() []string {
 	k := d.service.Container
-	return unquotedFields(strings.Join(slices.Concat(k.Entrypoint, k.Command), " "))
+	line := shellVariable.ReplaceAllStringFunc(strings.Join(slices.Concat(k.Entrypoint, k.Command), " "), func(reference string) string {
+		return d.variable(strings.Trim(reference, "${}"))
+	})
+	switch image := cmp.Or(k.Named, k.Image); {
+	case strings.Contains(image, "bitnami") && !strings.Contains(line, "-server"):
+		appendOnly := cmp.Or(d.variable("REDIS_AOF_ENABLED"), d.variable("VALKEY_AOF_ENABLED"), "yes")
+		line = strings.Join([]string{"--appendonly", appendOnly, d.variable("REDIS_EXTRA_FLAGS"), d.variable("VALKEY_EXTRA_FLAGS"), line}, " ")
+	case strings.Contains(image, "redis-stack") && line == "":
+		line = d.variable("REDIS_ARGS")
+	case strings.Contains(image, "valkey"):
+		line += " " + d.variable("VALKEY_EXTRA_FLAGS")
+	}
+	return unquotedFields(line)
+}
+
+// variable returns the value of NAME or NAME:-DEFAULT in the container's environment.
+func (d definition) variable(reference string) string {
+	name, fallback, _ := strings.Cut(reference, ":-")
+	for _, pair := range d.service.Container.Environment {
+		if value, found := strings.CutPrefix(pair, name+"="); found {
+			return cmp.Or(value, fallback)
+		}
+	}
+	return fallback
 }
 
 func unquotedFields(text string) []string {
@@ -134,7 +198,24 @@ func (d definition) configurationPath() string {
 
 // configuration returns the text of the configuration file, or "" if the revision does not store it.
 func (d definition) configuration() string {
-	name := d.configurationPath()
+	return d.withIncludes(d.configurationPath(), map[string]bool{})
+}
+
+// withIncludes returns the text of a file with the files that it includes. It skips the files in seen.
+func (d definition) withIncludes(name string, seen map[string]bool) string {
+	seen[name] = true
+	var text strings.Builder
+	for line := range strings.Lines(d.file(name)) {
+		if fields := unquotedFields(line); len(fields) == 2 && strings.EqualFold(fields[0], "include") && !seen[fields[1]] {
+			line = d.withIncludes(fields[1], seen) + "\n"
+		}
+		text.WriteString(line)
+	}
+	return text.String()
+}
+
+// file returns the text of a file in the container, or "" if the revision does not store it.
+func (d definition) file(name string) string {
 	for _, f := range d.service.Container.Files {
 		if f.Path == name {
 			return f.Text

@@ -31,13 +31,17 @@ func TestChangesOfRedisPersistence(t *testing.T) {
 		{"", `sh,-c,exec redis-server --appendonly "yes"`, convert},
 		{"/conf/redis.conf|# appendonly yes", "/conf/redis.conf|appendonly yes\r\n", convert},
 		{"/conf/redis.conf", "/conf/redis.conf,--appendonly,yes", convert},
-		{"--appendonly,yes,--save,", "", "CONFIG SET save"},
-		{`sh,-c,redis-server --save '' --appendonly yes`, "", "CONFIG SET save"},
+		{"--appendonly,yes,--save,", "", "send SAVE"},
+		{`sh,-c,redis-server --save '' --appendonly yes`, "", "send SAVE"},
 		{"", "--dbfilename,other.rdb", "move its files"},
 		{"", "--dir,/data/redis", "move its files"},
 		{"--appendonly,yes", "--appendonly,yes,--appendfilename,other.aof", "move its files"},
+		{"--appendonly,yes", "--appendonly,yes,--appenddirname,other", "move its files"},
+		{"--appendonly,yes", "", "send SAVE"},
+		{"", "--save,", "delete its snapshot"},
+		{"--appendonly,yes", "/conf/redis.conf|save \"\"", "delete its snapshot"},
+		{"", "sh,-c,redis-server --appendonly ${AOF:-yes}", convert},
 
-		{"--appendonly,yes", "", ""},
 		{"--appendonly,yes", "--appendonly,yes,--save,,--dbfilename,other.rdb", ""},
 		{"--appendonly,yes", "/conf/redis.conf|appendonly yes", ""},
 		{"/conf/redis.conf|appendonly yes", "--appendonly,yes", ""},
@@ -59,6 +63,59 @@ func TestChangesOfRedisPersistence(t *testing.T) {
 		e, rejected := errors.AsType[*Error](err)
 		if rejected != (tc.step != "") || (rejected && !strings.Contains(e.Hint(), tc.step)) {
 			t.Errorf("from %q to %q: %v, want the step %q", tc.from, tc.to, err, tc.step)
+		}
+	}
+}
+
+func TestPersistenceOutsideTheCommand(t *testing.T) {
+	for name, k := range map[string]state.Container{
+		"working_dir": {WorkingDir: "/data/redis"},
+		"script":      {Command: []string{"sh", "-c", "redis-server $FLAGS"}, Environment: []string{"FLAGS=--appendonly yes"}},
+		"Bitnami":     {Image: "bitnami/redis", Environment: []string{"REDIS_AOF_ENABLED=no"}},
+		"Redis Stack": {Image: "redis/redis-stack-server", Environment: []string{"REDIS_ARGS=--appendonly yes"}},
+		"Valkey":      {Image: "valkey/valkey", Environment: []string{"VALKEY_EXTRA_FLAGS=--appendonly yes"}},
+		"include": {Command: []string{"/a.conf"}, Files: []state.File{
+			{Path: "/a.conf", Text: "include /b.conf"}, {Path: "/b.conf", Text: "include /a.conf\nappendonly yes"},
+		}},
+	} {
+		k.Mounts = []state.Mount{{Type: "volume", Source: "cache", Target: "/data"}}
+		from := definition{service: state.Service{Container: state.Container{Image: k.Image, Mounts: k.Mounts}}}
+		to := definition{service: state.Service{Container: k}}
+		if reason, _ := lossOfKeys(comparePersistence(from, to, k.Mounts[0])); reason == "" {
+			t.Errorf("%s: the change is accepted", name)
+		}
+	}
+}
+
+// No instance is ready in these releases, as is usual before an automatic rollback.
+func TestRollbackAcrossAChangeOfPersistence(t *testing.T) {
+	const snapshots, appends, nothing = "redis-server", "--appendonly,yes", "--save,"
+	for name, tc := range map[string]struct {
+		good, failed    string
+		wrote, rejected bool
+	}{
+		"to an outdated append-only file": {appends, snapshots, true, true},
+		"to an outdated snapshot":         {snapshots, appends, true, true},
+		"to files that were moved away":   {snapshots, "--dir,/data/new", false, true},
+		"from the first snapshot":         {nothing, snapshots, true, true},
+		"before the first snapshot":       {nothing, snapshots, false, false},
+		"from another setting":            {appends, appends + ",--maxmemory,1", true, false},
+	} {
+		c := state.New()
+		good := redisWith(tc.good)
+		c.Spec = redisWith(tc.failed)
+		c.Releases = c.Releases.Put(state.ReleaseKey(1), state.Release{Revision: 1, Spec: good, State: state.ReleaseHealthy})
+		c.Rollout = state.Rollout{Revision: 2, Good: 1, Services: []string{"cache"}}
+		record := state.Storage{Service: "cache", Type: "volume", Source: "cache", Target: "/data", Served: true}
+		record.Writer = good.Services["cache"].Writer()
+		record.Writer.Index = 1
+		record.Writer.Definition = tc.good
+		if tc.wrote {
+			record.Writer.Definition = tc.failed
+		}
+		c.Storage = c.Storage.Put(record.Key(), record)
+		if err := checkPersistence(c, good); (err != nil) != tc.rejected {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
