@@ -351,9 +351,9 @@ func TestHostThatReturnsDuringRecoveryDoesNotRunOnSupersededStorage(t *testing.T
 		want   string
 	}{
 		"only shared storage": {mounting("worker", "uploads"), "web@b worker@b"},
-		"other storage too":   {mounting("worker", "uploads", "cache"), "web@b worker@a"},
-		"its own backups":     {withFileBackups(mounting("worker", "uploads")), "web@b worker@a"},
-		"a database":          {database, "web@b worker@a"},
+		"other storage too":   {mounting("worker", "uploads", "cache"), "web@b"},
+		"its own backups":     {withFileBackups(mounting("worker", "uploads")), "web@b"},
+		"a database":          {database, "web@b"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := placedOn(t, "a a", mounting("web", "uploads"), tc.worker)
@@ -362,9 +362,14 @@ func TestHostThatReturnsDuringRecoveryDoesNotRunOnSupersededStorage(t *testing.T
 			w.finishTask("web")
 			w.must(state.HostReturned{Name: "a"})
 			w.wantsHosts(tc.want)
-			if split := w.SplitGroups(); (len(split) > 0) != strings.HasSuffix(tc.want, "@a") {
+			if split := w.SplitGroups(); (len(split) > 0) != (tc.want == "web@b") {
 				t.Errorf("the split groups are %v", split)
 			}
+			if w.LeftBehind("worker") {
+				w.must(state.BeginTask{Kind: state.TaskMove, Service: "worker", Host: "b", RestoreOptions: state.RestoreOptions{Join: true}})
+				w.finishTask("worker")
+			}
+			w.wantsHosts("web@b worker@b")
 		})
 	}
 }

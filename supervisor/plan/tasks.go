@@ -267,13 +267,17 @@ func canRelocate(c state.Cluster, o TaskOrder) error {
 	return nil
 }
 
-// vacated keeps a service stopped while its data moves to another host, and
+// vacated keeps a service stopped while its data moves to another host or must do so, and
 // reports whether that is the case.
 func (r *round) vacated(s state.Service) bool {
 	if r.swapped(s) {
 		return true
 	}
 	t, ok := state.Vacated(r.Cluster, s.Name)
+	if !ok && r.Cluster.LeftBehind(s.Name) {
+		r.Pending[s.Name] = "its shared storage was recovered on another host; run supervisord status for the next step"
+		return true
+	}
 	if !ok {
 		return false
 	}

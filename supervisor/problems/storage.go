@@ -26,6 +26,12 @@ func (v View) splitStorage(g state.SplitGroup) Problem {
 		Key: StorageSplit, Severity: state.SeverityWarning, Subject: "storage of " + first.Service,
 		Summary: "services that share storage do not see the same files: " + strings.Join(where, ", "),
 	}
+	for _, m := range g.Homes {
+		if v.Cluster.LeftBehind(m.Service) {
+			p.Severity = state.SeverityError
+			p.Summary += "; " + m.Service + " was left behind by a recovery, and is kept from running"
+		}
+	}
 	if at := slices.IndexFunc(g.Homes, func(m state.GroupMember) bool { return m.Host != first.Host }); at >= 0 {
 		p.Hint = fmt.Sprintf("bring them together, which keeps both copies: supervisord data move %s --to %s --join", g.Homes[at].Service, first.Host)
 		return p

@@ -132,7 +132,7 @@ func (ch *change) followGroups(old Spec) {
 
 // followRecoveries completes the recovery of a group whose host returns after only some members
 // have left. A service follows if recoveries have superseded all of its data. Any other service
-// keeps its data, and the group is reported as split.
+// keeps its data, and waits until an operator has brought the group together.
 func (ch *change) followRecoveries(h Host) {
 	if !ch.Supports(stateformat.Stages) {
 		return
@@ -151,6 +151,37 @@ func (ch *change) followRecoveries(h Host) {
 		ch.moveStorage(name, host, true)
 		ch.event(Event{Kind: EventDataRecovered, Service: name, Host: host, Empty: true, Detail: sharedStorageDetail})
 	}
+	if ch.Supports(stateformat.Avoidance) {
+		ch.eachProject(func() { ch.holdLeftBehind(h) })
+	}
+}
+
+// holdLeftBehind stops the services of a returning host that share storage with a service that was recovered from it.
+func (ch *change) holdLeftBehind(h Host) {
+	for _, name := range ch.Stranded(h.Name) {
+		s, own := ch.Spec.Services[name]
+		shares := func(old SupersededData) bool { return ch.Spec.ShareStorage(s, ch.Spec.Services[old.Service]) }
+		if !own || !slices.ContainsFunc(h.Superseded, shares) {
+			continue
+		}
+		ch.Homes = ch.Homes.Put(name, Home{Service: name, Host: h.Name, Superseded: true})
+		for i := range ch.Of(name) {
+			if i.Active() || i.Phase == Parked {
+				ch.drain(i, "its shared storage was recovered on another host")
+			}
+		}
+	}
+}
+
+// LeftBehind reports whether a service must not run because storage that it shares was recovered on another
+// host. That lasts until the services are on one host, or share nothing.
+func (c Cluster) LeftBehind(service string) bool {
+	home, _ := c.Homes.Get(service)
+	if !home.Superseded {
+		return false
+	}
+	c = c.For(service)
+	return c.Spec.Services[service].HasHome() && len(c.homesOf(c.Spec.StorageGroupOf(service))) > 1
 }
 
 // sharedStorageDetail describes the data of a service that is recovered with its group.

@@ -96,6 +96,9 @@ func (h Host) withPort(port int) Host {
 type Home struct {
 	Service string `json:"service"`
 	Host    string `json:"host"`
+	// Superseded is set if Host has returned after a recovery replaced storage that the service shares.
+	// See Cluster.LeftBehind. It requires stateformat.Avoidance.
+	Superseded bool `json:"superseded,omitempty"`
 }
 
 // HomeOf returns the host that holds a service's data, or "" if the service has

@@ -78,6 +78,8 @@ func (ch *change) place(s Service, cmd Place) (Instance, error) {
 		return Instance{}, refuse("the data of %s is being restored", cmd.Service)
 	case vacated:
 		return Instance{}, refuse("the data of %s is being moved to %s", cmd.Service, t.Host)
+	case ch.LeftBehind(cmd.Service):
+		return Instance{}, refuse("the shared storage of %s was recovered on another host", cmd.Service)
 	case ch.HeldByRewind(cmd.Service):
 		return Instance{}, refuse("the data of %s has gone back in time", cmd.Service)
 	case ch.switching(cmd.Service):

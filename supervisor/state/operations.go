@@ -161,7 +161,7 @@ func (s Service) StopOperation() Operation {
 // operator's restart, which has a deadline. A release's new instance does not count: it may never
 // become ready without a restore.
 func (c Cluster) isBetweenServers(scale Scale) bool {
-	if _, vacated := Vacated(c, scale.Service); vacated || scale.Wanted() == 0 || scale.Rewind.Held {
+	if _, vacated := Vacated(c, scale.Service); vacated || scale.Wanted() == 0 || scale.Rewind.Held || c.LeftBehind(scale.Service) {
 		return false
 	}
 	stopping := false

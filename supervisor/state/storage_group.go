@@ -177,18 +177,24 @@ func (c Cluster) homesOf(services []string) (hosts []string) {
 	return hosts
 }
 
-// homedMembers returns the services that have a home, starting with those that have backups.
+// homedMembers returns the services that have a home, starting with those that have backups, and
+// ending with those whose copy is superseded.
 func (c Cluster) homedMembers(services []string) []GroupMember {
-	var backedUp, rest []GroupMember
+	var backedUp, rest, superseded []GroupMember
 	for _, name := range services {
 		s := c.Spec.Services[name]
-		if home := c.HomeOf(s); home != "" && s.Backup != nil {
-			backedUp = append(backedUp, GroupMember{name, home})
-		} else if home != "" {
-			rest = append(rest, GroupMember{name, home})
+		home, _ := c.Homes.Get(name)
+		switch member := (GroupMember{name, c.HomeOf(s)}); {
+		case member.Host == "":
+		case home.Superseded:
+			superseded = append(superseded, member)
+		case s.Backup != nil:
+			backedUp = append(backedUp, member)
+		default:
+			rest = append(rest, member)
 		}
 	}
-	return append(backedUp, rest...)
+	return slices.Concat(backedUp, rest, superseded)
 }
 
 // leftFor returns the storage of removed services that a definition mounts.

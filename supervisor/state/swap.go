@@ -1,6 +1,10 @@
 package state
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
+)
 
 // VacateStorage stops every service that mounts the storage until a restore ends. It is
 // proposed once the restored data is ready to be swapped in, and requires stateformat.Sealed.
@@ -46,7 +50,26 @@ func (c Cluster) StoppedBy(t Task, service string) bool {
 	if home := c.HomeOf(s); home != "" && home != t.Host {
 		return false
 	}
-	return slices.ContainsFunc(s.Container.Mounts, func(m Mount) bool { return slices.ContainsFunc(t.Storage, m.affectedBySwap) })
+	affected := slices.ContainsFunc(s.Container.Mounts, func(m Mount) bool { return slices.ContainsFunc(t.Storage, m.affectedBySwap) })
+	return affected || (c.Supports(stateformat.Avoidance) && c.For(service).readsAbove(s, t))
+}
+
+// readsAbove reports whether a service reads the storage that task t replaces through a parent directory.
+// Monitoring agents, and the services of other projects, do not depend on the data below their mounts.
+func (c Cluster) readsAbove(s Service, t Task) bool {
+	// Storage that every host sees is replaced for its readers too.
+	s.SharedMounts = nil
+	for _, storage := range t.Storage {
+		if !c.Spec.Needs(s, storage) {
+			continue
+		}
+		for _, writer := range c.Spec.Services {
+			if writer.Container.mountsExactly(storage) && !s.Placement.excludes(writer.Placement) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // affectedBySwap reports whether a container with mount m can write to the storage, or would

@@ -131,6 +131,13 @@ func (c Cluster) ExpectedStorage(host string) (all []Storage) {
 	return all
 }
 
+// StorageWithin returns the part of ExpectedStorage that the view's project uses inside the given places.
+func (c Cluster) StorageWithin(host string, places []Mount) []Storage {
+	return slices.DeleteFunc(c.ExpectedStorage(host), func(s Storage) bool {
+		return !c.Owns(s.Service) || !c.InUse(s) || !s.Mount().Within(places)
+	})
+}
+
 // RecordStorage reports the writable mounts of an instance's container. It
 // requires stateformat.Lifecycle.
 type RecordStorage struct {
@@ -262,7 +269,7 @@ func (cmd RecordStorage) apply(ch *change) error {
 			s.Filled = s.Filled || slices.Contains(cmd.Filled, s.Target) && holdsDirectory(s, ch.Spec.Services[s.Service].dataDirectories()...)
 		}
 		ch.putStorage(s)
-		ch.Homes = ch.Homes.Put(s.Service, Home{Service: s.Service, Host: s.Host})
+		ch.Homes = ch.Homes.Put(s.Service, Home{Service: s.Service, Host: s.Host, Superseded: ch.LeftBehind(s.Service)})
 	}
 	ch.Spec = ch.WithStorage(ch.Spec)
 	ch.recordWriter(i.ID)

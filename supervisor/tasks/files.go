@@ -58,6 +58,29 @@ func backedUpStorage(spec state.Spec, service string) ([]state.Mount, error) {
 	return places, nil
 }
 
+// checkPresent fails if recorded storage within the places of a backup has vanished. The state
+// shows that only after a service has failed to start.
+func (h *hostTools) checkPresent(ctx context.Context, c state.Cluster, t state.Task, places []state.Mount) error {
+	r := volumetool.Request{Op: volumetool.OpRequireFiles}
+	var mounts []state.Mount
+	for n, s := range c.StorageWithin(h.Host, places) {
+		if s.Filled {
+			r.Roots = append(r.Roots, volumetool.Root{Name: s.Mount().Place() + " of " + s.Service, Dir: path.Join(helperDir(n), s.Subpath)})
+		}
+		// A helper does not start if one of its mounts is absent. The backup mounts the places themselves.
+		if s.Filled || !slices.ContainsFunc(places, s.Mount().Contains) {
+			mounts = append(mounts, helperMount(s.Mount(), helperDir(n), true))
+		}
+	}
+	if len(mounts) == 0 {
+		return nil
+	}
+	if _, err := h.tool(ctx, t.ID, mounts, r); err != nil {
+		return fmt.Errorf("check that the storage still has its data: %w", err)
+	}
+	return nil
+}
+
 // store implements storageFormat.
 func (k filesFormat) store(ctx context.Context, c state.Cluster, w *work, job backup.Job, places []state.Mount) (m backup.Manifest, copies []backup.Copy, remark string, err error) {
 	s := c.Spec.Services[w.task.Service]

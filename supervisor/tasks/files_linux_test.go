@@ -368,3 +368,29 @@ func TestPauseThatReachesItsLimitFailsTheBackup(t *testing.T) {
 		t.Errorf("the result: %+v", result)
 	}
 }
+
+func TestBackupOfFilesFailsOnAnEmptyMountPoint(t *testing.T) {
+	o, k, h := withFiles(t)
+	c, _ := o.Current()
+	spec := c.Spec
+	spec.Hash = "3"
+	spec.Services = maps.Clone(spec.Services)
+	mounts := []state.Mount{{Type: "volume", Source: "two", Target: "/data"}}
+	spec.Services["cache"] = state.Service{
+		Name: "cache", Hash: "1", Stateful: true, Replicas: 1, Database: &state.Database{Engine: "redis"}, Container: state.Container{Mounts: mounts},
+	}
+	o.commit(state.SetSpec{Spec: spec, Base: spec.Revision}, state.Place{Service: "cache", Slot: 1, Host: "a", Revision: "1"})
+	c, _ = o.Current()
+	for i := range c.Of("cache") {
+		o.commit(state.Observe{ID: i.ID, Phase: state.Ready, Container: "cache"},
+			state.RecordStorage{ID: i.ID, Mounts: mounts, Checked: true, Filled: []string{"/data"}})
+	}
+	backUp := exchange.TaskOrder{Kind: state.TaskBackup, Service: "web"}
+	if result := o.order(k, backUp); result.Error != "" {
+		t.Fatal(result.Error)
+	}
+	o.check(os.Remove(filepath.Join(h.dir("two"), "file")))
+	if result := o.order(k, backUp); !strings.Contains(result.Error, "two of cache is empty") {
+		t.Errorf("the result: %+v", result)
+	}
+}

@@ -115,6 +115,11 @@ func (k storageKind) take(ctx context.Context, w *work, job backup.Job, cmd *sta
 		return fmt.Errorf("task %s is replacing the storage of %s", swap.ID, s.Name)
 	}
 	w.progress.Enter("prepare")
+	if s.Backup.OfFiles() {
+		if err := k.checkPresent(ctx, c, w.task, places); err != nil {
+			return err
+		}
+	}
 	m, copies, remark, err := k.format(s.Backup.Engine).store(ctx, c, w, job, places)
 	if err != nil {
 		return err

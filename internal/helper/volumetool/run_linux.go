@@ -22,6 +22,8 @@ func (s *session) run(ctx context.Context) (r Result, err error) {
 		r.Trees, err = s.restore()
 	case OpCount:
 		r.Trees, err = s.summarize(s.Roots)
+	case OpRequireFiles:
+		err = requireFiles(s.Roots)
 	case OpEmpty:
 		for _, root := range s.Roots {
 			err = errors.Join(err, s.empty(root.Dir))

@@ -44,6 +44,8 @@ const (
 	OpUnpack Op = "unpack"
 	// OpCount sets Result.Trees from Roots.
 	OpCount Op = "count"
+	// OpRequireFiles fails if one of Roots is empty.
+	OpRequireFiles Op = "require-files"
 	// OpEmpty deletes the contents of Roots.
 	OpEmpty Op = "empty"
 	// OpOmit is OpEmpty, but skips the Roots that are missing or behind a symbolic link.

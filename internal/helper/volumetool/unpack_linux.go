@@ -383,6 +383,19 @@ func isEmpty(dir string) (bool, error) {
 	return err == nil, err
 }
 
+func requireFiles(roots []Root) error {
+	for _, root := range roots {
+		empty, err := isEmpty(root.Dir)
+		if err != nil {
+			return fmt.Errorf("%s: %w", root.Name, err)
+		}
+		if empty {
+			return fmt.Errorf("%s is empty", root.Name)
+		}
+	}
+	return nil
+}
+
 // empty deletes the contents of a tree.
 func (s *session) empty(dir string) error {
 	return s.eachEntry(dir, func(base string) error { return os.RemoveAll(filepath.Join(dir, base)) })

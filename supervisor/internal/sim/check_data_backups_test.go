@@ -62,9 +62,7 @@ type storedBackup struct {
 	deleted bool
 	// promised holds the writes that counted as covered by the backup when it started.
 	promised writeSet
-	// afterUnreportedLoss is set if storage had vanished then, and no host had reported that.
-	afterUnreportedLoss bool
-	schemas             map[schema]bool
+	schemas  map[schema]bool
 }
 
 func (b storedBackup) misdated() bool { return b.dated.Sub(b.taken).Abs() > 2*state.MaxSkew }
@@ -120,11 +118,7 @@ func (d *dataModel) finishTask(before state.Cluster, id string) {
 	case result.Kind == state.TaskBackup && result.Error == "":
 		b := d.backups.stored[result.Backup]
 		if lacks := b.promised.without(b.contents()); lacks.count() > 0 {
-			invariant := "backed-up"
-			if b.afterUnreportedLoss {
-				invariant = "backup-of-vanished-storage"
-			}
-			d.fail(invariant, "backup %s has succeeded without %s", result.Backup, d.describe(lacks))
+			d.fail("backed-up", "backup %s has succeeded without %s", result.Backup, d.describe(lacks))
 		}
 	case result.Kind == state.TaskRecover && result.Error == "":
 		d.supersede(before, result.Task)

@@ -17,6 +17,9 @@ func (d *dataModel) obstacle(c state.Cluster, service string) string {
 	if t, vacated := state.Vacated(c, service); vacated {
 		return fmt.Sprintf("a %s of %s is in progress", t.Kind, t.Service)
 	}
+	if c.LeftBehind(service) {
+		return "a recovery has left it behind"
+	}
 	if p, _ := c.Pairs.Get(service); p.Switch.Phase != "" {
 		return "its primary is being switched"
 	}

@@ -93,27 +93,12 @@ func releaseDefects() map[string]defect {
 
 func storageDefects() map[string]defect {
 	nested := dataProject(map[string]string{"files": "[/srv/files:/data]", "db": "[/srv/files/db:" + postgresDirectory + "]"})
-	reader := dataProject(map[string]string{"files": "[/srv/files/new:/data]", "thumbs": `["/srv/files:/in:ro"]`})
-	writers := dataProject(map[string]string{"files": "[data:/data]", "thumbs": "[data:/in, /srv/thumbs:/out]"})
 	paired := nested.with(composeKeys{"services.db.x-database.standby": "true"})
-	backUp := step{action: "backup", service: "files"}
 	unmount := step{action: "unmount", service: "db", n: 1, lasts: time.Minute}
 	return map[string]defect{
-		"backup-of-vanished-storage": {
-			"A backup of files succeeds without the data of a disk that has just gone missing.",
-			inTurn(1, withFileBackup(nested), unmount, step{action: "backup", service: "files", after: time.Millisecond}),
-		},
 		"runs-above-empty-mount-point": {
 			"A service starts without the data of a database in a subdirectory, if the missing disk leaves an empty mount point.",
 			inTurn(1, nested, unmount),
-		},
-		"reader-sees-partial-restore": {
-			"A service that mounts a parent directory read-only keeps running during a restore, and sees incomplete data.",
-			withLargeData(inTurn(1, withFileBackup(reader), backUp, step{action: "restore", service: "files"})),
-		},
-		"recovery-splits-shared-storage": {
-			"If a lost host returns between the recoveries of two services that share storage, each continues on its own copy.",
-			inTurn(3, withFileBackup(writers), backUp, step{action: "recover", service: "files", n: onlyFirstService, lasts: 10 * time.Second}),
 		},
 		"switch-splits-shared-storage": {
 			"After a switch of the primary, a service that shares the database's storage is left with the other copy.",

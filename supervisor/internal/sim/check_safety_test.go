@@ -185,10 +185,10 @@ func isDrainedByChoice(c state.Cluster, s state.Service, i state.Instance) bool 
 		!isVacated(c, s.Name)
 }
 
-// isVacated reports whether a move or a restore keeps a service stopped.
+// isVacated reports whether a move, a restore or a recovery keeps a service stopped.
 func isVacated(c state.Cluster, service string) bool {
 	_, vacated := state.Vacated(c, service)
-	return vacated
+	return vacated || c.LeftBehind(service)
 }
 
 // checkOrder checks that a release removes an old instance only after the service's jobs have

@@ -198,16 +198,15 @@ func (r backupRunner) capture(c state.Cluster, t state.Task) (b storedBackup, du
 		}
 		b.places = append(b.places, restoredPlace{m, r.diskOf(pathOf(m)).copyOf(pathOf(m))})
 	}
+	// This mirrors checkPresent of package tasks.
+	for _, s := range c.StorageWithin(r.name, places) {
+		vanished := !r.exists(s.Mount()) || (s.Filled && r.contents(s.Mount()).count() == 0)
+		if vanished && policy.OfFiles() {
+			return b, dumped, fmt.Errorf("%s has lost its data", s.Mount().Place())
+		}
+	}
 	b.promised = r.model.countedAsBackedUp(c, t.Service)
-	b.afterUnreportedLoss = r.hasUnreportedLoss(c, places)
 	return b, dumped, nil
-}
-
-// hasUnreportedLoss reports whether storage has vanished that the cluster still takes for present. A
-// backup then has what is left, and the drop in its size holds the earlier backups.
-func (r backupRunner) hasUnreportedLoss(c state.Cluster, places []state.Mount) bool {
-	reported := slices.ContainsFunc(c.ExpectedStorage(r.name), func(v state.Storage) bool { return v.Missing != "" })
-	return !reported && slices.ContainsFunc(places, func(m state.Mount) bool { return r.unmounted.overlaps(pathOf(m)) })
 }
 
 // read returns the task's backup if this host can read it.

@@ -303,7 +303,8 @@ func (d *dataModel) awaitingRecovery(k *dataContainer) (all writeSet) {
 	for _, c := range d.claims {
 		home, _ := d.cluster.Homes.Get(c.service)
 		h, _ := d.cluster.Hosts.Get(home.Host)
-		if c.service != k.launch.Service && h.IsLost() && len(h.Superseded) > 0 && h.Name != k.host.name {
+		waits := (h.IsLost() && len(h.Superseded) > 0) || d.cluster.LeftBehind(c.service)
+		if c.service != k.launch.Service && waits && h.Name != k.host.name {
 			all = all.union(c.writes)
 		}
 	}
@@ -319,18 +320,6 @@ func (d *dataModel) abandonedBelow(k *dataContainer) (all writeSet) {
 		}
 	}
 	return all
-}
-
-// isSplitByRecovery reports whether storage_split names two services, because a host has returned before
-// the second one was recovered.
-func (d *dataModel) isSplitByRecovery(one, other string) bool {
-	recovers := slices.ContainsFunc(d.w.scenario.steps, func(st step) bool { return st.action == "recover" })
-	return recovers && slices.ContainsFunc(d.cluster.SplitGroups(), func(g state.SplitGroup) bool {
-		has := func(name string) bool {
-			return slices.ContainsFunc(g.Homes, func(m state.GroupMember) bool { return m.Service == name })
-		}
-		return has(one) && has(other)
-	})
 }
 
 // unmountedBelow returns the writes that a container lacks because another service's subdirectory of

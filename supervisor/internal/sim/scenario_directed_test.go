@@ -85,6 +85,7 @@ func directedScenarios() map[string]scenario {
 	maps.Copy(all, verdictScenarios())
 	maps.Copy(all, restoredDataScenarios())
 	maps.Copy(all, reserveScenarios(on, web))
+	maps.Copy(all, sharedStorageScenarios())
 	maps.Copy(all, rewindScenarios())
 	maps.Copy(all, turnScenarios())
 	maps.Copy(all, hookScenarios(on))
