@@ -9,6 +9,37 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
+func TestRollbackOfADatabaseAndItsSidecarSwapsWithoutDelay(t *testing.T) {
+	at := func(version string) []state.Service {
+		all := shopAt(version)
+		all[0].Hash = version
+		all[0].Container.Command = []string{version}
+		pooler := state.Service{Name: "pooler", Hash: version, Replicas: 1, Container: proxy(version).Container}
+		pooler.Container.Networks[0].Network = "service:db"
+		pooler.Container.Command = []string{version}
+		return append(all, pooler)
+	}
+	w := migrated(t, at("v2")...)
+	w.release(at("v3")...)
+	w.round()
+	w.finish("")
+	for range 6 {
+		w.round()
+		w.complete("migrate")
+		w.ready()
+		w.gone()
+	}
+	w.finishRelease()
+	w.prepareRollback(0)
+	w.round()
+	w.reportLoaded()
+	w.awaitCommit()
+	w.finish("")
+	w.converge()
+	w.finishRelease()
+	w.wantRelease(state.ReleaseHealthy, "")
+}
+
 func TestRollbackGivesUpOnAHungJob(t *testing.T) {
 	w := migrated(t, shopAt("v2")...)
 	good := w.Spec.Revision
