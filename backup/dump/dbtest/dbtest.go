@@ -227,7 +227,7 @@ func MariaDB(t testing.TB) *DB {
 	server := Program(t, "/usr/sbin/mariadbd")
 	installer := Program(t, "/usr/bin/mariadb-install-db")
 	db := newDB(t, "mysql")
-	db.Run(installer, "--no-defaults", "--datadir="+filepath.Join(db.Dir, "data"), "--skip-test-db", "--auth-root-authentication-method=normal", "--innodb-log-file-size=8M")
+	db.Run("env", "TMPDIR="+db.Dir, installer, "--no-defaults", "--datadir="+filepath.Join(db.Dir, "data"), "--skip-test-db", "--auth-root-authentication-method=normal", "--innodb-log-file-size=8M")
 	db.sql(server, "mariadb", "--innodb-log-file-size=64M")
 	return db
 }
@@ -260,6 +260,8 @@ func (db *DB) sql(server, word string, options ...string) {
 	}
 	socket, port := filepath.Join(db.Dir, "s"), freePort(db.t)
 	db.Address, db.User = "127.0.0.1:"+port, "boss"
+	// A server that starts deletes all temporary tables in its tmpdir, even those of other servers.
+	options = append(options, "--tmpdir="+db.Dir)
 	db.argv = append([]string{server, "--no-defaults", "--datadir=" + filepath.Join(db.Dir, "data"), "--bind-address=127.0.0.1", "--port=" + port, "--socket=" + socket, "--pid-file=" + filepath.Join(db.Dir, "pid"),
 		"--init-file=" + setUp, "--innodb-buffer-pool-size=64M", "--innodb-flush-log-at-trx-commit=0", "--log-bin-trust-function-creators=1", "--event-scheduler=OFF"}, options...)
 	dump := map[string]string{"mariadb": "mariadb-dump", "mysql": "mysqldump"}[word]
