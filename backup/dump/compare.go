@@ -34,6 +34,9 @@ func (o Options) target(c backup.Content, n int, into string) string {
 
 // loadedBy reports whether database was created by a Load into the given name.
 func loadedBy(into, database string) bool {
+	if database == journalName(into) {
+		return true
+	}
 	rest, ok := strings.CutPrefix(database, into)
 	return ok && (rest == "" || strings.HasPrefix(into, RestorePrefix) && len(rest) > 1 && rest[0] == '_' && strings.Trim(rest[1:], "0123456789") == "")
 }

@@ -36,16 +36,17 @@ type Engine interface {
 	Restorer
 	// Ready returns nil if the database accepts commands.
 	Ready(ctx context.Context) error
-	// Swap replaces the live databases with the copy that Load stored under into, which must
-	// start with RestorePrefix, and describes where the old data is. It may be called on another
+	// Swap replaces the live databases with the copy that Load stored under into,
+	// and describes where the old data is. It may be called on another
 	// Engine than Load, and after a restart of the server. It renames databases or tables. Redis
 	// instead reloads its data, using disk space that Load has reserved.
 	//
 	// Swap is repeatable until Drop: it finishes an interrupted swap, and changes nothing if the
-	// swap is complete. It fails if the copy is missing and was never swapped in.
+	// swap is complete. It fails if the copy is missing and was never swapped in. If into
+	// does not start with RestorePrefix, only an unfinished swap is repeatable.
 	//
-	// If the error wraps ErrSwapUnfinished, call Swap again. After any other error, the old data
-	// is entirely in use.
+	// If the error wraps ErrSwapUnfinished, call Swap again. After any other error except
+	// ErrIncomplete, the old data is entirely in use.
 	Swap(ctx context.Context, into string, c backup.Content) (old string, err error)
 }
 
@@ -105,6 +106,8 @@ type Options struct {
 	// NoPasswords keeps the password hashes in the backup from the server. Missing PostgreSQL roles
 	// are created without a password, and missing MySQL accounts are not created.
 	NoPasswords bool
+	// Strict makes Swap return ErrIncomplete for faults that it otherwise only describes.
+	Strict bool
 	// Port is the port that the server listens on inside its container. Zero and the
 	// engine's default port both defer to the container's environment.
 	Port int

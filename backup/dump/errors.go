@@ -45,6 +45,10 @@ var ErrReplica = errors.New("the server is a replica; restore to its primary wit
 // be asked. Calling Swap again resumes it.
 var ErrSwapUnfinished = errors.New("the switch to the restored data is unfinished")
 
+// ErrIncomplete indicates that a swap has finished, but has found a fault that Check could not find.
+// It is returned only if Options.Strict is set.
+var ErrIncomplete = errors.New("the restored data is incomplete")
+
 // unfinished wraps err in ErrSwapUnfinished, unless it is nil.
 func unfinished(err error) error {
 	if err == nil {

@@ -11,10 +11,14 @@ import (
 // same server, so that it changes atomically with the renames. Load creates it last.
 
 // journalName returns the name of a restore's journal. Backups skip it and Drop removes it, like the loaded databases.
-func journalName(into string) string { return into + "_0" }
+func journalName(into string) string {
+	if !strings.HasPrefix(into, RestorePrefix) {
+		return fit(RestorePrefix+"as_"+into, "_0")
+	}
+	return into + "_0"
+}
 
-// swaps reports whether a Swap follows the Load. Only then does everything get
-// its original name.
+// swaps reports whether Load prepares for a Swap. Otherwise, see swapNamed.
 func (o Options) swaps(into string) bool {
 	return !o.Scratch && strings.HasPrefix(into, RestorePrefix)
 }

@@ -21,7 +21,11 @@ const (
 	myPlanned myStage = "planned"
 	// myMoved means that the restored tables are in use, but other objects may be missing.
 	myMoved myStage = "moved"
-	myDone  myStage = "done"
+	// myInstalled means that the restored tables have their code, and that the swap has reset read_only.
+	myInstalled myStage = "installed"
+	myDone      myStage = "done"
+	// mySuperseded means that a later swap has replaced the databases, so nothing may be resumed.
+	mySuperseded myStage = "superseded"
 )
 
 type myJournal struct {
@@ -33,6 +37,12 @@ type myJournal struct {
 	Keys []myKey `json:"keys"`
 	// ReadOnly is set if the swap makes the server read-only until the restored tables have their triggers.
 	ReadOnly bool `json:"read_only"`
+	// Boot identifies the server process that ReadOnly applies to. See myBoot.
+	Boot string `json:"boot"`
+	// Supersedes holds the result of supersede.
+	Supersedes []string `json:"supersedes"`
+	// Missing describes the views that could not be created.
+	Missing []string `json:"missing"`
 	// Report is the result of Swap.
 	Report string `json:"report"`
 }
@@ -89,15 +99,50 @@ func (m *mysql) readJournal(ctx context.Context, into string) (j myJournal, stag
 		return j, "", fmt.Errorf("find the journal of the restore: %w", err)
 	}
 	stage = myStage(name)
-	if !slices.Contains([]myStage{myLoaded, myPlanned, myMoved, myDone}, stage) {
+	if !slices.Contains([]myStage{myLoaded, myPlanned, myMoved, myInstalled, myDone}, stage) {
 		return j, "", errNoCopy
 	}
 	text, err := m.sql(ctx, "", "SELECT part FROM "+stage.table(into)+" ORDER BY n;")
 	if err != nil {
 		return j, "", fmt.Errorf("read the journal of the restore: %w", err)
 	}
-	j, err = decodeJournal[myJournal](text)
-	return j, stage, err
+	if j, err = decodeJournal[myJournal](text); err != nil || !j.ReadOnly {
+		return j, stage, err
+	}
+	// Once the swap or a restart has reset read_only, the setting belongs to the operator.
+	boot, err := m.sql(ctx, "", myBoot)
+	if err != nil {
+		return j, "", fmt.Errorf("query the server's start time: %w", err)
+	}
+	j.ReadOnly = boot == j.Boot && (stage == myPlanned || stage == myMoved)
+	return j, stage, nil
+}
+
+// myBoot prints a number that contains the server's start time. Unlike the uptime, it ignores changes of the clock.
+const myBoot = "SELECT UUID_SHORT() >> 24;"
+
+// supersede returns the renames that close the journals of abandoned swaps, if j replaces all their databases.
+// Drop would otherwise give the newer data their triggers and routines. j takes over their read_only.
+func (m *mysql) supersede(ctx context.Context, s myServer, j *myJournal) (renames []string, err error) {
+	untouched := func(old myMove) bool {
+		return !slices.ContainsFunc(j.Moves, func(move myMove) bool { return move.Live == old.Live })
+	}
+	for _, name := range s.names {
+		into := strings.TrimSuffix(name, "_0")
+		if name != journalName(into) {
+			continue
+		}
+		other, stage, err := m.readJournal(ctx, into)
+		if err != nil && !errors.Is(err, errNoCopy) {
+			return nil, err
+		}
+		abandoned := stage == myPlanned || stage == myMoved || stage == myInstalled
+		if abandoned && !slices.ContainsFunc(other.Moves, untouched) {
+			renames = append(renames, stage.table(into)+" TO "+mySuperseded.table(into))
+			j.ReadOnly = j.ReadOnly || other.ReadOnly
+		}
+	}
+	return renames, nil
 }
 
 // claim disconnects any client that still works on a restore, because clients outlive a killed daemon. It returns
@@ -130,7 +175,7 @@ func (m *mysql) Drop(ctx context.Context, into string) error {
 	if err != nil {
 		return err
 	}
-	if m.swaps(into) && s.there[journalName(into)] {
+	if s.there[journalName(into)] {
 		// After an interrupted swap, the journal may hold the only copy of the live triggers.
 		if _, _, err := m.resume(ctx, into); err != nil && !errors.Is(err, errNoCopy) {
 			return err

@@ -14,6 +14,8 @@ import (
 	"github.com/supervisord/supervisord/backup"
 )
 
+var errUnnamed = errors.New("the backup does not name its database; set x-backup.database or MYSQL_DATABASE")
+
 // Load creates the databases. Their events stay disabled until Swap, because
 // they would change the data being compared and duplicate the work of the live
 // databases.
@@ -37,7 +39,7 @@ func (m *mysql) Load(ctx context.Context, dump io.Reader, c backup.Content, into
 		case !m.swaps(into):
 			live = m.target(c, i, into)
 		case live == "":
-			return nil, errors.New("the backup does not name its database; set x-backup.database or MYSQL_DATABASE")
+			return nil, errUnnamed
 		case s.there[keptName(live, into)]:
 			return nil, nameTaken(keptName(live, into))
 		}
@@ -52,6 +54,10 @@ func (m *mysql) Load(ctx context.Context, dump io.Reader, c backup.Content, into
 	}
 	if err := l.complete(ctx); err != nil {
 		return l.notes, err
+	}
+	m.events = map[string][]string{}
+	for _, move := range l.Moves {
+		m.events[move.Loaded] = move.Events
 	}
 	if m.Fresh && m.Scratch {
 		m.direct = l.Moves

@@ -22,6 +22,8 @@ type mysql struct {
 	preamble string
 	// direct is set if Load has loaded a fresh server's databases under their own names, without a journal.
 	direct []myMove
+	// events maps each database of the last Load without a journal to the events that Load has disabled.
+	events map[string][]string
 	made   creation
 }
 

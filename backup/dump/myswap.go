@@ -17,22 +17,34 @@ const myLockTimeout = "SET SESSION lock_wait_timeout = CAST(LEAST(60, @@lock_wai
 
 // Swap moves the tables of all databases in one atomic statement. Objects that cannot move (views, triggers,
 // routines, events) are recreated from the journal.
-func (m *mysql) Swap(ctx context.Context, into string, _ backup.Content) (string, error) {
+func (m *mysql) Swap(ctx context.Context, into string, c backup.Content) (string, error) {
 	if m.direct != nil {
 		return keptAs(nil), m.enableEvents(ctx, m.direct)
 	}
+	if !m.swaps(into) {
+		return swapNamed(ctx, m, c, into)
+	}
+	return m.swap(ctx, into)
+}
+
+func (m *mysql) swap(ctx context.Context, into string) (string, error) {
 	m, err := m.claim(ctx, into)
 	if err != nil {
 		return "", unfinished(err)
 	}
 	j, done, err := m.resume(ctx, into)
-	if err != nil || done {
-		return j.Report, err
+	if err != nil {
+		return "", err
+	}
+	if done {
+		return m.result(j)
 	}
 	failure := m.exchange(ctx, into, &j)
 	if failure == nil {
-		err := m.finish(ctx, into, &j)
-		return j.Report, unfinished(err)
+		if err := m.finish(ctx, into, &j); err != nil {
+			return "", unfinished(err)
+		}
+		return m.result(j)
 	}
 	// Only the journal shows whether the tables have moved.
 	ctx, cancel := m.cleanup(ctx)
@@ -41,9 +53,17 @@ func (m *mysql) Swap(ctx context.Context, into string, _ backup.Content) (string
 		return "", unfinished(errors.Join(failure, err))
 	}
 	if j, done, err = m.resume(ctx, into); done {
-		return j.Report, nil
+		return m.result(j)
 	}
 	return "", errors.Join(failure, err)
+}
+
+// result returns the outcome of a finished swap.
+func (m *mysql) result(j myJournal) (string, error) {
+	if m.Strict && len(j.Missing) > 0 {
+		return j.Report, fmt.Errorf("%w: %s", ErrIncomplete, strings.Join(j.Missing, "; "))
+	}
+	return j.Report, nil
 }
 
 // resume finishes an interrupted swap if the tables have moved, and undoes it otherwise.
@@ -56,8 +76,10 @@ func (m *mysql) resume(ctx context.Context, into string) (j myJournal, done bool
 		return j, false, unfinished(err)
 	case stage == myPlanned:
 		return j, false, unfinished(m.undo(ctx, into, j))
+	case stage == myInstalled:
+		err = m.finish(ctx, into, &j)
 	case stage == myMoved:
-		if _, err = m.sql(ctx, "", myLockTimeout+j.setReadOnly("ON")+j.installCode()); err == nil {
+		if _, err = m.sql(ctx, "", myLockTimeout+j.setReadOnly("ON")+j.installCode(into)); err == nil {
 			err = m.finish(ctx, into, &j)
 		}
 	}
@@ -97,6 +119,12 @@ func (m *mysql) plan(ctx context.Context, into string, j *myJournal) error {
 			return fmt.Errorf("query read_only: %w", err)
 		}
 		j.ReadOnly = writable == "1"
+	}
+	if j.Boot, err = m.sql(ctx, "", myBoot); err != nil {
+		return fmt.Errorf("query the server's start time: %w", err)
+	}
+	if j.Supersedes, err = m.supersede(ctx, s, j); err != nil {
+		return err
 	}
 	return m.writeJournal(ctx, into, *j, myLoaded, myPlanned)
 }
@@ -147,10 +175,11 @@ func (m *mysql) exchange(ctx context.Context, into string, j *myJournal) error {
 		// If a transaction blocks the swap, the lock times out before any trigger is gone.
 		sql += "LOCK TABLES " + strings.Join(locks, ", ") + ";\n" + triggers.String() + "UNLOCK TABLES;\n"
 	}
+	renames = append(renames, j.Supersedes...)
 	renames = append(renames, myPlanned.table(into)+" TO "+myMoved.table(into))
 	// If the daemon dies, the client runs whatever input it has. The comment makes a truncated list invalid.
 	sql += j.setReadOnly("ON") + obstacles.String() + "/*!50000 RENAME TABLE " + strings.Join(renames, ", ") + " */;\n"
-	if _, err := m.sql(ctx, "", sql+j.installCode()); err != nil {
+	if _, err := m.sql(ctx, "", sql+j.installCode(into)); err != nil {
 		return fmt.Errorf("replace the tables: %w", withoutStatement(err))
 	}
 	return nil
@@ -181,14 +210,14 @@ func (v myMove) viewsInTheWay() []string {
 
 // installCode returns repeatable statements that give the live databases the restored triggers, routines and
 // events. The events are disabled.
-func (j myJournal) installCode() string {
+func (j myJournal) installCode(into string) string {
 	var triggers, routines strings.Builder
 	for _, v := range j.Moves {
 		options := "ALTER DATABASE " + quoteName(v.Live) + v.Restored.Options + ";\n"
 		triggers.WriteString(options + v.Restored.createTriggers(v.Live))
 		routines.WriteString(v.Replaced.dropRoutines(v.Live) + v.Restored.createRoutines(v.Live))
 	}
-	return triggers.String() + routines.String() + j.setReadOnly("OFF")
+	return triggers.String() + routines.String() + j.setReadOnly("OFF") + myMoved.advance(into, myInstalled)
 }
 
 // undo reverts an exchange that did not move the tables.
@@ -229,6 +258,7 @@ func (m *mysql) undoMove(ctx context.Context, move myMove) error {
 // finish completes a swap whose tables and code are in place. It is repeatable.
 func (m *mysql) finish(ctx context.Context, into string, j *myJournal) error {
 	notes := j.Accounts.create(ctx, m)
+	j.Missing = nil
 	var views []statement
 	var stale strings.Builder
 	grants := slices.Clone(j.Accounts.Grants)
@@ -248,12 +278,12 @@ func (m *mysql) finish(ctx context.Context, into string, j *myJournal) error {
 		if s.database == "" {
 			grants = append(grants, s.sql)
 		} else if _, err := m.sql(ctx, s.database, s.sql+";\n"); invalidView(err) {
-			notes = append(notes, fmt.Sprintf("a view of %s was not restored: %v", s.database, withoutStatement(err)))
+			j.Missing = append(j.Missing, fmt.Sprintf("a view of %s was not restored: %v", s.database, withoutStatement(err)))
 		} else if err != nil {
 			return fmt.Errorf("create the views of %s: %w", s.database, withoutStatement(err))
 		}
 	}
-	notes = append(notes, giveGrants(ctx, m, grants)...)
+	notes = slices.Concat(notes, j.Missing, giveGrants(ctx, m, grants))
 	if _, err := m.sql(ctx, "", stale.String()); err != nil {
 		return fmt.Errorf("drop the views that the backup lacks: %w", err)
 	}
@@ -261,7 +291,7 @@ func (m *mysql) finish(ctx context.Context, into string, j *myJournal) error {
 		return err
 	}
 	j.Report = strings.Join(append(m.keepReplaced(ctx, j.Moves), notes...), "; ")
-	return m.writeJournal(ctx, into, *j, myMoved, myDone)
+	return m.writeJournal(ctx, into, *j, myInstalled, myDone)
 }
 
 // keepReplaced gives the replaced tables their code, or drops them on a fresh server, and describes the result.

@@ -69,7 +69,14 @@ END`) + ";\n"
 }
 
 // Swap exchanges all databases in one transaction. A loaded database with no live counterpart is just renamed.
-func (p *postgres) Swap(ctx context.Context, into string, _ backup.Content) (string, error) {
+func (p *postgres) Swap(ctx context.Context, into string, c backup.Content) (string, error) {
+	if !p.swaps(into) {
+		return swapNamed(ctx, p, c, into)
+	}
+	return p.swap(ctx, into)
+}
+
+func (p *postgres) swap(ctx context.Context, into string) (string, error) {
 	j, err := p.readJournal(ctx, into)
 	if err != nil {
 		return "", err
@@ -132,13 +139,18 @@ func (p *postgres) reopen(ctx context.Context, into string, j pgJournal) (pgJour
 	defer cancel()
 	sql := pgDisconnect(pgClientsOf(into)) + pgSwapLock
 	for _, move := range j.Moves {
-		sql += "SELECT format('ALTER DATABASE %I ALLOW_CONNECTIONS true', datname) FROM pg_database WHERE NOT datallowconn AND datname = " +
-			quoteText(move.Live) + "\n\\gexec\n"
+		sql += pgReopen(move.Live)
 	}
 	if err := p.outside(ctx, j.Moves, sql); err != nil {
 		return j, unfinished(fmt.Errorf("reopen the databases: %w", err))
 	}
 	return p.readJournal(ctx, into)
+}
+
+// pgReopen returns a statement that allows connections to a database, if it exists.
+func pgReopen(database string) string {
+	return "SELECT format('ALTER DATABASE %I ALLOW_CONNECTIONS true', datname) FROM pg_database WHERE NOT datallowconn AND datname = " +
+		quoteText(database) + "\n\\gexec\n"
 }
 
 // outside runs statements in a database that is not being swapped.
@@ -218,7 +230,7 @@ func (p *postgres) Drop(ctx context.Context, into string) error {
 			end = "ALTER DATABASE " + quoteIdent(d.Name) + " IS_TEMPLATE false ALLOW_CONNECTIONS false;\n" + end
 		}
 		if d.Closes != "" {
-			end = "ALTER DATABASE " + quoteIdent(d.Closes) + " ALLOW_CONNECTIONS true;\n" + end
+			end = pgSwapLock + pgReopen(d.Closes) + end
 		}
 		if _, err := p.maintain(ctx, d.Name, end); err != nil {
 			return fmt.Errorf("drop database %s: %w", d.Name, err)

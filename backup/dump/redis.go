@@ -28,7 +28,8 @@ case $out in NOAUTH*|WRONGPASS*|NOPERM*|ERR*|LOADING*|BUSY*|"Could not connect"*
 
 func (r *redis) Ready(ctx context.Context) error {
 	out, err := r.ask(ctx, redisAsk, "", "PING")
-	if err == nil && out != "PONG" {
+	// An interrupted swap leaves a replica without a primary, which still accepts the commands that repair it.
+	if err == nil && out != "PONG" && !strings.HasPrefix(out, "MASTERDOWN") {
 		err = fmt.Errorf("unexpected response to PING: %q", out)
 	}
 	return err

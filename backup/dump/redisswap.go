@@ -125,6 +125,9 @@ func (r *redis) Swap(ctx context.Context, into string, c backup.Content) (string
 	if err := compareRedis(c, keys, functions); err != nil && !errors.Is(err, ErrUncounted) {
 		// The server has loaded the entire snapshot, so another attempt would have the same result.
 		report += "; " + err.Error()
+		if r.Strict {
+			return report, fmt.Errorf("%w: %w", ErrIncomplete, err)
+		}
 	}
 	return report, nil
 }
