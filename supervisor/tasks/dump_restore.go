@@ -167,6 +167,7 @@ func (k dumpKind) loadCopy(ctx context.Context, c state.Cluster, w *work, note l
 	if err != nil {
 		return note, err
 	}
+	k.discardEarlier(ctx, db, restoredService(w.task))
 	if note.Content, note.Remarks, err = k.loadChecked(ctx, db, all, w); err != nil {
 		return note, err
 	}
@@ -193,7 +194,7 @@ func (k dumpKind) destination(c state.Cluster, t state.Task, note loadNote) (dum
 	_, sourceExists := c.Service(note.Source)
 	fromSibling := sourceExists && note.Source != service
 	fromOtherProject := !c.Owns(note.Source)
-	return k.liveDatabase(c, service, dump.Options{Copy: fromSibling || fromOtherProject, NoPasswords: fromOtherProject})
+	return k.restoredDatabase(c, service, dump.Options{Strict: true, Copy: fromSibling || fromOtherProject, NoPasswords: fromOtherProject})
 }
 
 // awaitDestination waits until the destination accepts commands, or has left this host.
@@ -237,7 +238,8 @@ func (k dumpKind) swapCopy(ctx context.Context, c state.Cluster, w *work, note l
 		w.progress.Enter("swap")
 		previous, err := db.Swap(ctx, copyName(w.task), note.Content)
 		switch {
-		case err == nil:
+		case err == nil, errors.Is(err, dump.ErrIncomplete):
+			// The restored data is in use, and the report describes any fault.
 			note.Result = fmt.Sprintf("%s; %s%s", quantity(note.Content.Rows(), "row"), previous, noted(note.Remarks))
 			return k.tidyUp(ctx, db, w.task, note), nil
 		case ctx.Err() != nil:

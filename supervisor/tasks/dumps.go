@@ -52,7 +52,7 @@ func (k dumpKind) tryRestore(ctx context.Context, s state.Service, w *work, a ar
 		defer cancel()
 		err = errors.Join(err, k.Containers.RemoveScratch(ctx, id))
 	}()
-	db, err := k.database(s, id, dump.Options{})
+	db, err := k.database(s, id, dump.Options{Strict: true})
 	if err != nil {
 		return "", err
 	}
@@ -106,7 +106,13 @@ func (k dumpKind) replace(ctx context.Context, db dump.Engine, all []archive, w 
 	_, err = db.Swap(ctx, into, got.content)
 	// Whatever remains under the temporary name is no longer in use.
 	dropped := db.Drop(context.WithoutCancel(ctx), into)
-	if err != nil {
+	switch {
+	case errors.Is(err, dump.ErrIncomplete) && w.task.Kind == state.TaskRecover:
+		// An older backup would lose more.
+		got.notes = append(got.notes, errorSummary(err))
+	case errors.Is(err, dump.ErrMismatch):
+		return got, errors.Join(err, dropped)
+	case err != nil:
 		return got, serverError{errors.Join(err, dropped)}
 	}
 	if dropped != nil {
@@ -237,7 +243,7 @@ func (k dumpKind) fillData(ctx context.Context, w *work, s state.Service) (got r
 		defer cancel()
 		err = errors.Join(err, k.Containers.RemoveScratch(ctx, id))
 	}()
-	db, err := k.database(s, id, dump.Options{Fresh: true})
+	db, err := k.database(s, id, dump.Options{Fresh: true, Strict: true})
 	if err != nil {
 		return got, err
 	}

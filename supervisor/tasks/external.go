@@ -31,7 +31,30 @@ func (h *hostTools) liveDatabase(c state.Cluster, name string, o dump.Options) (
 	if err != nil {
 		return nil, err
 	}
-	s := latest.Spec.Services[name]
+	return h.instanceDatabase(c, name, container, o)
+}
+
+// restoredDatabase is liveDatabase, but also accepts an instance that is starting. After an interrupted swap,
+// a database may fail its health check until the swap is repeated or dropped.
+func (h *hostTools) restoredDatabase(c state.Cluster, name string, o dump.Options) (dump.Engine, error) {
+	if container := h.startingContainer(h.current(name), name); container != "" {
+		return h.instanceDatabase(c, name, container, o)
+	}
+	return h.liveDatabase(c, name, o)
+}
+
+// startingContainer returns the container of a database that is starting on this host and is ready nowhere, or "".
+func (h *hostTools) startingContainer(c state.Cluster, name string) string {
+	for i := range c.Replicas(name) {
+		if i.Phase == state.Starting && i.Host == h.Host && plan.ServingHost(c, name) == "" {
+			return i.Container
+		}
+	}
+	return ""
+}
+
+func (h *hostTools) instanceDatabase(c state.Cluster, name, container string, o dump.Options) (dump.Engine, error) {
+	s := h.current(name).Spec.Services[name]
 	// The backup key may be from plan.RestoreView.
 	s.Backup = cmp.Or(s.Backup, c.Spec.BackupOf(name))
 	return h.database(s, container, o)

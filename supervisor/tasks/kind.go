@@ -72,6 +72,8 @@ type hostTools struct {
 	storage storage
 	// pausing is held while a backup pauses containers.
 	pausing sync.Mutex
+	// discarding holds a token while the copy of a failed restore is being dropped.
+	discarding chan struct{}
 	// newEngine is dump.New, except in tests.
 	newEngine func(dump.Options, dump.Execer) (dump.Engine, error)
 }

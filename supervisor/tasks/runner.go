@@ -127,7 +127,7 @@ type Runner struct {
 // NewRunner returns a Runner. Call Run to start it.
 func NewRunner(o Options) *Runner {
 	k := &Runner{Options: o, working: map[string]*work{}, reported: map[string]bool{}}
-	k.hostTools = &hostTools{Options: &k.Options, storage: storageOf(o.Data), newEngine: dump.New}
+	k.hostTools = &hostTools{Options: &k.Options, storage: storageOf(o.Data), discarding: make(chan struct{}, 1), newEngine: dump.New}
 	return k
 }
 
