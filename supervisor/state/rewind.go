@@ -151,6 +151,10 @@ func (ch *change) endRewindsBy(t Task) {
 	if t.Only == "" {
 		ch.endRewind(t.Uses())
 	}
+	if isPoint(t.Backup) {
+		// Two replays of one chain get the same timeline, so the second would seem to be behind the archive of the first.
+		ch.closeChains(t.Uses(), "the database was restored to a point in time")
+	}
 	for home := range ch.Homes.Values() {
 		spec := ch.For(home.Service).Spec
 		storage := spec.DataOf(home.Service)
@@ -162,9 +166,7 @@ func (ch *change) endRewindsBy(t Task) {
 			continue
 		}
 		ch.endRewind(home.Service)
-		if !isPoint(t.Backup) {
-			// Restored files keep their timeline, so the server would seem to be behind its archive.
-			ch.closeChains(home.Service, "its files were restored from "+t.Backup)
-		}
+		// Restored files keep their timeline, so the server would seem to be behind its archive.
+		ch.closeChains(home.Service, "its files were restored from "+t.Backup)
 	}
 }

@@ -73,6 +73,7 @@ func TestRewindLastsUntilAnOperatorDecides(t *testing.T) {
 	expect(state.RemoveHost{Name: "a", Force: true, AbandonData: true}, "rewound=;", (*scene).NoStandby)
 	expect(state.FinishTask{ID: "db.90", Service: "db"}, "rewound=;", swapping)
 	expect(state.FinishTask{ID: "db.90", Service: "db"}, "archiving=false", swapping)
+	expect(state.FinishTask{ID: "db.90", Service: "db"}, "archiving=false", swapping, func(s *scene) { s.Task.Backup = "db@latest" })
 	expect(state.FinishTask{ID: "db.90", Service: "db", Error: "no space"}, "held=true", swapping)
 }
 
