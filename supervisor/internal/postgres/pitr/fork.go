@@ -80,13 +80,11 @@ func (u *uploader) checkFork(ctx context.Context, c state.Cluster, h state.Chain
 	}
 	p, found, err := foreignPiece(ctx, pieces, dir, h.Signer, u.spoolOf(u.service, h), u.copy.End)
 	if !found {
+		u.compared = u.compared || err == nil
 		return err
 	}
-	// WAL that appears while the target is open comes from a clone, which must not stop the original.
-	if home, _ := c.Homes.Get(u.service); prefix == "" && home.Host == u.Host && canUndoRewind(c, h) {
-		if err := u.propose(ctx, state.ReportRewind{Service: u.service, Host: u.Host, Chain: h.ID}); err != nil {
-			return errors.Join(errForked, err)
-		}
+	if err := u.reportRewind(ctx, c, h); err != nil {
+		return errors.Join(errForked, err)
 	}
 	file := state.UnknownFile{Target: u.copy.Target, Archive: true, Chain: h.ID, At: lastBefore(pieces, p.to), Signer: h.Signer}
 	err = u.propose(ctx, state.ReportUnknownFiles{Service: u.service, Files: []state.UnknownFile{file}})

@@ -35,6 +35,8 @@ type uploader struct {
 	// the listing again.
 	target   backup.Target
 	settings state.BackupSettings
+	// compared is set once the target was found to have no foreign WAL.
+	compared bool
 	// tried is the start of the last attempt, and grew the time of the last upload.
 	tried, grew time.Time
 }
