@@ -125,6 +125,10 @@ func (m *Marker) step(ctx context.Context) error {
 		return nil
 	}
 	next := h.DiskMark + 1
+	if stored := m.stored.Load(); stored != nil {
+		// If this copy of the state lags, a lower mark would look like a rewind once it has caught up.
+		next = max(next, *stored)
+	}
 	if err := durable.WriteFile(m.file, strconv.AppendUint(nil, next, 10), 0o600); err != nil {
 		return fmt.Errorf("store the mark: %w", err)
 	}

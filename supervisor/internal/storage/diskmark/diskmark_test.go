@@ -64,3 +64,16 @@ func TestMarkIsNotCommittedUnlessItIsStored(t *testing.T) {
 		t.Errorf("got %v and the mark %d", err, h.DiskMark)
 	}
 }
+
+func TestLaggingStateDoesNotLowerTheMark(t *testing.T) {
+	c := &cluster{statetest.New().Build()}
+	lagging := *c
+	file := filepath.Join(t.TempDir(), "mark")
+	m := New("a", file, c, slog.New(slog.DiscardHandler))
+	if err := errors.Join(m.step(t.Context()), m.step(t.Context()), New("a", file, &lagging, m.log).step(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	if !New("a", file, c, m.log).Connected() {
+		t.Error("the disk counts as rewound")
+	}
+}
