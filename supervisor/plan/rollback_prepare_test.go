@@ -159,3 +159,27 @@ func TestRollbackThatRepairsTheDatabaseChangesCodeFirst(t *testing.T) {
 		t.Errorf("it waits to load %v into a database that is down", loads)
 	}
 }
+
+func TestWaitingRollbackStartsNoRestoreTests(t *testing.T) {
+	tested := func(version string) []state.Service {
+		all := shopAt(version)
+		all[0].Backup.Verify = "* * * * *"
+		return all
+	}
+	w := migrated(t, tested("v2")...)
+	w.release(tested("v3")...)
+	w.finishRelease()
+	w.now = w.now.Add(2 * time.Minute)
+	w.round()
+	if task := w.task(); !task.IsScheduledRestoreTest() {
+		t.Fatalf("the task is %+v", task)
+	}
+	w.rollBack(0, true)
+	for range 3 {
+		w.round()
+		w.now = w.now.Add(time.Second)
+		if task, busy := w.Tasks.Get("db"); busy {
+			t.Fatalf("while the code is being replaced, the task is %+v", task)
+		}
+	}
+}

@@ -81,13 +81,28 @@ func (s backupSchedule) run() {
 		s.arm(line)
 		line, _ = s.Cluster.BackupLines.Get(s.name)
 	}
-	for _, begin := range []func(state.BackupLine) bool{s.beginBackup, s.beginRestoreTest, s.beginReplayTest, s.prune} {
+	tasks := []func(state.BackupLine) bool{s.beginBackup}
+	if !releaseNeedsTask(s.Cluster, s.name) {
+		tasks = append(tasks, s.beginRestoreTest, s.beginReplayTest)
+	}
+	for _, begin := range append(tasks, s.prune) {
 		if _, busy := s.Cluster.Tasks.Get(s.name); busy {
 			// Anything that becomes due meanwhile starts after this task.
 			return
 		}
 		begin(line)
 	}
+}
+
+// releaseNeedsTask reports whether a release or a rollback is waiting to back up or restore a service. It
+// would cancel a restore test in every round, and each new test starts a container.
+func releaseNeedsTask(c state.Cluster, service string) bool {
+	ofService := func(r state.Restore) bool { return r.Service == service }
+	if p, loading := c.LoadingRollback(); loading && slices.ContainsFunc(p.Loads, ofService) {
+		return true
+	}
+	ro := c.Rollout
+	return ro.Active() && (slices.Contains(ro.Backups, service) || slices.ContainsFunc(ro.Restores, ofService))
 }
 
 // arm computes the next due times of a changed schedule. An unchanged schedule
