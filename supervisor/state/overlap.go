@@ -122,11 +122,19 @@ func (c Cluster) mustWait(second, first Operation) bool {
 	switch {
 	case second.Task.Kind == TaskRecover:
 		return false
+	case first.Kind == OperationReboot && c.mayComeFromUpdate(second.Task):
+		return false
 	case first.Task.ID != "" && first.Task.Service == second.Task.Service:
 		// A service has at most one task.
 		return first.Task.ID != second.Task.ID
 	}
 	return c.meet(second, first) && slices.Contains(second.Kind.waitsFor(), first.Kind)
+}
+
+// mayComeFromUpdate reports whether a task may be a backup that the update command of a host is waiting for.
+func (c Cluster) mayComeFromUpdate(t Task) bool {
+	requested := t.By != "" && t.By != "schedule" && t.Before == 0
+	return t.Kind == TaskBackup && requested && c.Maintenance.Phase == MaintenanceUpdating
 }
 
 // meet reports whether two operations use the same service, or one reboots a host that the other needs.

@@ -95,6 +95,7 @@ func TestExceptionsToOverlaps(t *testing.T) {
 	rules("migration", ops["backup"], time.Hour)("a backup during a hung migration", "")
 	rules("migration", ops["restore"], time.Hour)("a restore during a hung migration", "migrate-1")
 	rules("backup", state.Drain{ID: "db-1.1", Urgent: true}, 0)("an eviction", "")
+	rules("update", state.BeginTask{Kind: state.TaskBackup, Service: "db", Host: "a", By: "root"}, 0)("a backup by the update command", "")
 
 	expect := rules("migration", ops["backup"], 0)
 	expect("Redis", "", func(s *scene) { s.DB.Backup.Engine = "redis" })

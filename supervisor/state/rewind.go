@@ -10,7 +10,7 @@ import (
 
 // The commands in this file require stateformat.Avoidance.
 
-// Rewind records that a service's data has gone back in time although nobody has restored it. It lasts
+// Rewind records that a service's data has gone back in time without a restore. It lasts
 // until the data is replaced, or an operator accepts it.
 type Rewind struct {
 	Host  string    `json:"host"`

@@ -20,6 +20,7 @@ import (
 	"github.com/supervisord/supervisord/backup/dump"
 	"github.com/supervisord/supervisord/internal/helper/volumetool"
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -304,6 +305,8 @@ func TestRestoreFailsIfTheOtherServiceHasMoved(t *testing.T) {
 			for i := range c.Of("copy") {
 				o.commit(state.Drain{ID: i.ID}, state.Gone{ID: i.ID})
 			}
+			// The state rejects such a move only once all hosts are upgraded.
+			o.commit(state.RegisterHost{Name: "b", Server: "b", Peer: "b:1", Format: stateformat.Avoidance - 1})
 			o.check(os.MkdirAll(h.dir("copy"), 0o755))
 			h.after = func(done volumetool.Op) error {
 				if done != op {

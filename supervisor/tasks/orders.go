@@ -90,7 +90,7 @@ func (b Orders) checkTurn(c state.Cluster, o exchange.TaskOrder, service, host s
 		// The order postpones the test.
 		c.Tasks = c.Tasks.Delete(service)
 	}
-	t := state.Task{Kind: o.Kind, Service: service, Host: host, Backup: o.Backup, To: o.To}
+	t := state.Task{Kind: o.Kind, Service: service, Host: host, Backup: o.Backup, To: o.To, By: o.By, Before: o.Before}
 	blocker, blocked := c.BlockerOf(b.Runner.Cluster.Now(), c.TaskOperations(t)...)
 	if !blocked {
 		return nil
