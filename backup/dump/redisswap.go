@@ -40,6 +40,8 @@ offer() {
 	polls=0
 	until saving; do
 		[ $((polls += 1)) -lt 300 ] || return 1
+		# On a busy host, the save can end between two polls.
+		[ $((polls % 20)) != 0 ] || case $(side INFO persistence) in *rdb_last_bgsave_status:err*) return 1;; esac
 		sleep 0.05
 	done
 	[ "$(side ACL SETUSER default -sync -psync)" = OK ] && saving && ln -sf ../dump.rdb "$temporary" && rm -r "$dir/side/dump.rdb"
