@@ -8,7 +8,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// DataRewound means that the data of a service has gone back in time, although nobody has restored it.
+// DataRewound means that the data of a service has gone back in time without a restore.
 const DataRewound Key = "data_rewound"
 
 func (v View) rewinds() (all []Problem) {

@@ -263,6 +263,8 @@ func BenchmarkRollbackWithData(b *testing.B) {
 	s.event(state.EventReleaseHealthy, "revision 1")
 	for revision := 1; b.Loop(); revision += 2 {
 		s.deploys(s.file(2), 0, "is healthy")
+		// The first backup gets a restore test, which would compete for the machine.
+		s.event(state.EventDrillPassed, "")
 		stop, began := s.keepOrdering(50*time.Millisecond), time.Now()
 		out, code := s.command("", "rollback", strconv.Itoa(revision), "--with-data", "--yes")
 		took, tally := time.Since(began), stop()
