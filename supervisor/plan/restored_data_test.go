@@ -141,6 +141,9 @@ func TestPointInTimeHasTheMigrationsUpToIt(t *testing.T) {
 	w.restoreNow(before)
 	w.wantMissing("migrate or 2")
 	afterRestore := point()
+	// The restore has closed the chain, and the restored server archives again.
+	chain.Copies = []state.ChainCopy{{Target: "s3://b", End: 2, Until: w.now}}
+	w.Archives = w.Archives.Put("db", state.Archive{Service: "db", Chains: []state.Chain{chain}})
 	w.restoreNow(after)
 	w.wantMissing("")
 	w.restoreNow(afterRestore)

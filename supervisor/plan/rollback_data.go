@@ -31,7 +31,7 @@ func RollbackBackups(c state.Cluster, target state.Release) (data []state.Backup
 			missing = append(missing, service)
 		}
 	}
-	hint := "choose a backup from supervisord backup list with --backup, or roll back without --with-data"
+	hint := "roll back without --with-data, or pass --backup with an ID from supervisord backup list"
 	switch {
 	case len(missing) > 0:
 		if len(ids) > 0 {

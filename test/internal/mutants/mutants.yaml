@@ -184,7 +184,7 @@
 
 - name: stale-task-result
   harm: The late result of a canceled task completes the service's next task.
-  file: supervisor/state/task.go
+  file: supervisor/state/task_finish.go
   func: FinishTask.apply
   find: t.ID != cmd.ID
   with: "false"

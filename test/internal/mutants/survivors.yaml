@@ -6,8 +6,6 @@
 supervisor/state/pair.go:
   'Pair.CanFailOver: exists':
     A missing instance has no phase.
-  'change.failRestore: busy':
-    A missing task has no kind.
   'change.followHome: hasOld':
     If both hosts are gone, either branch drops the standby, and the service has no data left.
   'change.followSpec: p.Origin.Source != ""':
@@ -146,7 +144,7 @@ supervisor/plan/rollback.go:
     It only avoids a needless warning.
 
 supervisor/plan/rollback_data.go:
-  'RollbackBackups: !retained':
+  'backupsOfRevision: !retained':
     A missing release has no services, so its code differs.
   'backupsBefore: !seen':
     Every backup is newer than the zero record.

@@ -20,7 +20,7 @@ func TestClientsBehindTheLocalProxyAreNamed(t *testing.T) {
 
 func TestAFailedRestoreTestIsShown(t *testing.T) {
 	b := api.Backup{TestError: "no space left"}
-	if got := backupRows([]api.Backup{b}, time.Time{})[1][4].Text; got != "failed: no space left" {
+	if got := backupRows([]api.Backup{b}, time.Time{})[1][6].Text; got != "failed: no space left" {
 		t.Errorf("the list has %q", got)
 	}
 	if got := progress.RestoreQuestion(b, ""); !strings.Contains(got, "its last restore test failed: no space left") {
