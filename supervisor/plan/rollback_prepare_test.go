@@ -183,3 +183,23 @@ func TestWaitingRollbackStartsNoRestoreTests(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedReleaseDoesNotReturnToAnUndoneMigration(t *testing.T) {
+	w := migrated(t, shopAt("v2")...)
+	earlier := w.Spec.Revision
+	w.deployShop("v3")
+	// A target that was never healthy leaves v3 as the last good revision.
+	target, _ := w.Releases.Get(state.ReleaseKey(earlier))
+	target.State = state.ReleaseSuperseded
+	w.Releases = w.Releases.Put(state.ReleaseKey(target.Revision), target)
+	w.prepareRollback(target.Revision)
+	w.round()
+	w.reportLoaded()
+	w.awaitCommit()
+	w.finish("")
+	w.release(shopAt("v4")...)
+	w.startMigration("v4")
+	w.crash("migrate")
+	w.round()
+	w.wantRelease(state.ReleasePaused, "lacks the migration")
+}

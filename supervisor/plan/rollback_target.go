@@ -14,6 +14,10 @@ func automaticTarget(c state.Cluster) (revision uint64, obstacle string) {
 	if c.Rollout.Good == 0 || !retained {
 		return 0, "there is no healthy revision to roll back to"
 	}
+	if good.Migration == state.MigrationUndone && c.NeedsMigration(good) {
+		return 0, fmt.Sprintf("not rolled back because the restored data lacks the migration of revision %d; "+
+			"choose a revision with supervisord rollback", good.Revision)
+	}
 	untried := startsUntried(c, good.Spec)
 	if untried == "" {
 		return good.Revision, ""
