@@ -212,7 +212,7 @@ func (k dumpKind) awaitDestination(ctx context.Context, c state.Cluster, w *work
 		if _, defined := now.Spec.Services[service]; !defined && now.Spec.BackupOf(service) == nil {
 			return nil, fmt.Errorf("%s has been removed", service)
 		}
-		if err := (swapper{k.hostTools}).checkMounted(service, nil); err != nil {
+		if err := swapper(k).checkMounted(service, nil); err != nil {
 			return nil, err
 		}
 		w.progress.Enter("start")
