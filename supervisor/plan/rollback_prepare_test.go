@@ -104,6 +104,11 @@ func TestRejectedSwapBringsTheCodeBack(t *testing.T) {
 	if r, _ := w.Releases.Get(state.ReleaseKey(replaced)); w.NeedsMigration(r) {
 		t.Error("the migration counts as undone, although no data was restored")
 	}
+	for e := range w.Events.Values() {
+		if e.Kind == state.EventRestoreFailed && e.Reason != "the database is in use" {
+			t.Errorf("the failure is reported again, with the reason %q", e.Reason)
+		}
+	}
 }
 
 func TestDoubtfulSwapPausesTheRollback(t *testing.T) {

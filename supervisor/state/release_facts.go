@@ -98,6 +98,10 @@ func (ch *change) leaveRelease(next Spec) {
 	for _, p := range lostProtection(ch.Spec, next) {
 		ch.event(Event{Kind: EventProtectionRemoved, Severity: SeverityWarning, Service: p.service, Revision: revision + 1, Detail: p.effect})
 	}
+	if _, abandoned := ch.AbandonedRollback(); abandoned {
+		// The failed restore has its own event.
+		return
+	}
 	for _, r := range ch.Rollout.Restores {
 		if t, _ := ch.Tasks.Get(r.Service); !r.isRestoredBy(t) {
 			why := fmt.Sprintf("revision %d has replaced the rollback before the restore started", revision+1)
