@@ -50,4 +50,6 @@ const (
 	Migrations = 17
 	// Avoidance adds the instances that nginx avoids, and the old instances that a release holds in reserve.
 	Avoidance = 18
+	// HostProofs adds the evidence that a host works after its maintenance or upgrade.
+	HostProofs = 19
 )
