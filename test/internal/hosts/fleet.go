@@ -33,6 +33,8 @@ type Fleet struct {
 	// disks holds the loop devices of the Docker data disks.
 	disks []*os.File
 	image string
+	// rented is set by StartRented.
+	rented bool
 	// created counts the hosts, including the spares.
 	created atomic.Int32
 }
@@ -42,32 +44,39 @@ type Fleet struct {
 // progress. With forFaults, hosts have the packages of a newer Docker and a
 // data disk that a test can fill. The caller must Close the fleet.
 func Start(ctx context.Context, n int, suite string, forFaults bool) (*Fleet, error) {
-	if forFaults {
-		return start(ctx, n, suite, true, diskSize)
+	r, err := recipeOf(suite, forFaults)
+	if err != nil {
+		return nil, err
 	}
-	return start(ctx, n, suite, false, 0)
+	if forFaults {
+		return start(ctx, &Fleet{}, n, r, diskSize)
+	}
+	return start(ctx, &Fleet{}, n, r, 0)
 }
 
 // StartWithDisks is Start for hosts whose Docker has a disk of the given size.
 func StartWithDisks(ctx context.Context, n int, suite string, size int64) (*Fleet, error) {
-	return start(ctx, n, suite, false, size)
+	r, err := recipeOf(suite, false)
+	if err != nil {
+		return nil, err
+	}
+	return start(ctx, &Fleet{}, n, r, size)
 }
 
-func start(ctx context.Context, n int, suite string, forFaults bool, disk int64) (f *Fleet, err error) {
-	f = &Fleet{}
+func start(ctx context.Context, f *Fleet, n int, r Recipe, disk int64) (started *Fleet, err error) {
 	if err := f.claim(); err != nil {
 		return nil, err
 	}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, f.Close(context.WithoutCancel(ctx)))
-			f = nil
+			started = nil
 		}
 	}()
 	if err := f.clean(ctx); err != nil {
 		return f, err
 	}
-	if f.image, err = image(ctx, suite, forFaults); err != nil {
+	if f.image, err = image(ctx, r); err != nil {
 		return f, fmt.Errorf("image of the hosts: %w", err)
 	}
 	if _, err := run(ctx, nil, "docker", "network", "create", "--label", f.label(), "--subnet", f.address(0)+"/24", f.network()); err != nil {
@@ -80,7 +89,16 @@ func start(ctx context.Context, n int, suite string, forFaults bool, disk int64)
 		}
 		f.Hosts = append(f.Hosts, h)
 	}
-	return f, f.each(func(h *Host) error { return h.booted(ctx) })
+	return f, f.each(func(h *Host) error { return f.prepare(ctx, h) })
+}
+
+// prepare waits for the first boot of a host.
+func (f *Fleet) prepare(ctx context.Context, h *Host) error {
+	if err := h.booted(ctx); err != nil || !f.rented {
+		return err
+	}
+	_, err := h.Exec(ctx, "sh", "-ec", firstBoot)
+	return err
 }
 
 // Spare boots a new host on the fleet's network without adding it to Hosts. It is safe for concurrent use.
@@ -89,7 +107,7 @@ func (f *Fleet) Spare(ctx context.Context) (*Host, error) {
 	if err != nil {
 		return nil, err
 	}
-	return h, h.booted(ctx)
+	return h, f.prepare(ctx, h)
 }
 
 // create starts the container of the next host.
@@ -106,6 +124,10 @@ func (f *Fleet) create(ctx context.Context, disk int64) (*Host, error) {
 	h := &Host{Name: fmt.Sprintf("h%d", n), IP: f.address(10 + n)}
 	h.container = f.network() + "-" + h.Name
 	h.Shell = inContainer(h.container)
+	if f.rented {
+		h.IPv6 = fmt.Sprintf("2001:db8:%d::%d", 77+f.number, 10+n)
+		flags = append(flags, "--device", "/dev/net/tun")
+	}
 	args := []string{"run", "-d", volume, "--label", f.label(), "--name", h.container, "--hostname", h.Name, "--network", f.network(), "--ip", h.IP}
 	_, err = run(ctx, nil, "docker", slices.Concat(args, flags, []string{f.image}, systemd)...)
 	return h, err

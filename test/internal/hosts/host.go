@@ -18,6 +18,8 @@ import (
 type Host struct {
 	Name string
 	IP   string
+	// IPv6 is set on a rented host, and PrivateIP by AddPrivateNetwork.
+	IPv6, PrivateIP string
 	// Shell returns the local command that runs argv on the host, with or
 	// without standard input.
 	Shell func(input bool, argv []string) []string
@@ -38,7 +40,7 @@ func inContainer(name string) func(bool, []string) []string {
 
 const bootWithin = 5 * time.Minute
 
-// booted waits until systemd and Docker are up.
+// booted waits until systemd is up, and Docker too if it is installed.
 func (h *Host) booted(ctx context.Context) error {
 	err := until(ctx, h.Name+" boots", bootWithin, func(ctx context.Context) string {
 		state, err := h.Exec(ctx, "systemctl", "is-system-running")
@@ -52,7 +54,7 @@ func (h *Host) booted(ctx context.Context) error {
 		return fmt.Errorf("%w; failed units: %s", err, failed)
 	}
 	return until(ctx, h.Name+"'s engine", bootWithin, func(ctx context.Context) string {
-		if _, err := h.Exec(ctx, "docker", "version"); err != nil {
+		if _, err := h.Exec(ctx, "sh", "-c", "! command -v docker || docker version"); err != nil {
 			return err.Error()
 		}
 		return ""

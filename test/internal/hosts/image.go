@@ -31,6 +31,8 @@ type Recipe struct {
 	// for a test to install.
 	Newer            string
 	Replace, Upgrade []string
+	// Offered lists packages that are not installed, but that apt can install without a network.
+	Offered []string
 }
 
 // UpgradeDir is the directory on a host with the packages of a newer Docker.
@@ -87,11 +89,7 @@ func recipeOf(suite string, upgrades bool) (Recipe, error) {
 
 // image returns the name of a host image, building it if necessary, which takes
 // about 90 seconds.
-func image(ctx context.Context, suite string, upgrades bool) (name string, err error) {
-	r, err := recipeOf(suite, upgrades)
-	if err != nil {
-		return "", err
-	}
+func image(ctx context.Context, r Recipe) (name string, err error) {
 	name = "supervisord-test-host:" + r.Hash()
 	if _, err := run(ctx, nil, "docker", "image", "inspect", name); err == nil {
 		return name, nil
@@ -157,6 +155,11 @@ func (r Recipe) Install(ctx context.Context, root string) error {
 	}
 	if len(r.Replace)+len(r.Upgrade) > 0 {
 		if err := r.newer(ctx, root, mirror); err != nil {
+			return err
+		}
+	}
+	if len(r.Offered) > 0 {
+		if err := offer(ctx, root, r.Offered); err != nil {
 			return err
 		}
 	}
