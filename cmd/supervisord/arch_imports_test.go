@@ -145,7 +145,9 @@ func mayImport() map[string][]string {
 			"supervisor/internal/containers/depends", "internal/ctxtime",
 			"supervisor/plan", "supervisor/relay", "supervisor/state", "supervisor/tick",
 		},
+		"supervisor/internal/containers/outdated": {"supervisor/state", "supervisor/tick"},
 		"supervisor/engine/relays": {
+			"supervisor/internal/containers/outdated",
 			"internal/helper/selfimage", "internal/helper/vip", "supervisor/engine", "supervisor/engine/internal/helper",
 			"supervisor/internal/names", "supervisor/internal/sidecar", "supervisor/network", "supervisor/relay", "supervisor/state",
 		},
@@ -311,6 +313,7 @@ func mayImport() map[string][]string {
 			"supervisor/sample", "supervisor/specsync", "supervisor/state", "supervisor/tasks", "systemd",
 		},
 		"supervisor/internal/node": {
+			"supervisor/internal/containers/outdated",
 			"supervisor/internal/storage/diskmark",
 			"supervisor/internal/ingress/routestats",
 			"autoscale", "backup", "internal/helper/origin", "lbconfig/accesslog", "raftstore", "raftstore/pki", "supervisor/adoption",

@@ -38,6 +38,8 @@ type Backend struct {
 	LocationBackend
 	ProjectBackend
 	MigrationBackend
+	// HelperBackend is nil if the host has no helper containers.
+	HelperBackend
 }
 
 // HistoryBackend provides the history recorded by all hosts.

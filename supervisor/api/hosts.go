@@ -37,6 +37,7 @@ func (v view) host(h state.Host) Host {
 		Leader: v.local.Raft.IsLeader && h.Name == v.local.Host || h.Name == v.local.Raft.Leader,
 		Role:   RoleNone, State: HostReady, RejectedSites: h.RejectedSites, SpecError: h.SpecError, Usage: v.usage(h),
 		Public: slices.Contains(v.Publication.Confirmed, h.Name), Pool: v.InPool(h.Name),
+		OutdatedHelpers: v.local.Facts[h.Name].OutdatedHelpers,
 	}
 	system := v.local.Facts[h.Name].System
 	out.Kernel, out.Docker, out.RebootDue, out.Maintenance = system.Kernel, system.Docker, system.RebootDue, v.maintenancePhase(h)

@@ -156,6 +156,7 @@ func examples() map[string]example {
 			params["projects"] = "staging"
 		}},
 
+		"POST /v1/helpers/renew":                {},
 		"POST /v1/sign-in/code":                 {},
 		"DELETE /v1/sign-in":                    {},
 		"DELETE /v1/sign-ins":                   {},

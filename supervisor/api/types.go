@@ -199,6 +199,8 @@ type Host struct {
 	Kernel    string    `json:"kernel,omitempty"`
 	Docker    string    `json:"docker,omitempty"`
 	RebootDue time.Time `json:"reboot_due,omitzero"`
+	// OutdatedHelpers lists the names of the host's helper containers that run another version than its daemon.
+	OutdatedHelpers []string `json:"outdated_helpers,omitempty"`
 	// Maintenance is the host's phase in a round of maintenance, or "rebooting" during another planned reboot.
 	Maintenance string `json:"maintenance,omitempty"`
 	// Drain is set only in the response about one permanent host, while that host is drained.

@@ -18,10 +18,6 @@ import (
 	"github.com/supervisord/supervisord/supervisor/engine/internal/helper"
 )
 
-// labelHolder is the cluster ID on a holder: an idle container that mounts volumes, so that Docker
-// does not prune them.
-const labelHolder = "io.supervisord.holder"
-
 // HoldVolumes keeps volumes in use until a later call omits them, even while the daemon is down.
 // It skips the volumes that do not exist, and those with a driver or options, which Docker never prunes.
 func (d Data) HoldVolumes(ctx context.Context, names []string) error {
@@ -51,8 +47,28 @@ func (d Data) HoldVolumes(ctx context.Context, names []string) error {
 	return nil
 }
 
+// RenewHolder replaces the container of HoldVolumes with one of this version. The volumes stay in use throughout.
+func (d Data) RenewHolder(ctx context.Context) error {
+	e := d.engine
+	e.holding.Lock()
+	defer e.holding.Unlock()
+	short, cancel := e.withTimeout(ctx)
+	defer cancel()
+	old, err := e.holders(short)
+	if err == nil && len(old) > 0 {
+		err = e.startHolder(short, heldBy(old...), d.tool)
+	}
+	if err == nil {
+		err = e.replaceHolders(short, old, nil, d.tool)
+	}
+	if err != nil {
+		return failure(ctx, err, "replace the container that holds volumes")
+	}
+	return nil
+}
+
 func (e *Engine) holders(ctx context.Context) ([]container.Summary, error) {
-	return e.api().ContainerList(ctx, container.ListOptions{All: true, Filters: filters.NewArgs(filters.Arg("label", labelHolder+"="+e.cluster))})
+	return e.api().ContainerList(ctx, container.ListOptions{All: true, Filters: filters.NewArgs(filters.Arg("label", helper.LabelHolder+"="+e.cluster))})
 }
 
 // heldBy returns the sorted names of the volumes that the holders mount.
@@ -88,7 +104,7 @@ func (e *Engine) replaceHolders(ctx context.Context, old []container.Summary, vo
 func (e *Engine) startHolder(ctx context.Context, volumes []string, image func(context.Context) (string, error)) (err error) {
 	h := helper.Spec{Name: "supervisord-volumes-" + strings.ToLower(rand.Text()[:10]), Restart: true, Config: container.Config{
 		Entrypoint: []string{"/supervisord", volumetool.Command}, Env: []string{"GOMAXPROCS=1"}, User: "65534:65534",
-		Labels: map[string]string{labelHolder: e.cluster, labelRelay: ""},
+		Labels: map[string]string{helper.LabelHolder: e.cluster, labelRelay: ""},
 	}}
 	if h.Config.Image, err = image(ctx); err != nil {
 		return err

@@ -234,7 +234,7 @@ func (e *Engine) runningContainers(ctx context.Context) ([]container.Summary, er
 		return nil, failure(ctx, err, "list containers")
 	}
 	return slices.DeleteFunc(list, func(c container.Summary) bool {
-		return c.Labels[LabelScratch] == e.cluster || c.Labels[labelHolder] == e.cluster
+		return c.Labels[LabelScratch] == e.cluster || c.Labels[helper.LabelHolder] == e.cluster
 	}), nil
 }
 

@@ -174,6 +174,15 @@ func (n *Network) reachable(instances []state.Instance) (all []relay.Instance) {
 
 // reconcile starts the needed relays and removes the others.
 func (n *Network) reconcile(ctx context.Context, c state.Cluster) error {
+	if !n.reconciling.TryAcquire(1) {
+		// c would be out of date after a wait for Renew.
+		return errBusy
+	}
+	defer n.reconciling.Release(1)
+	return n.reconcileLocked(ctx, c)
+}
+
+func (n *Network) reconcileLocked(ctx context.Context, c state.Cluster) error {
 	links := n.links.of(c)
 	var wanted []Relay
 	for _, l := range links[n.Host] {

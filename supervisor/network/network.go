@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/supervisor/plan"
@@ -142,11 +143,13 @@ type Network struct {
 	// unreachable.
 	trouble map[string]time.Time
 
+	// reconciling is held while relays are started or removed. It guards the fields below.
+	reconciling *semaphore.Weighted
 	// unused maps the container ID of each unneeded relay to the time it became
 	// unneeded.
 	unused map[string]time.Time
 	// done describes the relays that the last reconciliation ran, and doneAt is
-	// its time. Only the reconciling goroutine uses unused, done and doneAt.
+	// its time.
 	done   string
 	doneAt time.Time
 }
@@ -173,7 +176,7 @@ func (l *linkCache) of(c state.Cluster) map[string][]plan.Link {
 func New(o Options) *Network {
 	return &Network{
 		Options: o, awaited: map[string]bool{}, statuses: map[string]lastStatus{},
-		unused: map[string]time.Time{}, silent: map[string]time.Time{},
+		unused: map[string]time.Time{}, silent: map[string]time.Time{}, reconciling: semaphore.NewWeighted(1),
 	}
 }
 

@@ -89,7 +89,7 @@ func (e *engine) Start(_ context.Context, r network.Relay) error {
 			e.t.Errorf("a relay ended: %v", err)
 		}
 	}()
-	k := network.Container{ID: r.Name, Name: r.Name, Service: r.Service, Definition: r.Definition, Running: true}
+	k := network.Container{ID: r.Name, Name: r.Name, Service: r.Service, Definition: r.Definition, Running: true, Unnamed: r.Unnamed}
 	for _, n := range r.Networks {
 		k.Networks = append(k.Networks, n.Network)
 	}

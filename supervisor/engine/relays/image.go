@@ -21,9 +21,11 @@ import (
 // repository is the name of the relay image. Its tag is the hash of the binary.
 const repository = "supervisord-relay"
 
-// ownImage returns the ID of an image that contains only this binary, creating
-// the image if necessary.
-func ownImage(ctx context.Context, api *client.Client) (id string, err error) {
+// imageName returns the name of the image that contains only this binary.
+func (e *Engine) imageName() (name string, err error) {
+	if known := e.image.Load(); known != nil {
+		return *known, nil
+	}
 	f, err := os.Open(selfimage.Self + "/exe")
 	if err != nil {
 		return "", err
@@ -33,7 +35,18 @@ func ownImage(ctx context.Context, api *client.Client) (id string, err error) {
 	if _, err := io.Copy(h, f); err != nil {
 		return "", err
 	}
-	name := repository + ":" + hex.EncodeToString(h.Sum(nil)[:12])
+	name = repository + ":" + hex.EncodeToString(h.Sum(nil)[:12])
+	e.image.Store(new(name))
+	return name, nil
+}
+
+// ownImage returns the ID of an image that contains only this binary, creating
+// the image if necessary.
+func (e *Engine) ownImage(ctx context.Context, api *client.Client) (id string, err error) {
+	name, err := e.imageName()
+	if err != nil {
+		return "", err
+	}
 	there, err := api.ImageInspect(ctx, name)
 	if err == nil {
 		return there.ID, nil

@@ -16,6 +16,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
@@ -72,6 +73,8 @@ type Engine struct {
 	// preparing prevents concurrent calls from creating the same image or
 	// network twice.
 	preparing sync.Mutex
+	// image caches the result of imageName.
+	image atomic.Pointer[string]
 }
 
 var _ network.Engine = (*Engine)(nil)
@@ -96,18 +99,15 @@ func (e *Engine) List(ctx context.Context) (all []network.Container, err error) 
 		}
 		for _, c := range list {
 			k := network.Container{
-				ID: c.ID, Name: strings.TrimPrefix(cmp.Or(slices.Concat(c.Names, []string{c.ID})...), "/"),
+				ID: c.ID, Name: nameOf(c), Networks: networksOf(c),
 				Service: c.Labels[labelService], Definition: c.Labels[labelDefinition], Running: c.State == container.StateRunning,
 				Unnamed: c.Labels[labelUnnamed] == "true",
 			}
-			if c.NetworkSettings != nil {
-				k.Networks = slices.Sorted(maps.Keys(c.NetworkSettings.Networks))
-				for _, name := range k.Networks {
-					at := c.NetworkSettings.Networks[name]
-					k.Addresses = append(k.Addresses, at.IPAddress)
-					if at.GlobalIPv6Address != "" {
-						k.Addresses = append(k.Addresses, at.GlobalIPv6Address)
-					}
+			for _, name := range k.Networks {
+				at := c.NetworkSettings.Networks[name]
+				k.Addresses = append(k.Addresses, at.IPAddress)
+				if at.GlobalIPv6Address != "" {
+					k.Addresses = append(k.Addresses, at.GlobalIPv6Address)
 				}
 			}
 			all = append(all, k)
@@ -115,6 +115,17 @@ func (e *Engine) List(ctx context.Context) (all []network.Container, err error) 
 		return nil
 	})
 	return all, err
+}
+
+func nameOf(c container.Summary) string {
+	return strings.TrimPrefix(cmp.Or(slices.Concat(c.Names, []string{c.ID})...), "/")
+}
+
+func networksOf(c container.Summary) []string {
+	if c.NetworkSettings == nil {
+		return nil
+	}
+	return slices.Sorted(maps.Keys(c.NetworkSettings.Networks))
 }
 
 // Start implements network.Engine.
@@ -259,7 +270,7 @@ func (e *Engine) Image(ctx context.Context) (image string, err error) {
 	e.preparing.Lock()
 	defer e.preparing.Unlock()
 	err = e.withClient(ctx, func(ctx context.Context, api *client.Client) error {
-		image, err = ownImage(ctx, api)
+		image, err = e.ownImage(ctx, api)
 		return err
 	})
 	if err != nil {
@@ -276,7 +287,7 @@ func (e *Engine) prepare(ctx context.Context, api *client.Client) (image string,
 	if err := prepareOutside(ctx, api); err != nil {
 		return "", err
 	}
-	if image, err = ownImage(ctx, api); err != nil {
+	if image, err = e.ownImage(ctx, api); err != nil {
 		return "", fmt.Errorf("relay image: %w", err)
 	}
 	return image, nil

@@ -35,6 +35,7 @@ func (s *Daemon) backend() api.Backend {
 		TaskBackend:      n.Orders(),
 		LocationBackend:  n.Orders(),
 		CertBackend:      certs.NewAdmin(n.Certs),
+		HelperBackend:    s,
 		TokenBackend:     s,
 		CacheBackend:     s.caches(),
 		HistoryBackend:   s.allHistory(),

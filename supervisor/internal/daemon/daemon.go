@@ -19,6 +19,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/compose/watch"
 	"github.com/supervisord/supervisord/supervisor/databases"
 	"github.com/supervisord/supervisord/supervisor/engine"
+	"github.com/supervisord/supervisord/supervisor/engine/relays"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/health"
 	"github.com/supervisord/supervisord/supervisor/history"
@@ -65,6 +66,7 @@ type Daemon struct {
 	jobImages *images.JobImages
 	tags      *tags.Mover
 	data      engine.Data
+	helpers   relays.Helpers
 	sampler   *sample.Sampler
 	access    sample.AccessLogs
 	listeners *listen.Listeners
@@ -208,6 +210,7 @@ func (s *Daemon) openEngine(ctx context.Context, cluster string) error {
 		return fmt.Errorf("container engine: %w", err)
 	}
 	fetch.Engine, s.fetcher = s.engine, fetch
+	s.helpers.Cluster = cluster
 	s.tags.Engine = engine.Names{Engine: s.engine}
 	s.logs = &instances.SavedLogs{
 		Dir: filepath.Join(s.options.StateDir, "logs"), Tail: engineLogs(s.engine),
@@ -301,6 +304,7 @@ func (s *Daemon) assemble(ctx context.Context, m *membership.Record) (err error)
 		System:     s.system,
 		Recorded:   s.allHistory(),
 		Names:      s.namesOptions(own),
+		Helpers:    s.helperParts(own),
 		Archiver:   s.archiverOptions(own),
 		Tunnels:    s.tunnelOptions(own),
 		Guard:      s.guardParts(own.Dirs),
@@ -368,6 +372,9 @@ func (s *Daemon) reporter(p *probe.Prober) *health.Reporter {
 // cause. Containers and nginx keep running afterward.
 func (s *Daemon) Run(ctx context.Context) error {
 	log := s.options.Log
+	if err := s.clearRestartedHelpers(ctx); err != nil {
+		log.WarnContext(ctx, "cannot remove outdated helper containers", "err", err)
+	}
 	edits := make(chan specsync.Edit)
 	// The node has the loops that the simulation also runs. The rest needs a real host.
 	parts := append(s.node.Loops(edits),

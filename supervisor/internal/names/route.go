@@ -137,6 +137,17 @@ func (n *Names) members(ctx context.Context, v view, service string) (all []memb
 // that it has waited for. Run reports errors.
 func (n *Names) Update(ctx context.Context) { _ = n.routeAll(ctx) }
 
+// UpdateService brings the targets of one service up to date.
+func (n *Names) UpdateService(ctx context.Context, service string) error {
+	// A daemon that has just started may not have found the load balancer yet.
+	if len(n.snapshots(service)) == 0 {
+		if err := n.reconcile(ctx); err != nil {
+			return err
+		}
+	}
+	return n.routeService(ctx, service)
+}
+
 // routeAll updates the targets of all load balancers.
 func (n *Names) routeAll(ctx context.Context) error { return n.routeService(ctx, "") }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/forecast"
 	"github.com/supervisord/supervisord/supervisor/history"
 	"github.com/supervisord/supervisord/supervisor/internal/containers/ordered"
+	"github.com/supervisord/supervisord/supervisor/internal/containers/outdated"
 	"github.com/supervisord/supervisord/supervisor/internal/containers/owners"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/avoid"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/publish"
@@ -66,6 +67,7 @@ type Node struct {
 	metrics    *appmetric.Reader
 	Tasks      *tasks.Runner
 	Network    *network.Network
+	Helpers    *outdated.Helpers
 	names      *names.Names
 	tunnels    *tunnel.Tunnels
 	archiver   *pitr.Archiver
@@ -158,6 +160,7 @@ func (n *Node) assembleAgentHelpers(p Parts) {
 	n.assembleNames(p)
 	n.assembleTunnels(p)
 	n.assemblePairs(p)
+	n.assembleHelpers(p)
 	if p.Tasks != nil {
 		o := *p.Tasks
 		o.Host, o.Cluster, o.Peers, o.Log = host, n.Cluster, p.Peers, part("tasks")

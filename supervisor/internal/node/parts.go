@@ -170,6 +170,8 @@ type Parts struct {
 	Releases *release.Releases
 	// Names holds the options of the component that balances service names. Nil disables it.
 	Names *names.Options
+	// Helpers may be nil. It requires Names and Tunnels.
+	Helpers *HelperParts
 	// Tunnels holds the options of the component that carries database replication. Nil disables it.
 	Tunnels *tunnel.Options
 	// Removal has the steps that delete the leftovers of a removed side project.

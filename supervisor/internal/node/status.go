@@ -47,6 +47,9 @@ func (n *Node) OwnHealth() symptoms.Host {
 	if n.names != nil {
 		h.Names = n.names.Failures()
 	}
+	if n.Helpers != nil {
+		h.OutdatedHelpers = n.Helpers.Names()
+	}
 	if n.metrics != nil {
 		h.Metrics = n.metrics.Failures()
 	}

@@ -53,8 +53,9 @@ type Host struct {
 	System  problems.System
 	// Stalled is the reason why the daemon's loop counts as stuck, if it does.
 	Stalled string
-	// CannotHold is as in problems.Facts.
-	CannotHold string
+	// CannotHold and OutdatedHelpers are as in problems.Facts.
+	CannotHold      string
+	OutdatedHelpers []string
 }
 
 // Link is the status of the connection to a service on another host.
@@ -69,6 +70,7 @@ func (h Host) Facts() problems.Facts {
 	return problems.Facts{
 		Checks: failedChecks(h.Reports), Links: brokenLinks(h.Links), Linked: linkedServices(h.Links),
 		Names: h.Names, Metrics: h.Metrics, Use: h.Machine.Use(), Disk: h.Disk, System: h.System, Stalled: h.Stalled, CannotHold: h.CannotHold,
+		OutdatedHelpers: h.OutdatedHelpers,
 	}
 }
 

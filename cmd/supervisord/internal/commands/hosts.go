@@ -35,6 +35,7 @@ func Hosts(e cli.Env) *cobra.Command {
 				warnPartitioned(s, a)
 				s.Table(withVersions(hostRows(a.Hosts, a.At), a.Hosts))
 				printPool(s, a.Pool, a.At)
+				printOutdatedHelpers(s, a.Hosts)
 			})
 		})
 	}
@@ -82,6 +83,19 @@ func withVersions(rows [][]console.Cell, hosts []api.Host) [][]console.Cell {
 		rows[n+1] = slices.Insert(rows[n+1], note, console.Cells(console.OrDash(h.Kernel), console.OrDash(h.Docker))...)
 	}
 	return rows
+}
+
+// printOutdatedHelpers names the helper containers that an upgrade has left running.
+func printOutdatedHelpers(s console.Screen, hosts []api.Host) {
+	hosts = slices.DeleteFunc(slices.Clone(hosts), func(h api.Host) bool { return len(h.OutdatedHelpers) == 0 })
+	if len(hosts) == 0 {
+		return
+	}
+	s.Printf("\n")
+	for _, h := range hosts {
+		s.Paragraph(fmt.Sprintf("note: %s runs outdated helper containers: %s", h.Name, strings.Join(h.OutdatedHelpers, ", ")), console.Warn)
+	}
+	s.Paragraph("to replace them, drain or reboot the host, for example with supervisord hosts maintain "+hosts[0].Name, console.Faint)
 }
 
 // hostNote returns additional status details for a host.

@@ -155,6 +155,7 @@ func printStatus(s console.Screen, a statusAnswer) {
 		}
 	}
 	printExposures(s, exposures)
+	printOutdatedHelpers(s, a.Hosts)
 	if a.Project == nil && a.SideProjects > 0 {
 		s.Paragraph("\nnot shown: "+console.Counted(a.SideProjects, "side project")+"; run supervisord projects", console.Faint)
 	}

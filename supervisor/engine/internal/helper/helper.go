@@ -12,6 +12,10 @@ import (
 	"github.com/docker/go-connections/nat"
 )
 
+// LabelHolder is the cluster ID on a holder: an idle container that mounts volumes, so that Docker
+// does not prune them.
+const LabelHolder = "io.supervisord.holder"
+
 // Spec describes a helper container.
 type Spec struct {
 	// Name may be empty, to let Docker choose a name.

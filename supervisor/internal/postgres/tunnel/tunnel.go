@@ -24,6 +24,8 @@ import (
 	"strconv"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/supervisord/supervisord/supervisor/internal/sidecar"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/relay"
@@ -93,6 +95,8 @@ type Options struct {
 // Tunnels manages the taps and the inlet of one host.
 type Tunnels struct {
 	Options
+	// reconciling is held during a pass. It guards the fields below.
+	reconciling *semaphore.Weighted
 	// synced describes the containers of the last pass, and syncedAt is its time.
 	synced   string
 	syncedAt time.Time
@@ -101,7 +105,7 @@ type Tunnels struct {
 }
 
 // New returns the tunnels of a host. Call Run to start them.
-func New(o Options) *Tunnels { return &Tunnels{Options: o} }
+func New(o Options) *Tunnels { return &Tunnels{Options: o, reconciling: semaphore.NewWeighted(1)} }
 
 // Dir returns the directory that has a tunnel's socket.
 func (t *Tunnels) Dir(name string) string { return filepath.Join(t.Root, "sockets", name) }
@@ -138,10 +142,11 @@ func (t *Tunnels) Run(ctx context.Context) error {
 		if len(wanted) > 0 || !errors.Is(err, fs.ErrNotExist) {
 			due = tick.Next(checkEvery)
 		}
-		if due != nil && connected {
+		if due != nil && connected && t.reconciling.TryAcquire(1) {
 			if err := t.reconcile(ctx, c, wanted); err != nil && ctx.Err() == nil {
 				t.Log.WarnContext(ctx, "cannot set up the tunnels for database replication, retrying", "err", err)
 			}
+			t.reconciling.Release(1)
 		}
 		select {
 		case <-ctx.Done():
@@ -150,6 +155,24 @@ func (t *Tunnels) Run(ctx context.Context) error {
 		case <-due:
 		}
 	}
+}
+
+// Replace replaces the container of a tap or the inlet, which closes its connections. It does nothing
+// if this host cannot tell yet which relays it needs.
+func (t *Tunnels) Replace(ctx context.Context, id string) error {
+	if err := t.reconciling.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer t.reconciling.Release(1)
+	if _, listed := t.Containers(); !listed || !t.Cluster.Connected() {
+		return nil
+	}
+	t.synced = ""
+	if err := t.Engine.Remove(ctx, id); err != nil {
+		return err
+	}
+	c, _ := t.Cluster.Current()
+	return t.reconcile(ctx, c, t.Wanted(c))
 }
 
 // reconcile configures and starts the relays that this host needs, and removes the others.
