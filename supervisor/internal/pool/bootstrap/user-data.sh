@@ -1,33 +1,12 @@
 # The variables above describe the machine and its cluster. Secrets are passed only to
 # shell builtins, so they appear in no argument list.
-set -eu
-# An IPv6 address in brackets is not a file name pattern.
-set -f
-# On Ubuntu, needrestart may prompt, or restart the service that runs this script.
-export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
 
 # Hardened images mount /tmp with noexec.
 work=$(mktemp -d /var/lib/supervisord-boot.XXXXXX)
 trap 'rm -rf "$work"' EXIT
 printf 'Authorization: Bearer %s\n' "$credential" >"$work/header"
 printf '%s' "$ca" >"$work/ca.pem"
-printf 'DPkg::Lock::Timeout "60";\nAcquire::Retries "3";\n' >"$work/apt.conf"
-
-log() { printf 'supervisord: %s\n' "$1" >&2; }
-has() { command -v "$1" >/dev/null; }
-
-# The wall clock may jump during the first boot.
-now() { cut -d. -f1 /proc/uptime; }
-
-# retry COMMAND... repeats a command until it succeeds or the deadline has passed.
-retry() {
-	until "$@" >"$work/output" 2>&1; do
-		cat "$work/output" >&2
-		[ "$(now)" -lt "$deadline" ] || return 1
-		sleep 1
-	done
-	cat "$work/output" >&2
-}
+configure_apt
 
 # on_any_peer COMMAND runs a command with $peer set to each permanent host until it succeeds.
 on_any_peer() {
@@ -65,16 +44,6 @@ step() {
 	retry "$@" || fail "cannot $description: $(tail -n 3 "$work/output" | tail -c 400)"
 }
 
-install_packages() {
-	# One unreachable repository must not prevent installing from the others.
-	apt-get -c "$work/apt.conf" --quiet update || log "cannot update all package lists"
-	# Since Debian 13, the docker command has its own package. apt-cache also succeeds, without
-	# output, for a name that other packages only mention.
-	cli=
-	if ! has dockerd && ! has docker && [ -n "$(apt-cache show docker-cli 2>/dev/null)" ]; then cli=docker-cli; fi
-	apt-get -c "$work/apt.conf" --quiet --yes --no-remove --no-install-recommends install $packages $cli
-}
-
 download() {
 	if ! request "$binary_path" --max-filesize "$size" --output "$work/supervisord"; then
 		echo "$peer is unreachable or runs another build"
@@ -87,15 +56,6 @@ download() {
 	chmod 755 "$work/supervisord"
 }
 
-# A host without Docker would join, take no instance, and be billed until it is replaced.
-start_docker() {
-	curl --disable --silent --fail --max-time 20 --noproxy '*' --unix-socket /var/run/docker.sock \
-		--output "$work/docker" http://docker/info && return 0
-	systemctl start docker.service && return 0
-	journalctl --unit docker.service --identifier dockerd --lines 3 --output cat --no-pager
-	return 1
-}
-
 # The install command also adds nginx's Lua module, if the distribution has it.
 install_daemon() { APT_CONFIG=$work/apt.conf "$work/supervisord" install; }
 
@@ -106,13 +66,7 @@ join_cluster() {
 
 deadline=$(($(now) + retry_seconds))
 
-found=$(uname -m)
-case $found in
-x86_64) found=amd64 ;;
-aarch64) found=arm64 ;;
-armv*) found=arm ;;
-i?86) found=386 ;;
-esac
+found=$(architecture)
 
 if [ -e /var/lib/supervisord/membership.json ] || [ -n "$(ls -A /var/lib/supervisord/log 2>/dev/null)" ]; then
 	# The snapshot's daemon would act as the host that it was taken from.
@@ -123,9 +77,7 @@ fi
 packages=
 has curl || packages="$packages curl"
 if [ "$found" = "$architecture" ]; then
-	# Docker starts no container without apparmor_parser if the kernel has AppArmor.
-	has dockerd || packages="$packages docker.io apparmor ca-certificates"
-	has nginx || packages="$packages nginx-light"
+	packages=$packages$(missing_packages)
 fi
 if [ -n "$packages" ]; then
 	has apt-get || fail "cannot install$packages without apt-get; use a Debian or Ubuntu image"
@@ -134,6 +86,7 @@ fi
 [ "$found" = "$architecture" ] ||
 	fail "the machine is $found, but the leader's binary is for $architecture; choose an $architecture server type"
 
+# A host without Docker would join, take no instance, and be billed until it is replaced.
 step "start Docker" start_docker
 step "download supervisord" on_any_peer download
 printf '\n%s' "$settings" >>/etc/default/supervisord || fail "cannot write the daemon's settings"

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/provision"
 	"github.com/supervisord/supervisord/raftstore/pki"
 	"github.com/supervisord/supervisord/raftstore/wire"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -80,10 +81,7 @@ func (s Source) UserData(c state.Cluster, name string, token pki.Token) ([]byte,
 		// The rest is for booting, so that a failure is reported before the token expires.
 		"retry_seconds": strconv.Itoa(int(pool.JoinWithin.Seconds() * 2 / 3)),
 	}
-	out := bytes.NewBufferString("#!/bin/sh\n")
-	for _, key := range slices.Sorted(maps.Keys(variables)) {
-		fmt.Fprintf(out, "%s='%s'\n", key, strings.ReplaceAll(variables[key], "'", `'\''`))
-	}
+	out := bytes.NewBufferString(provision.Preamble(variables))
 	out.WriteString(script)
 	if out.Len() > maxUserData {
 		return nil, fmt.Errorf("the user data has %d bytes, and the limit is %d; shorten host_pool.labels",
