@@ -18,6 +18,7 @@ func mayImport() map[string][]string {
 		"raftstore/wire":             {"raftstore/internal/raftlog", "raftstore/pki"},
 		"internal/durable":           nil,
 		"internal/excerpt":           nil,
+		"internal/provision":         nil,
 		"internal/suggest":           nil,
 		"internal/sqltext":           nil,
 		"internal/helper/listener":   {"internal/ctxtime"},
@@ -305,7 +306,7 @@ func mayImport() map[string][]string {
 		"supervisor/internal/pool/checks": {"internal/ctxtime", "supervisor/peer", "supervisor/plan", "supervisor/state"},
 
 		"supervisor/plan/internal/pool":      {"internal/ctxtime", "supervisor/state"},
-		"supervisor/internal/pool/bootstrap": {"internal/excerpt", "raftstore/pki", "raftstore/wire", "supervisor/state"},
+		"supervisor/internal/pool/bootstrap": {"internal/excerpt", "internal/provision", "raftstore/pki", "raftstore/wire", "supervisor/state"},
 		"supervisor": {
 			"autoscale", "lbconfig/accesslog", "supervisor/adoption", "supervisor/agent", "supervisor/api", "supervisor/appmetric",
 			"supervisor/certs", "supervisor/databases", "supervisor/exchange", "supervisor/internal/daemon", "supervisor/internal/node",
@@ -353,7 +354,7 @@ func mayImport() map[string][]string {
 			"internal/textfile", "internal/helper/volumetool", "internal/ctxtime", "cmd/supervisord/internal/cli",
 			"cmd/supervisord/internal/console", "cmd/supervisord/internal/firewall",
 			"cmd/supervisord/internal/preview", "cmd/supervisord/internal/progress", "cmd/supervisord/internal/ratefile",
-			"cmd/supervisord/internal/remote", "internal/imagestream",
+			"cmd/supervisord/internal/remote", "cmd/supervisord/internal/setup", "internal/imagestream",
 			"internal/composebuild", "internal/demo", "internal/helper/lease",
 			"internal/logfilter", "internal/rig", "internal/helper/vip", "supervisor/tasks",
 			"autoscale", "lbconfig", "systemd", "cmd/supervisord/internal/kubernetes", "internal/helper/accept",
@@ -364,6 +365,7 @@ func mayImport() map[string][]string {
 			"internal/durable",
 		},
 		"cmd/supervisord/internal/console": {"internal/diskspace"},
+		"cmd/supervisord/internal/setup":   {"internal/ctxtime", "internal/provision", "supervisor/api", "supervisor/exchange", "supervisor/membership"},
 		"cmd/supervisord/internal/remote":  {"internal/durable", "internal/excerpt", "internal/textfile"},
 		"cmd/supervisord/internal/cli": {
 			"internal/suggest", "cmd/supervisord/internal/remote", "cmd/supervisord/internal/console",

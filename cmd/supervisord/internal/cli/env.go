@@ -31,6 +31,8 @@ type Env struct {
 type Connection struct {
 	socket, url, token, ca, context string
 	project                         string
+	// implied is set if the context is DefaultContext because the user selected no daemon.
+	implied bool
 	// check must accept the daemon before a command uses it. It may be nil.
 	check func(*api.Client) error
 	// dialer belongs to the latest client over SSH. It may be nil.

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"net/url"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -28,6 +30,30 @@ func (c *Connection) Context() string { return c.context }
 
 // UseContext selects a context.
 func (c *Connection) UseContext(name string) { c.context = name }
+
+// DefaultContext is the context of a machine that has no daemon, unless the user selects another.
+const DefaultContext = "default"
+
+// ImplyContext selects DefaultContext if it exists and there is no other daemon to use.
+func (e Env) ImplyContext() error {
+	if _, err := os.Stat(e.To.socket); !e.To.Local() || !errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	all, err := e.Contexts()
+	if _, found := all.Get(DefaultContext); found {
+		e.To.context = DefaultContext
+		e.To.implied = true
+	}
+	return err
+}
+
+// DropImpliedContext undoes ImplyContext.
+func (c *Connection) DropImpliedContext() {
+	if c.implied {
+		c.context = ""
+		c.implied = false
+	}
+}
 
 // Contexts returns the user's contexts.
 func (e Env) Contexts() (remote.Contexts, error) {

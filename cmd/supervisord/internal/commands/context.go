@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -21,6 +22,7 @@ func contextCommand(e cli.Env) *cobra.Command {
 		Short: "List the clusters that this machine reaches over SSH",
 		Long: `A context is a name for a cluster and the SSH addresses of its hosts. Select one
 with --context, with SUPERVISORD_CONTEXT, or with x-context in the compose file.
+Otherwise, a machine without a daemon uses the context named default.
 Commands use the first host that responds and has a leader.
 
 Contexts are stored in ~/.config/supervisord/contexts.json.`,
@@ -62,30 +64,42 @@ Later commands skip a host that belongs to another cluster.`,
 	}
 	p := cli.NewPrinter(e, c)
 	c.RunE = func(cmd *cobra.Command, args []string) error {
-		made := remote.Context{Name: args[0], Hosts: args[1:]}
-		if !compose.IsContextName(made.Name) {
-			return cli.Usage(fmt.Errorf("name %q: expected up to 63 letters, digits, dots, dashes and underscores", made.Name))
+		if err := checkContextName(args[0]); err != nil {
+			return err
 		}
-		all, err := e.Contexts()
+		made, err := saveContext(cmd.Context(), e, remote.Context{Name: args[0], Hosts: args[1:]})
 		if err != nil {
-			return err
-		}
-		d, err := e.Dialer(made)
-		if err != nil {
-			return err
-		}
-		if made.Cluster, err = d.Cluster(cmd.Context()); err != nil {
-			err = &api.UnreachableError{Where: "context " + made.Name, Err: err}
-		}
-		if err := errors.Join(err, d.Close()); err != nil {
-			return err
-		}
-		if err := all.With(made).Write(remote.ContextsFile(e.Lookup)); err != nil {
 			return err
 		}
 		return p.Print(made, func(s console.Screen) { s.Printf("context %s is cluster %s\n", made.Name, made.Cluster) })
 	}
 	return c
+}
+
+func checkContextName(name string) error {
+	if !compose.IsContextName(name) {
+		return cli.Usage(fmt.Errorf("name %q: expected up to 63 letters, digits, dots, dashes and underscores", name))
+	}
+	return nil
+}
+
+// saveContext stores a context with the ID of the cluster that its hosts report.
+func saveContext(ctx context.Context, e cli.Env, c remote.Context) (remote.Context, error) {
+	all, err := e.Contexts()
+	if err != nil {
+		return c, err
+	}
+	d, err := e.Dialer(c)
+	if err != nil {
+		return c, err
+	}
+	if c.Cluster, err = d.Cluster(ctx); err != nil {
+		err = &api.UnreachableError{Where: "context " + c.Name, Err: err}
+	}
+	if err := errors.Join(err, d.Close()); err != nil {
+		return c, err
+	}
+	return c, all.With(c).Write(remote.ContextsFile(e.Lookup))
 }
 
 func removeContext(e cli.Env) *cobra.Command {
@@ -111,4 +125,15 @@ func removeContext(e cli.Env) *cobra.Command {
 		return p.Print(gone, func(s console.Screen) { s.Printf("removed context %s\n", gone.Name) })
 	}
 	return c
+}
+
+// implyContext selects the default context on a machine that is not a host.
+func implyContext(e cli.Env, cmd *cobra.Command) {
+	if cmd.Hidden || managesThisMachine(cmd) || cmd.Flags().Changed("socket") || installed() {
+		return
+	}
+	// The command may not need a daemon.
+	if err := e.ImplyContext(); err != nil {
+		fmt.Fprintln(e.Err, "warning:", err)
+	}
 }

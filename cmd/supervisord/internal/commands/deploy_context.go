@@ -17,6 +17,7 @@ func (f *deployFlags) withCluster(ctx context.Context, text string, do func(*api
 	if name == "" || name == f.To.Context() {
 		return f.WithClient(do)
 	}
+	f.To.DropImpliedContext()
 	if other := f.To.Context(); other != "" {
 		return cli.Refused(fmt.Sprintf("the file has x-context: %s, but context %s is selected", name, other), "nothing was changed; check --context and SUPERVISORD_CONTEXT")
 	}

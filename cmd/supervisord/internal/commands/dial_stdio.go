@@ -51,7 +51,7 @@ func sshHint(e *api.UnreachableError) string {
 // checkRunsHere returns an error if a command manages the machine that it runs on, and
 // the user expects it to act on another or this machine cannot be a host.
 func checkRunsHere(e cli.Env, cmd *cobra.Command) error {
-	if cmd.Parent() != cmd.Root() || !slices.Contains([]string{"install", "init", "join", "leave", "recover", "run", "demo"}, cmd.Name()) {
+	if !managesThisMachine(cmd) {
 		return nil
 	}
 	switch {
@@ -61,4 +61,8 @@ func checkRunsHere(e cli.Env, cmd *cobra.Command) error {
 		return cli.Invalid(errors.New("this command changes the machine that it runs on; log in to the host and run it there, without --context or --url"))
 	}
 	return nil
+}
+
+func managesThisMachine(cmd *cobra.Command) bool {
+	return cmd.Parent() == cmd.Root() && slices.Contains([]string{"install", "init", "join", "leave", "recover", "run", "demo"}, cmd.Name())
 }

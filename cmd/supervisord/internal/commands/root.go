@@ -59,7 +59,7 @@ func groups(e cli.Env) []group {
 	hosts := Hosts(e)
 	hosts.AddCommand(maintain(e), Drain(e), Resume(e), Remove(e), rehearsePool(e), Certificates(e))
 	return []group{
-		{"Get started", []*cobra.Command{NewCompose(e), Validate(e), Install(e), Up(e), Demo(e)}},
+		{"Get started", []*cobra.Command{setupCommand(e), NewCompose(e), Validate(e), Up(e), Demo(e)}},
 		{"Every day", []*cobra.Command{Status(e), Logs(e), Deploy(e), Rollback(e), Scale(e), Why(e), Page(e)}},
 		{"Instances", []*cobra.Command{Ps(e), Exec(e), runOnceCommand(e), Copy(e)}},
 		{"Services", []*cobra.Command{Restart(e), Stop(e), Start(e), Down(e), RunJob(e), Certs(e), Cache(e), projectsCommand(e)}},
@@ -67,7 +67,7 @@ func groups(e cli.Env) []group {
 		{"Autoscaling", []*cobra.Command{Recommend(e), Plan(e), Replay(e)}},
 		{"Data", []*cobra.Command{Backup(e), Data(e), Volumes(e), Databases(e)}},
 		{"Monitoring", []*cobra.Command{Top(e), Events(e), Alerts(e), Silence(e), Notify(e), Monitoring(e)}},
-		{"Hosts", []*cobra.Command{hosts, Init(e), Join(e), Token(e), Leave(e), Recover(e), Run(e), Relay(e), Mirror(e), volumeTool(e)}},
+		{"Hosts", []*cobra.Command{hosts, Install(e), Init(e), Join(e), Token(e), Leave(e), Recover(e), Run(e), Relay(e), Mirror(e), volumeTool(e)}},
 		{"Access", []*cobra.Command{contextCommand(e), apiTokenCommand(e), whoamiCommand(e), auditCommand(e), dialStdio(e)}},
 		{"More", []*cobra.Command{Adopt(e), Export(e), version(e)}},
 	}
@@ -101,6 +101,7 @@ the topics commands, flags and exit-codes.
 			if err := checkRunsHere(e, cmd); err != nil {
 				return err
 			}
+			implyContext(e, cmd)
 			return e.FillDeprecated(cmd)
 		},
 	}

@@ -70,6 +70,15 @@ func (a Address) String() string {
 // arguments returns the arguments of ssh. If control is not empty, connections share
 // one SSH session through that socket, so that a command authenticates once.
 func (a Address) arguments(control string) []string {
+	args := append(a.login(control), "supervisord", "dial-stdio")
+	if a.Socket != "" {
+		args = append(args, "--socket", a.Socket)
+	}
+	return args
+}
+
+// login returns the arguments of ssh that precede the remote command.
+func (a Address) login(control string) []string {
 	args := []string{
 		"-T", "-o", "ClearAllForwardings=yes", "-o", "RemoteCommand=none",
 		"-o", "ServerAliveInterval=10", "-o", "ServerAliveCountMax=3",
@@ -83,9 +92,5 @@ func (a Address) arguments(control string) []string {
 	if a.Port != "" {
 		args = append(args, "-p", a.Port)
 	}
-	args = append(args, "--", a.Host, "supervisord", "dial-stdio")
-	if a.Socket != "" {
-		args = append(args, "--socket", a.Socket)
-	}
-	return args
+	return append(args, "--", a.Host)
 }

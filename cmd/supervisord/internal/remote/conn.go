@@ -146,10 +146,10 @@ func (c *conn) failure() error {
 	if exit, ok := errors.AsType[*exec.ExitError](c.status); ok {
 		code = exit.ExitCode()
 	}
-	const commandNotFound, sshFailed = 127, 255
+	const commandNotFound = 127
 	switch {
 	case code == commandNotFound:
-		hint = "install supervisord on " + c.address.Host + ", in the PATH of SSH commands"
+		hint = "install supervisord on " + c.address.Host + " with supervisord setup " + c.address.String()
 	case code == sshFailed:
 		hint = "check that you can log in to " + c.address.Host + " with ssh"
 	case strings.Contains(message, "unknown command"):

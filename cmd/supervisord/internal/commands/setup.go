@@ -1,0 +1,180 @@
+package commands
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/remote"
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/setup"
+	"github.com/supervisord/supervisord/supervisor/api"
+)
+
+// setupFlags holds the flags of the setup command.
+type setupFlags struct {
+	*cli.Printer
+	from, network          string
+	wireguard, dryRun, yes bool
+	timeout                time.Duration
+}
+
+func setupCommand(e cli.Env) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "setup [URL...]",
+		Short: "Create, extend or upgrade a cluster over SSH",
+		Long: `setup turns Debian or Ubuntu servers into a cluster. It logs in as root or uses
+sudo, and checks every host before it changes any. It installs Docker, nginx and
+this version of supervisord, opens the ports in ufw or firewalld, and joins the
+hosts on their private network if they have one.
+
+To add a host, list it with the others. Hosts with an older version are upgraded
+one at a time, and setup stops at the first host that is not healthy. After a
+failure or an interruption, repeat the command.
+
+The hosts are saved as the context that --context or the x-context of
+` + defaultFile + ` names, or else as the default context. Without URLs,
+setup uses the hosts of that context.`,
+		Example: `  supervisord setup ssh://deploy@web1 ssh://deploy@web2 ssh://deploy@web3
+  supervisord setup --context staging ssh://root@stage1
+  supervisord setup --wireguard --dry-run`,
+		Args: cobra.ArbitraryArgs,
+	}
+	f := &setupFlags{Printer: cli.NewPrinter(e, c)}
+	c.RunE = func(cmd *cobra.Command, urls []string) error { return f.run(cmd.Context(), urls) }
+	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "print the checks and the plan, and change nothing")
+	c.Flags().BoolVar(&f.wireguard, "wireguard", false, "connect the hosts through WireGuard")
+	c.Flags().StringVar(&f.network, "network", "", "subnet of the hosts' cluster addresses, such as 10.0.0.0/24")
+	c.Flags().StringVar(&f.from, "from", "", "directory with the files of make release, for hosts that cannot run this binary")
+	c.Flags().BoolVarP(&f.yes, "yes", "y", false, "replace nginx's sites, or another build of this version, without asking")
+	c.Flags().DurationVar(&f.timeout, "timeout", 5*time.Minute, "how long to wait for each host to become healthy")
+	return c
+}
+
+func (f *setupFlags) options() (setup.Options, error) {
+	o := setup.Options{Version: f.ReadVersion().Version, WireGuard: f.wireguard}
+	if f.timeout <= 0 {
+		return o, errors.New("--timeout must be positive")
+	}
+	if f.network == "" {
+		return o, nil
+	}
+	network, err := netip.ParsePrefix(f.network)
+	if err != nil {
+		return o, fmt.Errorf("--network: %q: expected a subnet such as 10.0.0.0/24", f.network)
+	}
+	o.Network = network.Masked()
+	if ip := o.Network.Addr(); f.wireguard && (!ip.Is4() || !ip.IsPrivate()) {
+		return o, fmt.Errorf("--network: %q: expected a private IPv4 subnet for WireGuard", f.network)
+	}
+	return o, nil
+}
+
+func (f *setupFlags) run(ctx context.Context, urls []string) (err error) {
+	options, err := f.options()
+	if err != nil {
+		return cli.Usage(err)
+	}
+	saved, err := f.savedContext()
+	if err != nil {
+		return err
+	}
+	addresses, err := setupAddresses(urls, saved)
+	if err != nil {
+		return cli.Usage(err)
+	}
+	var hosts []*setup.Host
+	var failures []*setup.Failure
+	for _, a := range addresses {
+		fmt.Fprintf(f.Err, "checking %s\n", a)
+		var h *setup.Host
+		shell, failed := remote.OpenShell(ctx, a, f.Environ, func() (string, error) { return f.askPassword(a) })
+		if failed == nil {
+			defer func() { err = errors.Join(err, shell.Close()) }()
+			h, failed = setup.Inspect(ctx, a.String(), shell)
+		}
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if failed != nil {
+			failures = append(failures, &setup.Failure{URL: a.String(), Cause: failed, Next: "fix the cause on the host"})
+		}
+		hosts = append(hosts, h)
+	}
+	if len(failures) > 0 {
+		return f.reject(failures)
+	}
+	return f.apply(ctx, setup.Decide(hosts, options), saved)
+}
+
+func (f *setupFlags) askPassword(a remote.Address) (string, error) {
+	in, ok := f.In.(*os.File)
+	if !ok || !term.IsTerminal(int(in.Fd())) {
+		return "", errors.New("standard input is not a terminal")
+	}
+	fmt.Fprintf(f.Err, "sudo password on %s: ", a.Host)
+	defer fmt.Fprintln(f.Err)
+	password, err := term.ReadPassword(int(in.Fd()))
+	return string(password), err
+}
+
+func (f *setupFlags) reject(failures []*setup.Failure) error {
+	for _, failure := range failures {
+		fmt.Fprintf(f.Err, "%v\n  hint: %s\n", failure, failure.Hint())
+	}
+	return fmt.Errorf("%s failed; nothing was changed", console.Counted(len(failures), "check"))
+}
+
+func (f *setupFlags) apply(ctx context.Context, plan *setup.Plan, saved remote.Context) error {
+	self, err := os.Executable()
+	if err != nil {
+		return fmt.Errorf("find this binary: %w", err)
+	}
+	files, missing := setup.Source{Self: self, Platform: f.ReadVersion().Platform, Dir: f.from}.Load(plan)
+	if failures := append(missing, plan.Failures...); len(failures) > 0 {
+		return f.reject(failures)
+	}
+	next, err := contextAfter(plan, saved)
+	if err != nil {
+		return err
+	}
+	report := setupReportOf(plan, next.Name)
+	if f.dryRun {
+		return f.Print(report, report.printPlan)
+	}
+	if len(plan.Questions) > 0 && !f.yes {
+		if err := f.Confirm(strings.Join(plan.Questions, "\n")); err != nil {
+			return err
+		}
+	}
+	runner := setup.Runner{
+		Plan: plan, Files: files, Timeout: f.timeout, Renew: f.renewHelpers,
+		Report: func(h *setup.Host, text string) { fmt.Fprintf(f.Err, "%s: %s\n", h.Name, text) },
+	}
+	if err := runner.Run(ctx); err != nil {
+		return err
+	}
+	if next, err = saveContext(ctx, f.Env, next); err != nil {
+		return err
+	}
+	report.Cluster = next.Cluster
+	return f.Print(report, func(s console.Screen) { report.printResult(s, plan.First.HasProject) })
+}
+
+func (f *setupFlags) renewHelpers(ctx context.Context, h *setup.Host) (api.HelperRenewal, error) {
+	dialer, err := f.Dialer(remote.Context{Hosts: []string{h.URL}})
+	if err != nil {
+		return api.HelperRenewal{}, err
+	}
+	client := api.NewClientWithDialer(h.URL, dialer)
+	defer client.Close()
+	return client.RenewHelpers(ctx)
+}

@@ -1,0 +1,124 @@
+package setup
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/supervisord/supervisord/supervisor/membership"
+)
+
+// assignAddresses sets Addresses. A member keeps its address unless the user selects a network.
+func (p *Plan) assignAddresses() {
+	onTunnel := func(h *Host) bool { return h.Tunnel.IsValid() && h.Tunnel.Addr() == h.Advertise.Addr() }
+	switch {
+	case p.alone():
+		// The instances listen on loopback.
+		p.WireGuard = false
+	case p.WireGuard, !p.Network.IsValid() && slices.ContainsFunc(p.Hosts, onTunnel):
+		p.WireGuard = true
+		p.assignTunnel()
+	case p.Network.IsValid():
+		for _, h := range p.Hosts {
+			p.assign(h, h.addressIn(p.Network), "in "+p.Network.String())
+		}
+	default:
+		first := p.firstAddress()
+		p.assign(p.First, first, "with a default route")
+		for _, h := range p.Hosts {
+			if h != p.First && first.IsValid() {
+				p.assign(h, cmp.Or(h.Advertise.Addr(), p.addressNear(h, first)), fmt.Sprintf("on the network of %s (%s)", p.First.Name, first))
+			}
+		}
+	}
+}
+
+func (p *Plan) assign(h *Host, ip netip.Addr, expected string) {
+	const next = "select a network that all hosts share with --network CIDR, or build one with --wireguard"
+	at := netip.AddrPortFrom(ip, cmp.Or(h.Advertise.Port(), membership.PeerPort))
+	twins := p.where(func(other *Host) bool { return p.Addresses[other] == at })
+	switch {
+	case !ip.IsValid():
+		p.fail(h, "the host has no address "+expected, next)
+	case len(twins) > 0:
+		p.fail(h, fmt.Sprintf("%s also has the address %s", twins[0].Name, ip), next)
+	default:
+		p.Addresses[h] = at
+	}
+}
+
+// firstAddress returns the first host's address, which is private if every host has a private address.
+func (p *Plan) firstAddress() netip.Addr {
+	if p.First.Advertise.IsValid() {
+		return p.First.Advertise.Addr()
+	}
+	if slices.ContainsFunc(p.Hosts, func(h *Host) bool { return !h.privateAddress().IsValid() }) {
+		return p.First.Outbound
+	}
+	return p.First.privateAddress()
+}
+
+// privateAddress returns the address that init would prefer, if it is private.
+func (f *Facts) privateAddress() netip.Addr {
+	if f.Outbound.IsPrivate() {
+		return f.Outbound
+	}
+	for _, a := range f.Addresses {
+		if ip := a.Prefix.Addr(); a.Kind == "ethernet" && ip.Is4() && ip.IsPrivate() && !f.isAnchor(a) {
+			return ip
+		}
+	}
+	return netip.Addr{}
+}
+
+// isAnchor reports whether a is a private address on the public interface, which only the provider uses.
+func (f *Facts) isAnchor(a Address) bool {
+	onOutbound := slices.ContainsFunc(f.Addresses, func(b Address) bool { return b.Link == a.Link && b.Prefix.Addr() == f.Outbound })
+	return onOutbound && a.Prefix.Addr().IsPrivate() && !f.Outbound.IsPrivate()
+}
+
+func (f *Facts) addressIn(network netip.Prefix) (found netip.Addr) {
+	for _, a := range f.Addresses {
+		if ip := a.Prefix.Addr(); network.Contains(ip) && (!found.IsValid() || ip == f.Advertise.Addr()) {
+			found = ip
+		}
+	}
+	return found
+}
+
+// addressNear returns the address of h that most likely shares a network with the first host's address.
+// Subnet masks do not help, because some providers route a /32 to each host.
+func (p *Plan) addressNear(h *Host, first netip.Addr) netip.Addr {
+	bothPublic := !first.IsPrivate() && !h.Outbound.IsPrivate()
+	if first == p.First.Outbound && bothPublic && first.BitLen() == h.Outbound.BitLen() {
+		return h.Outbound
+	}
+	for bits := first.BitLen(); bits >= 8; bits-- {
+		for _, a := range h.Addresses {
+			ip := a.Prefix.Addr()
+			usable := ip == h.Outbound || (a.Kind != "bridge" && !h.isAnchor(a))
+			if usable && ip.IsPrivate() == first.IsPrivate() && netip.PrefixFrom(first, bits).Contains(ip) {
+				return ip
+			}
+		}
+	}
+	return netip.Addr{}
+}
+
+// peersOf returns the addresses of the other listed hosts.
+func (p *Plan) peersOf(h *Host) (peers []netip.AddrPort) {
+	for _, other := range p.Hosts {
+		if other != h {
+			peers = append(peers, p.Addresses[other])
+		}
+	}
+	return peers
+}
+
+// Public reports whether requests between the hosts cross a public network.
+func (p *Plan) Public() bool {
+	return len(p.Hosts) > 1 && slices.ContainsFunc(p.Hosts, func(h *Host) bool {
+		return p.Addresses[h].Addr() == h.Outbound && !h.Outbound.IsPrivate()
+	})
+}

@@ -1,0 +1,160 @@
+package setup
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/api"
+)
+
+const current = "0.21.0+bbbbbbbb"
+
+// bare returns servers with a public address, a provider's anchor address and a private network.
+func bare(count int) (hosts []*Host) {
+	for n := 1; n <= count; n++ {
+		prefix := func(format string) netip.Prefix { return netip.MustParsePrefix(fmt.Sprintf(format, n)) }
+		name := fmt.Sprint("h", n)
+		hosts = append(hosts, &Host{URL: "ssh://" + name, Facts: Facts{
+			Name: name, Supported: true, Architecture: "amd64", FreeKiB: 10 << 20, Outbound: prefix("203.0.113.%d/24").Addr(),
+			Addresses: []Address{
+				{"eth0", "ethernet", prefix("203.0.113.%d/24")}, {"eth0", "ethernet", prefix("10.19.0.%d/16")},
+				{"docker0", "bridge", netip.MustParsePrefix("172.17.0.1/16")}, {"eth1", "ethernet", prefix("10.0.0.%d/32")},
+			},
+		}})
+	}
+	return hosts
+}
+
+// form makes hosts a cluster on their public addresses, which the first host leads.
+func form(hosts []*Host, version string) []*Host {
+	var members []api.Host
+	for _, h := range hosts {
+		h.Advertise = netip.AddrPortFrom(h.Outbound, 7946)
+		members = append(members, api.Host{Name: h.Name, Peer: h.Advertise.String(), Version: version, State: api.HostReady})
+	}
+	for n, h := range hosts {
+		h.Cluster = "c1"
+		h.Version = version
+		h.HasProject = true
+		h.Status = &api.Status{Host: h.Name, Version: version, Connected: true, Hosts: members, Raft: api.Raft{IsLeader: n == 0}}
+	}
+	return hosts
+}
+
+// disruptions lists the steps that start or restart a daemon.
+func disruptions(p *Plan) string {
+	var all []string
+	for _, s := range p.Steps {
+		switch s.Action {
+		case Install, Upgrade:
+			all = append(all, fmt.Sprint(s.Action, " ", s.Host.Name))
+		case Advertise, Join:
+			all = append(all, fmt.Sprint(s.Action, " ", p.Addresses[s.Host].Addr()))
+		}
+	}
+	return strings.Join(all, ", ")
+}
+
+func TestPlans(t *testing.T) {
+	for name, c := range map[string]struct {
+		hosts   int
+		arrange func([]*Host, *Options)
+		want    string
+	}{
+		"one host":        {1, func(_ []*Host, o *Options) { o.WireGuard = true }, "install h1"},
+		"private network": {2, func([]*Host, *Options) {}, "install h1, install h2, advertise 10.0.0.1, join 10.0.0.2"},
+		"one host lacks the private network": {
+			2, func(h []*Host, _ *Options) { h[1].Addresses = h[1].Addresses[:3] }, "install h1, install h2, advertise 203.0.113.1, join 203.0.113.2",
+		},
+		"nothing to do":          {3, func(h []*Host, _ *Options) { form(h, current) }, ""},
+		"new host listed first":  {3, func(h []*Host, _ *Options) { form(h[1:], current) }, "install h1, join 203.0.113.1"},
+		"leader last":            {3, func(h []*Host, _ *Options) { form(h, "0.9.0") }, "upgrade h2, upgrade h3, upgrade h1"},
+		"version without number": {1, func(h []*Host, _ *Options) { form(h, "94040741") }, "upgrade h1"},
+		"unhealthy host first":   {3, func(h []*Host, _ *Options) { form(h, "0.9.0")[2].Status.Connected = false }, "upgrade h3, upgrade h2, upgrade h1"},
+		"stopped daemon first":   {3, func(h []*Host, _ *Options) { form(h, "0.9.0")[2].Status = nil }, "install h3, upgrade h2, upgrade h1"},
+		"binary without restart": {2, func(h []*Host, _ *Options) { form(h, current)[1].Status.Version = "0.9.0" }, "upgrade h2"},
+		"move to a private network": {2, func(h []*Host, o *Options) {
+			form(h, current)
+			o.Network = netip.MustParsePrefix("10.0.0.0/24")
+		}, "advertise 10.0.0.2, advertise 10.0.0.1"},
+		"resume the move to a tunnel": {2, func(h []*Host, _ *Options) {
+			form(h, current)[1].Advertise = netip.MustParseAddrPort("10.9.0.1:7946")
+			h[1].Tunnel = netip.MustParsePrefix("10.9.0.1/24")
+		}, "advertise 10.9.0.2"},
+	} {
+		hosts := bare(c.hosts)
+		o := Options{Version: current}
+		c.arrange(hosts, &o)
+		if p := Decide(hosts, o); len(p.Failures)+len(p.Questions) > 0 || disruptions(p) != c.want {
+			t.Errorf("%s: steps %q, failures %v, questions %q, want %q", name, disruptions(p), p.Failures, p.Questions, c.want)
+		}
+	}
+}
+
+func TestFailedCheckPreventsAllSteps(t *testing.T) {
+	for want, arrange := range map[string]func([]*Host){
+		"lacks apt":                  func(h []*Host) { h[1].Supported = false },
+		"also named h1":              func(h []*Host) { h[1].Name = "h1" },
+		"MiB free":                   func(h []*Host) { h[1].FreeKiB = 1 << 20 },
+		"apache2 listens on port 80": func(h []*Host) { h[1].Listeners = []Listener{{"80", "apache2"}} },
+		"clock is 1h0m0s away":       func(h []*Host) { h[1].Ahead = -time.Hour },
+		"is a snap":                  func(h []*Host) { h[1].SnapDocker = true },
+		"another program":            func(h []*Host) { h[1].Foreign = "/usr/local/bin/supervisord" },
+		"newer than this client":     func(h []*Host) { h[1].Version = "v1.0.0-rc.1" },
+		"another cluster":            func(h []*Host) { form(h, current)[1].Cluster = "c2" },
+		"also has the address":       func(h []*Host) { h[1].Addresses[3] = h[0].Addresses[3] },
+		"no address on the network":  func(h []*Host) { h[1].Addresses[3].Prefix = netip.MustParsePrefix("192.168.0.2/24") },
+		"another host named h2":      func(h []*Host) { form([]*Host{h[0], bare(2)[1]}, current) },
+	} {
+		hosts := bare(2)
+		arrange(hosts)
+		p := Decide(hosts, Options{Version: current})
+		if text := fmt.Sprint(p.Failures); len(p.Steps) > 0 || !strings.HasPrefix(text, "[ssh://h2: ") || !strings.Contains(text, want) {
+			t.Errorf("%d steps and failures %s, want %q", len(p.Steps), text, want)
+		}
+	}
+}
+
+func TestOnlyALostHostMayBeUnlistedWhenAHostJoins(t *testing.T) {
+	all := bare(4)
+	form(all[:3], current)
+	listed := slices.Delete(slices.Clone(all), 2, 3)
+	if p := Decide(listed, Options{Version: current}); !strings.Contains(fmt.Sprint(p.Failures), "h3 also belongs") {
+		t.Errorf("failures: %v", p.Failures)
+	}
+	all[0].Status.Hosts[2].State = api.HostLost
+	if p := Decide(listed, Options{Version: current}); disruptions(p) != "install h4, join 203.0.113.4" {
+		t.Errorf("steps %q, failures %v", disruptions(p), p.Failures)
+	}
+	if p := Decide(listed, Options{Version: "0.22.0"}); !strings.Contains(fmt.Sprint(p.Failures), "h3 is lost") {
+		t.Errorf("failures of an upgrade: %v", p.Failures)
+	}
+}
+
+func TestTunnelKeepsLostHostAndDropsRemovedHost(t *testing.T) {
+	hosts := bare(2)
+	first := form(hosts[:1], current)[0]
+	first.Tunnel = netip.MustParsePrefix("10.9.0.1/24")
+	first.Advertise = netip.MustParseAddrPort("10.9.0.1:7946")
+	first.Peers = []Peer{{Key: "lost", Address: netip.MustParseAddr("10.9.0.2")}, {Key: "removed", Address: netip.MustParseAddr("10.9.0.3")}}
+	first.Status.Hosts = append(first.Status.Hosts, api.Host{Name: "h9", Peer: "10.9.0.2:7946", State: api.HostLost})
+	text := Decide(hosts, Options{Version: current}).tunnelConfiguration(first, map[*Host]string{hosts[1]: "new"})
+	added := strings.Contains(text, "new\nEndpoint = 203.0.113.2:7946\nAllowedIPs = 10.9.0.3/32")
+	if !added || !strings.Contains(text, "lost") || strings.Contains(text, "removed") {
+		t.Error(text)
+	}
+}
+
+func TestSitesAndUnorderedBuildsNeedConsent(t *testing.T) {
+	hosts := bare(2)
+	form(hosts[:1], "0.21.0+aaaaaaaa")
+	hosts[1].Sites = []string{"/etc/nginx/conf.d/blog.conf"}
+	q := Decide(hosts, Options{Version: current}).Questions
+	if len(q) != 2 || !strings.Contains(q[0], "older build") || !strings.Contains(q[1], "blog.conf") {
+		t.Errorf("questions: %q", q)
+	}
+}
