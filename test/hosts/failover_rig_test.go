@@ -73,19 +73,24 @@ func startPairWith(t *testing.T, file func(*pairScene) string) *pairScene {
 	p.command("docker", "save", "-o", archive, postgres)
 	p.onAll(func(ctx context.Context, h *hosts.Host) error { return h.Load(ctx, archive) })
 	p.file = strings.ReplaceAll(file(p), "IMAGE", postgres)
+	p.formPair()
+	return p
+}
+
+// formPair joins the hosts, deploys p.file and starts the writers.
+func (p *pairScene) formPair() {
 	first := p.Hosts[0]
-	p.must(first.Write(t.Context(), "/etc/supervisord/docker-compose.prod.yml", p.file))
+	p.must(first.Write(p.Context(), "/etc/supervisord/docker-compose.prod.yml", p.file))
 	join := strings.Fields(p.exec(first, "supervisord", "init", "--token-hosts", "2"))
 	for _, h := range p.Hosts[1:] {
 		p.exec(h, join...)
 	}
-	t.Log("the cluster is formed")
+	p.Log("the cluster is formed")
 	p.await(first, "synchronous", func(s api.Standby) bool { return s.State == "synchronous" })
 	p.awaitQuery(first, "db", "SELECT 1", "1")
 	_, err := p.query(first, "db", salesTable)
 	p.must(err)
 	p.onAll(func(ctx context.Context, h *hosts.Host) error { return h.Write(ctx, "/var/lib/writer/start", "") })
-	return p
 }
 
 // inWriter runs a program in a host's writer.

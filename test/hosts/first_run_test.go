@@ -57,31 +57,22 @@ func checkOutputOverSSH(l *laptop, url string) {
 	}
 }
 
-// followReadme runs the README's first application on a bare host. Only the names of the
-// host and the image differ, and the binary is already built.
+// followReadme runs the README's first application on one host. Only the hosts and the image's name differ.
 func followReadme(l *laptop, h *hosts.Host) {
 	page, err := os.ReadFile("../../README.md")
 	l.must(err)
 	_, section, _ := strings.Cut(string(page), "\n## Run your first application\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	repository := "127.0.0.1:1/" + l.repository
-	blocks := codeBlock.FindAllStringSubmatch(strings.NewReplacer("acme/backend", repository, "web1", h.Name).Replace(section), -1)
-	if len(blocks) != 4 {
-		l.Fatalf("the README has %d blocks, want the installation, the file, and commands for a host and a laptop", len(blocks))
+	names := strings.NewReplacer("acme/backend", repository, "deploy@web1 ssh://deploy@web2 ssh://deploy@web3", "root@"+h.Name)
+	blocks := codeBlock.FindAllStringSubmatch(names.Replace(section), -1)
+	if len(blocks) != 3 {
+		l.Fatalf("the README has %d blocks, want the two commands, the file and further commands", len(blocks))
 	}
-	install, file, onHost, onLaptop := blocks[0][2], blocks[1][2], blocks[2][2], strings.Fields(blocks[3][2])
 	l.Cleanup(func() { removeImages(l.scene, repository) })
-	archive := filepath.Join(l.dir, "readme.tar")
-	l.command("docker", "build", "-q", "-t", repository+":1.4", "-t", repository+":1.5", l.project)
-	l.command("docker", "save", "-o", archive, repository+":1.4", repository+":1.5")
-	l.must(h.Load(l.Context(), archive))
-
-	l.exec(h, "sh", "-ec", "cd /root; make() { mkdir bin; cp supervisord bin; }\n"+install)
-	l.must(h.Write(l.Context(), "/root/shop/docker-compose.prod.yml", file))
-	l.exec(h, "sh", "-ec", "cd /root/shop\n"+onHost)
-	l.write("docker-compose.prod.yml", file+"    build: .\n")
+	l.write("docker-compose.prod.yml", blocks[1][2])
 	l.write("code.txt", "code-readme")
-	l.expect(0, "http://api.example.com/", onLaptop[1:]...)
+	l.shell(blocks[0][2] + blocks[2][2])
 	l.exec(h, "curl", "-fsS", "-H", "Host: api.example.com", "http://127.0.0.1/")
 }
 

@@ -37,7 +37,7 @@ type laptop struct {
 // may use the socket. Longer Raft timeouts keep a busy machine from causing elections.
 const sshUsers = `key=$(cat)
 for user in deploy guest; do
-	useradd -m $user
+	id $user || useradd -m $user
 	mkdir /home/$user/.ssh
 	echo "restrict $key" >/home/$user/.ssh/authorized_keys
 done
@@ -154,12 +154,28 @@ func (l *laptop) write(name, text string) {
 	l.must(os.WriteFile(filepath.Join(l.project, name), []byte(text), 0o644))
 }
 
+// inProject returns a command in the project's directory, with the laptop's ssh and supervisord.
+func (l *laptop) inProject(name string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(l.Context(), name, args...)
+	cmd.Dir = l.project
+	cmd.Env = append(os.Environ(), "XDG_CONFIG_HOME="+l.home, "PATH="+l.home+":"+filepath.Dir(l.program)+":"+os.Getenv("PATH"))
+	return cmd
+}
+
+// shell runs a script that must succeed, and returns its output.
+func (l *laptop) shell(script string) string {
+	l.Helper()
+	out, err := l.inProject("sh", "-ec", script).CombinedOutput()
+	l.Logf("%s\n%s", script, out)
+	l.must(err)
+	return string(out)
+}
+
 // try runs supervisord in the project's directory, and returns its output and exit code.
 // If the output contains when, try calls then once.
 func (l *laptop) try(when string, then func(*os.Process), args ...string) (string, int) {
 	l.Helper()
-	cmd := exec.CommandContext(l.Context(), l.program, args...)
-	cmd.Dir, cmd.Env = l.project, append(os.Environ(), "XDG_CONFIG_HOME="+l.home, "PATH="+l.home+":"+os.Getenv("PATH"))
+	cmd := l.inProject(l.program, args...)
 	from, err := cmd.StdoutPipe()
 	l.must(err)
 	cmd.Stderr, cmd.SysProcAttr = cmd.Stdout, &syscall.SysProcAttr{Setpgid: true}
