@@ -59,12 +59,17 @@ func maintenance(v View) (all []Problem) {
 func excusePlannedReboots(v View, all []Problem) {
 	c := v.Cluster
 	for h := range c.Hosts.Values() {
-		down := absence.MayBeDown(c, h, v.Now)
+		checking := c.Maintenance.Host() == h.Name && c.Maintenance.Phase == state.MaintenanceChecking
+		down := checking || absence.MayBeDown(c, h, v.Now)
+		planned := absence.IsShort(c, h, v.Now)
 		for n, p := range all {
 			pair, _ := c.Pairs.Get(p.Service)
 			if p.Key == StandbyNotReady && pair.Standby.Host == h.Name && !pair.PromotionFailed(c) && (down || c.Maintenance.Holds(h.Name)) {
 				// The standby has been stopped since the drain. The round and the reboot have their own limits.
 				all[n].minDuration = 24 * time.Hour
+			}
+			if isStartingStandby(c, p, h.Name) || (planned && followsPair(v, p, h.Name)) {
+				all[n].minDuration = max(all[n].minDuration, absence.RebootLimit)
 			}
 			if !down || !followsReboot(v, p, h.Name) {
 				continue
@@ -76,6 +81,59 @@ func excusePlannedReboots(v View, all []Problem) {
 			}
 		}
 	}
+}
+
+// isStartingStandby reports whether a problem means only that a standby on a host is still starting, as it does
+// after any drain. StandbyNotReady covers a start that takes too long.
+func isStartingStandby(c state.Cluster, p Problem, host string) bool {
+	if p.Key != DatabaseDown {
+		return false
+	}
+	i, _ := c.StandbyOf(p.Service)
+	return i.Host == host && i.Phase != state.Ready && p.Subject == "database "+i.Name
+}
+
+// followsPair reports whether a problem is a likely effect of switching a primary away from a host, or of
+// stopping a standby there.
+func followsPair(v View, p Problem, host string) bool {
+	for pair := range v.Cluster.Pairs.Values() {
+		primary, _ := v.Cluster.PrimaryOf(pair.Service)
+		// A host's last report may name an instance that is gone.
+		ofServer := p.Key == DatabaseDown && isDatabaseOf(p.Subject, "service "+pair.Service)
+		ofReads := p.Key == LinkDown && p.Service == state.ReadOnlyName(pair.Service)
+		ofStandby := ofReads || (ofServer && p.Subject != "database "+primary.Name)
+		if ofStandby && pair.Standby.Host == host {
+			return true
+		}
+		affected := ofServer || ofReads || followsOutage(v, p, pair.Service)
+		if affected && pair.Switch.From == host && isSwitching(v, pair) {
+			return true
+		}
+	}
+	return false
+}
+
+// followsOutage reports whether a problem is expected while a database has no primary.
+func followsOutage(v View, p Problem, database string) bool {
+	if failing(p.Key) && p.Key != JobFailed {
+		return p.Service == database || mayUse(v.definition(p.Service), v.definition(database))
+	}
+	return p.Service == database && slices.Contains([]Key{LinkDown, NameDown, MetricUnknown, ArchiveFailing, StandbyNotReady}, p.Key)
+}
+
+// switchEcho is how long health checks and reports may still show a switch that has finished.
+const switchEcho = time.Minute
+
+// isSwitching reports whether a planned switch interrupts a database, or has just done so. A failover does not count.
+func isSwitching(v View, pair state.Pair) bool {
+	s := pair.Switch
+	if s.Phase == state.SwitchStopping {
+		return true
+	}
+	if s.Checkpoint == 0 || s.Error != "" || pair.PromotionFailed(v.Cluster) {
+		return false
+	}
+	return s.Phase == state.SwitchPromoting || v.Now.Sub(s.Since) < switchEcho
 }
 
 // followsReboot reports whether a problem is a likely effect of a host's reboot.

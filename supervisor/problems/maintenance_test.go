@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/statetest"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -32,4 +33,47 @@ func TestUpdateThatStopsDockerAlertsAfterTenMinutes(t *testing.T) {
 			t.Errorf("after %d minutes, the alerts are %+v", minutes, raised)
 		}
 	}
+}
+
+func TestSlowSwitchOrStandbyInARoundRaisesNoAlert(t *testing.T) {
+	type scene = statetest.Scene
+	// alerts returns the alerts after an instance on a host has not responded for a time.
+	alerts := func(instance, host string, lasts time.Duration) func(*scene) string {
+		return func(s *scene) (raised string) {
+			check := problems.Check{Name: "database:" + instance, Severity: state.SeverityError, Since: s.Time}
+			v := problems.View{Now: s.Time, Cluster: s.Build(), Host: "c", Connected: true}
+			v.Facts = map[string]problems.Facts{host: {Checks: []problems.Check{check}}}
+			var w problems.Watch
+			w.Look(v)
+			v.Now = v.Now.Add(lasts)
+			for _, a := range w.Look(v).Raised {
+				raised += a.ID() + "\n"
+			}
+			return raised
+		}
+	}
+	draining := func(s *scene) { s.Maintain("a", state.MaintenanceDraining) }
+	checking := func(s *scene) { s.Maintain("b", state.MaintenanceChecking) }
+	stopping := func(s *scene) {
+		s.Switch(state.SwitchStopping)
+		s.Primary.PhaseAt = s.Time
+	}
+	promoting := func(s *scene) { s.Switch(state.SwitchPromoting) }
+
+	expect := statetest.Rules(t, statetest.New, alerts("db-2", "b", 3*time.Minute))
+	expect("the standby fails outside a round", "database_down")
+	expect("the standby's host has returned", "", checking)
+	expect("the round is at another host", "database_down", draining)
+	expect("the standby starts after a manual drain", "", func(s *scene) { s.Standby.Phase = state.Starting })
+	expect("the report names a standby that is gone", "", checking, func(s *scene) { s.Standby = state.Instance{} })
+	expect("a planned promotion", "", draining, promoting, func(s *scene) { s.Pair.Switch.Checkpoint = 1 })
+	expect("a failover", "database_down", draining, promoting)
+
+	expect = statetest.Rules(t, statetest.New, alerts("db-1", "a", 3*time.Minute))
+	expect("the primary stops for a switch", "", draining, stopping)
+	expect("the primary fails before its switch", "database_down", draining)
+	expect("the primary fails while the standby is away", "database_down", checking)
+
+	expect = statetest.Rules(t, statetest.New, alerts("db-1", "a", 11*time.Minute))
+	expect("the switch hangs", "service_down", draining, stopping)
 }
