@@ -40,7 +40,7 @@ func mayImport() map[string][]string {
 			"supervisor/internal/ingress/routestats",
 			"supervisor/plan/internal/pool", "supervisor/internal/containers/depends",
 			"supervisor/internal/containers/hooks", "supervisor/internal/ingress/allowance",
-			"supervisor/internal/maintenance/absence", "supervisor/internal/storage/footprint",
+			"supervisor/internal/maintenance/absence", "supervisor/internal/maintenance/proof", "supervisor/internal/storage/footprint",
 			"autoscale", "backup", "lbconfig/accesslog", "supervisor/capacity", "supervisor/state",
 		},
 		"supervisor/capacity": {"autoscale"},
@@ -294,12 +294,14 @@ func mayImport() map[string][]string {
 			"supervisor/internal/containers/depends", "supervisor/internal/containers/hooks", "supervisor/agent", "supervisor/state",
 		},
 		"supervisor/internal/maintenance": {
+			"supervisor/internal/maintenance/proof",
 			"backup", "internal/ctxtime", "internal/excerpt", "supervisor/internal/maintenance/absence", "supervisor/plan",
 			"supervisor/problems", "supervisor/state", "supervisor/tick",
 		},
 		"supervisor/internal/maintenance/absence": {"supervisor/state"},
+		"supervisor/internal/maintenance/proof":   {"supervisor/state"},
 		"supervisor/internal/maintenance/hostos": {
-			"internal/ctxtime", "supervisor/internal/hook", "supervisor/internal/maintenance", "supervisor/problems",
+			"internal/durable", "internal/ctxtime", "supervisor/internal/hook", "supervisor/internal/maintenance", "supervisor/problems",
 		},
 		"supervisor/internal/symptoms": {"supervisor/exchange", "supervisor/problems", "supervisor/state"},
 

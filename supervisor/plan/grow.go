@@ -131,6 +131,11 @@ func (r *round) place(s state.Service) bool {
 	if host == "" {
 		return r.freeMemory(s, why)
 	}
+	return r.placeOn(s, host, why)
+}
+
+// placeOn is place for a host that has the capacity.
+func (r *round) placeOn(s state.Service, host, why string) bool {
 	if r.reclaimInstance(host, r.withSidecars(s)) {
 		// chooseGlobal would choose the same host again.
 		return !s.Global

@@ -102,13 +102,16 @@ func (r *round) converge(s state.Service, want int) {
 	r.reinstate(s, want)
 	r.followSidecars(s)
 	if !r.held(s) {
+		r.proveHost(s, want)
 		r.spread(s, want)
 	}
 	r.recycle(s, want)
 	r.retireOutdated(s)
 	r.retireSurplus(s, want)
 	r.stopFirst(s, want)
-	r.shrink(s, want)
+	if !r.awaitsProof(s, want) {
+		r.shrink(s, want)
+	}
 	r.grow(s, want)
 	r.makeRoomAhead(s)
 }

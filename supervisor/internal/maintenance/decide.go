@@ -14,6 +14,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance/absence"
+	"github.com/supervisord/supervisord/supervisor/internal/maintenance/proof"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -41,6 +42,7 @@ func Decide(v problems.View) []state.Command {
 	}
 	h, known := v.Cluster.Hosts.Get(m.Host())
 	step := state.AdvanceMaintenance{ID: m.ID, Host: m.Host(), Phase: m.Phase, Boot: v.Facts[h.Name].System.Boot}
+	failure := proof.Failure(v.Cluster, v.Now)
 	switch why, age := Waiting(v), v.Now.Sub(m.Since); {
 	case !known:
 		step.Error = "the host was removed"
@@ -52,6 +54,8 @@ func Decide(v problems.View) []state.Command {
 		step.Error = "the reboot took " + state.Brief(h.Reboot.Ended.Sub(h.Reboot.Began))
 	case m.Phase == state.MaintenanceChecking && h.AutoResume && age >= silenceLimit:
 		step.Error = "the host does not work after its reboot: " + why
+	case failure != "":
+		step.Error = "the host does not work after its reboot: " + failure
 	case why != "" && age >= limit(v.Cluster):
 		step.Error = fmt.Sprintf("after %s, %s", state.Brief(limit(v.Cluster)), why)
 	case why == stoppingSurplus:
@@ -119,7 +123,7 @@ func Waiting(v problems.View) string {
 	case state.MaintenanceRebooting:
 		return "the host has not returned from its reboot"
 	case state.MaintenanceChecking:
-		why := cmp.Or(unreported(v), unhealthy(v, []string{h.Name}), resuming(c), staleArchive(c, m.Since))
+		why := cmp.Or(unreported(v), unhealthy(v, []string{h.Name}), resuming(c), proof.Missing(c, v.Now), staleArchive(c, m.Since))
 		if why == "" && v.Now.Sub(m.Since) < settleTime {
 			return "the host has only just returned"
 		}

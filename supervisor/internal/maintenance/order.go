@@ -1,6 +1,7 @@
 package maintenance
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -11,7 +12,8 @@ import (
 
 // Order returns the hosts in the order that disturbs the databases least. No names mean all permanent hosts.
 //
-// A database is switched once if its standby's host comes before its primary's, and otherwise twice.
+// Hosts with data that cannot move come last, so that a bad update shows on another host first. Apart from that,
+// a database is switched once if its standby's host comes before its primary's, and otherwise twice.
 // The second switch is worthwhile if the standby's host receives the WAL: a primary that stayed
 // there would need another receiver, and with it a base backup.
 func Order(c state.Cluster, names []string) (order []string) {
@@ -23,10 +25,34 @@ func Order(c state.Cluster, names []string) (order []string) {
 	}
 	slices.Sort(left)
 	for left = slices.Compact(left); len(left) > 0; {
-		next := slices.MinFunc(left, func(a, b string) int { return predecessors(c, a, left) - predecessors(c, b, left) })
+		next := slices.MinFunc(left, func(a, b string) int {
+			return cmp.Or(stake(c, a)-stake(c, b), predecessors(c, a, left)-predecessors(c, b, left))
+		})
 		order, left = append(order, next), slices.DeleteFunc(left, func(name string) bool { return name == next })
 	}
 	return order
+}
+
+// The ranks of the data that cannot leave a host.
+const (
+	noData = iota
+	sideProjectData
+	mainProjectData
+)
+
+// stake ranks the data that would be unavailable if an update broke a host. Previews do not count.
+func stake(c state.Cluster, host string) int {
+	rank := noData
+	for _, stay := range Staying(c, host) {
+		switch s, _ := c.Service(stay.Service); {
+		case !s.HasHome() || c.InPreview(s.Name):
+		case s.Project == "":
+			return mainProjectData
+		default:
+			rank = sideProjectData
+		}
+	}
+	return rank
 }
 
 // predecessors counts the databases for which one of the remaining hosts should come before a host.

@@ -207,3 +207,29 @@ func TestSurplusStopsOnlyIfAnotherHostServes(t *testing.T) {
 	expect("a sidecar and a stopping instance", "", second, func(s *scene) { s.Web1.Phase = state.Draining })
 	expect("a sidecar and a canary", "", second, func(s *scene) { s.Web1.Role = state.RoleCanary })
 }
+
+func TestRoundWaitsForAnInstanceOnTheHost(t *testing.T) {
+	expect := statetest.Rules(t, statetest.With(healthy, at(state.MaintenanceChecking)), decision)
+	failures := func(count int, host string, age time.Duration) func(*scene) {
+		return func(s *scene) {
+			s.Failures = s.Failures.Put("web", state.FailureStreak{Service: "web", Count: count, Host: host, Last: s.Ago(age), Reason: "exit 1"})
+		}
+	}
+	expect("an instance is ready", "next phase")
+	expect("it may be about to exit", "", func(s *scene) { s.Web1.PhaseAt = s.Time })
+	expect("the host is empty", "", emptyC)
+	expect("it stays empty", "no instance has become ready on c", emptyC, since(stepLimit))
+	expect("two attempts have failed", "", emptyC, failures(2, "c", 0))
+	expect("three attempts have failed", "web failed 3 times in a row: exit 1", emptyC, failures(3, "c", 0))
+	expect("failures on another host", "", emptyC, failures(3, "a", 0))
+	expect("failures before the reboot", "", emptyC, failures(3, "c", time.Hour))
+	expect("an operator has drained the host", "next phase", emptyC, drainC)
+	expect("a move would interrupt the service", "next phase", emptyC, func(s *scene) { s.Web.Update.StopFirst = true })
+	expect("nothing fits", "next phase", emptyC, func(s *scene) { s.Web.Container.Resources.MemoryReservation = s.C.Memory + 1 })
+}
+
+func TestHostsWithDataThatCannotMoveComeLast(t *testing.T) {
+	expect := statetest.Rules(t, healthy, func(s *scene) string { return fmt.Sprint(Order(s.Build(), nil)) })
+	expect("the database can be switched", "[b a c]")
+	expect("the database has no standby", "[b c a]", func(s *scene) { s.NoStandby() })
+}

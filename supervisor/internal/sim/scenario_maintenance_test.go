@@ -4,10 +4,14 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"path"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/agent"
+	"github.com/supervisord/supervisord/supervisor/agent/agenttest"
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance"
 	"github.com/supervisord/supervisord/supervisor/internal/node"
 	"github.com/supervisord/supervisord/supervisor/problems"
@@ -27,6 +31,8 @@ const (
 	// simRebootTime exceeds the grace period of a lost host, of a standby and of a WAL receiver in some runs.
 	simRebootTime = 25 * time.Second
 	failingUpdate = "/bin/false"
+	// After harmfulUpdate, Docker responds, but new containers exit at their start.
+	harmfulUpdate = "/bin/harm"
 )
 
 // maintenanceModel holds the operating systems of the hosts. The world's guard protects it.
@@ -47,6 +53,7 @@ type simSystem struct {
 	// rebooting is the number of the boot that is ending, plus 1.
 	rebooting int
 	updates   map[uint64]simUpdate
+	harmed    bool
 }
 
 type simUpdate struct {
@@ -73,6 +80,7 @@ func (s *simSystem) StartUpdate(_ context.Context, round uint64, argv []string) 
 			s.w.fail("update-runs-once", "%s is updated twice in round %d", s.host.name, round)
 		}
 		s.updates[round] = simUpdate{s.boot(), time.Now().Add(5 * time.Second), argv[0] == failingUpdate}
+		s.harmed = argv[0] == harmfulUpdate
 	})
 	return nil
 }
@@ -146,8 +154,18 @@ func attachMaintenance(w *world) hooks {
 				p.System = s
 			}
 		},
-		commit: m.committed, unsettled: m.unsettled,
+		commit: m.committed, unsettled: m.unsettled, behave: m.behave,
 	}
+}
+
+func (m *maintenanceModel) behave(h *simHost, _ agent.Launch, b *agenttest.Behaviour) {
+	m.w.locked(func() {
+		if s := m.systems[h]; s != nil && s.harmed {
+			b.AnswersAfter = never
+			b.EndsAfter = 2 * time.Second
+			b.ExitCode = 1
+		}
+	})
 }
 
 // maintain mirrors the API.
@@ -265,6 +283,7 @@ func TestSimMaintenance(t *testing.T) {
 	onePerHost := pair.with(composeKeys{
 		"services.web.image": "web:1", "services.web.deploy.replicas": "3", "services.web.deploy.placement.max_replicas_per_node": "1",
 	})
+	slowServer := pair.with(composeKeys{"services.db.environment.STOPS_IN": "25s", "services.db.stop_grace_period": "1m"})
 	round, slow := step{action: "maintain"}, step{action: "maintain", lasts: 4 * time.Minute}
 	var reboots, drains, elections []step
 	for n := range 3 {
@@ -283,8 +302,9 @@ func TestSimMaintenance(t *testing.T) {
 		alerts []problems.Key
 	}{
 		"one host":       {inTurn(1, db, round), map[state.EventKind]int{finished: 1, state.EventHostDraining: 0}, nil},
-		"two hosts":      {inTurn(2, pair, round), map[state.EventKind]int{finished: 1, state.EventPrimarySwitched: 1}, nil},
+		"two hosts":      {inTurn(2, pair, round), map[state.EventKind]int{finished: 1, state.EventPrimarySwitched: 2}, nil},
 		"slow reboots":   {inTurn(3, pair, slow, slow), map[state.EventKind]int{finished: 2, state.EventPrimarySwitched: 2}, nil},
+		"slow switch":    {inTurn(3, slowServer, round), map[state.EventKind]int{finished: 1}, nil},
 		"one per host":   {inTurn(3, onePerHost, round), map[state.EventKind]int{finished: 1}, nil},
 		"archive":        {inTurn(3, archived, slow), map[state.EventKind]int{finished: 1, state.EventBaseBackup: 1}, nil},
 		"plain reboots":  {inTurn(3, pair, reboots...), map[state.EventKind]int{state.EventHostResumed: 3}, nil},
@@ -302,8 +322,8 @@ func TestSimMaintenance(t *testing.T) {
 		},
 		"late host": {
 			inTurn(3, pair, step{action: "maintain", lasts: 12 * time.Minute}),
-			map[state.EventKind]int{failed: 1, state.EventHostRebooting: 1, state.EventHostResumed: 1},
-			[]problems.Key{problems.HostLost, problems.MaintenanceFailed, problems.ServiceDown, problems.StandbyNotReady},
+			map[state.EventKind]int{failed: 1, state.EventHostRebooting: 1, state.EventHostResumed: 1, state.EventStandbyDropped: 1},
+			[]problems.Key{problems.HostLost, problems.MaintenanceFailed, problems.StandbyNotReady},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -339,6 +359,38 @@ func TestSimMaintenance(t *testing.T) {
 			for _, e := range o.events {
 				if t.Failed() {
 					t.Log(e.At.Format(time.DateTime), wording.Event(e))
+				}
+			}
+		})
+	}
+}
+
+// Nothing else would place the single instance of web on a host that has returned.
+func TestSimMaintenanceProvesEachHost(t *testing.T) {
+	project := dataProject(map[string]string{"db": "[data:" + postgresDirectory + "]"})
+	project = project.with(composeKeys{"services.web.image": "web:1", "services.web.deploy.replicas": "1"})
+	for update, want := range map[string]map[state.EventKind]int{
+		"/bin/true":   {state.EventHostRebooting: 3, state.EventHostMaintained: 3, state.EventMaintenanceFinished: 1},
+		harmfulUpdate: {state.EventHostRebooting: 1, state.EventHostMaintained: 0, state.EventInstanceFailed: 3},
+	} {
+		t.Run(path.Base(update), func(t *testing.T) {
+			inParallel(t)
+			sc := inTurn(3, project.with(composeKeys{"x-supervisor.maintenance.exec": "[" + update + "]"}), step{action: "maintain"})
+			o := play(t, sc, func(string) bool { return true })
+			for _, v := range o.violations {
+				t.Fatalf("%s%s", v, v.history())
+			}
+			counts := map[state.EventKind]int{}
+			for _, e := range o.events {
+				t.Log(e.At.Format(time.TimeOnly), wording.Event(e))
+				counts[e.Kind]++
+				if e.Kind == state.EventMaintenanceStopped && !strings.Contains(e.Reason, "web failed 3 times") {
+					t.Errorf("the round has stopped for the reason %q", e.Reason)
+				}
+			}
+			for kind, n := range want {
+				if counts[kind] != n {
+					t.Errorf("%d events of the kind %s, want %d", counts[kind], kind, n)
 				}
 			}
 		})
