@@ -34,6 +34,11 @@ func maintainAndReboot(t *testing.T, m *maintainedScene) {
 	if m.Log(plan, m.exec(m.Hosts[0], "supervisord", "hosts")); !strings.Contains(plan, "uploads is down") || strings.Contains(plan, "db is down") {
 		t.Errorf("the plan must list only uploads as down")
 	}
+	if last := m.home("uploads").Name; !strings.Contains(plan, ", "+last+"\n") {
+		t.Errorf("%s has data that cannot move, so it must come last", last)
+	}
+	const besideApt = `test "$NEEDRESTART_SUSPEND" && apt-config dump | grep 'Lock::Timeout "1800"'`
+	m.onAll(func(ctx context.Context, h *hosts.Host) error { return h.Write(ctx, "/etc/update", besideApt) })
 	copies, used := m.footprint()
 	end := sync.OnceFunc(m.clients())
 	defer end()

@@ -119,6 +119,9 @@ func (i installation) do(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := i.needrestart(); err != nil {
+		return err
+	}
 	i.warnAboutSELinux()
 	configure := i.nginx
 	if i.noNginx {

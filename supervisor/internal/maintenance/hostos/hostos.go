@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/internal/durable"
 	"github.com/supervisord/supervisord/supervisor/internal/hook"
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance"
 	"github.com/supervisord/supervisord/supervisor/problems"
@@ -100,10 +101,11 @@ func (m *Machine) Run(ctx context.Context) error {
 
 // rebootDue returns when an update first needed a reboot, or the zero time. Ubuntu marks that with a
 // file. Debian does so only with unattended-upgrades, so a kernel that was installed after the boot also counts.
+// The hook that the install command gives needrestart marks a deferred restart of nginx.
 func (m *Machine) rebootDue(booted time.Time) (due time.Time) {
 	// The pattern is valid.
 	kernels, _ := filepath.Glob(m.path("boot/vmlinuz-*"))
-	for _, name := range append(kernels, m.path("run/reboot-required")) {
+	for _, name := range append(kernels, m.path("run/reboot-required"), m.path("run/supervisord-reboot-required")) {
 		// Each update touches the marker again, and a kernel has the modification time of its package.
 		if at, exists := creationTime(name); exists && at.After(booted) && (due.IsZero() || at.Before(due)) {
 			due = at
@@ -128,9 +130,19 @@ func run(ctx context.Context, argv ...string) (string, error) {
 
 // StartUpdate implements maintenance.System. The unit remains after its command, so its result can be read.
 func (m *Machine) StartUpdate(ctx context.Context, round uint64, argv []string) error {
+	// The daemon's runtime directory would be removed if the update restarted the daemon.
+	aptConfig := m.path("run/supervisord-apt.conf")
+	if err := durable.WriteFile(aptConfig, []byte("DPkg::Lock::Timeout \"1800\";\n"), 0o644); err != nil {
+		return fmt.Errorf("configure apt: %w", err)
+	}
 	args := []string{
 		"systemd-run", "--quiet", "--no-block", "--unit", unit(round), "--description", "Update of the host by supervisord",
-		"--service-type=oneshot", "--remain-after-exit", "--property=User=root", "--", argv[0],
+		"--service-type=oneshot", "--remain-after-exit", "--property=User=root",
+		// Unattended upgrades also lock the package lists, for which apt never waits.
+		"--property=After=apt-daily.service apt-daily-upgrade.service", "--setenv=APT_CONFIG=" + aptConfig,
+		// needrestart would restart this unit, and the reboot restarts everything anyway.
+		"--setenv=NEEDRESTART_SUSPEND=1",
+		"--", argv[0],
 	}
 	for _, arg := range argv[1:] {
 		// systemd would expand variables.

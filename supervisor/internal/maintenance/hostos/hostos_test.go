@@ -40,7 +40,9 @@ func TestOnlyAServiceHasABoot(t *testing.T) {
 
 func TestRebootIsDueForFilesFromAfterTheBoot(t *testing.T) {
 	hourAgo := time.Now().Add(-time.Hour)
-	for name, due := range map[string]bool{"boot/vmlinuz-6.1.0-41-amd64": true, "run/reboot-required": true, "boot/initrd.img-6.1": false} {
+	for name, due := range map[string]bool{
+		"boot/vmlinuz-6.1.0-41-amd64": true, "run/reboot-required": true, "run/supervisord-reboot-required": true, "boot/initrd.img-6.1": false,
+	} {
 		m := hostWith(t, true, map[string]string{name: ""})
 		if got := m.rebootDue(hourAgo); got.After(hourAgo) != due {
 			t.Errorf("with %s, a reboot is due since %s", name, got)
