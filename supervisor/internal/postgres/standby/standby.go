@@ -165,6 +165,8 @@ type worker struct {
 
 	machine failover.Machine
 	clone   *cloning
+	// settings is nil unless this host runs the standby.
+	settings *settingsCopier
 	// checkpointer is nil unless it is needed.
 	checkpointer *checkpointer
 	// walSpace is failover.Server.WALSpace, and measured is the time of the last attempt to get it.
@@ -197,6 +199,7 @@ func (w *worker) await(ctx context.Context) {
 // for changes of the state.
 func (w *worker) run(ctx context.Context) {
 	defer func() { w.disconnect(); w.clone.stop(); w.stopCheckpointer(); w.measuring.Wait() }()
+	defer func() { w.settings.stop() }()
 	var waiting []chan struct{}
 	for ctx.Err() == nil {
 		c, changed := w.Cluster.Current()
@@ -235,6 +238,7 @@ func (w *worker) run(ctx context.Context) {
 // step observes the server and carries out the next action.
 func (w *worker) step(ctx context.Context, c state.Cluster) (failover.Action, error) {
 	p, _ := c.Pairs.Get(w.service)
+	w.followSettings(ctx, c, p)
 	in := failover.Input{Cluster: c, Service: w.service, Host: w.Host, Server: w.observe(ctx, c, p)}
 	if w.clone != nil && (w.clone.serial != p.Serial || p.Standby.Stage != state.StandbyOffered) {
 		w.clone.stop()
