@@ -32,6 +32,9 @@ func checkPersistence(c state.Cluster, next state.Spec) error {
 func lossIn(c state.Cluster, next state.Spec, s state.Service, m state.Mount) (reason, step string) {
 	writer := writingDefinition(c, next, s, m)
 	target := definition{s, next.Inputs}
+	if isCache(target, m) && !undoesRelease(c, s) {
+		return "", ""
+	}
 	if reason, step = lossOfKeys(comparePersistence(writer, target, m)); reason != "" {
 		return reason, step
 	}
@@ -41,6 +44,21 @@ func lossIn(c state.Cluster, next state.Spec, s state.Service, m state.Mount) (r
 		return "", ""
 	}
 	return lossOfKeys(comparePersistence(active, target, m))
+}
+
+// isCache reports whether a definition declares its keys dispensable: it has no backups and no append-only
+// file, and it either saves nothing or may evict any key.
+func isCache(d definition, m state.Mount) bool {
+	own := parseSettings(d.configuration(), d.words())
+	saves := own.in(d.service.Container, m)
+	evicts := strings.HasPrefix(strings.ToLower(own["maxmemory-policy"]), "allkeys-")
+	return d.service.Backup == nil && !saves.appendOnly && (!saves.snapshots || evicts)
+}
+
+// undoesRelease reports whether s is the definition to which an automatic rollback would return.
+func undoesRelease(c state.Cluster, s state.Service) bool {
+	good, _ := c.Releases.Get(state.ReleaseKey(c.Rollout.Good))
+	return c.Rollout.Revision != 0 && c.WithStorage(good.Spec).Services[s.Name].Hash == s.Hash
 }
 
 // writingDefinition is like lastDefinition, but prefers the record of the storage. A server also

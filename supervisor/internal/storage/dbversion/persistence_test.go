@@ -38,8 +38,6 @@ func TestChangesOfRedisPersistence(t *testing.T) {
 		{"--appendonly,yes", "--appendonly,yes,--appendfilename,other.aof", "move its files"},
 		{"--appendonly,yes", "--appendonly,yes,--appenddirname,other", "move its files"},
 		{"--appendonly,yes", "", "send SAVE"},
-		{"", "--save,", "delete its snapshot"},
-		{"--appendonly,yes", "/conf/redis.conf|save \"\"", "delete its snapshot"},
 		{"", "sh,-c,redis-server --appendonly ${AOF:-yes}", convert},
 
 		{"--appendonly,yes", "--appendonly,yes,--save,,--dbfilename,other.rdb", ""},
@@ -63,6 +61,29 @@ func TestChangesOfRedisPersistence(t *testing.T) {
 		e, rejected := errors.AsType[*Error](err)
 		if rejected != (tc.step != "") || (rejected && !strings.Contains(e.Hint(), tc.step)) {
 			t.Errorf("from %q to %q: %v, want the step %q", tc.from, tc.to, err, tc.step)
+		}
+	}
+}
+
+func TestOnlyACacheMayTurnOffPersistence(t *testing.T) {
+	for _, tc := range []struct{ from, to, step string }{
+		{"", "--save,", "delete its snapshot"},
+		{"--appendonly,yes", "/conf/redis.conf|save \"\"", "delete its snapshot"},
+		{"--appendonly,yes", "--maxmemory-policy,allkeys-lru", "send SAVE"},
+	} {
+		c := state.New()
+		c.Spec = redisWith(tc.from)
+		record := state.Storage{Service: "cache", Type: "volume", Source: "cache", Target: "/data", Served: true}
+		c.Storage = c.Storage.Put(record.Key(), record)
+		next := redisWith(tc.to)
+		if err := checkPersistence(c, next); err != nil {
+			t.Errorf("from %q to %q: %v", tc.from, tc.to, err)
+		}
+		s := next.Services["cache"]
+		s.Backup = &state.Backup{Engine: "redis"}
+		next.Services["cache"] = s
+		if e, rejected := errors.AsType[*Error](checkPersistence(c, next)); !rejected || !strings.Contains(e.Hint(), tc.step) {
+			t.Errorf("from %q to %q with backups: %v, want the step %q", tc.from, tc.to, e, tc.step)
 		}
 	}
 }
