@@ -298,7 +298,7 @@ func (s *server) order(r *http.Request, o TaskOrder) (any, error) {
 		o.By = "an operator"
 	}
 	s.Log.InfoContext(r.Context(), "task requested", "kind", o.Kind, "service", o.Service, "backup", o.Backup, "to", o.To, "by", o.By)
-	t, err := s.backend.BeginTask(r.Context(), o)
+	t, err := s.beginInTurn(r, o)
 	if err != nil {
 		return nil, notCommitted(err)
 	}

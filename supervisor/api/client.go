@@ -51,6 +51,8 @@ type Client struct {
 	// project is empty for the main project.
 	project string
 	options state.ProjectOptions
+	// wait is the value of waitHeader, or "".
+	wait string
 }
 
 const (
@@ -228,6 +230,9 @@ func (c *Client) request(ctx context.Context, method, path string, q url.Values,
 	}
 	if c.token != "" {
 		r.Header.Set("Authorization", "Bearer "+c.token)
+	}
+	if c.wait != "" {
+		r.Header.Set(waitHeader, c.wait)
 	}
 	return r, nil
 }

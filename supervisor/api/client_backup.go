@@ -18,17 +18,17 @@ func (c *Client) Backups(ctx context.Context, service string) (Backups, error) {
 
 // BackUp starts a backup.
 func (c *Client) BackUp(ctx context.Context, b BackupNow) (TaskAnswer, error) {
-	return send[TaskAnswer](ctx, c, http.MethodPost, "v1/backups", b)
+	return postInTurn[TaskAnswer](ctx, c, "v1/backups", b)
 }
 
 // VerifyBackup starts a restore test of a backup.
 func (c *Client) VerifyBackup(ctx context.Context, id string, u BackupUse) (TaskAnswer, error) {
-	return send[TaskAnswer](ctx, c, http.MethodPost, "v1/backups/"+url.PathEscape(id)+"/verify", u)
+	return postInTurn[TaskAnswer](ctx, c, "v1/backups/"+url.PathEscape(id)+"/verify", u)
 }
 
 // RestoreBackup starts restoring a backup.
 func (c *Client) RestoreBackup(ctx context.Context, id string, u BackupUse) (TaskAnswer, error) {
-	return send[TaskAnswer](ctx, c, http.MethodPost, "v1/backups/"+url.PathEscape(id)+"/restore", u)
+	return postInTurn[TaskAnswer](ctx, c, "v1/backups/"+url.PathEscape(id)+"/restore", u)
 }
 
 // AcknowledgeDrop accepts the drop in rows or size of a backup, so that pruning resumes.
@@ -52,13 +52,13 @@ type Data struct{ Client *Client }
 
 // Move starts copying a service's data to another host.
 func (d Data) Move(ctx context.Context, service string, r Relocation) (TaskAnswer, error) {
-	return send[TaskAnswer](ctx, d.Client, http.MethodPost, "v1/services/"+url.PathEscape(service)+"/move", r)
+	return postInTurn[TaskAnswer](ctx, d.Client, "v1/services/"+url.PathEscape(service)+"/move", r)
 }
 
 // Recover starts restoring a service's data from a backup after its host is
 // lost.
 func (d Data) Recover(ctx context.Context, service string, r Relocation) (TaskAnswer, error) {
-	return send[TaskAnswer](ctx, d.Client, http.MethodPost, "v1/services/"+url.PathEscape(service)+"/recover", r)
+	return postInTurn[TaskAnswer](ctx, d.Client, "v1/services/"+url.PathEscape(service)+"/recover", r)
 }
 
 // Databases returns the current load of the databases.

@@ -57,7 +57,7 @@ type SwitchOrder struct {
 
 // Switch starts making a service's standby its primary.
 func (d Data) Switch(ctx context.Context, service string, o SwitchOrder) (Standby, error) {
-	return send[Standby](ctx, d.Client, http.MethodPost, "v1/services/"+url.PathEscape(service)+"/switch", o)
+	return postInTurn[Standby](ctx, d.Client, "v1/services/"+url.PathEscape(service)+"/switch", o)
 }
 
 func (s *server) standbyRoutes() []route {
@@ -78,25 +78,33 @@ func (s *server) switchPrimary(r *http.Request) (any, error) {
 		return nil, err
 	}
 	name := r.PathValue("name")
+	isSwitching := func() bool {
+		p, _ := s.current(r).Pairs.Get(name)
+		return p.Switch.Phase != ""
+	}
+	if err := inTurn(r, isSwitching, func() error { return s.beginSwitch(r, name, body) }); err != nil {
+		return nil, err
+	}
+	return s.view(r).standby(name), nil
+}
+
+func (s *server) beginSwitch(r *http.Request, name string, body SwitchOrder) error {
 	v := s.view(r)
 	if _, ok := v.Spec.Services[name]; !ok {
-		return nil, &Error{Status: http.StatusNotFound, Message: fmt.Sprintf("service %q not found", name)}
+		return &Error{Status: http.StatusNotFound, Message: fmt.Sprintf("service %q not found", name)}
 	}
 	// An unhealthy primary serves no clients that a switch could cut off.
 	primary, _ := v.PrimaryOf(name)
 	if why := plan.SwitchCutsOff(v.entire.For(name), name, problems.BrokenLinks(v.symptoms().Facts)); why != "" && primary.Unhealthy == "" {
-		return nil, &Error{Status: http.StatusConflict, Message: name + " was not switched, because " + why, Hint: "run supervisord status"}
+		return &Error{Status: http.StatusConflict, Message: name + " was not switched, because " + why, Hint: "run supervisord status"}
 	}
 	// A failover waits for nothing.
 	planned := primary.Phase == state.Ready && !v.OnLostHost(primary) && (primary.Unhealthy == "" || !body.Force) && !body.Cancel
 	b, blocked := v.entire.BlockerOf(v.Time, state.Operation{Kind: state.OperationSwitch, Service: name})
 	if planned && blocked && v.Spec.Services[name].HasStandby() {
-		return nil, busy.Error(b)
+		return busy.Error(b)
 	}
-	if err := s.propose(r, state.SwitchPrimary{Service: name, By: cmp.Or(body.By, "an operator"), Force: body.Force, Cancel: body.Cancel}); err != nil {
-		return nil, err
-	}
-	return s.view(r).standby(name), nil
+	return s.propose(r, state.SwitchPrimary{Service: name, By: cmp.Or(body.By, "an operator"), Force: body.Force, Cancel: body.Cancel})
 }
 
 // standbys returns the status of the services that set x-database.standby, sorted by name.

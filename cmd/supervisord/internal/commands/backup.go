@@ -41,7 +41,7 @@ func taskThen(w *progress.Task, c *cobra.Command, begin taskStarter, then func(c
 	w.Register(c)
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		return w.WithClient(func(client *api.Client) error {
-			begun, err := w.Begin(cmd.Context(), func() (api.TaskAnswer, error) { return begin(cmd.Context(), client, args[0]) })
+			begun, err := w.Begin(cmd.Context(), func() (api.TaskAnswer, error) { return begin(cmd.Context(), client.WithoutWaiting(), args[0]) })
 			if err != nil {
 				return err
 			}

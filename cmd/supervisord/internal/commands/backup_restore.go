@@ -79,7 +79,7 @@ func restore(e cli.Env) *cobra.Command {
 		}
 		use.By = e.User()
 		// The wait must not repeat the question, or choose another backup.
-		return w.Begin(ctx, func() (api.TaskAnswer, error) { return client.RestoreBackup(ctx, id, use) })
+		return w.Begin(ctx, func() (api.TaskAnswer, error) { return client.WithoutWaiting().RestoreBackup(ctx, id, use) })
 	})
 	c.Flags().StringVar(&use.To, "to", "", "database:NAME, volume:NAME, service:NAME or file:/PATH (default: replace the live data)")
 	c.Flags().StringVar(&at, "at", "", "restore a continuous backup to "+atUsage)

@@ -126,12 +126,12 @@ func checkAll(ctx context.Context, client *api.Client, e cli.Env, data []api.Bac
 		fmt.Fprintf(e.Err, "checking backup %s\n", b.ID)
 		tested := false
 		begun, err := whenIdle(ctx, client, e, b.Service, func() (api.TaskAnswer, error) {
-			begun, err := client.RestoreBackup(ctx, b.ID, api.BackupUse{To: state.RestoreCheck(revision), By: e.User()})
+			begun, err := client.WithoutWaiting().RestoreBackup(ctx, b.ID, api.BackupUse{To: state.RestoreCheck(revision), By: e.User()})
 			if errors.Is(err, api.ErrInvalid) || err != nil && strings.Contains(err.Error(), state.ErrOlderHosts.Error()) {
 				// A host runs a version without the check. A restore test takes longer
 				// and proves more.
 				tested = true
-				return client.VerifyBackup(ctx, b.ID, api.BackupUse{By: e.User()})
+				return client.WithoutWaiting().VerifyBackup(ctx, b.ID, api.BackupUse{By: e.User()})
 			}
 			return begun, err
 		})
@@ -162,7 +162,7 @@ func restoreAll(ctx context.Context, client *api.Client, e cli.Env, data []api.B
 	var restored []string
 	for i, b := range data {
 		begun, err := whenIdle(ctx, client, e, b.Service, func() (api.TaskAnswer, error) {
-			return client.RestoreBackup(ctx, b.ID, api.BackupUse{By: e.User()})
+			return client.WithoutWaiting().RestoreBackup(ctx, b.ID, api.BackupUse{By: e.User()})
 		})
 		var end api.TaskAnswer
 		if err == nil {
