@@ -38,7 +38,7 @@ const pgWholeSize = `SELECT json_build_object('size', sum(pg_database_size(oid))
 	`FROM pg_database WHERE has_database_privilege(oid, 'CONNECT');`
 
 func (a pgActivity) look() (string, []string) {
-	return pgEnv + pgCollationScript + `
+	return pgEnv + pgCollationScript + pgLossScript + `
 busy=$1 sizes=$2 db=$3
 PGCONNECT_TIMEOUT=5 PGAPPNAME=supervisord PGOPTIONS="-c default_transaction_read_only=on -c statement_timeout=5000"
 export PGAPPNAME
@@ -46,11 +46,15 @@ ask() { psql -X -q -A -t -v ON_ERROR_STOP=1 ${db:+-d "$db"} -c "$1" </dev/null; 
 look() {
 	case $what in
 	collations) collations;;
+	losses) losses;;
 	all) ask "$busy" && ask "$sizes";;
 	*) ask "$busy";;
 	esac
 }
-`, []string{fmt.Sprintf(pgBusy, int(SlowAfter.Seconds())), pgWholeSize, conn(a.database), pgStaleDefaults, pgConnections, pgStaleNamed}
+`, []string{
+			fmt.Sprintf(pgBusy, int(SlowAfter.Seconds())), pgWholeSize, conn(a.database),
+			pgStaleDefaults, pgConnections, pgStaleNamed, pgServerLosses, pgUnlogged,
+		}
 }
 
 func (pgActivity) read(lines []string) (Activity, error) {

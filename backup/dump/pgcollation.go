@@ -46,13 +46,17 @@ query() { printf '%s\n' "$2" | psql -X -q -A -t -v ON_ERROR_STOP=1 -v only="$db"
 collations() {
 	version=$(ask 'SHOW server_version_num') || return
 	[ "$version" -ge 100000 ] || return 0
-	code=0 end=$(($(date +%s) + 10))
+	code=0
 	[ "$version" -lt 150000 ] || query "$db" "$defaults" || code=$?
+	in_each_database "$named"
+}
+in_each_database() {
+	end=$(($(date +%s) + 10))
 	list=$(query "$db" "$connections") || return
 	printf '%s\n' "$list" | {
 		while read -r other; do
 			if [ "$(date +%s)" -gt "$end" ]; then echo "no time is left for the remaining databases" >&2; exit 1; fi
-			[ -z "$other" ] || query "$other" "$named" || code=$?
+			[ -z "$other" ] || query "$other" "$1" || code=$?
 		done
 		exit $code
 	}
@@ -63,11 +67,16 @@ collations() {
 // engines. It connects to each database, so it costs more than Look. If some databases cannot be
 // checked, it returns the findings in the others together with an error.
 func (m *Monitor) StaleCollations(ctx context.Context) ([]StaleCollation, error) {
+	return pgFindings[StaleCollation](ctx, m, "collations")
+}
+
+// pgFindings runs one of the checks that connect to each database.
+func pgFindings[T StaleCollation | SwitchLoss](ctx context.Context, m *Monitor, check string) ([]T, error) {
 	if _, ok := m.activity.(pgActivity); !ok {
 		return nil, nil
 	}
 	m.start()
-	lines, err := m.session.say(ctx, "collations "+m.session.mark+"\n")
+	lines, err := m.session.say(ctx, check+" "+m.session.mark+"\n")
 	if err != nil {
 		m.Close()
 		return nil, err
@@ -77,6 +86,6 @@ func (m *Monitor) StaleCollations(ctx context.Context) ([]StaleCollation, error)
 		// The error is the last line.
 		lines = lines[:len(lines)-1]
 	}
-	stale, err := decode[StaleCollation](lines)
-	return stale, errors.Join(failure, err)
+	found, err := decode[T](lines)
+	return found, errors.Join(failure, err)
 }

@@ -15,6 +15,8 @@ func (v view) withPermittedStatements(d Database) Database {
 		return !v.reader || v.limited && ofInstance && !v.shows(s.Client)
 	})
 	if !v.reader {
+		d.SwitchLosses = nil
+		d.SwitchLossesError = ""
 		d.LockWaits = slices.Clone(d.LockWaits)
 		for n := range d.LockWaits {
 			d.LockWaits[n].Table = ""

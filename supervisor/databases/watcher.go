@@ -85,6 +85,9 @@ type server struct {
 	options   dump.Options
 	// outside holds the connection settings of an external database.
 	outside dump.Outside
+	// paired is set for a primary and its standby. A promotion changes role, and so starts a new watch.
+	paired bool
+	role   state.Role
 }
 
 // watch is a server that is being watched.
@@ -140,9 +143,10 @@ func (w *Watcher) servers(c state.Cluster) map[string]server {
 			continue
 		}
 		o := dump.Options{Engine: s.Database.Engine, Port: s.Database.Port, Command: slices.Concat(s.Container.Entrypoint, s.Container.Command)}
+		_, paired := c.Pairs.Get(i.Service)
 		all[i.ID] = server{
 			Database:  exchange.Database{Name: i.Service, Instance: i.Name, Engine: o.Engine, Host: w.Host},
-			container: i.Container, options: o,
+			container: i.Container, options: o, paired: paired, role: i.Role,
 		}
 	}
 	for _, d := range c.Spec.Databases {
@@ -167,6 +171,7 @@ func (w *Watcher) watch(ctx context.Context, id string, s server) {
 		}
 	}()
 	var checked collations
+	var lost losses
 	for failures := 0; ; {
 		d := s.Database
 		var err error
@@ -179,10 +184,15 @@ func (w *Watcher) watch(ctx context.Context, id string, s server) {
 		if err == nil {
 			w.checkCollations(ctx, m, d.Name, &checked)
 		}
+		if err == nil && s.paired {
+			lost.check(ctx, m)
+		}
 		if ctx.Err() != nil {
 			return
 		}
 		d.At, d.StaleCollations = w.Cluster.Now(), checked.stale
+		d.SwitchLosses = lost.found
+		d.SwitchLossesError = lost.failure
 		if err != nil {
 			d.Error = excerpt.Line(err.Error())
 		}

@@ -45,6 +45,18 @@ type Database struct {
 	Replicas []DatabaseReplica `json:"replicas,omitempty"`
 	// StaleCollations is the result of the last check of a PostgreSQL server. A very long list is truncated.
 	StaleCollations []StaleCollation `json:"stale_collations,omitempty"`
+	// SwitchLosses lists what a switch or a failover to the standby would lose. A very long list is truncated.
+	// SwitchLossesError is set if the check has failed. Both require the read role.
+	SwitchLosses      []SwitchLoss `json:"switch_losses,omitempty"`
+	SwitchLossesError string       `json:"switch_losses_error,omitempty"`
+}
+
+// SwitchLoss is something that a PostgreSQL standby would lack after its promotion.
+type SwitchLoss struct {
+	// Kind is "unlogged_table", "unlogged_sequence" or "replication_slot" on a primary. On a standby, it is
+	// "pending_setting", which takes effect at that server's next start.
+	Kind string `json:"kind"`
+	Name string `json:"name"`
 }
 
 // SlowStatement is a statement that has been running for more than 5s.

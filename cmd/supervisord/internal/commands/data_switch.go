@@ -41,12 +41,14 @@ data, and waits until the database serves.`,
 	cli.RegisterTimeout(c, &timeout, 10*time.Minute)
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, args []string) (api.Standby, error) {
 		order.By = e.User()
+		warnings := switchWarnings(ctx, client, func(s api.Standby) bool { return s.Service == args[0] && !order.Cancel })
 		begun, err := progress.InTurn(ctx, e.Err, timeout, func() (api.Standby, error) {
-			return api.Data{Client: client}.Switch(ctx, args[0], order)
+			return api.Data{Client: client.WithoutWaiting()}.Switch(ctx, args[0], order)
 		})
 		if err != nil {
 			return begun, cli.AboutService(ctx, client, args[0], err)
 		}
+		fmt.Fprint(e.Err, warnings)
 		ctx, cancel := cli.WithTimeout(ctx, timeout)
 		defer cancel()
 		status, err := awaitSwitch(ctx, client, begun, order.Cancel)
@@ -119,13 +121,13 @@ func awaitOldPrimary(ctx context.Context, client *api.Client, status api.Standby
 	}
 }
 
-// printStandbys prints a table of the standbys, if there are any.
-func printStandbys(s console.Screen, all []api.Standby) {
-	if len(all) == 0 {
+// printStandbys prints a table of the standbys, if there are any, and what a switch would lose.
+func printStandbys(s console.Screen, all api.Databases) {
+	if len(all.Standbys) == 0 {
 		return
 	}
 	rows := [][]console.Cell{console.Cells("DATABASE", "PRIMARY", "STANDBY", "STATE", "LAG", "NOTE")}
-	for _, one := range all {
+	for _, one := range all.Standbys {
 		host, lag := "-", "-"
 		if one.Host != "" {
 			host = one.Host
@@ -137,4 +139,5 @@ func printStandbys(s console.Screen, all []api.Standby) {
 	}
 	s.Printf("\n")
 	s.Table(rows)
+	s.Printf("%s", describeLosses(all))
 }

@@ -25,8 +25,8 @@ connections. It covers services in the compose file and external databases that
 are backed up. Databases are polled every 15s with the account used for backups.
 Sizes are updated every minute, or up to every 5 minutes if that query is slow.
 
-For PostgreSQL, it also lists the slow statements without their values, and who
-blocks whom while a job runs.`,
+For PostgreSQL, it also lists the slow statements without their values, who
+blocks whom while a job runs, and what a switch to the standby would lose.`,
 		Example: "  supervisord databases",
 		Args:    cli.Want(),
 	}
@@ -36,7 +36,7 @@ blocks whom while a job runs.`,
 }
 
 func printDatabases(s console.Screen, a api.Databases) {
-	defer printStandbys(s, a.Standbys)
+	defer printStandbys(s, a)
 	if len(a.Databases) == 0 {
 		s.Printf("no database has been polled yet\n")
 		return

@@ -53,9 +53,14 @@ The host pool deletes a machine once it is drained, and replaces it if needed.`,
 		if permanent {
 			drain = client.DrainHostPermanently
 		}
+		warnings := drainWarnings(ctx, client, args)
 		h, err := drain(ctx, args[0])
-		if err != nil || !wait {
+		if err != nil {
 			return h, err
+		}
+		fmt.Fprint(e.Err, warnings)
+		if !wait {
+			return h, nil
 		}
 		if h.Drain != nil && !c.Flags().Changed("timeout") {
 			timeout += time.Duration(h.Drain.AddressTTLSeconds) * time.Second

@@ -25,8 +25,9 @@ func maintain(e cli.Env) *cobra.Command {
 		Use:   "maintain [HOST...]",
 		Short: "Update and reboot hosts, one at a time",
 		Long: `maintain drains each host, runs x-supervisor.maintenance.exec on it, reboots it,
-and waits until the cluster is healthy again. It starts only on a healthy
-cluster, and any failure stops the round. The default is all permanent hosts.
+and waits until it runs an instance and the cluster is healthy again. It starts
+only on a healthy cluster, and any failure stops the round. The default is all
+permanent hosts.
 
 The round continues if this command ends, for example because its own host
 reboots. --follow shows its progress or its result, and never starts a round.`,
@@ -34,7 +35,7 @@ reboots. --follow shows its progress or its result, and never starts a round.`,
   supervisord hosts maintain`,
 		ValidArgsFunction: cli.EveryName(e, cli.Hosts),
 	}
-	c.Flags().BoolVar(&order.DryRun, "dry-run", false, "show the order of the hosts and what will be down, and change nothing")
+	c.Flags().BoolVar(&order.DryRun, "dry-run", false, "show the order of the hosts and what will be down or lost, and change nothing")
 	c.Flags().BoolVar(&order.Cancel, "cancel", false, "end the current round, or dismiss the failure of the last one")
 	c.Flags().BoolVar(&follow, "follow", false, "wait for the current round, or show the result of the last one")
 	c.Flags().BoolVarP(&detach, "detach", "d", false, "return once the round has started")
@@ -50,7 +51,7 @@ reboots. --follow shows its progress or its result, and never starts a round.`,
 		if order.Hosts = args; follow {
 			m, err = client.Maintenance(ctx)
 		} else {
-			m, err = client.Maintain(ctx, order)
+			m, err = orderMaintenance(ctx, client, e, order)
 		}
 		if err != nil || order.DryRun || order.Cancel || detach {
 			return m, err
@@ -75,6 +76,19 @@ reboots. --follow shows its progress or its result, and never starts a round.`,
 			s.Printf("%s", describePlan(m))
 		}
 	})
+}
+
+// orderMaintenance sends an order, and prints what the round's switches would lose.
+func orderMaintenance(ctx context.Context, client *api.Client, e cli.Env, order api.MaintenanceOrder) (api.Maintenance, error) {
+	if order.Cancel {
+		return client.Maintain(ctx, order)
+	}
+	warnings := drainWarnings(ctx, client, order.Hosts)
+	m, err := client.Maintain(ctx, order)
+	if err == nil {
+		fmt.Fprint(e.Err, warnings)
+	}
+	return m, err
 }
 
 // describePlan lists the remaining hosts of a round with their downtime.
