@@ -16,8 +16,8 @@ type link struct {
 	addresses []net.IP
 }
 
-// defaultAddress returns the address of a cluster's first host. Instances are published on it, and Docker's
-// rules bypass the host's firewall, so a private address is preferred.
+// defaultAddress returns the address of a cluster's first host. Instances are published on it, and requests
+// to them are not encrypted, so a private address is preferred.
 func defaultAddress(ctx context.Context) (net.IP, error) {
 	outbound, err := outgoing(ctx)
 	if err != nil {

@@ -261,7 +261,7 @@ func (n *Network) run(ctx context.Context, c state.Cluster, wanted []Relay, gate
 // ensureRelay ensures that a relay is running and attached to all its networks.
 func (n *Network) ensureRelay(ctx context.Context, c state.Cluster, r Relay, there []Container) error {
 	k := slices.IndexFunc(there, func(k Container) bool { return k.Definition == r.Definition })
-	if k < 0 || !there[k].Running || there[k].Unnamed && !r.Unnamed || n.unresponsive(ctx, r) {
+	if k < 0 || !there[k].serves(r) || n.unresponsive(ctx, r) {
 		if k >= 0 {
 			n.withdraw(there[k])
 		}
@@ -288,6 +288,13 @@ func (n *Network) ensureRelay(ctx context.Context, c state.Cluster, r Relay, the
 		return fmt.Errorf("attach %s to more networks: %w", r.Name, err)
 	}
 	return nil
+}
+
+// serves reports whether the container is running with the names and the address of r.
+func (k Container) serves(r Relay) bool {
+	lacksNames := k.Unnamed && !r.Unnamed
+	moved := k.Publish != "" && k.Publish != r.Publish
+	return k.Running && !lacksNames && !moved
 }
 
 // silentFor is how long a running relay may fail to return its status. A relay on a busy host

@@ -86,6 +86,8 @@ type Container struct {
 	// Networks lists the networks that the relay is attached to, and Addresses
 	// lists its addresses on them.
 	Networks, Addresses []string
+	// Publish is the address of a running gateway.
+	Publish string
 	// Unnamed is as in Relay.
 	Unnamed bool
 }

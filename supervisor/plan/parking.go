@@ -90,6 +90,8 @@ func (r *round) uselessParked(s state.Service, i state.Instance) string {
 		return "its host " + h.Name + " does not meet " + k.String()
 	case h.IsLost():
 		return "its host " + h.Name + " is lost"
+	case onFormerAddress(h, i):
+		return "its host " + h.Name + " has a new address"
 	case onlyLocal(r.Cluster, h, i):
 		return "other hosts cannot reach it at " + i.Address
 	}

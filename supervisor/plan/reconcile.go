@@ -170,6 +170,9 @@ func (r *round) unwanted(s state.Service, i state.Instance) string {
 	if !ok {
 		return ""
 	}
+	if onFormerAddress(h, i) {
+		return "its host " + h.Name + " has a new address"
+	}
 	if onlyLocal(r.Cluster, h, i) {
 		return "other hosts cannot reach it at " + i.Address
 	}
@@ -198,6 +201,16 @@ func (r *round) unwanted(s state.Service, i state.Instance) string {
 		}
 	}
 	return r.moving[i.ID]
+}
+
+// onFormerAddress reports whether an instance was started before its host changed its address.
+func onFormerAddress(h state.Host, i state.Instance) bool {
+	at, err := netip.ParseAddrPort(i.Address)
+	if err != nil || at.Addr().IsLoopback() || i.IsAdopted() {
+		return false
+	}
+	own, err := netip.ParseAddr(h.Address)
+	return err == nil && own.Unmap() != at.Addr().Unmap()
 }
 
 // onlyLocal reports whether an instance was started while its host was alone,

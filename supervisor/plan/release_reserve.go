@@ -48,7 +48,7 @@ func (r *round) reserveObstacle(i state.Instance) string {
 		return s.Name + " is restarting"
 	case vacated || restoresData(c):
 		return "data is being restored or moved"
-	case !s.Eligible(h) || !r.free.hasEngine(h.Name) || onlyLocal(c, h, i):
+	case !s.Eligible(h) || !r.free.hasEngine(h.Name) || onlyLocal(c, h, i), onFormerAddress(h, i):
 		return "its host " + i.Host + " is no longer eligible"
 	}
 	for _, d := range own.DependsOn {

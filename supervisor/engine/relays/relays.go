@@ -103,6 +103,7 @@ func (e *Engine) List(ctx context.Context) (all []network.Container, err error) 
 				Service: c.Labels[labelService], Definition: c.Labels[labelDefinition], Running: c.State == container.StateRunning,
 				Unnamed: c.Labels[labelUnnamed] == "true",
 			}
+			k.Publish = publishedAt(c)
 			for _, name := range k.Networks {
 				at := c.NetworkSettings.Networks[name]
 				k.Addresses = append(k.Addresses, at.IPAddress)

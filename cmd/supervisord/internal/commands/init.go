@@ -25,13 +25,24 @@ func Init(e cli.Env) *cobra.Command {
 		Short: "Create a cluster that other hosts can join",
 		Long: `init makes this host the first member of a cluster. It creates the cluster CA
 and this host's certificate, restarts the daemon, and prints the command to run
-on other hosts to join. Everything on this host keeps running.`,
+on other hosts to join. Everything on this host keeps running.
+
+On a host that is already a member, --advertise and --address change its address.
+The host keeps its data. init restarts the daemon and waits until the instances
+on the previous address are replaced. Change one host at a time.`,
 		Example: `  supervisord init
   supervisord init --advertise 10.0.0.11 --token-hosts 2`,
 		Args: cli.Want(),
 	}
 	p := cli.NewPrinter(e, c)
 	c.RunE = func(cmd *cobra.Command, _ []string) error {
+		member, err := membership.Read(o.StateDir)
+		if err != nil {
+			return err
+		}
+		if member != nil && (o.Advertise != "" || o.Address != "") {
+			return changeAddress(cmd.Context(), e, p, *member, o, noStart)
+		}
 		first, err := membership.Init(cmd.Context(), o)
 		if err != nil {
 			return err

@@ -23,7 +23,7 @@ const (
 // restartDaemon restarts the daemon if its unit is installed, and waits until
 // it has joined its cluster.
 func restartDaemon(ctx context.Context, e cli.Env) error {
-	if exec.CommandContext(ctx, "systemctl", "cat", unitName).Run() != nil {
+	if !hasUnit(ctx) {
 		fmt.Fprintln(e.Err, "The systemd unit is not installed (supervisord install); this takes effect when the daemon starts.")
 		return nil
 	}
@@ -34,6 +34,11 @@ func restartDaemon(ctx context.Context, e cli.Env) error {
 		return fmt.Errorf("%w (for details: journalctl -u supervisord)", err)
 	}
 	return awaitDaemon(ctx, e)
+}
+
+// hasUnit reports whether the daemon's unit is installed.
+func hasUnit(ctx context.Context) bool {
+	return exec.CommandContext(ctx, "systemctl", "cat", unitName).Run() == nil
 }
 
 var errNotConnected = errors.New("it is running but cannot find a leader; check that this host's firewall allows connections from the other hosts")
