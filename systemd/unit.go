@@ -30,6 +30,12 @@ type Unit struct {
 //go:embed unit.tmpl
 var unitText string
 
+//go:embed supervisord-ports.service
+var portsUnitText string
+
+// PortsUnit returns the unit that restores the daemon's port filter before Docker starts.
+func PortsUnit() []byte { return []byte(portsUnitText) }
+
 // Render returns the text of the unit file. The output is deterministic.
 func (u Unit) Render() []byte {
 	if u.Binary == "" {

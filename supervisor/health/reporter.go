@@ -67,6 +67,8 @@ type Options struct {
 	// UntrustedProxy returns the address of a proxy that sends most requests and is not
 	// trusted, or "". It may be nil.
 	UntrustedProxy func(now time.Time) (string, error)
+	// Unfiltered returns the reason why the published ports accept clients other than members. It may be nil.
+	Unfiltered func() error
 	// EarlyHints returns the services whose status 103 nginx cannot pass on. It may be nil.
 	EarlyHints func(now time.Time) ([]string, error)
 	// DropsLargePackets tests the network path to another daemon. It is nil if
@@ -174,6 +176,7 @@ func (p *Reporter) runChecks(ctx context.Context) exchange.HealthReport {
 	checks = append(checks, p.untrustedProxy()...)
 	checks = append(checks, p.earlyHints()...)
 	checks = append(checks, p.domains()...)
+	checks = append(checks, p.portFilter()...)
 	if status, detail, ok := p.Certificates(); ok {
 		checks = append(checks, check{"certificates", func(context.Context) (string, string) { return status, detail }})
 	}

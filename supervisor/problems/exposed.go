@@ -4,28 +4,42 @@ import (
 	"net/netip"
 	"strings"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// InstancesPublic means that hosts publish the ports of instances on public addresses. It is informational,
-// because a firewall that the hosts cannot see may protect the ports.
+// InstancesPublic means that hosts publish the ports of instances on public addresses, so requests between
+// hosts are readable on the way. It is informational, because the operator may trust that network.
 const InstancesPublic Key = "instances_public"
 
+// PortsUnfiltered means that a host cannot restrict its instance ports and its gateway to members.
+const PortsUnfiltered Key = "ports_unfiltered"
+
 func publicInstances(v View) []Problem {
-	var hosts []string
+	var public, unfiltered []string
 	for h := range v.Cluster.Hosts.Values() {
 		if a, err := netip.ParseAddr(h.Address); err == nil && onInternet(a) {
-			hosts = append(hosts, h.Name)
+			public = append(public, h.Name)
+			if h.Format < stateformat.HostProofs {
+				unfiltered = append(unfiltered, h.Name)
+			}
 		}
 	}
-	if len(hosts) == 0 || !hasSite(v.Cluster) {
+	if len(public) == 0 || !hasSite(v.Cluster) {
 		return nil
 	}
-	return []Problem{{
-		Key: InstancesPublic, Severity: state.SeverityInfo, Subject: "cluster",
-		Summary: "the instances on " + strings.Join(hosts, ", ") + " listen on a public address, where clients can bypass nginx's access rules",
-		Hint:    "in your provider's firewall, open TCP ports 4000 to 32767 only to the other hosts; ufw does not cover Docker's ports",
-	}}
+	p := Problem{Key: InstancesPublic, Severity: state.SeverityInfo, Subject: "cluster"}
+	switch {
+	case len(unfiltered) > 0:
+		p.Summary = "the instances on " + strings.Join(unfiltered, ", ") + " listen on a public address, where clients can bypass nginx's access rules"
+		p.Hint = "upgrade these hosts, so that their instances accept only the cluster's hosts"
+	case v.Cluster.Hosts.Len() > 1:
+		p.Summary = "requests to the instances on " + strings.Join(public, ", ") + " cross a public network in plain text"
+		p.Hint = "move each host to a private network with supervisord init --advertise, or build one with supervisord setup --wireguard"
+	default:
+		return nil
+	}
+	return []Problem{p}
 }
 
 func hasSite(c state.Cluster) bool {

@@ -314,6 +314,9 @@ func failed(host string, c Check) Problem {
 		p.Subject = fmt.Sprintf("pages of %s on %s", name, host)
 		p.Summary = fmt.Sprintf("pages of %s do not load over HTTP/2 on %s: %s", name, host, c.Detail)
 		p.Hint = "turn off Early Hints in the application, or install nginx 1.29 or later"
+	case p.Key == PortsUnfiltered:
+		p.Summary = fmt.Sprintf("the internal ports of %s are not restricted to the cluster's hosts: %s", host, c.Detail)
+		p.Hint = "on " + host + ", run supervisord install, and check that the kernel supports nftables"
 	case p.Key == PathMTU:
 		p.Summary = fmt.Sprintf("the network of %s drops large packets: %s", host, c.Detail)
 		p.Hint = "large requests and responses between these hosts hang; lower the MTU of their interfaces to match the network"

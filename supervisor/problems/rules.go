@@ -54,6 +54,7 @@ func rules() map[Key]Rule {
 		CannotSleep:     {For: 5 * time.Minute},
 		UntrustedProxy:  {For: 5 * time.Minute},
 		EarlyHints:      {},
+		PortsUnfiltered: {For: time.Minute},
 		PathMTU:         {},
 		NginxOutdated:   {For: 10 * time.Second},
 		LinkDown:        {For: 30 * time.Second},

@@ -32,6 +32,8 @@ contents:
   - src: ${STAGE}/supervisord.service
     dst: /lib/systemd/system/supervisord.service
     expand: true
+  - src: systemd/supervisord-ports.service
+    dst: /lib/systemd/system/supervisord-ports.service
   - src: ${STAGE}/common/completions/supervisord.bash
     dst: /usr/share/bash-completion/completions/supervisord
     expand: true

@@ -432,8 +432,8 @@ func joinPackaged(s *scene) {
 	from := release(s, second)
 	time.Sleep(3 * time.Second)
 	s.eventually("the first goes on alone", time.Minute, s.healthy(first))
-	s.exec(second, "sh", "-ec", `systemctl disable --now supervisord
-rm -r /var/lib/supervisord /etc/systemd/system/supervisord.service /usr/local/bin/supervisord
+	s.exec(second, "sh", "-ec", `systemctl disable --now supervisord supervisord-ports
+rm -r /var/lib/supervisord /etc/systemd/system/supervisord*.service /usr/local/bin/supervisord
 systemctl daemon-reload`)
 	join := strings.Fields(s.exec(first, "supervisord", "token", "create"))[1:]
 	s.exec(second, append([]string{"env", "SUPERVISORD_FROM=" + from, "sh", from + "/install.sh"}, join...)...)

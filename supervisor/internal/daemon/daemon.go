@@ -28,6 +28,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/instances"
 	"github.com/supervisord/supervisord/supervisor/internal/containers/tags"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/direct"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/portguard"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/served"
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance/hostos"
 	"github.com/supervisord/supervisord/supervisor/internal/node"
@@ -81,6 +82,8 @@ type Daemon struct {
 	system    *hostos.Machine
 	checks    *checks.Host
 	sandbox   *sandbox.Host
+	// ports is nil unless the daemon is a systemd service.
+	ports *portguard.Guard
 	// member and wire are nil in a single-host cluster that no host can join.
 	member *membership.Member
 	wire   *wire.Wire
@@ -146,7 +149,7 @@ func (s *Daemon) openLog(ctx context.Context, m *membership.Record) error {
 			Denied: denied.Denied, Now: s.replica.Now, Log: s.options.Log.With("part", "wire"),
 		})
 		if err != nil {
-			return fmt.Errorf("address for the other hosts (--peer-listen): %w", err)
+			return listenError(err)
 		}
 		c.Transport = s.wire.Transport()
 	}
@@ -324,6 +327,7 @@ func (s *Daemon) assemble(ctx context.Context, m *membership.Record) (err error)
 		s.checks = s.newChecks(own)
 		parts.CheckMachine = s.checks.Run
 	}
+	s.guardPorts(ctx, &parts, own)
 	s.node = node.Assemble(parts)
 	s.assembleSandbox()
 	if s.wire != nil {
@@ -349,7 +353,7 @@ func (s *Daemon) reporter(p *probe.Prober) *health.Reporter {
 		Host: s.options.Host, HasImage: engine.HasPinned(s.engine), MissingJobImages: s.jobImages.Missing,
 		Cluster: s.replica, Nginx: s.options.Nginx.Status, Routing: s.balance.Routing, Uncounted: s.balance.Uncounted,
 		LimitReached: s.balance.LimitReached, UntrustedProxy: s.balance.UntrustedProxy, EarlyHints: s.balance.EarlyHints,
-		Raft:   s.raft,
+		Raft: s.raft, Unfiltered: s.unfiltered,
 		Engine: s.engine.Ping, Machine: machine.Measure,
 		Address: func(instance string) (address, ip string, ok bool) { return agent.AddressesOf(s.node.Agent)(instance) },
 		Probe:   p.Check,
@@ -385,7 +389,7 @@ func (s *Daemon) Run(ctx context.Context) error {
 		func(ctx context.Context) error { return s.project.copies.Run(ctx, s.node.Cluster.Settled) },
 		func(ctx context.Context) error { return s.listeners.Serve(ctx, s.backend()) },
 		func(ctx context.Context) error { return s.notify.Watchdog(ctx, s.node.Alive) },
-		s.health.Run, s.history.Run, s.announce, s.store.Watch, s.engine.OneOffs().Sweep,
+		s.health.Run, s.history.Run, s.announce, s.runPorts, s.store.Watch, s.engine.OneOffs().Sweep,
 		s.system.Run, s.disks.Run, volumes.Meter{
 			Host: s.options.Host, Cluster: s.node.Cluster, Engine: s.engine, Urgent: s.disks.Runaway, Log: log.With("part", "volumes"),
 		}.Run,
@@ -419,7 +423,7 @@ func (s *Daemon) serveHosts(ctx context.Context) error {
 	}
 	machines := bootstrap.Server{Cluster: s.node.Cluster, Binary: s.binary, Log: log}
 	joining := machines.Handler(membership.NewJoinHandler(s.node.Cluster, sealKey, log))
-	return s.wire.Serve(ctx, peer.Handler(services, wire.Caller, log), joining)
+	return s.wire.Serve(ctx, s.withSources(peer.Handler(services, wire.Caller, log)), joining)
 }
 
 // handOver transfers the leadership as soon as the context is done, without

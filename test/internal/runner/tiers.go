@@ -73,6 +73,7 @@ func releaseStages(c catalog, cores int) []stage {
 		realStage("recovery", c, "TestRecovery|TestDatabasesInsideFilesRecovery|TestSmallDisks", ""),
 		realStage("requests", c, "TestSessionsAndJobs|TestSleepAcrossHosts", ""),
 		realStage("life-cycle", c, "TestHosts", "", buildDeb),
+		realStage("addresses", c, "TestPortsAndAddresses|TestDatabaseFollowsAddresses", ""),
 		realStage("faults", c, "TestFaults", ""),
 		realStage("failover", c, "TestFailover", ""),
 		realStage("setup", c, "TestSetupGrows|TestSetupInterrupted|TestSetupUpgrades", ""),

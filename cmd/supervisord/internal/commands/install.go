@@ -118,6 +118,9 @@ func (i installation) do(ctx context.Context) error {
 		if err := i.write(unitPath, systemd.Unit{}.Render(), 0o644); err != nil {
 			return err
 		}
+		if err := i.write("/etc/systemd/system/"+portsUnitName, systemd.PortsUnit(), 0o644); err != nil {
+			return err
+		}
 	}
 	if err := i.needrestart(); err != nil {
 		return err
@@ -263,7 +266,7 @@ func (i installation) enable(ctx context.Context) error {
 	if err := command(ctx, "systemctl", "daemon-reload"); err != nil {
 		return err
 	}
-	if err := command(ctx, "systemctl", "enable", unitName); err != nil {
+	if err := command(ctx, "systemctl", "enable", unitName, portsUnitName); err != nil {
 		return err
 	}
 	if i.now {

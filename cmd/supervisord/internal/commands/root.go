@@ -67,7 +67,8 @@ func groups(e cli.Env) []group {
 		{"Autoscaling", []*cobra.Command{Recommend(e), Plan(e), Replay(e)}},
 		{"Data", []*cobra.Command{Backup(e), Data(e), Volumes(e), Databases(e)}},
 		{"Monitoring", []*cobra.Command{Top(e), Events(e), Alerts(e), Silence(e), Notify(e), Monitoring(e)}},
-		{"Hosts", []*cobra.Command{hosts, Install(e), Init(e), Join(e), Token(e), Leave(e), Recover(e), Run(e), Relay(e), Mirror(e), volumeTool(e)}},
+		{"Hosts", []*cobra.Command{hosts, Install(e), Init(e), Join(e), Token(e), Leave(e), Recover(e), Run(e), Relay(e), Mirror(e),
+			volumeTool(e), filterPorts()}},
 		{"Access", []*cobra.Command{contextCommand(e), apiTokenCommand(e), whoamiCommand(e), auditCommand(e), dialStdio(e)}},
 		{"More", []*cobra.Command{Adopt(e), Export(e), version(e)}},
 	}

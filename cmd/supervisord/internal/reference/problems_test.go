@@ -30,6 +30,7 @@ func kinds() map[problems.Key]string {
 		problems.EarlyHints:          "pages that send 103 Early Hints do not load over HTTP/2",
 		problems.UntrustedProxy:      "most requests come from a proxy that is not in `trusted_proxies`",
 		problems.NginxOutdated:       "nginx cannot be reloaded",
+		problems.PortsUnfiltered:     "a host cannot restrict its internal ports to the cluster's hosts",
 		problems.PathMTU:             "the network between two hosts drops large packets",
 		problems.AddressStale:        "the public address cannot be pointed at the healthy hosts",
 		problems.NameDown:            "the load balancer of a service's name does not work",
