@@ -104,6 +104,7 @@ func Handler(s Services, caller func(*http.Request) string, log *slog.Logger) ht
 	serveCerts(mux, log, s.Certs)
 	serveProject(mux, log, s.Project)
 	serveSavedLogs(mux, s.SavedLogs)
+	serveRegistry(mux, log, s.Registry)
 	serveChecks(mux, log, s.Checks)
 	serveMigrations(mux, s.Migrations)
 	serveOwners(mux, log, s.Owners)

@@ -37,6 +37,8 @@ type Services struct {
 	Checks     Checks
 	Migrations Migrations
 	Owners     Owners
+	// Registry may be nil.
+	Registry Registry
 }
 
 // Log is the Raft log.

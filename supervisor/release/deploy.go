@@ -65,6 +65,8 @@ type Releases struct {
 	// Pull pulls a tag from its registry and returns the image that it names. If it is
 	// nil, images that this host has are not pulled again.
 	Pull func(ctx context.Context, image string) (state.Pin, error)
+	// PullThrough is Pull with the registry credentials of another host. It may be nil.
+	PullThrough func(ctx context.Context, h state.Host, image string) (state.Pin, error)
 	// Digest returns the digest of a tag in its registry. If it is nil, side projects pull the tags
 	// that they share with other projects.
 	Digest func(ctx context.Context, image string) (string, error)
@@ -359,57 +361,6 @@ func mayRun(c state.Cluster, spec state.Spec, s state.Service, h state.Host) boo
 	_, against := s.Placement.Against(h)
 	home := c.HomeOf(s)
 	return !against && (home == "" || home == h.Name)
-}
-
-// fetchAll fetches images to hosts and returns the failures. One host fetches
-// each image first and the others copy it from there, so the registry is
-// contacted only once.
-func (r *Releases) fetchAll(ctx context.Context, c state.Cluster, wanted map[string]map[string]bool) (failed []string) {
-	var mu sync.Mutex
-	fetch := func(host, image string) {
-		if err := r.fetch(ctx, c, host, image); err != nil && !(c.InPool(host) && r.isLeaving(host)) {
-			mu.Lock()
-			defer mu.Unlock()
-			failed = append(failed, fmt.Sprintf("%s: %v", host, err))
-		}
-	}
-	var images sync.WaitGroup
-	for image, on := range wanted {
-		images.Go(func() {
-			hosts := slices.Sorted(maps.Keys(on))
-			// Pool hosts have no registry credentials.
-			at := slices.Index(hosts, r.Host)
-			if at < 0 || c.InPool(r.Host) {
-				at = slices.IndexFunc(hosts, func(host string) bool { return !c.InPool(host) })
-			}
-			if at > 0 {
-				hosts[0], hosts[at] = hosts[at], hosts[0]
-			}
-			fetch(hosts[0], image)
-			var others sync.WaitGroup
-			for _, host := range hosts[1:] {
-				others.Go(func() { fetch(host, image) })
-			}
-			others.Wait()
-		})
-	}
-	images.Wait()
-	return failed
-}
-
-// isLeaving reports whether a host is draining, lost or removed by now.
-func (r *Releases) isLeaving(host string) bool {
-	c := r.current()
-	h, member := c.Hosts.Get(host)
-	return !member || h.Draining || h.IsLost()
-}
-
-func (r *Releases) fetch(ctx context.Context, c state.Cluster, host, image string) error {
-	if host == r.Host || r.Peers == nil {
-		return r.Images.Fetch(ctx, image)
-	}
-	h, _ := c.Hosts.Get(host)
-	return r.Peers.Fetch(ctx, h.Peer, image)
 }
 
 // Reachable ensures that every responding host has the images of a retained revision, so

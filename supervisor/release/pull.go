@@ -40,7 +40,7 @@ func (r *Releases) pin(ctx context.Context, c state.Cluster, spec state.Spec, d 
 			}
 		}
 		if _, resolved := byDigest[name]; err == nil && pulls && !done && !resolved {
-			pulled[image], err = r.Pull(ctx, image)
+			pulled[image], err = r.pullAnywhere(ctx, c, image)
 		}
 		if err != nil {
 			return spec, &exchange.Error{Status: http.StatusConflict, Message: fmt.Sprintf("cannot pull the image of %s: %v", name, err),

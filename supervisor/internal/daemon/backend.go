@@ -53,7 +53,7 @@ func (s *Daemon) allHistory() history.All {
 }
 
 func (s *Daemon) pins() release.Pins {
-	return release.Pins{Names: engine.Names{Engine: s.engine}, Log: s.options.Log.With("part", "images")}
+	return release.Pins{Names: registry{s}, Log: s.options.Log.With("part", "images")}
 }
 
 func (s *Daemon) unapplied() unapplied.Reporter {

@@ -412,6 +412,7 @@ func (s *Daemon) serveHosts(ctx context.Context) error {
 	log := s.options.Log.With("part", "peer")
 	services := s.node.Services(s.store, imageSource{s.engine, &s.pulls, s.imageCopies()}, s.instances(), s.balance)
 	services.History, services.Project, services.Checks = s.history, s.project.host, s.checks
+	services.Registry = registry{s}
 	services.Migrations = s.sandbox
 	services.SavedLogs = instances.All{Host: s.options.Host, Local: s.instances()}
 	sealKey := func(id string) []byte {

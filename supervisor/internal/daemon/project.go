@@ -46,7 +46,7 @@ func (s *Daemon) newReleases() *release.Releases {
 	names := engine.Names{Engine: s.engine}
 	return &release.Releases{
 		File: s.file, Projects: s.project.host, Survey: s.survey, Unapplied: s.unapplied().Warnings,
-		Names: names, Images: s.engine, Pin: s.pins().Pin, Pull: s.pull, Digest: names.Digest,
+		Names: names, Images: s.engine, Pin: s.pins().Pin, Pull: s.pull, PullThrough: s.pullThrough, Digest: names.Digest,
 		ImageEnvironment: s.imageEnvironment, ImageVolumes: names.Volumes,
 		SideProjects: func(p state.Project, restricted bool) release.Projects { return s.project.host.Side(p, restricted) },
 	}
