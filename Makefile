@@ -45,7 +45,8 @@ publish:
 
 # Checks the code against Go's vulnerability database, which needs the network.
 vulncheck:
-	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
+	report=$$($(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 -format json ./...) && \
+		printf '%s' "$$report" | $(GO) run ./test/internal/advisories
 
 # Demonstrates autoscaling under real load, behind nginx.
 demo: build
