@@ -30,8 +30,8 @@ type Volume struct {
 	Target string `json:"target"`
 	// InUse is set if the active revision mounts the volume on Host.
 	InUse bool `json:"in_use"`
-	// Role is "standby" for the data of a PostgreSQL standby, and "kept" for earlier data that a restore or a new
-	// standby has set aside. It is omitted otherwise.
+	// Role is "standby" for the data of a PostgreSQL standby, "former_primary" for the data of the primary that a standby
+	// has replaced, and "kept" for earlier data that a restore or a new standby has set aside. It is omitted otherwise.
 	Role string `json:"role,omitempty"`
 	// Missing is "absent" or "empty" if the host did not find the data.
 	Missing state.StorageFault `json:"missing,omitempty"`
@@ -83,11 +83,14 @@ func volumesOf(c state.Cluster) Volumes {
 // withCopies marks and adds the volumes of standbys, and adds the kept copies that the hosts report.
 func (all Volumes) withCopies(v view) Volumes {
 	for p := range v.Pairs.Values() {
-		if p.Standby.Stage == "" || p.Standby.Stage == state.StandbyAssigned {
-			continue
-		}
 		of := func(host string) int {
 			return slices.IndexFunc(all.Volumes, func(o Volume) bool { return o.Service == p.Service && o.Host == host && o.Name == p.Origin.Source })
+		}
+		if at := of(p.Switch.From); at >= 0 && !all.Volumes[at].InUse && all.Volumes[at].Missing == "" {
+			all.Volumes[at].Role = "former_primary"
+		}
+		if p.Standby.Stage == "" || p.Standby.Stage == state.StandbyAssigned {
+			continue
 		}
 		if at := of(p.Standby.Host); at >= 0 && !all.Volumes[at].InUse {
 			all.Volumes[at].Role = "standby"

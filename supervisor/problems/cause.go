@@ -29,7 +29,8 @@ func (v View) attribute(all []Problem) {
 		return n
 	}
 	// The order of the kinds selects the nearest of several possible causes.
-	for _, kind := range []Key{StorageMissing, DataRewound, AdoptionPending, EngineDown, HostLost, NginxDown, DatabaseLocked, ServiceDown, Overloaded} {
+	kinds := []Key{StorageMissing, DataRewound, AdoptionPending, EngineDown, HostLost, HostDisk, NginxDown, DatabaseLocked, ServiceDown, Overloaded}
+	for _, kind := range kinds {
 		for c, cause := range all {
 			if cause.Key != kind {
 				continue
@@ -44,8 +45,21 @@ func (v View) attribute(all []Problem) {
 	for n := range all {
 		if r := root(n); r != n {
 			all[n].Cause, all[n].minDuration = all[r].Ref, max(all[n].minDuration, all[r].minDuration)
+			all[n].Hint = symptomHint(all[n], all[r])
 		}
 	}
+}
+
+// symptomHint returns the hint for a problem whose cause is known. The network is not to blame for such a link.
+func symptomHint(p, cause Problem) string {
+	switch {
+	case p.Key != LinkDown:
+		return p.Hint
+	case p.Project == cause.Project:
+		return cause.Hint
+	}
+	// The cause's hint may name another project's services.
+	return ""
 }
 
 // serviceOf returns the service that a subject belongs to, or "".
@@ -93,18 +107,45 @@ func (v View) explains(cause, p Problem) bool {
 	case NginxDown:
 		return (p.Key == NginxOutdated || p.Key == CannotSleep) && p.Subject == cause.Subject
 	case HostLost:
-		// Only the instances that were lost with the host are missing because of it.
-		started := cmp.Or(p.Since, v.Now)
-		recent := started.Sub(cause.Since).Abs() <= noticeLag || p.Since.IsZero() && v.Pending[p.Service] != ""
-		return slices.Contains([]Key{ServiceDown, ServiceIncomplete, ActionPending, JobFailed}, p.Key) && recent && v.runsOn(p.Service, host)
+		return v.followsLoss(p, cause, host)
+	case HostDisk:
+		const full = 0.99
+		writes := v.definition(p.Service).Stateful && v.runsOn(p.Service, host)
+		down := p.Key == ServiceDown || p.Key == DatabaseDown
+		return v.Facts[host].Use.Disk >= full && writes && down && !predates(p, cause.Since)
 	case EngineDown:
-		return (failing(p.Key) || p.Key == DatabaseDown) && !predates(p, cause.Since) && v.runsOn(p.Service, host)
+		affected := failing(p.Key) || p.Key == DatabaseDown || p.Key == LinkDown
+		return affected && !predates(p, cause.Since) && v.runsOn(p.Service, host)
 	case ServiceDown:
 		if p.Service == cause.Service {
 			return failing(p.Key) || slices.Contains([]Key{DatabaseDown, LinkDown, MetricUnknown, SlowStart}, p.Key)
 		}
 		depends := func(d state.Dependency) bool { return d.Service == cause.Service }
 		return failing(p.Key) && !predates(p, cause.Since) && slices.ContainsFunc(v.definition(p.Service).DependsOn, depends)
+	}
+	return false
+}
+
+// followsLoss reports whether p is a likely symptom of the loss of a host, apart from the loss of its data.
+func (v View) followsLoss(p, loss Problem, host string) bool {
+	switch p.Key {
+	case ServiceDown, ServiceIncomplete, ActionPending, JobFailed:
+		// Only the instances that were lost with the host are missing because of it.
+		coincides := cmp.Or(p.Since, v.Now).Sub(loss.Since).Abs() <= noticeLag
+		unplaced := p.Since.IsZero() && v.Pending[p.Service] != ""
+		return (coincides || unplaced) && v.runsOn(p.Service, host)
+	case LinkDown, ErrorRatio, Latency:
+		// Traffic leaves a lost host quickly, so a lasting failure has another cause.
+		return v.Now.Sub(loss.Since) <= noticeLag && !predates(p, loss.Since) && v.runsOn(p.Service, host)
+	case StandbyNotReady:
+		pair, _ := v.Cluster.Pairs.Get(p.Service)
+		if pair.PromotionFailed(v.Cluster) {
+			// This needs an operator, and a symptom is shown without its hint.
+			return false
+		}
+		return pair.Standby.Host == host || slices.Contains(v.failingOver(host), p.Service)
+	case NginxOutdated:
+		return p.Subject == loss.Subject
 	}
 	return false
 }

@@ -207,10 +207,9 @@ func (v View) links() (all []Problem) {
 		all = slices.Concat(all, datagrams(v, host), names(v, host))
 		for _, service := range slices.Sorted(maps.Keys(links)) {
 			p := Problem{
-				Key: LinkDown, Severity: state.SeverityError, Subject: v.linkSubject(host, service), Service: service,
+				Key: LinkDown, Severity: state.SeverityError, Subject: v.linkSubject(host, service), Service: v.serviceBehind(service),
 				Summary: fmt.Sprintf("instances on %s cannot reach %s on other hosts: %s", host, service, links[service]),
-				Hint: "check that the other host is up (supervisord hosts) and that the port after --peer-listen (TCP 7947 by default) is open between the hosts; " +
-					"if the firewall of " + host + " was started, reloaded or flushed after Docker, run there: systemctl restart docker",
+				Hint:    v.linkHint(host),
 			}
 			if service == "" {
 				p.Summary = fmt.Sprintf("other hosts cannot reach the services on %s: %s", host, links[service])
@@ -220,6 +219,28 @@ func (v View) links() (all []Problem) {
 		}
 	}
 	return all
+}
+
+// serviceBehind returns the service that a link's name leads to.
+func (v View) serviceBehind(name string) string {
+	for p := range v.Cluster.Pairs.Values() {
+		if state.ReadOnlyName(p.Service) == name {
+			return p.Service
+		}
+	}
+	return name
+}
+
+// linkHint returns the advice for a host that cannot reach a service. A restart of Docker stops the host's
+// instances, so the hint suggests that only if no other host seems to have just failed.
+func (v View) linkHint(host string) string {
+	const check = "check that the other host is up (supervisord hosts) " +
+		"and that the port after --peer-listen (TCP 7947 by default) is open between the hosts"
+	justLost := func(h state.Host) bool { return h.IsLost() && v.Now.Sub(h.Lost) <= noticeLag }
+	if !v.Connected || slices.ContainsFunc(slices.Collect(v.Cluster.Hosts.Values()), justLost) {
+		return check
+	}
+	return check + "; if the firewall of " + host + " was started, reloaded or flushed after Docker, run there: systemctl restart docker"
 }
 
 // datagrams returns a problem for each UDP port that a host cannot reach,

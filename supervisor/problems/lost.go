@@ -125,7 +125,7 @@ func (v View) strandedDown(all []Problem) []Problem {
 // attributeToLostData sets the Cause of problems that follow from a lost host with data.
 func (v View) attributeToLostData(all []Problem) {
 	for h := range v.Cluster.Hosts.Values() {
-		stranded := v.Cluster.Stranded(h.Name)
+		stranded := append(v.Cluster.Stranded(h.Name), v.failingOver(h.Name)...)
 		if !slices.ContainsFunc(stranded, v.wanted) {
 			continue
 		}
@@ -138,11 +138,22 @@ func (v View) attributeToLostData(all []Problem) {
 				continue
 			}
 			all[n].Cause = cause.ID()
-			if p.Key == LinkDown && p.Project == "" {
-				all[n].Hint = cause.Hint
-			}
 		}
 	}
+}
+
+// failingOver returns the databases whose standby is taking over from a lost host, or has just taken over.
+func (v View) failingOver(host string) (services []string) {
+	h, _ := v.Cluster.Hosts.Get(host)
+	for p := range v.Cluster.Pairs.Values() {
+		// A planned switch has a checkpoint.
+		failedOver := p.Switch.From == host && p.Primary != host && p.Switch.Checkpoint == 0
+		recent := p.Switch.Phase == state.SwitchPromoting || v.Now.Sub(p.Switch.Since) <= noticeLag
+		if h.IsLost() && failedOver && recent {
+			services = append(services, p.Service)
+		}
+	}
+	return services
 }
 
 // noticeLag is how long before a failure is detected its symptoms may start.

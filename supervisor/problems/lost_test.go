@@ -41,8 +41,8 @@ func TestLostDatabaseHostComesFirstWithItsSymptoms(t *testing.T) {
 		}
 	}
 	want := []string{
-		"error host_lost host b false", "error database_down database db-1 true", "error link_down host a true",
-		"error nginx_down host a false", "error service_down service db true", "error service_down service web true",
+		"error host_lost host b false", "error nginx_down host a false", "error database_down database db-1 true",
+		"error link_down host a true", "error service_down service db true", "error service_down service web true",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("problems, and whether the first is their cause (-want +got):\n%s", diff)

@@ -85,7 +85,8 @@ type View struct {
 	FailingRoutes []routestats.Finding
 }
 
-// Find returns the current problems, most severe first. A problem based on a
+// Find returns the current problems, most severe first. A cause ranks with its worst
+// symptom and precedes its symptoms. A problem based on a
 // fluctuating metric is included only from when the leader raises its alert
 // until the alert is cleared, unless most of a service's requests fail.
 func Find(v View) []Problem {
@@ -113,7 +114,7 @@ func Find(v View) []Problem {
 		}
 		p, still := found[id]
 		if !still {
-			p = Problem{Key: Key(a.Key), Severity: a.Severity, Subject: a.Subject, Summary: a.Summary, Hint: a.Hint, Project: a.Project}
+			p = Problem{Key: Key(a.Key), Severity: a.Severity, Subject: a.Subject, Summary: v.lingering(a), Hint: a.Hint, Project: a.Project}
 		}
 		all = append(all, p)
 	}
@@ -125,6 +126,7 @@ func Find(v View) []Problem {
 	}
 	v.attribute(all)
 	sortProblems(all)
+	v.sortCausesFirst(all)
 	return all
 }
 

@@ -44,8 +44,8 @@ func TestProblemsBelongToTheirProject(t *testing.T) {
 	}
 	for v.Cluster = range v.Cluster.Views() {
 		wantInProject(t, v, "", "link_down host a", "rollout_paused revision 4")
-		all := wantInProject(t, v, "pr", "link_down service pr.web", "service_down service pr.web",
-			"certificate_missing certificate pr.preview.test", "database_down database pr.web-1", "image_missing image pr.web:1",
+		all := wantInProject(t, v, "pr", "service_down service pr.web", "link_down service pr.web",
+			"database_down database pr.web-1", "certificate_missing certificate pr.preview.test", "image_missing image pr.web:1",
 			"recovery_not_ready recovery of pr.web on a", "rollout_paused revision 4 of pr")
 		if hint := all[len(all)-1].Hint; strings.Count(hint, "supervisord --project pr ") != 2 {
 			t.Errorf("the hint %q would change production", hint)
@@ -74,7 +74,7 @@ func TestSleepIsNoProblem(t *testing.T) {
 			facts(&v, func(f *problems.Facts) { f.Links = map[string]string{"pr.web": "refused"} })
 			var want []string
 			if tc.down {
-				want = []string{"link_down service pr.web", "service_down service pr.web"}
+				want = []string{"service_down service pr.web", "link_down service pr.web"}
 			}
 			wantInProject(t, v, "pr", want...)
 		})

@@ -240,7 +240,7 @@ func (v View) missing(name string) (why, hint string) {
 		}
 	}
 	f, _ := v.Cluster.Failures.Get(name)
-	if f.Count == 0 || v.recovered(name, f.Last) {
+	if f.Count == 0 || v.superseded(name, f) {
 		return v.Pending[name], ""
 	}
 	why = f.Reason
@@ -262,6 +262,14 @@ func failureHint(name string, f state.FailureStreak) string {
 		return restoreImageHint
 	}
 	return "supervisord logs " + name
+}
+
+// superseded reports whether a service's last failure no longer explains why instances are missing. The
+// instance that became ready after the failure may be gone by now.
+func (v View) superseded(name string, f state.FailureStreak) bool {
+	h, _ := v.Cluster.Hosts.Get(f.Host)
+	ready := v.since(state.EventInstanceReady, func(e state.Event) bool { return e.Service == name && e.Role == state.RoleServing })
+	return h.Lost.After(f.Last) || ready.After(f.Last) || v.recovered(name, f.Last)
 }
 
 // recovered reports whether an instance has become ready since a failure.
@@ -335,6 +343,31 @@ func responseProblems(v View, name string) (all []Problem) {
 		})
 	}
 	return all
+}
+
+// currentRates returns the traffic of the service of an alert about its responses. It returns false for any other
+// alert, and if no request was measured.
+func (v View) currentRates(a state.Alert) (served.Rates, bool) {
+	if Key(a.Key) != ErrorRatio && Key(a.Key) != Latency {
+		return served.Rates{}, false
+	}
+	r := served.RatesOf(v.Cluster, v.Samples, v.serviceOf(a.Subject))
+	return r, r.Requests > 0
+}
+
+// lingering returns the summary of an alert that is about to be cleared. Its recorded value is out of date.
+func (v View) lingering(a state.Alert) string {
+	r, measured := v.currentRates(a)
+	name := v.serviceOf(a.Subject)
+	switch {
+	case Key(a.Key) == ErrorRatio && measured:
+		return fmt.Sprintf("requests to %s failed recently, and %.0f%% fail now", name, 100*min(1, r.Errors/r.Requests))
+	case Key(a.Key) == ErrorRatio:
+		return fmt.Sprintf("requests to %s failed recently", name)
+	case Key(a.Key) == Latency:
+		return fmt.Sprintf("responses of %s were slow recently", name)
+	}
+	return a.Summary
 }
 
 // cannotWait reports whether a problem must be shown although its alert is not due yet. That is the

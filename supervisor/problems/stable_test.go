@@ -204,14 +204,14 @@ func TestSymptomsAreGroupedUnderTheRootCause(t *testing.T) {
 	}
 	check(&o.view, problems.Check{Name: "database:db-1", Severity: state.SeverityError})
 	want := []string{
-		"database_down database db-1 (db) < service_down service db", "service_down service db (db) < ", "service_down service web (web) < service_down service db",
+		"service_down service db (db) < ", "database_down database db-1 (db) < service_down service db", "service_down service web (web) < service_down service db",
 	}
 	if diff := cmp.Diff(want, causes()); diff != "" {
 		t.Errorf("a dependency is down (-want +got):\n%s", diff)
 	}
 	check(&o.view, problems.Check{Name: "engine", Severity: state.SeverityError})
 	want = []string{
-		"database_down database db-1 (db) < engine_down host a", "engine_down host a () < ",
+		"engine_down host a () < ", "database_down database db-1 (db) < engine_down host a",
 		"service_down service db (db) < engine_down host a", "service_down service web (web) < engine_down host a",
 	}
 	if diff := cmp.Diff(want, causes()); diff != "" {

@@ -179,7 +179,9 @@ func (w *Watch) gone(v View, id string) bool {
 	a, raised := v.Cluster.Alerts.Get(id)
 	// A database's next sample can reach a new leader later than clearAfter.
 	measured := RuleOf(v.Cluster.Spec, Key(key)).Measured || Key(key) == CollationChanged
-	slow := s.inherited && measured || raised && v.flapped(a)
+	_, sampled := v.currentRates(a)
+	awaitsSample := s.inherited && measured && !sampled
+	slow := awaitsSample || (raised && v.flapped(a))
 	return !slow
 }
 

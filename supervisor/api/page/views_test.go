@@ -22,6 +22,7 @@ func TestWebUIShowsCluster(t *testing.T) {
 		l.Links = []api.Link{{Service: "orders", Open: 3, Failed: 1, Sent: 5 << 20, Received: 9 << 20, ConnectP95: 0.0021}, {Problem: "no route"}}
 	})
 	tab := browsertest.Open(t, serve(t, b, "/ops").link("admin"))
+	tab.Shows("main h1", "other hosts cannot reach the services on alpha")
 	for _, view := range [][]string{
 		{"", "worker is down", "api.example.com 1.4 3/4", "alpha Ready Leader"},
 		{"alerts", "services.backend.<img src=x onerror=alert(1)>: unknown key", "cannot connect to queue", "Nothing is silenced"},

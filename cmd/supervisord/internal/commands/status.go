@@ -117,12 +117,21 @@ func checkExitCode(health string) int {
 
 func printStatus(s console.Screen, a statusAnswer) {
 	warnPartitioned(s, a.Status)
+	// In an outage, the first line is the cause.
+	outage := problems.Worst(a.Problems) == state.SeverityError
+	if outage {
+		printCauses(s, a.Status, "")
+		s.Printf("\n")
+	}
 	s.Table([][]console.Cell{
 		console.Cells("host", fmt.Sprintf("%s, supervisord %s, %s, up %s", a.Host, a.Version, leadership(a.Raft), console.Age(a.At.Sub(a.StartedAt)))),
 		console.Cells("project", projectLine(a.Spec)+projectSettings(a.Project, a.At)),
 		{{Text: "health"}, {Text: a.Health.Overall, As: healthStyle(a.Health.Overall)}},
 	})
-	printProblems(s, a.Status)
+	if !outage {
+		printCauses(s, a.Status, "\n")
+	}
+	printCanaryShare(s, a.Status)
 	if len(a.Hosts) > 1 {
 		s.Printf("\n")
 		s.Table(hostRows(a.Hosts, a.At))
@@ -174,15 +183,22 @@ func notableInstances(a statusAnswer) []api.Instance {
 	})
 }
 
-// printProblems prints what is wrong, the worst first, and the canary. Symptoms are
-// listed under their cause.
+// printProblems prints what is wrong, and the canary.
 func printProblems(s console.Screen, a api.Status) {
+	printCauses(s, a, "\n")
+	printCanaryShare(s, a)
+}
+
+// printCauses prints the problems, the worst first, with symptoms under their cause. gap precedes the first problem.
+func printCauses(s console.Screen, a api.Status, gap string) {
 	for _, p := range a.Problems {
 		explained := slices.ContainsFunc(a.Problems, func(cause problems.Problem) bool { return cause.ID() == p.Cause })
 		quiet := p.Severity == state.SeverityInfo && p.Key != problems.InstancesPublic
 		if quiet || explained {
 			continue
 		}
+		s.Printf("%s", gap)
+		gap = "\n"
 		printProblem(s, p, a.At)
 		for _, symptom := range a.Problems {
 			if symptom.Cause != p.ID() {
@@ -195,6 +211,9 @@ func printProblems(s console.Screen, a api.Status) {
 			s.Paragraph("  - "+symptom.Summary, style)
 		}
 	}
+}
+
+func printCanaryShare(s console.Screen, a api.Status) {
 	if k := a.Canary; k != nil {
 		s.Printf("\n")
 		s.Paragraph(fmt.Sprintf("A canary receives %s of the requests: %s", console.Share(k.Share), k.Change), console.Warn)
@@ -208,7 +227,6 @@ func printProblem(s console.Screen, p problems.Problem, now time.Time) {
 	if p.Severity != state.SeverityError {
 		style = console.Warn
 	}
-	s.Printf("\n")
 	s.Paragraph(p.Summary, style)
 	var more []string
 	if !p.Since.IsZero() {

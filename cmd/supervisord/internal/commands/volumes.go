@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -62,7 +63,7 @@ func volumeStatus(v api.Volume) console.Cell {
 	case v.Role == "standby":
 		return console.Cell{Text: v.Role}
 	case v.Role != "":
-		return console.Cell{Text: v.Role, As: console.Warn}
+		return console.Cell{Text: strings.ReplaceAll(v.Role, "_", " "), As: console.Warn}
 	case v.Missing == state.StorageAbsent:
 		return console.Cell{Text: "removed", As: console.Faint}
 	}

@@ -49,6 +49,16 @@ export function rootProblems(problems) {
   return problems.filter((p) => !ids.has(p.cause)).map((p) => ({ ...p, symptoms: problems.filter((other) => other.cause === p.id) }));
 }
 
+// outageCause returns a headline for the first problem, which the daemon ranks as the cause, or "" if no problem is an error.
+/** @param {api.Status} status */
+function outageCause({ problems, services }) {
+  if (!problems.some((p) => p.severity === "error")) return "";
+  const [cause] = rootProblems(problems);
+  // The list of problems has the details that follow the colon.
+  if (cause.key !== "service_down") return cause.summary.split(": ")[0];
+  return services.some((s) => s.name === cause.service && s.state === "down") ? `${cause.service} is down` : "";
+}
+
 // verdict summarizes the cluster as {tone, label, headline}.
 /** @param {Props<{status: api.Status, error: Failure}>} props */
 export function verdict({ status, error }) {
@@ -62,7 +72,7 @@ export function verdict({ status, error }) {
   };
   const problems = status.problems.filter((p) => p.severity !== "info");
   const count = problems.length > 0 && plural(rootProblems(problems).length, "problem");
-  const worst = named("down") || named("degraded");
+  const worst = outageCause(status) || named("down") || named("degraded");
   if (count || worst) {
     const tone = named("down") || problems.some((p) => p.severity === "error") ? "bad" : "warn";
     return say(tone, count || (named("down") ? "Outage" : "Degraded"), worst || `${count} ${count === "1 problem" ? "needs" : "need"} attention`);
