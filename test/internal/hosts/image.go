@@ -56,6 +56,12 @@ const noRegistries = `[Service]
 Environment=HTTP_PROXY=http://127.0.0.1:9 HTTPS_PROXY=http://127.0.0.1:9 NO_PROXY=198.18.0.0/15
 `
 
+// cgroupfsDriver is Docker's default on cgroup v1. On cgroup v2, Docker would let the host's systemd create
+// the containers' cgroups, and then look for them at the root of this machine's hierarchy.
+const cgroupfsDriver = `[Service]
+Environment=DOCKER_OPTS=--exec-opt=native.cgroupdriver=cgroupfs
+`
+
 // recipeOf returns the recipe for a suite. "sid" is trixie with Docker and
 // nginx from sid, because sid's systemd does not start on a machine with cgroup
 // v1. If upgrades is set, the hosts get the packages of a newer Docker.
@@ -90,6 +96,13 @@ func recipeOf(suite string, upgrades bool) (Recipe, error) {
 // image returns the name of a host image, building it if necessary, which takes
 // about 90 seconds.
 func image(ctx context.Context, r Recipe) (name string, err error) {
+	_, unified, err := controlGroups()
+	if err != nil {
+		return "", err
+	}
+	if unified {
+		r.Files["etc/systemd/system/docker.service.d/cgroups.conf"] = cgroupfsDriver
+	}
 	name = "supervisord-test-host:" + r.Hash()
 	if _, err := run(ctx, nil, "docker", "image", "inspect", name); err == nil {
 		return name, nil
