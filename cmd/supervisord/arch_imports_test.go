@@ -370,7 +370,7 @@ func mayImport() map[string][]string {
 			"internal/durable",
 		},
 		"cmd/supervisord/internal/console": {"internal/diskspace"},
-		"cmd/supervisord/internal/setup":   {"internal/ctxtime", "internal/provision", "supervisor/api", "supervisor/exchange", "supervisor/membership"},
+		"cmd/supervisord/internal/setup":   {"internal/ctxtime", "internal/provision", "supervisor/api", "supervisor/exchange", "supervisor/membership", "supervisor/problems"},
 		"cmd/supervisord/internal/remote":  {"internal/durable", "internal/excerpt", "internal/textfile"},
 		"cmd/supervisord/internal/cli": {
 			"internal/suggest", "cmd/supervisord/internal/remote", "cmd/supervisord/internal/console",

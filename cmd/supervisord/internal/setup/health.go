@@ -3,6 +3,7 @@ package setup
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/problems"
 )
 
 const (
@@ -131,6 +133,16 @@ func checkHost(s api.Status) error {
 	for _, c := range []*api.Component{s.Health.Engine, s.Health.Nginx} {
 		if c != nil && c.Status == exchange.Unhealthy {
 			return fmt.Errorf("%s on %s is unhealthy: %s", c.Name, s.Host, c.Detail)
+		}
+	}
+	return nil
+}
+
+// checkClosed returns an error if a host cannot restrict its internal ports.
+func checkClosed(s api.Status) error {
+	for _, p := range s.Problems {
+		if p.Key == problems.PortsUnfiltered {
+			return errors.New(p.Summary)
 		}
 	}
 	return nil

@@ -168,7 +168,7 @@ func (r *Runner) confirm(ctx context.Context, h *Host) error {
 		if err != nil {
 			return err
 		}
-		return errors.Join(checkVersion(status, r.Plan.Version), checkHost(status))
+		return errors.Join(checkVersion(status, r.Plan.Version), checkHost(status), checkClosed(status))
 	})
 	if err != nil {
 		return err
