@@ -37,6 +37,7 @@ func TestFailover(t *testing.T) {
 		{"freeze", freezePrimary},
 		{"daemons", stopDaemons},
 		{"both", killStandbyThenPrimary},
+		{"helpers", replaceOutdatedHelpers},
 		{"drain", drainPrimary},
 		// A drain would wait for five minutes after this failed switch.
 		{"cancel", cancelPromotion},
