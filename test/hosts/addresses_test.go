@@ -147,6 +147,10 @@ func TestDatabaseFollowsAddresses(t *testing.T) {
 	testenv.Release(t)
 	p := startPair(t)
 	primary, _, _ := p.settle()
+	// The test's own machine is not a member.
+	if c, err := (&net.Dialer{Timeout: time.Second}).DialContext(t.Context(), "tcp", primary.IP+":7947"); err == nil {
+		t.Error("a neighbor reaches the gateway", c.Close())
+	}
 	var addresses []string
 	for _, h := range p.Hosts {
 		addresses = append(addresses, p.addAddress(h, "10.77.0.%d"))
