@@ -53,7 +53,7 @@ demo: build
 	./.ci/install demo
 	./bin/supervisord demo
 
-# The four tiers of tests; see docs/testing.md. make test runs the quick tests of every package, and
+# The four tiers of tests; see docs/internals/testing.md. make test runs the quick tests of every package, and
 # then proves the main job with Docker, nginx, PostgreSQL and Pebble.
 test:
 	@./.ci/test test

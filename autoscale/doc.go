@@ -63,5 +63,5 @@
 // is raised to Input.Foreseen. Input.Connections then limits any scale-out.
 // A count set by an operator overrides all rules.
 //
-// The file docs/scaling-algorithm.md in the repository has the details.
+// The file docs/internals/scaling-algorithm.md in the repository has the details.
 package autoscale

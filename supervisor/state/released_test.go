@@ -40,7 +40,7 @@ func TestReleasedFormatsDoNotChange(t *testing.T) {
 	}
 	for _, line := range added {
 		if needs := requiredFormat(line); needs <= newest {
-			t.Errorf("%s: new, but hosts with the released format %d would get it; see docs/compatibility.md", line, needs)
+			t.Errorf("%s: new, but hosts with the released format %d would get it; see docs/reference/compatibility.md", line, needs)
 		}
 	}
 }
@@ -77,13 +77,13 @@ func readReleasedLists(t *testing.T) (lines []string, newest int) {
 // newestPublishedFormat returns the format of the first row with a commit in the table of versions.
 func newestPublishedFormat(t *testing.T) int {
 	t.Helper()
-	text, err := os.ReadFile("../../docs/compatibility.md")
+	text, err := os.ReadFile("../../docs/reference/compatibility.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	row := regexp.MustCompile("`[0-9a-f]{7,}` \\| (\\d+) \\|").FindSubmatch(text)
 	if row == nil {
-		t.Fatal("docs/compatibility.md has no table of versions")
+		t.Fatal("docs/reference/compatibility.md has no table of versions")
 	}
 	format, err := strconv.Atoi(string(row[1]))
 	if err != nil {

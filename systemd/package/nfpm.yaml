@@ -53,6 +53,10 @@ contents:
     dst: /usr/share/doc/supervisord/docs/
   - src: docs/reference/*.md
     dst: /usr/share/doc/supervisord/docs/reference/
+  - src: docs/details/*.md
+    dst: /usr/share/doc/supervisord/docs/details/
+  - src: docs/internals/*.md
+    dst: /usr/share/doc/supervisord/docs/internals/
   - src: docs/man/*.8
     dst: /usr/share/man/man8/
   - src: LICENSE

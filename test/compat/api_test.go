@@ -1,5 +1,5 @@
 // Package compat_test checks the Go API and the stored formats against earlier
-// releases. See docs/compatibility.md.
+// releases. See docs/reference/compatibility.md.
 package compat_test
 
 import (

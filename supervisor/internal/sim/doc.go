@@ -2,7 +2,7 @@
 //
 // Each host runs the real package node, with the real Raft log, planner and agent, on models of
 // everything else. A seed determines what happens. Invariants are checked at every commit, at
-// every engine action and at the end. docs/testing.md describes how to run it.
+// every engine action and at the end. docs/internals/testing.md describes how to run it.
 //
 // A file's prefix names its role. The file of a small feature, such as scenario_sleep, also has
 // the feature's model and checks. These are the files to start with, without "_test.go":

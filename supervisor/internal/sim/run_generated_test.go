@@ -15,7 +15,7 @@ import (
 )
 
 // The generated simulation draws a project, hosts, operator actions and faults from each seed,
-// and judges what users would see. docs/testing.md describes how to run it.
+// and judges what users would see. docs/internals/testing.md describes how to run it.
 var (
 	simFirst     = flag.Int("sim.first", 1, "the first seed")
 	simSurvey    = flag.Bool("sim.survey", false, "count the violations of each invariant instead of shrinking scenarios")

@@ -1,5 +1,5 @@
 // Mutants measures the simulation by planting one bug at a time. With -guards, it measures the quick
-// tests by removing one guard at a time. See docs/testing.md.
+// tests by removing one guard at a time. See docs/internals/testing.md.
 //
 // Compiling takes much longer than a seed, so one build overlay has all mutants, each behind a
 // run-time switch. A first pass without an active mutant records which mutants would change a

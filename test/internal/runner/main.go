@@ -1,5 +1,5 @@
 // Runner runs the tiers and stages of the tests. .ci/test starts it in the root directory, after
-// installing what the stages need. See docs/testing.md.
+// installing what the stages need. See docs/internals/testing.md.
 //
 //	runner TIER|STAGE...          run stages
 //	runner compile unit           only compile the quick tests

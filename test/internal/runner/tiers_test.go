@@ -144,7 +144,7 @@ func TestNameWithoutNumberSelectsNumberedStages(t *testing.T) {
 }
 
 func TestEveryGuaranteeIsProvenBeforeARelease(t *testing.T) {
-	page, err := os.ReadFile(root + "/docs/guarantees.md")
+	page, err := os.ReadFile(root + "/docs/internals/guarantees.md")
 	if err != nil {
 		t.Fatal(err)
 	}

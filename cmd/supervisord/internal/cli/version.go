@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// versionNumber is the newest version in docs/compatibility.md. The Makefile reads it here.
+// versionNumber is the newest version in docs/reference/compatibility.md. The Makefile reads it here.
 const versionNumber = "0.21.0"
 
 // VersionInfo describes the version and build of this binary.

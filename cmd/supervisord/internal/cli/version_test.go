@@ -36,7 +36,7 @@ func TestVersionPrefersMostSpecificBuildInfo(t *testing.T) {
 }
 
 func TestVersionNumberIsDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../../../docs/compatibility.md")
+	page, err := os.ReadFile("../../../../docs/reference/compatibility.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -172,7 +172,7 @@ func TestDocsNamedTestsExist(t *testing.T) {
 			}
 		}
 	}
-	for _, name := range []string{"docs/guarantees.md", "docs/reference/security.md"} {
+	for _, name := range []string{"docs/internals/guarantees.md", "docs/details/protections.md"} {
 		promised, _, _ := strings.Cut(pages[filepath.Join(root, name)], "\n## Not guaranteed")
 		promises := bullet.FindAllString(promised, -1)
 		if len(promises) == 0 {
