@@ -79,7 +79,7 @@ func start(ctx context.Context, f *Fleet, n int, r Recipe, disk int64) (started 
 	if f.image, err = image(ctx, r); err != nil {
 		return f, fmt.Errorf("image of the hosts: %w", err)
 	}
-	if _, err := run(ctx, nil, "docker", "network", "create", "--label", f.label(), "--subnet", f.address(0)+"/24", f.network()); err != nil {
+	if _, err := run(ctx, nil, "docker", "network", "create", "--label", f.label(), "--subnet", f.subnet(), f.network()); err != nil {
 		return f, err
 	}
 	for range n {
@@ -125,7 +125,7 @@ func (f *Fleet) create(ctx context.Context, disk int64) (*Host, error) {
 	h.container = f.network() + "-" + h.Name
 	h.Shell = inContainer(h.container)
 	if f.rented {
-		h.IPv6 = fmt.Sprintf("2001:db8:%d::%d", 77+f.number, 10+n)
+		h.IPv6 = "2001:db8:113::" + strings.TrimPrefix(h.IP, "203.0.113.")
 		flags = append(flags, "--device", "/dev/net/tun")
 	}
 	args := []string{"run", "-d", volume, "--label", f.label(), "--name", h.container, "--hostname", h.Name, "--network", f.network(), "--ip", h.IP}
@@ -141,7 +141,21 @@ func (f *Fleet) Outlet(ctx context.Context) (bridge, address string, err error) 
 
 func (f *Fleet) network() string { return fmt.Sprintf("%s-%d", label, f.number) }
 
-func (f *Fleet) address(n int) string { return fmt.Sprintf("198.18.%d.%d", 77+f.number, n) }
+// address returns the nth address of the fleet's network. Rented hosts are in a range for documentation
+// (RFC 5737), which the daemon takes for public.
+func (f *Fleet) address(n int) string {
+	if f.rented {
+		return fmt.Sprintf("203.0.113.%d", 32*f.number+n)
+	}
+	return fmt.Sprintf("198.18.%d.%d", 77+f.number, n)
+}
+
+func (f *Fleet) subnet() string {
+	if f.rented {
+		return f.address(0) + "/27"
+	}
+	return f.address(0) + "/24"
+}
 
 // claim locks the first fleet number that no other process holds.
 func (f *Fleet) claim() error {
