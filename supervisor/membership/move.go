@@ -21,6 +21,10 @@ func (m Record) Moved(advertise, address string) (Record, error) {
 		return m, err
 	}
 	newIP, _, _ := net.SplitHostPort(m.Advertise)
+	if newIP == oldIP {
+		// The instances may be on a private address, and must not move to the advertised one.
+		address = cmp.Or(address, m.Address)
+	}
 	m.Address = cmp.Or(address, newIP)
 	ip := net.ParseIP(m.Address)
 	if ip == nil || ip.IsUnspecified() {
