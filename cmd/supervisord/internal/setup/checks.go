@@ -31,6 +31,10 @@ func (p *Plan) checkHosts() {
 		if !h.established() {
 			p.checkNewHost(h)
 		}
+		if h.Active && h.Status == nil {
+			p.fail(h, "the daemon is running but reports no status, so a restart may not be safe",
+				"move any custom directories from its unit to /etc/default/supervisord, or run systemctl stop supervisord")
+		}
 		if p.installs(h) && len(h.Sites) > 0 {
 			p.Questions = append(p.Questions, fmt.Sprintf("nginx on %s will stop serving the sites in %s.", h.Name, strings.Join(h.Sites, ", ")))
 		}

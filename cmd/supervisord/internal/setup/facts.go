@@ -47,7 +47,7 @@ type Facts struct {
 	// Version is the installed binary's version, or "".
 	Version  string
 	Packaged bool
-	// Foreign is the path of another program that has the binary's place.
+	// Foreign is the path of another program that has the place of the binary or the unit.
 	Foreign string
 	// Unfinished reports whether an installation has failed or lost power.
 	Unfinished bool
@@ -57,6 +57,8 @@ type Facts struct {
 	HasProject bool
 	// Settings lists the daemon settings that all hosts should share, as NAME=value.
 	Settings []string
+	// Active reports whether systemd considers the daemon to be running.
+	Active bool
 	// Status is nil if the daemon does not respond.
 	Status *api.Status
 
@@ -113,7 +115,7 @@ func Inspect(ctx context.Context, url string, shell Shell) (*Host, error) {
 func (f *Facts) set(name, value string, now time.Time) (err error) {
 	flags := map[string]*bool{
 		"supported": &f.Supported, "snap": &f.SnapDocker, "own-nginx": &f.OwnNginx, "packaged": &f.Packaged,
-		"unfinished": &f.Unfinished, "project": &f.HasProject, "root-socket": &f.RootSocket,
+		"unfinished": &f.Unfinished, "project": &f.HasProject, "root-socket": &f.RootSocket, "active": &f.Active,
 	}
 	if flag, ok := flags[name]; ok {
 		*flag = true

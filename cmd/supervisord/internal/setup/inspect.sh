@@ -82,20 +82,33 @@ inspect_network() {
 
 inspect_nginx() {
 	has nginx || return 0
-	if grep -q lbconfig.Base /etc/nginx/nginx.conf && [ -e /etc/systemd/system/nginx.service.d/supervisord.conf ]; then
-		return 0
-	fi
-	if grep -Rqs '^[^#]*include.*supervisord\.d' /etc/nginx --exclude-dir=supervisord.d; then
-		echo own-nginx
-		return 0
-	fi
+	main=/etc/nginx/nginx.conf
+	valid=true
 	if ! configuration=$(nginx -T 2>/dev/null); then
-		echo "site /etc/nginx/nginx.conf"
-		return 0
+		valid=false
+		configuration=$(cat $main 2>/dev/null || true)
 	fi
-	printf '%s\n' "$configuration" | awk '
+	if printf '%s\n' "$configuration" | grep -q '^[^#]*include.*supervisord\.d'; then
+		is_generated || echo own-nginx
+	elif $valid; then
+		printf '%s\n' "$configuration" | list_sites
+	else
+		echo "site $main"
+	fi
+}
+
+# is_generated reports whether install wrote nginx's main file, and the user has added no site or file to it.
+is_generated() {
+	grep -qs lbconfig.Base $main && [ -e /etc/systemd/system/nginx.service.d/supervisord.conf ] &&
+		! sed 's/#.*//' $main | grep -E '(^|[[:space:];{}])(include|server|load_module)([[:space:]{]|$)' |
+		grep -Eqv 'supervisord\.d/|/mime\.types|/modules(-enabled)?/\*\.conf'
+}
+
+# list_sites reads the output of nginx -T.
+list_sites() {
+	awk '
 		/^# configuration file / { file = substr($0, 22, length($0) - 22) }
-		/^([^#]*[ \t;{}])?server[ \t]*([{]|$)/ && !seen[file]++ { print file }' | while read -r file; do
+		/^([^#]*[ \t;{}])?server[ \t\r]*([{#]|$)/ && !seen[file]++ { print file }' | while read -r file; do
 		is_welcome_page "$file" || echo "site $file"
 	done
 }
@@ -115,6 +128,9 @@ inspect_daemon() {
 	if [ -e $work/installing ]; then echo unfinished; fi
 	if [ -d "$state" ]; then echo "state $(du -sk "$state/" 2>/dev/null | cut -f1)"; fi
 	[ ! -e $settings ] || sed -En 's/^SUPERVISORD_(WAN|HOST_GRACE|PROJECT_SUBNETS|NGINX_RELOAD)=/setting &/p' $settings
+	# Users of the Python process manager often write a unit with this name.
+	unit=/etc/systemd/system/supervisord.service
+	if [ -s $unit ] && ! grep -q '^ExecStart=.*supervisord.* run' $unit; then echo "foreign $unit"; fi
 	[ -x $program ] || return 0
 	if [ $program = /usr/bin/supervisord ]; then echo packaged; fi
 	if ! version=$($program version --json 2>/dev/null); then
@@ -122,6 +138,7 @@ inspect_daemon() {
 		return 0
 	fi
 	printf '%s\n' "$version" | sed -n 's/.*"version": *"\([^"]*\)".*/version \1/p'
+	if systemctl is-active --quiet supervisord.service; then echo active; fi
 	if status=$(report_status 2>/dev/null); then printf 'status %s\n' "$(printf '%s' "$status" | tr -d '\n')"; fi
 }
 

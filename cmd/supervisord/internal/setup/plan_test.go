@@ -102,6 +102,7 @@ func TestFailedCheckPreventsAllSteps(t *testing.T) {
 		"MiB free":                   func(h []*Host) { h[1].FreeKiB = 1 << 20 },
 		"apache2 listens on port 80": func(h []*Host) { h[1].Listeners = []Listener{{"80", "apache2"}} },
 		"clock is 1h0m0s away":       func(h []*Host) { h[1].Ahead = -time.Hour },
+		"reports no status":          func(h []*Host) { h[1].Active = true },
 		"is a snap":                  func(h []*Host) { h[1].SnapDocker = true },
 		"another program":            func(h []*Host) { h[1].Foreign = "/usr/local/bin/supervisord" },
 		"newer than this client":     func(h []*Host) { h[1].Version = "v1.0.0-rc.1" },

@@ -17,7 +17,7 @@ change() {
 
 # A power loss can leave packages unpacked.
 resume_packages() {
-	[ -z "$(dpkg --audit)$(ls /var/lib/dpkg/updates)" ] || dpkg --configure --pending ||
+	[ -z "$(dpkg --audit)$(ls /var/lib/dpkg/updates)" ] || dpkg --force-confold --configure --pending ||
 		apt-get -c $work/apt.conf --quiet --yes --no-remove --no-install-recommends --fix-broken install
 }
 
@@ -68,18 +68,28 @@ grant_access() {
 open_ufw() {
 	for port in $ports; do
 		# An existing rule may admit only a CDN.
-		ufw status verbose | grep -Eq "^([0-9,]*,)?${port%/*}(,[0-9,]*)?(/${port#*/})? .*(ALLOW|LIMIT)" ||
+		ufw status verbose | grep -Eq "^([0-9,]*,)?${port%/*}(,[0-9,]*)?(/${port#*/})? .*(ALLOW|LIMIT) IN" ||
 			ufw allow "$port" comment supervisord
 	done
 	for source in $sources; do ufw allow proto tcp from "$source" comment supervisord; done
 }
 
+# zone_toward ADDRESS prints the firewalld zone of the interface that leads to an address.
+zone_toward() {
+	link=$(ip -o route get "$1" 2>/dev/null | sed -n 's/.* dev \([^ ]*\).*/\1/p')
+	zone=$(firewall-cmd --get-zone-of-interface="$link" 2>/dev/null) || zone=$(firewall-cmd --get-default-zone)
+	echo "$zone"
+}
+
 open_firewalld() {
 	for scope in --permanent ''; do
-		for port in $ports; do firewall-cmd $scope --add-port="$port"; done
+		for port in $ports; do firewall-cmd $scope --zone="$(zone_toward 192.0.2.1)" --add-port="$port"; done
 		for source in $sources; do
 			case $source in *:*) family=ipv6 ;; *) family=ipv4 ;; esac
-			firewall-cmd $scope --add-rich-rule="rule family=$family source address=$source protocol value=tcp accept"
+			rule="rule family=$family source address=$source protocol value=tcp accept"
+			firewall-cmd $scope --zone="$(zone_toward "$source")" --add-rich-rule="$rule"
+			# A tunnel that does not exist yet will be in the default zone.
+			firewall-cmd $scope --add-rich-rule="$rule"
 		done
 	done
 }
@@ -125,6 +135,10 @@ journal() {
 }
 
 install_daemon() {
+	# install saves only the first main file that it replaces, but the user may have tuned ours.
+	if [ ! -e $work/installing ] && grep -qs lbconfig.Base /etc/nginx/nginx.conf; then
+		cp -p /etc/nginx/nginx.conf /etc/nginx/nginx.conf.before-upgrade
+	fi
 	: >$work/installing
 	sync $work
 	if [ -n "$copy_state" ]; then
