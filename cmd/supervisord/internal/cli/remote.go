@@ -47,6 +47,9 @@ func (e Env) ImplyContext() error {
 	return err
 }
 
+// Implied reports whether ImplyContext has selected the context.
+func (c *Connection) Implied() bool { return c.implied }
+
 // DropImpliedContext undoes ImplyContext.
 func (c *Connection) DropImpliedContext() {
 	if c.implied {

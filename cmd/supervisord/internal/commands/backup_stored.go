@@ -30,7 +30,10 @@ func storedIn(ctx context.Context, e cli.Env, file string, overrides []string, l
 			stored, err = client.StoredBackups(ctx, location)
 			return err
 		})
-		if listed || err != nil && (e.To.Remote() || !errors.Is(err, api.ErrUnreachable)) {
+		// After a disaster, the default context still names the lost cluster.
+		selected := e.To.Remote() && !e.To.Implied()
+		noDaemon := !selected && errors.Is(err, api.ErrUnreachable)
+		if listed || (err != nil && !noDaemon) {
 			return stored, err
 		}
 		if exists(defaultFile) {

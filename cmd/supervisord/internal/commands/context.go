@@ -136,4 +136,15 @@ func implyContext(e cli.Env, cmd *cobra.Command) {
 	if err := e.ImplyContext(); err != nil {
 		fmt.Fprintln(e.Err, "warning:", err)
 	}
+	if !e.To.Implied() {
+		return
+	}
+	// If up deploys to another cluster from this directory, down must not stop the default one.
+	name, err := directoryContext()
+	if err != nil {
+		fmt.Fprintln(e.Err, "warning:", err)
+	}
+	if name != cli.DefaultContext {
+		e.To.DropImpliedContext()
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/netip"
 	"os"
 	"strings"
@@ -104,6 +105,9 @@ func (f *setupFlags) run(ctx context.Context, urls []string) (err error) {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
+		if errors.Is(failed, context.Canceled) {
+			return context.Canceled
+		}
 		if failed != nil {
 			failures = append(failures, &setup.Failure{URL: a.String(), Cause: failed, Next: "fix the cause on the host"})
 		}
@@ -120,10 +124,28 @@ func (f *setupFlags) askPassword(a remote.Address) (string, error) {
 	if !ok || !term.IsTerminal(int(in.Fd())) {
 		return "", errors.New("standard input is not a terminal")
 	}
+	// In raw mode, Ctrl-C is a key. As a signal, it would neither end the read nor restore the echo.
+	before, err := term.MakeRaw(int(in.Fd()))
+	if err != nil {
+		return "", fmt.Errorf("turn off the terminal's echo: %w", err)
+	}
 	fmt.Fprintf(f.Err, "sudo password on %s: ", a.Host)
 	defer fmt.Fprintln(f.Err)
-	password, err := term.ReadPassword(int(in.Fd()))
-	return string(password), err
+	password, err := readPassword(in)
+	return password, errors.Join(err, term.Restore(int(in.Fd()), before))
+}
+
+// readPassword reads a line from a terminal in raw mode. Ctrl-C and Ctrl-D return context.Canceled.
+func readPassword(keys io.Reader) (string, error) {
+	silent := struct {
+		io.Reader
+		io.Writer
+	}{keys, io.Discard}
+	password, err := term.NewTerminal(silent, "").ReadPassword("")
+	if errors.Is(err, io.EOF) {
+		return "", context.Canceled
+	}
+	return password, err
 }
 
 func (f *setupFlags) reject(failures []*setup.Failure) error {

@@ -23,11 +23,9 @@ func (f *setupFlags) savedContext() (saved remote.Context, err error) {
 		if f.To.Remote() {
 			return saved, cli.Usage(errors.New("pass the hosts as arguments, without --url or SUPERVISORD_URL"))
 		}
-		text, err := textfile.Read(defaultFile)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if name, err = directoryContext(); err != nil {
 			return saved, err
 		}
-		name = cmp.Or(compose.ContextOf(string(text)), cli.DefaultContext)
 	}
 	if err := checkContextName(name); err != nil {
 		return saved, err
@@ -36,6 +34,15 @@ func (f *setupFlags) savedContext() (saved remote.Context, err error) {
 	saved, _ = all.Get(name)
 	saved.Name = name
 	return saved, err
+}
+
+// directoryContext returns the x-context of the compose file in the working directory, or the default context.
+func directoryContext() (string, error) {
+	text, err := textfile.Read(defaultFile)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", err
+	}
+	return cmp.Or(compose.ContextOf(string(text)), cli.DefaultContext), nil
 }
 
 func setupAddresses(urls []string, saved remote.Context) (all []remote.Address, err error) {
