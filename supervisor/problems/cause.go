@@ -94,6 +94,7 @@ func failing(k Key) bool {
 // explains reports whether p is a likely symptom of cause.
 func (v View) explains(cause, p Problem) bool {
 	host := strings.TrimPrefix(cause.Subject, "host ")
+	p.Service = v.serviceBehind(p)
 	switch cause.Key {
 	case StorageMissing, AdoptionPending:
 		return p.Service == cause.Service && failing(p.Key)

@@ -207,7 +207,7 @@ func (v View) links() (all []Problem) {
 		all = slices.Concat(all, datagrams(v, host), names(v, host))
 		for _, service := range slices.Sorted(maps.Keys(links)) {
 			p := Problem{
-				Key: LinkDown, Severity: state.SeverityError, Subject: v.linkSubject(host, service), Service: v.serviceBehind(service),
+				Key: LinkDown, Severity: state.SeverityError, Subject: v.linkSubject(host, service), Service: service,
 				Summary: fmt.Sprintf("instances on %s cannot reach %s on other hosts: %s", host, service, links[service]),
 				Hint:    v.linkHint(host),
 			}
@@ -221,14 +221,17 @@ func (v View) links() (all []Problem) {
 	return all
 }
 
-// serviceBehind returns the service that a link's name leads to.
-func (v View) serviceBehind(name string) string {
-	for p := range v.Cluster.Pairs.Values() {
-		if state.ReadOnlyName(p.Service) == name {
-			return p.Service
+// serviceBehind returns a problem's service. For a link to a read-only name, it returns the database.
+func (v View) serviceBehind(p Problem) string {
+	if p.Key != LinkDown {
+		return p.Service
+	}
+	for pair := range v.Cluster.Pairs.Values() {
+		if state.ReadOnlyName(pair.Service) == p.Service {
+			return pair.Service
 		}
 	}
-	return name
+	return p.Service
 }
 
 // linkHint returns the advice for a host that cannot reach a service. A restart of Docker stops the host's

@@ -164,7 +164,7 @@ const noticeLag = 2 * time.Minute
 func (v View) follows(p Problem, stranded string, lost time.Time) bool {
 	switch p.Key {
 	case LinkDown, DatabaseDown:
-		return p.Service == stranded
+		return v.serviceBehind(p) == stranded
 	case BackupOverdue:
 		return p.Subject == "backups of "+stranded
 	}

@@ -77,3 +77,25 @@ func TestSlowSwitchOrStandbyInARoundRaisesNoAlert(t *testing.T) {
 	expect = statetest.Rules(t, statetest.New, alerts("db-1", "a", 11*time.Minute))
 	expect("the switch hangs", "service_down", draining, stopping)
 }
+
+func TestReadOnlyLinkRaisesNoAlertWhileTheStandbyIsMaintained(t *testing.T) {
+	alerts := func(link string) func(*statetest.Scene) string {
+		return func(s *statetest.Scene) (raised string) {
+			v := problems.View{Now: s.Time, Cluster: s.Build(), Host: "c", Connected: true}
+			v.Facts = map[string]problems.Facts{"c": {Links: map[string]string{link: "timeout"}}}
+			var w problems.Watch
+			w.Look(v)
+			v.Now = v.Now.Add(3 * time.Minute)
+			for _, a := range w.Look(v).Raised {
+				raised += a.ID() + "\n"
+			}
+			return raised
+		}
+	}
+	draining := func(s *statetest.Scene) { s.Maintain("b", state.MaintenanceDraining) }
+	expect := statetest.Rules(t, statetest.New, alerts("db-ro"))
+	expect("outside a round", string(problems.LinkDown))
+	expect("the standby's host is drained", "", draining)
+	expect = statetest.Rules(t, statetest.New, alerts("db"))
+	expect("the link to the primary", string(problems.LinkDown), draining)
+}
