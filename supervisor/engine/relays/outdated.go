@@ -105,6 +105,10 @@ func (h Helpers) RemoveRestarted(ctx context.Context, installed time.Time) (hold
 			case k.Kind == outdated.Holder:
 				holders = append(holders, k)
 			default:
+				// If the image cannot be created, as on a full disk, the old helpers must continue to serve.
+				if unprepared := h.Prepare(ctx); unprepared != nil {
+					return errors.Join(err, unprepared)
+				}
 				failed = remove(ctx, api, k.ID)
 			}
 			if failed != nil {

@@ -32,6 +32,7 @@ func neighbor(id string) container.Summary {
 }
 
 // helpersAmong mocks a Docker whose containers started in 2020. Only the container "instance" has no restart policy.
+// The image "no-space" does not exist, and no image can be created.
 func helpersAmong(t *testing.T, running ...container.Summary) (h Helpers, removed chan string) {
 	removed = make(chan string, len(running))
 	docker := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -45,6 +46,10 @@ func helpersAmong(t *testing.T, running ...container.Summary) (h Helpers, remove
 			}
 		case at == "/containers/instance/json":
 			fmt.Fprint(w, `{"HostConfig": {"RestartPolicy": {"Name": "no"}}}`)
+		case at == "/images/no-space/json":
+			http.NotFound(w, r)
+		case at == "/images/create":
+			http.Error(w, "no space left on device", http.StatusInternalServerError)
 		default:
 			fmt.Fprint(w, `{"Id": "new", "State": {"StartedAt": "2020-06-01T00:00:00Z"}, "HostConfig": {"RestartPolicy": {"Name": "always"}}}`)
 		}
@@ -91,5 +96,13 @@ func TestOnlyARebootRemovesHelpersAtTheStart(t *testing.T) {
 		if err != nil || len(removed) != test.want || len(holders) != test.want {
 			t.Errorf("%s: removed %d containers and returned %v (%v), want %d of each", name, len(removed), holders, err, test.want)
 		}
+	}
+}
+
+func TestHelpersStayIfTheNewImageCannotBeCreated(t *testing.T) {
+	h, removed := helpersAmong(t, oldHelper("gateway", labelRelay, "/state/links"))
+	h.Relays.image.Store(new("no-space"))
+	if _, err := h.RemoveRestarted(t.Context(), time.Time{}); err == nil || len(removed) > 0 {
+		t.Errorf("removed %d containers (%v)", len(removed), err)
 	}
 }
