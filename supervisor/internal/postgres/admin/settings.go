@@ -15,9 +15,10 @@ import (
 // Settings maps the lowercase names of the parameters in postgresql.auto.conf to their values, which may be secret.
 type Settings map[string]string
 
-// After a syntax error, pg_file_settings has a row without a name, and may lack entire files.
+// After a syntax error, pg_file_settings has a row without a name, and may lack entire files. The reset of a
+// parameter that needs a restart also adds such a row. PostgreSQL does not translate these errors.
 const settingsQuery = `WITH entries AS (SELECT * FROM pg_file_settings) SELECT json_build_object(
-	'Incomplete', EXISTS (SELECT FROM entries WHERE name IS NULL),
+	'Incomplete', EXISTS (SELECT FROM entries WHERE name IS NULL AND error NOT LIKE 'parameter %'),
 	'Reserve', EXISTS (SELECT FROM pg_stat_replication WHERE pid = pg_backend_pid()),
 	'Settings', (SELECT coalesce(json_object_agg(lower(name), setting ORDER BY seqno), '{}') FROM entries
 		WHERE name IS NOT NULL AND sourcefile LIKE '%/postgresql.auto.conf'));`
@@ -54,16 +55,50 @@ func (s *Server) SaveSettings(ctx context.Context, dataDir string) error {
 	return run(ctx, s.containers, s.container, dump.Command{Argv: []string{"sh", "-c", script, "sh", dataDir + "/postgresql.auto.conf"}})
 }
 
-// CopySetting gives a parameter the value that it has in from, or resets it if it has none.
+// CopySetting gives a parameter the value that it has in from, or resets it if it has none. It fails if the
+// server would then lack a file that it needs to start.
 func (s *Server) CopySetting(ctx context.Context, name string, from Settings) error {
 	value, err := from.expression(name)
 	if err != nil {
 		return err
 	}
+	if check := from.fileCheck(name); check != "" {
+		if _, err := s.Query(ctx, queryTimeout, check); err != nil {
+			return fmt.Errorf("check the files that the setting needs: %w", err)
+		}
+	}
 	// Before PostgreSQL 17, ALTER SYSTEM rejects a parameter of a library that is not loaded, unless the session has it.
 	_, err = s.Query(ctx, queryTimeout, fmt.Sprintf(`SELECT set_config(%[1]s, '', false) WHERE current_setting(%[1]s, true) IS NULL;
 ALTER SYSTEM SET "%[2]s" = %[3]s; SELECT pg_reload_conf();`, literal(name), strings.ReplaceAll(name, `"`, `""`), value))
 	return err
+}
+
+// fileCheck returns a query that fails if a file is missing that a parameter needs, or "" if it needs none.
+func (all Settings) fileCheck(name string) string {
+	if path := all[name]; path != "" && (name == "hba_file" || name == "ident_file") {
+		return "SELECT pg_stat_file(" + literal(path) + ");"
+	}
+	// These files must match each other, so one missing file holds up all of them.
+	tlsFiles := []string{"ssl_ca_file", "ssl_cert_file", "ssl_crl_file", "ssl_dh_params_file", "ssl_key_file"}
+	if name != "ssl" && !slices.Contains(tlsFiles, name) {
+		return ""
+	}
+	var paths []string
+	for _, file := range tlsFiles {
+		paths = append(paths, all.effective(file))
+	}
+	return fmt.Sprintf("SELECT pg_stat_file(path) FROM unnest(ARRAY[%s]) path WHERE path <> '' AND %s::boolean;",
+		strings.Join(paths, ", "), all.effective("ssl"))
+}
+
+// effective returns an SQL expression for the value of a parameter once a server has these settings.
+func (all Settings) effective(name string) string {
+	if value, set := all[name]; set {
+		return literal(value)
+	}
+	return fmt.Sprintf(`(SELECT CASE WHEN source = 'command line' THEN setting ELSE coalesce((SELECT f.setting FROM pg_file_settings f
+	WHERE lower(f.name) = s.name AND f.sourcefile NOT LIKE '%%/postgresql.auto.conf' ORDER BY seqno DESC LIMIT 1), boot_val) END
+	FROM pg_settings s WHERE name = %s)`, literal(name))
 }
 
 // expression returns the value of a parameter in the syntax of ALTER SYSTEM.
