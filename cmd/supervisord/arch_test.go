@@ -69,14 +69,16 @@ func pureFiles() []string {
 	return []string{"backup/schedule.go", "backup/retention.go", "supervisor/internal/postgres/locks/decide.go"}
 }
 
-// maxLines is the maximum length of a file.
-const maxLines = 500
+// The maximum sizes of a file, in words; see the function words. A line has about four. Tests have tables.
+const (
+	maxWords     = 2000
+	maxTestWords = 3200
+)
 
 // source is one file of the module.
 type source struct {
 	// pkg is the directory, and file the file name.
 	pkg, file string
-	lines     int
 	tree      *ast.File
 	set       *token.FileSet
 }
@@ -84,7 +86,7 @@ type source struct {
 func parse(pkg, file string, text []byte) (source, error) {
 	set := token.NewFileSet()
 	tree, err := parser.ParseFile(set, path.Join(pkg, file), text, parser.SkipObjectResolution)
-	return source{pkg, file, strings.Count(string(text), "\n"), tree, set}, err
+	return source{pkg, file, tree, set}, err
 }
 
 // test reports whether the file is used only by tests.
@@ -161,6 +163,7 @@ func rules() map[string]func(source) []string {
 		"no sleep":     sleepRule,
 		"contexts":     contextRule,
 		"length":       lengthRule,
+		"parentheses":  parenthesesRule,
 	}
 }
 
@@ -273,10 +276,27 @@ func contextRule(s source) []string {
 }
 
 func lengthRule(s source) []string {
-	if s.lines <= maxLines {
-		return nil
+	limit := maxWords
+	if s.test() {
+		limit = maxTestWords
 	}
-	return []string{s.whole("%d lines, want %d at the most", s.lines, maxLines)}
+	if n := words(s.tree); n > limit {
+		return []string{s.whole("%d words, want at most %d", n, limit)}
+	}
+	return nil
+}
+
+func parenthesesRule(s source) (problems []string) {
+	isAnd := func(e ast.Expr) bool {
+		operand, ok := e.(*ast.BinaryExpr)
+		return ok && operand.Op == token.LAND
+	}
+	for n := range ast.Preorder(s.tree) {
+		if e, ok := n.(*ast.BinaryExpr); ok && (isAnd(e.X) || isAnd(e.Y)) && e.Op == token.LOR {
+			problems = append(problems, s.at(e, "mixes && and || without parentheses"))
+		}
+	}
+	return problems
 }
 
 // sources returns all Go files of the module.
@@ -421,9 +441,12 @@ func TestArchitectureRulesCanFail(t *testing.T) {
 		{"a context to be done", "contexts", "supervisor/engine", "a.go", `import "context"; var x = context.TODO()`, "uses context.TODO"},
 		{"a context in a command", "contexts", "cmd/supervisord", "a.go", `import "context"; var x = context.Background()`, ""},
 
-		{"a long file", "length", "supervisor", "a.go", strings.Repeat("\n", maxLines), "502 lines, want 500 at the most"},
-		{"a long test", "length", "supervisor", "a_test.go", strings.Repeat("\n", maxLines), "502 lines, want 500 at the most"},
-		{"a file as long as may be", "length", "supervisor", "a.go", strings.Repeat("\n", maxLines-2), ""},
+		{"a long file", "length", "supervisor", "a.go", strings.Repeat("var _ int;", maxWords/2), "2001 words, want at most 2000"},
+		{"a long test", "length", "supervisor", "a_test.go", strings.Repeat("var _ int;", maxTestWords/2), "3201 words, want at most 3200"},
+		{"a file as long as may be", "length", "supervisor", "a.go", strings.Repeat("var _ int\n\n", maxWords/2-1), ""},
+
+		{"a bare mix", "parentheses", "supervisor", "a.go", "var x = a || b && c", "without parentheses"},
+		{"a clear mix", "parentheses", "supervisor", "a.go", "var x = a || (b && c)", ""},
 	} {
 		t.Run(c.rule+": "+c.name, func(t *testing.T) {
 			s, err := parse(c.pkg, c.file, []byte("package x\n"+c.text+"\n"))

@@ -13,9 +13,21 @@ import (
 func limits() map[string]int {
 	return map[string]int{
 		"interface": 5,   // methods
-		"function":  100, // lines
-		"branching": 60,  // lines of a function with more than flatBranches branches
+		"function":  400, // words
+		"branching": 300, // words of a function with more than flatBranches branches
 	}
+}
+
+// words counts the names and literals in a node. Line breaks, comments and parentheses are free,
+// so packing code does not help it to fit a limit.
+func words(node ast.Node) (n int) {
+	for inner := range ast.Preorder(node) {
+		switch inner.(type) {
+		case *ast.Ident, *ast.BasicLit:
+			n++
+		}
+	}
+	return n
 }
 
 // flatBranches is the number of conditions and loops up to which a function reads as a list.
@@ -50,7 +62,7 @@ func sizes(all []source) map[string]int {
 				if branches(d) > flatBranches {
 					kind = "branching function "
 				}
-				sizes[kind+name] = s.set.Position(d.End()).Line - s.set.Position(d.Pos()).Line + 1
+				sizes[kind+name] = words(d)
 			case *ast.GenDecl:
 				for _, spec := range d.Specs {
 					if t, ok := spec.(*ast.TypeSpec); ok {
@@ -99,16 +111,16 @@ func TestArchLimits(t *testing.T) {
 }
 
 func TestArchLimitsCanFail(t *testing.T) {
-	long := "func (t *T) long() {\n" + strings.Repeat("\n", 100) + "}\n" +
-		"func flat() {\n" + strings.Repeat("\n", 60) + "}\n" +
-		"func tangled() {\n" + strings.Repeat("if true {}\n", 60) + "}\n"
+	long := "func (t *T) long() {\n" + strings.Repeat("f();", 400) + "}\n" +
+		"func flat() {\n" + strings.Repeat("// A comment.\nf()\n\n", 300) + "}\n" +
+		"func tangled() {\n" + strings.Repeat("if true {}\n", 300) + "}\n"
 	s, err := parse("supervisor", "a.go", []byte("package x\ntype T struct{}\ntype I interface{ A(); B(); C(); D(); E(); F() }\n"+long))
 	if err != nil {
 		t.Fatal(err)
 	}
 	want := []string{
-		"branching function supervisor.tangled: 62, want at most 60",
-		"function supervisor.T.long: 102, want at most 100",
+		"branching function supervisor.tangled: 301, want at most 300",
+		"function supervisor.T.long: 403, want at most 400",
 		"interface supervisor.I: 6, want at most 5",
 	}
 	if got := oversized(sizes([]source{s})); !slices.Equal(got, want) {
