@@ -44,7 +44,7 @@ func (f Footprint) After(p Policy, next Frame) Footprint {
 	switch {
 	case line == 0:
 		return Footprint{}
-	case next.Counted == 0 || f.Use > 0 && same(f.Use):
+	case next.Counted == 0 || (f.Use > 0 && same(f.Use)):
 		return f
 	case use <= line:
 		return Footprint{}

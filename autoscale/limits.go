@@ -37,7 +37,7 @@ func (c *evaluation) futileFor(m Metric) Reason {
 func (c *evaluation) scaleOut(votes []vote) {
 	d, v, urgent, stood := &c.d, votes[0], false, c.Desired
 	for _, o := range votes {
-		if helps, helped := o.futile == "", v.futile == ""; helps && !helped || helps == helped && o.wanted > v.wanted {
+		if helps, helped := o.futile == "", v.futile == ""; (helps && !helped) || (helps == helped && o.wanted > v.wanted) {
 			v = o
 		}
 		urgent, stood = urgent || o.saturated || o.urgent, max(stood, o.stood)
@@ -60,7 +60,7 @@ func (c *evaluation) scaleOut(votes []vote) {
 		d.Reason = ReasonStabilizing
 	case d.limit(ReasonAtMax, min(d.To, c.max)):
 		d.Reason = ReasonAtMax
-	case c.Now.Before(until) && (p.Cooldown > defaultOutCooldown || coming && !urgent):
+	case c.Now.Before(until) && (p.Cooldown > defaultOutCooldown || (coming && !urgent)):
 		d.hold(ReasonCooldown)
 		d.Until = until
 	default:
@@ -85,7 +85,7 @@ func (c *evaluation) scaleIn(v vote, reason Reason) {
 		d.Reason = ReasonAtMin
 	case c.Rolling:
 		d.hold(ReasonDeploying)
-	case c.HostsFull && (c.modeled || c.bands[CPU] != Band{} && !c.Policy.OfService()):
+	case c.HostsFull && (c.modeled || (c.bands[CPU] != Band{} && !c.Policy.OfService())):
 		// Usage may be low because the instances are starved of CPU.
 		d.hold(ReasonHostFull)
 	case c.capacity.queueFrom >= 0:

@@ -73,7 +73,7 @@ func (q *queues) demand(timeToServe time.Duration) demand {
 		}
 		// A jump needs a queue or a second sample as proof.
 		proven := min(load, previous)
-		if i == 0 || waiting > 0 && (waited == 0 || f.AtLimit()) {
+		if i == 0 || (waiting > 0 && (waited == 0 || f.AtLimit())) {
 			proven = load
 		}
 		cost := max(d.cost, assumedCost/4)

@@ -93,7 +93,7 @@ func (c *evaluation) arriving() (now, stood float64) {
 // only relieve the others of new requests.
 func (c *evaluation) backlog(load float64) float64 {
 	from, newest := c.capacity.queueFrom, c.queues.newest()
-	if from < 0 || !newest.AtLimit() && c.queues.standing(from, len(c.queues.frames)-1) {
+	if from < 0 || (!newest.AtLimit() && c.queues.standing(from, len(c.queues.frames)-1)) {
 		return 0
 	}
 	before := &c.queues.frames[max(0, from-c.h.count(queueProof))]

@@ -302,7 +302,7 @@ func TestLongPollsDoNotScaleAnIdleService(t *testing.T) {
 			in.Frames, in.Now, in.Ready = append(in.Frames, f), f.At, in.Desired
 			in.UsableCores = Estimate{Cores: in.UsableCores}.After(in.Policy, in.Frames, false).Cores
 			d := Decide(in)
-			if in.Desired = d.To; d.To > 8 || s == 599 && d.To > 2 {
+			if in.Desired = d.To; d.To > 8 || (s == 599 && d.To > 2) {
 				t.Fatalf("%g requests per second, after %ds: %s", rate, s, d.Sentence("it"))
 			}
 		}

@@ -202,7 +202,7 @@ func TestReasonMatchesDecision(t *testing.T) {
 		case ReasonAboveThreshold, ReasonSaturated:
 			most := in.Policy.WithDefaults().Out.MaxStep
 			counted := d.Arriving > 0 || d.Metric == Requests.String() || d.Metric == ByModel
-			ok = step > 0 && (step <= most.from(d.From) || counted && most == defaultOutStep())
+			ok = step > 0 && (step <= most.from(d.From) || (counted && most == defaultOutStep()))
 		case ReasonBelowThreshold, ReasonSurplus:
 			most := in.Policy.WithDefaults().In.atPaceOf(1).MaxStep
 			ok = step < 0 && -step <= most.from(d.From)
@@ -230,7 +230,7 @@ func TestForeseenCountOnlyAdds(t *testing.T) {
 		without := Decide(in)
 		in.Foreseen = rapid.IntRange(0, 20).Draw(t, "foreseen")
 		with := Decide(in)
-		if with.To < without.To || with.To > max(without.To, in.Foreseen) || in.TimeToServe < ForeseenFrom && with.To != without.To {
+		if with.To < without.To || with.To > max(without.To, in.Foreseen) || (in.TimeToServe < ForeseenFrom && with.To != without.To) {
 			t.Fatalf("foreseen %d: %s\nwithout: %s", in.Foreseen, with.Sentence("it"), without.Sentence("it"))
 		}
 	})
@@ -373,7 +373,7 @@ func TestScaleInNeverExceedsUpperThreshold(t *testing.T) {
 		// All removed instances may be serving ones.
 		rest := min(d.To, in.Ready-(d.From-d.To))
 		for m, b := range in.Policy.Bands {
-			if b == (Band{}) || Metric(m).isLatency() || Metric(m) == Memory && in.MemoryNotShared && in.Policy.Bands != (Bands{Memory: b}) {
+			if b == (Band{}) || Metric(m).isLatency() || (Metric(m) == Memory && in.MemoryNotShared && in.Policy.Bands != (Bands{Memory: b})) {
 				continue
 			}
 			if use := naivePeak(in, Metric(m)) / float64(rest); rest < 1 || use > overloadHeadroom*b.Above*(1+1e-6) {

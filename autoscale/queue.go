@@ -40,7 +40,7 @@ func queuesOf(h history) queues {
 		}
 		inFlight, requests, n = inFlight+f.Use[InFlight], requests+f.Use[Requests], n+1
 		last := i == len(h.frames)-1 && math.IsInf(q.usual, 1)
-		if requests > 0 && (last || n >= leastFrames && inFlight >= leastInFlight) {
+		if requests > 0 && (last || (n >= leastFrames && inFlight >= leastInFlight)) {
 			q.usual = min(q.usual, inFlight/requests)
 			inFlight, requests, n = 0, 0, 0
 		}

@@ -35,7 +35,7 @@ const ForeseenFrom = time.Minute
 // It never lowers the count and does not scale out on full hosts.
 func (c *evaluation) foresee() {
 	floor := min(c.Foreseen, c.max)
-	if c.TimeToServe < ForeseenFrom || floor <= c.d.To || c.HostsFull && floor > c.Desired {
+	if c.TimeToServe < ForeseenFrom || floor <= c.d.To || (c.HostsFull && floor > c.Desired) {
 		return
 	}
 	c.d.limit(ReasonForeseen, floor)

@@ -185,7 +185,7 @@ func (d Decision) inBand() string {
 
 // bound explains a count that is held at, or was moved to, a bound.
 func (d Decision) bound(name string) string {
-	if s := d.Scheduled; d.Reason == ReasonAtMin && s.Min == d.To || d.Reason == ReasonAtMax && s.Max == d.To {
+	if s := d.Scheduled; (d.Reason == ReasonAtMin && s.Min == d.To) || (d.Reason == ReasonAtMax && s.Max == d.To) {
 		name = fmt.Sprintf("%s since %q", name, s.At)
 	}
 	switch {

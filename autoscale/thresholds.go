@@ -22,7 +22,7 @@ func (c *evaluation) thresholdOut(m Metric) (vote, bool) {
 	if m == CPU {
 		// A CPU that is full and throttled counts as above any threshold.
 		full, throttled := use >= saturation-epsilon, c.throttled() >= throttledThreshold-epsilon
-		v.saturated = full && throttled || over && (full || throttled)
+		v.saturated = (full && throttled) || (over && (full || throttled))
 	}
 	if !over && !v.saturated {
 		return v, false
@@ -173,7 +173,7 @@ func (c *evaluation) withinBand() {
 	var measured sums
 	missing := false
 	for _, f := range c.h.last(c.Policy.In.Window) {
-		missing = missing || f.Missing > 0 || f.Blind && c.Policy.OfService()
+		missing = missing || f.Missing > 0 || (f.Blind && c.Policy.OfService())
 		f.Missing, f.Blind = 0, false
 		measured.add(out, &f, &c.h.full)
 	}

@@ -103,7 +103,7 @@ func (q *queues) capacity(before float64, ofHost bool) capacity {
 		} else if single >= q.count(oneCoreFor) && sustained >= oneCore {
 			guess, guessed, evident, tested = 1, i, ofHost, true
 		}
-		tested = tested || (guess > 0 || c.queueFrom >= 0) && f.ready() > q.frames[max(0, i-1)].ready()
+		tested = tested || ((guess > 0 || c.queueFrom >= 0) && f.ready() > q.frames[max(0, i-1)].ready())
 		if q.waiting(i) == 0 {
 			if evident && tested && guess > 0 {
 				c.confirmed, c.measured = guess, true
@@ -141,7 +141,7 @@ func (c *capacity) unrefuted(cores, usage float64) float64 {
 // core. A higher CPU limit suggests more threads, so the usage must then match closely.
 func (f *Frame) singleThreaded(ofHost bool) bool {
 	cores := f.cores()
-	near := ofHost && cores >= 1-flat && cores <= 1.05 || cores >= 0.98 && cores <= 1.02
+	near := (ofHost && cores >= 1-flat && cores <= 1.05) || (cores >= 0.98 && cores <= 1.02)
 	return near && f.Use[Requests] == 0 && !f.Blind && f.CPUs > 0
 }
 

@@ -28,7 +28,7 @@ func TestPackedObjects(t *testing.T) {
 		if got, err := backup.Unpack("a/1", object, len(data), signer.String(), backup.Keys{key}); err != nil || !bytes.Equal(got, data) {
 			t.Errorf("got %q, %v", got, err)
 		}
-		if _, err := backup.Unpack("a/1", object, len(data), signer.String(), nil); errors.Is(err, backup.ErrNoKey) != (recipients != nil) || recipients != nil && bytes.Contains(object, data) {
+		if _, err := backup.Unpack("a/1", object, len(data), signer.String(), nil); errors.Is(err, backup.ErrNoKey) != (recipients != nil) || (recipients != nil && bytes.Contains(object, data)) {
 			t.Errorf("recipients %v, without a key: %v", recipients, err)
 		}
 		changed := bytes.Clone(object)

@@ -79,7 +79,7 @@ func TestScheduleLastCollapsesMissedTimes(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			last, ok := schedule(t, c.cron, "").Last(at(t, c.after), at(t, c.now))
-			if ok != (c.want != "") || ok && !last.Equal(at(t, c.want)) {
+			if ok != (c.want != "") || (ok && !last.Equal(at(t, c.want))) {
 				t.Errorf("last %v %v, want %q", last, ok, c.want)
 			}
 		})

@@ -130,7 +130,7 @@ func (f FastCGI) route() scriptRoute {
 		default:
 			scripts = append(scripts, regexp.QuoteMeta(s))
 		}
-		if dir == "/" || file != "" && file != "*.php" && file != "index.php" {
+		if dir == "/" || (file != "" && file != "*.php" && file != "index.php") {
 			continue
 		}
 		if file != "" {

@@ -26,7 +26,7 @@ func ExampleRender() {
 			continue
 		}
 		for line := range strings.Lines(string(f.Data)) {
-			if words := strings.Fields(line); len(words) > 1 && (words[0] == "server_name" || words[0] == "server" && words[1] != "{") {
+			if words := strings.Fields(line); len(words) > 1 && (words[0] == "server_name" || (words[0] == "server" && words[1] != "{")) {
 				fmt.Println(words[0], words[1])
 			}
 		}

@@ -94,7 +94,7 @@ func TestHostileTextIsRefused(t *testing.T) {
 				put(&site, text)
 				c := lbconfig.Config{Listen: []string{"80"}, ListenTLS: []string{"443"}, Status: "127.0.0.1:1", Sites: []lbconfig.Site{site}}
 				c.Fallback = lbconfig.Certificate{Chain: "/c", Key: "/k"}
-				if x == " " && strings.HasPrefix(place, "c") || x == " " && place == "key" {
+				if (x == " " && strings.HasPrefix(place, "c")) || (x == " " && place == "key") {
 					continue // allowed in a path, which is quoted
 				}
 				_, err := lbconfig.Render(c)

@@ -40,7 +40,7 @@ func (p Purge) host(authority string) bool {
 	name := strings.ToLower(port.ReplaceAllString(authority, ""))
 	for _, h := range p.Hosts {
 		h = strings.ToLower(h)
-		if h == "_" || h == name || strings.HasPrefix(h, "*.") && strings.HasSuffix(name, h[1:]) {
+		if h == "_" || h == name || (strings.HasPrefix(h, "*.") && strings.HasSuffix(name, h[1:])) {
 			return true
 		}
 	}
@@ -50,7 +50,7 @@ func (p Purge) host(authority string) bool {
 func (p Purge) path(uri string) bool {
 	path, _, _ := strings.Cut(uri, "?")
 	path, want := decoded(path), decoded(p.Path)
-	return want == "" || path == want || strings.HasSuffix(want, "/") && strings.HasPrefix(path, want)
+	return want == "" || path == want || (strings.HasSuffix(want, "/") && strings.HasPrefix(path, want))
 }
 
 // decoded returns the unescaped path, or path itself if it cannot be decoded.

@@ -97,7 +97,7 @@ func listenAddresses(listen []string, ipv6 bool) []string {
 func quote(s string) string {
 	plain := s != ""
 	for _, r := range s {
-		plain = plain && (r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._*:/-[]", r))
+		plain = plain && ((r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z') || (r >= '0' && r <= '9') || strings.ContainsRune("._*:/-[]", r))
 	}
 	if plain {
 		return s

@@ -134,7 +134,7 @@ func (c Config) canHold(s Site) bool {
 	for n := range c.Sites {
 		other := &c.Sites[n]
 		text := other.Ingress.Directives.Text
-		needsHandler := grpc && hostsKey(*other) == hostsKey(s) || passesTo(text, s.Service)
+		needsHandler := (grpc && hostsKey(*other) == hostsKey(s)) || passesTo(text, s.Service)
 		if needsHandler && (c.Supplement.AccessHandler || maySet(text, "access_by_lua")) {
 			return false
 		}

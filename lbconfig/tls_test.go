@@ -63,7 +63,7 @@ func TestTLSAndCertificateValidation(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			err := secure(tc.change).Validate()
 			problems := lbconfig.FieldErrors(err)
-			if tc.want == "" && err != nil || tc.want != "" && (len(problems) == 0 || !strings.Contains(err.Error(), tc.want)) {
+			if (tc.want == "" && err != nil) || (tc.want != "" && (len(problems) == 0 || !strings.Contains(err.Error(), tc.want))) {
 				t.Errorf("got %v, want %q", err, tc.want)
 			}
 		})

@@ -189,7 +189,7 @@ func entry(term, index uint64) *raft.Log {
 
 // committed returns the last of a message's entries that no later leader replaces.
 func (m message) committed() uint64 {
-	if m.last == 0 || m.term == 2 && m.last > lastOfTerm2 {
+	if m.last == 0 || (m.term == 2 && m.last > lastOfTerm2) {
 		return lastOfTerm2
 	}
 	return m.last

@@ -98,7 +98,7 @@ func (s *Store) HandOver(ctx context.Context, among ...string) error {
 	}
 	voters := slices.DeleteFunc(s.Members(), func(m Member) bool { return !m.Voter || m.ID == s.id })
 	named := slices.DeleteFunc(slices.Clone(voters), func(m Member) bool { return !slices.Contains(among, m.ID) })
-	if len(voters) == 0 || len(among) > 0 && len(named) == 0 {
+	if len(voters) == 0 || (len(among) > 0 && len(named) == 0) {
 		return ErrAlone
 	}
 	answered, failed := map[string]time.Time{}, map[string]time.Time{}

@@ -49,7 +49,7 @@ type faulty struct {
 
 // AppendEntries implements raft.Transport.
 func (f faulty) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
-	if f.cluster.has(string(id), dead) || f.cluster.has(string(id), hungDisk) && len(args.Entries) > 0 {
+	if f.cluster.has(string(id), dead) || (f.cluster.has(string(id), hungDisk) && len(args.Entries) > 0) {
 		time.Sleep(2 * time.Second)
 		return errors.New("timeout")
 	}

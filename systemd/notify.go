@@ -41,7 +41,7 @@ func FromEnv(getenv func(string) string) *Notifier {
 // timeout meant for another process, which was inherited from a parent's
 // environment.
 func watchdog(usec, pid string) (time.Duration, error) {
-	if usec == "" || pid != "" && pid != strconv.Itoa(os.Getpid()) {
+	if usec == "" || (pid != "" && pid != strconv.Itoa(os.Getpid())) {
 		return 0, nil
 	}
 	n, err := strconv.ParseInt(usec, 10, 64)

@@ -269,7 +269,7 @@ func (s *service) sample(i *Instance, at time.Duration, span float64) {
 	if s.Memory != nil {
 		i.Memory = s.Memory(i.life)
 	}
-	i.Silent = i.dead || s.LostSamples > 0 && s.noise.Float64() < s.LostSamples
+	i.Silent = i.dead || (s.LostSamples > 0 && s.noise.Float64() < s.LostSamples)
 	i.used, i.answered = 0, 0
 }
 

@@ -38,7 +38,7 @@ func loadedBy(into, database string) bool {
 		return true
 	}
 	rest, ok := strings.CutPrefix(database, into)
-	return ok && (rest == "" || strings.HasPrefix(into, RestorePrefix) && len(rest) > 1 && rest[0] == '_' && strings.Trim(rest[1:], "0123456789") == "")
+	return ok && (rest == "" || (strings.HasPrefix(into, RestorePrefix) && len(rest) > 1 && rest[0] == '_' && strings.Trim(rest[1:], "0123456789") == ""))
 }
 
 // leftover reports whether database was replaced by a restore or left by an
@@ -94,7 +94,7 @@ func compare(c backup.Content, database string, got found, version string) error
 		}
 		now, ok := have[t.Name]
 		switch {
-		case !ok && t.Rows-t.Expiring > 0 || !ok && database != "":
+		case (!ok && t.Rows-t.Expiring > 0) || (!ok && database != ""):
 			wrong = append(wrong, t.Name+" is missing")
 		case t.Uncounted:
 		case now.Rows > t.Rows || now.Rows < t.Rows-t.Expiring:

@@ -288,7 +288,7 @@ func grantRoles(ctx context.Context, p *postgres, want pgRoles, made map[string]
 		}
 	}
 	for _, g := range want.Parameters {
-		if !made[g.To] || g.What != "SET" && g.What != "ALTER SYSTEM" {
+		if !made[g.To] || (g.What != "SET" && g.What != "ALTER SYSTEM") {
 			continue
 		}
 		grant := "GRANT " + g.What + " ON PARAMETER " + quoteIdent(g.Name) + " TO " + quoteIdent(g.To)

@@ -142,7 +142,7 @@ func field(info, name string) string {
 // countedRedis reports whether the snapshot's key count is known. Legacy
 // backups have no count if the snapshot contained functions.
 func countedRedis(c backup.Content) bool {
-	return len(c.Databases) > 0 || len(c.Tables) > 0 && !c.Tables[0].Uncounted
+	return len(c.Databases) > 0 || (len(c.Tables) > 0 && !c.Tables[0].Uncounted)
 }
 
 func compareRedis(c backup.Content, keys, functions string) error {

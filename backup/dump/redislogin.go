@@ -88,7 +88,7 @@ func commandWords(command []string) (words []string, shell bool) {
 		if inShell && scriptFlags.MatchString(w) && i+1 < len(command) {
 			return shellWords(command[i+1]), true
 		}
-		inShell = strings.HasSuffix(path.Base(w), "sh") || inShell && strings.HasPrefix(w, "-")
+		inShell = strings.HasSuffix(path.Base(w), "sh") || (inShell && strings.HasPrefix(w, "-"))
 	}
 	return command, false
 }

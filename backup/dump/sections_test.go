@@ -25,7 +25,7 @@ func TestRowsAreDistributed(t *testing.T) {
 		}
 		var excluded, included []string
 		for i, s := range streams {
-			if s.args[0] != "--section=data" || i > 0 && len(s.args) == 1 {
+			if s.args[0] != "--section=data" || (i > 0 && len(s.args) == 1) {
 				t.Fatalf("stream %d has %q", i, s.args)
 			}
 			for _, a := range s.args[1:] {

@@ -194,7 +194,7 @@ func (m *mockStore) signed(r *http.Request, body []byte) bool {
 		return false
 	}
 	scope, payload := strings.Split(auth[2], "/"), r.Header.Get("X-Amz-Content-Sha256")
-	if m.region != "" && scope[1] != m.region || payload != "UNSIGNED-PAYLOAD" && payload != fmt.Sprintf("%x", sha256.Sum256(body)) {
+	if (m.region != "" && scope[1] != m.region) || (payload != "UNSIGNED-PAYLOAD" && payload != fmt.Sprintf("%x", sha256.Sum256(body))) {
 		return false
 	}
 	request := r.Method + "\n" + r.URL.EscapedPath() + "\n" + strings.ReplaceAll(r.URL.Query().Encode(), "+", "%20") + "\n"

@@ -78,7 +78,7 @@ func TestTargets(t *testing.T) {
 			if _, err := target.Open(ctx, "c/s/none"); !errors.Is(err, fs.ErrNotExist) {
 				t.Errorf("what is not there opens: %v", err)
 			}
-			if names, err := target.Names(ctx, "c/s"); len(names) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
+			if names, err := target.Names(ctx, "c/s"); len(names) > 0 || (err != nil && !errors.Is(err, fs.ErrNotExist)) {
 				t.Errorf("names %v, error %v", names, err)
 			}
 			if err := target.Remove(ctx, "c/s/none"); err != nil {
@@ -152,7 +152,7 @@ func TestTargets(t *testing.T) {
 					t.Error(err)
 				}
 			}
-			if names, err := target.Names(ctx, "c/s"); len(names) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
+			if names, err := target.Names(ctx, "c/s"); len(names) > 0 || (err != nil && !errors.Is(err, fs.ErrNotExist)) {
 				t.Errorf("left: %v, error %v", names, err)
 			}
 			if s, ok := target.(*S3); ok {
@@ -267,7 +267,7 @@ func TestParseS3(t *testing.T) {
 		"s3://": "", "s3://b/../c": "", "http://b": "", "s3://key@b": "", "s3://b/p?x=1": "",
 	} {
 		bucket, prefix, err := ParseS3(url)
-		if got := bucket + "|" + prefix; (err == nil) != (want != "") || err == nil && got != want {
+		if got := bucket + "|" + prefix; (err == nil) != (want != "") || (err == nil && got != want) {
 			t.Errorf("%q: %q, %v, want %q", url, got, err, want)
 		}
 	}

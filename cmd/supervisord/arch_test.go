@@ -214,7 +214,7 @@ func dependencyRule(s source) []string {
 }
 
 func purityRule(s source) []string {
-	if s.test() || !slices.Contains(pure(), s.pkg) && !slices.Contains(pureFiles(), path.Join(s.pkg, s.file)) {
+	if s.test() || (!slices.Contains(pure(), s.pkg) && !slices.Contains(pureFiles(), path.Join(s.pkg, s.file))) {
 		return nil
 	}
 	var found []string
@@ -454,7 +454,7 @@ func TestArchitectureRulesCanFail(t *testing.T) {
 				t.Fatal(err)
 			}
 			problems := rules()[c.rule](s)
-			if c.want == "" && len(problems) > 0 || c.want != "" && (len(problems) != 1 || !strings.Contains(problems[0], c.want)) {
+			if (c.want == "" && len(problems) > 0) || (c.want != "" && (len(problems) != 1 || !strings.Contains(problems[0], c.want))) {
 				t.Errorf("problems %q, want one about %q", problems, c.want)
 			}
 		})

@@ -149,7 +149,7 @@ func unused(all []source, arrows, owners map[string][]string) []string {
 		for _, owner := range owners[dependency] {
 			used := false
 			for pkg, paths := range imported {
-				used = used || under(pkg, owner) && slices.ContainsFunc(paths, func(p string) bool { return under(p, dependency) })
+				used = used || (under(pkg, owner) && slices.ContainsFunc(paths, func(p string) bool { return under(p, dependency) }))
 			}
 			if !used {
 				rows = append(rows, fmt.Sprintf("ownedBy: %s does not import %s", owner, dependency))

@@ -75,7 +75,7 @@ func TestStyleRejectsStiltedPhrases(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		if d.Name() == "testdata" || d.Name() == ".git" && d.IsDir() {
+		if d.Name() == "testdata" || (d.Name() == ".git" && d.IsDir()) {
 			return filepath.SkipDir
 		}
 		if ext := filepath.Ext(path); ext != ".go" && ext != ".md" {

@@ -184,7 +184,7 @@ func (r runner) try(t *testing.T, f fault, n int) outcome {
 		}
 	}()
 	must(t, traceErr)
-	if o.exit != 0 && (o.hit == operation{} || o.exit != exitFailed && f != killed && f != torn) {
+	if o.exit != 0 && (o.hit == operation{} || (o.exit != exitFailed && f != killed && f != torn)) {
 		t.Errorf("the child exited with code %d", o.exit)
 	}
 	r.Check(t, dir, acked)
@@ -200,7 +200,7 @@ func unsynced(all []operation) (left []operation) {
 			pending = append(pending, o)
 		case sync:
 			pending = slices.DeleteFunc(pending, func(p operation) bool {
-				return p.kind == write && p.path == o.path || p.kind != write && filepath.Dir(p.path) == o.path
+				return (p.kind == write && p.path == o.path) || (p.kind != write && filepath.Dir(p.path) == o.path)
 			})
 		case ackStep:
 			left, pending = append(left, pending...), nil

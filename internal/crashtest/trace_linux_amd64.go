@@ -133,7 +133,7 @@ func (t *tracer) enter(thread int) (fatal bool, err error) {
 	if ok && first {
 		t.operations = append(t.operations, o)
 	}
-	if !ok || !t.fault.applies(o.kind) || !first && t.fault != diskFull {
+	if !ok || !t.fault.applies(o.kind) || (!first && t.fault != diskFull) {
 		return false, nil
 	}
 	if first {

@@ -252,7 +252,7 @@ func (l *Load) loop(ctx, requests context.Context, all *sync.WaitGroup) {
 	take := func() (request, bool) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if ctx.Err() != nil || l.options.Count > 0 && sent >= l.options.Count {
+		if ctx.Err() != nil || (l.options.Count > 0 && sent >= l.options.Count) {
 			return request{}, false
 		}
 		sent++

@@ -190,5 +190,5 @@ func readResponse(r *bufio.Reader, head *http.Request) (*http.Response, error) {
 func timedOutBy(err error) bool {
 	var timeout net.Error
 	return errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded) ||
-		errors.As(err, &timeout) && timeout.Timeout()
+		(errors.As(err, &timeout) && timeout.Timeout())
 }

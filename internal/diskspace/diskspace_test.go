@@ -30,7 +30,7 @@ func TestCheck(t *testing.T) {
 		"CephFS":                      {diskspace.Usage{Size: gib, Free: gib, Inodes: 1000, FreeInodes: -1}, 1, true},
 		"no size":                     {diskspace.Usage{}, 100 * gib, true},
 	} {
-		if err := c.usage.Check(c.n); (err == nil) != c.fits || err != nil && !errors.Is(err, syscall.ENOSPC) {
+		if err := c.usage.Check(c.n); (err == nil) != c.fits || (err != nil && !errors.Is(err, syscall.ENOSPC)) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}

@@ -24,7 +24,7 @@ func Printable(text string, replacement rune) string {
 // Printable, it retains invisible characters that belong to prose, such as a no-break space.
 func WithoutControls(text string, replacement rune) string {
 	return strings.Map(func(r rune) rune {
-		if r < ' ' && r != '\n' || r == 0x7f {
+		if (r < ' ' && r != '\n') || r == 0x7f {
 			return replacement
 		}
 		return r

@@ -71,7 +71,7 @@ func TestExpensivePatternsAreRejected(t *testing.T) {
 		".{1000}": "", strings.Repeat("request-0123456789|", 50) + "panic": "",
 	} {
 		_, err := New(grep, "")
-		if (err == nil) != (want == "") || err != nil && (!strings.HasPrefix(err.Error(), "grep") || !strings.Contains(err.Error(), want)) {
+		if (err == nil) != (want == "") || (err != nil && (!strings.HasPrefix(err.Error(), "grep") || !strings.Contains(err.Error(), want))) {
 			t.Errorf("%.30s: got %.100v, want %q", grep, err, want)
 		}
 	}

@@ -16,7 +16,7 @@ func TestReadDecodesAndNamesTheFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, err := Read(file)
-		if string(got) != want || want == "" && (err == nil || !strings.Contains(err.Error(), file)) {
+		if string(got) != want || (want == "" && (err == nil || !strings.Contains(err.Error(), file))) {
 			t.Errorf("%q: got %q, %v, want %q", saved, got, err, want)
 		}
 	}

@@ -115,7 +115,7 @@ func TestMergedCountsEqualTotal(t *testing.T) {
 			}
 			var one accesslog.Counts
 			one.Add(at)
-			if within, n := one.Quantile(1); within < at.Took || n > 0 && accesslog.Bound(n-1) >= at.Took {
+			if within, n := one.Quantile(1); within < at.Took || (n > 0 && accesslog.Bound(n-1) >= at.Took) {
 				rt.Fatalf("%s is in bucket %d, up to %s", at.Took, n, within)
 			}
 			whole.Add(at)

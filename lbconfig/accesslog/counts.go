@@ -43,7 +43,7 @@ const (
 // sampleClient adds a client, with or without its flag, to the sample. If shared
 // is set, the sample is cloned before it is changed.
 func (c *Counts) sampleClient(client uint32, shared bool) {
-	if client&^flagged == 0 || len(c.Clients) >= clientSampleSize && client&^flagged > c.Clients[len(c.Clients)-1]&^flagged {
+	if client&^flagged == 0 || (len(c.Clients) >= clientSampleSize && client&^flagged > c.Clients[len(c.Clients)-1]&^flagged) {
 		return
 	}
 	at, known := slices.BinarySearchFunc(c.Clients, client, func(a, b uint32) int { return cmp.Compare(a&^flagged, b&^flagged) })

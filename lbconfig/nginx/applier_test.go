@@ -167,7 +167,7 @@ func (c apply) check(t *testing.T, f *fake, i int) {
 	if _, wantRefused := c.err.(*nginx.ConfigError); wantRefused && errors.As(err, &refused) {
 		c.err = refused
 	}
-	if c.err != nil && !errors.Is(err, c.err) || (err != nil) != (c.err != nil || c.says != "") {
+	if (c.err != nil && !errors.Is(err, c.err)) || (err != nil) != (c.err != nil || c.says != "") {
 		t.Fatalf("call %d: error %v, want %v", i, err, c.err)
 	}
 	if c.says != "" && !strings.Contains(err.Error(), c.says) {

@@ -153,7 +153,7 @@ func testFiles(t *testing.T, p *private) {
 		t.Errorf("/.env: %d %q", a.StatusCode, a.body)
 	}
 	for _, path := range []string{"/static/.env", "/static/%2eenv", "/static/.git/config", "/static/none", "/static/link", "/static/../outside", "/static/%2e%2e/outside", "/static/..%2foutside", "/static../outside"} {
-		if a := p.do("GET "+path, "Host: app.test"); a.StatusCode == 200 && !strings.HasPrefix(a.body, "app ") || strings.Contains(a.body, "secret") {
+		if a := p.do("GET "+path, "Host: app.test"); (a.StatusCode == 200 && !strings.HasPrefix(a.body, "app ")) || strings.Contains(a.body, "secret") {
 			t.Errorf("%s: %d %q", path, a.StatusCode, a.body)
 		}
 	}

@@ -124,7 +124,7 @@ func (f *fake) Test(ctx context.Context, conf string) error {
 		for _, word := range []string{"bad.", "left.", "right."} {
 			seen[word] = seen[word] || strings.Contains(string(data), word)
 		}
-		if strings.Contains(string(data), "bad.") || seen["left."] && seen["right."] {
+		if strings.Contains(string(data), "bad.") || (seen["left."] && seen["right."]) {
 			return &nginx.ConfigError{Reason: "bad name in " + file + ":7"}
 		}
 	}

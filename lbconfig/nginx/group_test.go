@@ -33,7 +33,7 @@ func TestWorkerGroupInAContainer(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, err := groupID(t.Context(), Contained{Container: groupsContainer(tc.ids + groups)}, m.workerGroupNames())
-		if (err != nil) != (tc.want < 0) || err == nil && got != tc.want {
+		if (err != nil) != (tc.want < 0) || (err == nil && got != tc.want) {
 			t.Errorf("%q: group %d, %v; want %d", tc.conf, got, err, tc.want)
 		}
 	}

@@ -420,7 +420,7 @@ func TestWorkersThatCannotReadTheList(t *testing.T) {
 		if a := p.do("GET /", "Host: a.test"); a.body != name {
 			t.Errorf("%d %q, want %s", a.StatusCode, a.body, name)
 		}
-		if m := a.Mode(); m.Reloads != (n > 0) || m.Reloads && !strings.Contains(m.Why, "Permission denied") {
+		if m := a.Mode(); m.Reloads != (n > 0) || (m.Reloads && !strings.Contains(m.Why, "Permission denied")) {
 			t.Errorf("%s: mode %+v", name, m)
 		}
 		if err := os.Chmod(p.path("supervisord.d"), 0o700); err != nil {

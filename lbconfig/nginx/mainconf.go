@@ -95,7 +95,7 @@ func (m mainConf) supplement(accessLog, cacheDir string) (s lbconfig.Supplement,
 		case words[0] == "access_log" && len(words) > 1:
 			off = off || words[1] == "off"
 			others = true
-			ours = ours || len(words) > 2 && words[1] == accessLog && words[2] == "supervisord"
+			ours = ours || (len(words) > 2 && words[1] == accessLog && words[2] == "supervisord")
 		case words[0] == "proxy_cache_path":
 			cache = cache || slices.ContainsFunc(words, isZone)
 		case strings.HasPrefix(words[0], "access_by_lua"):

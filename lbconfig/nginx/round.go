@@ -233,7 +233,7 @@ func (r *round) salvage(ctx context.Context, cause error) error {
 	wanted := map[string][]byte{}
 	for name, data := range r.want.files {
 		last, was := r.live.files[name]
-		if r.services[name] == "" || was && bytes.Equal(last, data) {
+		if r.services[name] == "" || (was && bytes.Equal(last, data)) {
 			continue
 		}
 		wanted[name] = data

@@ -39,7 +39,7 @@ type walker struct {
 // stop. blocks lists the blocks that enclose the file.
 func (w walker) walk(file string, blocks []string, depth int) bool {
 	text, err := os.ReadFile(file)
-	if err != nil || depth == 0 || w.without != "" && strings.HasPrefix(file, w.without+"/") {
+	if err != nil || depth == 0 || (w.without != "" && strings.HasPrefix(file, w.without+"/")) {
 		return true
 	}
 	outer := len(blocks)

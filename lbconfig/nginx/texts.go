@@ -47,7 +47,7 @@ func (s store) textNames(c lbconfig.Config) []string {
 // cleanTexts removes the operator-supplied files that no generation refers to.
 func (s store) cleanTexts() error {
 	texts, err := os.ReadDir(s.texts())
-	if errors.Is(err, fs.ErrNotExist) || err == nil && len(texts) == 0 {
+	if errors.Is(err, fs.ErrNotExist) || (err == nil && len(texts) == 0) {
 		return nil
 	}
 	if err != nil {

@@ -128,7 +128,7 @@ func (d *Discovery) look(ctx context.Context, c state.Cluster) error {
 	}
 	h, ok := c.Hosts.Get(d.host)
 	present := d.present(found, time.Now())
-	if !ok || h.Surveyed == c.Spec.Project && slices.Equal(h.Foreign, present) {
+	if !ok || (h.Surveyed == c.Spec.Project && slices.Equal(h.Foreign, present)) {
 		return nil
 	}
 	err = d.cluster.Propose(ctx, state.Survey{Host: d.host, Project: c.Spec.Project, Foreign: present})

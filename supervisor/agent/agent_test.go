@@ -228,7 +228,7 @@ func TestACrashIsReportedTakenOutOfTheRoutesAndCleared(t *testing.T) {
 				r.until(150*time.Millisecond, "out of the routes", func() bool { return !r.routed(i.Address) })
 				r.until(time.Second, "cleared", func() bool { return r.phase(i.ID) == "" })
 				f := proposed[state.Fail](r.state)
-				if len(f) != 1 || f[0].ID != i.ID || !strings.HasPrefix(f[0].Reason, tc.want) && !strings.HasPrefix(f[0].Reason, "its container was removed") {
+				if len(f) != 1 || f[0].ID != i.ID || (!strings.HasPrefix(f[0].Reason, tc.want) && !strings.HasPrefix(f[0].Reason, "its container was removed")) {
 					t.Errorf("reported %+v, want %q", f, tc.want)
 				}
 				if own := r.engine.Own(); len(own) != 1 || own[0].ID != other.Container || !r.routed(other.Address) {

@@ -159,7 +159,7 @@ func Diff(want state.Cluster, here Local) []Op {
 		// launch. Keep the one that the state names, or else a running one, or
 		// else the first.
 		if other, twice := byInstance[c.Instance]; twice {
-			if c.ID == i.Container || other.ID != i.Container && c.Running && !other.Running {
+			if c.ID == i.Container || (other.ID != i.Container && c.Running && !other.Running) {
 				c, other = other, c
 				byInstance[c.Instance] = other
 			}

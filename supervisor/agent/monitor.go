@@ -74,10 +74,10 @@ func (m *monitors) follow(ctx context.Context, c state.Cluster, l Local) {
 			m.agent.view.unmark(i.ID)
 			continue
 		}
-		if i.Phase != state.Starting && i.Phase != state.Ready || hooks.AwaitsPostStart(c, i) {
+		if (i.Phase != state.Starting && i.Phase != state.Ready) || hooks.AwaitsPostStart(c, i) {
 			continue
 		}
-		if i.Returning() || i.Role == state.RoleSpare && i.Phase == state.Ready {
+		if i.Returning() || (i.Role == state.RoleSpare && i.Phase == state.Ready) {
 			// Unparking runs its own check, and an instance being parked needs
 			// none.
 			continue

@@ -112,7 +112,7 @@ func (w withoutEngine) look(ctx context.Context, c state.Cluster, i state.Instan
 		return nil
 	}
 	w.refused[i.ID]++
-	if n := w.refused[i.ID]; n < reachTries || n < restoreTries && w.listensInside(short, s, i) {
+	if n := w.refused[i.ID]; n < reachTries || (n < restoreTries && w.listensInside(short, s, i)) {
 		return nil
 	}
 	return w.report(ctx, state.Fail{ID: i.ID, Reason: "the container engine on " + w.Host + " is unreachable, and nothing is listening on " + i.Address, Stopped: true})

@@ -49,7 +49,7 @@ func (a *Agent) launchSidecar(ctx context.Context, l Launch, ownerID string) (Co
 	if err == nil {
 		return c, nil
 	}
-	if now, failed := a.Engine.Inspect(ctx, owner.ID); errors.Is(failed, ErrNoContainer) || failed == nil && !now.Running {
+	if now, failed := a.Engine.Inspect(ctx, owner.ID); errors.Is(failed, ErrNoContainer) || (failed == nil && !now.Running) {
 		return c, errOwnerNotRunning
 	}
 	return c, err

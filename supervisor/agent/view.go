@@ -246,7 +246,7 @@ func (v *view) excuses(instance string, start time.Duration, now time.Time) bool
 		told, stops := v.signals[id]
 		began, restarted := v.restarts[id]
 		// The clock may have been set back since.
-		return stops && now.Sub(told).Abs() < stopSignalWindow(c.Container) || restarted && now.Sub(began).Abs() < start
+		return (stops && now.Sub(told).Abs() < stopSignalWindow(c.Container)) || (restarted && now.Sub(began).Abs() < start)
 	}
 	return false
 }

@@ -155,7 +155,7 @@ func (a *Agent) launch(ctx context.Context, c state.Cluster, i state.Instance) e
 	}
 	began := time.Now()
 	container, err := a.create(ctx, c, s, i)
-	engineDown := migration && errors.Is(err, ErrUnavailable) || a.engineWasDown(ctx, i, began, err)
+	engineDown := (migration && errors.Is(err, ErrUnavailable)) || a.engineWasDown(ctx, i, began, err)
 	if errors.Is(err, ErrCutOff) || errors.Is(err, errOwnerNotRunning) || errors.Is(err, errPreviewData) || engineDown {
 		return err
 	}
@@ -256,7 +256,7 @@ func (a *Agent) create(ctx context.Context, c state.Cluster, s state.Service, i 
 	}
 	l := Launch{
 		Cluster: c.ID, Instance: i.ID, Name: i.Name, Service: i.Service, Revision: i.Revision,
-		Spec: priority.Container(c, s), Project: c.Spec.Project, OwnsData: s.Stateful || s.Global && s.Update.StopFirst,
+		Spec: priority.Container(c, s), Project: c.Spec.Project, OwnsData: s.Stateful || (s.Global && s.Update.StopFirst),
 	}
 	l.SideProject, l.Once = s.Project, isMigration(c, i)
 	l.Storage, l.Spec.Networks = c.NeededStorage(a.Host, s), a.networksOf(c, s)
@@ -393,7 +393,7 @@ func (a *Agent) saveLog(ctx context.Context, c state.Cluster, op Op) {
 		save = a.SaveLog
 	}
 	logging := definitionOf(c, op.Instance, op.Container).Container.Logging
-	if save == nil || logging != nil && logging.Driver == "none" {
+	if save == nil || (logging != nil && logging.Driver == "none") {
 		return
 	}
 	if err := save(ctx, op.Instance.Name, op.Container.ID); err != nil && ctx.Err() == nil {
@@ -409,7 +409,7 @@ func (a *Agent) stillUnrouted(before state.Cluster, op Op) error {
 	if !known || c.Unrouted(i, a.Host) {
 		return nil
 	}
-	if time.Now().Before(op.End) || i.Address != "" && before.Unrouted(op.Instance, a.Host) {
+	if time.Now().Before(op.End) || (i.Address != "" && before.Unrouted(op.Instance, a.Host)) {
 		return fmt.Errorf("%s receives requests again from a host that was lost", i.Name)
 	}
 	return nil

@@ -179,7 +179,7 @@ func (v view) subject(text string) (string, error) {
 		}
 	}
 	// Prefer a service over its backups.
-	if len(meant) == 1 || slices.Contains(meant, "service "+text) && !slices.Contains(meant, "host "+text) {
+	if len(meant) == 1 || (slices.Contains(meant, "service "+text) && !slices.Contains(meant, "host "+text)) {
 		return meant[len(meant)-1], nil
 	}
 	if len(meant) > 1 {

@@ -220,7 +220,7 @@ func (c *caller) mayDeploy(d Deploy) error {
 	if c.limited() && !projectTokenMaySend(d) {
 		return c.outOfScope(needsClusterToken)
 	}
-	if !c.limited() && (!changesOnlyImages(d) || len(d.Images) == 0 && !d.Pull) {
+	if !c.limited() && (!changesOnlyImages(d) || (len(d.Images) == 0 && !d.Pull)) {
 		return &Error{
 			Status:  http.StatusForbidden,
 			Message: fmt.Sprintf("%s has the %s role, which can only change the images of existing services", c.name, c.role),

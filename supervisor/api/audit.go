@@ -285,7 +285,7 @@ func (c *caller) attribute(claim string) string {
 	}
 	parts := byClaim.FindStringSubmatch(claim)
 	action, who := parts[1], parts[2]
-	if who == "" || who == c.name || who == "the web UI" && c.kind == kindSession || numberedUser.MatchString(who) {
+	if who == "" || who == c.name || (who == "the web UI" && c.kind == kindSession) || numberedUser.MatchString(who) {
 		return action + c.name
 	}
 	return fmt.Sprintf("%s%s (client user %q)", action, c.name, excerpt.Head(who, maxClaim))

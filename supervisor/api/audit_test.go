@@ -160,7 +160,7 @@ func TestSocketUserIsIdentified(t *testing.T) {
 		t.Fatal(err)
 	}
 	// Under sudo, the name identifies the user who logged in.
-	if _, err := user.Lookup(id.Name); err != nil && !strings.HasPrefix(id.Name, "uid ") || id.Role != "admin" {
+	if _, err := user.Lookup(id.Name); (err != nil && !strings.HasPrefix(id.Name, "uid ")) || id.Role != "admin" {
 		t.Fatalf("got %+v, which is not a user of this host", id)
 	}
 	for n, claim := range [][2]string{{"the CTO", id.Name + ` (client user "the CTO")`}, {"a deploy by " + id.Name, "a deploy by " + id.Name}, {"", id.Name}} {

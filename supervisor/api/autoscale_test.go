@@ -23,7 +23,7 @@ func TestPreviewSimulatesOtherSettings(t *testing.T) {
 		t.Fatalf("%d and %d points of %d s, keys %v", len(p.Current), len(p.Proposed), p.StepSeconds, p.Keys)
 	}
 	for n, count := range p.Proposed {
-		if recorded := n >= 150; count.Known() != recorded || recorded && (count != exchange.Figure(9) || p.Current[n] >= 9) {
+		if recorded := n >= 150; count.Known() != recorded || (recorded && (count != exchange.Figure(9) || p.Current[n] >= 9)) {
 			t.Fatalf("step %d: %v instances now, %v proposed", n, p.Current[n], count)
 		}
 	}

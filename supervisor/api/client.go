@@ -84,7 +84,7 @@ func NewClient(t Target) (*Client, error) {
 		return c, nil
 	}
 	base, err := url.Parse(t.URL)
-	if err != nil || base.Host == "" || base.Scheme != "http" && base.Scheme != "https" {
+	if err != nil || base.Host == "" || (base.Scheme != "http" && base.Scheme != "https") {
 		return nil, fmt.Errorf("url %q: expected http://host:port, https://host:port or ssh://user@host", t.URL)
 	}
 	c.base = base

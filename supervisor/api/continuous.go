@@ -57,13 +57,13 @@ func (v view) continuousBackup(name string) *ContinuousBackup {
 	home := v.HomeOf(v.Spec.Services[name])
 	running := false
 	for i := range v.Replicas(name) {
-		running = running || i.Phase == state.Ready && !v.OnLostHost(i)
+		running = running || (i.Phase == state.Ready && !v.OnLostHost(i))
 	}
 	for _, h := range a.Chains {
 		if receiver, _ := v.Hosts.Get(h.Receiver); h.Open() && out.Enabled {
 			_, restorable := h.Current()
 			out.Receiver, out.Streaming = h.Receiver, a.Server.Streaming && running && !receiver.IsLost()
-			out.OffHost = out.OffHost || restorable && h.Receiver != home && !receiver.IsLost()
+			out.OffHost = out.OffHost || (restorable && h.Receiver != home && !receiver.IsLost())
 		}
 		for _, b := range h.Bases {
 			if _, ok := h.Reach(b); ok {

@@ -34,7 +34,7 @@ const (
 func (v view) host(h state.Host) Host {
 	out := Host{
 		Name: h.Name, Address: h.Address, Peer: h.Peer, Labels: h.Labels, CPUs: h.CPUs, Memory: h.Memory, Version: h.Version,
-		Leader: v.local.Raft.IsLeader && h.Name == v.local.Host || h.Name == v.local.Raft.Leader,
+		Leader: (v.local.Raft.IsLeader && h.Name == v.local.Host) || h.Name == v.local.Raft.Leader,
 		Role:   RoleNone, State: HostReady, RejectedSites: h.RejectedSites, SpecError: h.SpecError, Usage: v.usage(h),
 		Public: slices.Contains(v.Publication.Confirmed, h.Name), Pool: v.InPool(h.Name),
 		OutdatedHelpers: v.local.Facts[h.Name].OutdatedHelpers,

@@ -63,7 +63,7 @@ func (s *server) logs(w http.ResponseWriter, r *http.Request) {
 	if revoked {
 		err = errRevoked
 	}
-	if revoked || err != nil && ctx.Err() == nil {
+	if revoked || (err != nil && ctx.Err() == nil) {
 		// The status has been sent, so the error is reported as a log line and a trailer.
 		w.Header().Set(http.TrailerPrefix+incompleteTrailer, "true")
 		out.line(logLine{notice: true, text: "log stream ended: " + err.Error()})

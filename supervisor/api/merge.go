@@ -159,7 +159,7 @@ func (s *server) readLog(ctx context.Context, p part, q logRequest, send func(lo
 		if at, err := time.Parse(time.RFC3339Nano, stamp); err == nil {
 			l.at, l.text, last = at, rest, at
 		}
-		if past = past || !q.until.IsZero() && l.at.After(q.until); past {
+		if past = past || (!q.until.IsZero() && l.at.After(q.until)); past {
 			return errPastUntil
 		}
 		return send(l)

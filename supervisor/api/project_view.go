@@ -90,7 +90,7 @@ func (v view) report(r HealthReport) HealthReport {
 	}
 	r.Components, r.Overall = shown, Healthy
 	for _, c := range shown {
-		if c.Status == Unhealthy || c.Status == Degraded && r.Overall == Healthy {
+		if c.Status == Unhealthy || (c.Status == Degraded && r.Overall == Healthy) {
 			r.Overall = c.Status
 		}
 	}

@@ -31,7 +31,7 @@ func TestResponsesAreRedacted(t *testing.T) {
 		}
 		for _, key := range []string{"", read} {
 			body := respond(d.tcp, request(t, route.Method, path, "", key, route.Streams())).Body.String()
-			if strings.Contains(body, apitest.Secret) || strings.Contains(body, "other-password") || key == "" && strings.Contains(body, "stack trace") {
+			if strings.Contains(body, apitest.Secret) || strings.Contains(body, "other-password") || (key == "" && strings.Contains(body, "stack trace")) {
 				t.Errorf("%s with token %q reveals too much: %s", route, key, body)
 			}
 			if strings.Contains(body, "503: «stack trace with [redacted]»") {

@@ -100,7 +100,7 @@ func (s *server) write(w http.ResponseWriter, r *http.Request, status int, body 
 	document := b.Bytes()
 	// For an anonymous caller, status 400 only repeats the request, and redacting that would confirm a guess.
 	c := callerOf(r)
-	if verbatim := status == http.StatusOK && c.verbatim || status == http.StatusBadRequest && c.role == ""; !verbatim {
+	if verbatim := (status == http.StatusOK && c.verbatim) || (status == http.StatusBadRequest && c.role == ""); !verbatim {
 		document = s.redacted(r, document)
 	}
 	if err := setWriteDeadline(w); err != nil {

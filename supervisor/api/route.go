@@ -162,7 +162,7 @@ func (s *server) admit(rt route, r *http.Request) error {
 
 // may reports whether the caller of a request has a permission.
 func (s *server) may(r *http.Request, p permission) bool {
-	return p == needsNothing || p == needsView && !s.RequireToken || callerOf(r).has(p)
+	return p == needsNothing || (p == needsView && !s.RequireToken) || callerOf(r).has(p)
 }
 
 // denial returns the error for a caller that lacks a permission.

@@ -127,7 +127,7 @@ func selectProject(c state.Cluster, rt route, r *http.Request) (selection, error
 	switch {
 	case err != nil:
 		return selection{}, err
-	case name == "" || name == allProjects && rt.namePart() != "":
+	case name == "" || (name == allProjects && rt.namePart() != ""):
 		return impliedProject(c, rt, r), nil
 	case name == allProjects && rt.scope.acceptsAll():
 		return selection{all: true}, nil

@@ -30,7 +30,7 @@ func TestSeries(t *testing.T) {
 		return a
 	}
 	a := get("/v1/series?metric=cpu,requests_5xx,latency_p95&service=web")
-	if len(a.Series) != 3 || a.StepSeconds != 10 || len(a.Series[0].Points) != 360 && len(a.Series[0].Points) != 361 {
+	if len(a.Series) != 3 || a.StepSeconds != 10 || (len(a.Series[0].Points) != 360 && len(a.Series[0].Points) != 361) {
 		t.Fatalf("%d series by %d s of %d points", len(a.Series), a.StepSeconds, len(a.Series[0].Points))
 	}
 	for n, want := range []struct {

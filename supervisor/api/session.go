@@ -50,7 +50,7 @@ func (s *server) serveSession() http.HandlerFunc {
 // this host.
 func resolveInstance(c state.Cluster, o session.Order, host string) (state.Instance, error) {
 	for i := range c.Instances.Values() {
-		if i.Name == o.Instance || i.ID == o.Instance || i.IsAdopted() && i.Adopted.Name == o.Instance {
+		if i.Name == o.Instance || i.ID == o.Instance || (i.IsAdopted() && i.Adopted.Name == o.Instance) {
 			if i.Container == "" {
 				return i, &Error{Status: http.StatusConflict, Message: i.Name + " has no container yet", Hint: "it is " + string(i.Phase)}
 			}

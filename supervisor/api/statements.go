@@ -12,7 +12,7 @@ func (v view) withPermittedStatements(d Database) Database {
 	d.SlowStatements = slices.DeleteFunc(slices.Clone(d.SlowStatements), func(s exchange.SlowStatement) bool {
 		_, notAddress := netip.ParseAddr(s.Client)
 		ofInstance := s.Client != "" && notAddress != nil
-		return !v.reader || v.limited && ofInstance && !v.shows(s.Client)
+		return !v.reader || (v.limited && ofInstance && !v.shows(s.Client))
 	})
 	if !v.reader {
 		d.SwitchLosses = nil

@@ -130,7 +130,7 @@ func (v view) service(name string) Service {
 	out.Sick = out.Unhealthy
 	exit, exited := v.ExitOf(name)
 	out.Exited = exit.Unexpected
-	if run, ok := v.Jobs.Get(name); ok && (s.Once() || exited && !exit.Unexpected) {
+	if run, ok := v.Jobs.Get(name); ok && (s.Once() || (exited && !exit.Unexpected)) {
 		out.Job = v.jobRun(name, run)
 	}
 	out.CPU, out.Memory, out.MemoryBytes = v.meanUsage(name)

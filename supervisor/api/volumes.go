@@ -119,7 +119,7 @@ func (all Volumes) Find(f ForgetVolume) (Volume, error) {
 	var found Volume
 	var hosts []string
 	for _, v := range all.Volumes {
-		if (f.Name == v.Name || f.Name == v.ShortName()) && (f.Host == v.Host || f.Host == "" && v.Role != "standby") {
+		if (f.Name == v.Name || f.Name == v.ShortName()) && (f.Host == v.Host || (f.Host == "" && v.Role != "standby")) {
 			if !found.InUse {
 				found = v
 			}

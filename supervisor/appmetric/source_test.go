@@ -76,7 +76,7 @@ func TestScrapesAnInstance(t *testing.T) {
 	n, _ := strconv.Atoi(port)
 	for path, want := range map[string]string{"/metrics": "", "/elsewhere": "/elsewhere returned 302 Found", "/none": "/none returned 404 Not Found"} {
 		got, err := scrape(t.Context(), ip, state.OwnMetric{Path: path, Port: n, Name: "no_type"})
-		if want == "" && (err != nil || got.raw != 5) || want != "" && (err == nil || err.Error() != want) {
+		if (want == "" && (err != nil || got.raw != 5)) || (want != "" && (err == nil || err.Error() != want)) {
 			t.Errorf("%s: %+v %v, want %q", path, got, err, want)
 		}
 	}
@@ -112,7 +112,7 @@ func TestReadsWhatACommandPrints(t *testing.T) {
 		{printing: printing{err: gone}, err: gone.Error()},
 	} {
 		got, err := runCommand(t.Context(), tc.printing, "c", []string{"llen"})
-		if tc.err == "" && (err != nil || got.raw != tc.want) || tc.err != "" && (err == nil || !strings.Contains(err.Error(), tc.err)) {
+		if (tc.err == "" && (err != nil || got.raw != tc.want)) || (tc.err != "" && (err == nil || !strings.Contains(err.Error(), tc.err))) {
 			t.Errorf("%.40q: %+v %v, want %v %q", tc.stdout, got, err, tc.want, tc.err)
 		}
 	}

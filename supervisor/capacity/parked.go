@@ -19,7 +19,7 @@ type pause struct{ from, until int }
 // spares, which are available after takes seconds.
 func (p *parked) keep(rule autoscale.Parking, now, takes, room int) {
 	room = max(0, room)
-	for len(*p) > room || len(*p) > rule.Spares && (*p)[0].until <= now {
+	for len(*p) > room || (len(*p) > rule.Spares && (*p)[0].until <= now) {
 		*p = (*p)[1:]
 	}
 	for len(*p) < min(rule.Spares, room) {

@@ -130,7 +130,7 @@ func threshold(ctx context.Context, p autoscale.Policy, l Load, today Outcome) A
 	for _, above := range []float64{.5, .6, .7, .8} {
 		try := p
 		try.Bands[autoscale.CPU] = autoscale.Band{Above: above, Below: math.Round(above*60) / 100}
-		if o := Simulate(ctx, try, l); o.Late <= max(fewLate, today.Late) && o.InstanceHours < .97*least.InstanceHours || least.Late > fewLate && o.Late < least.Late/2 {
+		if o := Simulate(ctx, try, l); (o.Late <= max(fewLate, today.Late) && o.InstanceHours < .97*least.InstanceHours) || (least.Late > fewLate && o.Late < least.Late/2) {
 			best, least = try.Bands[autoscale.CPU], o
 		}
 	}

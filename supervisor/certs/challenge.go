@@ -28,7 +28,7 @@ const (
 // host placed the order. It serves nothing else.
 func (m *Manager) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	token, ok := strings.CutPrefix(r.URL.Path, challengePath)
-	if !ok || token == "" || r.Method != http.MethodGet && r.Method != http.MethodHead {
+	if !ok || token == "" || (r.Method != http.MethodGet && r.Method != http.MethodHead) {
 		http.NotFound(w, r)
 		return
 	}

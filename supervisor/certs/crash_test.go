@@ -23,7 +23,7 @@ func TestCrashPointsWhileStoringCertificate(t *testing.T) {
 		t.Helper()
 		_, chain, key, err := certs.NewFiles(dir).Recall("shop.test")
 		for n := least; n <= most; n++ {
-			if n == 0 && err != nil || string(chain) == fmt.Sprint("chain ", n) && string(key) == fmt.Sprint("key ", n) {
+			if (n == 0 && err != nil) || (string(chain) == fmt.Sprint("chain ", n) && string(key) == fmt.Sprint("key ", n)) {
 				return
 			}
 		}

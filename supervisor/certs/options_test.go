@@ -101,7 +101,7 @@ func TestExternalAccountBindingAndProfile(t *testing.T) {
 	order := func(wantErr string) {
 		t.Helper()
 		err := h.Order(t.Context(), set, "www.example.com", false, due)
-		if (err == nil) != (wantErr == "") || err != nil && (!strings.Contains(err.Error(), wantErr) || strings.Contains(err.Error(), key)) {
+		if (err == nil) != (wantErr == "") || (err != nil && (!strings.Contains(err.Error(), wantErr) || strings.Contains(err.Error(), key))) {
 			t.Fatalf("error %v, want %q", err, wantErr)
 		}
 	}

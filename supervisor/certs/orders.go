@@ -188,7 +188,7 @@ func hostInError(c state.Cluster, detail string) string {
 	}
 	for h := range c.Hosts.Values() {
 		peer, _, _ := strings.Cut(h.Peer, ":")
-		if words[h.Address] || peer != "" && words[peer] {
+		if words[h.Address] || (peer != "" && words[peer]) {
 			return h.Name
 		}
 	}

@@ -69,7 +69,7 @@ func (a *allowlist) grants(path string) bool {
 	grant := grantFor(path)
 	// The name of an external network or volume says which one it is.
 	resource, named := strings.CutSuffix(grant, ".name")
-	return slices.Contains(a.side.Declared.Allow, grant) || named && slices.Contains(a.side.Declared.Allow, resource+".external")
+	return slices.Contains(a.side.Declared.Allow, grant) || (named && slices.Contains(a.side.Declared.Allow, resource+".external"))
 }
 
 // checkGrants checks x-supervisor.previews.allow.
@@ -80,7 +80,7 @@ func (a *allowlist) checkGrants(p place, grants []string) {
 		names[grantFor(first)] = true
 	}
 	for n, grant := range grants {
-		if _, err := path.Match(grant, ""); err != nil || !isPathGrant(grant) && !names[grant] {
+		if _, err := path.Match(grant, ""); err != nil || (!isPathGrant(grant) && !names[grant]) {
 			a.path(p.child(index(n)), "not a key or a path", "a key such as cap_add, x-ingress.nginx or networks.external, or a host path")
 		}
 	}

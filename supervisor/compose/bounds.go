@@ -121,7 +121,7 @@ func rescans(text string) int {
 }
 
 func inVariableName(c rune) bool {
-	return c == '_' || '0' <= c && c <= '9' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
+	return c == '_' || ('0' <= c && c <= '9') || ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z')
 }
 
 // spendPorts counts the ports of an item of a ports list.

@@ -242,14 +242,14 @@ func (b *builder) checkImage(p place, v *value) string {
 // the count defaults to min.
 func (b *builder) replicas(p place, s *state.Service, config types.ServiceConfig) {
 	b.global(p, s, config)
-	explicit := config.Scale != nil || config.Deploy != nil && config.Deploy.Replicas != nil
+	explicit := config.Scale != nil || (config.Deploy != nil && config.Deploy.Replicas != nil)
 	if explicit {
 		s.Replicas = config.GetScale()
 	}
 	if s.Autoscale == nil {
 		return
 	}
-	if !explicit || s.Idle > 0 && s.Replicas == 0 {
+	if !explicit || (s.Idle > 0 && s.Replicas == 0) {
 		s.Replicas = s.Autoscale.Min
 	}
 	if s.Replicas < s.Autoscale.Min || s.Replicas > s.Autoscale.Max {
@@ -281,7 +281,7 @@ func (b *builder) dependencies(config types.ServiceConfig) []state.Dependency {
 func (b *builder) dataOwnership(p place, config types.ServiceConfig, s state.Service) (alone, oneHost bool, files []string) {
 	database := s.Database != nil
 	for _, v := range config.Volumes {
-		if v.ReadOnly || v.Source == "" || v.Type != types.VolumeTypeVolume && v.Type != types.VolumeTypeBind || engineSocket(v.Source) {
+		if v.ReadOnly || v.Source == "" || (v.Type != types.VolumeTypeVolume && v.Type != types.VolumeTypeBind) || engineSocket(v.Source) {
 			continue
 		}
 		shared, explicit := b.mountSharing(p, v)
@@ -305,7 +305,7 @@ func (b *builder) dataOwnership(p place, config types.ServiceConfig, s state.Ser
 // sharedMounts returns state.Service.SharedMounts.
 func (b *builder) sharedMounts(p place, config types.ServiceConfig, s state.Service) (sources []string) {
 	for _, v := range config.Volumes {
-		if shared, explicit := b.mountSharing(p, v); !explicit || shared != sharedByAny || !v.ReadOnly && !s.HasHome() {
+		if shared, explicit := b.mountSharing(p, v); !explicit || shared != sharedByAny || (!v.ReadOnly && !s.HasHome()) {
 			continue
 		}
 		if at := slices.IndexFunc(s.Container.Mounts, func(m state.Mount) bool { return m.Target == v.Target }); at >= 0 {
@@ -423,7 +423,7 @@ func (b *builder) fileObjects() {
 			at := place{kind, key, "file"}.String()
 			file, b.warnings = local, slices.DeleteFunc(b.warnings, func(w Warning) bool { return w.Key == at })
 		}
-		if file == "" || b.usage.gathering && unmounted {
+		if file == "" || (b.usage.gathering && unmounted) {
 			return
 		}
 		if err := b.files.exists(file); err != nil {
@@ -469,7 +469,7 @@ func (b *builder) listed(p place, name string) place {
 		return p.child(name)
 	}
 	for i, it := range v.items {
-		if strings.HasPrefix(it.text, name+"=") || strings.EqualFold(it.text, name) || it.get("source") != nil && it.get("source").text == name {
+		if strings.HasPrefix(it.text, name+"=") || strings.EqualFold(it.text, name) || (it.get("source") != nil && it.get("source").text == name) {
 			return p.child(index(i))
 		}
 	}

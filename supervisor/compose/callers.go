@@ -44,5 +44,5 @@ func surroundsHost(before, after string) bool {
 		return after == "" || after[0] == ':' || after[0] == '/'
 	}
 	startsValue := before == "" || strings.HasSuffix(before, "=") || strings.HasSuffix(before, ",")
-	return startsValue && portSuffix.MatchString(after) || after == "" && hostVariable.MatchString(before)
+	return (startsValue && portSuffix.MatchString(after)) || (after == "" && hostVariable.MatchString(before))
 }

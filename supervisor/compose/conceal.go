@@ -38,7 +38,7 @@ const hidden = `"…"`
 // conceal returns a problem without the values that it quotes. v is the value at p, and
 // may be nil.
 func conceal(p place, v *value, problem string) string {
-	if !strings.Contains(problem, `"`) || len(p) == 0 && unreadableFile.MatchString(problem) {
+	if !strings.Contains(problem, `"`) || (len(p) == 0 && unreadableFile.MatchString(problem)) {
 		return problem
 	}
 	literal := v == nil || !v.interpolated()
@@ -78,7 +78,7 @@ const hiddenVariable = "$…"
 // a variable: the name is in braces, or it is in capitals and does not continue a word.
 func shownVariable(text, name string) string {
 	before, _, _ := strings.Cut(text, "$"+name)
-	if strings.Contains(text, "${"+name+"}") || conventionalName.MatchString(name) && !endsInWord.MatchString(before) {
+	if strings.Contains(text, "${"+name+"}") || (conventionalName.MatchString(name) && !endsInWord.MatchString(before)) {
 		return name
 	}
 	return hiddenVariable
@@ -96,7 +96,7 @@ func (v *value) interpolated() bool {
 			return true
 		}
 	}
-	return v.text != v.raw && strings.Contains(v.raw, "$") || slices.ContainsFunc(v.items, (*value).interpolated)
+	return (v.text != v.raw && strings.Contains(v.raw, "$")) || slices.ContainsFunc(v.items, (*value).interpolated)
 }
 
 // withoutScalars returns a library's message without the scalars in and below v, which

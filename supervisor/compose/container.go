@@ -343,7 +343,7 @@ func (o objects) write(at place, kind string, ref types.FileReferenceConfig, tar
 		f.Mode = int64(*ref.Mode) & 0o7777
 	}
 	user, _, _ := strings.Cut(o.into.User, ":")
-	readable := f.Mode&0o004 != 0 || ref.UID != "" || ref.GID != "" && f.Mode&0o040 != 0
+	readable := f.Mode&0o004 != 0 || ref.UID != "" || (ref.GID != "" && f.Mode&0o040 != 0)
 	if !readable && user != "root" && user != "0" {
 		o.warn(at.child("mode"), `only root can read the file: set uid to the ID of the container's user, or to "0" if that is root`)
 	}
@@ -416,7 +416,7 @@ func (b *builder) limits(p place, s types.ServiceConfig) state.Resources {
 	if out.CPULimit > 0 && out.CPULimit < minCores {
 		b.path(p.child("cpu_quota"), fmt.Sprintf("gives %g cores", out.CPULimit), fmt.Sprintf("at least %g", minCores))
 	}
-	if swap := int64(s.MemSwapLimit); swap > 0 && swap < out.MemoryLimit || swap > 0 && out.MemoryLimit == 0 {
+	if swap := int64(s.MemSwapLimit); (swap > 0 && swap < out.MemoryLimit) || (swap > 0 && out.MemoryLimit == 0) {
 		b.path(p.child("memswap_limit"), "this limit covers memory plus swap, but mem_limit is higher or not set", "a value no lower than mem_limit, or -1")
 	}
 	if out.MemoryLimit > 0 && out.MemoryLimit < minMemory {

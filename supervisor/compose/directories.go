@@ -246,7 +246,7 @@ func Fingerprint(name string) state.Fingerprint {
 		if entries++; err == nil && entries > maxComparedEntries {
 			err = errTooLarge
 		}
-		if err != nil || entry.IsDir() || name != start && IsLitter(name) {
+		if err != nil || entry.IsDir() || (name != start && IsLitter(name)) {
 			return err
 		}
 		files++

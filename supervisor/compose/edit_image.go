@@ -20,7 +20,7 @@ func SetImage(file string, data []byte, service, image string) ([]byte, error) {
 		return nil, fmt.Errorf("%w: %q is not the name of an image such as acme/backend:1.4", ErrCannotEdit, image)
 	}
 	before, err := writtenImages(file, data)
-	if old, has := before[service]; err != nil || has && old == image {
+	if old, has := before[service]; err != nil || (has && old == image) {
 		return data, err
 	}
 	edited, err := setOwnImage(file, data, service, image)
@@ -158,7 +158,7 @@ func replaceNode(file string, data []byte, n *yaml.Node, text string) ([]byte, e
 		text = " " + text
 	}
 	rest, found := bytes.CutPrefix(rest, []byte(written))
-	if !found || n.Kind != yaml.ScalarNode && n.Kind != yaml.AliasNode {
+	if !found || (n.Kind != yaml.ScalarNode && n.Kind != yaml.AliasNode) {
 		return nil, fmt.Errorf("%w: %s:%d:%d: the image must be a plain value on one line", ErrCannotEdit, file, n.Line, n.Column)
 	}
 	return slices.Concat(data[:begin], []byte(text), rest), nil

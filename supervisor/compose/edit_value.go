@@ -52,7 +52,7 @@ func setValue(file string, data []byte, base place, path []string, value string)
 // addValue inserts nested keys before the first key of a mapping.
 func addValue(file string, data []byte, mapping *yaml.Node, keys []string, value string) ([]byte, error) {
 	// A new mapping would hide all keys of a merged mapping with the same name.
-	if mapping.Kind != yaml.MappingNode || len(mapping.Content) == 0 || len(keys) > 1 && field(mapping, "<<") != nil {
+	if mapping.Kind != yaml.MappingNode || len(mapping.Content) == 0 || (len(keys) > 1 && field(mapping, "<<") != nil) {
 		return nil, fmt.Errorf("%w: %s:%d:%d: expected a mapping with its own keys", ErrCannotEdit, file, mapping.Line, mapping.Column)
 	}
 	return insertEntry(data, mapping, strings.Join(keys, ": {")+": "+value+strings.Repeat("}", len(keys)-1)), nil

@@ -21,7 +21,7 @@ func TestSetAutoscale(t *testing.T) {
 		"":                                                                                                    "",
 	} {
 		got, err := compose.SetAutoscale("f.yml", []byte(head+before), "web", values)
-		if after == "" && !errors.Is(err, compose.ErrCannotEdit) || after != "" && string(got) != head+after {
+		if (after == "" && !errors.Is(err, compose.ErrCannotEdit)) || (after != "" && string(got) != head+after) {
 			t.Errorf("%s: got %s, %v", before, got, err)
 		}
 	}

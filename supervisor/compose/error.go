@@ -112,7 +112,7 @@ func (r *report) add(p place, at spot, problem, want string) {
 		r.keys.wants(key, want)
 		return
 	}
-	if len(p) > 0 && r.bad[key] || r.used.exceeded {
+	if (len(p) > 0 && r.bad[key]) || r.used.exceeded {
 		return
 	}
 	file, line := at.in(r)

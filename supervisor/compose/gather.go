@@ -250,7 +250,7 @@ func (g *gatherer) writer(name string, whole bool) string {
 func (g *gatherer) mount(service string, m *state.Mount) {
 	name, at := path.Clean(m.Source), place{"services", service}
 	ref, referenced := g.usage.references[[2]string{service, m.Target}]
-	if m.Type != types.VolumeTypeBind || g.usage.local[name] || !referenced && !g.inProject(name) && !g.supplied(name) {
+	if m.Type != types.VolumeTypeBind || g.usage.local[name] || (!referenced && !g.inProject(name) && !g.supplied(name)) {
 		return
 	}
 	if !m.ReadOnly {
@@ -265,7 +265,7 @@ func (g *gatherer) mount(service string, m *state.Mount) {
 		}
 		return
 	}
-	if !referenced && (hasDatabaseName(name) || hasDatabaseName(m.Target)) || !g.carry(at, name) {
+	if (!referenced && (hasDatabaseName(name) || hasDatabaseName(m.Target))) || !g.carry(at, name) {
 		return
 	}
 	f := g.mounted(name)

@@ -139,7 +139,7 @@ func readHetzner(r *report, p place, v *value) *state.Hetzner {
 		{"locations", "a list such as [fsn1, nbg1]"},
 		{"network", "the private network of the permanent hosts"},
 	} {
-		if field := v.get(required.key); field == nil || field.text == "" && len(field.items) == 0 {
+		if field := v.get(required.key); field == nil || (field.text == "" && len(field.items) == 0) {
 			r.path(p.child(required.key), "missing", required.want)
 		}
 	}
@@ -194,7 +194,7 @@ func readProviderURL(r *report, p place, v *value) string {
 	}
 	u, err := url.Parse(v.text)
 	valid := err == nil && u.Hostname() != "" && u.User == nil && !strings.ContainsAny(v.text, "?# ")
-	if !valid || u.Scheme != "https" && (u.Scheme != "http" || !net.ParseIP(u.Hostname()).IsLoopback()) {
+	if !valid || (u.Scheme != "https" && (u.Scheme != "http" || !net.ParseIP(u.Hostname()).IsLoopback())) {
 		r.at(p, v, v.written(), want)
 	}
 	return v.text
@@ -250,7 +250,7 @@ func serverLabelRule(name, text string) string {
 	if prefix, rest, found := strings.Cut(name, "/"); found && len(prefix) <= maxPrefix && labelPattern.MatchString(prefix) {
 		name = rest
 	}
-	if !valid(name) || text != "" && !valid(text) {
+	if !valid(name) || (text != "" && !valid(text)) {
 		return "a name and a value of at most 63 letters and digits, with . _ or - between them"
 	}
 	return ""

@@ -340,7 +340,7 @@ func (o ownFiles) directory(r *report, p place, v *value) string {
 		r.at(p, v, "no such volume: "+quote(v.text), "a volume defined in this file, or a directory such as ./"+v.text)
 	case volume.DriverOpts["device"] != "" && volume.DriverOpts["type"] == "none":
 		return filepath.Clean(volume.DriverOpts["device"])
-	case volume.Driver != "" && volume.Driver != "local" || len(volume.DriverOpts) > 0:
+	case (volume.Driver != "" && volume.Driver != "local") || len(volume.DriverOpts) > 0:
 		r.at(p, v, "volume "+quote(v.text)+" is mounted only while a container uses it", "the directory that it is mounted from")
 	default:
 		r.warn(p, "nginx cannot access the engine's directory: run setfacl -m u:www-data:x /var/lib/docker on every host")

@@ -24,7 +24,7 @@ func (p *parser) checkKeyFiles() {
 	for _, f := range p.usage.keyFiles {
 		// A file outside the project directory can differ on each host, and a side project must not examine it.
 		own := isIn(p.dir, f.name)
-		if p.isBad(f.at) || !own && p.side.Name != "" || !p.files.isRegular(f.name) {
+		if p.isBad(f.at) || (!own && p.side.Name != "") || !p.files.isRegular(f.name) {
 			continue
 		}
 		data, err := p.files.content(f.name)

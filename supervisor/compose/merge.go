@@ -75,7 +75,7 @@ func (v *value) standard(depth int) *value {
 		switch {
 		case strings.HasPrefix(name, "x-") && depth != 1:
 			return nil
-		case depth == 1 || depth == 2 && name == "services":
+		case depth == 1 || (depth == 2 && name == "services"):
 			return field.standard(depth - 1)
 		}
 		return field
@@ -100,7 +100,7 @@ func (v *value) extensions(depth int, base, over *value) {
 		}
 	}
 	for _, name := range v.names {
-		if depth == 1 || depth == 2 && name == "services" {
+		if depth == 1 || (depth == 2 && name == "services") {
 			v.fields[name].extensions(depth-1, base.get(name), over.get(name))
 		}
 	}

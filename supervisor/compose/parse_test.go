@@ -125,7 +125,7 @@ func TestBadFiles(t *testing.T) {
 				t.Fatalf("taken: %+v, error %v", p, err)
 			}
 			for _, e := range problemsIn(t, err) {
-				if e.Line < 1 || e.Col < 1 || e.Line > bytes.Count(data, []byte("\n"))+1 && e.File == name {
+				if e.Line < 1 || e.Col < 1 || (e.Line > bytes.Count(data, []byte("\n"))+1 && e.File == name) {
 					t.Errorf("%v is outside of the file", e)
 				}
 			}

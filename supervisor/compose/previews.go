@@ -152,7 +152,7 @@ func (p *parser) moveHostnames() {
 func previewHostnames(project, domain string, hosts []string) map[string]string {
 	moved, own := map[string]string{}, project+"."+domain
 	for _, host := range hosts {
-		if label, found := strings.CutSuffix(host, "-"+own); host == own || found && !strings.Contains(label, ".") {
+		if label, found := strings.CutSuffix(host, "-"+own); host == own || (found && !strings.Contains(label, ".")) {
 			moved[host] = host
 		}
 	}

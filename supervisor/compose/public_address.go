@@ -56,7 +56,7 @@ func readPublicAddress(r *report, p place, v *value) *state.PublicAddress {
 
 // checkRecords checks the names and the TTL against the provider.
 func checkRecords(r *report, p place, v *value, a *state.PublicAddress) {
-	if names := v.get("names"); names == nil || names.kind == listKind && len(names.items) == 0 {
+	if names := v.get("names"); names == nil || (names.kind == listKind && len(names.items) == 0) {
 		r.path(p.child("names"), "missing", "the domains that should point to the hosts")
 	}
 	if zone := a.Zone(); zone != "" {

@@ -67,7 +67,7 @@ func (p *parser) restrictContainer(at place, c state.Container) {
 	for _, a := range c.Networks {
 		// The keys that would make a network another project's have been checked.
 		defined := slices.ContainsFunc(slices.Collect(maps.Values(p.spec.Networks)), func(n state.Network) bool { return n.Name == a.Network })
-		own := defined && a.Network != "host" || strings.HasPrefix(a.Network, p.side.Name+"_") || strings.HasPrefix(a.Network, types.ServicePrefix)
+		own := (defined && a.Network != "host") || strings.HasPrefix(a.Network, p.side.Name+"_") || strings.HasPrefix(a.Network, types.ServicePrefix)
 		p.require(own || a.Network == "none", at.child("network_mode"), "none or service:NAME")
 	}
 	for _, option := range c.SecurityOpt {
@@ -89,7 +89,7 @@ func (p *parser) restrictContainer(at place, c state.Container) {
 func (p *parser) restrictFiles(at place, c state.Container) {
 	for _, m := range c.Mounts {
 		// Only Gather stores files. Parse assumes that the daemon will.
-		copied := m.Copy.ID != "" || m.ReadOnly && !p.usage.gathering && !p.side.Restricted
+		copied := m.Copy.ID != "" || (m.ReadOnly && !p.usage.gathering && !p.side.Restricted)
 		stored := copied && isIn(p.dir, path.Clean(m.Source))
 		if m.Type == types.VolumeTypeBind && !stored && !p.grantsPath(m.Source) {
 			p.allowlist.deny(at.child("volumes"), nil, "the mount at "+m.Target+" uses a host path, which is ",
@@ -104,7 +104,7 @@ func (p *parser) restrictFiles(at place, c state.Container) {
 // restrictLabels rejects the labels by which supervisord and docker compose find their own resources.
 func (p *parser) restrictLabels(at place, labels map[string]string) {
 	for name := range labels {
-		reserved := strings.HasPrefix(name, "io.supervisord.") || p.side.Restricted && strings.HasPrefix(name, "com.docker.")
+		reserved := strings.HasPrefix(name, "io.supervisord.") || (p.side.Restricted && strings.HasPrefix(name, "com.docker."))
 		if reserved {
 			p.path(at.child("labels"), "a label is reserved", "no label that starts with io.supervisord. or com.docker.")
 		}

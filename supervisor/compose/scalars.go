@@ -128,7 +128,7 @@ func size(least int64) shape {
 		}
 		n, err := units.RAMInBytes(v.text)
 		switch {
-		case err != nil || v.tag != "!!str" && v.tag != "!!int":
+		case err != nil || (v.tag != "!!str" && v.tag != "!!int"):
 			r.at(p, v, v.written(), want)
 		case n != 0 && n < least:
 			r.at(p, v, v.written(), "at least "+units.BytesSize(float64(least)))
@@ -156,7 +156,7 @@ func cores(r *report, p place, v *value) {
 		return
 	}
 	f, err := strconv.ParseFloat(v.text, 64)
-	if err != nil || !(f == 0 || f >= 0.01 && f <= 4096) {
+	if err != nil || !(f == 0 || (f >= 0.01 && f <= 4096)) {
 		r.at(p, v, v.written(), want)
 	}
 }

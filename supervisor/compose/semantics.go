@@ -83,7 +83,7 @@ func (b *builder) checkPorts(p place, s state.Service) {
 // address.
 func (b *builder) checkAddresses(p place, s *state.Service, config types.ServiceConfig) {
 	for key, n := range config.Networks {
-		if n == nil || n.Ipv4Address == "" && n.Ipv6Address == "" {
+		if n == nil || (n.Ipv4Address == "" && n.Ipv6Address == "") {
 			continue
 		}
 		if s.Autoscale != nil || s.Replicas > 1 {

@@ -29,10 +29,10 @@ type Side struct {
 // dropped before interpolation, so the project needs none of its variables and files.
 func (s Side) ignores(p place) string {
 	// A top-level extension may hold an anchor for services.
-	inService := len(p) == 3 && p[0] == "services" || len(p) == 2 && strings.HasPrefix(p[0], "x-")
+	inService := (len(p) == 3 && p[0] == "services") || (len(p) == 2 && strings.HasPrefix(p[0], "x-"))
 	switch key := p[len(p)-1]; {
 	case s.Name == "":
-	case p[0] == "x-supervisor" && (s.Preview || len(p) == 2 && key != "backup" && key != "previews"):
+	case p[0] == "x-supervisor" && (s.Preview || (len(p) == 2 && key != "backup" && key != "previews")):
 		return "cluster settings come from the main project"
 	case s.Preview && inService && key == "x-backup":
 		return "a preview has no backups"

@@ -121,7 +121,7 @@ func TestSimilarExtensionsDrawAWarning(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := fmt.Sprint(p.Warnings); want == "" && got != "[]" || want != "" && !strings.Contains(got, `did you mean "`+want+`"?`) {
+		if got := fmt.Sprint(p.Warnings); (want == "" && got != "[]") || (want != "" && !strings.Contains(got, `did you mean "`+want+`"?`)) {
 			t.Errorf("%s: got %s", key, got)
 		}
 	}

@@ -68,7 +68,7 @@ func writes(own []state.Mount, there container.MountPoint) bool {
 		if m.ReadOnly || m.Source == "" || m.Type != string(there.Type) {
 			continue
 		}
-		if m.Source == there.Name || m.Type == string(mount.TypeBind) && m.Source == there.Source && holdsData(m.Source) {
+		if m.Source == there.Name || (m.Type == string(mount.TypeBind) && m.Source == there.Source && holdsData(m.Source)) {
 			return true
 		}
 	}

@@ -94,7 +94,7 @@ func (d Data) holds(ctx context.Context, id, dir string) (some bool, err error) 
 			return false, err
 		}
 		_, inside, _ := strings.Cut(strings.Trim(h.Name, "/"), "/")
-		if h.Typeflag != tar.TypeDir || inside != "" && inside != "lost+found" {
+		if h.Typeflag != tar.TypeDir || (inside != "" && inside != "lost+found") {
 			return true, nil
 		}
 	}

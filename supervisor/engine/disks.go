@@ -48,7 +48,7 @@ var containerdRoot = regexp.MustCompile(`\A(?:[^\[\n].*\n|\n)*?\s*root\s*=\s*["'
 func ImageRootOf(i system.Info) string {
 	inContainerd := slices.Contains(i.DriverStatus, [2]string{"driver-type", "io.containerd.snapshotter.v1"})
 	// A containerd that Docker has started itself stores its files in Docker's directory.
-	if !inContainerd || i.Containerd != nil && strings.Contains(i.Containerd.Address, "/docker/containerd/") {
+	if !inContainerd || (i.Containerd != nil && strings.Contains(i.Containerd.Address, "/docker/containerd/")) {
 		return i.DockerRootDir
 	}
 	if config, err := os.ReadFile("/etc/containerd/config.toml"); err == nil {

@@ -184,7 +184,7 @@ func TestStatsStream(t *testing.T) {
 	a, b := got[0], got[1]
 	// On a busy host the container may get less than its limit.
 	free := (b.CPU - a.CPU).Seconds() > .15*b.At.Sub(a.At).Seconds()
-	if b.CPU <= a.CPU || !b.At.After(a.At) || free && b.Throttled <= a.Throttled || b.Periods < b.Throttled || b.Memory == 0 || b.MemoryLimit != 64<<20 {
+	if b.CPU <= a.CPU || !b.At.After(a.At) || (free && b.Throttled <= a.Throttled) || b.Periods < b.Throttled || b.Memory == 0 || b.MemoryLimit != 64<<20 {
 		t.Errorf("got %+v and %+v", a, b)
 	}
 }

@@ -151,7 +151,7 @@ func (e *Engine) tagByID(ctx context.Context, name string) (found bool, err erro
 	defer cancel()
 	i, err := e.api().ImageInspect(short, id)
 	// The engine also matches names, so check that the digits matched the ID.
-	if cerrdefs.IsNotFound(err) || err == nil && !strings.HasPrefix(i.ID, "sha256:"+id) {
+	if cerrdefs.IsNotFound(err) || (err == nil && !strings.HasPrefix(i.ID, "sha256:"+id)) {
 		return false, nil
 	}
 	if err == nil {

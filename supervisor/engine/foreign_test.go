@@ -241,7 +241,7 @@ func TestDataIsNeverOwnedTwice(t *testing.T) {
 		"a place of the machine's": {"db", true, state.Mount{Type: "bind", Source: "/tmp", Target: "/x"}, false},
 	} {
 		err := launch(c.service, c.owns, c.mount)
-		if c.held != errors.Is(err, agent.ErrHeld) || !c.held && err != nil {
+		if c.held != errors.Is(err, agent.ErrHeld) || (!c.held && err != nil) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if c.held && err != nil && !strings.Contains(err.Error(), project+"_db_1 ("+id[:12]+")") {

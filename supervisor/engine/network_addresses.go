@@ -120,10 +120,10 @@ func (r reservation) differences(want state.Network, got network.Summary) []stri
 		dynamic, err := netip.ParsePrefix(cmp.Or(pool.IPRange, pool.Subnet))
 		if slices.Contains(added, pool.IPRange) && !declared {
 			got.IPAM.Config[i].IPRange = ""
-			outgrown = outgrown || err == nil && !r.fits(dynamic)
+			outgrown = outgrown || (err == nil && !r.fits(dynamic))
 		}
 		_, avoidable := r.rangeFor(state.Pool{Subnet: pool.Subnet, Range: got.IPAM.Config[i].IPRange})
-		exposed = exposed || err == nil && avoidable && r.within(dynamic)
+		exposed = exposed || (err == nil && avoidable && r.within(dynamic))
 	}
 	keys := networkDifferences(want, got)
 	if _, ranges := r.applyTo(want); exposed && len(ranges) > 0 {

@@ -43,7 +43,7 @@ func registryDigest(ctx context.Context, e *Engine, i image.InspectResponse, rep
 		return digest, nil
 	}
 	sources, err := repositoriesOf(ctx, e, i.ID)
-	if err != nil || !slices.Contains(sources, named.Name()) && !slices.Contains(sources, recorded.Name()) {
+	if err != nil || (!slices.Contains(sources, named.Name()) && !slices.Contains(sources, recorded.Name())) {
 		return "", err
 	}
 	return digest, nil

@@ -171,7 +171,7 @@ func (e *Engine) resume(ctx context.Context, ids []string) error {
 // goneOrPaused reports whether a container is gone, has exited, or has the given paused status.
 func (e *Engine) goneOrPaused(ctx context.Context, id string, paused bool) bool {
 	c, err := e.inspectAny(ctx, id)
-	return errors.Is(err, agent.ErrNoContainer) || err == nil && (!c.State.Running || c.State.Paused == paused)
+	return errors.Is(err, agent.ErrNoContainer) || (err == nil && (!c.State.Running || c.State.Paused == paused))
 }
 
 // endPause unpauses the containers that a guard container is responsible for, if c is one.

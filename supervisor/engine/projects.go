@@ -62,7 +62,7 @@ func sharedResources(c state.Cluster, project string) (networks, volumes map[str
 				networks[n.Name] = networks[n.Name] || other || n.External
 			}
 			for _, v := range spec.Volumes {
-				volumes[v.Name] = volumes[v.Name] || other && !discarded[v.Name] || v.External
+				volumes[v.Name] = volumes[v.Name] || (other && !discarded[v.Name]) || v.External
 			}
 		}
 	}

@@ -30,7 +30,7 @@ func TestOnlyStalledPullTimesOut(t *testing.T) {
 				}
 			}}}
 			err := d.serve(t, engine.Options{PullTimeout: limit}).Pull(t.Context(), "registry.invalid/app:1", nil)
-			if (err == nil) != (step > 0) || err != nil && !strings.Contains(err.Error(), "no progress for 3s") {
+			if (err == nil) != (step > 0) || (err != nil && !strings.Contains(err.Error(), "no progress for 3s")) {
 				t.Errorf("error %v", err)
 			}
 		})

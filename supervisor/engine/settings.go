@@ -60,7 +60,7 @@ func platform(text string) *ocispec.Platform {
 // returns false if the mount needs neither or a path cannot be written in that
 // syntax.
 func bind(m state.Mount) (string, bool) {
-	if !mayCreate(m) && m.SELinux == "" || strings.Contains(m.Source+m.Target, ":") {
+	if (!mayCreate(m) && m.SELinux == "") || strings.Contains(m.Source+m.Target, ":") {
 		return "", false
 	}
 	options := []string{"rw"}

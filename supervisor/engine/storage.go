@@ -31,7 +31,7 @@ type Records interface {
 // dataMounts returns the writable mounts of a container that may hold data.
 func dataMounts(c container.InspectResponse) (all []state.Mount) {
 	for _, m := range c.Mounts {
-		if m.RW && (m.Type == mount.TypeVolume || m.Type == mount.TypeBind && (holdsData(m.Source) || isDatabaseFile(m.Source))) {
+		if m.RW && (m.Type == mount.TypeVolume || (m.Type == mount.TypeBind && (holdsData(m.Source) || isDatabaseFile(m.Source)))) {
 			all = append(all, state.Mount{Type: string(m.Type), Source: cmp.Or(m.Name, m.Source), Target: path.Clean(m.Destination)})
 		}
 	}
@@ -127,7 +127,7 @@ func (e *Engine) requireStorage(ctx context.Context, l agent.Launch) (agent.Laun
 	for _, s := range l.Storage {
 		if s.Type == string(mount.TypeBind) {
 			for n, m := range l.Spec.Mounts {
-				l.Spec.Mounts[n].MustExist = m.MustExist || m.Source == s.Source && !isTemporary(s)
+				l.Spec.Mounts[n].MustExist = m.MustExist || (m.Source == s.Source && !isTemporary(s))
 			}
 			continue
 		}

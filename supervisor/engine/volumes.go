@@ -268,7 +268,7 @@ func withStorage(scratch, defined, storage []state.Mount) []state.Mount {
 			continue
 		}
 		for _, m := range defined {
-			if m.Target == fresh.Target || m.Contains(defined[at]) && defined[at].Contains(m) {
+			if m.Target == fresh.Target || (m.Contains(defined[at]) && defined[at].Contains(m)) {
 				m.Type, m.Source, m.MustExist = fresh.Type, fresh.Source, fresh.Type == "bind"
 				scratch = append(slices.DeleteFunc(scratch, func(o state.Mount) bool { return o.Target == m.Target }), m)
 			}

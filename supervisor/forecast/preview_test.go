@@ -78,7 +78,7 @@ func TestPreviewOfScalingSettings(t *testing.T) {
 						said = append(said, wording.Event(e))
 					}
 				}
-				if tc.want == "" && len(said) > 0 || tc.want != "" && (len(said) != 1 || !strings.HasPrefix(said[0], tc.want)) {
+				if (tc.want == "" && len(said) > 0) || (tc.want != "" && (len(said) != 1 || !strings.HasPrefix(said[0], tc.want))) {
 					t.Errorf("%q, want %q", said, tc.want)
 				}
 				cancel()

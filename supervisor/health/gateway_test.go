@@ -66,7 +66,7 @@ func TestGatewayChecks(t *testing.T) {
 			}
 			check, _ := CheckOf(state.Service{Ingress: &in}, tc.address, "")
 			err := probe.New().Check(t.Context(), check)
-			if (err == nil) != (tc.fails == "") || err != nil && !strings.Contains(err.Error(), tc.fails) {
+			if (err == nil) != (tc.fails == "") || (err != nil && !strings.Contains(err.Error(), tc.fails)) {
 				t.Errorf("%s, %s: got %v, want %q", protocol, tc.name, err, tc.fails)
 			}
 			check.Address = testenv.FreeAddress(t)

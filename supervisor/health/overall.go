@@ -13,7 +13,7 @@ import (
 func overall(c state.Cluster, components []exchange.Component) string {
 	worst := exchange.Healthy
 	for _, k := range components {
-		worse := k.Status == exchange.Unhealthy || k.Status == exchange.Degraded && worst == exchange.Healthy
+		worse := k.Status == exchange.Unhealthy || (k.Status == exchange.Degraded && worst == exchange.Healthy)
 		if worse && !ofSideProject(c, k.Name) {
 			worst = k.Status
 		}

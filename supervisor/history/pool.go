@@ -178,7 +178,7 @@ func mergePool(sum *exchange.Recording, shares []exchange.Recording, steps int) 
 	for _, column := range columns {
 		for step := range steps {
 			// The zeros of an idle pool must not turn a gap into a measurement.
-			if v := mean(column, step); v > 0 || v == 0 && mean(exchange.ColumnMeasured, step) > 0 {
+			if v := mean(column, step); v > 0 || (v == 0 && mean(exchange.ColumnMeasured, step) > 0) {
 				if pool.Columns[column] == nil {
 					pool.Columns[column] = slices.Repeat([]exchange.Figure{exchange.Unknown()}, steps)
 				}

@@ -74,7 +74,7 @@ func TestARingHoldsTheLastHour(t *testing.T) {
 			r.Add(now, cpu, cpu/2)
 			s := now.Unix()
 			for k := range model {
-				if k > s || k == s && s < last || k <= s-history.Seconds {
+				if k > s || (k == s && s < last) || k <= s-history.Seconds {
 					delete(model, k)
 				}
 			}

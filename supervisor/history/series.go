@@ -186,7 +186,7 @@ func (s *Series) prune(now time.Time) error {
 		if removed {
 			s.written.forget(func(path string) bool {
 				begin, err := strconv.ParseInt(filepath.Base(filepath.Dir(path)), 10, 64)
-				return err != nil || filepath.Dir(filepath.Dir(path)) == dir && begin <= oldest
+				return err != nil || (filepath.Dir(filepath.Dir(path)) == dir && begin <= oldest)
 			})
 		}
 	}

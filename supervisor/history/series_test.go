@@ -55,7 +55,7 @@ func expect(t *testing.T, got exchange.Recording, from time.Time, step time.Dura
 		if figures := got.Columns[exchange.ColumnCPU]; figures != nil {
 			figure = figures[n]
 		}
-		if figure.Known() != (count > 0) || count > 0 && math.Abs(float64(figure)-sum/float64(count)) > 1e-6 {
+		if figure.Known() != (count > 0) || (count > 0 && math.Abs(float64(figure)-sum/float64(count)) > 1e-6) {
 			t.Fatalf("step %d of %s: got %v, want the mean of %d seconds, %f", n, step, figure, count, sum/float64(count))
 		}
 	}

@@ -171,7 +171,7 @@ func TestOldDecisionsAreRemoved(t *testing.T) {
 	if err := tape.Flush(begin.AddDate(0, 1, 0), begin.AddDate(0, 0, 17)); err != nil {
 		t.Fatal(err)
 	}
-	if left, err := filepath.Glob(filepath.Join(dir, "decisions", "*")); err != nil || !slices.Equal(left, nil) && !errors.Is(err, fs.ErrNotExist) {
+	if left, err := filepath.Glob(filepath.Join(dir, "decisions", "*")); err != nil || (!slices.Equal(left, nil) && !errors.Is(err, fs.ErrNotExist)) {
 		t.Errorf("left: %s, %v", left, err)
 	}
 }

@@ -130,7 +130,7 @@ func TestImagesAreNotCopiedAcrossPlatforms(t *testing.T) {
 		r.Must(t, state.RegisterHost{Name: "a", Server: "a", Peer: "a:1", Format: state.Format, Platform: "linux/amd64"})
 		r.Must(t, state.RegisterHost{Name: "b", Server: "b", Peer: "b:1", Format: state.Format, Platform: platform})
 		f := Fetcher{Host: "a", Cluster: r, Peers: neighbour("web:2"), Pulls: &Tracker{}, Log: slog.New(slog.DiscardHandler), Engine: registry{}}
-		if err := f.Fetch(t.Context(), "web:2"); (err == nil) != copied || err != nil && !strings.Contains(err.Error(), "b is linux/arm64") {
+		if err := f.Fetch(t.Context(), "web:2"); (err == nil) != copied || (err != nil && !strings.Contains(err.Error(), "b is linux/arm64")) {
 			t.Errorf("peer on %q: %v", platform, err)
 		}
 	}

@@ -51,7 +51,7 @@ func (l Local) importPrefix(host string) string {
 func (a All) ExportLogs(ctx context.Context, to io.Writer) error {
 	c, _ := a.Cluster.Current()
 	for _, i := range c.OnHost(a.Host) {
-		if i.Container == "" || i.Phase != state.Done && i.Phase != state.Failed {
+		if i.Container == "" || (i.Phase != state.Done && i.Phase != state.Failed) {
 			continue
 		}
 		// The container may be gone, or its logging driver may not support reading.

@@ -93,7 +93,7 @@ func (s *sender) send(path string) error {
 	}
 	return blocks(io.LimitReader(f, e.Size), s.block, func(at int64, data []byte) error {
 		n := int(at / blockSize)
-		if n < len(have) && have[n] == digest(data) || n >= len(have) && bytes.Equal(data, s.zeros[:len(data)]) {
+		if (n < len(have) && have[n] == digest(data)) || (n >= len(have) && bytes.Equal(data, s.zeros[:len(data)])) {
 			// Beyond the end of the receiver's file, zero blocks need not be
 			// sent.
 			return nil

@@ -307,7 +307,7 @@ func pendingRelay(ctx context.Context, n *Network) string {
 	links := n.links.of(c)
 	for _, l := range links[n.Host] {
 		s, err := n.Control.Ask(ctx, n.localProxy(c, l).Definition)
-		if err != nil || !reaches(s.Endpoints) && len(ready(c, l.Service, n.Host))+len(l.Instances) > 0 {
+		if err != nil || (!reaches(s.Endpoints) && len(ready(c, l.Service, n.Host))+len(l.Instances) > 0) {
 			return fmt.Sprintf("the local proxy for %s cannot reach it: %v", l.Service, err)
 		}
 	}

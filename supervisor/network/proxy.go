@@ -123,5 +123,5 @@ func (n *Network) Relays() []Container {
 // unnamed reports whether a link's local proxy must leave the service's names to a load
 // balancer or to the instances on this host.
 func (n *Network) unnamed(ctx context.Context, l plan.Link) bool {
-	return l.Shared || n.Balanced != nil && n.Balanced(ctx, l.Service, l.Networks)
+	return l.Shared || (n.Balanced != nil && n.Balanced(ctx, l.Service, l.Networks))
 }

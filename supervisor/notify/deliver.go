@@ -139,7 +139,7 @@ func (s *Sender) deliver(ctx context.Context, name string) (attempted []uint64, 
 				err = nil
 			}
 		}
-		if f := failureOf(err); err == nil || f.final && !splits(f, len(b.events)) {
+		if f := failureOf(err); err == nil || (f.final && !splits(f, len(b.events))) {
 			done.Upto, done.Sent = b.upto, b.sent()
 		}
 	}

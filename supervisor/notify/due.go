@@ -69,7 +69,7 @@ func due(c state.Cluster, name string, now time.Time) (b batch, next time.Time) 
 		from, told := earliestSendTime(c, r, e)
 		switch {
 		case !told:
-			dropped = dropped || wants(r, e) && !muted(c, e)
+			dropped = dropped || (wants(r, e) && !muted(c, e))
 		case now.Before(from) || len(b.events) == maxBatch:
 			hold(e.Seq, from)
 		default:
@@ -142,7 +142,7 @@ func earliestSendTime(c state.Cluster, r state.Receiver, e state.Event) (from ti
 	case e.Kind == state.EventProblemRaised && e.Alert != nil:
 		from = suppressedUntil(c, r, e)
 		open, raised := c.Alerts.Get(e.Alert.ID())
-		return from, !from.After(e.At) || raised && open.Event == e.Seq
+		return from, !from.After(e.At) || (raised && open.Event == e.Seq)
 	case !problems.Silenced(c, e.At, subjects(e)...).IsZero():
 		return time.Time{}, false
 	}

@@ -137,10 +137,10 @@ func TestMail(t *testing.T) {
 			}
 			err = mail(t.Context(), r, tc.password, roots, m)
 			session := wait.Receive(t, "the SMTP session", done)
-			if (err == nil) != (tc.err == "") || err != nil && !strings.Contains(err.Error(), tc.err) || failureOf(err).final != tc.final {
+			if (err == nil) != (tc.err == "") || (err != nil && !strings.Contains(err.Error(), tc.err)) || failureOf(err).final != tc.final {
 				t.Errorf("got %v (final: %v), want %q; the server's session ended with %v", err, failureOf(err).final, tc.err, session)
 			}
-			if s.stored != (tc.delivered > 0) || s.stored && len(s.to) != tc.delivered {
+			if s.stored != (tc.delivered > 0) || (s.stored && len(s.to) != tc.delivered) {
 				t.Errorf("stored: %v, for %q", s.stored, s.to)
 			}
 		})

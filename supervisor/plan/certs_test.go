@@ -142,7 +142,7 @@ func TestCertificates(t *testing.T) {
 			if strings.Join(got, ", ") != tc.want {
 				t.Errorf("due are %q, want %q", got, tc.want)
 			}
-			if tc.next == 0 && !next.IsZero() || tc.next != 0 && !next.Equal(now.Add(tc.next)) {
+			if (tc.next == 0 && !next.IsZero()) || (tc.next != 0 && !next.Equal(now.Add(tc.next))) {
 				t.Errorf("look again at %v, want in %v", next, tc.next)
 			}
 		})

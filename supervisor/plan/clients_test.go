@@ -339,7 +339,7 @@ func simulate(t testing.TB, seed uint64, broken float64, prepare ...func(*visite
 		}
 		drawn = v.now
 		b, isNew := background, i.Revision == "v2"
-		if v.now.Before(outageUntil) || isNew && v.age(i) <= failFor {
+		if v.now.Before(outageUntil) || (isNew && v.age(i) <= failFor) {
 			b.errors = .5
 		}
 		if isNew {

@@ -58,7 +58,7 @@ func (r *round) overdue(services []string, began time.Time) string {
 	}
 	limit, tasks := progressDeadline+timeouts, slices.Collect(owned(r.Cluster, r.Cluster.Tasks))
 	working := slices.ContainsFunc(runningJobs(r.Cluster), func(i state.Instance) bool { return !r.Cluster.OnLostHost(i) })
-	if working || queued || len(r.Cluster.Rollout.Backups)+len(r.Cluster.Rollout.Restores) > 0 && len(tasks) > 0 {
+	if working || queued || (len(r.Cluster.Rollout.Backups)+len(r.Cluster.Rollout.Restores) > 0 && len(tasks) > 0) {
 		limit = max(limit, workDeadline)
 	}
 	if r.Now.Before(last.Add(limit)) {
@@ -82,7 +82,7 @@ func (r *round) obstacle(services []string) string {
 	cause, latest := "", state.Stage("")
 	for _, name := range services {
 		stage := r.stages[name]
-		if !latest.Before(stage) || stage == state.StageVerdict && r.converged(r.Cluster.Spec.Services[name]) {
+		if !latest.Before(stage) || (stage == state.StageVerdict && r.converged(r.Cluster.Spec.Services[name])) {
 			continue
 		}
 		unobserved := r.Observation.obstacle(r.Cluster, name)

@@ -41,7 +41,7 @@ func DeployQueue(c state.Cluster) (queue []DeployTurn) {
 			queue[n].Awaits = "an earlier deploy (" + queue[n-1].Lock.Owner + ")"
 		} else if p, loading := c.LoadingRollback(); loading {
 			queue[n].Awaits = fmt.Sprintf("the rollback to revision %d", p.Command.To)
-		} else if ro.Active() && !ro.Stalled && (ro.Index > turn.Lock.Token || len(ro.Restores) > 0) || isRestoring(c) {
+		} else if (ro.Active() && !ro.Stalled && (ro.Index > turn.Lock.Token || len(ro.Restores) > 0)) || isRestoring(c) {
 			queue[n].Awaits = fmt.Sprintf("the release of revision %d", ro.Revision)
 		}
 	}

@@ -138,10 +138,10 @@ func (r *round) chooseDisplacement(s state.Service, predecessors []state.Instanc
 		gone := slices.DeleteFunc(c.OnHost(host), func(i state.Instance) bool {
 			// A sidecar is drained only after its owner is gone.
 			_, hasOwner := c.Instances.Get(i.Owner)
-			leaving := isLeaving(i) || i.Owner != "" && !hasOwner
+			leaving := isLeaving(i) || (i.Owner != "" && !hasOwner)
 			replaced := slices.ContainsFunc(predecessors, func(p state.Instance) bool { return p.ID == i.ID })
 			// The memory of previews is available already.
-			return !leaving && !replaced || c.InPreview(i.Service)
+			return (!leaving && !replaced) || c.InPreview(i.Service)
 		})
 		if r.fitsWithout(s, host, gone) {
 			if slices.ContainsFunc(gone, func(i state.Instance) bool { return !c.Owns(i.Service) }) {

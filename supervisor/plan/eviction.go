@@ -123,7 +123,7 @@ func (r *round) reclaim(host, service string, memory int64) bool {
 		preview, leaving := r.Cluster.InPreview(i.Service), !unit.Active() && unit.Phase != state.Parked
 		switch {
 		case i.Phase == state.Done:
-		case leaving && (preview || r.reclaiming[unit.Service] > 0 && !unit.Parking):
+		case leaving && (preview || (r.reclaiming[unit.Service] > 0 && !unit.Parking)):
 			missing -= memoryOf(r.Cluster, i)
 		case preview:
 			if held[unit.ID] += memoryOf(r.Cluster, i); i.Owner == "" {
@@ -158,7 +158,7 @@ func (r *round) reclaimInstance(host string, s state.Service) bool {
 // eviction adds no downtime. other is a host for the successor that does not need the instance's memory, or "".
 func (r *round) reclaimGrowth(s state.Service, i state.Instance, other string) bool {
 	need := s.Container.Resources.Memory()
-	if room, known := r.free[i.Host]; !known || room.lent == 0 || other != "" && !r.free[other].evicts(need) {
+	if room, known := r.free[i.Host]; !known || room.lent == 0 || (other != "" && !r.free[other].evicts(need)) {
 		return false
 	}
 	more := need - r.withSidecars(definitionOf(r.Cluster, i)).Container.Resources.Memory()
@@ -169,7 +169,7 @@ func (r *round) reclaimGrowth(s state.Service, i state.Instance, other string) b
 // empties one preview after another, starting with the one that was deployed least recently.
 func evictionOrder(c state.Cluster, a, b state.Instance) int {
 	busy := func(i state.Instance) bool {
-		return i.Role == state.RoleJob || i.Phase == state.Starting && c.HoldsData(i)
+		return i.Role == state.RoleJob || (i.Phase == state.Starting && c.HoldsData(i))
 	}
 	p, _ := c.Projects.Get(c.ProjectOf(a.Service))
 	q, _ := c.Projects.Get(c.ProjectOf(b.Service))
@@ -186,5 +186,5 @@ func evictionOrder(c state.Cluster, a, b state.Instance) int {
 // excludes projects with a higher priority, and memory that Room.available already includes.
 func mayDisplace(c state.Cluster, parked state.Instance) bool {
 	own, other := priorityOf(c, c.Scope()), priorityOf(c, c.ProjectOf(parked.Service))
-	return own == other || own == priorityMain && other == priorityPermanent
+	return own == other || (own == priorityMain && other == priorityPermanent)
 }

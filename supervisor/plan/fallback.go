@@ -58,7 +58,7 @@ func fallbackFor(c state.Cluster, now time.Time, s state.Service) (state.Service
 		return s, true
 	}
 	def, ok := c.Fallback(s.Name)
-	if !ok || mayBeOneShot(c, s) || isSuspended(c, s) && isUnstartable(c, now, def) {
+	if !ok || mayBeOneShot(c, s) || (isSuspended(c, s) && isUnstartable(c, now, def)) {
 		return state.Service{}, false
 	}
 	return def, true
@@ -115,7 +115,7 @@ func (r *round) repair(s state.Service, want int) {
 	for ; have < want && r.count(s).active < want+r.parallelism(s); have++ {
 		host, _ := r.choose(def)
 		// The rollout would only make this room again for its next attempt.
-		if host == "" || failing && have >= r.floor(s) && r.takesLastRoom(def, host, s) || !r.place(def) {
+		if host == "" || (failing && have >= r.floor(s) && r.takesLastRoom(def, host, s)) || !r.place(def) {
 			return
 		}
 	}

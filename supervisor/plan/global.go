@@ -51,7 +51,7 @@ func (r *round) retireSurplus(s state.Service, want int) {
 			case i.IsAdopted() && why == "":
 			case !s.Eligible(h):
 				// The last working instances serve until an eligible host takes over.
-				if want == 0 || r.Cluster.Working(s.Name) > 0 || r.Cluster.InPool(h.Name) && currentProject(r.Cluster).IsPreview() {
+				if want == 0 || r.Cluster.Working(s.Name) > 0 || (r.Cluster.InPool(h.Name) && currentProject(r.Cluster).IsPreview()) {
 					r.do(state.Drain{ID: i.ID, Why: cmp.Or(why, "its host "+h.Name+" is not eligible")}, "global")
 				}
 			case n == 0 || best.Phase != state.Ready || best.Unhealthy != "" || r.unwanted(s, best) != "":
@@ -71,7 +71,7 @@ func (r *round) retireDuplicate(s state.Service, i state.Instance, all map[strin
 	why := "its host " + i.Host + " has another instance of the global service"
 	coming := slices.ContainsFunc(r.Cluster.EligibleHosts(s), func(host string) bool {
 		here := all[host]
-		return len(here) == 0 && r.lacksGlobal(s, host) == "" || len(here) > 0 && here[0].Phase != state.Ready
+		return (len(here) == 0 && r.lacksGlobal(s, host) == "") || (len(here) > 0 && here[0].Phase != state.Ready)
 	})
 	if coming && i.Phase == state.Ready && r.count(s).ready <= want {
 		r.moving[i.ID] = why
@@ -120,7 +120,7 @@ func (r *round) dueHosts(s state.Service) []string {
 func (r *round) shortOfMemory(s state.Service) []string {
 	_, need := Need(s)
 	return slices.DeleteFunc(r.dueHosts(s), func(host string) bool {
-		return r.free[host].available(s.Project) >= need || s.Update.StopFirst && r.free[host].Instances[s.Name] > 0
+		return r.free[host].available(s.Project) >= need || (s.Update.StopFirst && r.free[host].Instances[s.Name] > 0)
 	})
 }
 

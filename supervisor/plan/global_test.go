@@ -188,7 +188,7 @@ func TestGlobalServiceConverges(t *testing.T) {
 			w.round()
 			for _, host := range w.EligibleHosts(s) {
 				active, ready, all := countOn(w.Cluster, host)
-				if _, was, _ := countOn(before, host); active > 2 || s.Update.StopFirst && all > 1 || !s.Update.StopFirst && was > 0 && ready == 0 {
+				if _, was, _ := countOn(before, host); active > 2 || (s.Update.StopFirst && all > 1) || (!s.Update.StopFirst && was > 0 && ready == 0) {
 					rt.Fatalf("%s has %d active, %d ready and %d in all: %s", host, active, ready, all, w.layout())
 				}
 			}

@@ -105,7 +105,7 @@ func (w *world) mustRelease(services ...state.Service) {
 
 func (w *world) wantsRefusal(o plan.TaskOrder, want string) {
 	w.t.Helper()
-	if _, _, err := plan.TaskHost(w.Cluster, o); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+	if _, _, err := plan.TaskHost(w.Cluster, o); (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 		w.t.Fatalf("%+v: got %v, want %q", o, err, want)
 	}
 }

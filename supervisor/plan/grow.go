@@ -92,7 +92,7 @@ func stopped(c state.Cluster, service string) string {
 func awaitsStart(c state.Cluster, s state.Service) string {
 	for _, d := range s.DependsOn {
 		// An earlier definition may depend on a service that the release has removed.
-		if _, defined := c.Spec.Services[d.Service]; !defined || d.Completed && isRepair(c, s) {
+		if _, defined := c.Spec.Services[d.Service]; !defined || (d.Completed && isRepair(c, s)) {
 			continue
 		}
 		// A release that has left this service unchanged may have ended without the stopped job.
@@ -112,7 +112,7 @@ func awaitsStart(c state.Cluster, s state.Service) string {
 			word = "is not ready"
 		}
 		for i := range c.Replicas(d.Service) {
-			up = up || i.Phase == state.Ready || !d.Healthy && i.Phase == state.Starting && !hooks.AwaitsPostStart(c, i)
+			up = up || i.Phase == state.Ready || (!d.Healthy && i.Phase == state.Starting && !hooks.AwaitsPostStart(c, i))
 		}
 		if why := stopped(c, d.Service); !up && why != "" {
 			return "waiting for " + d.Service + ": " + why

@@ -31,7 +31,7 @@ func handovers(c state.Cluster) map[string]int {
 // blocksSuccessor reports whether a service must stop, or be updated, before its
 // successor can start.
 func blocksSuccessor(c state.Cluster, old, next state.Service) bool {
-	if next.Update.StopFirst || old.Alone() && next.Alone() || slices.Contains(dependencies(c.Spec, next.Name), old.Name) {
+	if next.Update.StopFirst || (old.Alone() && next.Alone()) || slices.Contains(dependencies(c.Spec, next.Name), old.Name) {
 		return true
 	}
 	// A stateful service does not start while a removed service uses its storage.

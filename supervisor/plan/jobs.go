@@ -143,7 +143,7 @@ func clearJob(d *draft, s state.Service, run state.JobRun) {
 	for i := range d.Cluster.Of(s.Name) {
 		h, _ := d.Cluster.Hosts.Get(i.Host)
 		switch {
-		case i.Phase == state.Done && (run.State == "" || s.Worker() && !d.Cluster.Completed(s.Name) || h.Draining):
+		case i.Phase == state.Done && (run.State == "" || (s.Worker() && !d.Cluster.Completed(s.Name)) || h.Draining):
 			d.do(state.Drain{ID: i.ID, Why: "it belongs to a finished run"}, "an earlier run")
 		case !i.Active() || mustFinishRunning(d.Cluster, i):
 		case i.Role == state.RoleJob && i.Phase == state.Assigned && h.Format < stateformat.Stages && !isStartable(d.Cluster, i):
@@ -168,7 +168,7 @@ func mustFinishRunning(c state.Cluster, i state.Instance) bool {
 		return false
 	}
 	s, defined := c.Spec.Services[i.Service]
-	return c.RolledBackAutomatically() || s.Job != nil || !defined && !definitionOf(c, i).Scheduled()
+	return c.RolledBackAutomatically() || s.Job != nil || (!defined && !definitionOf(c, i).Scheduled())
 }
 
 // jobNotYet returns the reason no instance of a job may be placed now, or "" if
@@ -233,7 +233,7 @@ func dependents(spec state.Spec, job string) []string {
 func (r *round) jobBeforeReplaced(s state.Service) string {
 	for _, d := range s.DependsOn {
 		other := r.Cluster.Spec.Services[d.Service]
-		if !other.Stateful && !other.Update.StopFirst || r.held(other) {
+		if (!other.Stateful && !other.Update.StopFirst) || r.held(other) {
 			continue
 		}
 		for i := range r.Cluster.Replicas(other.Name) {

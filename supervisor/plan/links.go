@@ -59,7 +59,7 @@ func Links(c state.Cluster) map[string][]Link {
 			shared := spread && at.ready[host] && !leaves(c, name, host)
 			// If the service is about to leave this host, its name must keep
 			// resolving.
-			if !leaves(c, name, host) && (at.ready[host] && !shared || !at.elsewhere(host)) || !here.uses(c, name, networks) {
+			if (!leaves(c, name, host) && ((at.ready[host] && !shared) || !at.elsewhere(host))) || !here.uses(c, name, networks) {
 				continue
 			}
 			behind := slices.DeleteFunc(slices.Clone(at.best), func(i state.Instance) bool { return i.Host == host })
@@ -132,7 +132,7 @@ func Gated(c state.Cluster, links map[string][]Link, host string) []string {
 				t, _ = c.Tasks.Get(l.Service)
 			}
 			p, _ := c.Pairs.Get(l.Service)
-			comes := t.Kind.Relocates() && t.Host == host || p.Standby.Host == host
+			comes := (t.Kind.Relocates() && t.Host == host) || p.Standby.Host == host
 			if other != host && (comes || c.HomeOf(serviceOf(c, l.Service)) == host) {
 				found[l.Service] = true
 			}

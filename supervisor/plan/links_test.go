@@ -120,7 +120,7 @@ func TestAGatewayIsAtThePortAfterTheDaemons(t *testing.T) {
 		{state.Host{Peer: "10.0.0.1:65535", Address: "10.1.0.1"}, ""},
 	} {
 		at, ok := plan.Gateway(tc.h)
-		if ok != (tc.want != "") || ok && at.String() != tc.want {
+		if ok != (tc.want != "") || (ok && at.String() != tc.want) {
 			t.Errorf("the gateway of %s and %s is at %v, %v, want %q", tc.h.Peer, tc.h.Address, at, ok, tc.want)
 		}
 	}

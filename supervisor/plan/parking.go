@@ -84,7 +84,7 @@ func (r *round) uselessParked(s state.Service, i state.Instance) string {
 		return s.Name + " was restarted"
 	case r.follows(s) != "" && r.follows(s) != i.Host:
 		return "its storage is on " + r.follows(s)
-	case !known || h.Draining && r.follows(s) == "":
+	case !known || (h.Draining && r.follows(s) == ""):
 		return "its host " + i.Host + " is being drained"
 	case against:
 		return "its host " + h.Name + " does not meet " + k.String()

@@ -148,7 +148,7 @@ func TestScaleOutOnFullHost(t *testing.T) {
 				Now: w.now, Cluster: w.Cluster, Frames: func(string) []autoscale.Frame { return frames },
 				Hosts: map[string]plan.HostUse{"a": {CPU: 1, Instances: 0.95}},
 			}).Decisions["web"]
-			if d.Changes() != tc.grows || !tc.grows && d.Reason != autoscale.ReasonHostFull {
+			if d.Changes() != tc.grows || (!tc.grows && d.Reason != autoscale.ReasonHostFull) {
 				t.Error(d.Sentence("web"))
 			}
 		})

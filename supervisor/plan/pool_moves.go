@@ -112,7 +112,7 @@ func (r *round) separates(s state.Service, host string, perHost map[string]int) 
 			hosts, zones[zone(name)] = hosts+1, true
 		}
 	}
-	return hosts == 1 || len(zones) == 1 && !zones[zone(host)]
+	return hosts == 1 || (len(zones) == 1 && !zones[zone(host)])
 }
 
 // atRest reports whether all instances of a service have been serving for settledFor, and none is due for
@@ -122,7 +122,7 @@ func (r *round) atRest(s state.Service) bool {
 	for i := range r.Cluster.Replicas(s.Name) {
 		// A leaving instance may hold the port or the slot on the host to move to.
 		limited := s.Placement.MaxPerHost > 0 || s.Update.StopFirst || s.Container.PerHost() > 0
-		matters := i.Active() || limited && !r.Cluster.OnLostHost(i)
+		matters := i.Active() || (limited && !r.Cluster.OnLostHost(i))
 		if matters && (i.Phase != state.Ready || r.Now.Sub(i.PhaseAt) < settledFor) {
 			return false
 		}
@@ -141,7 +141,7 @@ type claim struct {
 
 // freeFor returns the memory that is available to a service.
 func (r *Room) freeFor(s *state.Service) int64 {
-	if _, isWorkload := r.cores[s.Name]; isWorkload && s.Name != r.claim.service || s.Project != "" {
+	if _, isWorkload := r.cores[s.Name]; (isWorkload && s.Name != r.claim.service) || s.Project != "" {
 		return max(0, r.available(s.Project)-r.claim.memory)
 	}
 	return r.available(s.Project)

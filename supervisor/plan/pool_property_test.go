@@ -89,7 +89,7 @@ func (w *poolWorld) settle(services []state.Service, election int) {
 		full = full || use.CPU >= 1
 	}
 	d := *w.last.Pool
-	if d.To != w.Machines.Len() || d.To < w.pool.Min || d.To < w.pool.Max && (full || len(w.last.Pending) > 0) {
+	if d.To != w.Machines.Len() || d.To < w.pool.Min || (d.To < w.pool.Max && (full || len(w.last.Pending) > 0)) {
 		w.t.Fatalf("at rest with %+v after %q\nhosts: %v\npending: %v", d, w.changes, w.use, w.last.Pending)
 	}
 }

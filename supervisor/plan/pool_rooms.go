@@ -67,7 +67,7 @@ func poolRule(c state.Cluster, platform string) func(state.Service) string {
 		}
 		// An image that is in no registry was built for the permanent hosts.
 		pin, wanted := s.Pin(), s.Container.Settings.Platform
-		if !native && !strings.HasPrefix(wanted, platform) && (wanted != "" || pin.Image != "" && pin.Digest == "") {
+		if !native && !strings.HasPrefix(wanted, platform) && (wanted != "" || (pin.Image != "" && pin.Digest == "")) {
 			return "runs " + platform + ", which the image is not built for"
 		}
 		if what := dependencies[key]; what != "" {
@@ -138,7 +138,7 @@ func movingInterrupts(s state.Service, instances int) bool {
 
 // prefersPermanent reports whether an instance of a service would keep a pool host from being removed.
 func prefersPermanent(s state.Service) bool {
-	return s.Once() || s.Autoscale == nil && movingInterrupts(s, s.Replicas)
+	return s.Once() || (s.Autoscale == nil && movingInterrupts(s, s.Replicas))
 }
 
 // anchors reports whether an instance belongs on this permanent host regardless of its load. alone is set
@@ -148,7 +148,7 @@ func (r *Room) anchors(s *state.Service, alone bool) bool {
 	if r == nil || r.cores == nil || r.inPool() {
 		return false
 	}
-	return prefersPermanent(*s) || alone && (s.Update.StopFirst || s.Container.PerHost() > 0)
+	return prefersPermanent(*s) || (alone && (s.Update.StopFirst || s.Container.PerHost() > 0))
 }
 
 // poolOrder returns the order of the hosts for a new instance, in which all are equal without a host

@@ -147,7 +147,7 @@ func (r *round) count(s state.Service) count {
 // has too many instances. A stateful instance stays with its data.
 func (r *round) unwanted(s state.Service, i state.Instance) string {
 	switch {
-	case r.held(s) && (settled(i) || i.Revision == s.Hash || i.Phase == state.Starting && worksOnData(r.Cluster, i)):
+	case r.held(s) && (settled(i) || i.Revision == s.Hash || (i.Phase == state.Starting && worksOnData(r.Cluster, i))):
 		// The update may not replace the instance, but the reasons below still apply.
 	case i.Revision == state.RevisionAdopted && openJobOf(r.Cluster, s) != "":
 		// The job must complete first.
@@ -229,7 +229,7 @@ func onlyLocal(c state.Cluster, h state.Host, i state.Instance) bool {
 func (r *round) retireOutdated(s state.Service) {
 	for i := range r.Cluster.Replicas(s.Name) {
 		why := r.unwanted(s, i)
-		if why == "" || !i.Active() || settled(i) && !s.Stateful || standsIn(r.Cluster, s, i) {
+		if why == "" || !i.Active() || (settled(i) && !s.Stateful) || standsIn(r.Cluster, s, i) {
 			continue
 		}
 		unfit, displaces := r.replaceable(s, i)
@@ -273,7 +273,7 @@ func (r *round) retirePredecessors(s state.Service) {
 // as long as that takes. An operator's new revision waits for the start timeout at
 // most, because it may be the fix. An operator's restart does not wait.
 func (r *round) mustFinishStarting(i state.Instance) bool {
-	busy := i.Phase == state.Starting || i.Phase == state.Ready && i.Unhealthy != ""
+	busy := i.Phase == state.Starting || (i.Phase == state.Ready && i.Unhealthy != "")
 	if !busy || i.Restart != "" || i.IsAdopted() || !worksOnData(r.Cluster, i) {
 		return false
 	}

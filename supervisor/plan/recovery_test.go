@@ -68,7 +68,7 @@ func TestDatabaseFilesStayOnTheirPlatform(t *testing.T) {
 	expect := func(kind state.TaskKind, backup string, rejected bool) {
 		t.Helper()
 		_, _, err := plan.TaskHost(w.Cluster, plan.TaskOrder{Kind: kind, Service: "db", Backup: backup, To: "b"})
-		if rejected != (err != nil) || rejected && !strings.Contains(err.Error(), "architecture") {
+		if rejected != (err != nil) || (rejected && !strings.Contains(err.Error(), "architecture")) {
 			t.Errorf("a %s of %q: %v", kind, backup, err)
 		}
 	}

@@ -29,7 +29,7 @@ func RestoredWith(c state.Cluster, service string) (others []string) {
 // effect. It returns nil unless the task has replaced live data.
 func RestoredBy(c state.Cluster, r state.TaskResult) (services []string) {
 	into, other := strings.CutPrefix(r.To, "service:")
-	if r.Kind != state.TaskRestore || r.Error != "" || r.To != "" && !other {
+	if r.Kind != state.TaskRestore || r.Error != "" || (r.To != "" && !other) {
 		return nil
 	}
 	if !other {
@@ -61,7 +61,7 @@ func LeftToDatabases(c state.Cluster, service, host string) (storage []state.Mou
 	c = c.For(service)
 	for _, name := range c.Spec.StorageGroupOf(service) {
 		home, _ := c.Hosts.Get(c.HomeOf(c.Spec.Services[name]))
-		if name != service && (c.AwaitsRebuild(name) || home.IsLost() && len(c.RecoveryBackups(name, host)) > 0) {
+		if name != service && (c.AwaitsRebuild(name) || (home.IsLost() && len(c.RecoveryBackups(name, host)) > 0)) {
 			storage = append(storage, dedicatedStorage(c.Spec, name)...)
 		}
 	}
@@ -80,6 +80,6 @@ func dedicatedStorage(spec state.Spec, service string) []state.Mount {
 		shared := slices.ContainsFunc(spec.StorageGroupOf(service), func(name string) bool {
 			return name != service && slices.ContainsFunc(spec.DataOf(name), m.Contains)
 		})
-		return m.Subpath != "" || shared && !exclusive
+		return m.Subpath != "" || (shared && !exclusive)
 	})
 }

@@ -120,7 +120,7 @@ func rollbackIsStuck(d *draft, s state.Service) bool {
 	ro := d.Cluster.Rollout
 	p, _ := d.Cluster.Progress.Get(s.Name)
 	failed := func(name string) bool { return ro.Failed[name] > 0 }
-	if failed(s.Name) || p.Stage == state.StageDependencies && slices.ContainsFunc(dependencies(d.Cluster.Spec, s.Name), failed) {
+	if failed(s.Name) || (p.Stage == state.StageDependencies && slices.ContainsFunc(dependencies(d.Cluster.Spec, s.Name), failed)) {
 		return true
 	}
 	timeouts := s.StartTimeout() + s.Update.Delay + s.Drain + s.GracePeriod() + hooks.PostStartTimeout(s) + hooks.PreStopTimeout(s)

@@ -259,7 +259,7 @@ func TestReleaseRecordsItsOwnBackup(t *testing.T) {
 				commit.Backups["db"] = ids[0]
 			}
 			w.must(commit)
-			if p, err := plan.ChooseRollback(w.Cluster, good, true, w.now); own != (err == nil) || own && p.Backups[0].ID != ids[0] {
+			if p, err := plan.ChooseRollback(w.Cluster, good, true, w.now); own != (err == nil) || (own && p.Backups[0].ID != ids[0]) {
 				t.Errorf("a rollback restores %+v (%v)", p.Backups, err)
 			}
 			for _, e := range w.ExpiredBackups("db", w.now) {
@@ -337,7 +337,7 @@ func TestRollbackWithDataAcrossEndpoints(t *testing.T) {
 		b.Copies, b.Absent, w.Spec.Backup.S3Endpoint = c.copies, c.absent, "https://new.test"
 		w.Backups = w.Backups.Put(state.BackupKey("db", b.ID), b)
 		_, err := plan.ChooseRollback(w.Cluster, good, true, w.now)
-		if (err != nil) != c.refused || c.refused && !strings.Contains(err.Error(), "reverts the S3 endpoint") {
+		if (err != nil) != c.refused || (c.refused && !strings.Contains(err.Error(), "reverts the S3 endpoint")) {
 			t.Errorf("%s: the error is %v", name, err)
 		}
 	}

@@ -47,7 +47,7 @@ func (r *round) finishRollout() {
 	cmd := state.FinishRollout{Revision: ro.Revision, Verify: r.Cluster.Supports(stateformat.Lifecycle)}
 	for _, name := range ro.Services {
 		s, defined := r.Cluster.Spec.Services[name]
-		if defined && (r.stages[name] != state.StageVerdict && stopped(r.Cluster, name) == "" || !r.converged(s)) {
+		if defined && ((r.stages[name] != state.StageVerdict && stopped(r.Cluster, name) == "") || !r.converged(s)) {
 			return
 		}
 		cmd.Full = cmd.Full || r.unplaced(s) > 0
@@ -179,7 +179,7 @@ func (r *round) converged(s state.Service) bool {
 		if !i.Active() {
 			continue
 		}
-		if i.Unhealthy != "" || s.Ingress != nil && !i.RoutedIn(r.Cluster) {
+		if i.Unhealthy != "" || (s.Ingress != nil && !i.RoutedIn(r.Cluster)) {
 			return false
 		}
 		start := since(i)

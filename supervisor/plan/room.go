@@ -11,7 +11,7 @@ import (
 
 // stopOutdated frees capacity for an update's next instance by stopping instances that the update replaces anyway.
 func (r *round) stopOutdated(s state.Service) bool {
-	if s.Hash != r.Cluster.Spec.Services[s.Name].Hash || !r.mayReplace(s) || s.Stateful && !s.Once() {
+	if s.Hash != r.Cluster.Spec.Services[s.Name].Hash || !r.mayReplace(s) || (s.Stateful && !s.Once()) {
 		return r.makingRoom[s.Name]
 	}
 	host := r.roomComing(s)
@@ -200,7 +200,7 @@ func (r *round) replaceable(s state.Service, i state.Instance) (unfit string, di
 	}
 	// Unlike a permanent host, a machine is drained without an operator who accepts the loss of an instance.
 	waits := r.Cluster.InPool(i.Host) && !s.Global && r.free.hasEngine(i.Host)
-	if i.Revision == s.Hash && !waits || i.IsAdopted() || r.Cluster.Rollout.Back || host != "" && !s.Global ||
+	if (i.Revision == s.Hash && !waits) || i.IsAdopted() || r.Cluster.Rollout.Back || (host != "" && !s.Global) ||
 		r.fitsWithout(s, i.Host, []state.Instance{i}) {
 		return "", false
 	}

@@ -305,7 +305,7 @@ func (r *round) crowded(s state.Service) bool {
 	}
 	parked := map[string]bool{}
 	for i := range r.Cluster.InRole(s.Name, state.RoleSpare) {
-		parked[i.Host] = parked[i.Host] || i.Phase == state.Parked && i.Revision == s.Hash
+		parked[i.Host] = parked[i.Host] || (i.Phase == state.Parked && i.Revision == s.Hash)
 	}
 	home, full := r.Cluster.HostFor(s), false
 	for name, room := range r.free {
@@ -349,7 +349,7 @@ func (r *round) retire() {
 		if wanted && s.Job == nil && i.Role == state.RoleJob && (i.Active() || i.Phase == state.Done) && !mustFinishRunning(r.Cluster, i) {
 			r.do(state.Drain{ID: i.ID, Why: i.Service + " is no longer a job"}, "an earlier run")
 		}
-		if wanted || !i.Active() && i.Phase != state.Done && i.Phase != state.Parked {
+		if wanted || (!i.Active() && i.Phase != state.Done && i.Phase != state.Parked) {
 			continue
 		}
 		if i.Phase == state.Ready && i.Role == state.RoleServing && i.Unhealthy == "" && kept[i.Service] < r.keep[i.Service] {
@@ -358,8 +358,8 @@ func (r *round) retire() {
 		}
 		// The removal of a project waits for no job, and for no work on data that it deletes.
 		p := currentProject(r.Cluster)
-		busy := r.mustFinishStarting(i) && !p.Removal.Volumes || mustFinishRunning(r.Cluster, i) && !p.Removed()
-		if busy || i.Phase == state.Ready && r.awaitsDependents(i.Service, release.At) {
+		busy := (r.mustFinishStarting(i) && !p.Removal.Volumes) || (mustFinishRunning(r.Cluster, i) && !p.Removed())
+		if busy || (i.Phase == state.Ready && r.awaitsDependents(i.Service, release.At)) {
 			continue
 		}
 		r.do(state.Drain{ID: i.ID, Why: i.Service + " is no longer in the compose file"}, "service removed")

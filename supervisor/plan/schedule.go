@@ -193,7 +193,7 @@ func readyHost(c state.Cluster, service string) string {
 // configured host, or the first available permanent host by name.
 func externalHost(c state.Cluster, only string) string {
 	for h := range c.Hosts.Values() {
-		if !h.IsLost() && !c.InPool(h.Name) && (h.Name == only || only == "" && !h.Draining) {
+		if !h.IsLost() && !c.InPool(h.Name) && (h.Name == only || (only == "" && !h.Draining)) {
 			return h.Name
 		}
 	}
@@ -257,7 +257,7 @@ func (s backupSchedule) beginRestoreTest(line state.BackupLine) bool {
 	retry := s.policy.Verify != "" && line.Drill.Count > 0 && !s.Now.Before(line.Drill.Retry) &&
 		newest.Damaged == "" && newest.Began.After(time.Time{})
 	first := s.policy.Verify != "" && line.Drill.Count == 0 && ok && neverRestoreTested(s.Cluster, s.name)
-	if !ok || !isDue && !retry && !first {
+	if !ok || (!isDue && !retry && !first) {
 		s.wakeFor(line.VerifyNext, line.Drill)
 		return false
 	}
@@ -339,7 +339,7 @@ func (s backupSchedule) prune(line state.BackupLine) bool {
 		}
 		old, _ := s.Cluster.Backups.Get(state.BackupKey(s.name, e.ID))
 		host := Reader(s.Cluster, old)
-		if host == "" || cmd.Host != "" && host != cmd.Host || len(cmd.Backups) == maxPruned {
+		if host == "" || (cmd.Host != "" && host != cmd.Host) || len(cmd.Backups) == maxPruned {
 			continue
 		}
 		cmd.Host = host

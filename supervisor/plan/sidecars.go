@@ -36,7 +36,7 @@ func (r *round) retireOrphanedSidecars() {
 		if i.Owner == "" || !i.Active() {
 			continue
 		}
-		if owner, exists := r.Cluster.Instances.Get(i.Owner); !exists || !owner.Active() && i.Phase == state.Assigned {
+		if owner, exists := r.Cluster.Instances.Get(i.Owner); !exists || (!owner.Active() && i.Phase == state.Assigned) {
 			r.do(state.Drain{ID: i.ID, Why: "the instance whose network it shares has stopped"}, "sidecar")
 		}
 	}
@@ -168,7 +168,7 @@ func (r *round) retireSidecars(s state.Service) {
 		}
 		owner, _ := r.Cluster.Instances.Get(i.Owner)
 		if settled(i) && owner.Service == definition.Name && owner.Phase != state.Starting {
-			leaving := !owner.Active() || owner.Role == state.RoleServing && r.unwanted(definition, owner) != ""
+			leaving := !owner.Active() || (owner.Role == state.RoleServing && r.unwanted(definition, owner) != "")
 			if leaving || allowed <= 0 || r.inUpdateDelay(s) {
 				continue
 			}
@@ -214,7 +214,7 @@ func awaitsPorts(c state.Cluster, s state.Service, owner state.Instance) string 
 	ro := c.Rollout
 	good, retained := c.Releases.Get(state.ReleaseKey(ro.Good))
 	added := retained && good.Spec.Services[s.Name].SidecarOf() != owner.Service
-	if !ro.Of(s.Name) || !added && !ro.Back {
+	if !ro.Of(s.Name) || (!added && !ro.Back) {
 		return ""
 	}
 	if added && owner.Revision != c.Spec.Services[owner.Service].Hash {

@@ -74,7 +74,7 @@ func (sl sleeper) needFor(s state.Service) string {
 	}
 	if line, armed := sl.Cluster.BackupLines.Get(s.Name); armed && s.Backup != nil {
 		isDue := !line.Next.IsZero() && !sl.Now.Before(line.Next)
-		if isDue || line.Backup.Count > 0 && !sl.Now.Before(line.Backup.Retry) {
+		if isDue || (line.Backup.Count > 0 && !sl.Now.Before(line.Backup.Retry)) {
 			return state.TaskBackup.Of(s.Name)
 		}
 	}

@@ -44,7 +44,7 @@ func (r *round) spread(s state.Service, want int) {
 		to = starting[0].Host
 	}
 	alone := serving[most.Host] == 1
-	if to == "" || r.free[most.Host].anchors(&s, alone) && (alone || r.free[to].inPool()) {
+	if to == "" || (r.free[most.Host].anchors(&s, alone) && (alone || r.free[to].inPool())) {
 		return
 	}
 	secondZone := want > 1 && serving[to] == 0 && !s.Update.StopFirst && r.separates(s, to, serving)
@@ -125,7 +125,7 @@ func (r *round) recycle(s state.Service, want int) {
 		if i.PlacedAt.After(newest) {
 			newest = i.PlacedAt
 		}
-		if l := leaks[i.ID]; i.Phase == state.Ready && (l.Use > worst.Use || l.Use == worst.Use && l.ID < worst.ID) {
+		if l := leaks[i.ID]; i.Phase == state.Ready && (l.Use > worst.Use || (l.Use == worst.Use && l.ID < worst.ID)) {
 			worst = l
 		}
 	}

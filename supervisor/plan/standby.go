@@ -112,7 +112,7 @@ func (r *round) assignStandby(s state.Service) {
 		why = "its host " + p.Standby.Host + " lacks the disk space"
 	}
 	// The servers must run the same version of PostgreSQL.
-	if p.Standby.Host != "" && why == "" || primary.Revision != s.Hash {
+	if (p.Standby.Host != "" && why == "") || primary.Revision != s.Hash {
 		return
 	}
 	if r.Now.Before(p.Retry) {
@@ -211,7 +211,7 @@ func (r *round) runStandby(s state.Service, proven bool) {
 	case !exists && idle == "":
 		r.placeStandby(s, p)
 	case !exists || !i.Active():
-	case idle != "" && (!running || primary.Active() && stopped(r.Cluster, s.Name) == ""):
+	case idle != "" && (!running || (primary.Active() && stopped(r.Cluster, s.Name) == "")):
 		// A primary that is stopping sends its last WAL first.
 		r.do(state.Drain{ID: i.ID, Why: idle}, "the standby is not needed")
 	case i.Revision != s.Hash && (i.Phase == state.Assigned || settled):

@@ -28,15 +28,15 @@ func (r *round) awaitsDependencies(s state.Service) string {
 	}
 	scale, _ := r.Cluster.Scales.Get(s.Name)
 	_, repairable := r.Cluster.Fallback(s.Name)
-	undoes := ro.Back || !ro.Of(s.Name) && scale.Restarting()
+	undoes := ro.Back || (!ro.Of(s.Name) && scale.Restarting())
 	// A recorded stage does not close again, so a missing instance must not end the wait of others.
 	missing := active < scale.Desired && (active == 0 || !r.Cluster.Supports(stateformat.Stages))
-	urgent := s.Once() || undoes || missing && !repairable
+	urgent := s.Once() || undoes || (missing && !repairable)
 	for _, name := range append(dependencies(r.Cluster.Spec, s.Name), undeclaredDatabases(r.Cluster, r.Now, s)...) {
 		d := r.Cluster.Spec.Services[name]
 		// The update of a database would cut a job's connection, even if it starts first.
 		seamless := !d.Stateful && !d.Update.StopFirst && (!s.Once() || d.Database == nil)
-		if urgent && seamless || undoes && r.waits[name] != "" {
+		if (urgent && seamless) || (undoes && r.waits[name] != "") {
 			continue
 		}
 		if r.updating(d) {

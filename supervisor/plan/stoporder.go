@@ -29,8 +29,8 @@ func (r *round) awaitsDependents(service string, since time.Time) bool {
 	}
 	for i := range owned(r.Cluster, r.Cluster.Instances) {
 		_, defined := r.Cluster.Spec.Services[i.Service]
-		leaving := i.Phase == state.Draining || i.Active() && (!defined || notWanted(r.Cluster, i.Service) != "") ||
-			i.Phase == state.Parked && (!defined || stopped(r.Cluster, i.Service) != "")
+		leaving := i.Phase == state.Draining || (i.Active() && (!defined || notWanted(r.Cluster, i.Service) != "")) ||
+			(i.Phase == state.Parked && (!defined || stopped(r.Cluster, i.Service) != ""))
 		if leaving && !r.Cluster.OnLostHost(i) && depends.On(r.Cluster, i, service) {
 			r.wake(until)
 			return true

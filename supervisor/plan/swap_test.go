@@ -70,7 +70,7 @@ func TestSharedStorageIsRecoveredByItsOwnerFirst(t *testing.T) {
 	recovery := func(service, host, want string) {
 		t.Helper()
 		_, _, err := plan.TaskHost(w.Cluster, plan.TaskOrder{Kind: state.TaskRecover, Service: service, To: host, Empty: service == "worker"})
-		if err == nil != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if err == nil != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s on %s: got %v, want %q", service, host, err, want)
 		}
 	}
@@ -91,7 +91,7 @@ func TestFilesAreRestoredWithoutAReadyInstance(t *testing.T) {
 		"database:copy": "expected volume:NAME", "volume:/etc": "expected volume:NAME", "service:web": "has no x-backup key", "service:none": "not found",
 	} {
 		_, host, err := plan.TaskHost(w.Cluster, plan.TaskOrder{Kind: state.TaskRestore, Backup: backup, To: to})
-		if want == "" && (err != nil || host != "a") || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
+		if (want == "" && (err != nil || host != "a")) || (want != "" && (err == nil || !strings.Contains(err.Error(), want))) {
 			t.Errorf("to %q: host %q, error %v, want %q", to, host, err, want)
 		}
 	}

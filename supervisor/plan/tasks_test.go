@@ -86,7 +86,7 @@ func TestTaskHostForBackupAndRestore(t *testing.T) {
 			service, host, err := plan.TaskHost(c, tc.order)
 			var refusal *plan.Refusal
 			errors.As(err, &refusal)
-			if (tc.reason == "") != (err == nil) || err != nil && refusal.Reason != tc.reason {
+			if (tc.reason == "") != (err == nil) || (err != nil && refusal.Reason != tc.reason) {
 				t.Fatalf("error %v, want reason %q", err, tc.reason)
 			}
 			if err == nil && (service != tc.service || host != tc.host) {

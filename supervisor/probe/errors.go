@@ -71,7 +71,7 @@ func classify(ctx context.Context, doing string, err, otherwise error) error {
 		why = strings.TrimSuffix(before, ":") + ": " + quote.Output(strings.TrimSuffix(sent, `"`))
 	}
 	var timeout net.Error
-	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) || errors.As(err, &timeout) && timeout.Timeout() {
+	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) || (errors.As(err, &timeout) && timeout.Timeout()) {
 		kind, why = ErrTimeout, "no response in time"
 	}
 	return &failure{kind: kind, text: doing + ": " + why, cause: err}

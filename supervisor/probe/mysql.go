@@ -97,7 +97,7 @@ func judgeMySQL(at string, p []byte) error {
 	if len(text) >= 6 && text[0] == '#' {
 		text = text[6:]
 	}
-	if code == mysqlTooMany || at == "login" && code != mysqlShutdown {
+	if code == mysqlTooMany || (at == "login" && code != mysqlShutdown) {
 		return nil
 	}
 	return badAnswer("%s: error %d: %s", at, code, excerpt.Line(string(text)))

@@ -78,7 +78,7 @@ func (v View) certifiedNames() (all []state.SecureHost) {
 	for _, h := range hosts {
 		c, has := v.Cluster.CertificateOf(h)
 		switch inMain, inAny := listed[c.Name]; {
-		case !has || c.Name == h.Name || v.Cluster.Owns(h.Service) && !inMain:
+		case !has || c.Name == h.Name || (v.Cluster.Owns(h.Service) && !inMain):
 			all = append(all, h)
 		case !inAny:
 			all, listed[c.Name] = append(all, state.SecureHost{Name: c.Name}), true

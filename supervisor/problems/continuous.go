@@ -94,7 +94,7 @@ func (v View) archiveFailure(a state.Archive, ready time.Time) (why string, sinc
 		for _, c := range h.Copies {
 			// After a start, the archive shows the time in which the server was down.
 			since = slices.MaxFunc([]time.Time{c.Until, h.Began, ready}, time.Time.Compare)
-			if v.Now.Sub(since) > archiveLateness || c.Error != "" && v.Now.Sub(ready) > archiveLateness {
+			if v.Now.Sub(since) > archiveLateness || (c.Error != "" && v.Now.Sub(ready) > archiveLateness) {
 				return cmp.Or(c.Error, fmt.Sprintf("the uploads from %s to %s are behind", h.Receiver, c.Target)), since
 			}
 		}

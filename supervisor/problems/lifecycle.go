@@ -21,7 +21,7 @@ func (v View) job(name string) (all []Problem) {
 	run, _ := v.Cluster.Jobs.Get(name)
 	running, silent := false, false
 	for i := range v.Cluster.InRole(name, state.RoleJob) {
-		running, silent = running || i.Active(), silent || i.Active() && v.Cluster.OnLostHost(i)
+		running, silent = running || i.Active(), silent || (i.Active() && v.Cluster.OnLostHost(i))
 	}
 	if run.State == state.JobFailed {
 		all = append(all, Problem{
@@ -41,7 +41,7 @@ func (v View) job(name string) (all []Problem) {
 // missedRun returns a problem if the next run of a scheduled job is overdue.
 func (v View) missedRun(name string, run state.JobRun, running bool) (Problem, bool) {
 	late := v.Now.Sub(run.Next)
-	if !v.definition(name).Scheduled() || run.Next.IsZero() || late <= 0 || run.State != "" && late < scheduleSlack {
+	if !v.definition(name).Scheduled() || run.Next.IsZero() || late <= 0 || (run.State != "" && late < scheduleSlack) {
 		return Problem{}, false
 	}
 	p := Problem{

@@ -151,7 +151,7 @@ func followsReboot(v View, p Problem, host string) bool {
 		h, _ := c.Hosts.Get(host)
 		away := h.IsLost() || h.Reboot.InProgress() || !h.Reboot.Ended.IsZero()
 		// Commits wait for a standby only while the cluster can lose another host.
-		return (pair.Standby.Host == host || pair.Standby.Streaming && away) && !pair.PromotionFailed(c)
+		return (pair.Standby.Host == host || (pair.Standby.Streaming && away)) && !pair.PromotionFailed(c)
 	case ArchiveFailing:
 		a, _ := c.Archives.Get(p.Service)
 		home, _ := c.Homes.Get(p.Service)
@@ -166,14 +166,14 @@ func followsReboot(v View, p Problem, host string) bool {
 			return true
 		}
 	}
-	if !failing(p.Key) && !slices.Contains([]Key{DatabaseDown, LinkDown, NameDown, MetricUnknown}, p.Key) || p.Key == JobFailed {
+	if (!failing(p.Key) && !slices.Contains([]Key{DatabaseDown, LinkDown, NameDown, MetricUnknown}, p.Key)) || p.Key == JobFailed {
 		return false
 	}
 	subject := v.definition(p.Service)
 	h, _ := c.Hosts.Get(host)
 	for name, s := range c.Services() {
 		interrupted := c.Working(name) == 0 || !c.Maintenance.Holds(host) || h.Reboot.InProgress()
-		if absence.Binds(c, s, host) != "" && interrupted && (name == p.Service || failing(p.Key) && mayUse(subject, s)) {
+		if absence.Binds(c, s, host) != "" && interrupted && (name == p.Service || (failing(p.Key) && mayUse(subject, s))) {
 			return true
 		}
 	}

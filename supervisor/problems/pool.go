@@ -125,8 +125,8 @@ func (v View) delayPoolAlerts(all []Problem) {
 	adding := booting(v.Cluster) || len(settling) > 0
 	for n, p := range all {
 		host, ofHost := strings.CutPrefix(p.Subject, "host ")
-		shortage := p.Key == HostFull || p.Key == ServiceIncomplete && v.Pending[p.Service] != "" && v.failingSince(p.Service).IsZero()
-		if adding && shortage || ofHost && settling[host] && p.Key != HostLost {
+		shortage := p.Key == HostFull || (p.Key == ServiceIncomplete && v.Pending[p.Service] != "" && v.failingSince(p.Service).IsZero())
+		if (adding && shortage) || (ofHost && settling[host] && p.Key != HostLost) {
 			all[n].minDuration = max(p.minDuration, firstStart)
 		}
 	}

@@ -56,7 +56,7 @@ func (v View) assignProjects(all []Problem) (kept []Problem) {
 		unreachable := slices.Contains([]Key{DatabaseDown, LinkDown, NameDown, DatagramsLost}, p.Key)
 		p.Project = cmp.Or(p.Project, v.projectOf(p))
 		project, _ := v.Cluster.Projects.Get(p.Project)
-		if project.Removed() || unreachable && (v.Cluster.ProjectAsleep(p.Project) || v.resting(cmp.Or(p.Service, v.serviceOf(p.Subject)))) {
+		if project.Removed() || (unreachable && (v.Cluster.ProjectAsleep(p.Project) || v.resting(cmp.Or(p.Service, v.serviceOf(p.Subject))))) {
 			continue
 		}
 		p.Summary = suggest.In(p.Project, p.Summary)

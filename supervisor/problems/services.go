@@ -174,7 +174,7 @@ func (v View) down(name, why, hint string) Problem {
 	}
 	// The first instances may pull their images, wait for their dependencies, and fail
 	// once or twice until those are up.
-	if first && !v.Cluster.For(name).Rollout.Paused || why == "" && p.Since.IsZero() {
+	if (first && !v.Cluster.For(name).Rollout.Paused) || (why == "" && p.Since.IsZero()) {
 		p.minDuration = firstStart
 	}
 	return p
@@ -207,7 +207,7 @@ func crashing(v View, name string) []Problem {
 	scale, _ := v.Cluster.Scales.Get(name)
 	_, failing := state.Failing(v.Cluster, name, v.Now)
 	undecided := failing && (v.Cluster.Working(name) < scale.Desired || v.recovered(name, f.Last))
-	if f.Count < crashes || !undecided && !v.Now.Before(f.Retry.Add(calmAfter)) {
+	if f.Count < crashes || (!undecided && !v.Now.Before(f.Retry.Add(calmAfter))) {
 		return nil
 	}
 	return []Problem{{
@@ -325,7 +325,7 @@ func atMax(v View, name string) []Problem {
 // responseProblems returns the error ratio and latency problems of a service.
 func responseProblems(v View, name string) (all []Problem) {
 	r := served.RatesOf(v.Cluster, v.Samples, name)
-	if in := v.definition(name).Ingress; r.Requests <= 0 || in != nil && in.Maintenance.On || !v.anyReady(name) {
+	if in := v.definition(name).Ingress; r.Requests <= 0 || (in != nil && in.Maintenance.On) || !v.anyReady(name) {
 		// The 503 responses of a service that is closed or down are no news.
 		return nil
 	}

@@ -42,7 +42,7 @@ func (v View) downSince(name string) (at time.Time) {
 		case state.EventServiceStarted:
 			at = time.Time{}
 		case state.EventInstanceFailed, state.EventInstanceDraining, state.EventInstanceExited:
-			if was, seen := ready[e.Instance]; was || at.IsZero() || !seen && e.Failures == 1 {
+			if was, seen := ready[e.Instance]; was || at.IsZero() || (!seen && e.Failures == 1) {
 				at = e.At
 			}
 			ready[e.Instance] = false

@@ -67,7 +67,7 @@ func (w *Watch) Look(v View) Changes {
 	for _, p := range conditions(v) {
 		rule := RuleOf(v.Cluster.Spec, p.Key)
 		// A link to a service that is down adds nothing to the alert for its cause.
-		if p.Severity == state.SeverityInfo || rule.Off || p.Key == LinkDown && p.Cause != "" {
+		if p.Severity == state.SeverityInfo || rule.Off || (p.Key == LinkDown && p.Cause != "") {
 			continue
 		}
 		s, known := w.seen[p.ID()]
@@ -113,7 +113,7 @@ func (w *Watch) track(c *Changes, v View, p Problem, hold time.Duration) {
 	case !current:
 	case !raised && !recorded && age >= recordAfter:
 		c.commands = append(c.commands, state.RecordOnset{ID: id, Since: a.Since})
-	case raised && (!old.Severity.AtLeast(a.Severity) || described(old) != described(a) && v.Now.Sub(w.updated[id]) >= updateEvery):
+	case raised && (!old.Severity.AtLeast(a.Severity) || (described(old) != described(a) && v.Now.Sub(w.updated[id]) >= updateEvery)):
 		c.commands = append(c.commands, state.UpdateAlert{Alert: a})
 		w.updated[id] = v.Now
 	}

@@ -378,7 +378,7 @@ func (s *standIn) choose(port int, tried map[string]bool) *endpoint {
 	s.turn++
 	for n := range ids {
 		e := s.endpoints[ids[(n+s.turn)%len(ids)]]
-		if !e.up || tried[e.Instance] || len(e.ports) > 0 && !slices.Contains(e.ports, port) {
+		if !e.up || tried[e.Instance] || (len(e.ports) > 0 && !slices.Contains(e.ports, port)) {
 			continue
 		}
 		if best == nil || s.prefers(e, best) {

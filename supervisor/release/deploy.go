@@ -340,7 +340,7 @@ func (r *Releases) imageHosts(c state.Cluster, spec state.Spec, s state.Service)
 	onPermanentHost := slices.ContainsFunc(hosts, func(h state.Host) bool { return !c.InPool(h.Name) })
 	onPoolHost := slices.ContainsFunc(hosts, func(h state.Host) bool { return c.InPool(h.Name) })
 	c.Spec = spec
-	if c.Main().Spec.HostPool == nil || slices.ContainsFunc(hosts, isSource) || onPermanentHost && !onPoolHost {
+	if c.Main().Spec.HostPool == nil || slices.ContainsFunc(hosts, isSource) || (onPermanentHost && !onPoolHost) {
 		return hosts
 	}
 	self, _ := c.Hosts.Get(r.Host)
@@ -355,7 +355,7 @@ func (r *Releases) imageHosts(c state.Cluster, spec state.Spec, s state.Service)
 // does not count, because its deletion must not fail a deploy.
 func mayRun(c state.Cluster, spec state.Spec, s state.Service, h state.Host) bool {
 	c.Spec = spec
-	if c.InPool(h.Name) && (h.Draining || c.NeedsPermanentHost(s) || !s.Global && spec.HostDependency(s, c.Main().Spec.HostPool) != "") {
+	if c.InPool(h.Name) && (h.Draining || c.NeedsPermanentHost(s) || (!s.Global && spec.HostDependency(s, c.Main().Spec.HostPool) != "")) {
 		return false
 	}
 	_, against := s.Placement.Against(h)

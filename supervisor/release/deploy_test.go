@@ -91,7 +91,7 @@ services:
 			if diff := cmp.Diff(want, got); diff != "" {
 				t.Errorf("(-want +got):\n%s", diff)
 			}
-			if !strings.Contains(said, tc.says) || tc.says == "" && said != "" {
+			if !strings.Contains(said, tc.says) || (tc.says == "" && said != "") {
 				t.Errorf("the warnings are %q, want %q", said, tc.says)
 			}
 		})

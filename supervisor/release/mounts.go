@@ -120,7 +120,7 @@ func (r *Releases) survey(ctx context.Context, c state.Cluster, names []string) 
 	var warnings []string
 	found := map[string]map[string]state.Fingerprint{}
 	for h := range c.Hosts.Values() {
-		if h.IsLost() || h.Name != r.Host && h.Format < stateformat.Checkouts {
+		if h.IsLost() || (h.Name != r.Host && h.Format < stateformat.Checkouts) {
 			continue
 		}
 		wg.Go(func() {
@@ -171,7 +171,7 @@ func losesFiles(c state.Cluster, users []state.Service, path string, own, there 
 			at := slices.IndexFunc(old.Container.Mounts, func(was state.Mount) bool { return was.Target == m.Target })
 			same := at >= 0 && old.Container.Mounts[at].Source == m.Source && old.Container.Mounts[at].Copy.ID == ""
 			// An existing mount may be empty on purpose, and so may a new directory that an operator has created.
-			if own.HasContent() || !same && (at >= 0 || there == state.FingerprintMissing) {
+			if own.HasContent() || (!same && (at >= 0 || there == state.FingerprintMissing)) {
 				return s.Name
 			}
 		}

@@ -96,7 +96,7 @@ func (p Pins) repin(ctx context.Context, c state.Cluster, image string, pin stat
 	// Image IDs, and so pins, differ between Docker's classic and containerd image
 	// stores and between platforms. Compare IDs on this host, or registry digests.
 	pinned, here, err := p.Names.Look(ctx, pin.Image)
-	if here && pinned.Pin.Image == now.Pin.Image || pin.Digest != "" && pin.Digest == now.Pin.Digest {
+	if (here && pinned.Pin.Image == now.Pin.Image) || (pin.Digest != "" && pin.Digest == now.Pin.Digest) {
 		return pin
 	}
 	// A tag that follows another project must not downgrade this project.

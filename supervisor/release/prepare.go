@@ -97,7 +97,7 @@ func (r *Releases) specWithBuilds(ctx context.Context, c state.Cluster, d exchan
 }
 
 func changesNothing(c state.Cluster, spec state.Spec, d exchange.Deploy) bool {
-	return spec.Same(c.Spec) || spec.Hash == c.Spec.Hash && d.Canary > 0
+	return spec.Same(c.Spec) || (spec.Hash == c.Spec.Hash && d.Canary > 0)
 }
 
 // builtFrom returns the name that a build with a unique tag was made for, or "" for another image.

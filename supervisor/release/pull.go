@@ -20,13 +20,13 @@ var immutable = regexp.MustCompile(`@|-[0-9a-f]{12}$`)
 // pull_policy requests that.
 func (r *Releases) pin(ctx context.Context, c state.Cluster, spec state.Spec, d exchange.Deploy) (state.Spec, error) {
 	again := func(service string) bool {
-		return d.Text != "" || d.Images[service] != "" || d.Pull && len(d.Images) == 0
+		return d.Text != "" || d.Images[service] != "" || (d.Pull && len(d.Images) == 0)
 	}
 	pulled, byDigest := map[string]state.Pin{}, map[string]state.Service{}
 	for _, name := range slices.Sorted(maps.Keys(spec.Services)) {
 		s := spec.Services[name]
 		image := s.Container.Image
-		wanted := s.PullPolicy == "always" || d.Pull && s.PullPolicy != "never" && s.PullPolicy != "build"
+		wanted := s.PullPolicy == "always" || (d.Pull && s.PullPolicy != "never" && s.PullPolicy != "build")
 		_, done := pulled[image]
 		pulls := wanted && again(name) && r.Pull != nil && !immutable.MatchString(image)
 		var err error
@@ -75,7 +75,7 @@ func (r *Releases) pin(ctx context.Context, c state.Cluster, spec state.Spec, d 
 func (r *Releases) unwantedPulls(ctx context.Context, c state.Cluster, spec state.Spec) (warnings []string) {
 	for _, name := range slices.Sorted(maps.Keys(spec.Services)) {
 		s := spec.Services[name]
-		if r.Names == nil || s.PullPolicy != "never" && s.PullPolicy != "build" || imageOf(s) == imageOf(c.Spec.Services[name]) {
+		if r.Names == nil || (s.PullPolicy != "never" && s.PullPolicy != "build") || imageOf(s) == imageOf(c.Spec.Services[name]) {
 			continue
 		}
 		// If Docker does not respond, the deploy reports that when it fetches the image.
@@ -97,7 +97,7 @@ func (r *Releases) sharesTag(c state.Cluster, image string) bool {
 // active definition if the tag has not moved.
 func (r *Releases) pinnedByDigest(ctx context.Context, active state.Service, image string) (state.Service, error) {
 	digest, err := r.Digest(ctx, image)
-	if err != nil || active.Container.Named == image && active.Container.Digest == digest {
+	if err != nil || (active.Container.Named == image && active.Container.Digest == digest) {
 		return active, err
 	}
 	return state.Service{Container: state.Container{Named: image, Image: repository(image) + "@" + digest}}, nil

@@ -24,7 +24,7 @@ var (
 func (r *Releases) erasedBySleep(ctx context.Context, spec state.Spec) (warnings []string) {
 	for _, name := range slices.Sorted(maps.Keys(spec.Services)) {
 		s := spec.Services[name]
-		if s.Once() || r.project.Idle == 0 && s.Idle == 0 && spec.Services[s.SidecarOf()].Idle == 0 {
+		if s.Once() || (r.project.Idle == 0 && s.Idle == 0 && spec.Services[s.SidecarOf()].Idle == 0) {
 			continue
 		}
 		if what := r.volatileData(ctx, spec, s); what != "" {
@@ -52,7 +52,7 @@ func (r *Releases) volatileData(ctx context.Context, spec state.Spec, s state.Se
 	}
 	variable := slices.IndexFunc(s.Container.Environment, sqliteFile.MatchString)
 	isStore := s.Database != nil || searchImage.MatchString(cmp.Or(s.Container.Named, s.Container.Image))
-	if mounts || variable < 0 && !isStore || r.declaresVolumes(ctx, s) {
+	if mounts || (variable < 0 && !isStore) || r.declaresVolumes(ctx, s) {
 		return ""
 	}
 	if variable >= 0 {

@@ -70,7 +70,7 @@ func (q *queue) read(net string, port int, buffer []byte) error {
 	}
 	r := reader{buffer: buffer}
 	sockets := r.field(r.text(q.counts), q.counts, "TCP"+q.version+": inuse", true)
-	if r.err != nil || sockets == q.sockets && *q.length == 0 {
+	if r.err != nil || (sockets == q.sockets && *q.length == 0) {
 		return r.err
 	}
 	q.sockets = sockets

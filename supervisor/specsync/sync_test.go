@@ -181,7 +181,7 @@ func TestInvalidEditIsReportedUntilFixed(t *testing.T) {
 	problem := func(want string) func() string {
 		return func() string {
 			c, _ := k.Current()
-			if h, _ := c.Hosts.Get("a"); !strings.Contains(h.SpecError, want) || want == "" && h.SpecError != "" {
+			if h, _ := c.Hosts.Get("a"); !strings.Contains(h.SpecError, want) || (want == "" && h.SpecError != "") {
 				return "told: " + h.SpecError
 			}
 			return ""

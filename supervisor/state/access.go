@@ -71,7 +71,7 @@ func (t APIToken) Allows(project string) bool {
 		ok, err := path.Match(pattern, project)
 		return ok && err == nil
 	}
-	return t.Projects == "" || project != "" && slices.ContainsFunc(strings.Split(t.Projects, ","), matches)
+	return t.Projects == "" || (project != "" && slices.ContainsFunc(strings.Split(t.Projects, ","), matches))
 }
 
 var projectPatterns = regexp.MustCompile(`^[a-z0-9*-]{1,40}(,[a-z0-9*-]{1,40}){0,19}$`)

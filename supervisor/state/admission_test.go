@@ -30,7 +30,7 @@ func TestTokenHostLimit(t *testing.T) {
 		{"the same server with another token", state.Admit{Token: "t1", Server: "s-d", Host: "d", Serial: "5"}, "was admitted with another token"},
 	} {
 		err := l.apply(tc.cmd)[0]
-		if tc.want == "" && err != nil || tc.want != "" && (!errors.Is(err, state.ErrRefused) || !strings.Contains(err.Error(), tc.want)) {
+		if (tc.want == "" && err != nil) || (tc.want != "" && (!errors.Is(err, state.ErrRefused) || !strings.Contains(err.Error(), tc.want))) {
 			t.Errorf("%s: got %v, want %q", tc.name, err, tc.want)
 		}
 	}

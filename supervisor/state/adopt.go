@@ -282,7 +282,7 @@ func (cmd IgnoreForeign) apply(ch *change) error {
 	n := 0
 	for t := range ch.Takeovers.Values() {
 		waits := t.State == TakeoverWaiting || t.State == TakeoverReturned
-		if !waits || len(cmd.Services) > 0 && !slices.Contains(cmd.Services, t.Service) {
+		if !waits || (len(cmd.Services) > 0 && !slices.Contains(cmd.Services, t.Service)) {
 			continue
 		}
 		n++

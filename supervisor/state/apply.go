@@ -141,7 +141,7 @@ func (c Cluster) schedulesSetBack(s shift) Cluster {
 		l := shiftedOne(s, old)
 		l.Next, l.VerifyNext = old.Next, old.VerifyNext
 		// An extra backup does no harm, unlike hours without one.
-		if again || c.Supports(stateformat.DataFacts) && s.was.Sub(s.now) > largeCorrection {
+		if again || (c.Supports(stateformat.DataFacts) && s.was.Sub(s.now) > largeCorrection) {
 			l.Schedule, l.Verify = "", ""
 		}
 		return l
@@ -237,7 +237,7 @@ func (ch *change) updateScale(old, s Service) {
 		scale.Desired, scale.Hold = len(ch.EligibleHosts(s)), nil
 	case s.Autoscale == nil && scale.Hold == nil:
 		scale.Desired = s.Replicas
-	case s.Autoscale != nil && (!known || old.Autoscale == nil && scale.Hold == nil):
+	case s.Autoscale != nil && (!known || (old.Autoscale == nil && scale.Hold == nil)):
 		scale.Desired = min(max(s.Replicas, s.Autoscale.Min), s.Autoscale.Max)
 	}
 	if s.Stateful {

@@ -43,7 +43,7 @@ func TestDropIn(t *testing.T) {
 			}
 			l.Backups = l.Backups.Put("web/web-1", state.BackupRecord{ID: "web-1", Service: "web", Began: epoch, Rows: c.from.rows, Size: c.from.bytes})
 			l.Backups = l.Backups.Put("web/web-2", state.BackupRecord{ID: "web-2", Service: "web", Began: epoch.Add(time.Hour), Damaged: "checksum mismatch"})
-			if drop := l.DropIn(r, !c.uncounted); (drop != nil) != c.want || c.want && drop.Previous != "web-1" {
+			if drop := l.DropIn(r, !c.uncounted); (drop != nil) != c.want || (c.want && drop.Previous != "web-1") {
 				t.Errorf("drop %+v, want one: %t", drop, c.want)
 			}
 		})

@@ -141,7 +141,7 @@ func (c Cluster) newerThan(end BackupRecord, all []BackupRecord) (newer int) {
 	recorded := h.Follows != 0 && end.Began.Equal(h.Head().Until)
 	for n, r := range all {
 		at := r.originalBegan()
-		later := r.Redated() && r.Began.After(end.Began) || at.After(end.Began) && at.Sub(c.Time) <= MaxSkew
+		later := (r.Redated() && r.Began.After(end.Began)) || (at.After(end.Began) && at.Sub(c.Time) <= MaxSkew)
 		if recorded {
 			later = BackupIndex(r.ID) > h.Follows
 		}

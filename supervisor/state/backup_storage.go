@@ -72,7 +72,7 @@ func (s Spec) backsUpStorage() bool {
 // Contains reports whether m is the same volume or directory as inner, or a parent
 // directory of it.
 func (m Mount) Contains(inner Mount) bool {
-	return sameSource(m, inner) || m.Type == "bind" && inner.Type == "bind" && within(inner.Source, m.Source)
+	return sameSource(m, inner) || (m.Type == "bind" && inner.Type == "bind" && within(inner.Source, m.Source))
 }
 
 // BackedUpStorage returns the mounts that a service's backups restore, in the order of

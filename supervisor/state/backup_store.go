@@ -177,7 +177,7 @@ func (ch *change) wantBackup(service, why string) {
 func (c Cluster) storeWarnings(old Spec) (warnings []string) {
 	for _, name := range c.Spec.BackedUp() {
 		setting := storeChange(old, c.Spec, name)
-		if backups, bases := c.stored(name); setting == "" || !backups && !bases {
+		if backups, bases := c.stored(name); setting == "" || (!backups && !bases) {
 			continue
 		}
 		effect := "earlier backups still need their own key in age_identity_file"

@@ -235,7 +235,7 @@ func TestALockHasOneOwner(t *testing.T) {
 				continue
 			}
 			held, _ := l.Locks.Get("x")
-			if who != owner && held.Token <= token || held.Owner != who {
+			if (who != owner && held.Token <= token) || held.Owner != who {
 				t.Fatalf("%+v after token %d", held, token)
 			}
 			owner, token, expires = who, held.Token, held.Expires

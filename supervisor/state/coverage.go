@@ -88,7 +88,7 @@ func (c Cluster) Unprotected(service string) []string { return c.coverageOf(serv
 func (v coverage) unprotected() (places []string) {
 	def := v.Services[v.service]
 	dumps := def.Backup.OfDatabase()
-	if dumps && !def.Backup.SwapsStorage() || !def.Stateful && !def.OneHost {
+	if (dumps && !def.Backup.SwapsStorage()) || (!def.Stateful && !def.OneHost) {
 		return nil
 	}
 	for _, m := range v.lastingData(v.service) {
@@ -163,7 +163,7 @@ func (v coverage) sharedExposure() Exposure {
 func (c Cluster) RecoversAfter(service string) []string {
 	c = c.For(service)
 	return slices.DeleteFunc(c.coverageOf(service).owners(), func(owner string) bool {
-		awaited := c.AwaitsRebuild(owner) || c.isLost(c.HomeOf(c.Spec.Services[owner])) && c.Recoverable(owner)
+		awaited := c.AwaitsRebuild(owner) || (c.isLost(c.HomeOf(c.Spec.Services[owner])) && c.Recoverable(owner))
 		return !awaited || c.Spec.needsBackupOf(owner, service)
 	})
 }
@@ -189,6 +189,6 @@ func (c Cluster) RecoverableByOwners(service string) bool {
 	v := c.recoveryCoverageOf(service)
 	return v.shared() && !slices.ContainsFunc(v.owners(), func(owner string) bool {
 		home, known := c.Hosts.Get(c.HomeOf(c.Spec.Services[owner]))
-		return !known || home.IsLost() && !c.Recoverable(owner)
+		return !known || (home.IsLost() && !c.Recoverable(owner))
 	})
 }

@@ -21,7 +21,7 @@ func (s Spec) DatabaseStorage(service string) (all []Mount) {
 			}
 		}
 		// Many applications mount /data, which is no sign of a database in /data/db.
-		if innermost.Target == "" || !def.isDatabase() && path.Clean(innermost.Target) == "/data" {
+		if innermost.Target == "" || (!def.isDatabase() && path.Clean(innermost.Target) == "/data") {
 			continue
 		}
 		if found = true; slices.Contains(s.DataOf(service), innermost) && !slices.Contains(all, innermost) {

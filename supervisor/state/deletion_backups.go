@@ -239,7 +239,7 @@ func (a Archive) basesOutside(window time.Duration, end time.Time) (ids []string
 			}
 			next = b.Ended
 			// The WAL of an open chain's last backup may not be uploaded yet.
-			kept := b.Ended.After(cutoff) || h.Open() && k == len(h.Bases)-1
+			kept := b.Ended.After(cutoff) || (h.Open() && k == len(h.Bases)-1)
 			if usable && needFirst && !b.Ended.After(cutoff) && until.After(cutoff) {
 				kept, needFirst = true, false
 			}

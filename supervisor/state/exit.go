@@ -20,7 +20,7 @@ func (cmd ReportExit) apply(ch *change) error {
 	switch {
 	case !ok:
 		return refuse("instance %q not found", cmd.ID)
-	case i.Phase != Ready || i.Role != RoleServing && i.Role != RoleCanary:
+	case i.Phase != Ready || (i.Role != RoleServing && i.Role != RoleCanary):
 		return refuse("%s is not serving", i.Name)
 	}
 	// An instance that is older than the last failure does not prove that a new instance can start.

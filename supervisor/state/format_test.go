@@ -28,7 +28,7 @@ func TestNewCommandsWaitForTheLastHostToBeUpgraded(t *testing.T) {
 				t.Errorf("a command that always was: %v", err)
 			}
 			err := l.CanPropose(now)
-			if (tc.want == "") != (err == nil) || err != nil && (err.Error() != tc.want || !errors.Is(err, state.ErrOlderHosts)) {
+			if (tc.want == "") != (err == nil) || (err != nil && (err.Error() != tc.want || !errors.Is(err, state.ErrOlderHosts))) {
 				t.Errorf("got %v, want %q", err, tc.want)
 			}
 		})

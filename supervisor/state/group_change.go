@@ -70,7 +70,7 @@ func (c Cluster) boundHost(old Spec, s Service) string {
 func (c Cluster) regainedStorage(s Service) []Storage {
 	home, placed := c.Homes.Get(s.Name)
 	return slices.DeleteFunc(c.storageOf(s.Name), func(v Storage) bool {
-		return placed && v.Host != home.Host || !v.Mount().Within(s.Container.Mounts)
+		return (placed && v.Host != home.Host) || !v.Mount().Within(s.Container.Mounts)
 	})
 }
 

@@ -44,7 +44,7 @@ func sameRoute(a, b *lbconfig.Ingress) bool {
 // awaitSites makes the rollout wait for every host's nginx if the release changes a site.
 // A new service's site is awaited through its instances.
 func (ch *change) awaitSites(old Spec, pending bool) {
-	changed := pending || old.Revision > 0 && !reflect.DeepEqual(old.Nginx, ch.Spec.Nginx)
+	changed := pending || (old.Revision > 0 && !reflect.DeepEqual(old.Nginx, ch.Spec.Nginx))
 	for name, s := range old.Services {
 		changed = changed || !reflect.DeepEqual(s.Ingress, ch.Spec.Services[name].Ingress)
 	}

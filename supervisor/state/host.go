@@ -290,9 +290,9 @@ func (ch *change) ownsData(i Instance) bool {
 	home, has := ch.Homes.Get(i.Service)
 	own, known := ch.OwnDefinition(i)
 	if !ch.Supports(stateformat.Stages) {
-		return has && !s.Global || s.Stateful
+		return (has && !s.Global) || s.Stateful
 	}
-	return own.Stateful || !known && s.Stateful || has && home.Host == i.Host && !s.Global && (s.HasHome() || own.HasHome() || !known)
+	return own.Stateful || (!known && s.Stateful) || (has && home.Host == i.Host && !s.Global && (s.HasHome() || own.HasHome() || !known))
 }
 
 func (cmd HostReturned) apply(ch *change) error {

@@ -253,7 +253,7 @@ var initialPassword = regexp.MustCompile(`^(POSTGRES|POSTGRESQL|MYSQL|MARIADB|MO
 func PasswordWarnings(old, now Spec) (warnings []string) {
 	for _, name := range slices.Sorted(maps.Keys(now.Services)) {
 		before, s := old.Services[name], now.Services[name]
-		if !before.Stateful || before.Hash == s.Hash || !before.isDatabase() && !strings.Contains(repository(before), "mongo") {
+		if !before.Stateful || before.Hash == s.Hash || (!before.isDatabase() && !strings.Contains(repository(before), "mongo")) {
 			continue
 		}
 		was, is := environmentOf(before), environmentOf(s)

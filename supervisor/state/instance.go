@@ -181,7 +181,7 @@ func (cmd Fail) apply(ch *change) error {
 		ch.failStandby(i, cmd.Reason)
 		return nil
 	}
-	if cmd.Stopped && i.Role != RoleJob || i.Phase == Parked || i.Returning() {
+	if (cmd.Stopped && i.Role != RoleJob) || i.Phase == Parked || i.Returning() {
 		ch.enter(i, Failed, cmd.Reason)
 		stopped := instanceEvent(EventInstanceFailed, i)
 		stopped.Reason, stopped.Severity = cmd.Reason, SeverityWarning
@@ -257,7 +257,7 @@ func (c Cluster) MayGiveUp(service string, now time.Time) bool {
 		}
 	}
 	f, failed := c.Failures.Get(service)
-	return !failed || now.Sub(f.Last) >= replacementDelay && now.Sub(f.Retry) >= replacementDelay
+	return !failed || (now.Sub(f.Last) >= replacementDelay && now.Sub(f.Retry) >= replacementDelay)
 }
 
 // Failing returns a service's current failure streak. A streak ends once an
@@ -284,7 +284,7 @@ func (cmd Drain) apply(ch *change) error {
 	if !ok {
 		return refuse("instance %q not found", cmd.ID)
 	}
-	if i.Phase == Done || i.Role == RoleSpare && (i.Active() || i.Phase == Parked) {
+	if i.Phase == Done || (i.Role == RoleSpare && (i.Active() || i.Phase == Parked)) {
 		// The container is removed without affecting clients.
 		ch.enter(i, Draining, cmd.Why)
 		return nil

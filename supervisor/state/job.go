@@ -202,7 +202,7 @@ func (ch jobs) retry(service string) {
 // MayComplete reports whether a clean exit completes an instance. The run of a job does,
 // even if a later revision has removed the job.
 func (c Cluster) MayComplete(i Instance) bool {
-	return c.MayExit(i.Service) || i.Role == RoleJob && c.Supports(stateformat.Stages)
+	return c.MayExit(i.Service) || (i.Role == RoleJob && c.Supports(stateformat.Stages))
 }
 
 func (cmd Complete) apply(ch *change) error {

@@ -174,7 +174,7 @@ func (l Ledger) Merged(files []UnknownFile) []UnknownFile {
 func (cmd ReportUnknownFiles) apply(ch *change) error {
 	var unknown []UnknownFile
 	for _, f := range cmd.Files {
-		if f.Chain == "" && !ch.Explains(cmd.Service, f.ID) || f.Chain != "" && ch.forkChain(cmd.Service, f.Chain) == nil {
+		if (f.Chain == "" && !ch.Explains(cmd.Service, f.ID)) || (f.Chain != "" && ch.forkChain(cmd.Service, f.Chain) == nil) {
 			unknown = append(unknown, f)
 		}
 	}

@@ -247,7 +247,7 @@ type DeleteMachine struct {
 func (cmd DeleteMachine) apply(ch *change) error {
 	m, err := ch.machine(cmd.Name)
 	h, joined := ch.Hosts.Get(cmd.Name)
-	unusable := h.IsLost() || joined && cmd.Broken
+	unusable := h.IsLost() || (joined && cmd.Broken)
 	switch {
 	case err != nil:
 		return err
@@ -303,7 +303,7 @@ func (ch *change) countMachineLoss(m Machine, reason string) {
 	p := &ch.Pool
 	age := ch.now.Sub(m.Ordered)
 	// A broken image needs the delay even if the provider bills by the second.
-	early := ch.billed(m, ch.now) > 2*age || m.Broken && age < joinRetry/2
+	early := ch.billed(m, ch.now) > 2*age || (m.Broken && age < joinRetry/2)
 	if !early || m.Requested.Before(p.LostAt) {
 		return
 	}

@@ -9,7 +9,7 @@ import (
 // reservesName reports whether only a machine of the pool may join under a name. A cluster that
 // never had a pool reserves nothing, like the versions without pools.
 func (c Cluster) reservesName(name string) bool {
-	owned := c.Pool.Owns(c.ID, name) || c.Pool.ID != "" && c.OwnsMachine(name)
+	owned := c.Pool.Owns(c.ID, name) || (c.Pool.ID != "" && c.OwnsMachine(name))
 	return owned && (c.Pool.Serial != 0 || c.PoolSpec().HostPool != nil)
 }
 

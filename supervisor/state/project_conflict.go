@@ -184,7 +184,7 @@ func claimsOf(specs ...Spec) (all claims) {
 			s := spec.Services[name]
 			if s.Ingress != nil {
 				all.hostnames = append(all.hostnames, s.Ingress.Hosts...)
-				all.domains = all.domains || s.Project == "" && s.Ingress.Domains != nil
+				all.domains = all.domains || (s.Project == "" && s.Ingress.Domains != nil)
 			}
 			all.ports = append(all.ports, s.Container.Ports...)
 			for _, m := range s.Container.Mounts {
@@ -209,7 +209,7 @@ func (c *claims) conflict(b claims, strict bool) string {
 			return "hostname " + name
 		}
 	}
-	if c.domains && slices.Contains(b.hostnames, lbconfig.AnyHost) || b.domains && slices.Contains(c.hostnames, lbconfig.AnyHost) {
+	if (c.domains && slices.Contains(b.hostnames, lbconfig.AnyHost)) || (b.domains && slices.Contains(c.hostnames, lbconfig.AnyHost)) {
 		return "hostname _, which x-ingress.domains also uses,"
 	}
 	for _, name := range c.networks {

@@ -208,7 +208,7 @@ func (ch *change) finishRemoval(p Project) {
 	leavesData := false
 	for r := range releases.Values() {
 		ch.retire(r.Spec)
-		leavesData = leavesData || !p.Removal.Volumes && r.Spec.mayStoreData()
+		leavesData = leavesData || (!p.Removal.Volumes && r.Spec.mayStoreData())
 	}
 	foreign := func(key string) bool { return ch.projectOf(key) != p.Name }
 	if p.Removal.Volumes {

@@ -76,7 +76,7 @@ func (s Spec) addressNeedsSealedFormat() bool {
 			return true
 		}
 	}
-	return s.PublicAddress != nil || s.TLS != nil && s.TLS.DNS != nil && (s.TLS.DNS.Cloudflare != nil || s.TLS.DNS.Route53 != nil)
+	return s.PublicAddress != nil || (s.TLS != nil && s.TLS.DNS != nil && (s.TLS.DNS.Cloudflare != nil || s.TLS.DNS.Route53 != nil))
 }
 
 // PublicIPs returns the valid addresses in the host's public_ipv4 and public_ipv6 labels.

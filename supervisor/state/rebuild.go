@@ -34,7 +34,7 @@ func (r Rebuild) Active() bool { return r.Location != "" }
 
 // RestoresData reports whether a recovery can restore the data of a service from its backups.
 func (s Service) RestoresData() bool {
-	return s.Backup != nil && (s.Stateful || s.OneHost && s.Backup.SwapsStorage())
+	return s.Backup != nil && (s.Stateful || (s.OneHost && s.Backup.SwapsStorage()))
 }
 
 // AwaitsRebuild reports whether the rebuild has yet to restore a service.

@@ -88,7 +88,7 @@ func isBucket(target string) bool { return strings.HasPrefix(target, "s3://") }
 // ReadableOn reports whether a host has access to a copy of the backup: one in a
 // bucket, or one in its own directories.
 func (r BackupRecord) ReadableOn(host string) bool {
-	return r.Host == host && len(r.Copies) > 0 || slices.ContainsFunc(r.Copies, isBucket)
+	return (r.Host == host && len(r.Copies) > 0) || slices.ContainsFunc(r.Copies, isBucket)
 }
 
 // HasRemoteTarget reports whether backups are stored away from the host that

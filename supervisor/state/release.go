@@ -216,7 +216,7 @@ func (ch *change) keep(r Release) {
 			return
 		}
 		inUse := old.Revision == ch.Rollout.Good || old.Revision == ch.Spec.Revision ||
-			ch.view == nil && (old.Revision == ch.Pool.Revision || old.Revision == ch.Pool.TokenRevision)
+			(ch.view == nil && (old.Revision == ch.Pool.Revision || old.Revision == ch.Pool.TokenRevision))
 		if !inUse && !ch.definesRunningJob(old.Revision) {
 			ch.Releases = ch.Releases.Delete(key)
 			ch.retire(old.Spec)
@@ -287,7 +287,7 @@ func (c Cluster) Keeps(image string) bool {
 // end closes the active release if it is still open.
 func (ch *change) end(s ReleaseState, why string) {
 	r, ok := ch.Releases.Get(ReleaseKey(ch.Spec.Revision))
-	if !ok || r.State != ReleaseRolling && r.State != ReleasePaused {
+	if !ok || (r.State != ReleaseRolling && r.State != ReleasePaused) {
 		return
 	}
 	r.State, r.Why, r.Ended = s, why, ch.now

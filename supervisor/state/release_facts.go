@@ -43,7 +43,7 @@ func (c Cluster) NeedsMigration(to Release) bool {
 		return true
 	}
 	own := to.Spec.migrations()
-	if len(own) == 0 || to.Migration == "" && to.State == ReleaseHealthy || !c.Supports(stateformat.DataFacts) {
+	if len(own) == 0 || (to.Migration == "" && to.State == ReleaseHealthy) || !c.Supports(stateformat.DataFacts) {
 		return false
 	}
 	for r := range c.Releases.Values() {
@@ -63,7 +63,7 @@ func (c Cluster) migrationOf(active Release) MigrationState {
 		run, _ := c.Jobs.Get(name)
 		scale, _ := c.Scales.Get(name)
 		// A healthy release also has an open job if docker compose has run it, or an operator repeats it.
-		skipped := active.State != ReleaseHealthy || scale.Stopped() || run.State == JobFailed && len(run.Args) == 0
+		skipped := active.State != ReleaseHealthy || scale.Stopped() || (run.State == JobFailed && len(run.Args) == 0)
 		if skipped && !c.Completed(name) {
 			return MigrationIncomplete
 		}

@@ -44,7 +44,7 @@ func (cmd RollBack) restores(c Cluster, to Release) (all []Restore, err error) {
 	for _, id := range cmd.Data.Backups {
 		b, known := c.FindBackup(id)
 		switch t, _ := c.Tasks.Get(b.Service); {
-		case !known || t.Kind == TaskPrune && slices.Contains(t.Backups, id):
+		case !known || (t.Kind == TaskPrune && slices.Contains(t.Backups, id)):
 			return nil, refuse("backup %s not found", id)
 		case to.Spec.BackupOf(b.Service) == nil:
 			return nil, refuse("%s has no x-backup in revision %d", b.Service, to.Revision)
@@ -136,7 +136,7 @@ func (ch *change) pauseForOtherRestore(t Task, failure string) {
 		return
 	}
 	for _, r := range ch.Rollout.Restores {
-		if t.To == "" && t.Service == r.Service || t.To == "service:"+r.Service {
+		if (t.To == "" && t.Service == r.Service) || t.To == "service:"+r.Service {
 			ch.pause(fmt.Sprintf("%s has been restored from %s, which resuming would replace with %s", r.Service, t.Backup, r.Backup))
 			return
 		}

@@ -55,8 +55,8 @@ func (ch *change) beginRelocation(t Task) error {
 	_, known := ch.FindBackup(t.Backup)
 	grouped := t.Kind == TaskMove && ch.Supports(stateformat.Stages)
 	switch returned := sourceReturned(ch.Cluster, t); {
-	case !ok || !s.Stateful && !(t.Empty && s.HasHome()) && !(grouped && s.OneHost) &&
-		!(t.Kind == TaskRecover && s.OneHost && s.Backup.SwapsStorage()):
+	case !ok || (!s.Stateful && !(t.Empty && s.HasHome()) && !(grouped && s.OneHost) &&
+		!(t.Kind == TaskRecover && s.OneHost && s.Backup.SwapsStorage())):
 		return refuse("%s is not a stateful service", t.Service)
 	case has && home.Host == t.Host:
 		return refuse("the data of %s is already on %s", t.Service, t.Host)
@@ -132,7 +132,7 @@ func (t Task) Obstacle(c Cluster) string {
 		return fmt.Sprintf("the data of %s is on %s by now", t.Service, home.Host)
 	case t.Kind == TaskRecover:
 		return sourceReturned(c, t)
-	case !has || source.IsLost() && !c.inFinalCopy(t):
+	case !has || (source.IsLost() && !c.inFinalCopy(t)):
 		return fmt.Sprintf("host %s, which has the data, is lost", t.Source)
 	case c.Supports(stateformat.Stages):
 		return c.transferObstacle(t)

@@ -188,8 +188,8 @@ func (s Spec) format() int {
 
 func (s Service) needsOperationsFormat() bool {
 	return s.Job != nil || s.OneHost || s.Container.needsOperationsFormat() ||
-		s.Ingress != nil && s.Ingress.IsNew() ||
-		s.Autoscale != nil && s.Autoscale.OfService()
+		(s.Ingress != nil && s.Ingress.IsNew()) ||
+		(s.Autoscale != nil && s.Autoscale.OfService())
 }
 
 func (c Container) needsOperationsFormat() bool {

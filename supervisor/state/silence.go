@@ -72,7 +72,7 @@ func (c Cluster) MayReuse(i Instance) bool {
 	case s.Update.StopFirst:
 		return active < scale.Wanted()
 	}
-	return c.Working(s.Name) < scale.Wanted() || scale.Wanted() > 0 && most >= ready[i.Host]+2
+	return c.Working(s.Name) < scale.Wanted() || (scale.Wanted() > 0 && most >= ready[i.Host]+2)
 }
 
 // abandonRuns fails one project's runs of jobs on a host that will not report them. It is unknown how far
@@ -112,7 +112,7 @@ func (c Cluster) MigrationUsing(service string) (Instance, bool) {
 		}
 		used := c.Spec.dependenciesOf(job)
 		namesDatabase := slices.ContainsFunc(used, func(name string) bool { return c.Spec.Services[name].Database != nil })
-		if !job.Scheduled() && (slices.Contains(used, service) || c.Spec.Services[service].Database != nil && !namesDatabase) {
+		if !job.Scheduled() && (slices.Contains(used, service) || (c.Spec.Services[service].Database != nil && !namesDatabase)) {
 			return i, true
 		}
 	}

@@ -117,7 +117,7 @@ func (c Cluster) HoldsRequests(service string) bool {
 func (c Cluster) WakeFailed(service string) bool {
 	last, _ := c.SleepOf(service)
 	f, failed := c.Failures.Get(c.sleeper(service))
-	return last.Failed || last.Waking && failed && !f.Last.Before(last.Since)
+	return last.Failed || (last.Waking && failed && !f.Last.Before(last.Since))
 }
 
 // ProjectAsleep reports whether a side project sleeps as a whole.

@@ -58,7 +58,7 @@ func (ch *change) fallAsleep(names []string, idle time.Duration, cmd SleepServic
 			return refuse("%s was needed within the last %s", name, idle)
 		}
 		joinsProject := scale.Asleep && cmd.Project && !scale.Sleep.Project
-		if s.Once() || s.SidecarOf() != "" || ch.Completed(name) || scale.Wanted() == 0 && !joinsProject {
+		if s.Once() || s.SidecarOf() != "" || ch.Completed(name) || (scale.Wanted() == 0 && !joinsProject) {
 			continue
 		}
 		failed := !scale.Asleep && ch.Working(name) == 0
@@ -135,7 +135,7 @@ func (ch *change) followSleep() {
 	}
 	var names []string
 	for name := range ch.Spec.Services {
-		if scale, _ := ch.Scales.Get(name); scale.Sleep.Waking || scale.Asleep && !scale.Sleep.Project {
+		if scale, _ := ch.Scales.Get(name); scale.Sleep.Waking || (scale.Asleep && !scale.Sleep.Project) {
 			names = append(names, name)
 		}
 	}

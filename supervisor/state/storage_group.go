@@ -59,7 +59,7 @@ func (s Spec) ties(def Service, m, storage Mount) bool {
 // isHostStorage reports whether a mount of a service has data that other hosts do not have.
 func (s Spec) isHostStorage(def Service, m Mount) bool {
 	// A writable mount gives its service a home unless all hosts share the storage.
-	everywhere := !m.ReadOnly && !def.HasHome() || slices.Contains(def.SharedMounts, m.Source) || s.isNetworkVolume(m)
+	everywhere := (!m.ReadOnly && !def.HasHome()) || slices.Contains(def.SharedMounts, m.Source) || s.isNetworkVolume(m)
 	return m.Source != "" && m.Type != "tmpfs" && m.Copy == FileCopy{} && !def.Global && !everywhere && !isSystemPath(m)
 }
 
@@ -91,7 +91,7 @@ func isSystemPath(m Mount) bool {
 func (p Placement) excludes(other Placement) bool {
 	for _, a := range p.Constraints {
 		for _, b := range other.Constraints {
-			if a.Label == b.Label && (a.Not != b.Not && a.Value == b.Value || !a.Not && !b.Not && a.Value != b.Value) {
+			if a.Label == b.Label && ((a.Not != b.Not && a.Value == b.Value) || (!a.Not && !b.Not && a.Value != b.Value)) {
 				return true
 			}
 		}
@@ -108,7 +108,7 @@ func (s Spec) WrittenBy(service string) []Mount {
 // or a directory that contains it.
 func (s Spec) Needs(def Service, storage Mount) bool {
 	return slices.ContainsFunc(def.Container.Mounts, func(m Mount) bool {
-		return sameSource(m, storage) || m.Overlaps(storage) && s.ties(def, m, storage) && !isSystemPath(storage)
+		return sameSource(m, storage) || (m.Overlaps(storage) && s.ties(def, m, storage) && !isSystemPath(storage))
 	})
 }
 

@@ -75,7 +75,7 @@ func (c Cluster) readsAbove(s Service, t Task) bool {
 // affectedBySwap reports whether a container with mount m can write to the storage, or would
 // still see the old files after the storage has been replaced.
 func (m Mount) affectedBySwap(storage Mount) bool {
-	return storage.Contains(m) || !m.ReadOnly && m.Contains(storage)
+	return storage.Contains(m) || (!m.ReadOnly && m.Contains(storage))
 }
 
 // swapOf returns the restore that is replacing storage of a service.

@@ -111,7 +111,7 @@ type TaskResult struct {
 
 // replacesData reports whether the task replaces the live data of a service.
 func (t Task) replacesData() bool {
-	return t.Kind == TaskRecover || t.Kind == TaskRestore && (t.To == "" || strings.HasPrefix(t.To, "service:"))
+	return t.Kind == TaskRecover || (t.Kind == TaskRestore && (t.To == "" || strings.HasPrefix(t.To, "service:")))
 }
 
 // maxTaskResults is the number of results retained.
@@ -196,7 +196,7 @@ func (cmd FinishTask) format() int {
 	if cmd.Unchanged || (cmd.Record != nil && cmd.Record.Data != nil) {
 		return stateformat.Avoidance
 	}
-	if cmd.Record != nil && cmd.Record.Store != "" || cmd.Needs != 0 {
+	if (cmd.Record != nil && cmd.Record.Store != "") || cmd.Needs != 0 {
 		return stateformat.DataFacts
 	}
 	if cmd.Record != nil && cmd.Record.Unrestorable != "" {

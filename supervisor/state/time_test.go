@@ -48,7 +48,7 @@ func TestNothingHasHappenedAheadOfTheClustersTime(t *testing.T) {
 			for where, at := range was {
 				// Certificate orders have a next time, like schedules, but it
 				// is a retry time and is shifted.
-				isOrder := strings.Contains(where, "/cert_orders") || strings.HasPrefix(where, "/domains/") && strings.Contains(where, "/order/")
+				isOrder := strings.Contains(where, "/cert_orders") || (strings.HasPrefix(where, "/domains/") && strings.Contains(where, "/order/"))
 				stays := !isOrder && slices.ContainsFunc(calendar, func(name string) bool { return strings.Contains(where, "/"+name) })
 				switch {
 				case stays, strings.HasPrefix(where, "/backups/") && c.Supports(stateformat.DataFacts):

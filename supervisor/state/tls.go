@@ -106,7 +106,7 @@ func (s Spec) SecureHosts() iter.Seq[SecureHost] {
 		}
 		for _, name := range slices.Sorted(maps.Keys(s.Services)) {
 			in := s.Services[name].Ingress
-			if in == nil || in.TLS != lbconfig.TLSAuto && in.TLS != lbconfig.TLSManual {
+			if in == nil || (in.TLS != lbconfig.TLSAuto && in.TLS != lbconfig.TLSManual) {
 				continue
 			}
 			for _, h := range in.Hosts {

@@ -103,7 +103,7 @@ func (c Cluster) MoveOf(service string) (Task, bool) {
 func (c Cluster) Remaining(t Task) (all []Instance) {
 	for _, name := range t.Services() {
 		for i := range c.Of(name) {
-			if !c.Supports(stateformat.Stages) || i.Host == t.Source && i.Phase != Done {
+			if !c.Supports(stateformat.Stages) || (i.Host == t.Source && i.Phase != Done) {
 				all = append(all, i)
 			}
 		}

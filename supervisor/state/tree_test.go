@@ -34,7 +34,7 @@ func TestTableBehavesLikeASortedMap(t *testing.T) {
 		if !slices.Equal(got, want) {
 			t.Errorf("keys with the prefix %q: got %q, want %q", prefix, got, want)
 		}
-		if k, v, ok := table.First(); ok != (len(model) > 0) || ok && (k != sorted[0] || v != model[k]) {
+		if k, v, ok := table.First(); ok != (len(model) > 0) || (ok && (k != sorted[0] || v != model[k])) {
 			t.Errorf("First = %q, %d, %v in %v", k, v, ok, model)
 		}
 		var read state.Table[int]

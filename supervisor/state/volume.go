@@ -161,7 +161,7 @@ func (s Service) isDatabase() bool { return s.Database != nil || s.Backup.OfData
 // dataDirectories returns where the common images of a database store its files. Its
 // other mounts, such as a socket or backup directory, may become empty.
 func (s Service) dataDirectories() []string {
-	if s.Database != nil && s.Database.Engine == "redis" || s.Backup != nil && s.Backup.Engine == "redis" {
+	if (s.Database != nil && s.Database.Engine == "redis") || (s.Backup != nil && s.Backup.Engine == "redis") {
 		return []string{"/data", "/var/lib/redis", "/bitnami/redis/data"}
 	}
 	return []string{dataSetting(s), "/var/lib/mysql", "/bitnami/postgresql", "/bitnami/mariadb", "/bitnami/mysql"}
@@ -266,7 +266,7 @@ func (cmd RecordStorage) apply(ch *change) error {
 		s.Missing, s.Served = "", s.Served || i.Phase == Ready
 		if cmd.Checked && ch.ChecksFiles(i) {
 			s.CheckedBy = i.ID
-			s.Filled = s.Filled || slices.Contains(cmd.Filled, s.Target) && holdsDirectory(s, ch.Spec.Services[s.Service].dataDirectories()...)
+			s.Filled = s.Filled || (slices.Contains(cmd.Filled, s.Target) && holdsDirectory(s, ch.Spec.Services[s.Service].dataDirectories()...))
 		}
 		ch.putStorage(s)
 		ch.Homes = ch.Homes.Put(s.Service, Home{Service: s.Service, Host: s.Host, Superseded: ch.LeftBehind(s.Service)})

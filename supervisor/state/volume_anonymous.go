@@ -46,7 +46,7 @@ func (s Service) keepsAnonymous(target string) bool {
 		}
 	}
 	m, declared := mountAt(s.Container.Mounts, target)
-	return !declared || m.Type == "volume" && m.Source == "" && !m.ReadOnly
+	return !declared || (m.Type == "volume" && m.Source == "" && !m.ReadOnly)
 }
 
 // DiscardsVolume reports whether a service loses the files of a volume that its image declares at
@@ -137,7 +137,7 @@ func (c Cluster) anonymousFor(project string, s Service) map[string]Storage {
 		if !v.Current() && !returns {
 			continue
 		}
-		if best, has := by[v.Target]; !has || !best.Current() && (v.Current() || v.Replaced.After(best.Replaced)) {
+		if best, has := by[v.Target]; !has || (!best.Current() && (v.Current() || v.Replaced.After(best.Replaced))) {
 			by[v.Target] = v
 		}
 	}

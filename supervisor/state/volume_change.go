@@ -152,7 +152,7 @@ func repository(s Service) string {
 func (c Cluster) heldStorage(service string) []Storage {
 	home, placed := c.Homes.Get(service)
 	scale, _ := c.Scales.Get(service)
-	if len(c.storageOf(service)) > 0 || !placed || c.Supports(stateformat.Lifecycle) && !scale.Stopped() && !c.unreported(service) {
+	if len(c.storageOf(service)) > 0 || !placed || (c.Supports(stateformat.Lifecycle) && !scale.Stopped() && !c.unreported(service)) {
 		return c.currentStorage(service)
 	}
 	var all []Storage
@@ -297,7 +297,7 @@ func (c Cluster) rollbackObstacle(to Spec) string {
 		from := change.From
 		dropped := change.To == nil && change.Setting == "" && change.RenamedTo == ""
 		added := !slices.ContainsFunc(c.storageOf(from.Service), func(s Storage) bool { return s.Target == from.Target && s.Source != from.Source })
-		return dropped && added || !from.Served
+		return (dropped && added) || !from.Served
 	})
 	if len(changes) == 0 {
 		return ""
@@ -359,7 +359,7 @@ func (ch *change) inheritStorage(s Service) {
 		}
 		h, _ := ch.Hosts.Get(v.Host)
 		_, against := s.Placement.Against(h)
-		if _, placed := ch.Homes.Get(s.Name); !placed && !against || !shared && len(ch.currentStorage(s.Name)) == 0 {
+		if _, placed := ch.Homes.Get(s.Name); (!placed && !against) || (!shared && len(ch.currentStorage(s.Name)) == 0) {
 			ch.Homes = ch.Homes.Put(s.Name, Home{Service: s.Name, Host: v.Host})
 		}
 		if home, _ := ch.Homes.Get(s.Name); !shared && home.Host == v.Host && v.mountedIn(s.Container) {

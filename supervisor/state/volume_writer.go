@@ -42,13 +42,13 @@ func savesNothing(args []string) bool {
 	configured := slices.ContainsFunc(args, func(arg string) bool { return path.Ext(arg) == ".conf" })
 	save, set := option("--save")
 	appendOnly, _ := option("--appendonly")
-	return set && save == "" && (appendOnly == "no" || appendOnly == "" && !configured)
+	return set && save == "" && (appendOnly == "no" || (appendOnly == "" && !configured))
 }
 
 // hasOpenedFiles reports whether an instance is ready or has outlasted its start timeout. A server
 // that rejects the files also starts, but it exits.
 func (i Instance) hasOpenedFiles() bool {
-	return i.Phase == Ready || i.Phase == Starting && i.SlowStart != ""
+	return i.Phase == Ready || (i.Phase == Starting && i.SlowStart != "")
 }
 
 // newlyWritten returns the records that do not name an instance as their writer yet, with that writer.
@@ -92,7 +92,7 @@ func (ch *change) recordRestore(t Task) {
 		return
 	}
 	for s := range ch.Storage.Values() {
-		replaced := t.Kind == TaskRecover && s.Service == t.Service || slices.ContainsFunc(t.Storage, s.Mount().containedIn)
+		replaced := (t.Kind == TaskRecover && s.Service == t.Service) || slices.ContainsFunc(t.Storage, s.Mount().containedIn)
 		if !replaced || s.Host != t.Host || !s.Current() {
 			continue
 		}

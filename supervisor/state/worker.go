@@ -27,7 +27,7 @@ func (s Service) Worker() bool { return s.Job != nil && s.Job.Endless }
 func (c Cluster) MayExit(service string) bool {
 	s, _ := c.Service(service)
 	scale, _ := c.Scales.Get(service)
-	return s.Once() || s.Worker() && scale.Desired <= 1
+	return s.Once() || (s.Worker() && scale.Desired <= 1)
 }
 
 // workerExited reports whether a worker has exited with code 0 and stays down.

@@ -64,7 +64,7 @@ const freshFor = time.Minute
 // ServeHTTP serves the page at "/" and badges at "/badge/NAME.svg".
 func (p *Page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c, _ := p.Cluster.Current()
-	if c.Spec.StatusPage == nil || r.Method != http.MethodGet && r.Method != http.MethodHead {
+	if c.Spec.StatusPage == nil || (r.Method != http.MethodGet && r.Method != http.MethodHead) {
 		http.NotFound(w, r)
 		return
 	}

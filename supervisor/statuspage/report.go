@@ -68,7 +68,7 @@ type outage struct {
 func statusOf(c state.Cluster, name string) serviceStatus {
 	s := c.Spec.Services[name]
 	scale, _ := c.Scales.Get(name)
-	if scale.Wanted() == 0 && !c.Asleep(name) || s.Ingress != nil && s.Ingress.Maintenance.On {
+	if (scale.Wanted() == 0 && !c.Asleep(name)) || (s.Ingress != nil && s.Ingress.Maintenance.On) {
 		return maintenance
 	}
 	if run, _ := c.Jobs.Get(name); s.Once() && run.State == state.JobFailed {
@@ -217,7 +217,7 @@ func badges(services []state.PublicService) map[string]state.PublicService {
 	}
 	for _, s := range services {
 		// Earlier versions dropped all but ASCII letters and digits, and such URLs are in use.
-		former := slug(s.Name, func(r rune) bool { return r >= 'a' && r <= 'z' || r >= '0' && r <= '9' })
+		former := slug(s.Name, func(r rune) bool { return (r >= 'a' && r <= 'z') || (r >= '0' && r <= '9') })
 		if all[former].Service == "" {
 			all[former] = s
 		}

@@ -344,7 +344,7 @@ func TestRecoveryOfFiles(t *testing.T) {
 			k, h := o.newDirHost("b")
 			result := o.order(k, exchange.TaskOrder{Kind: state.TaskRecover, Service: "web", To: "b"})
 			c, _ := o.Current()
-			if home, _ := c.Homes.Get("web"); home.Host == "b" != (want != "") || want != "" && result.Backup != o.backups[want] {
+			if home, _ := c.Homes.Get("web"); home.Host == "b" != (want != "") || (want != "" && result.Backup != o.backups[want]) {
 				t.Errorf("web is on %s: %+v", home.Host, result)
 			}
 			o.settled(k, h, map[string]string{"one": want, "two": want})

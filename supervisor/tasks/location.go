@@ -122,7 +122,7 @@ func servicesIn(dirs []string) (names []string) {
 
 func dirsOf(ctx context.Context, t store, dir string) ([]string, error) {
 	dirs, err := t.Dirs(ctx, dir)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) && dir != "." {
+	if errors.Is(err, fs.ErrNotExist) || (errors.Is(err, fs.ErrPermission) && dir != ".") {
 		// The root of a file system has a lost+found directory that only root can read.
 		return nil, nil
 	}

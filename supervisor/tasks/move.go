@@ -118,7 +118,7 @@ func (m mover) copyAhead(ctx context.Context, w *work, spec state.Spec) (have []
 		if have, err = m.Data.Sum(ctx, w.task.ID, spec, w.task.Service); err != nil {
 			return nil, 0, err
 		}
-		if took <= shortCopy || n == maxPrecopies || n > 1 && took > before*3/4 {
+		if took <= shortCopy || n == maxPrecopies || (n > 1 && took > before*3/4) {
 			return have, took, nil
 		}
 	}
@@ -404,7 +404,7 @@ func (k Sender) permits(c state.Cluster, server string, o exchange.DataOrder) er
 	t, vacant := state.Vacated(c, o.Service)
 	h, _ := c.HostOfServer(server)
 	switch {
-	case !vacant && !o.Ahead || t.ID != o.Task || t.Kind != state.TaskMove || t.Source != k.Host || h.Name != t.Host:
+	case (!vacant && !o.Ahead) || t.ID != o.Task || t.Kind != state.TaskMove || t.Source != k.Host || h.Name != t.Host:
 		return fmt.Errorf("no task moves the data of %s from %s to that host", o.Service, k.Host)
 	case c.For(o.Service).Spec.Services[o.Service].Hash != o.Revision:
 		return fmt.Errorf("the definition of %s has changed", o.Service)

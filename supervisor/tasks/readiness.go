@@ -101,7 +101,7 @@ func (r *Runner) checkReadiness(ctx context.Context, c state.Cluster, last map[s
 	for home := range c.Homes.Values() {
 		c := c.For(home.Service)
 		// A preview's data has no backup, and its images are not worth the space on every host.
-		if c.InPreview(home.Service) || c.Scope() != "" && c.Rollout.Active() && !c.Rollout.Stalled {
+		if c.InPreview(home.Service) || (c.Scope() != "" && c.Rollout.Active() && !c.Rollout.Stalled) {
 			continue
 		}
 		s := c.Spec.Services[home.Service]
@@ -138,7 +138,7 @@ func (r *Runner) checkReadiness(ctx context.Context, c state.Cluster, last map[s
 // reads only the start of the archive; restore tests read all of it.
 func (r *Runner) probeBackup(ctx context.Context, c state.Cluster, stored state.BackupRecord) error {
 	// An operator may keep the private key off the hosts. Spec.ExposureOf reports that.
-	if stored.ID == "" || stored.Encrypted && c.Spec.Backup.Identity == "" {
+	if stored.ID == "" || (stored.Encrypted && c.Spec.Backup.Identity == "") {
 		return nil
 	}
 	if replays(stored.ID) {

@@ -186,7 +186,7 @@ var fileDeleted = regexp.MustCompile(`no such file or directory|"Err":2\b`)
 func (o *resticOutput) Write(p []byte) (int, error) {
 	for part := range bytes.Lines(p) {
 		if o.line = append(o.line, part...); bytes.HasSuffix(part, []byte("\n")) {
-			o.unreadable = o.unreadable || bytes.Contains(o.line, []byte(`"message_type":"error"`)) && !fileDeleted.Match(o.line)
+			o.unreadable = o.unreadable || (bytes.Contains(o.line, []byte(`"message_type":"error"`)) && !fileDeleted.Match(o.line))
 			o.line = o.line[:0]
 		}
 	}
@@ -263,7 +263,7 @@ func (r repository) backup(ctx context.Context, t state.Task, trees []string) (s
 		err := r.run(ctx, &out, append(args, trees...)...)
 		failed, ok := errors.AsType[*resticError](err)
 		incomplete := ok && failed.code == resticIncomplete
-		if err == nil || incomplete && !failed.unreadable {
+		if err == nil || (incomplete && !failed.unreadable) {
 			break
 		}
 		// Older versions do not report why a file could not be read.

@@ -133,7 +133,7 @@ func (h *hostTools) awaitScratch(ctx context.Context, db interface{ Ready(contex
 		case <-time.After(readyEach):
 		}
 		// Rejected logins are logged too, so only initialization extends the wait.
-		if time.Since(logged) >= scratchReady || !steadySince.IsZero() && time.Since(steadySince) >= scratchReady {
+		if time.Since(logged) >= scratchReady || (!steadySince.IsZero() && time.Since(steadySince) >= scratchReady) {
 			return serverError{fmt.Errorf("the temporary database was not ready after %s without progress%s: %w", scratchReady, log, err)}
 		}
 	}

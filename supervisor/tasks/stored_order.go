@@ -83,7 +83,7 @@ func (c catalog) order(ctx context.Context, t store, p backup.Place, ids []strin
 	}
 	sorted = newestStored(ids, func(id string) bool {
 		at := state.BackupTime(id)
-		return c.inFuture(at) || byIndex(id, last) < 0 && at.After(state.BackupTime(last)) && !at.After(follows)
+		return c.inFuture(at) || (byIndex(id, last) < 0 && at.After(state.BackupTime(last)) && !at.After(follows))
 	})
 	if c.inFuture(state.BackupTime(latest)) {
 		notes = append(notes, latest+" is dated in the future, so a clock was wrong")

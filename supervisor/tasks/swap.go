@@ -347,7 +347,7 @@ func (sw swapper) vacateStorage(ctx context.Context, t state.Task, storage []sta
 		} else if !now.Swapping() {
 			// After any other error, the outcome shows in the state.
 			err := sw.Cluster.Propose(ctx, state.VacateStorage{Task: t.ID, Service: t.Service, Storage: storage})
-			if errors.Is(err, state.ErrRefused) || err != nil && time.Since(began) > stopAllowance {
+			if errors.Is(err, state.ErrRefused) || (err != nil && time.Since(began) > stopAllowance) {
 				return err
 			}
 		} else if len(left) == 0 {

@@ -37,7 +37,7 @@ func (sw swapper) discardPlace(ctx context.Context, task string, p swapPlace) er
 		result, err := sw.swapTool(ctx, task, volumetool.OpDiscard, p)
 		// Docker reports a missing directory only as text. It took the staged data with it.
 		vanished := isServerError(err) && strings.Contains(err.Error(), "does not exist") && (p.Swap.Inside || p.Swap.Create)
-		if err != nil && !vanished || err == nil && result.Swaps[0].Kept {
+		if (err != nil && !vanished) || (err == nil && result.Swaps[0].Kept) {
 			return err
 		}
 	}

@@ -51,7 +51,7 @@ func (r *Runner) settleMoves(ctx context.Context, c state.Cluster) {
 		if !moving {
 			t, _ = c.Tasks.Get(service)
 		}
-		if t.ID == id || t.Kind.Relocates() && r.started(t.ID) {
+		if t.ID == id || (t.Kind.Relocates() && r.started(t.ID)) {
 			continue
 		}
 		switch failed := ended && result.Error != "" && home.Host != r.Host; {

@@ -229,7 +229,7 @@ func (k *clients) ofService(by map[string]requestStats, c state.Cluster, service
 func (k *clients) metricsMissing(now time.Time, p autoscale.Policy, hosts []string) bool {
 	log := false
 	for _, m := range autoscale.Metrics() {
-		log = log || m.OfClients() && m != autoscale.InFlight && p.Bands[m] != autoscale.Band{}
+		log = log || (m.OfClients() && m != autoscale.InFlight && p.Bands[m] != autoscale.Band{})
 	}
 	for _, host := range hosts {
 		all := k.heard[host]
@@ -237,7 +237,7 @@ func (k *clients) metricsMissing(now time.Time, p autoscale.Policy, hosts []stri
 			return true
 		}
 		newest := &all[len(all)-1]
-		if now.Sub(newest.at) > clientsStale || newest.InFlight == nil || log && newest.Traffic == nil || newest.Facts.NginxFull() {
+		if now.Sub(newest.at) > clientsStale || newest.InFlight == nil || (log && newest.Traffic == nil) || newest.Facts.NginxFull() {
 			return true
 		}
 	}

@@ -98,7 +98,7 @@ func attributeConnections(c state.Cluster, d exchange.Database) *plan.Connection
 			usage.PerInstance[client.Service] = max(usage.PerInstance[client.Service], client.Connections)
 			usage.Other -= client.Connections
 			identified[client.Instance] = true
-		case client.OtherHosts || hosts[client.Address] || proxied && client.Address != "":
+		case client.OtherHosts || hosts[client.Address] || (proxied && client.Address != ""):
 			relayed += client.Connections
 		}
 	}

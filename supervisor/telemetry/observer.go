@@ -284,7 +284,7 @@ func (o *Observer) traffic(ctx context.Context, c state.Cluster) map[string]acce
 		o.Log.WarnContext(ctx, "cannot read nginx's access log; errors and response times of the instances are unknown", "err", err)
 	}
 	o.blind = err != nil
-	if at == nil || err != nil && len(at) == 0 {
+	if at == nil || (err != nil && len(at) == 0) {
 		return nil
 	}
 	seen := map[string]accesslog.Counts{}

@@ -20,7 +20,7 @@ func TestRenamedEventsCarryFormerKind(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if former == "" && strings.Contains(string(data), "former_kind") || former != "" && !strings.Contains(string(data), `"former_kind":"`+former+`"`) {
+		if (former == "" && strings.Contains(string(data), "former_kind")) || (former != "" && !strings.Contains(string(data), `"former_kind":"`+former+`"`)) {
 			t.Errorf("%s is served as %s, want former kind %q", kind, data, former)
 		}
 	}

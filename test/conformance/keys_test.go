@@ -74,7 +74,7 @@ func unaccounted(keys []string, cases []keyCase) []string {
 	}
 	return slices.DeleteFunc(slices.Clone(keys), func(key string) bool {
 		return slices.ContainsFunc(cases, func(c keyCase) bool {
-			return c.key == key || strings.HasPrefix(c.key, key+".") || strings.HasPrefix(key, c.key+".") && !honored(c.key)
+			return c.key == key || strings.HasPrefix(c.key, key+".") || (strings.HasPrefix(key, c.key+".") && !honored(c.key))
 		})
 	})
 }

@@ -267,7 +267,7 @@ func (p *project) migratedFirst() {
 	for _, e := range all.Events {
 		finishing = finishing || e.Kind == state.EventAdoptionFinishing
 		// A slow job becomes ready before it completes.
-		if finishing && e.Kind == state.EventInstanceReady && e.Service != "migrate" || e.Kind == state.EventJobCompleted {
+		if (finishing && e.Kind == state.EventInstanceReady && e.Service != "migrate") || e.Kind == state.EventJobCompleted {
 			order = append(order, e.Service)
 		}
 	}

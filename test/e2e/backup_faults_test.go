@@ -235,7 +235,7 @@ func (v *vault) bucketHasNothingElse() {
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
-	if err != nil || resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusNotFound || strings.Contains(string(text), "<UploadId>") {
+	if err != nil || (resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusNotFound) || strings.Contains(string(text), "<UploadId>") {
 		v.t.Errorf("uploads are left over: %s, %v, %s", resp.Status, err, text)
 	}
 }

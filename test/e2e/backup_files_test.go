@@ -57,7 +57,7 @@ func TestSharedFilesAreRestored(t *testing.T) {
 	begun, err := d.Client.RestoreBackup(d.ctx, id, api.BackupUse{})
 	d.must(err)
 	d.eventually("the services are being stopped", func() string {
-		if a, err := d.Client.Task(d.ctx, begun.Task.ID); err != nil || !a.Ended && !a.Task.Swapping() {
+		if a, err := d.Client.Task(d.ctx, begun.Task.ID); err != nil || (!a.Ended && !a.Task.Swapping()) {
 			return fmt.Sprint("not yet: ", err)
 		}
 		return ""

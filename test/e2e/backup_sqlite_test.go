@@ -97,7 +97,7 @@ func TestSQLiteUnderWrites(t *testing.T) {
 	d.docker("volume", "rm", d.project+"_ledger")
 	d.must(os.RemoveAll(d.dir))
 	// The backup fails, or is rejected if the host's periodic check has found the loss first.
-	if out, code := d.command("", "backup", "now", "tally"); code != 1 && code != 4 || !strings.Contains(out, "does not exist") {
+	if out, code := d.command("", "backup", "now", "tally"); (code != 1 && code != 4) || !strings.Contains(out, "does not exist") {
 		t.Fatalf("the backup of a lost volume exited with %d:\n%s", code, out)
 	}
 	d.runs(0, "3 files in 1 volume", "backup", "restore", id, "--yes")

@@ -97,7 +97,7 @@ func (s *site) times() map[state.EventKind]time.Time {
 	for _, e := range all.Events {
 		_, seen := at[e.Kind]
 		_, out := at[state.EventScaledOut]
-		if !seen && (e.Kind == state.EventScaledOut || out && e.Kind == state.EventInstanceReady) {
+		if !seen && (e.Kind == state.EventScaledOut || (out && e.Kind == state.EventInstanceReady)) {
 			at[e.Kind] = e.At
 		}
 	}

@@ -241,7 +241,7 @@ func (r *exampleRun) servedBy(n int, version string) {
 			if v.instance != "" {
 				instances[v.instance] = true
 			}
-			if v.failure != "" || v.version != "" && v.version != version || len(instances) > n {
+			if v.failure != "" || (v.version != "" && v.version != version) || len(instances) > n {
 				from += count
 				return fmt.Sprintf("%+v among %v", v, instances)
 			}

@@ -93,7 +93,7 @@ func (s *site) awaitServiceProblem(service string, key problems.Key) (found prob
 		found = all[n]
 		return ""
 	}, wait.Within(slowTimer))
-	if out, code := s.command("", "status", "--check"); code != 1 && code != 2 || !strings.Contains(out, service) {
+	if out, code := s.command("", "status", "--check"); (code != 1 && code != 2) || !strings.Contains(out, service) {
 		s.t.Errorf("status --check exited with %d during %s:\n%s", code, key, out)
 	}
 	return found

@@ -127,7 +127,7 @@ func (s *site) leader(voters int, dead string) (name string) {
 			return err.Error()
 		}
 		live := slices.DeleteFunc(slices.Clone(status.Hosts), func(h api.Host) bool {
-			return h.Name == dead || h.State != "ready" || h.Role != api.RoleVoter && h.Role != api.RoleLeader
+			return h.Name == dead || h.State != "ready" || (h.Role != api.RoleVoter && h.Role != api.RoleLeader)
 		})
 		at := slices.IndexFunc(live, func(h api.Host) bool { return h.Leader })
 		if len(live) != voters || at < 0 {

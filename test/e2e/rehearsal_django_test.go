@@ -134,7 +134,7 @@ func TestRehearsalCatchesUnsafeDjangoMigrations(t *testing.T) {
 		`migrations.SeparateDatabaseAndState(state_operations=[` + removeWords + `])`,
 	} {
 		job := m.rehearse(0, limit, safe)
-		if job.Result != "passed" || len(job.Removed) > 0 || strings.Contains(safe, "INDEX") && job.Growth < 10<<20 {
+		if job.Result != "passed" || len(job.Removed) > 0 || (strings.Contains(safe, "INDEX") && job.Growth < 10<<20) {
 			t.Errorf("%s: got %+v", safe, job)
 		}
 	}

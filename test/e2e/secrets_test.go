@@ -279,7 +279,7 @@ func (l *leaky) searchRoutes() {
 		for _, path := range slices.Compact(paths) {
 			for role, token := range l.tokens {
 				// Administrators can read the compose file and unredacted logs.
-				if route.Method != http.MethodGet || role == "admin" && (route.Path == "/v1/revisions/{revision}" || strings.HasPrefix(path, "/v1/logs")) {
+				if route.Method != http.MethodGet || (role == "admin" && (route.Path == "/v1/revisions/{revision}" || strings.HasPrefix(path, "/v1/logs"))) {
 					continue
 				}
 				response, body := l.get("http://"+l.API+path, token, route.Streams())
@@ -290,7 +290,7 @@ func (l *leaky) searchRoutes() {
 				if role == "none" {
 					l.search(path+" without a token", string(body), outputMarker)
 				}
-				sawOutput = sawOutput || role == "read" && strings.HasPrefix(path, "/v1/logs") && bytes.Contains(body, []byte("API_KEY=[redacted]"))
+				sawOutput = sawOutput || (role == "read" && strings.HasPrefix(path, "/v1/logs") && bytes.Contains(body, []byte("API_KEY=[redacted]")))
 			}
 		}
 	}

@@ -155,7 +155,7 @@ func TestHostBootedFromSnapshot(t *testing.T) {
 		t.Helper()
 		now := a.stored("")
 		for _, name := range original {
-			if !slices.Contains(now, name) && (except == "" || !strings.Contains(name, except) && !strings.HasSuffix(name, ".begun")) {
+			if !slices.Contains(now, name) && (except == "" || (!strings.Contains(name, except) && !strings.HasSuffix(name, ".begun"))) {
 				t.Errorf("%s was deleted", name)
 			}
 		}

@@ -224,7 +224,7 @@ func (o *operator) divergence() string {
 		if err != nil {
 			return h.Name + ": " + err.Error()
 		}
-		if !st.Connected || st.Raft.Leader == "" || leader != "" && st.Raft.Leader != leader {
+		if !st.Connected || st.Raft.Leader == "" || (leader != "" && st.Raft.Leader != leader) {
 			return fmt.Sprintf("%s is connected: %v, and takes %q for the leader, others %q", h.Name, st.Connected, st.Raft.Leader, leader)
 		}
 		leader = st.Raft.Leader

@@ -150,7 +150,7 @@ func cutLink(p *pairScene, primary, standby, third *hosts.Host) {
 	heal, err := primary.CutLink(p.Context(), standby)
 	p.must(err)
 	s := p.await(third, "released or promoted", func(s api.Standby) bool {
-		return s.Primary == primary.Name && s.State != "synchronous" || s.Primary == standby.Name && s.State != "promoting"
+		return (s.Primary == primary.Name && s.State != "synchronous") || (s.Primary == standby.Name && s.State != "promoting")
 	})
 	p.resumed(start, p.host(s.Primary), third)
 	p.must(heal(p.Context()))

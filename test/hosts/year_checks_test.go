@@ -69,7 +69,7 @@ func (s *yearStep) reportsWell(ctx context.Context, h *hosts.Host) error {
 		return err
 	}
 	for _, one := range st.Hosts {
-		if one.State != "ready" || one.Role != api.RoleLeader && one.Role != api.RoleVoter {
+		if one.State != "ready" || (one.Role != api.RoleLeader && one.Role != api.RoleVoter) {
 			return fmt.Errorf("%s is %s and %s", one.Name, one.State, one.Role)
 		}
 	}

@@ -64,7 +64,7 @@ func (l *ledger) request(ctx context.Context, method, address, path string, time
 			err = fmt.Errorf("%s: %.200s", response.Status, strings.Join(strings.Fields(string(text)), " "))
 		}
 	}
-	if e, ok := errors.AsType[net.Error](err); ok && e.Timeout() || err != nil && strings.Contains(err.Error(), "i/o timeout") {
+	if e, ok := errors.AsType[net.Error](err); (ok && e.Timeout()) || (err != nil && strings.Contains(err.Error(), "i/o timeout")) {
 		err = fmt.Errorf("%w: %w", errSlow, err)
 	}
 	return string(text), err

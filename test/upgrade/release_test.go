@@ -92,7 +92,7 @@ func (r releasing) finish() {
 		all, err := r.Client.Releases(r.ctx)
 		must(r.t, err)
 		switch newest := all.Releases[0]; {
-		case newest.Revision != 2 || newest.State != state.ReleaseRolling && newest.State != state.ReleaseHealthy:
+		case newest.Revision != 2 || (newest.State != state.ReleaseRolling && newest.State != state.ReleaseHealthy):
 			r.t.Fatalf("revisions: %+v", all.Releases)
 		case newest.State == state.ReleaseRolling:
 			return fmt.Errorf("the release is %+v", newest)
@@ -125,7 +125,7 @@ func (r releasing) wantDrainsAfterMigration() {
 		if e.Kind == state.EventInstanceReserved && len(order) < 2 {
 			r.t.Errorf("%s left service before the migration had completed", e.Instance)
 		}
-		if e.Kind == state.EventJobCompleted || e.Kind == state.EventInstanceDraining && e.Service == "web" {
+		if e.Kind == state.EventJobCompleted || (e.Kind == state.EventInstanceDraining && e.Service == "web") {
 			order = append(order, string(e.Kind))
 		}
 	}

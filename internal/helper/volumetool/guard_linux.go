@@ -55,7 +55,7 @@ func (s *session) guard(ctx context.Context) error {
 			_, failed := call(ctx, docker, http.MethodPost, "/containers/"+url.PathEscape(id)+"/unpause")
 			err = errors.Join(err, failed)
 		}
-		if err == nil && round >= guardRounds || round == guardMaxRounds {
+		if (err == nil && round >= guardRounds) || round == guardMaxRounds {
 			return err
 		}
 		if err := ctxtime.Sleep(ctx, guardInterval); err != nil {

@@ -73,7 +73,7 @@ func (b body) add(offset int64, data []byte) {
 func (b body) digest() digest { return digest(b.Sum(nil)) }
 
 func isZero(data []byte) bool {
-	return len(data) == 0 || data[0] == 0 && bytes.Equal(data[1:], data[:len(data)-1])
+	return len(data) == 0 || (data[0] == 0 && bytes.Equal(data[1:], data[:len(data)-1]))
 }
 
 // readData passes the data of a regular file to do, in pieces that fit the buffer. If the

@@ -252,7 +252,7 @@ func (s *session) moveIn(w Swap) error {
 	left, errBefore := exists(w.before())
 	arrived, errArrived := exists(w.arrived())
 	switch err := errors.Join(errBefore, errArrived); {
-	case err != nil || left && !arrived:
+	case err != nil || (left && !arrived):
 		return err
 	case !arrived:
 		return errors.New("the restored data was removed before it was put in place")
@@ -328,7 +328,7 @@ func (s *session) discard(w *Swap) error {
 		var empty bool
 		empty, err = isEmpty(w.Staged)
 		// Before OpStage has reported an inode, nothing can have been swapped.
-		w.Kept = w.Inode != 0 && !w.Absent || !empty
+		w.Kept = (w.Inode != 0 && !w.Absent) || !empty
 	}
 	if err != nil || w.Kept || !w.Create {
 		return err

@@ -225,7 +225,7 @@ func TestLiveArchiveOfAChangingTreeRestores(t *testing.T) {
 		var archive bytes.Buffer
 		packed := succeed(t, Request{Op: OpPack, Roots: []Root{{Name: "tree", Dir: dir}}}, nil, &archive)
 		for name, text := range contents(t, restored(t, archive.Bytes(), packed)) {
-			if name == "still" != (text == "there") || name != "still" && !strings.HasPrefix(name, "busy") {
+			if name == "still" != (text == "there") || (name != "still" && !strings.HasPrefix(name, "busy")) {
 				t.Fatalf("restored %q with %q", name, text)
 			}
 		}

@@ -115,7 +115,7 @@ func (s *session) unpack(from io.Reader, roots []Root) (err error) {
 func splitName(name string) []string {
 	parts := strings.Split(name, "/")
 	unsafe := slices.ContainsFunc(parts, func(p string) bool { return p == "" || p == "." || p == ".." })
-	if unsafe || len(parts) > maxDepth+1 || len(parts) > 1 && isReserved(parts[1]) {
+	if unsafe || len(parts) > maxDepth+1 || (len(parts) > 1 && isReserved(parts[1])) {
 		return nil
 	}
 	return parts

@@ -140,7 +140,7 @@ func (w *walker) children(dir *file, depth int) error {
 		}
 		for _, base := range names {
 			key := maphash.String(seed, base)
-			if _, again := seen[key]; again || depth == 0 && isReserved(base) {
+			if _, again := seen[key]; again || (depth == 0 && isReserved(base)) {
 				continue
 			}
 			seen[key] = struct{}{}
@@ -263,7 +263,7 @@ func extents(fd int, size int64) (all []extent, err error) {
 			end, err = unix.Seek(fd, start, unix.SEEK_HOLE)
 		}
 		switch {
-		case errors.Is(err, unix.ENXIO) || err == nil && start >= size:
+		case errors.Is(err, unix.ENXIO) || (err == nil && start >= size):
 			return all, nil
 		case errors.Is(err, unix.EINVAL), errors.Is(err, unix.ENOTSUP):
 			return []extent{{0, size}}, nil

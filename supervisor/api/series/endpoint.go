@@ -308,9 +308,9 @@ func concerns(c state.Cluster, e state.Event, s exchange.Subject) bool {
 	}
 	switch s.Kind {
 	case exchange.OfService:
-		return e.Service == s.Name || e.Service == "" && e.Instance == ""
+		return e.Service == s.Name || (e.Service == "" && e.Instance == "")
 	case exchange.OfInstance:
-		return e.Instance == s.Name || e.Instance == "" && e.Service != "" && strings.HasPrefix(s.Name, e.Service+"-") || e.Service == "" && e.Instance == ""
+		return e.Instance == s.Name || (e.Instance == "" && e.Service != "" && strings.HasPrefix(s.Name, e.Service+"-")) || (e.Service == "" && e.Instance == "")
 	}
 	return e.Host == s.Name
 }

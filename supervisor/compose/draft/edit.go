@@ -142,7 +142,7 @@ func entryEnd(lines [][]byte, first, indent int) int {
 			continue
 		}
 		depth := len(lines[i]) - len(rest)
-		if depth < indent || depth == indent && !bytes.HasPrefix(rest, []byte("- ")) && !bytes.ContainsAny(rest[:1], "]}") {
+		if depth < indent || (depth == indent && !bytes.HasPrefix(rest, []byte("- ")) && !bytes.ContainsAny(rest[:1], "]}")) {
 			break
 		}
 		end = i + 1

@@ -106,7 +106,7 @@ func (d disk) proxyFiles(s service) map[string]string {
 			}
 		}
 		for i, f := range found {
-			if !configName.MatchString(f.target) || i == 1 && configName.MatchString(p.target) {
+			if !configName.MatchString(f.target) || (i == 1 && configName.MatchString(p.target)) {
 				continue
 			}
 			if text, ok := d.read(f.source); ok {

@@ -102,7 +102,7 @@ func servicesOf(src Source) []service {
 
 // route decides how requests reach the application, and edits the file for it.
 func (c *conversion) route() error {
-	named := filter(c.services, func(s service) bool { return s.Name == c.Service || c.Service == "" && s.Ingress != nil })
+	named := filter(c.services, func(s service) bool { return s.Name == c.Service || (c.Service == "" && s.Ingress != nil) })
 	if c.Service != "" && len(named) == 0 {
 		return fmt.Errorf("the file has no service %q", c.Service)
 	}

@@ -66,7 +66,7 @@ func (c *conversion) inspect(s service) ownProxy {
 	}
 	p.behind = filter(c.services, func(app service) bool {
 		backend := backNames.MatchString(app.Name)
-		return app.serves() && !app.is(s) && (backend && len(app.open()) == 0 || (backend || app.port() != 0) && (s.dependsOn(app) || len(s.DependsOn) == 0))
+		return app.serves() && !app.is(s) && ((backend && len(app.open()) == 0) || ((backend || app.port() != 0) && (s.dependsOn(app) || len(s.DependsOn) == 0)))
 	})
 	return p
 }
@@ -90,7 +90,7 @@ func (c *conversion) discover() (ownProxy, bool) {
 	}
 	p.config = proxyconf.Discovered(all)
 	for _, m := range p.Container.Mounts {
-		if m.Type == "bind" && (isProxyPath(m.Target) && !strings.Contains(m.Target, "cert") || strings.Contains(m.Target, "traefik.") || strings.HasPrefix(m.Target, "/etc/traefik")) {
+		if m.Type == "bind" && ((isProxyPath(m.Target) && !strings.Contains(m.Target, "cert")) || strings.Contains(m.Target, "traefik.") || strings.HasPrefix(m.Target, "/etc/traefik")) {
 			p.config.Obstacles = append(p.config.Obstacles, "the settings in "+m.Target)
 		}
 	}
@@ -106,7 +106,7 @@ func (c *conversion) discover() (ownProxy, bool) {
 func (c *conversion) throughProxy(p ownProxy) error {
 	if app := filter(p.behind, func(s service) bool { return s.Name == c.Service || len(p.behind) == 1 }); len(app) > 0 {
 		c.setImage(app[0])
-	} else if len(p.behind) == 0 || p.Name == c.Service && p.Name != "" {
+	} else if len(p.behind) == 0 || (p.Name == c.Service && p.Name != "") {
 		c.setImage(p.service)
 	} else if c.Image != "" {
 		return fmt.Errorf("--image can be for any of %s: specify one with --service", names(p.behind))
@@ -142,7 +142,7 @@ func (c *conversion) keep(p ownProxy) error {
 		c.actionf("HTTPS is off: %s published port 443, but now receives only plain HTTP; to turn HTTPS on, set x-ingress.tls", p.Name)
 	}
 	s := c.unpublish(p.service, in.port)
-	if len(p.behind) == 0 && (p.known && len(p.config.Upstreams) == 0 || frontNames.MatchString(p.Name)) {
+	if len(p.behind) == 0 && ((p.known && len(p.config.Upstreams) == 0) || frontNames.MatchString(p.Name)) {
 		// The service is a web server with the site's files.
 		c.scale(s)
 	} else {
@@ -206,7 +206,7 @@ func (c *conversion) replace(p ownProxy) error {
 		return err
 	}
 	retired := filter(c.services, func(s service) bool {
-		return s.is(p.service) || s.role == tool && companionWords.MatchString(s.Name+" "+s.Container.Image)
+		return s.is(p.service) || (s.role == tool && companionWords.MatchString(s.Name+" "+s.Container.Image))
 	})
 	c.retired = map[string]bool{}
 	for _, s := range retired {
@@ -251,7 +251,7 @@ func (c *conversion) translate(p ownProxy) (map[string]site, error) {
 		if c.Host != "" && len(p.config.Sites) == 1 && !slices.Contains(from.Hosts, c.Host) {
 			from.Hosts = []string{c.Host}
 		}
-		from.TLS = from.TLS || p.watches && p.config.TLS
+		from.TLS = from.TLS || (p.watches && p.config.TLS)
 		if err := c.translateSite(p, from, sites); err != nil {
 			return nil, err
 		}
@@ -289,7 +289,7 @@ func (c *conversion) translateSite(p ownProxy, from proxyconf.Site, sites map[st
 		switch _, taken := sites[s.Name]; {
 		case port == 0:
 			return fmt.Errorf("the port of %s is unknown: add it to expose", s.Name)
-		case taken || seen && (in.port != port || in.strip != r.Strip) || seen && in.paths == nil && shadowed(r, routes):
+		case taken || (seen && (in.port != port || in.strip != r.Strip)) || (seen && in.paths == nil && shadowed(r, routes)):
 			return fmt.Errorf("it reaches %s in several ways, and a service has one x-ingress", s.Name)
 		case !seen:
 			in = site{hosts: from.Hosts, port: port, strip: r.Strip, headers: from.Headers, maxBody: p.config.MaxBody, readTimeout: p.config.ReadTimeout}
@@ -318,7 +318,7 @@ func (c *conversion) hostFiles(p ownProxy, files []proxyconf.Files) ([]proxyconf
 	var out []proxyconf.Files
 	for _, f := range files {
 		i := slices.IndexFunc(p.Container.Mounts, func(m state.Mount) bool {
-			return m.Source != "" && m.Subpath == "" && (m.Target == f.Dir || m.Type == "bind" && strings.HasPrefix(f.Dir, m.Target+"/"))
+			return m.Source != "" && m.Subpath == "" && (m.Target == f.Dir || (m.Type == "bind" && strings.HasPrefix(f.Dir, m.Target+"/")))
 		})
 		if i < 0 {
 			return nil, fmt.Errorf("it serves %s from %s, which is neither a host directory nor an entire volume", f.Path, f.Dir)

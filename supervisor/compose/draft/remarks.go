@@ -20,7 +20,7 @@ var (
 
 // remark handles the settings of a service that behave differently in production.
 func (c *conversion) remark(s service) {
-	if schedulerNames.MatchString(s.Name) && s.role == worker || schedulerStarts.MatchString(s.command()) {
+	if (schedulerNames.MatchString(s.Name) && s.role == worker) || schedulerStarts.MatchString(s.command()) {
 		order := []string{"services", s.Name, "deploy", "update_config", "order"}
 		if !s.Once() && c.get(order...) == nil && c.get("services", s.Name, "x-schedule") == nil {
 			c.set(scalar("stop-first"), order...)

@@ -93,15 +93,15 @@ func roleOf(s service) role {
 	switch {
 	case s.Database != nil:
 		return store
-	case toolWords.MatchString(path.Base(image)) && !proxyWords.MatchString(path.Base(image)) || named(toolWords):
+	case (toolWords.MatchString(path.Base(image)) && !proxyWords.MatchString(path.Base(image))) || named(toolWords):
 		return tool
 	case storeWords.MatchString(image) || named(storeWords) || storeNames.MatchString(s.Name) ||
 		slices.ContainsFunc(s.Container.Ports, func(p state.Port) bool { return slices.Contains(storePorts(), p.Target) }):
 		return store
-	case s.Once() || s.Job != nil && s.Job.Schedule != "" || workerWords.MatchString(s.Name) && !s.publishes("80", "443") || workerStarts.MatchString(s.command()) && len(s.Container.Ports) == 0:
+	case s.Once() || (s.Job != nil && s.Job.Schedule != "") || (workerWords.MatchString(s.Name) && !s.publishes("80", "443")) || (workerStarts.MatchString(s.command()) && len(s.Container.Ports) == 0):
 		return worker
 	case proxyWords.MatchString(path.Base(image)) || proxyWords.MatchString(s.Name) || proxyNames.MatchString(s.Name) ||
-		s.Name == "gateway" && s.port() == 80 || slices.ContainsFunc(s.Container.Mounts, func(m state.Mount) bool { return isProxyPath(m.Target) }):
+		(s.Name == "gateway" && s.port() == 80) || slices.ContainsFunc(s.Container.Mounts, func(m state.Mount) bool { return isProxyPath(m.Target) }):
 		return proxy
 	}
 	return application
@@ -171,7 +171,7 @@ func entry(all []service) (service, error) {
 	found := filter(web, func(s service) bool { return len(slices.DeleteFunc(s.open(), otherProtocol)) > 0 })
 	local := filter(web, func(s service) bool { return len(s.open()) == 0 && slices.ContainsFunc(s.Container.Ports, loopback) })
 	front := func(s service) bool { return s.role == proxy || frontNames.MatchString(s.Name) }
-	if len(local) > 0 && (len(found) == 0 || slices.ContainsFunc(local, front) && !slices.ContainsFunc(found, front)) {
+	if len(local) > 0 && (len(found) == 0 || (slices.ContainsFunc(local, front) && !slices.ContainsFunc(found, front))) {
 		return service{}, fmt.Errorf("the ports of %s are published only on a loopback address, so they are private or behind a proxy on the host: to publish a service to all clients, specify it with --service", names(local))
 	}
 	if len(found) == 0 {

@@ -69,7 +69,7 @@ func (c *conversion) single(s service) string {
 func (c *conversion) written(s service) []state.Mount {
 	return slices.DeleteFunc(slices.Clone(s.Container.Mounts), func(m state.Mount) bool {
 		return !s.Stateful || m.ReadOnly || m.Source == "" || strings.HasSuffix(m.Source, "/docker.sock") ||
-			m.Type == "volume" && c.get("volumes", c.volumeKey(m), "x-shared") != nil
+			(m.Type == "volume" && c.get("volumes", c.volumeKey(m), "x-shared") != nil)
 	})
 }
 
@@ -79,7 +79,7 @@ var sharedPath = regexp.MustCompile(`(?i)/([\w-]*[_-])?(media|uploads?|uploaded|
 
 // sharable reports whether several instances can safely write to a mount.
 func (c *conversion) sharable(s service, m state.Mount) bool {
-	if !sharedPath.MatchString(m.Target) || m.Type == "bind" && c.bindItem(s, m) < 0 {
+	if !sharedPath.MatchString(m.Target) || (m.Type == "bind" && c.bindItem(s, m) < 0) {
 		return false
 	}
 	return !slices.ContainsFunc(c.services, func(other service) bool {
@@ -107,7 +107,7 @@ func (c *conversion) bindItem(s service, m state.Mount) int {
 	}
 	return slices.IndexFunc(items.Content, func(item *yaml.Node) bool {
 		target := lookup(item, "target")
-		return target != nil && target.Value == m.Target || strings.HasSuffix(strings.TrimRight(strings.TrimSuffix(item.Value, ":rw"), "/"), ":"+m.Target)
+		return (target != nil && target.Value == m.Target) || strings.HasSuffix(strings.TrimRight(strings.TrimSuffix(item.Value, ":rw"), "/"), ":"+m.Target)
 	})
 }
 

@@ -189,7 +189,7 @@ func (c *conversion) certificates(host, email string) string {
 // returns the service without them.
 func (c *conversion) unpublish(s service, target int) service {
 	gone := func(p state.Port) bool {
-		return int(p.Target) == target && p.Protocol != "udp" || isHTTPS(p) || p.Published == "80"
+		return (int(p.Target) == target && p.Protocol != "udp") || isHTTPS(p) || p.Published == "80"
 	}
 	kept := slices.DeleteFunc(slices.Clone(s.Container.Ports), gone)
 	if len(kept) == len(s.Container.Ports) {

@@ -45,7 +45,7 @@ func LogOption(driver, name, value string, all map[string]string) (problem, want
 	switch name {
 	case "max-size", "max-buffer-size":
 		want = "a size such as 10m"
-		if sizeForm.MatchString(value) || name == "max-size" && value == "-1" {
+		if sizeForm.MatchString(value) || (name == "max-size" && value == "-1") {
 			want = ""
 		}
 		if want == "" && name == "max-buffer-size" && all["mode"] != "non-blocking" {

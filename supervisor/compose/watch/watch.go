@@ -244,7 +244,7 @@ func (w *watch) beingWritten() bool {
 // gone reports whether the file is missing or empty.
 func (w *watch) gone() bool {
 	data, err := compose.ReadFile(w.abs)
-	return errors.Is(err, fs.ErrNotExist) || err == nil && len(bytes.TrimSpace(data)) == 0
+	return errors.Is(err, fs.ErrNotExist) || (err == nil && len(bytes.TrimSpace(data)) == 0)
 }
 
 // fingerprint returns a hash of the content of all files.

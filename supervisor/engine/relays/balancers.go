@@ -136,7 +136,7 @@ func (e balancers) Redirect(ctx context.Context, id string, all []vip.Redirect) 
 	}
 	return e.relays.withClient(ctx, func(ctx context.Context, api *client.Client) error {
 		c, err := api.ContainerInspect(ctx, id)
-		if cerrdefs.IsNotFound(err) || err == nil && !c.State.Running {
+		if cerrdefs.IsNotFound(err) || (err == nil && !c.State.Running) {
 			return nil
 		}
 		if err == nil {

@@ -131,7 +131,7 @@ func (c Checks) Listen(ctx context.Context, gateway netip.AddrPort, use func(ins
 func publishedPort(ctx context.Context, api *client.Client, id string, port nat.Port) (uint16, error) {
 	k, err := api.ContainerInspect(ctx, id)
 	switch {
-	case cerrdefs.IsNotFound(err) || err == nil && (k.State == nil || !k.State.Running):
+	case cerrdefs.IsNotFound(err) || (err == nil && (k.State == nil || !k.State.Running)):
 		return 0, errors.New("it exited immediately")
 	case err != nil:
 		return 0, fmt.Errorf("inspect it: %w", err)

@@ -64,7 +64,7 @@ func (p prober) probeDirectly(ctx context.Context, check probe.Check, address st
 // The container's sockets and its own address must agree. A sandbox such as gVisor hides the
 // sockets, and the host may have no route to the address.
 func (p prober) listens(ctx context.Context, check probe.Check, c agent.Container, port int) error {
-	if ports, err := sample.Listening(c.PID); c.IP == "" || err == nil && slices.Contains(ports, port) {
+	if ports, err := sample.Listening(c.PID); c.IP == "" || (err == nil && slices.Contains(ports, port)) {
 		return nil
 	}
 	check.Address = net.JoinHostPort(c.IP, strconv.Itoa(port))

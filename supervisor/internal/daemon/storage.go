@@ -24,7 +24,7 @@ func (r storageRecords) Keeps(service, revision string, m state.Mount) bool {
 	c, _ := r.replica.Current()
 	self, _ := c.Hosts.Get(r.host)
 	leftover := slices.ContainsFunc(self.Leftovers, func(l state.Leftover) bool { return c.In(l.Project).Owns(service) })
-	if p, _ := c.Projects.Get(c.ProjectOf(service)); leftover || p.Removing() && p.Removal.Volumes {
+	if p, _ := c.Projects.Get(c.ProjectOf(service)); leftover || (p.Removing() && p.Removal.Volumes) {
 		// If the volume is not recorded yet, nothing identifies it once its container is gone.
 		return false
 	}

@@ -116,7 +116,7 @@ func TestDeploy(t *testing.T) {
 			if diff := cmp.Diff([]Service{tc.want}, d.Services); diff != "" {
 				t.Error(diff)
 			}
-			if (d.Confirm == nil) != (tc.confirm == "") || d.Confirm != nil && d.Confirm.Flags != tc.confirm {
+			if (d.Confirm == nil) != (tc.confirm == "") || (d.Confirm != nil && d.Confirm.Flags != tc.confirm) {
 				t.Errorf("confirmation %+v, want %q", d.Confirm, tc.confirm)
 			}
 			if text, err := json.Marshal(d); err != nil || strings.Contains(string(text), secret) {

@@ -176,7 +176,7 @@ func (h Host) Leave(ctx context.Context, delay func()) error {
 		if self.Reboot.Boot == announce.Boot {
 			why = cmp.Or(unmoved(v, self), unsafeDatabase(v.Cluster, self))
 		}
-		if why == "" || self.Reboot.Boot == announce.Boot && !self.Draining {
+		if why == "" || (self.Reboot.Boot == announce.Boot && !self.Draining) {
 			return nil
 		}
 		if err := ctxtime.Sleep(ctx, 100*time.Millisecond); err != nil {

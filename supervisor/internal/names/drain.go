@@ -54,7 +54,7 @@ func (n *Names) Leave(ctx context.Context, instance string, end time.Time) error
 			n.markLeft(i)
 		}
 		c, _ := n.Cluster.Current()
-		if idle >= enough || !time.Now().Before(end) || !hasSuccessor(c, i) && time.Since(began) >= lastDrain {
+		if idle >= enough || !time.Now().Before(end) || (!hasSuccessor(c, i) && time.Since(began) >= lastDrain) {
 			return ctx.Err()
 		}
 		if err := ctxtime.Sleep(ctx, every); err != nil {
@@ -100,7 +100,7 @@ func (n *Names) inUse(ctx context.Context, i state.Instance) bool {
 	if !runs {
 		return false
 	}
-	if n.routeService(ctx, i.Service) != nil || !l.Balanced && (n.redirect(ctx) != nil || n.redirects.lag(ctx, i.Service)) {
+	if n.routeService(ctx, i.Service) != nil || (!l.Balanced && (n.redirect(ctx) != nil || n.redirects.lag(ctx, i.Service))) {
 		return true
 	}
 	all := n.snapshots(i.Service)

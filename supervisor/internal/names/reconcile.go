@@ -70,7 +70,7 @@ func (v view) wanted(k *catalog, exists map[string]bool) (all []Balancer) {
 	here := slices.DeleteFunc(v.OnHost(v.host), func(i state.Instance) bool { return i.Phase == state.Done })
 	for _, b := range k.balancers {
 		name := b.Service
-		if v.reliesOnBalancer(name) || k.balanced[name] && !v.foreign(name) && v.shouldBalance(name, here, k.neighbors[name], exists[name]) {
+		if v.reliesOnBalancer(name) || (k.balanced[name] && !v.foreign(name) && v.shouldBalance(name, here, k.neighbors[name], exists[name])) {
 			all = append(all, b)
 		}
 	}
@@ -106,7 +106,7 @@ func (v view) shouldBalance(service string, here []state.Instance, neighbors map
 	// Whatever has the names is left alone until an instance comes or goes, so that an upgrade
 	// or an adoption changes nothing.
 	scale, _ := v.Scales.Get(service)
-	return !scale.Stopped() && (ownChanges || !own && clientComes)
+	return !scale.Stopped() && (ownChanges || (!own && clientComes))
 }
 
 // returns reports whether a service without instances may start on this host again. Clients on
@@ -180,7 +180,7 @@ func (n *Names) list(ctx context.Context) error {
 	var broken []Balancer
 	for _, k := range there {
 		b := cmp.Or(n.balancers[k.Definition], &balancer{Balancer: k.Balancer, status: status{wanted: true}})
-		if !k.Running || !b.failing.IsZero() && time.Since(b.failing) > responseTimeout {
+		if !k.Running || (!b.failing.IsZero() && time.Since(b.failing) > responseTimeout) {
 			broken = append(broken, k.Balancer)
 			continue
 		}

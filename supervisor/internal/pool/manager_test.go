@@ -161,7 +161,7 @@ func (f *fixture) expectCalls(verb string, want int) {
 func (f *fixture) expectError(want string) {
 	f.t.Helper()
 	p := f.state().Pool
-	if got := p.Error + p.ProviderError; !strings.Contains(got, want) || want == "" && got != "" {
+	if got := p.Error + p.ProviderError; !strings.Contains(got, want) || (want == "" && got != "") {
 		f.t.Errorf("the pool's error is %q, want %q", got, want)
 	}
 }

@@ -70,7 +70,7 @@ func (t *term) track(ctx context.Context) {
 func (t *term) advance(ctx context.Context, m state.Machine) state.Command {
 	p := t.machines[m.Name]
 	// During Create, a provider may list an attempt that it then abandons.
-	p.seen = p.seen || !p.create.running && t.isListed(m.Name) && t.listedSince(p.create.ended)
+	p.seen = p.seen || (!p.create.running && t.isListed(m.Name) && t.listedSince(p.create.ended))
 	if m.Created.IsZero() && (p.seen || p.create.succeeded() || errors.Is(p.create.err, ErrUnusable)) {
 		return state.ConfirmMachine{Name: m.Name}
 	}
@@ -162,7 +162,7 @@ func (t *term) awaitJoin(m state.Machine, p *progress) state.Command {
 		p.create = call{attempts: 1, ended: t.now.Add(interruptedWait), err: errInterrupted}
 	}
 	// A list that fails too leaves nothing to wait for. Deleting is safe whether or not the machine exists.
-	if t.listedSince(p.create.ended) || t.list.attempts > reportAfter && t.list.ended.After(p.create.ended) {
+	if t.listedSince(p.create.ended) || (t.list.attempts > reportAfter && t.list.ended.After(p.create.ended)) {
 		return fail(p.create.err)
 	}
 	return nil
@@ -234,7 +234,7 @@ func (t *term) delete(ctx context.Context, m state.Machine, p *progress) state.C
 	} else if p.delete.attempts >= giveUpAfter && t.isListed(m.Name) {
 		t.problem = fmt.Errorf("the provider still lists machine %s after deleting it", m.Name)
 	}
-	if p.create.running || t.awaitsListing(m, p) || p.delete.succeeded() && !t.listedSince(p.delete.ended) {
+	if p.create.running || t.awaitsListing(m, p) || (p.delete.succeeded() && !t.listedSince(p.delete.ended)) {
 		return nil
 	}
 	if p.delete.succeeded() && !t.isListed(m.Name) {

@@ -92,7 +92,7 @@ func (t *term) checkHost(ctx context.Context, m state.Machine, p *progress) stat
 		return fail(fmt.Errorf("%w; check the machine's firewall", p.probe.err))
 	case h.IsLost() && next != "" && mayFail:
 		return fail(fmt.Errorf("its host was lost before the %s check; it may have crashed or lost its private network", next))
-	case h.IsLost() || p.ahead || p.probe.succeeded() && next == "":
+	case h.IsLost() || p.ahead || (p.probe.succeeded() && next == ""):
 		return t.watchHost(ctx, m, p)
 	case !p.probe.succeeded():
 		return nil

@@ -175,7 +175,7 @@ func (t *term) step(ctx context.Context, c state.Cluster) error {
 	current := t.listedSince(t.revisedAt)
 	text := t.problemText()
 	// The state may have the text with secrets redacted, so it is compared with the last report.
-	if text != "" && text != t.reported || text == "" && c.Pool.ProviderError != "" && current {
+	if (text != "" && text != t.reported) || (text == "" && c.Pool.ProviderError != "" && current) {
 		cmds = append(cmds, state.ReportPool{Error: text})
 	}
 	// The credentials of a removed pool may have been revoked, so the last list can fail forever.
@@ -247,7 +247,7 @@ func (t *term) startList(ctx context.Context) {
 		listed := map[string]time.Time{}
 		for _, name := range names {
 			_, isHost := t.c.Hosts.Get(name)
-			if t.c.InPool(name) || t.c.Pool.Owns(t.c.ID, name) && !isHost {
+			if t.c.InPool(name) || (t.c.Pool.Owns(t.c.ID, name) && !isHost) {
 				listed[name] = cmp.Or(t.listed[name], started)
 			}
 		}

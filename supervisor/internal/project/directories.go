@@ -34,7 +34,7 @@ func (h *Host) rootOf(dirs []state.InputFile, name string) string {
 		return ok && (rest == "" || rest[0] == '/' || dir == "/")
 	}
 	for n := range dirs {
-		if dir := dirs[n].Name; contains(dir, path) || contains(dir, relative) || dir == "." && !filepath.IsAbs(relative) {
+		if dir := dirs[n].Name; contains(dir, path) || contains(dir, relative) || (dir == "." && !filepath.IsAbs(relative)) {
 			return dir
 		}
 	}

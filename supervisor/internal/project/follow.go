@@ -31,7 +31,7 @@ func (h *Host) trackedNames(spec state.Spec) (names []string) {
 	all := bindMounts(spec)
 	for _, m := range all {
 		written := slices.ContainsFunc(all, func(w state.Mount) bool { return !w.ReadOnly && within(m.Source, w.Source) })
-		if !written && (within(m.Source, h.dir) || m.MustExist && strings.HasPrefix(m.Target, "/run/secrets/")) {
+		if !written && (within(m.Source, h.dir) || (m.MustExist && strings.HasPrefix(m.Target, "/run/secrets/"))) {
 			names = append(names, h.name(h.path(m.Source)))
 		}
 	}
@@ -47,7 +47,7 @@ func defers(c state.Cluster) bool {
 		return m.Copy.ID != "" && mountsDirectly(good.Spec, filepath.Clean(m.Source))
 	}
 	return c.Rollout.Revision != 0 && good.Revision != 0 &&
-		(good.Spec.Inputs == nil || len(directoriesOf(c.Spec)) > 0 && slices.ContainsFunc(bindMounts(c.Spec), direct))
+		(good.Spec.Inputs == nil || (len(directoriesOf(c.Spec)) > 0 && slices.ContainsFunc(bindMounts(c.Spec), direct)))
 }
 
 // Follow writes the active revision's files to the project directory, unless it already has.
@@ -121,7 +121,7 @@ func (f *follower) follow(name string) error {
 	was, known := f.last.Files[name]
 	untouched := known && disk.stamp == was.stamp
 	member := f.rootOf(directoriesOf(f.cluster.Spec), name) != ""
-	if f.last.Revision == f.next.Revision && !untouched && (known || member && !stored) {
+	if f.last.Revision == f.next.Revision && !untouched && (known || (member && !stored)) {
 		// This edit is based on the active revision.
 		f.next.Files[name] = was
 		return nil
@@ -216,7 +216,7 @@ func (f *follower) retire(name string, was entry) error {
 	stores := func(spec state.Spec) bool { _, ok := spec.Inputs.File(name); return ok }
 	exposes := func(m state.Mount) bool {
 		// A secret stays private, even if a directory that contains it is mounted.
-		return m.Copy.ID == "" && (filepath.Clean(m.Source) == path || was.Kind == state.InputMount && within(path, m.Source))
+		return m.Copy.ID == "" && (filepath.Clean(m.Source) == path || (was.Kind == state.InputMount && within(path, m.Source)))
 	}
 	switch {
 	case slices.ContainsFunc(bindMounts(f.cluster.Spec), exposes):

@@ -108,7 +108,7 @@ func (k *Keys) Shared(ctx context.Context) (string, error) {
 			var most bool
 			most, lacking = k.holders(ctx, c)
 			// A host that cannot get the key must not block every deploy.
-			if ctx.Err() == nil && (len(lacking) == 0 || most && time.Since(start) > askTimeout) {
+			if ctx.Err() == nil && (len(lacking) == 0 || (most && time.Since(start) > askTimeout)) {
 				if most {
 					k.shared.Store(&c.SealKey)
 				}

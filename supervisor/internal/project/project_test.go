@@ -58,7 +58,7 @@ func TestClientResolvesTheProject(t *testing.T) {
 		h.wantMounted("web", "/conf", "level 1", 0o644)
 		h.wantMounted("db", "/run/secrets/password", "first", 0o644)
 		for name, text := range shop() {
-			if info, err := os.Stat(h.path(name)); err != nil || h.read(name) != text || name != composeFile && info.Mode() != 0o600 {
+			if info, err := os.Stat(h.path(name)); err != nil || h.read(name) != text || (name != composeFile && info.Mode() != 0o600) {
 				t.Errorf("%s on %s: %q, %v, %v", name, h.name, h.read(name), info, err)
 			}
 		}

@@ -61,7 +61,7 @@ func (t *tracer) isOwn(place string) bool {
 }
 
 func (t *tracer) hasSeen(p state.Provenance) bool {
-	return t.isOwn(p.Place) && p.ID != "" || slices.ContainsFunc(p.Seen, t.isOwn)
+	return (t.isOwn(p.Place) && p.ID != "") || slices.ContainsFunc(p.Seen, t.isOwn)
 }
 
 func seenBy(p state.Provenance, place string) state.Provenance {
@@ -233,7 +233,7 @@ func (t *tracer) knows(s slot, p state.Provenance) bool {
 		}
 		other := spec.Inputs.Provenance[s.key()]
 		byClient := func(r state.Replacement) bool { return r.ID == p.ID && t.isOwn(r.Place) }
-		return other.ID == p.ID && t.hasSeen(other) || spec.Revision != t.cluster.Spec.Revision && slices.ContainsFunc(other.Replaced, byClient)
+		return (other.ID == p.ID && t.hasSeen(other)) || (spec.Revision != t.cluster.Spec.Revision && slices.ContainsFunc(other.Replaced, byClient))
 	})
 }
 
@@ -354,7 +354,7 @@ func (t *tracer) variable(v state.Variable) {
 	p := state.Provenance{ID: id, Place: t.place}
 	if active, used := variableOf(t.cluster.Spec, v.Name); used {
 		was := t.id([]byte(active.Value))
-		p = t.current(s, was, was, was == ofDaemon || was == inFile.ID && inFile.Place == onHost)
+		p = t.current(s, was, was, was == ofDaemon || (was == inFile.ID && inFile.Place == onHost))
 	} else if ofDaemon != "" {
 		p = state.Provenance{ID: ofDaemon, Place: onHost}
 	} else if inFile.ID != "" && v.Origin == state.OriginProcess {

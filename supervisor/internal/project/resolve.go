@@ -58,7 +58,7 @@ func (h *Host) gather(ctx context.Context, text []byte, s sources) (spec state.S
 		g.CheckKeys, g.Deployed = true, func(path string, content []byte) bool {
 			f, stored := active.Inputs.File(h.name(path))
 			// A revision without inputs has no record of the files that it used.
-			return stored && bytes.Equal(f.Data, content) || active.Inputs == nil && len(active.Services) > 0
+			return (stored && bytes.Equal(f.Data, content)) || (active.Inputs == nil && len(active.Services) > 0)
 		}
 	}
 	if s.visible != nil {
@@ -290,7 +290,7 @@ func (h *Host) keepData(active state.Spec, in *state.Inputs) (warnings []string)
 	for _, f := range files {
 		old, stored := active.Inputs.File(f.Name)
 		disk := readDisk(h.path(f.Name))
-		differs := !bytes.Equal(f.Data, disk.data) && (stored && old.ID != f.ID || !stored && disk.exists())
+		differs := !bytes.Equal(f.Data, disk.data) && ((stored && old.ID != f.ID) || (!stored && disk.exists()))
 		if f.Writable && differs {
 			warnings = append(warnings, f.Name+" is mounted writable, so it is data and a deploy does not replace it on the hosts; mount it with :ro if it is configuration")
 		}

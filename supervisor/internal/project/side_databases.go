@@ -123,10 +123,10 @@ func endpointsOf(spec state.Spec, mentions bool) (all []endpoint) {
 	for _, e := range all {
 		address, isMapped := mapped[e.host]
 		// Without a dot, a name is a service's or is left in settings that nothing uses, such as REDIS_HOST=redis.
-		isService := own[e.host] || !strings.ContainsAny(e.host, ".:") && !joinsOthers
+		isService := own[e.host] || (!strings.ContainsAny(e.host, ".:") && !joinsOthers)
 		e.host = cmp.Or(address, e.host)
 		ip, err := netip.ParseAddr(e.host)
-		if (isMapped || !isService) && !strings.ContainsAny(e.host, "/$%{") && (err != nil || !ip.IsLoopback() && !ip.IsUnspecified()) {
+		if (isMapped || !isService) && !strings.ContainsAny(e.host, "/$%{") && (err != nil || (!ip.IsLoopback() && !ip.IsUnspecified())) {
 			external = append(external, e)
 		}
 	}

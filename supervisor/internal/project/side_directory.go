@@ -36,7 +36,7 @@ func writeSideKeys(c state.Cluster) error {
 	for p := range c.Projects.Values() {
 		if in := p.Spec.Inputs; in != nil {
 			for _, f := range in.Files {
-				if f.Kind == state.InputKey && filepath.IsLocal(f.Name) || isBackupKey(p.Spec, f) {
+				if (f.Kind == state.InputKey && filepath.IsLocal(f.Name)) || isBackupKey(p.Spec, f) {
 					errs = append(errs, writeKey(in.Dir, f))
 				}
 			}

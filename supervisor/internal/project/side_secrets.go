@@ -135,7 +135,7 @@ func hasDeployed(checkout string, in *state.Inputs) bool {
 	}
 	isOwn := func(place string) bool { return placeHas(place, checkout) }
 	return slices.ContainsFunc(slices.Collect(maps.Values(in.Provenance)), func(p state.Provenance) bool {
-		return isOwn(p.Place) && p.ID != "" || slices.ContainsFunc(p.Seen, isOwn)
+		return (isOwn(p.Place) && p.ID != "") || slices.ContainsFunc(p.Seen, isOwn)
 	})
 }
 
@@ -271,14 +271,14 @@ func isMounted(f state.InputFile) bool {
 // isEnvFile reports whether a file has variables, for supervisord or for the application to read.
 func isEnvFile(f state.InputFile) bool {
 	named := filepath.Ext(f.Name) == ".env" || strings.HasPrefix(filepath.Base(f.Name), ".env.")
-	return f.Kind == state.InputEnv || named && (isMounted(f) || f.Kind == state.InputSecret)
+	return f.Kind == state.InputEnv || (named && (isMounted(f) || f.Kind == state.InputSecret))
 }
 
 // isSecretFile reports whether the entire content of a file is a secret.
 func isSecretFile(f state.InputFile) bool {
 	named := filepath.Ext(f.Name) == ".key" && !bytes.Contains(f.Data, []byte(" PUBLIC KEY"))
 	privateKey := named || bytes.Contains(f.Data, []byte("PRIVATE KEY-----"))
-	return f.Kind == state.InputSecret || f.Kind == state.InputKey || isMounted(f) && privateKey
+	return f.Kind == state.InputSecret || f.Kind == state.InputKey || (isMounted(f) && privateKey)
 }
 
 // copiedEnvFiles warns about the env files that equal the main project's, which may have secrets under

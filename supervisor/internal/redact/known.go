@@ -171,7 +171,7 @@ func (k *collector) variable(name, value string) {
 		k.add(password)
 	}
 	runs := generated(value)
-	if namesSecret(name) || !inURL && !strings.ContainsAny(value, " \n") && len(runs) > 0 {
+	if namesSecret(name) || (!inURL && !strings.ContainsAny(value, " \n") && len(runs) > 0) {
 		k.add(value)
 		// A message may have only a part, such as the path of a webhook's URL.
 		for _, run := range runs {

@@ -68,7 +68,7 @@ func (s Secrets) Text(text string) string {
 	var out strings.Builder
 	done := 0
 	for start, end := range s.matches(text) {
-		inWord := start > 0 && alphanumeric(text[start-1]) || end < len(text) && alphanumeric(text[end])
+		inWord := (start > 0 && alphanumeric(text[start-1])) || (end < len(text) && alphanumeric(text[end]))
 		if inWord && end-start < wordLength {
 			continue
 		}
@@ -86,7 +86,7 @@ func (s Secrets) Text(text string) string {
 const wordLength = 12
 
 func alphanumeric(c byte) bool {
-	return c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
+	return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z')
 }
 
 // minFragment is the shortest part of a secret that Truncated recognizes.
@@ -187,7 +187,7 @@ func (s Secrets) JSON(document []byte, output bool) []byte {
 // concerns reports whether encoded JSON may contain something to remove.
 func (s Secrets) concerns(data []byte, output bool) bool {
 	contains := func(text string) bool { return bytes.Contains(data, []byte(text)) }
-	return contains(`\`) || !output && contains(quote.Open) || contains("://") && contains("@") || s.occurIn(string(data))
+	return contains(`\`) || (!output && contains(quote.Open)) || (contains("://") && contains("@")) || s.occurIn(string(data))
 }
 
 func (s Secrets) literal(literal []byte, output bool) []byte {

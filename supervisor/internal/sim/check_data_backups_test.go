@@ -110,7 +110,7 @@ func (d *dataModel) finishTask(before state.Cluster, id string) {
 	result, _ := d.cluster.TaskResultOf(id)
 	h := d.hosts[result.Host]
 	d.checkFailedRestore(id)
-	if result.Kind == state.TaskRecover || result.Kind == state.TaskRestore && result.To == "" && !isReleaseRestore(before, result.Task) {
+	if result.Kind == state.TaskRecover || (result.Kind == state.TaskRestore && result.To == "" && !isReleaseRestore(before, result.Task)) {
 		d.backups.overruled = true
 		d.checkRestoredSchema(result)
 	}

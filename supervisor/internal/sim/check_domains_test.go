@@ -69,7 +69,7 @@ func isFresh(c state.Cluster, d state.Domain, at time.Time) bool {
 // hear checks an order that reaches the CA. The caller must hold mu.
 func (m *domainModel) hear(name string) {
 	const checkValid, most, window = 30 * time.Second, 240, 3 * time.Hour
-	if k := m.customers[name]; k == nil || !k.leads && time.Since(k.led) > checkValid+commitLag {
+	if k := m.customers[name]; k == nil || (!k.leads && time.Since(k.led) > checkValid+commitLag) {
 		m.w.fail("domain-order-justified", "%s is ordered, although it was never listed or its DNS leads elsewhere", name)
 	}
 	m.orders = append(m.orders, time.Now())
@@ -120,7 +120,7 @@ func (m *domainModel) checkOrder(c state.Cluster, cmd state.OrderDomain) {
 	}
 	// A new leader may repeat the order whose result its predecessor has just committed.
 	needless := isFresh(c, d, time.Now().Add(commitLag)) && time.Since(d.Certificate.NotBefore) > commitLag
-	if !d.Left.IsZero() || needless && !m.w.skewed.Load() && time.Since(m.troubled) > commitLag {
+	if !d.Left.IsZero() || (needless && !m.w.skewed.Load() && time.Since(m.troubled) > commitLag) {
 		m.w.fail("domain-order-justified", "%s is ordered, although it has left or has a fresh certificate: %+v", d.Name, d)
 	}
 }
@@ -163,7 +163,7 @@ func (m *domainModel) checkRemovals(before, after state.Cluster) {
 	}
 	// Nothing distinguishes a small mistake from customers who have left.
 	small := len(lost) <= 2 || 2*len(lost) < listed
-	if time.Since(m.shrank) > commitLag || !small && !m.acknowledged {
+	if time.Since(m.shrank) > commitLag || (!small && !m.acknowledged) {
 		m.w.fail("bad-list-removes-nothing", "%v are removed", lost)
 	} else if m.acknowledged {
 		m.reach("an acknowledged removal")
@@ -258,7 +258,7 @@ func (m *domainModel) debt(c state.Cluster, name string, k *customer, readable b
 	case readable && !wanted && isListed(c, name) && c.DomainList.Held == 0:
 		return "has not left"
 	case !wanted || !k.leads || !isListed(c, name) || isFresh(c, d, time.Now()):
-	case left == 0 || d.Served() && left <= reserved:
+	case left == 0 || (d.Served() && left <= reserved):
 	case backoff <= 0 || backoff > longestBackoff:
 		return "has no fresh certificate"
 	}

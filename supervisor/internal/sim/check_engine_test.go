@@ -16,7 +16,7 @@ func (k *checker) deed(h *simHost, d agenttest.Deed) {
 	if d.Container.Address == "" {
 		sends, working = false, false
 	}
-	if (sends || working) && d.Container.Running && (d.Kind == agenttest.Stopping || d.Kind == agenttest.Ended && d.By == agenttest.Outside) {
+	if (sends || working) && d.Container.Running && (d.Kind == agenttest.Stopping || (d.Kind == agenttest.Ended && d.By == agenttest.Outside)) {
 		k.sim.load.lose("%s ends and gets requests (%v), works on some (%v)", d.Container.Name, sends, working)
 	}
 	k.mu.Lock()
@@ -83,7 +83,7 @@ func (k *checker) minority(h *simHost, d agenttest.Deed) {
 	if alone < notices || d.By == agenttest.Outside || k.latest.Hosts.Len() == 2 || h.votesAloneInPair() {
 		return
 	}
-	if d.Kind == agenttest.Stopping && !k.detached(d.Container) || d.Kind == agenttest.Created {
+	if (d.Kind == agenttest.Stopping && !k.detached(d.Container)) || d.Kind == agenttest.Created {
 		k.sim.violated("10 minority: %s has been without the majority for %s and begins to %s %s", h.name, alone, d.Kind, d.Container.Instance)
 	}
 }

@@ -149,7 +149,7 @@ func (w *world) describe(c state.Cluster, service string) string {
 func (w *world) checkRelease(seen observation) {
 	c := seen.Cluster
 	r, _ := c.Releases.Get(state.ReleaseKey(c.Spec.Revision))
-	if c.Rollout.Paused || r.State != state.ReleaseRolling && r.State != state.ReleasePaused {
+	if c.Rollout.Paused || (r.State != state.ReleaseRolling && r.State != state.ReleasePaused) {
 		return
 	}
 	score, desired, timeouts := 0, 0, time.Duration(0)
@@ -215,7 +215,7 @@ func (w *world) checkJob(seen observation, s state.Service) {
 	}
 	detail := func() string { return "a run has been due; " + w.describe(c, s.Name) }
 	b := w.runningJob(c, s.Name)
-	if b == nil && (run.State != "" && (run.Next.IsZero() || run.Next.After(time.Now())) || w.jobObstacle(seen, s) != "") {
+	if b == nil && ((run.State != "" && (run.Next.IsZero() || run.Next.After(time.Now()))) || w.jobObstacle(seen, s) != "") {
 		return
 	}
 	subject, bound := fmt.Sprint(s.Name, " due ", run.Due.Unix()), promptly+timeoutsOf(s)+timing(s, "RUNS_FOR")
@@ -359,7 +359,7 @@ func (w *world) checkContainers(c state.Cluster) {
 		c := c.For(id)
 		_, known := c.Instances.Get(id)
 		_, kept := c.Spec.Services[b.definition.Name]
-		if b.running && !w.machines[b.host].away && (!known || !kept && c.Rollout.Revision == 0 && staysUp(b.definition)) {
+		if b.running && !w.machines[b.host].away && (!known || (!kept && c.Rollout.Revision == 0 && staysUp(b.definition))) {
 			w.owe("container-removed", id, promptly+timeoutsOf(b.definition)+b.behavior.EndsAfter, func() string {
 				return id + " has been running without a purpose; " + w.describe(c, b.definition.Name)
 			})
@@ -379,7 +379,7 @@ func (w *world) checkCanary(c state.Cluster) {
 			if b == nil || !i.Active() {
 				continue
 			}
-			if f := flawOf(b.definition); f == neverReady || f == returnsErrors && b.served > 200 && comparable {
+			if f := flawOf(b.definition); f == neverReady || (f == returnsErrors && b.served > 200 && comparable) {
 				w.owe("bad-canary-fails", i.ID, promptly+timeoutsOf(b.definition), func() string { return i.ID + " has been a canary" })
 			}
 		}

@@ -47,7 +47,7 @@ func (w *world) checkJobStart(b *box) {
 		// A run that was given up on a lost host cannot be waited for.
 		i, known := w.latest.Instances.Get(other.instance)
 		awaitable := known && (i.Active() || w.machines[other.host].awayAt.Before(other.startedAt))
-		if other != b && other.running && other.definition.Name == s.Name && (awaitable || isMigration(s) && !w.isAbandoned(other)) {
+		if other != b && other.running && other.definition.Name == s.Name && (awaitable || (isMigration(s) && !w.isAbandoned(other))) {
 			w.fail("migration-runs-once", "%s starts while %s runs", b.instance, other.instance)
 		}
 	}
@@ -125,7 +125,7 @@ func (w *world) followShortages(before, after state.Cluster, cmd state.Command) 
 		_, against := s.Placement.Against(h)
 		replaceable := i.Role == state.RoleServing && i.Revision == s.Hash && !c.Updating(s.Name) && !isVacated(c, s.Name) &&
 			!s.Update.StopFirst && !s.HasHome() && !hasSidecar && !h.Draining && !against && !c.MaySleep(s.Name)
-		short := c.Working(s.Name) < wanted(c, s) || s.Global && h.IsLost() && !isStopped(c, s.Name)
-		b.missed = replaceable && short && (b.missed || i.Phase == state.Ready && i.Unhealthy == "" && !i.Resizing)
+		short := c.Working(s.Name) < wanted(c, s) || (s.Global && h.IsLost() && !isStopped(c, s.Name))
+		b.missed = replaceable && short && (b.missed || (i.Phase == state.Ready && i.Unhealthy == "" && !i.Resizing))
 	}
 }

@@ -44,7 +44,7 @@ func (w *world) checkPreviewMigrations(before, after state.Cluster, cmd state.Co
 	case state.FinishTask:
 		r, _ := after.TaskResultOf(cmd.ID)
 		live := r.To == "" || strings.HasPrefix(r.To, "service:")
-		replaced[projectIn(cmd.Service)] = r.Error == "" && (r.Kind == state.TaskRecover || r.Kind == state.TaskRestore && live)
+		replaced[projectIn(cmd.Service)] = r.Error == "" && (r.Kind == state.TaskRecover || (r.Kind == state.TaskRestore && live))
 	case state.RemoveHost:
 		for home := range before.Homes.Values() {
 			replaced[projectIn(home.Service)] = replaced[projectIn(home.Service)] || home.Host == cmd.Name

@@ -217,7 +217,7 @@ func (w *world) checkProjectCommand(c state.Cluster, cmd state.Command) {
 		for _, other := range c.OnHost(i.Host) {
 			free -= w.memoryOf(other)
 		}
-		if !p.IsPreview() && !isDisplaceable(c, i) || free >= awaitedBefore(c, p) {
+		if (!p.IsPreview() && !isDisplaceable(c, i)) || free >= awaitedBefore(c, p) {
 			w.fail("eviction", "%s is evicted from %s, which has %d MiB free", i.ID, i.Host, free>>20)
 		}
 	}
@@ -226,7 +226,7 @@ func (w *world) checkProjectCommand(c state.Cluster, cmd state.Command) {
 // awaitedBefore returns an upper bound of the memory that the projects with priority over p are waiting for.
 func awaitedBefore(c state.Cluster, p state.Project) (memory int64) {
 	for name, s := range c.Services() {
-		if c.InPreview(name) || s.Project == p.Name || s.Once() && !s.Scheduled() && isDone(c, name) {
+		if c.InPreview(name) || s.Project == p.Name || (s.Once() && !s.Scheduled() && isDone(c, name)) {
 			continue
 		}
 		view, hosts := c.For(name), map[string]int{}
@@ -269,7 +269,7 @@ func (w *world) withheldFrom(c state.Cluster, s state.Service, h *simHost) int64
 // givesWay reports whether an instance must give up its memory for a service.
 func givesWay(c state.Cluster, i state.Instance, s state.Service) bool {
 	parked := i.Phase == state.Parked && (s.Project == "" || s.Project == projectIn(i.Service))
-	return i.Phase == state.Done || parked || c.InPreview(i.Service) && !c.InPreview(s.Name)
+	return i.Phase == state.Done || parked || (c.InPreview(i.Service) && !c.InPreview(s.Name))
 }
 
 // checkProjects checks that previews expire and that removals end. The caller must hold the guard.
@@ -326,11 +326,11 @@ func (w *world) findLeftovers(c state.Cluster) {
 	w.locked(func() {
 		for project := range w.projects {
 			p, exists := c.Projects.Get(project)
-			if project == "" || exists && !p.Removal.Done {
+			if project == "" || (exists && !p.Removal.Done) {
 				continue
 			}
 			kept := exists && !p.Removal.Volumes
-			if rows := rowsOf(c, project); len(rows.Instances)+len(rows.Scales) > 0 || !kept && len(rows.Storage)+len(rows.Homes) > 0 {
+			if rows := rowsOf(c, project); len(rows.Instances)+len(rows.Scales) > 0 || (!kept && len(rows.Storage)+len(rows.Homes) > 0) {
 				note(project, "in the state, a row")
 			}
 		}

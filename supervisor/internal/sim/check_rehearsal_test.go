@@ -240,7 +240,7 @@ func (m *rehearsalModel) checkSource(t *trial, o rehearsal.Order, h *simHost) {
 		}
 	}
 	known, _ := t.cluster.Hosts.Get(h.name)
-	if !chosen.ofDatabase || known.IsLost() || chosen.store == "" && o.Backup.Host != h.name {
+	if !chosen.ofDatabase || known.IsLost() || (chosen.store == "" && o.Backup.Host != h.name) {
 		m.w.fail(name, "%s (lost: %v) restores %s, which %s has stored in %v", h.name, known.IsLost(), chosen.id, o.Backup.Host, o.Backup.Copies)
 	}
 }

@@ -13,9 +13,9 @@ import (
 // mayRunOn reports whether a host may run a definition, apart from capacity.
 func mayRunOn(c state.Cluster, s state.Service, h state.Host) bool {
 	_, against := s.Placement.Against(h)
-	against = against || c.InPool(h.Name) && c.NeedsPermanentHost(s)
+	against = against || (c.InPool(h.Name) && c.NeedsPermanentHost(s))
 	home := c.HostFor(s)
-	return !against && !h.IsLost() && (home == h.Name || home == "" && !h.Draining)
+	return !against && !h.IsLost() && (home == h.Name || (home == "" && !h.Draining))
 }
 
 // memoryOf returns the memory that an instance holds. One whose limit is being changed holds
@@ -37,7 +37,7 @@ func (w *world) fitsOn(c state.Cluster, s state.Service, h *simHost, leaves func
 	}
 	free, own := w.machines[h].memory-w.withheldFrom(c, s, h), 0
 	for i := range c.Instances.Values() {
-		if i.Host != h.name || givesWay(c, i, s) || leaves != nil && leaves(i) {
+		if i.Host != h.name || givesWay(c, i, s) || (leaves != nil && leaves(i)) {
 			continue
 		}
 		if free -= w.memoryOf(i); i.Service == s.Name {
@@ -120,7 +120,7 @@ func (w *world) everyHostHasRoom(c state.Cluster, s state.Service, replaces bool
 		record, _ := c.Hosts.Get(h.name)
 		served := false
 		for i := range c.Replicas(s.Name) {
-			served = served || i.Host == h.name && w.works(i) && (!replaces || i.Revision == s.Hash)
+			served = served || (i.Host == h.name && w.works(i) && (!replaces || i.Revision == s.Hash))
 		}
 		leaves := func(i state.Instance) bool { return i.Service == s.Name && (s.Update.StopFirst || !w.works(i)) }
 		if s.Eligible(record) && !served && !w.fitsOn(c, s, h, leaves) {
@@ -187,7 +187,7 @@ func (w *world) repairObstacle(seen observation, s state.Service) string {
 	case existed && !w.hasRoom(c, good, yields):
 		return "there is no room"
 	}
-	if s.Global && !w.everyHostHasRoom(c, source, false) || !w.hasRoom(c, source, yields) {
+	if (s.Global && !w.everyHostHasRoom(c, source, false)) || !w.hasRoom(c, source, yields) {
 		return "there is no room"
 	}
 	if w.count(c, s).working == 0 {

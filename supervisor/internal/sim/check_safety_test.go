@@ -198,7 +198,7 @@ func (w *world) checkOrder(before, after state.Cluster, s state.Service, i state
 	if i.Revision == s.Hash || !before.Rollout.Of(s.Name) || introduced.IsZero() || w.count(after, s).outdated >= wanted(after, s) {
 		return
 	}
-	if !s.Stateful && !s.Global && w.hasSurplusOn(before, s, i.Host) || w.makesRoomForJob(before, i) {
+	if (!s.Stateful && !s.Global && w.hasSurplusOn(before, s, i.Host)) || w.makesRoomForJob(before, i) {
 		return
 	}
 	for _, d := range s.DependsOn {
@@ -403,7 +403,7 @@ func (w *world) mayMakeRoom(c state.Cluster, s state.Service, i state.Instance) 
 	w.guard.Lock()
 	defer w.guard.Unlock()
 	full := !w.fitsOn(c, s, w.hostNamed(i.Host), nil) || w.makesRoomForJob(c, i)
-	return isStopped(c, s.Name) || c.Asleep(s.Name) || isOutdated(s, i) && full && c.Working(s.Name) >= leastReady(c, s)
+	return isStopped(c, s.Name) || c.Asleep(s.Name) || (isOutdated(s, i) && full && c.Working(s.Name) >= leastReady(c, s))
 }
 
 func isOutdated(s state.Service, i state.Instance) bool {

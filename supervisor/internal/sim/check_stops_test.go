@@ -115,7 +115,7 @@ func (k *checker) drained(c, next state.Cluster, cmd state.Drain) {
 		// Even without a delay, an agent's report can be committed between a round and its proposal.
 		seen, _ := k.plannedOn.Instances.Get(i.ID)
 		readyFor := time.Since(k.phaseAt[i.ID])
-		overtaken := readyFor < w.roundDelay() || readyFor == 0 && seen.Phase == state.Starting
+		overtaken := readyFor < w.roundDelay() || (readyFor == 0 && seen.Phase == state.Starting)
 		if floor = w.floor(c, s, i); overtaken && (isOutdated(s, i) || h.Draining) {
 			return // the instance was still starting when the round was planned
 		}

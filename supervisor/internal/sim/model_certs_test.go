@@ -112,7 +112,7 @@ func (ca *modeledCA) check(c state.Cluster) (unsettled string) {
 	for h := range c.Spec.SecureHosts() {
 		cert, _ := c.Certificates.Get(h.Name)
 		valid := time.Now().Before(cert.NotAfter)
-		if !h.Ordered() || valid && cert.CA != "" {
+		if !h.Ordered() || (valid && cert.CA != "") {
 			continue
 		}
 		if !valid {

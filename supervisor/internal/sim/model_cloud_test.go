@@ -136,7 +136,7 @@ func (k *simCloud) Create(ctx context.Context, name string, userData []byte) err
 // admit presents a machine's token until the cluster accepts or rejects it.
 func (k *simCloud) admit(power context.Context, name, text string) bool {
 	token, err := pki.ParseToken(text)
-	if known, ok := k.w.state().Tokens.Get(token.ID); err != nil || ok && !pki.HashMatches(known.Hash, token) {
+	if known, ok := k.w.state().Tokens.Get(token.ID); err != nil || (ok && !pki.HashMatches(known.Hash, token)) {
 		k.w.fail("machine-has-token", "the user data of %s does not have its token: %v", name, err)
 	}
 	for ctxtime.Sleep(power, time.Second) == nil {

@@ -84,7 +84,7 @@ func (v archiver) run(ctx context.Context) error {
 		for _, work := range []func(state.Cluster, state.Service) []state.Command{v.keepSlots, v.upload, v.takeBase, v.prune} {
 			c, _ := v.cluster.Current()
 			for name, s := range c.Services() {
-				if _, archived := c.Archives.Get(name); !v.cluster.Settled() || !archived && c.For(name).Spec.ContinuousOf(name) == nil {
+				if _, archived := c.Archives.Get(name); !v.cluster.Settled() || (!archived && c.For(name).Spec.ContinuousOf(name) == nil) {
 					continue
 				}
 				unlock := v.model.lock()
@@ -107,7 +107,7 @@ func (v archiver) server(c state.Cluster, service string) *dataContainer {
 	i, _ := c.PrimaryOf(service)
 	k := v.model.containers[i.Container]
 	if k == nil || !k.running || i.Phase != state.Ready || k.postgres().wal == nil || k.postgres().standby ||
-		k.host != v.dataHost && v.sim.net.broken(v.simHost, k.host.simHost) {
+		(k.host != v.dataHost && v.sim.net.broken(v.simHost, k.host.simHost)) {
 		return nil
 	}
 	return k

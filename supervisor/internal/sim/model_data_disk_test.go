@@ -292,7 +292,7 @@ func (e storageEngine) Start(ctx context.Context, id string) error {
 	var err error
 	if k, exists := e.host.model.containers[id]; exists {
 		for _, m := range k.mounts {
-			if e.host.lacksRecorded(m) || m.Type == "volume" && !e.host.exists(m) {
+			if e.host.lacksRecorded(m) || (m.Type == "volume" && !e.host.exists(m)) {
 				err = fmt.Errorf("start %s: %s does not exist", k.launch.Name, m.Place())
 			}
 		}

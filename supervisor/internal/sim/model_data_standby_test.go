@@ -240,7 +240,7 @@ func (p pairWorker) step(ctx context.Context, c state.Cluster, pair state.Pair) 
 		acted = pair.Switch.Phase != state.SwitchStopping
 	}
 	unlock()
-	return acted || a.Kind == failover.Propose && p.cluster.Propose(ctx, a.Step) == nil
+	return acted || (a.Kind == failover.Propose && p.cluster.Propose(ctx, a.Step) == nil)
 }
 
 func (k *dataContainer) observe() failover.Server {
@@ -276,7 +276,7 @@ func (pg *postgresFiles) execute(a failover.Action) {
 	case failover.Promote:
 		pg.standby, pg.attached = false, false
 	}
-	if a.Kind == failover.CreateSlot || a.Kind == failover.Promote && a.Name != "" {
+	if a.Kind == failover.CreateSlot || (a.Kind == failover.Promote && a.Name != "") {
 		pg.slots = append(slices.Clone(pg.slots), a.Name)
 	}
 }

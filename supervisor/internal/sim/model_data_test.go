@@ -192,7 +192,7 @@ func (d *dataModel) migrate(k *dataContainer) {
 		for _, m := range into.mounts {
 			have, done := into.host.contents(m), false
 			for n, w := range d.writes {
-				done = done || w.migration == k.launch.Spec.Image && have.has(n)
+				done = done || (w.migration == k.launch.Spec.Image && have.has(n))
 			}
 			if !done && !m.ReadOnly && into.service.Stateful && !into.postgres().standby {
 				d.checkBackedUpFirst(into.launch.Service, k)
@@ -221,7 +221,7 @@ func (d *dataModel) tick(state.Cluster) {
 	d.replicate(all)
 	for _, k := range all {
 		i, _ := d.cluster.Instances.Get(k.launch.Instance)
-		k.routed = k.routed || i.Phase == state.Ready && i.Role == state.RoleServing && !k.service.Once()
+		k.routed = k.routed || (i.Phase == state.Ready && i.Role == state.RoleServing && !k.service.Once())
 		d.checkContents(k)
 		if !k.routed || k.idle || k.host.checkSpace() != nil || !d.commits(k, all) {
 			continue
@@ -286,7 +286,7 @@ func (d *dataModel) checkContents(k *dataContainer) {
 	outdated := !k.launch.OwnsData && i.Revision != serviceIn(d.cluster, i.Service).Hash
 	for _, c := range d.claims {
 		m := mountAt(k.mounts, c.mount.Target)
-		if c.service != i.Service || outdated && !c.heldIn(k.mounts) {
+		if c.service != i.Service || (outdated && !c.heldIn(k.mounts)) {
 			continue
 		}
 		if lost := c.writes.without(excused).without(k.host.contents(m)); lost.count() > 0 {

@@ -425,7 +425,7 @@ func (h *simHost) unsettled(c state.Cluster) string {
 	if text := h.current().text; text != c.Spec.Source {
 		return fmt.Sprintf("the file is %q, the cluster's %q", text, c.Spec.Source)
 	}
-	if self, _ := c.Hosts.Get(h.name); len(self.RejectedSites) > 0 || self.SpecError != "" && h.current().wrong == nil {
+	if self, _ := c.Hosts.Get(h.name); len(self.RejectedSites) > 0 || (self.SpecError != "" && h.current().wrong == nil) {
 		return fmt.Sprintf("it has rejected sites %v or a wrong file %q", self.RejectedSites, self.SpecError)
 	}
 	return h.relays.unsettled(c)
@@ -443,7 +443,7 @@ func (h *simHost) Sample(_ context.Context, now time.Time, targets []sample.Targ
 	}
 	for _, t := range targets {
 		k, ok := running[t.Container]
-		if !ok || h.faults.blind.Load() || h.faults.samples.Load() && h.sim.dice.Chance("sample/"+k.Name, 0.1) {
+		if !ok || h.faults.blind.Load() || (h.faults.samples.Load() && h.sim.dice.Chance("sample/"+k.Name, 0.1)) {
 			missing = errInjected
 			continue
 		}

@@ -249,17 +249,17 @@ func (r *simRelays) unsettled(c state.Cluster) string {
 		networks := simNetworks(service)
 		needed := false
 		for other := range here {
-			needed = needed || other != service && slices.ContainsFunc(simNetworks(other), func(a state.Attachment) bool { return shares(networks, a.Network) })
+			needed = needed || (other != service && slices.ContainsFunc(simNetworks(other), func(a state.Attachment) bool { return shares(networks, a.Network) }))
 		}
 		exists, elsewhere := false, false
 		for i := range c.Of(service) {
-			exists, elsewhere = true, elsewhere || i.Host != r.host.name && i.Role == state.RoleServing
+			exists, elsewhere = true, elsewhere || (i.Host != r.host.name && i.Role == state.RoleServing)
 		}
 		// Other hosts get their share of the connections to everything but the database.
 		shared := elsewhere && service != "db"
 		standIn, config, runs := r.find(func(k network.Container) bool { return k.Service == service })
 		switch {
-		case runs && (serves[service] && !shared || !needed || !exists):
+		case runs && ((serves[service] && !shared) || !needed || !exists):
 			return fmt.Sprintf("a stand-in for %s is left", service)
 		case !runs && needed && shared:
 			return fmt.Sprintf("%s gets no connections on other hosts", service)

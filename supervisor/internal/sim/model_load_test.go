@@ -139,7 +139,7 @@ func (l *simLoad) sends(address string, counts func(host string) bool) (sends, w
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for host, served := range l.served {
-		sends = sends || served[address] && counts(host)
+		sends = sends || (served[address] && counts(host))
 	}
 	at, left := l.left[address]
 	if !left || !counts(l.leftBy[address]) {

@@ -117,7 +117,7 @@ func (n *simNet) connect() {
 func (n *simNet) majority(h *simHost) bool {
 	with := 0
 	for _, other := range n.sim.hosts {
-		if other == h || other.process.Load() != nil && !n.broken(h, other) && !n.broken(other, h) {
+		if other == h || (other.process.Load() != nil && !n.broken(h, other) && !n.broken(other, h)) {
 			with++
 		}
 	}

@@ -41,7 +41,7 @@ func flawOf(s state.Service) flaw {
 	case crashesLater:
 		shows = !s.Once()
 	case neverReady:
-		shows = isChecked(s) || s.Scheduled() && s.Job.Timeout > 0
+		shows = isChecked(s) || (s.Scheduled() && s.Job.Timeout > 0)
 	case returnsErrors, needsCPU, breaksRoute:
 		shows = s.Ingress != nil
 	case needsMemory:
@@ -186,7 +186,7 @@ func (w *world) follow(d agenttest.Deed) (flawed bool) {
 	defer w.guard.Unlock()
 	k := d.Container
 	b := w.boxes[k.Instance]
-	if b == nil || d.Kind != agenttest.Created && b.id != k.ID {
+	if b == nil || (d.Kind != agenttest.Created && b.id != k.ID) {
 		return false
 	}
 	switch d.Kind {

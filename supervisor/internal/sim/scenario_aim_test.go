@@ -120,7 +120,7 @@ func (g *generator) startOperation() (steps []step, kind, service string) {
 // allows no operation. If first has no action, the disturbance is drawn too.
 func (g *generator) aimed(first step) []step {
 	steps, kind, service := g.startOperation()
-	for n := 0; len(steps) > 0 && (n == 0 || n < 3 && g.chance(0.3)); n++ {
+	for n := 0; len(steps) > 0 && (n == 0 || (n < 3 && g.chance(0.3))); n++ {
 		st := first
 		if n > 0 || st.action == "" {
 			st = g.disturbance(kind, service)

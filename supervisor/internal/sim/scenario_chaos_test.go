@@ -369,7 +369,7 @@ func (x *chaos) sicken(share float64) {
 	h := x.some()
 	lasts := x.between(100*time.Millisecond, 90*time.Second)
 	for _, k := range h.engine.Own() {
-		if !k.Running || share < 1 && !x.dice.Chance("sicken", share) {
+		if !k.Running || (share < 1 && !x.dice.Chance("sicken", share)) {
 			continue
 		}
 		x.tracef("sick for %s: %s", lasts, k.ID)

@@ -284,7 +284,7 @@ func addBackup(g *generator, name string) {
 func drawBackups(g *generator) {
 	needData(g)
 	for n, name := range dataServices(g) {
-		if n == 0 || g.chance(0.6) && name != "thumbs" || g.chance(0.1) {
+		if n == 0 || (g.chance(0.6) && name != "thumbs") || g.chance(0.1) {
 			addBackup(g, name)
 		}
 	}

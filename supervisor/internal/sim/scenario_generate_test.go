@@ -141,7 +141,7 @@ func generate(seed uint64, forced []string) scenario {
 		if !g.has("operations") || g.chance(0.5) {
 			st = g.nextStep()
 		}
-		if st.action == "" || isFault(st.action) && g.chance(0.85) {
+		if st.action == "" || (isFault(st.action) && g.chance(0.85)) {
 			if aimed := g.aimed(st); aimed != nil || st.action == "" {
 				sc.steps = append(sc.steps, aimed...)
 				// The steps that start the operation do not count.

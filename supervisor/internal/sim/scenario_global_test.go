@@ -70,7 +70,7 @@ func countOn(c state.Cluster, service, host string) (active, ready, all int) {
 
 func (k *checker) placedGlobal(next state.Cluster, s state.Service, host string) {
 	h, _ := next.Hosts.Get(host)
-	if active, _, all := countOn(next, s.Name, host); !s.Eligible(h) || active > 2 || s.Update.StopFirst && all > 1 {
+	if active, _, all := countOn(next, s.Name, host); !s.Eligible(h) || active > 2 || (s.Update.StopFirst && all > 1) {
 		k.sim.violated("1 bounds: %s is placed on %s, which is eligible: %v, and has %d active of %d", s.Name, host, s.Eligible(h), active, all)
 	}
 }

@@ -155,10 +155,10 @@ func (k *checker) health(c state.Cluster) {
 	var found []problems.Problem
 	for name, s := range c.Services() {
 		exit := k.facts.exited[name]
-		if missing(c, s) <= 0 || exit.revision == s.Hash && exit.uptime < state.DefaultWorkerUptime {
+		if missing(c, s) <= 0 || (exit.revision == s.Hash && exit.uptime < state.DefaultWorkerUptime) {
 			continue
 		}
-		if last, asleep := c.SleepOf(name); asleep || last.Waking && !c.WakeFailed(name) && c.Time.Sub(last.Since) < s.StartTimeout() {
+		if last, asleep := c.SleepOf(name); asleep || (last.Waking && !c.WakeFailed(name) && c.Time.Sub(last.Since) < s.StartTimeout()) {
 			continue
 		}
 		if found == nil {
@@ -189,7 +189,7 @@ func (k *checker) lifecycle(c, next state.Cluster, cmd state.Command) {
 			}
 		}
 	case state.Fail:
-		if i, _ := c.Instances.Get(cmd.ID); k.runsWithData(c, i) && (cmd.Unhealthy || i.Phase == state.Starting && k.troubled[i.Container].IsZero()) {
+		if i, _ := c.Instances.Get(cmd.ID); k.runsWithData(c, i) && (cmd.Unhealthy || (i.Phase == state.Starting && k.troubled[i.Container].IsZero())) {
 			k.sim.violated("3 stateful: %s is running and is failed: %s", i.ID, cmd.Reason)
 		}
 	case state.Drain:

@@ -202,7 +202,7 @@ func (m *maintenanceModel) committed(before, after state.Cluster, cmd state.Comm
 	for p := range after.Pairs.Values() {
 		h, _ := after.Hosts.Get(round.Host())
 		movable := h.Draining && p.Primary == h.Name && p.Standby.Streaming && after.Working(p.Service) > 0
-		if movable || p.Switch.Phase != "" && p.Switch.From == h.Name {
+		if movable || (p.Switch.Phase != "" && p.Switch.From == h.Name) {
 			m.w.fail("one-host-out", "%s reboots with the primary of %s", h.Name, p.Service)
 		}
 	}

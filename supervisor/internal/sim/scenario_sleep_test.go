@@ -188,7 +188,7 @@ func (m *sleepModel) advance(c state.Cluster) {
 // start gives a waiting request or job to an instance, or checks that its service is being woken.
 func (m *sleepModel) start(c state.Cluster, d *demand) {
 	// A sleeping project has no queue that could accept a job.
-	if !c.MaySleep(d.service) || d.host == nil && c.ProjectAsleep(projectIn(d.service)) || d.host != nil && m.machines[d.host].away {
+	if !c.MaySleep(d.service) || (d.host == nil && c.ProjectAsleep(projectIn(d.service))) || (d.host != nil && m.machines[d.host].away) {
 		d.ended = time.Now()
 		return
 	}
@@ -245,7 +245,7 @@ func (m *sleepModel) checkSleep(before, after state.Cluster, _ state.Command) {
 // keepsAwake reports whether the leader must have learned that work was done within the idle time.
 func (m *sleepModel) keepsAwake(d *demand) bool {
 	const sampling = 3 * time.Second
-	if d.started.IsZero() || time.Since(d.started) < reportLag || !d.ended.IsZero() && time.Since(d.ended) > simIdle-sampling {
+	if d.started.IsZero() || time.Since(d.started) < reportLag || (!d.ended.IsZero() && time.Since(d.ended) > simIdle-sampling) {
 		return false
 	}
 	h := d.host

@@ -126,7 +126,7 @@ func (k composeKeys) with(edit composeKeys) composeKeys {
 				return true
 			}
 		}
-		return value == "" || name != "" && !slices.Contains(names, name)
+		return value == "" || (name != "" && !slices.Contains(names, name))
 	})
 	return next
 }

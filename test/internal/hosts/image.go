@@ -230,7 +230,7 @@ func mirror() (string, error) {
 		// Either form: "URIs: http://… " or "deb [options] http://… suite".
 		for line := range strings.Lines(string(data)) {
 			words := strings.Fields(line)
-			if len(words) < 2 || words[0] != "URIs:" && words[0] != "deb" {
+			if len(words) < 2 || (words[0] != "URIs:" && words[0] != "deb") {
 				continue
 			}
 			for _, w := range words[1:] {

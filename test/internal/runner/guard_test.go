@@ -60,7 +60,7 @@ func TestGuardKeepsDockerOnThisMachine(t *testing.T) {
 		}
 		offenses := g.take()
 		reached := err == nil && strings.HasPrefix(string(body), "engine:")
-		if reached != allowed || (len(offenses) == 0) != allowed || !allowed && !strings.Contains(offenses[0].Error(), "TestSample") {
+		if reached != allowed || (len(offenses) == 0) != allowed || (!allowed && !strings.Contains(offenses[0].Error(), "TestSample")) {
 			t.Errorf("%s: got %q, %v and the offenses %v; allowed: %v", path, body, err, offenses, allowed)
 		}
 	}

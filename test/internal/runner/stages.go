@@ -126,7 +126,7 @@ func selectStages(all []stage, arguments []string) (selected []stage, err error)
 			_, notPart := fmt.Sscanf(argument, "%d/%d", &part, &parts)
 			tier := testenv.Tier(argument)
 			if namesStage(argument, s, all) || tier == s.tier || tier == testenv.TierFull ||
-				tier == testenv.TierTest && tier.Includes(s.tier) || notPart == nil && parts > 0 && n%parts == part-1 {
+				(tier == testenv.TierTest && tier.Includes(s.tier)) || (notPart == nil && parts > 0 && n%parts == part-1) {
 				matches, used[argument] = true, true
 			}
 		}

@@ -35,7 +35,7 @@ func homeless(c catalog) (found []string) {
 	for _, s := range allStages(c, 2, 1) {
 		for _, t := range s.tests {
 			// Only a stage with flags can request a test.
-			if !t.onRequest || len(s.flags)+len(s.setup) > 0 && !s.race {
+			if !t.onRequest || (len(s.flags)+len(s.setup) > 0 && !s.race) {
 				runs[place{t, s.tier}] = true
 			}
 		}
@@ -65,7 +65,7 @@ func TestEveryTestIsInATier(t *testing.T) {
 	}
 	var names []string
 	for _, s := range allStages(c, 2, 1) {
-		if len(s.tests) == 0 && len(s.setup) == 0 || slices.Contains(names, s.name) {
+		if (len(s.tests) == 0 && len(s.setup) == 0) || slices.Contains(names, s.name) {
 			t.Errorf("the stage %s is empty or defined twice", s.name)
 		}
 		names = append(names, s.name)

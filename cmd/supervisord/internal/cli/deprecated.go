@@ -66,7 +66,7 @@ func commandName(cmd *cobra.Command) string {
 
 // confirms reports whether a flag confirms a destructive step of a command.
 func confirms(command, flag string) bool {
-	return flag == "yes" || command == "hosts remove" && slices.Contains([]string{"force", "abandon-data"}, flag)
+	return flag == "yes" || (command == "hosts remove" && slices.Contains([]string{"force", "abandon-data"}, flag))
 }
 
 // FillDeprecated sets the flags of cmd from their deprecated environment variables and

@@ -97,7 +97,7 @@ then waits for "adopt" or "adopt --ignore".`,
 func notGivenBack(how api.Decide, all []state.Instance) string {
 	for _, i := range all {
 		about := len(how.Services) == 0 || slices.Contains(how.Services, i.Service)
-		if about && (i.Adopted.Return || how.Own && i.Phase == state.Draining) {
+		if about && (i.Adopted.Return || (how.Own && i.Phase == state.Draining)) {
 			return i.Name + " is " + string(i.Phase)
 		}
 	}

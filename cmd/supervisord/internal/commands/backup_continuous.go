@@ -111,7 +111,7 @@ func replayLine(service, host string, b api.Backup, now time.Time) string {
 // printContinuous prints the periods that a continuous backup can restore, and its exposure.
 // Unless all is set, it prints only the newest period.
 func printContinuous(s console.Screen, b *api.ContinuousBackup, all bool) {
-	if b == nil || len(b.Windows) == 0 || !b.Enabled && !all {
+	if b == nil || len(b.Windows) == 0 || (!b.Enabled && !all) {
 		return
 	}
 	var periods []string

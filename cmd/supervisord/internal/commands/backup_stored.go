@@ -23,7 +23,7 @@ func storedIn(ctx context.Context, e cli.Env, file string, overrides []string, l
 	if file == "" {
 		err = e.WithClient(func(client *api.Client) error {
 			all, err := client.Services(ctx)
-			if err != nil || len(all.Services) == 0 && exists(defaultFile) {
+			if err != nil || (len(all.Services) == 0 && exists(defaultFile)) {
 				return err
 			}
 			listed = true

@@ -46,7 +46,7 @@ func row(c api.Cert, now time.Time) []console.Cell {
 		next = "in progress"
 	case c.NextAttempt.After(now):
 		next = "in " + console.Age(c.NextAttempt.Sub(now))
-	case !c.NextAttempt.IsZero() || c.State == api.CertNone && c.TLS == "auto":
+	case !c.NextAttempt.IsZero() || (c.State == api.CertNone && c.TLS == "auto"):
 		next = "now"
 	}
 	return []console.Cell{

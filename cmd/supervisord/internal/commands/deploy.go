@@ -79,7 +79,7 @@ func Deploy(e cli.Env) *cobra.Command {
 			if f.resume {
 				return f.resumeRelease(cmd.Context())
 			}
-			needsFile := f.build || len(f.overrides) > 0 || f.envFile != "" || len(f.images) == 0 && !f.pull
+			needsFile := f.build || len(f.overrides) > 0 || f.envFile != "" || (len(f.images) == 0 && !f.pull)
 			if needsFile && !cmd.Flags().Changed("file") && exists(defaultFile) {
 				f.file = defaultFile
 			}

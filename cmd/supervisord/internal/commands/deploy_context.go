@@ -59,7 +59,7 @@ func checkContext(ctx context.Context, client *api.Client, name, cluster string)
 		}
 	}
 	status, err := client.Status(ctx)
-	if client.Project() != "" && errors.Is(err, api.ErrNotFound) || status.Project != nil && status.Project.Services == 0 {
+	if (client.Project() != "" && errors.Is(err, api.ErrNotFound)) || (status.Project != nil && status.Project.Services == 0) {
 		// The side project is new or removed, so the main project identifies the cluster.
 		client = client.InProject("")
 		status, err = client.Status(ctx)

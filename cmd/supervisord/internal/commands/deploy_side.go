@@ -238,7 +238,7 @@ func isInside(dir, path string) bool {
 	below := func(dir, path string) bool { return strings.HasPrefix(path+"/", dir+"/") }
 	realDir, dirErr := filepath.EvalSymlinks(dir)
 	realPath, pathErr := filepath.EvalSymlinks(path)
-	return below(dir, path) || dirErr == nil && pathErr == nil && below(realDir, realPath)
+	return below(dir, path) || (dirErr == nil && pathErr == nil && below(realDir, realPath))
 }
 
 // imageName returns the name for a service's built or uploaded image. A side project has its own

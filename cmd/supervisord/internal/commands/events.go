@@ -145,7 +145,7 @@ func (x *eventsCommand) tail(ctx context.Context, client *api.Client, after uint
 			}
 			after, connected = e.Seq, true
 		}
-		lost := errors.Is(end, api.ErrStreamEnded) || connected && errors.Is(end, api.ErrUnreachable)
+		lost := errors.Is(end, api.ErrStreamEnded) || (connected && errors.Is(end, api.ErrUnreachable))
 		switch {
 		case ctx.Err() != nil:
 			return nil

@@ -70,7 +70,7 @@ func help() *cobra.Command {
 		PersistentPreRunE: func(*cobra.Command, []string) error { return nil },
 		RunE: func(cmd *cobra.Command, args []string) error {
 			about, rest, err := cmd.Root().Find(args)
-			if err != nil || about.HasAvailableSubCommands() && len(rest) > 0 {
+			if err != nil || (about.HasAvailableSubCommands() && len(rest) > 0) {
 				if err := cli.Subcommand(about, rest); err != nil {
 					return err
 				}

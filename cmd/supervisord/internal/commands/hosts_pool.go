@@ -123,7 +123,7 @@ func permanentHosts(hosts []api.Host) []api.Host {
 // poolAfterDown returns lines that describe what happens to the machines once all services are stopped.
 func poolAfterDown(p *api.Pool) string {
 	switch {
-	case p == nil || len(p.Machines) == 0 && p.Min == 0:
+	case p == nil || (len(p.Machines) == 0 && p.Min == 0):
 		return ""
 	case p.Removed:
 		return "The host pool is still deleting machines. Keep the daemon running until supervisord hosts lists none.\n"

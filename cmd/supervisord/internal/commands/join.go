@@ -134,7 +134,7 @@ func unroutable(ctx context.Context, client *api.Client) ([]string, error) {
 	routable := map[string]bool{}
 	for _, i := range all.Instances {
 		if at, err := netip.ParseAddrPort(i.Address); err == nil && i.Phase == state.Ready {
-			routable[i.Service] = routable[i.Service] || i.Routed && (loopback[i.Host] || !at.Addr().IsLoopback())
+			routable[i.Service] = routable[i.Service] || (i.Routed && (loopback[i.Host] || !at.Addr().IsLoopback()))
 		}
 	}
 	maps.DeleteFunc(routable, func(_ string, ok bool) bool { return ok })

@@ -122,7 +122,7 @@ func showLogs(ctx context.Context, client *api.Client, name string, q api.LogsQu
 	}
 	instance := state.Qualify(client.Project(), state.Unqualify(client.Project(), name))
 	for _, i := range instances.Instances {
-		if i.Name == instance || i.IsAdopted() && i.Adopted.Name == name {
+		if i.Name == instance || (i.IsAdopted() && i.Adopted.Name == name) {
 			out.only = i.Name
 			return client.Logs(ctx, i.Service, q, out)
 		}
@@ -133,7 +133,7 @@ func showLogs(ctx context.Context, client *api.Client, name string, q api.LogsQu
 	if removed := instancePattern.FindStringSubmatch(name); removed != nil {
 		// The log of a removed instance gets no new lines.
 		out.only, q.Follow = instance, false
-		if failed := client.Logs(ctx, removed[1], q, out); out.found || failed != nil && !errors.Is(failed, api.ErrNotFound) {
+		if failed := client.Logs(ctx, removed[1], q, out); out.found || (failed != nil && !errors.Is(failed, api.ErrNotFound)) {
 			return failed
 		}
 	}

@@ -31,7 +31,7 @@ func (s scrape) of(status api.Status) scrape {
 	if u, err := url.Parse(status.URL); err == nil && u.Host != "" {
 		// A URL without a port selects the default.
 		port, _ = strconv.Atoi(u.Port())
-		s.tls = u.Scheme == "https" || s.tls && onLoopback(status.URL)
+		s.tls = u.Scheme == "https" || (s.tls && onLoopback(status.URL))
 		if len(status.Hosts) == 1 && !onLoopback(status.URL) {
 			s.only = u.Hostname()
 		}

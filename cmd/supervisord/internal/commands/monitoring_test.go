@@ -43,7 +43,7 @@ func TestEveryAlertHasARunbook(t *testing.T) {
 		name, _, _ := strings.Cut(alert, "\n")
 		found := link.FindStringSubmatch(alert)
 		// Every problem has a runbook; see the test in package runbook.
-		if found == nil || found[1] != "{{ $labels.key }}" && !strings.Contains(docs.Runbooks, "\n## "+found[1]+"\n") {
+		if found == nil || (found[1] != "{{ $labels.key }}" && !strings.Contains(docs.Runbooks, "\n## "+found[1]+"\n")) {
 			t.Errorf("%s has no runbook: %q", name, found)
 		}
 	}

@@ -72,7 +72,7 @@ func (f poolFlags) scenario(spec state.Spec, status api.Status) (plan.PoolScenar
 	}
 	memory, err := units.RAMInBytes(cmp.Or(f.memory, "0"))
 	switch {
-	case err != nil || f.memory != "" && memory < units.MiB:
+	case err != nil || (f.memory != "" && memory < units.MiB):
 		return s, cli.Usage(fmt.Errorf("--machine-memory %q: expected a size such as 8G", f.memory))
 	case !(f.cpus >= 0) || math.IsInf(f.cpus, 0):
 		return s, cli.Usage(fmt.Errorf("--machine-cpus %v: expected a positive number", f.cpus))
@@ -101,7 +101,7 @@ func (f *planFlags) tryPool(ctx context.Context, client *api.Client, spec state.
 	var incomplete []string
 	for _, running := range status.Services {
 		edited, kept := spec.Services[running.Name]
-		if !kept || f.requests != "" && !slices.Contains(names, running.Name) {
+		if !kept || (f.requests != "" && !slices.Contains(names, running.Name)) {
 			continue
 		}
 		s, err := preview.Recorded(ctx, client, running.Name, status.At, f.since, planStep)

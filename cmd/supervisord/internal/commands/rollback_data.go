@@ -127,7 +127,7 @@ func checkAll(ctx context.Context, client *api.Client, e cli.Env, data []api.Bac
 		tested := false
 		begun, err := whenIdle(ctx, client, e, b.Service, func() (api.TaskAnswer, error) {
 			begun, err := client.WithoutWaiting().RestoreBackup(ctx, b.ID, api.BackupUse{To: state.RestoreCheck(revision), By: e.User()})
-			if errors.Is(err, api.ErrInvalid) || err != nil && strings.Contains(err.Error(), state.ErrOlderHosts.Error()) {
+			if errors.Is(err, api.ErrInvalid) || (err != nil && strings.Contains(err.Error(), state.ErrOlderHosts.Error())) {
 				// A host runs a version without the check. A restore test takes longer
 				// and proves more.
 				tested = true

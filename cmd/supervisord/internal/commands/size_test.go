@@ -32,7 +32,7 @@ func TestCommandsShareOneSizeLimit(t *testing.T) {
 			var out strings.Builder
 			code := Program{Args: args, Stdin: strings.NewReader(text), Stdout: &out, Stderr: &out}.Run(t.Context())
 			rejected := code == 2 && strings.Contains(out.String(), "exceeds the size limit of 1 MiB")
-			if size <= compose.MaxFileSize && code != 0 || size > compose.MaxFileSize && !rejected {
+			if (size <= compose.MaxFileSize && code != 0) || (size > compose.MaxFileSize && !rejected) {
 				t.Errorf("%v with %d bytes: exit code %d: %.300s", args, size, code, &out)
 			}
 		}

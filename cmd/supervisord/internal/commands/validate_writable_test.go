@@ -24,7 +24,7 @@ func TestUnwritableBackupDirectories(t *testing.T) {
 		{"below a file", "LoadState=loaded\n", file + "/backups", "is not a directory"},
 	} {
 		err := serviceOf(c.properties).cannotWrite(c.dir)
-		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s: %s: error %v, want %q", c.name, c.dir, err, c.want)
 		}
 	}

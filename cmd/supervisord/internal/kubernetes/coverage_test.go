@@ -46,7 +46,7 @@ func without(v reflect.Value, path, target string) reflect.Value {
 	if path == target {
 		return out
 	}
-	if out.Set(v); v.IsZero() || path != "" && !strings.HasPrefix(target, path+".") {
+	if out.Set(v); v.IsZero() || (path != "" && !strings.HasPrefix(target, path+".")) {
 		return out
 	}
 	switch v.Kind() {

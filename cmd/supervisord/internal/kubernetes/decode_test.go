@@ -129,7 +129,7 @@ func (all manifests) podProblems(pod *corev1.PodTemplateSpec) (found []string) {
 	volumes := map[string]bool{}
 	for _, v := range pod.Spec.Volumes {
 		found = append(found, validation.IsDNS1123Label(v.Name)...)
-		if claim := v.PersistentVolumeClaim; volumes[v.Name] || claim != nil && all["PersistentVolumeClaim/"+claim.ClaimName] == nil {
+		if claim := v.PersistentVolumeClaim; volumes[v.Name] || (claim != nil && all["PersistentVolumeClaim/"+claim.ClaimName] == nil) {
 			found = append(found, "volume "+v.Name+" is a duplicate or has no claim")
 		}
 		volumes[v.Name] = true

@@ -35,7 +35,7 @@ func (s *service) probes() Object {
 		return nil
 	}
 	ready, alive := s.portCheck(), s.commandCheck()
-	if ready.action == nil || s.Ingress == nil && alive.action != nil {
+	if ready.action == nil || (s.Ingress == nil && alive.action != nil) {
 		ready = alive
 	}
 	if alive.action == nil {

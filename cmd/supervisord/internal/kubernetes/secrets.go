@@ -54,7 +54,7 @@ func (c *converter) hiddenIn(key, value string) (all []variable) {
 	for _, sub := range c.Substitutions {
 		// The loader splits values, changes their case and makes paths absolute.
 		text := strings.ToLower(sub.Text)
-		if sub.Key != key || key != "volumes" && !strings.Contains(text, value) && !strings.Contains(value, text) {
+		if sub.Key != key || (key != "volumes" && !strings.Contains(text, value) && !strings.Contains(value, text)) {
 			continue
 		}
 		for _, v := range c.hidden(sub) {

@@ -146,7 +146,7 @@ func (s *service) claim(m state.Mount) (name string, exclusive bool) {
 		}
 	}
 	exclusive = !slices.Contains([]string{"nfs", "nfs4", "cifs"}, volume.Options["type"])
-	if !exclusive || volume.Driver != "" && volume.Driver != "local" || len(volume.Options) > 0 {
+	if !exclusive || (volume.Driver != "" && volume.Driver != "local") || len(volume.Options) > 0 {
 		s.converter.note(key, "the driver and its options are not converted; bind the claim to an equivalent PersistentVolume")
 	}
 	owner := cmp.Or(m.Source, s.Name+" "+m.Target)

@@ -83,7 +83,7 @@ func (p *pulls) look(all []api.ImagePull, now time.Time, print bool) {
 		key := fmt.Sprint(pull.Host, pull.Image, pull.Source, pull.Began.UnixNano())
 		for _, l := range pull.Layers {
 			last, known := p.seen[key+l.ID]
-			if known && (l == last.ImageLayer || l.Phase != api.LayerComplete && now.Sub(last.at) < layerInterval) {
+			if known && (l == last.ImageLayer || (l.Phase != api.LayerComplete && now.Sub(last.at) < layerInterval)) {
 				continue
 			}
 			if text := layerText(l); print && text != "" {

@@ -38,7 +38,7 @@ func configuration(t *testing.T) string {
 		fmt.Fprintf(&b, "\n## %s\n\n| key | value | meaning |\n|---|---|---|\n", part.title)
 		for _, k := range keys {
 			name, inside := strings.CutPrefix(k.Path, part.under+".")
-			if !inside || k.Refused || hasKeys(keys, k.Path) && k.Want == "" {
+			if !inside || k.Refused || (hasKeys(keys, k.Path) && k.Want == "") {
 				continue
 			}
 			meaning, used := meaningOf(strings.TrimPrefix(k.Path, service))

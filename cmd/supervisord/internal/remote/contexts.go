@@ -61,7 +61,7 @@ func ContextsFile(lookup func(name string) (string, bool)) string {
 func ReadContexts(path string) (Contexts, error) {
 	all := Contexts{Contexts: []Context{}}
 	data, err := textfile.Read(path)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && len(bytes.TrimSpace(data)) == 0 {
+	if errors.Is(err, fs.ErrNotExist) || (err == nil && len(bytes.TrimSpace(data)) == 0) {
 		return all, nil
 	}
 	if err != nil {

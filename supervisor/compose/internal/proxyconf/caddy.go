@@ -58,11 +58,11 @@ func (c *Config) caddySite(d directive) {
 	for _, name := range strings.Fields(strings.ReplaceAll(d.String(), ",", " ")) {
 		rest, plain := strings.CutPrefix(name, "http://")
 		a := address(strings.TrimPrefix(rest, "https://"), 443)
-		if a.Port != 80 && a.Port != 443 || strings.ContainsAny(a.Host, "/(") {
+		if (a.Port != 80 && a.Port != 443) || strings.ContainsAny(a.Host, "/(") {
 			c.obstacle("the site address %s", name)
 		}
 		site.Hosts = append(site.Hosts, domains([]string{a.Host})...)
-		site.TLS = site.TLS || !plain && a.Port != 80 && (a.Host != "" || a.Port == 443) && !strings.HasPrefix(a.Host, "(")
+		site.TLS = site.TLS || (!plain && a.Port != 80 && (a.Host != "" || a.Port == 443) && !strings.HasPrefix(a.Host, "("))
 	}
 	c.caddyBlock(&site, d.block, Route{})
 	c.TLS = c.TLS || site.TLS

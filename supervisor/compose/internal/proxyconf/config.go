@@ -109,6 +109,6 @@ func domains(names []string) []string {
 func among(word, list string) bool {
 	return slices.ContainsFunc(strings.Fields(list), func(w string) bool {
 		prefix, wild := strings.CutSuffix(w, "*")
-		return word == w || wild && strings.HasPrefix(word, prefix)
+		return word == w || (wild && strings.HasPrefix(word, prefix))
 	})
 }

@@ -70,7 +70,7 @@ func (v Volumes) Run(ctx context.Context) error {
 		// Docker creates a volume with its first container, so a new container needs a check too.
 		volumes, containers := volumesOn(c, v.Host), containersOn(c, v.Host)
 		unchanged := slices.Equal(volumes, held) && slices.Equal(containers, users)
-		if unchanged && (!due || !failed && len(volumes) == 0) {
+		if unchanged && (!due || (!failed && len(volumes) == 0)) {
 			return
 		}
 		err := v.Hold(ctx, volumes)

@@ -46,7 +46,7 @@ func TestPreviewKeepsTheLowestPriorityAfterAResize(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if h := got.HostConfig; h.CPUShares != 2 || h.NanoCPUs != 5e8 || h.OomKillDisable != nil && *h.OomKillDisable {
+	if h := got.HostConfig; h.CPUShares != 2 || h.NanoCPUs != 5e8 || (h.OomKillDisable != nil && *h.OomKillDisable) {
 		t.Errorf("the container has the resources %+v", h.Resources)
 	}
 	score, err := os.ReadFile(fmt.Sprintf("/proc/%d/oom_score_adj", got.State.Pid))

@@ -97,7 +97,7 @@ func (r *Routes) All(ctx context.Context, c state.Cluster) []lbconfig.DirectRout
 	defer cancel()
 	var all []lbconfig.DirectRoute
 	for _, i := range c.OnHost(r.Host) {
-		if !proxied(i.Address) || i.Phase != state.Ready && i.Phase != state.Draining {
+		if !proxied(i.Address) || (i.Phase != state.Ready && i.Phase != state.Draining) {
 			continue
 		}
 		found, ok := r.known(i.Container)

@@ -66,8 +66,8 @@ func (m *cloudflareMock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		respond(m.t, w, []map[string]string{{"id": "z1", "name": "example.test"}})
 	case r.URL.Path == records && r.Method == http.MethodGet:
 		respond(m.t, w, slices.DeleteFunc(slices.Clone(m.records), func(c cloudflareRecord) bool {
-			return q.Has("type") && q.Get("type") != c.Type || q.Has("name") && q.Get("name") != c.Name ||
-				q.Has("content.exact") && q.Get("content.exact") != c.Content || !strings.Contains(c.Content, q.Get("content.contains"))
+			return (q.Has("type") && q.Get("type") != c.Type) || (q.Has("name") && q.Get("name") != c.Name) ||
+				(q.Has("content.exact") && q.Get("content.exact") != c.Content) || !strings.Contains(c.Content, q.Get("content.contains"))
 		}))
 	case r.URL.Path == records && r.Method == http.MethodPost:
 		var c cloudflareRecord

@@ -148,7 +148,7 @@ func edited(values []types.ResourceRecord, records []libdns.RR, add bool) []type
 		values = slices.DeleteFunc(values, func(v types.ResourceRecord) bool {
 			// An IPv6 address has several spellings.
 			ip, err := netip.ParseAddr(aws.ToString(v.Value))
-			return aws.ToString(v.Value) == value || err == nil && ip.String() == value
+			return aws.ToString(v.Value) == value || (err == nil && ip.String() == value)
 		})
 		if add {
 			values = append(values, types.ResourceRecord{Value: &value})

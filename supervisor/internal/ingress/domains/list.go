@@ -157,7 +157,7 @@ func Update(c state.Cluster, body string, failure error, now time.Time) state.Li
 		cmd.Error, cmd.Held, cmd.Skipped, cmd.SkippedCount = excerpt.Error(err, 300), was.Held, was.Skipped, was.SkippedCount
 		return cmd
 	}
-	if len(lost) > max(smallLoss, was.Acknowledged) && (2*len(lost) >= listed || was.Held > 0 && len(lost) >= was.Held) {
+	if len(lost) > max(smallLoss, was.Acknowledged) && (2*len(lost) >= listed || (was.Held > 0 && len(lost) >= was.Held)) {
 		// New names must not end the hold, and must not exceed the limit together with the held ones.
 		cmd.Held, lost, add = len(lost), nil, add[:min(len(add), max(0, Max-listed))]
 	}

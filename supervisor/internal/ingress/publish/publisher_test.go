@@ -90,7 +90,7 @@ func (w *world) wantRecords(ips string) {
 func (w *world) wantProblem(text string) {
 	w.Helper()
 	got := problems.Of(problems.Find(w.view()), "public address")
-	if (len(got) == 0) != (text == "") || text != "" && !strings.Contains(got[0].Summary, text) {
+	if (len(got) == 0) != (text == "") || (text != "" && !strings.Contains(got[0].Summary, text)) {
 		w.Fatalf("problems %+v, want %q", got, text)
 	}
 }

@@ -32,8 +32,8 @@ func (u usage) after(a lbconfig.SiteActivity, now time.Time) usage {
 	if u.needed(a) {
 		next.requested = now
 	}
-	next.busy = u.used.IsZero() || a.Requests != u.Requests || a.Waiting || u.busy && a.Open > 0
-	if next.busy || u.busy && u.Open > 0 {
+	next.busy = u.used.IsZero() || a.Requests != u.Requests || a.Waiting || (u.busy && a.Open > 0)
+	if next.busy || (u.busy && u.Open > 0) {
 		next.used = now
 	}
 	return next
@@ -42,7 +42,7 @@ func (u usage) after(a lbconfig.SiteActivity, now time.Time) usage {
 // needed reports whether a request is waiting or has arrived since the last poll. nginx's count
 // falls if nginx restarts.
 func (u usage) needed(a lbconfig.SiteActivity) bool {
-	return a.Waiting || !u.used.IsZero() && a.Requests > u.Requests
+	return a.Waiting || (!u.used.IsZero() && a.Requests > u.Requests)
 }
 
 // overlooked reports whether a site is asleep within the idle time of a request. The leader has then
@@ -151,7 +151,7 @@ func anySiteMaySleep(c state.Cluster) bool {
 	for view := range c.Views() {
 		p, _ := c.Projects.Get(view.Scope())
 		for _, s := range view.Spec.Services {
-			if s.Ingress != nil && (s.Idle > 0 || p.Idle > 0 || s.SidecarOf() != "" && c.MaySleep(s.Name)) {
+			if s.Ingress != nil && (s.Idle > 0 || p.Idle > 0 || (s.SidecarOf() != "" && c.MaySleep(s.Name))) {
 				return true
 			}
 		}

@@ -75,7 +75,7 @@ func TestQuietTime(t *testing.T) {
 			time.Sleep(time.Second)
 			h.activity, h.err = lbconfig.SiteActivity{Requests: uint64(step.requests), Open: step.open}, step.err
 			got, ok := h.Quiet(t.Context())["web"]
-			if ok != (step.seconds != omitted) || ok && got != step.seconds*time.Second || (h.Obstacle() == "") != (step.err == nil) {
+			if ok != (step.seconds != omitted) || (ok && got != step.seconds*time.Second) || (h.Obstacle() == "") != (step.err == nil) {
 				t.Errorf("%s: quiet %v for %s, obstacle %q", step.name, ok, got, h.Obstacle())
 			}
 		}

@@ -236,7 +236,7 @@ func checkBills(t *testing.T, hours, most int) {
 				if f.harmless {
 					limit = hours
 				}
-				if billed > limit || reported < billed || reported > billed+most || f.harmless && billed < hours {
+				if billed > limit || reported < billed || reported > billed+most || (f.harmless && billed < hours) {
 					s.t.Errorf("%d hours are billed and %d reported, with a limit of %d", billed, reported, limit)
 				}
 				if !f.harmless && !s.alerted {

@@ -44,7 +44,7 @@ func reaches(network *hcloud.Network, ip net.IP) bool {
 	routes := func(r hcloud.NetworkRoute) bool {
 		return r.Destination != nil && !r.Destination.IP.IsUnspecified() && r.Destination.Contains(ip)
 	}
-	return network.IPRange != nil && network.IPRange.Contains(ip) || slices.ContainsFunc(network.Routes, routes)
+	return (network.IPRange != nil && network.IPRange.Contains(ip)) || slices.ContainsFunc(network.Routes, routes)
 }
 
 // verifyLocations checks that the network has a subnet for one of the locations. Create skips the others.

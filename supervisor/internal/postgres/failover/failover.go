@@ -242,7 +242,7 @@ func (t turn) step(step state.PairStep, reason string) Action {
 // recordError records an error unless the state already has it. It seldom replaces another
 // error, because the two hosts would otherwise take turns without pause.
 func (t turn) recordError(reason string) Action {
-	if t.pair.Error == reason || t.pair.Error != "" && t.Now.Sub(t.complained) < reportEvery {
+	if t.pair.Error == reason || (t.pair.Error != "" && t.Now.Sub(t.complained) < reportEvery) {
 		return Action{}
 	}
 	t.complained = t.Now

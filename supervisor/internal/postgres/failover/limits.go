@@ -37,15 +37,15 @@ func (t turn) neededLimits() state.ServerLimits { return t.pair.Limits.Max(t.con
 
 // raiseLimits restarts a standby whose limits are too low.
 func (t turn) raiseLimits() Action {
-	if !t.Cluster.Supports(stateformat.Checkouts) || t.up && !t.Server.Recovery {
+	if !t.Cluster.Supports(stateformat.Checkouts) || (t.up && !t.Server.Recovery) {
 		return Action{}
 	}
 	needed := t.neededLimits()
 	failing := !t.up && t.instance.Phase != state.Ready && t.pair.Failures > 0
-	low := t.up && t.instance.Active() && !t.Server.Limits.Covers(needed) || failing && needed != t.pair.Limits
+	low := (t.up && t.instance.Active() && !t.Server.Limits.Covers(needed)) || (failing && needed != t.pair.Limits)
 	// If the instance was given these limits, its command ignores them and a restart is useless.
 	given := t.pair.Standby.Limits.Covers(needed)
-	switch stuck := failing || t.up && t.Server.Paused; {
+	switch stuck := failing || (t.up && t.Server.Paused); {
 	case low && !given:
 		a := t.step(state.StepRestart, "")
 		a.Step.Limits = needed

@@ -165,7 +165,7 @@ func (w *world) replicate(h *host, limit int) {
 		return
 	}
 	// A receiver notices late that its settings have changed.
-	if h.server.receiving = h.disk.attached != "" || h.server.receiving && w.rand.IntN(3) > 0; !h.server.receiving {
+	if h.server.receiving = h.disk.attached != "" || (h.server.receiving && w.rand.IntN(3) > 0); !h.server.receiving {
 		return
 	}
 	from, have := w.source(h), len(h.disk.wal)

@@ -150,7 +150,7 @@ func (t turn) leave() Action {
 // syncObstacle returns the setting that rules out synchronous replication, or "".
 func (t turn) syncObstacle() string {
 	switch s := t.Server; {
-	case s.Pinned || s.WaitsFor != "" && !ours(s.WaitsFor):
+	case s.Pinned || (s.WaitsFor != "" && !ours(s.WaitsFor)):
 		return "the database sets its own synchronous_standby_names"
 	case s.Commit != "on" && s.Commit != "remote_apply":
 		return "synchronous_commit is " + s.Commit + " instead of on"
@@ -228,7 +228,7 @@ func (t turn) report() Action {
 		lag = 0
 	}
 	changed := (lag-was.Lag).Abs() > was.Lag/4 && t.Now.Sub(t.reported) >= reportEvery
-	if was.Stage != state.StandbyBuilt || streaming == was.Streaming && !changed {
+	if was.Stage != state.StandbyBuilt || (streaming == was.Streaming && !changed) {
 		return Action{}
 	}
 	a := t.step(state.StepReport, "")

@@ -41,11 +41,11 @@ func (t turn) mayBeCatchingUp() bool {
 // the setting to the user or to the continuous backup, and does not limit the user's slots.
 func (t turn) limitSlots() Action {
 	s := t.Server
-	if t.Cluster.Spec.ContinuousOf(t.Service) != nil || !s.Unlimited && !admin.IsStandbyRetention(s.SlotLimit) {
+	if t.Cluster.Spec.ContinuousOf(t.Service) != nil || (!s.Unlimited && !admin.IsStandbyRetention(s.SlotLimit)) {
 		return Action{}
 	}
 	if !t.Cluster.Spec.Services[t.Service].HasStandby() || s.Slots.Foreign() {
-		if s.Unlimited || t.limit < 0 && t.Now.Sub(t.limited) < limitEvery {
+		if s.Unlimited || (t.limit < 0 && t.Now.Sub(t.limited) < limitEvery) {
 			return Action{}
 		}
 		return Action{Kind: LimitSlots, Bytes: -1}
@@ -61,7 +61,7 @@ func (t turn) limitSlots() Action {
 
 // checkSlot gives up a standby for which the primary no longer has the WAL.
 func (t turn) checkSlot() Action {
-	if s, exists := t.slot(); !t.needsSlot() || exists && !s.Lost {
+	if s, exists := t.slot(); !t.needsSlot() || (exists && !s.Lost) {
 		return Action{}
 	}
 	return t.step(state.StepDrop, "the standby fell so far behind that the primary no longer has the WAL that it needs")

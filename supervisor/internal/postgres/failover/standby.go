@@ -36,7 +36,7 @@ func (t turn) standby() Action {
 		return t.recordError(state.OtherDatabase)
 	case p.Switch.Phase == state.SwitchPromoting:
 		return firstOf(t.raiseLimits, t.reportFitness, t.promote)
-	case other || t.up && !t.Server.Recovery:
+	case other || (t.up && !t.Server.Recovery):
 		return t.step(state.StepDrop, "the server on "+t.Host+" is not a standby of the primary")
 	case p.Switch.Phase == state.SwitchStopping:
 		return t.handOver()

@@ -100,7 +100,7 @@ func (v scene) jobOf(s Session) (job, bool) {
 func (v scene) heads(s Session) bool {
 	j, ofJob := v.jobOf(s)
 	return s.ForTable && slices.ContainsFunc(v.sessions, func(o Session) bool {
-		own := ofJob && (o.owner == s.owner || o.tracing && o.waited < j.limit)
+		own := ofJob && (o.owner == s.owner || (o.tracing && o.waited < j.limit))
 		return !o.Internal && slices.Contains(o.Blockers, s.PID) && !own
 	})
 }
@@ -113,7 +113,7 @@ var (
 // concurrent reports whether a statement may be CREATE INDEX CONCURRENTLY or a relative. These commit in
 // stages, so a cancellation would leave an invalid index or a half-detached partition.
 func (s Session) concurrent() bool {
-	return concurrently.MatchString(quotedName.ReplaceAllString(sqltext.Redact(s.Statement), " ")) || !s.Complete && s.Maintains
+	return concurrently.MatchString(quotedName.ReplaceAllString(sqltext.Redact(s.Statement), " ")) || (!s.Complete && s.Maintains)
 }
 
 // overdue returns the sessions whose statements must be canceled.
@@ -145,7 +145,7 @@ func (v scene) roots() map[int]Session {
 		for _, blocker := range s.Blockers {
 			visit(blocker)
 			root, found := roots[blocker]
-			if best, has := roots[pid]; found && (!has || root.PID == 0 || best.PID != 0 && root.Transaction > best.Transaction) {
+			if best, has := roots[pid]; found && (!has || root.PID == 0 || (best.PID != 0 && root.Transaction > best.Transaction)) {
 				roots[pid] = root
 			}
 		}

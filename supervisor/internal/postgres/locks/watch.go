@@ -198,7 +198,7 @@ func (w *watch) report(ctx context.Context, v scene, named bool) {
 	maps.DeleteFunc(w.announced, func(_ string, at time.Time) bool { return time.Since(at) >= announceEvery })
 	var waits []problems.LockWait
 	for _, q := range v.queues() {
-		if q.waiter.waited < reportAfter || !named && q.waiter.waited < namesWithin {
+		if q.waiter.waited < reportAfter || (!named && q.waiter.waited < namesWithin) {
 			continue
 		}
 		waits = append(waits, v.report(q))

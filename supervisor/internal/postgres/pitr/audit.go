@@ -105,7 +105,7 @@ func missingFiles(h state.Chain, stored map[string]bool, pieces []piece, former 
 			cmd.Missing = append(cmd.Missing, b.ID)
 		}
 	}
-	if len(h.Bases) == 0 || former && len(cmd.Missing) == len(h.Bases) {
+	if len(h.Bases) == 0 || (former && len(cmd.Missing) == len(h.Bases)) {
 		return cmd, false
 	}
 	for _, g := range gapsIn(ownPieces(h, pieces), walFloor(h), h.Head().End) {

@@ -216,7 +216,7 @@ const pruneRetry = 30 * time.Second
 func Prunable(c state.Cluster, a state.Archive, host string, now time.Time) (expire []state.Command, chains []state.Chain) {
 	c = c.For(a.Service)
 	held := c.Spec.ContinuousOf(a.Service) == nil || c.HoldOnBackups(a.Service) != ""
-	if held || a.Prune.Count > 0 && now.Sub(a.Prune.Last) < pruneRetry {
+	if held || (a.Prune.Count > 0 && now.Sub(a.Prune.Last) < pruneRetry) {
 		return nil, nil
 	}
 	expired := c.ExpiredBases(a.Service, now)
@@ -236,7 +236,7 @@ func Prunable(c state.Cluster, a state.Archive, host string, now time.Time) (exp
 			expire = append(expire, state.ExpireBases{Service: a.Service, Chain: h.ID, Bases: ids})
 		}
 		// A chain that never had a base backup is of no use once it is closed.
-		useless := len(h.Bases) == 0 && (settled(c, h) || !h.Open() && h.Head().End == 0)
+		useless := len(h.Bases) == 0 && (settled(c, h) || (!h.Open() && h.Head().End == 0))
 		if useless || slices.ContainsFunc(h.Bases, func(b state.BaseBackup) bool { return b.Expired }) {
 			chains = append(chains, h)
 		}

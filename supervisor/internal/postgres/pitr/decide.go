@@ -45,7 +45,7 @@ func Tunnels(c state.Cluster) (all []tunnel.Tunnel) {
 		u.Batch = receiverBatch
 		// A stopping instance still sends its last WAL.
 		for i := range c.Replicas(a.Service) {
-			if (u.Host == "" || i.Host == u.Host) && (i.Phase == state.Ready || u.Instance == "" && i.Container != "") {
+			if (u.Host == "" || i.Host == u.Host) && (i.Phase == state.Ready || (u.Instance == "" && i.Container != "")) {
 				u.Host, u.Instance = i.Host, i.ID
 			}
 		}
@@ -84,7 +84,7 @@ func receiverFor(c state.Cluster, s state.Service, home, current string) string 
 	for _, h := range c.PermanentHosts() {
 		// The receiver runs the database's image.
 		fit := h.Name != home && !h.IsLost() && !h.Draining && h.Platform == self.Platform
-		if fit && (best == home || h.Name == current || best == pair.Standby.Host && best != current) {
+		if fit && (best == home || h.Name == current || (best == pair.Standby.Host && best != current)) {
 			best = h.Name
 		}
 	}
@@ -133,7 +133,7 @@ const minWALPerBase = 1 << 30
 func BaseDue(a state.Archive, h state.Chain, every time.Duration, now time.Time) bool {
 	head := h.Head()
 	// A backup that starts before the receiver would lack its first WAL.
-	if head.End == 0 || head.Error != "" || a.Base.Count > 0 && now.Before(a.Base.Retry) {
+	if head.End == 0 || head.Error != "" || (a.Base.Count > 0 && now.Before(a.Base.Retry)) {
 		return false
 	}
 	if len(h.Bases) == 0 || a.Base.Count > 0 {

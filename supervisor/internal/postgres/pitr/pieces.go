@@ -146,7 +146,7 @@ func gapsIn(sorted []piece, from, end state.LSN) (all []state.WALGap) {
 // isDamage reports whether err means that a file is missing or damaged, as opposed to
 // unreachable or encrypted to another key.
 func isDamage(err error) bool {
-	return errors.Is(err, backup.ErrDamaged) || errors.Is(err, fs.ErrNotExist) && !errors.Is(err, backup.ErrNoKey)
+	return errors.Is(err, backup.ErrDamaged) || (errors.Is(err, fs.ErrNotExist) && !errors.Is(err, backup.ErrNoKey))
 }
 
 // read returns the WAL in a piece from the first target that has it intact. If it fails,

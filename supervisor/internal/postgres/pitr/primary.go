@@ -52,7 +52,7 @@ func (t *slotKeeper) run(ctx context.Context) {
 		if !t.pause(ctx, wait, func(now state.Cluster) bool {
 			next, _ := now.Tasks.Get(t.service)
 			_, replays := state.ParsePoint(next.Backup)
-			return replays && next.ID != task.ID || now.For(t.service).Spec.Revision != c.For(t.service).Spec.Revision
+			return (replays && next.ID != task.ID) || now.For(t.service).Spec.Revision != c.For(t.service).Spec.Revision
 		}) {
 			return
 		}

@@ -104,7 +104,7 @@ func (s *scanner) load(at state.LSN) error {
 	}
 	s.loaded = false
 	err := s.pages.readPage(start, s.page)
-	if errors.Is(err, io.EOF) || err == nil && state.LSN(binary.LittleEndian.Uint64(s.page[8:])) != start {
+	if errors.Is(err, io.EOF) || (err == nil && state.LSN(binary.LittleEndian.Uint64(s.page[8:])) != start) {
 		return errEnd
 	}
 	s.pageAt, s.loaded = start, err == nil

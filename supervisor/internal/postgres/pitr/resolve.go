@@ -71,7 +71,7 @@ func (r *Replay) arrived(c state.Cluster, waited, quiet time.Duration) (bool, er
 	case r.at.IsZero() && (flushed || r.Task.Kind == state.TaskDrill):
 	case r.at.IsZero() && away:
 		r.notes = append(r.notes, fmt.Sprintf("the receiver on %s is unavailable, so WAL that it had not uploaded is missing", h.Receiver))
-	case away || flushed && (!running || waited > heartbeatTimeout):
+	case away || (flushed && (!running || waited > heartbeatTimeout)):
 		return false, fmt.Errorf("the last archived transaction is from %s; use --at latest to restore up to it", stamp(head.Until))
 	case quiet > flushTimeout:
 		return false, fmt.Errorf("the receiver on %s has not uploaded its newest WAL (%s); fix that, or accept the loss with --at %s",
@@ -207,7 +207,7 @@ func (r *Replay) Audit(ctx context.Context) (err error) {
 	for _, h := range r.archive.Chains {
 		// The state has the absence of these files, which may return.
 		present := slices.ContainsFunc(h.Bases, func(b state.BaseBackup) bool { return !b.Absent })
-		if !h.InBuckets() && h.Receiver != r.Task.Host || !present {
+		if (!h.InBuckets() && h.Receiver != r.Task.Host) || !present {
 			continue
 		}
 		targets := r.targets(h.Targets())
@@ -246,7 +246,7 @@ func gapError(g state.WALGap) error {
 // record commits what a replay has found, so that the windows show it and a base backup
 // follows a gap.
 func (r *Replay) record(ctx context.Context, found state.RecordReplay) {
-	if r.Task.From != "" || found.Verified == "" && len(found.Gaps)+len(found.Damaged) == 0 {
+	if r.Task.From != "" || (found.Verified == "" && len(found.Gaps)+len(found.Damaged) == 0) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)

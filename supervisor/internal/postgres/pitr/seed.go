@@ -118,7 +118,7 @@ func (w *seed) copyBase(base io.Reader, mounts []state.Mount) (settings string, 
 			return len(path.Clean(m.Target)) > len(w.source.Mount) && admin.Within(path.Join(w.source.DataDir, file), m.Target)
 		})
 		switch {
-		case !filepath.IsLocal(file) || h.Typeflag != tar.TypeReg && h.Typeflag != tar.TypeDir:
+		case !filepath.IsLocal(file) || (h.Typeflag != tar.TypeReg && h.Typeflag != tar.TypeDir):
 			return "", fmt.Errorf("%q is not a file or directory of the data directory", h.Name)
 		case mounted || file == "standby.signal" || file == "recovery.signal":
 		case file == autoConf:

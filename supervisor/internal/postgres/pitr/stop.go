@@ -51,7 +51,7 @@ func stopCandidates(pieces []piece, consistent state.LSN) (all []piece) {
 		if final || first || !p.last.IsZero() || p.file != nil {
 			all = append(all, p)
 		}
-		if first || !final && !p.last.IsZero() {
+		if first || (!final && !p.last.IsZero()) {
 			break
 		}
 	}

@@ -33,7 +33,7 @@ func currentSource(h state.Chain) state.ChainSource {
 func parseHistory(text string, after, last uint32) (all []state.Timeline) {
 	for line := range strings.Lines(text) {
 		var id, high, low uint32
-		if _, err := fmt.Sscanf(line, "%d %X/%X", &id, &high, &low); err != nil || len(all) == 0 && id != after {
+		if _, err := fmt.Sscanf(line, "%d %X/%X", &id, &high, &low); err != nil || (len(all) == 0 && id != after) {
 			continue
 		}
 		if len(all) > 0 {
@@ -84,7 +84,7 @@ func (t *slotKeeper) follow(ctx context.Context, c state.Cluster, p *server, f f
 		// A new standby may never have had the WAL that the receiver needs. Only the receiver moves the
 		// slot past the promotion.
 		restart := f.position() - state.LSN(held.Retained)
-		if len(next) == 0 || restart <= next[0].Start && from.SegmentStart(restart) > h.Head().End {
+		if len(next) == 0 || (restart <= next[0].Start && from.SegmentStart(restart) > h.Head().End) {
 			continue
 		}
 		if err := t.propose(ctx, state.ContinueChain{Service: t.service, Host: t.Host, Chain: h.ID, Timelines: next}); err != nil {
@@ -142,7 +142,7 @@ func (t *slotKeeper) holdSlots(ctx context.Context, c state.Cluster, p *server) 
 	var limit int64
 	// Without a limit in the server, a slot would fill the disk while the daemon is down.
 	a, _ := c.Archives.Get(t.service)
-	bounded := !f.Unlimited || a.Server.LimitsSlots && !f.Slots.Foreign()
+	bounded := !f.Unlimited || (a.Server.LimitsSlots && !f.Slots.Foreign())
 	if settings := c.For(t.service).Spec.ContinuousOf(t.service); settings != nil && bounded {
 		open, limit = openChains(c, t.service), bufferLimit(settings.Buffer, f.free, f.retained(), f.SegmentSize)
 	}

@@ -97,7 +97,7 @@ func (u *uploader) due(c state.Cluster, h state.Chain) bool {
 	}
 	// If the spool cannot be listed, the attempt reports the error.
 	segments, err := u.spoolOf(u.service, h).segments()
-	return err != nil || len(segments) > 0 && segments[len(segments)-1] > u.copy.End
+	return err != nil || (len(segments) > 0 && segments[len(segments)-1] > u.copy.End)
 }
 
 // attempt uploads all complete records in the spool, and updates the copy's status.

@@ -40,7 +40,7 @@ func isolated(job state.Service, spec, other state.Spec) Run {
 	for _, m := range job.Container.Mounts {
 		switch {
 		case m.Type == "tmpfs", m.Type == "volume" && m.Source == "":
-		case m.ReadOnly && (m.Copy.ID != "" || inProject(m, spec) && !written(m, spec) && !written(m, other)):
+		case m.ReadOnly && (m.Copy.ID != "" || (inProject(m, spec) && !written(m, spec) && !written(m, other))):
 		case m.Type == "volume":
 			r.Withheld, m = append(r.Withheld, m.Target), state.Mount{Type: m.Type, Target: m.Target}
 		default:

@@ -50,7 +50,7 @@ func (o Order) Judge(run Run, seen Observation, activeFailed []string) Job {
 	// A job without a predecessor may have taken over the work of any control.
 	isNew := !slices.ContainsFunc(o.Controls, func(c Run) bool { return c.Service == run.Service })
 	switch {
-	case j.ExitCode != 0 && (slices.Contains(activeFailed, run.Service) || isNew && len(activeFailed) > 0):
+	case j.ExitCode != 0 && (slices.Contains(activeFailed, run.Service) || (isNew && len(activeFailed) > 0)):
 		j.Result = Inconclusive
 	case j.ExitCode != 0 || len(j.Exceeded) > 0:
 		j.Result = Failed

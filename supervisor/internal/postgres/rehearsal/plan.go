@@ -174,7 +174,7 @@ func deployed(c state.Cluster) state.Spec {
 	for name, s := range c.Spec.Services {
 		// A release also ends without its job if an operator has stopped the job.
 		scale, _ := c.Scales.Get(name)
-		if c.Rollout.Revision == 0 && !scale.Stopped() || !migrates(s) || c.Completed(name) {
+		if (c.Rollout.Revision == 0 && !scale.Stopped()) || !migrates(s) || c.Completed(name) {
 			continue
 		}
 		if spec.Services[name] = good.Spec.Services[name]; c.Rollout.Revision == 0 || !migrates(spec.Services[name]) {

@@ -84,7 +84,7 @@ func (w *worker) collectCheckpoint(ctx context.Context, switching bool) {
 		w.machine.Done(w.checkpointer.action)
 	}
 	// During a switch, clients would wait for a new connection.
-	if err != nil || w.checkpointer != nil && !w.checkpointer.busy && !switching {
+	if err != nil || (w.checkpointer != nil && !w.checkpointer.busy && !switching) {
 		w.stopCheckpointer()
 	}
 }

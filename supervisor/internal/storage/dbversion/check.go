@@ -86,7 +86,7 @@ func lastWriter(c state.Cluster, next state.Spec, s state.Service, m state.Mount
 	for record := range c.Storage.Values() {
 		_, stays := next.Services[record.Service]
 		switch {
-		case !sameStorage(record.Mount(), m) || placed && record.Host != home.Host:
+		case !sameStorage(record.Mount(), m) || (placed && record.Host != home.Host):
 		case record.Service == s.Name && record.Writer.Index > own.Writer.Index:
 			own = record
 		case record.Service != s.Name && !(exists && stays) && record.Writer.Index > former.Writer.Index:
@@ -122,7 +122,7 @@ func lastDefinition(c state.Cluster, next state.Spec, s state.Service, m state.M
 	// Storage without a record is new, or an operator has given up its data.
 	served := map[string]bool{}
 	for record := range c.Storage.Values() {
-		served[record.Service] = served[record.Service] || record.Served && same(record.Mount())
+		served[record.Service] = served[record.Service] || (record.Served && same(record.Mount()))
 	}
 	consider := func(spec state.Spec, hasRun func(state.Service) bool) {
 		spec = c.WithStorage(spec)

@@ -174,7 +174,7 @@ func snapshotObstacle(from, to Server) string {
 	vague := from.series.minor == anyMinor || to.series.minor == anyMinor
 	forked := from.product == redis && to.product == valkey && from.snapshotFormat() > lastCommonSnapshot
 	switch {
-	case forked || to.snapshotFormat() < from.snapshotFormat() && !(vague && order == 0):
+	case forked || (to.snapshotFormat() < from.snapshotFormat() && !(vague && order == 0)):
 		return "it cannot read the newer snapshot format"
 	case from.product == to.product && order < 0 && !from.hasKnownSnapshotFormat():
 		return fmt.Sprintf("supervisord does not know the snapshot format of %s, so a downgrade is unsafe", from)

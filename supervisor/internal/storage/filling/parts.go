@@ -73,7 +73,7 @@ func grower(all []census, over time.Duration) (name string, perDay int64) {
 func thin(all []census, now time.Time) []census {
 	var kept time.Time
 	return slices.DeleteFunc(all, func(c census) bool {
-		if age := now.Sub(c.at); age > 7*day || age > 3*time.Hour && c.at.Sub(kept) < time.Hour {
+		if age := now.Sub(c.at); age > 7*day || (age > 3*time.Hour && c.at.Sub(kept) < time.Hour) {
 			return true
 		}
 		kept = c.at
@@ -94,7 +94,7 @@ func ownerOf(c state.Cluster, volume string) string {
 	}
 	for s := range c.Storage.Values() {
 		service, _ := c.Service(s.Service)
-		if s.Source == original || s.Type == "bind" && s.Project+"_"+service.LocalName() == original {
+		if s.Source == original || (s.Type == "bind" && s.Project+"_"+service.LocalName() == original) {
 			return s.Service
 		}
 	}

@@ -62,7 +62,7 @@ func (w Witness) Audit(ctx context.Context, c state.Cluster, service string, t b
 			// The directory is on another host.
 		case expected && !stored[r.ID] && !pruned[r.ID]:
 			cmd.Missing = append(cmd.Missing, r.ID)
-		case stored[r.ID] && (absent || expected && r.Redated()):
+		case stored[r.ID] && (absent || (expected && r.Redated())):
 			m, failed := backup.ReadManifest(ctx, t, place, r.ID)
 			if failed == nil && !r.Proof.IsZero() {
 				failed = r.Proof.Check(m)

@@ -142,7 +142,7 @@ func (w Witness) Sweep(ctx context.Context, service string, t backup.Target, p b
 	c, _ := w.Cluster.Current()
 	l, kept := c.Ledgers.Get(service)
 	listing = listing.Only(func(id string) bool { return c.Explains(service, id) })
-	return listing.Sweep(ctx, func(id string) bool { return recorded(id) || kept && !slices.Contains(l.Claimed, id) })
+	return listing.Sweep(ctx, func(id string) bool { return recorded(id) || (kept && !slices.Contains(l.Claimed, id)) })
 }
 
 // inspect lists a place, and reports the signed backups that the state does not explain.

@@ -35,7 +35,7 @@ func (in *Input) Decide() Decision {
 		return d
 	}
 	in.remove(&d)
-	if now.fits() || d.Reason != AtMin && d.Reason != Needed {
+	if now.fits() || (d.Reason != AtMin && d.Reason != Needed) {
 		return d
 	}
 	d.Reason, d.Service = Unsuitable, cmp.Or(append(slices.Sorted(maps.Keys(now.Unplaced)), now.Hot)...)

@@ -60,7 +60,7 @@ func (in *Input) startOfDrains(queue []Machine) time.Time {
 func (in *Input) surplus(queue []Machine) int {
 	var names []string
 	for _, m := range queue {
-		if len(names) == 0 || m.Occupant == "" && len(names) < len(in.Serving)-in.Spec.Min {
+		if len(names) == 0 || (m.Occupant == "" && len(names) < len(in.Serving)-in.Spec.Min) {
 			names = append(names, m.Name)
 		}
 	}

@@ -139,7 +139,7 @@ func WithChecks(next http.Handler, cluster func() string) http.Handler {
 // Check implements Network. The CA may use any of the name's addresses, so all of them must lead to the cluster.
 func (h HTTP) Check(ctx context.Context, cluster string, site lbconfig.Ingress, name string) string {
 	addresses, err := h.addresses(ctx, name)
-	if dns, ok := errors.AsType[*net.DNSError](err); ok && dns.IsNotFound || err == nil && len(addresses) == 0 {
+	if dns, ok := errors.AsType[*net.DNSError](err); (ok && dns.IsNotFound) || (err == nil && len(addresses) == 0) {
 		return "it has no A, AAAA or CNAME record"
 	} else if err != nil {
 		return "its DNS lookup fails"

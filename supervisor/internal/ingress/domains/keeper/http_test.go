@@ -41,7 +41,7 @@ func TestReadAcceptsOnlyACompleteResponse(t *testing.T) {
 			}
 		}))
 		body, err := HTTP{}.Read(t.Context(), server.Listener.Addr().String(), testSite())
-		if want == "" && (err != nil || body != "a.test") || want != "" && !strings.Contains(fmt.Sprint(err), want) {
+		if (want == "" && (err != nil || body != "a.test")) || (want != "" && !strings.Contains(fmt.Sprint(err), want)) {
 			t.Errorf("%.60q: got %q, %v, want %q", response, body, err, want)
 		}
 		server.Close()

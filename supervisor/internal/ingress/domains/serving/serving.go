@@ -166,7 +166,7 @@ func (s *Server) step(ctx context.Context, c state.Cluster) time.Duration {
 		}
 	}
 	s.record(ctx, errors.Join(err, s.unwritten))
-	if err != nil || !s.store.current && s.version != 0 {
+	if err != nil || (!s.store.current && s.version != 0) {
 		return retryDelay
 	}
 	return checkInterval

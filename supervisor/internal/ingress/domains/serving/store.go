@@ -36,7 +36,7 @@ type store struct {
 func ensureSecret(dir, known string) (string, error) {
 	path := filepath.Join(dir, "secret")
 	text, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && len(text) == 0 {
+	if errors.Is(err, fs.ErrNotExist) || (err == nil && len(text) == 0) {
 		if text = []byte(known); known == "" {
 			text = []byte(rand.Text())
 		}
